@@ -5,15 +5,19 @@
 
 int Bpf(int command, union bpf_attr& a) { return static_cast<int>(syscall(SYS_bpf, command, &a, sizeof a)); }
 
-Fd BpfTable(size_t keySize, size_t valueSize, uint32_t most) {
+static Fd Map(enum bpf_map_type type, uint32_t flags, size_t keySize, size_t valueSize, uint32_t most) {
   union bpf_attr a = {};
-  a.map_type = BPF_MAP_TYPE_HASH;
-  a.map_flags = BPF_F_NO_PREALLOC;
+  a.map_type = type;
+  a.map_flags = flags;
   a.key_size = keySize;
   a.value_size = valueSize;
   a.max_entries = most;
   return Fd(Bpf(BPF_MAP_CREATE, a));
 }
+
+Fd BpfTable(size_t keySize, size_t valueSize, uint32_t most) { return Map(BPF_MAP_TYPE_HASH, BPF_F_NO_PREALLOC, keySize, valueSize, most); }
+
+Fd BpfArrayOfEach(size_t valueSize, uint32_t length) { return Map(BPF_MAP_TYPE_PERCPU_ARRAY, 0, sizeof(uint32_t), valueSize, length); }
 
 static union bpf_attr Element(int table, const void* key) {
   union bpf_attr a = {};
@@ -31,6 +35,17 @@ bool BpfPut(int table, const void* key, const void* value) {
 void BpfRemove(int table, const void* key) {
   union bpf_attr a = Element(table, key);
   Bpf(BPF_MAP_DELETE_ELEM, a);
+}
+
+Fd BpfAttach(const Fd& program, uint32_t device, Direction direction) {
+  // BPF_TCX_INGRESS, BPF_TCX_EGRESS and BPF_F_BEFORE, which headers before 6.6 lack.
+  constexpr uint32_t kIngress = 46, kEgress = 47, kBefore = 1 << 3;
+  union bpf_attr a = {};
+  a.link_create.prog_fd = program.get();
+  a.link_create.target_fd = device;
+  a.link_create.attach_type = direction == Direction::kArriving ? kIngress : kEgress;
+  a.link_create.flags = direction == Direction::kArriving ? 0 : kBefore;
+  return Fd(program.get() < 0 ? -1 : Bpf(BPF_LINK_CREATE, a));
 }
 
 void BpfCode::add(int code, int dst, int src, int offset, int32_t imm) {
@@ -57,6 +72,11 @@ void BpfCode::table(int to, int fd) {
   add(0);
 }
 
+void BpfCode::set64(int to, uint64_t value) {
+  add(BPF_LD | BPF_DW | BPF_IMM, to, 0, 0, static_cast<int32_t>(value));
+  add(0, 0, 0, 0, static_cast<int32_t>(value >> 32));
+}
+
 void BpfCode::exit(int32_t result) {
   set(BPF_REG_0, result);
   exit();
@@ -71,18 +91,39 @@ void BpfCode::lookUp(int fd, int key, Place& missing) {
 }
 
 void BpfCode::frame(int bytes, Place& shorter) {
-  copy(BPF_REG_6, BPF_REG_1);
-  load(BPF_W, BPF_REG_2, BPF_REG_1, offsetof(struct __sk_buff, data));
-  load(BPF_W, BPF_REG_3, BPF_REG_1, offsetof(struct __sk_buff, data_end));
-  copy(BPF_REG_4, BPF_REG_2);
+  load(BPF_W, BPF_REG_7, BPF_REG_6, offsetof(struct __sk_buff, data));
+  load(BPF_W, BPF_REG_3, BPF_REG_6, offsetof(struct __sk_buff, data_end));
+  copy(BPF_REG_4, BPF_REG_7);
   plus(BPF_REG_4, bytes);
   jumpBy(BPF_JGT, BPF_REG_4, BPF_REG_3, shorter);
+}
+
+void BpfCode::expect(int size, int at, uint32_t value, Place& other) {
+  load(size, BPF_REG_4, BPF_REG_7, at);
+  leap(BPF_JMP32 | BPF_JNE | BPF_K, BPF_REG_4, 0, static_cast<int32_t>(value), other);
+}
+
+void BpfCode::overwrite(int from, int offset, int bytes) {
+  copy(BPF_REG_1, BPF_REG_6);
+  set(BPF_REG_2, 0);
+  copy(BPF_REG_3, from);
+  plus(BPF_REG_3, offset);
+  set(BPF_REG_4, bytes);
+  set(BPF_REG_5, 0);
+  call(BPF_FUNC_skb_store_bytes);
 }
 
 void BpfCode::toPeer(int link) {
   copy(BPF_REG_1, link);
   set(BPF_REG_2, 0);
   call(BPF_FUNC_redirect_peer);
+  exit();
+}
+
+void BpfCode::toLink(uint32_t link) {
+  set(BPF_REG_1, link);
+  set(BPF_REG_2, 0);
+  call(BPF_FUNC_redirect);
   exit();
 }
 

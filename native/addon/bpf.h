@@ -13,8 +13,15 @@ int Bpf(int command, union bpf_attr& a);  // bpf(2)
 
 // A table whose memory grows with what is in it.
 Fd BpfTable(size_t keySize, size_t valueSize, uint32_t most);
+// An array of which each processor has its own, so that programs need no lock for it.
+Fd BpfArrayOfEach(size_t valueSize, uint32_t length);
 bool BpfPut(int table, const void* key, const void* value);
 void BpfRemove(int table, const void* key);
+
+// Runs the program at an interface until the result is closed: for frames that arrive after the programs of others, for those that leave before them.
+// Needs Linux 6.6.
+enum class Direction { kArriving, kLeaving };
+Fd BpfAttach(const Fd& program, uint32_t device, Direction direction);
 
 class BpfCode {
  public:
@@ -24,7 +31,12 @@ class BpfCode {
   void copy(int to, int from) { add(BPF_ALU64 | BPF_MOV | BPF_X, to, from); }
   void set(int to, int32_t value) { add(BPF_ALU64 | BPF_MOV | BPF_K, to, 0, 0, value); }
   void set32(int to, int32_t value) { add(BPF_ALU | BPF_MOV | BPF_K, to, 0, 0, value); }  // the upper half is 0
+  void set64(int to, uint64_t value);
   void plus(int to, int32_t value) { add(BPF_ALU64 | BPF_ADD | BPF_K, to, 0, 0, value); }
+  void plusBy(int to, int other) { add(BPF_ALU64 | BPF_ADD | BPF_X, to, other); }
+  void shiftRight(int to, int32_t bits) { add(BPF_ALU64 | BPF_RSH | BPF_K, to, 0, 0, bits); }
+  void flip(int to, int32_t bits) { add(BPF_ALU64 | BPF_XOR | BPF_K, to, 0, 0, bits); }
+  void toNetwork16(int to) { add(BPF_ALU | BPF_END | BPF_TO_BE, to, 0, 0, 16); }  // htons(3)
   void mask(int to, int32_t bits) { add(BPF_ALU64 | BPF_AND | BPF_K, to, 0, 0, bits); }
   void rest(int to, int by) { add(BPF_ALU | BPF_MOD | BPF_X, to, by); }  // of 32 bits
   // `size`: BPF_B, BPF_H, BPF_W or BPF_DW. `at`: where a register points, and how far from there.
@@ -44,10 +56,18 @@ class BpfCode {
   // Looks up the key that lies at `key` on the stack: r0 points to the value, or the program goes on at `missing`.
   void lookUp(int fd, int key, Place& missing);
 
-  // For programs at interfaces. Begins one: r6 is its context, r2 points to the frame, of which so many bytes can be read, or it goes on at `shorter`.
+  // For programs at interfaces. Begins one: r6 is its context.
+  void atInterface() { copy(BPF_REG_6, BPF_REG_1); }
+  // r7 points to the frame, of which so many bytes can be read, or the program goes on at `shorter`.
   void frame(int bytes, Place& shorter);
+  // Goes on at `other` unless the frame has this value there.
+  void expect(int size, int at, uint32_t value, Place& other);
+  // Writes so many bytes over the beginning of the frame, from where the register points and how far from there.
+  void overwrite(int from, int offset, int bytes);
   // Ends it: the frame arrives at the other end of the link whose index is in this register.
   void toPeer(int link);
+  // Ends it: the frame leaves by the link with this index.
+  void toLink(uint32_t link);
 
   Fd load(enum bpf_prog_type type, enum bpf_attach_type attach = static_cast<enum bpf_attach_type>(0)) const;
 

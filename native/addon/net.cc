@@ -23,6 +23,7 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netConntrackDelete", NetConntrackDelete);
   add("netRelay", NetRelay);
   add("netArrivals", NetArrivals);
+  add("netDepartures", NetDepartures);
   add("netConnects", NetConnects);
   add("localListen", LocalListen);
   add("localTell", LocalTell);

@@ -15,38 +15,14 @@
 #include "net_internal.h"
 #include "net_rtnl.h"
 #include "net_thread.h"
+#include "vxlan_packet.h"
 
 namespace {
 
-constexpr auto kArriving = static_cast<enum bpf_attach_type>(46);  // BPF_TCX_INGRESS, which headers before 6.6 lack
+using namespace vxlan;
+
 constexpr uint32_t kMostMembers = 4096;
-constexpr uint32_t kMostNetworks = 4096;
-
-// Where things are in a packet, in bytes.
-enum : int {
-  kType = 12,
-  kIp = 14,
-  kFragment = kIp + 6,
-  kProtocol = kIp + 9,
-  kFrom = kIp + 12,
-  kTo = kIp + 16,
-  kPort = kIp + 20 + 2,
-  kVxlan = kIp + 20 + 8,
-  kVni = kVxlan + 4,
-  kFrame = kVxlan + 8,
-  kInnerIp = kFrame + ETH_HLEN,
-  kWhole = kInnerIp + 20,
-};
-constexpr int kIpv4 = 0x45;            // without options
-constexpr int kCongested = 3;          // the two lowest bits of the second byte (RFC 3168)
-constexpr int kContainer = 0x4202;     // addresses of containers begin with 02:42, as the processor reads that; their IPv4 address follows
-constexpr int kOuter = kFrame - kIp + ETH_HLEN;
-
-uint32_t Ipv4(const std::string& text) {  // 0 if it is none
-  struct in_addr a = {};
-  inet_pton(AF_INET, text.c_str(), &a);
-  return a.s_addr;
-}
+constexpr int kCongested = 3;  // the two lowest bits of the second byte (RFC 3168)
 
 // Whether somebody has rules of tc(8) for what arrives there: they would not see the frames.
 bool HasRules(uint32_t device) {
@@ -72,12 +48,7 @@ class Arrivals {
     members_ = BpfTable(sizeof(uint32_t), sizeof(uint32_t), kMostMembers);
     ways_ = BpfTable(sizeof(uint32_t), sizeof(uint32_t), kMostNetworks);
     if (members_.get() < 0 || ways_.get() < 0) return false;
-    Fd code = program(address, port);
-    union bpf_attr a = {};
-    a.link_create.prog_fd = code.get();
-    a.link_create.target_fd = index;
-    a.link_create.attach_type = kArriving;
-    link_ = Fd(code.get() < 0 ? -1 : Bpf(BPF_LINK_CREATE, a));
+    link_ = BpfAttach(program(address, port), index, Direction::kArriving);
     return link_.get() >= 0;
   }
 
@@ -88,7 +59,7 @@ class Arrivals {
 
   // Frames with this VXLAN id go to the other end of the link; "": they go the usual way.
   void way(uint32_t vni, const std::string& link) {
-    uint32_t key = htonl(vni << 8), index = link.empty() ? 0 : if_nametoindex(link.c_str());
+    uint32_t key = VniWord(vni), index = link.empty() ? 0 : if_nametoindex(link.c_str());
     if (index != 0) BpfPut(ways_.get(), &key, &index);
     else BpfRemove(ways_.get(), &key);
   }
@@ -98,43 +69,26 @@ class Arrivals {
     constexpr int kHeader = -16, kKey = -24;
     BpfCode c;
     BpfCode::Place usual;
-    auto expect = [&](int size, int at, int32_t value) {
-      c.load(size, BPF_REG_4, BPF_REG_2, at);
-      c.jump(BPF_JNE, BPF_REG_4, value, usual);
-    };
-    c.frame(kWhole, usual);
-    expect(BPF_B, kProtocol, IPPROTO_UDP);
-    expect(BPF_H, kPort, htons(port));
-    expect(BPF_H, kType, htons(ETH_P_IP));
-    expect(BPF_B, kIp, kIpv4);
-    c.load(BPF_H, BPF_REG_4, BPF_REG_2, kFragment);
-    c.jump(BPF_JSET, BPF_REG_4, htons(0x3fff), usual);
+    c.atInterface();
+    c.frame(kOuter + kIp + kIpLength, usual);
+    ExpectPacket(c, port, usual);
+    c.expect(BPF_W, kTo, address, usual);
     // A router's note that it is congested has to be copied to the inner packet.
-    c.load(BPF_B, BPF_REG_4, BPF_REG_2, kIp + 1);
+    c.load(BPF_B, BPF_REG_4, BPF_REG_7, kIp + 1);
     c.mask(BPF_REG_4, kCongested);
     c.jump(BPF_JEQ, BPF_REG_4, kCongested, usual);
-    expect(BPF_W, kVxlan, htonl(0x08000000));
-    expect(BPF_H, kFrame + ETH_HLEN - 2, htons(ETH_P_IP));
-    expect(BPF_B, kInnerIp, kIpv4);
-    expect(BPF_B, kInnerIp + 9, IPPROTO_TCP);
     // To a container itself, not through it to another one: a packet that is forwarded again must not have been unpacked here.
-    expect(BPF_H, kFrame, kContainer);
-    c.load(BPF_W, BPF_REG_4, BPF_REG_2, kFrame + 2);
-    c.load(BPF_W, BPF_REG_5, BPF_REG_2, kInnerIp + 16);
-    c.jumpBy(BPF_JNE, BPF_REG_4, BPF_REG_5, usual);
-    // Compared as a register, since a constant of the instruction would be extended with its sign.
-    c.load(BPF_W, BPF_REG_4, BPF_REG_2, kTo);
-    c.set32(BPF_REG_5, static_cast<int32_t>(address));
-    c.jumpBy(BPF_JNE, BPF_REG_4, BPF_REG_5, usual);
+    ExpectTcp(c, kOuter, usual);
+    ExpectContainer(c, kOuter, kOuter + kTo, usual);
     // The frame's own header, for later, and the keys.
     for (int i = 0; i < 12; i += 4) {
-      c.load(BPF_W, BPF_REG_4, BPF_REG_2, kFrame + i);
+      c.load(BPF_W, BPF_REG_4, BPF_REG_7, kOuter + i);
       c.store(BPF_W, BPF_REG_10, kHeader + i, BPF_REG_4);
     }
     c.put(BPF_W, BPF_REG_10, kHeader + 12, htons(ETH_P_IP));
-    c.load(BPF_W, BPF_REG_4, BPF_REG_2, kFrom);
+    c.load(BPF_W, BPF_REG_4, BPF_REG_7, kFrom);
     c.store(BPF_W, BPF_REG_10, kKey, BPF_REG_4);
-    c.load(BPF_W, BPF_REG_4, BPF_REG_2, kVni);
+    c.load(BPF_W, BPF_REG_4, BPF_REG_7, kVni);
     c.store(BPF_W, BPF_REG_10, kKey + 4, BPF_REG_4);
     c.lookUp(members_.get(), kKey, usual);
     c.lookUp(ways_.get(), kKey + 4, usual);
@@ -149,13 +103,7 @@ class Arrivals {
     c.copy(BPF_REG_1, BPF_REG_6);
     c.set(BPF_REG_2, BPF_CSUM_LEVEL_DEC);
     c.call(BPF_FUNC_csum_level);
-    c.copy(BPF_REG_1, BPF_REG_6);
-    c.set(BPF_REG_2, 0);
-    c.copy(BPF_REG_3, BPF_REG_10);
-    c.plus(BPF_REG_3, kHeader);
-    c.set(BPF_REG_4, ETH_HLEN);
-    c.set(BPF_REG_5, 0);
-    c.call(BPF_FUNC_skb_store_bytes);
+    c.overwrite(BPF_REG_10, kHeader, ETH_HLEN);
     c.toPeer(BPF_REG_7);
     c.here(usual);
     c.exit(TC_ACT_UNSPEC);

@@ -19,6 +19,7 @@ Napi::Value NetNftWatch(const Napi::CallbackInfo& info);
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info);
 Napi::Value NetRelay(const Napi::CallbackInfo& info);
 Napi::Value NetArrivals(const Napi::CallbackInfo& info);
+Napi::Value NetDepartures(const Napi::CallbackInfo& info);
 Napi::Value NetConnects(const Napi::CallbackInfo& info);
 Napi::Value LocalListen(const Napi::CallbackInfo& info);
 Napi::Value LocalTell(const Napi::CallbackInfo& info);

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "bpf.h"
+#include "net_departures.h"
 
 namespace {
 
@@ -24,17 +25,18 @@ struct Key {
   explicit Key(const std::vector<uint8_t>& from) : mac{}, zero{} { memcpy(mac, from.data(), sizeof mac); }
 };
 
-// `away`: the link for frames to receivers that are not in the table; kBridge: the bridge decides about them.
-Fd Program(int table, uint32_t away) {
+// `away`: the device for frames to receivers that are not in the table; without one the bridge decides about them.
+Fd Program(int table, const ShortcutDevice* away = nullptr) {
   constexpr int kKey = -8;
   BpfCode c;
   BpfCode::Place bridge, elsewhere;
+  c.atInterface();
   c.frame(ETH_ALEN, bridge);
-  c.load(BPF_B, BPF_REG_4, BPF_REG_2, 0);
+  c.load(BPF_B, BPF_REG_4, BPF_REG_7, 0);
   c.jump(BPF_JSET, BPF_REG_4, 1, bridge);  // for several
-  c.load(BPF_W, BPF_REG_4, BPF_REG_2, 0);
+  c.load(BPF_W, BPF_REG_4, BPF_REG_7, 0);
   c.store(BPF_W, BPF_REG_10, kKey, BPF_REG_4);
-  c.load(BPF_H, BPF_REG_4, BPF_REG_2, 4);
+  c.load(BPF_H, BPF_REG_4, BPF_REG_7, 4);
   c.store(BPF_W, BPF_REG_10, kKey + 4, BPF_REG_4);
   c.lookUp(table, kKey, elsewhere);
   c.load(BPF_W, BPF_REG_7, BPF_REG_0, 0);
@@ -45,11 +47,9 @@ Fd Program(int table, uint32_t away) {
   c.call(BPF_FUNC_skb_change_type);
   c.toPeer(BPF_REG_7);
   c.here(elsewhere);
-  if (away != kBridge) {
-    c.set(BPF_REG_1, away);
-    c.set(BPF_REG_2, 0);
-    c.call(BPF_FUNC_redirect);
-    c.exit();
+  if (away) {
+    AddDeparture(c, away->vni);
+    c.toLink(away->link);
   }
   c.here(bridge);
   c.exit(TC_ACT_UNSPEC);
@@ -149,21 +149,21 @@ bool Put(int table, const std::vector<uint8_t>& mac, uint32_t link) {
 
 }  // namespace
 
-void MakeShortcuts(NlSocket& socket, uint32_t device, const std::vector<uint8_t>& own, const std::vector<ShortcutPort>& ports) {
+void MakeShortcuts(NlSocket& socket, const ShortcutDevice& device, const std::vector<uint8_t>& own, const std::vector<ShortcutPort>& ports) {
   Fd table = BpfTable(sizeof(Key), sizeof(uint32_t), kMostPorts);
   bool ok = table.get() >= 0 && Put(table.get(), own, kBridge);
   for (const ShortcutPort& p : ports) ok = ok && Put(table.get(), p.mac, p.link);
-  if (ok) ok = Attach(socket, device, Program(table.get(), kBridge).get());
+  if (ok) ok = Attach(socket, device.link, Program(table.get()).get());
   // What was there before may lead to a container that has gone.
-  if (!ok) Detach(socket, device);
-  Fd leaving = ok && !ports.empty() ? Program(table.get(), device) : Fd();
+  if (!ok) Detach(socket, device.link);
+  Fd leaving = ok && !ports.empty() ? Program(table.get(), &device) : Fd();
   for (const ShortcutPort& p : ports)
     if (!Attach(socket, p.link, leaving.get())) Detach(socket, p.link);
 }
 
-void AddShortcut(NlSocket& socket, uint32_t device, const ShortcutPort& port) {
-  Fd table = TableOf(socket, device);
-  if (table.get() >= 0 && Put(table.get(), port.mac, port.link)) Attach(socket, port.link, Program(table.get(), device).get());
+void AddShortcut(NlSocket& socket, const ShortcutDevice& device, const ShortcutPort& port) {
+  Fd table = TableOf(socket, device.link);
+  if (table.get() >= 0 && Put(table.get(), port.mac, port.link)) Attach(socket, port.link, Program(table.get(), &device).get());
 }
 
 void RemoveShortcut(NlSocket& socket, uint32_t device, const std::vector<uint8_t>& mac) {
@@ -175,5 +175,11 @@ void RemoveShortcut(NlSocket& socket, uint32_t device, const std::vector<uint8_t
 
 bool AddEntrance(NlSocket& socket, uint32_t device, uint32_t link) {
   Fd table = TableOf(socket, device);
-  return table.get() >= 0 && Attach(socket, link, Program(table.get(), kBridge).get());
+  return table.get() >= 0 && Attach(socket, link, Program(table.get()).get());
+}
+
+bool AddExit(NlSocket& socket, uint32_t link, uint32_t device) {
+  BpfCode c;
+  c.toLink(device);
+  return Attach(socket, link, c.load(BPF_PROG_TYPE_SCHED_CLS).get());
 }

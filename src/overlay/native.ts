@@ -89,15 +89,24 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
   | {
       readonly op: 'shortcuts'
       readonly dev: string
+      readonly vni: number
       readonly own: string
       readonly macs: readonly string[]
       readonly links: readonly string[]
     }
   /** One container more, behind the link `name`. Without effect if `dev` has no shortcuts. */
-  | { readonly op: 'shortcutAdd'; readonly dev: string; readonly mac: string; readonly name: string }
+  | {
+      readonly op: 'shortcutAdd'
+      readonly dev: string
+      readonly vni: number
+      readonly mac: string
+      readonly name: string
+    }
   | { readonly op: 'shortcutDel'; readonly dev: string; readonly mac: string }
   /** Frames that arrive by the link `name` go to the containers of `dev`'s shortcuts. Fails if it has none. */
   | { readonly op: 'shortcutFrom'; readonly dev: string; readonly name: string }
+  /** Frames that arrive by the link `name` leave by `dev` as they are. Fails if the kernel does not allow it. */
+  | { readonly op: 'shortcutTo'; readonly dev: string; readonly name: string }
 )
 
 /** A network interface, as the kernel lists it. */
@@ -202,6 +211,12 @@ export interface NetNative {
    */
   netArrivals(device: string, address: string, port: number): Promise<NativeArrivals | null>
   /**
+   * Notes the headers of the VXLAN packets that leave by this interface from the address to the port, so that the next
+   * TCP frames of their connections can be packed without the VXLAN device. Null if the kernel does not allow it, or
+   * the interface knows no tunnels. It ends with `close` or this process.
+   */
+  netDepartures(device: string, address: string, port: number): Promise<NativeDepartures | null>
+  /**
    * Has the kernel exchange virtual addresses when TCP connections begin; null if it does not allow that. It ends with
    * `close` or this process.
    */
@@ -223,6 +238,13 @@ export interface NativeArrivals {
   member(address: string, isOne: boolean): void
   /** Frames with this VXLAN id go to the other end of the link. With "" they go the usual way. */
   way(vni: number, link: string): void
+  close(): void
+}
+
+/** Which frames are packed without the device, and where they go. */
+export interface NativeDepartures {
+  /** Packets with this VXLAN id leave their network's namespace by the link with this index. With 0 none are made. */
+  way(vni: number, link: number): void
   close(): void
 }
 

@@ -4,6 +4,7 @@ import { linkAlias } from '../drivers/link-alias.js'
 import { neighbourBridges } from '../neighbours.js'
 import type { Passes } from './foreign/firewalld.js'
 import type { ForeignFirewalls } from './foreign/firewalls.js'
+import type { Directions } from './foreign/tables.js'
 import type { HostFirewall } from './host-firewall.js'
 import type { TableWriter } from './table-writer.js'
 
@@ -35,7 +36,7 @@ export interface KeeperModules {
   readonly tables: readonly TableWriter[]
   readonly foreign: ForeignFirewalls
   /** What goes past the firewall as long as no rule of others could concern it. */
-  readonly arrivals: { pause(): void; allow(isAllowed: boolean): Promise<void> }
+  readonly bypass: { pause(): void; allow(directions: Directions): Promise<void> }
   passes(): Passes
   /** Called after others have changed the firewall, which engines do for each network that they create. */
   lookAround(): Promise<void>
@@ -121,7 +122,7 @@ export class FirewallKeeper {
       this.#hasWarned = true
       return
     }
-    this.m.arrivals.pause()
+    this.m.bypass.pause()
     if (isUnsure) this.#isUnsure = true
     else for (const t of hit) this.#lost.add(t)
     this.#last = this.ctx.clock.monotonic()
@@ -188,8 +189,8 @@ export class FirewallKeeper {
     const passes = this.m.passes()
     await foreign.settle(passes)
     const changes = this.#last
-    const isConcerned = await foreign.concernArriving()
-    if (changes === this.#last) await this.m.arrivals.allow(!isConcerned)
+    const unwatched = await foreign.unwatched()
+    if (changes === this.#last) await this.m.bypass.allow(unwatched)
     this.#told = JSON.stringify(passes) // set last, because whoever created a network waits until it is open
     await this.m.lookAround()
   }

@@ -4,7 +4,7 @@ import { conflict } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { isIpv4 } from '../ipam/ip.js'
 import { RecordStore } from '../record-store.js'
-import type { Underlay } from './arrivals.js'
+import type { Underlay } from './bypass.js'
 
 /** The port that IANA assigned to VXLAN. It is used until the managers name another. */
 const DEFAULT_DATA_PATH_PORT = 4789

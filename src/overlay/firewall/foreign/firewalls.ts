@@ -3,7 +3,7 @@ import { hasErrno } from '../../native.js'
 import { programPath } from '../../programs.js'
 import { FIREWALLD_TABLE, Firewalld, type Passes } from './firewalld.js'
 import { hasLegacyTable, settleLegacy } from './legacy.js'
-import { ForeignTables, type Hook, usesNftables } from './tables.js'
+import { type Directions, ForeignTables, type Hook, NEITHER, usesNftables } from './tables.js'
 
 /**
  * Adapts the firewalls that other programs keep on this host: iptables, ufw, firewalld and tables of nftables written
@@ -43,13 +43,13 @@ export class ForeignFirewalls {
   }
 
   /**
-   * Whether a rule of others may concern packets that arrive for this host itself, now or without the kernel telling of
-   * it: it does not tell of what iptables-legacy does.
+   * The directions in which no rule of others concerns this host's own packets, and none can come without the kernel
+   * telling of it: it does not tell of what iptables-legacy does.
    */
-  async concernArriving(): Promise<boolean> {
+  async unwatched(): Promise<Directions> {
     const { instance } = this.ctx.options
-    if (this.hasLegacy || ((await programPath('iptables')) !== null && !(await usesNftables()))) return true
-    return this.#tables.concernArriving([`inet ${instance}`, `inet ${instance}-cluster`])
+    if (this.hasLegacy || ((await programPath('iptables')) !== null && !(await usesNftables()))) return NEITHER
+    return this.#tables.unwatched([`inet ${instance}`, `inet ${instance}-cluster`])
   }
 
   async #change(hooks: readonly Hook[], passes: Passes | null): Promise<void> {
