@@ -55,8 +55,8 @@ const roomOf = ({ spec }: SetModel): number => Number(/ size (\d+);/.exec(spec)?
  *
  * Services with as many slots share the chain that draws one, which has a number. Virtual addresses lead to such numbers, and backends
  * are one map. That is plain data: with a verdict in it the kernel would look through all services at each change. Verdicts are in `draws`
- * alone, which has a few. A virtual address without backends is answered with a refusal at once, and so are connections to a task that is
- * gone (`dead`, elements that end by themselves).
+ * alone, which has a few. A virtual address without backends is answered with a refusal at once. No rule here sees more than the first
+ * packet of a connection; the one for tasks that are gone is added while it is needed (refusals.ts).
  */
 export function containerTable(
   name: string,
@@ -107,10 +107,6 @@ export function containerTable(
         `${to} @empty meta l4proto tcp reject with tcp reset`,
         `${to} @empty reject with ${family === 'ip' ? 'icmp type port-unreachable' : 'icmpv6 type port-unreachable'}`,
       ],
-      outf: [
-        'type filter hook output priority filter; policy accept;',
-        `${to} @dead meta l4proto tcp reject with tcp reset`,
-      ],
     },
   }
 }
@@ -160,7 +156,8 @@ export function changedTable(
 }
 
 /** How long connections to a removed task are refused. New tasks rarely get its address earlier. */
-export const DEAD_MINUTES = 5
+const DEAD_MINUTES = 5
+export const DEAD_MS = DEAD_MINUTES * 60_000
 
 /**
  * Commands for elements of `dead`, which are addresses of the table's family. An element is added before it is removed,

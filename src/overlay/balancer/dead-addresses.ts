@@ -1,7 +1,5 @@
 import type { Clock } from '../../common/index.js'
-import { DEAD_MINUTES } from './container-table.js'
-
-const DEAD_MS = DEAD_MINUTES * 60_000
+import { DEAD_MS } from './container-table.js'
 
 /**
  * The addresses of a network that tables still refuse (`deadCommands`). Most new addresses were never among them, and

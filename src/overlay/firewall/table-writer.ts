@@ -67,6 +67,8 @@ function anew(model: TableModel): string {
   return text
 }
 
+const lines = (commands: readonly string[]): string => (commands.length === 0 ? '' : `${commands.join('\n')}\n`)
+
 /**
  * Keeps one table of one namespace as its owner wants it. Changes that arrive during a transaction go into the next one
  * together. `write` resolves when the kernel has that state or a later one.
@@ -77,6 +79,8 @@ export class TableWriter {
   /** Whether the table may have been changed by others, so that it must be written whole. */
   #isLost = false
   #commands: string[] = []
+  /** Commands for what the table has for a while beside its model. They run whenever it is written whole. */
+  additions: readonly string[] = []
   #running: Promise<void> | null = null
   #next: Promise<void> | null = null
 
@@ -102,6 +106,11 @@ export class TableWriter {
       () => this.#turn(),
     )
     return this.#next
+  }
+
+  /** Runs such commands for the table as it is wanted now. */
+  async run(commands: readonly string[]): Promise<void> {
+    if (this.#wanted) await this.write(this.#wanted, commands)
   }
 
   /** "FAMILY NAME" of the table; null if no table is wanted. */
@@ -138,7 +147,7 @@ export class TableWriter {
     }
     if (this.#wanted !== model) return true
     const there = new Map(parseChains(listing).map((c) => [c.name, c.rules.length + (c.isBase ? 1 : 0)]))
-    return Object.entries(model.chains).every(([name, lines]) => there.get(name) === lines.length)
+    return Object.entries(model.chains).every(([name, rules]) => there.get(name) === rules.length)
   }
 
   /** Removes the table. */
@@ -163,7 +172,7 @@ export class TableWriter {
     this.#commands = []
     try {
       if (!model) return // removed meanwhile
-      const tail = commands.length === 0 ? '' : `${commands.join('\n')}\n`
+      const tail = lines(commands)
       const difference = this.#applied && !this.#isLost ? differenceOf(this.#applied, model) : null
       this.#isLost = false
       if (difference === '' && tail === '') return
@@ -182,7 +191,8 @@ export class TableWriter {
         }
       }
       this.#applied = null
-      await tell(this.native, this.netns, anew(model) + tail, () => renderTable(model) + tail)
+      const rest = lines(this.additions) + tail
+      await tell(this.native, this.netns, anew(model) + rest, () => renderTable(model) + rest)
       this.#applied = model
     } finally {
       this.#running = null

@@ -1,6 +1,7 @@
 import { Connects } from '../balancer/connects.js'
-import { changedTable, containerTable, deadCommands } from '../balancer/container-table.js'
+import { changedTable, containerTable } from '../balancer/container-table.js'
 import { namesTable } from '../balancer/names-table.js'
+import { Refusals } from '../balancer/refusals.js'
 import { type ServiceList, type Step, stepsTo } from '../balancer/service-list.js'
 import type { ClusterSide } from '../cluster-side.js'
 import type { OverlayContext } from '../context.js'
@@ -50,6 +51,7 @@ export class Discovery {
 
   readonly #resolver: Resolver
   readonly #connects: Connects
+  readonly #refusals: Refusals
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -57,6 +59,7 @@ export class Discovery {
   ) {
     this.#resolver = new Resolver(ctx, (id, only) => this.#nameTable(id, only))
     this.#connects = new Connects(ctx)
+    this.#refusals = new Refusals(ctx)
   }
 
   /** Finds the resolver of an earlier daemon. */
@@ -71,6 +74,7 @@ export class Discovery {
 
   /** `ends`: no container runs on. */
   async stop(ends: boolean): Promise<void> {
+    this.#refusals.stop()
     await Promise.all([this.#connects.close(), this.#resolver.stop(ends)])
   }
 
@@ -97,6 +101,7 @@ export class Discovery {
     if (s.isServed) this.#resolver.drop(s.spec.id)
     if (s.isServed) await this.#resolver.flush()
     if (ownsNetns(s)) this.#connects.drop(s.netns!)
+    for (const table of [s.table, s.table6]) if (table) this.#refusals.forget(table)
     s.isServed = false
     s.table = null
     s.table6 = null
@@ -146,8 +151,8 @@ export class Discovery {
     if (s.table || s.isServed || hasServices(ip)) s.table ??= new TableWriter(this.ctx.native, s.netns, this.ctx.log)
     if (s.table6 || hasServices(ip6)) s.table6 ??= new TableWriter(this.ctx.native, s.netns, this.ctx.log)
     await Promise.all([
-      s.table?.write(ip, deadCommands(ip, died, revived)),
-      s.table6?.write(ip6, deadCommands(ip6, died, revived)),
+      s.table && this.#refusals.write(s.table, ip, died, revived),
+      s.table6 && this.#refusals.write(s.table6, ip6, died, revived),
       this.#lead(s),
     ])
   }

@@ -1,6 +1,7 @@
 // What a daemon has on record of its host's networks, compared with the kernel: nothing may be missing, and nothing left over.
 import { existsSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { REFUSING } from '../../../src/overlay/balancer/refusals.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import type { SandboxRecord } from '../../../src/overlay/sandbox/live.js'
 import { recordOf } from '../../../src/overlay/swarm/network-state.js'
@@ -29,7 +30,7 @@ async function has(netns: string): Promise<string[]> {
   ]
 }
 
-/** A table's chains, and its sets' elements, as lines; elements that end by themselves are left out. */
+/** A table's chains, and its sets' elements, as lines; what refuses gone addresses for a while is left out. */
 async function tableLines(netns: string, table: string): Promise<string[]> {
   let text: string
   try {
@@ -44,9 +45,9 @@ async function tableLines(netns: string, table: string): Promise<string[]> {
       .filter((e) => e !== '' && name !== 'dead')
       .map((e) => `${table}: ${name} { ${e} }`),
   )
-  const chains = [...text.matchAll(/^\tchain (\S+) \{([\s\S]*?)^\t\}/gm)].flatMap(([, name, body]) =>
-    body!.split('\n').map((rule) => `${table}: ${name}: ${rule.trim()}`),
-  )
+  const chains = [...text.matchAll(/^\tchain (\S+) \{([\s\S]*?)^\t\}/gm)]
+    .filter(([, name]) => name !== REFUSING || table.startsWith('inet '))
+    .flatMap(([, name, body]) => body!.split('\n').map((rule) => `${table}: ${name}: ${rule.trim()}`))
   return [...sets, ...chains]
 }
 

@@ -1,0 +1,68 @@
+import type { Clock, Logger, Timer } from '../../common/index.js'
+import type { TableModel } from '../firewall/table.js'
+import type { TableWriter } from '../firewall/table-writer.js'
+import { isV6 } from '../ipam/ip.js'
+import { hasErrno } from '../native.js'
+import { DEAD, DEAD_MS, deadCommands } from './container-table.js'
+
+/** The chain of a container's table that refuses them. */
+export const REFUSING = 'outf'
+
+type TableName = Pick<TableModel, 'family' | 'name'>
+
+/**
+ * Has containers' tables reset connections to tasks that are gone. Every packet of a container passes that rule, so it
+ * is only there while there are such addresses.
+ */
+export class Refusals {
+  /** For tables with the rule: removes it. */
+  readonly #ends = new Map<TableWriter, Timer>()
+
+  constructor(private readonly m: { readonly clock: Pick<Clock, 'after'>; readonly log: Logger }) {}
+
+  /** Writes a table, in one transaction with the addresses that have lost their endpoint, or have one again. */
+  write(writer: TableWriter, table: TableModel, died: readonly string[], revived: readonly string[]): Promise<void> {
+    const commands = deadCommands(table, died, revived)
+    if (!died.some((a) => isV6(a) === (table.family === 'ip6'))) return writer.write(table, commands)
+    this.forget(writer)
+    this.#ends.set(
+      writer,
+      this.m.clock.after(DEAD_MS, () => void this.#end(writer, table)),
+    )
+    if (writer.additions.length > 0) return writer.write(table, commands)
+    const rule = `add rule ${chainOf(table)} ${table.family} daddr @${DEAD} meta l4proto tcp reject with tcp reset`
+    writer.additions = [...emptyChain(table), rule]
+    return writer.write(table, [...commands, ...writer.additions])
+  }
+
+  /** To be called when the container has ended. */
+  forget(writer: TableWriter): void {
+    this.#ends.get(writer)?.cancel()
+    this.#ends.delete(writer)
+  }
+
+  /** The rules stay until the next daemon writes the tables anew. */
+  stop(): void {
+    for (const writer of [...this.#ends.keys()]) this.forget(writer)
+  }
+
+  async #end(writer: TableWriter, table: TableName): Promise<void> {
+    this.#ends.delete(writer)
+    writer.additions = []
+    try {
+      await writer.run([...emptyChain(table), `delete chain ${chainOf(table)}`])
+    } catch (e) {
+      // With these, the container has ended.
+      if (!hasErrno(e, 'ENOENT', 'EINVAL'))
+        this.m.log.warn('a rule that has nothing to refuse stays in a container', { error: String(e) })
+    }
+  }
+}
+
+const chainOf = ({ family, name }: TableName): string => `${family} ${name} ${REFUSING}`
+
+/** These succeed whether or not the chain exists. */
+const emptyChain = (table: TableName): string[] => [
+  `add chain ${chainOf(table)} { type filter hook output priority filter; policy accept; }`,
+  `flush chain ${chainOf(table)}`,
+]
