@@ -126,12 +126,16 @@ export async function paths(pairs) {
     }
     if (theirs) {
       await prepare(theirs)
+      await serve(hostNs(theirs.host))
+      measures["dockerd's host to host"] = () => gigabits(hostNs(theirs.other), theirs.host.address, STREAM_MS)
       measures["dockerd's overlay"] = await across(theirs, 'ov')
     }
     const figures = await withBareHosts(STREAM_MS, (bare) => inTurn(pairs, { ...measures, ...bare }))
     list(figures, 'Gbit/s')
     compare(figures, 'overlay / VXLAN by hand', ['overlay', 'VXLAN by hand'], 1)
     compare(figures, 'overlay / host to host', ['overlay', 'host to host'], 0.9)
+    // An engine's rules cost the host's own packets something too, and that flatters the ratio above.
+    compare(figures, "host to host / dockerd's", ['host to host', "dockerd's host to host"])
     compare(figures, 'only routed / host to host, bare', ['their containers, only routed', 'bare host to host'])
     compare(figures, 'virtual address / direct', ['virtual address', 'the same task directly'], 0.95)
     compare(figures, 'translated by hand / direct', ['translated by hand', 'the same, directly'])

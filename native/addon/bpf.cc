@@ -1,7 +1,13 @@
 #include "bpf.h"
 
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+constexpr char kName[] = "shoal";  // of all programs, as bpftool(8) shows it
+// BPF_TCX_INGRESS, BPF_TCX_EGRESS and BPF_F_BEFORE, which headers before 6.6 lack.
+constexpr uint32_t kIngress = 46, kEgress = 47, kBefore = 1 << 3;
+constexpr uint32_t kMostAtDevice = 64;  // the kernel's limit
 
 int Bpf(int command, union bpf_attr& a) { return static_cast<int>(syscall(SYS_bpf, command, &a, sizeof a)); }
 
@@ -37,15 +43,57 @@ void BpfRemove(int table, const void* key) {
   Bpf(BPF_MAP_DELETE_ELEM, a);
 }
 
+Fd BpfOpen(int command, uint32_t id) {
+  union bpf_attr a = {};
+  a.prog_id = id;  // the same place for tables
+  return Fd(Bpf(command, a));
+}
+
+bool BpfDescribe(const Fd& program, struct bpf_prog_info& about) {
+  union bpf_attr a = {};
+  a.info.bpf_fd = program.get();
+  a.info.info_len = sizeof about;
+  a.info.info = reinterpret_cast<uintptr_t>(&about);
+  return program.get() >= 0 && Bpf(BPF_OBJ_GET_INFO_BY_FD, a) == 0;
+}
+
 Fd BpfAttach(const Fd& program, uint32_t device, Direction direction) {
-  // BPF_TCX_INGRESS, BPF_TCX_EGRESS and BPF_F_BEFORE, which headers before 6.6 lack.
-  constexpr uint32_t kIngress = 46, kEgress = 47, kBefore = 1 << 3;
   union bpf_attr a = {};
   a.link_create.prog_fd = program.get();
   a.link_create.target_fd = device;
   a.link_create.attach_type = direction == Direction::kArriving ? kIngress : kEgress;
   a.link_create.flags = direction == Direction::kArriving ? 0 : kBefore;
   return Fd(program.get() < 0 ? -1 : Bpf(BPF_LINK_CREATE, a));
+}
+
+// Ours among the programs for frames that arrive at a device; none if there is none.
+static Fd Installed(uint32_t device) {
+  uint32_t ids[kMostAtDevice];
+  union bpf_attr a = {};
+  a.query.target_fd = device;
+  a.query.attach_type = kIngress;
+  a.query.prog_ids = reinterpret_cast<uintptr_t>(ids);
+  a.query.prog_cnt = kMostAtDevice;
+  if (Bpf(BPF_PROG_QUERY, a) < 0) return Fd();
+  for (uint32_t i = 0; i < a.query.prog_cnt; i++) {
+    Fd program = BpfOpen(BPF_PROG_GET_FD_BY_ID, ids[i]);
+    struct bpf_prog_info about = {};
+    if (BpfDescribe(program, about) && strcmp(about.name, kName) == 0) return program;
+  }
+  return Fd();
+}
+
+bool BpfInstall(const Fd& program, uint32_t device) {
+  Fd before = Installed(device);
+  union bpf_attr a = {};
+  a.target_fd = device;
+  a.attach_bpf_fd = program.get();
+  a.attach_type = kIngress;
+  if (before.get() >= 0) {
+    a.attach_flags = BPF_F_REPLACE;
+    a.replace_bpf_fd = before.get();
+  }
+  return program.get() >= 0 && Bpf(BPF_PROG_ATTACH, a) == 0;
 }
 
 void BpfCode::add(int code, int dst, int src, int offset, int32_t imm) {
@@ -130,6 +178,7 @@ void BpfCode::toLink(uint32_t link) {
 Fd BpfCode::load(enum bpf_prog_type type, enum bpf_attach_type attach) const {
   union bpf_attr a = {};
   a.prog_type = type;
+  memcpy(a.prog_name, kName, sizeof kName);
   a.expected_attach_type = attach;
   a.insns = reinterpret_cast<uintptr_t>(code_.data());
   a.insn_cnt = code_.size();

@@ -18,10 +18,16 @@ Fd BpfArrayOfEach(size_t valueSize, uint32_t length);
 bool BpfPut(int table, const void* key, const void* value);
 void BpfRemove(int table, const void* key);
 
+// The kernel's program or table with this id, which another process may have made. `command`: BPF_PROG_GET_FD_BY_ID or BPF_MAP_GET_FD_BY_ID.
+Fd BpfOpen(int command, uint32_t id);
+bool BpfDescribe(const Fd& program, struct bpf_prog_info& about);
+
 // Runs the program at an interface until the result is closed: for frames that arrive after the programs of others, for those that leave before them.
 // Needs Linux 6.6.
 enum class Direction { kArriving, kLeaving };
 Fd BpfAttach(const Fd& program, uint32_t device, Direction direction);
+// The same for frames that arrive, as long as the interface exists. It takes the place of one that was installed before, and no frame is without one.
+bool BpfInstall(const Fd& program, uint32_t device);
 
 class BpfCode {
  public:

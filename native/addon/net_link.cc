@@ -337,7 +337,7 @@ class Batch {
 
   void exit(const Bag& op) {
     unsigned device = index(op, op.str("dev")), link = index(op, op.str("name"));
-    if (!AddExit(socket_, link, device)) Fail(EOPNOTSUPP, "rtnetlink", netns_, Describe(op), "no shortcuts");
+    if (!AddExit(link, device)) Fail(EOPNOTSUPP, "rtnetlink", netns_, Describe(op), "no shortcuts");
   }
 
   // The index of `dev`, remembered within the list while nothing renames links: long lists name one device.

@@ -105,13 +105,6 @@ void Detach(NlSocket& socket, uint32_t device) {
   Send(socket, none);
 }
 
-// The kernel's object of this kind with this id, which another process may have made.
-Fd Open(int command, uint32_t id) {
-  union bpf_attr a = {};
-  a.prog_id = id;  // the same place for tables
-  return Fd(Bpf(command, a));
-}
-
 // The table of the device's program: what was made outlives the process that made it.
 Fd TableOf(NlSocket& socket, uint32_t device) {
   tcmsg t = At(device, kArriving, 0);
@@ -128,18 +121,12 @@ Fd TableOf(NlSocket& socket, uint32_t device) {
   } catch (const NetError&) {
     return Fd();  // a container joins and leaves without
   }
-  Fd program = id == 0 ? Fd() : Open(BPF_PROG_GET_FD_BY_ID, id);
-  if (program.get() < 0) return Fd();
   uint32_t table = 0;
   struct bpf_prog_info about = {};
   about.nr_map_ids = 1;
   about.map_ids = reinterpret_cast<uintptr_t>(&table);
-  union bpf_attr a = {};
-  a.info.bpf_fd = program.get();
-  a.info.info_len = sizeof about;
-  a.info.info = reinterpret_cast<uintptr_t>(&about);
-  if (Bpf(BPF_OBJ_GET_INFO_BY_FD, a) < 0 || about.nr_map_ids != 1) return Fd();
-  return Open(BPF_MAP_GET_FD_BY_ID, table);
+  if (id == 0 || !BpfDescribe(BpfOpen(BPF_PROG_GET_FD_BY_ID, id), about) || about.nr_map_ids != 1) return Fd();
+  return BpfOpen(BPF_MAP_GET_FD_BY_ID, table);
 }
 
 bool Put(int table, const std::vector<uint8_t>& mac, uint32_t link) {
@@ -173,13 +160,17 @@ void RemoveShortcut(NlSocket& socket, uint32_t device, const std::vector<uint8_t
   BpfRemove(table.get(), &key);
 }
 
+// These two exist only on kernels that run programs without a filter of tc(8) around them, which is faster. Containers' interfaces keep the filter:
+// the other way makes the kernel wait for all processors when one goes.
 bool AddEntrance(NlSocket& socket, uint32_t device, uint32_t link) {
   Fd table = TableOf(socket, device);
-  return table.get() >= 0 && Attach(socket, link, Program(table.get()).get());
+  if (table.get() < 0 || !BpfInstall(Program(table.get()), link)) return false;
+  Detach(socket, link);  // earlier releases had a filter there
+  return true;
 }
 
-bool AddExit(NlSocket& socket, uint32_t link, uint32_t device) {
+bool AddExit(uint32_t link, uint32_t device) {
   BpfCode c;
   c.toLink(device);
-  return Attach(socket, link, c.load(BPF_PROG_TYPE_SCHED_CLS).get());
+  return BpfInstall(c.load(BPF_PROG_TYPE_SCHED_CLS), link);
 }

@@ -28,4 +28,4 @@ void RemoveShortcut(NlSocket& socket, uint32_t device, const std::vector<uint8_t
 // Frames that arrive by another link, past the device, go to the device's containers too. False if it has no shortcuts.
 bool AddEntrance(NlSocket& socket, uint32_t device, uint32_t link);
 // In the host's namespace: all that arrives by the link leaves by the device. False if the kernel does not allow it.
-bool AddExit(NlSocket& socket, uint32_t link, uint32_t device);
+bool AddExit(uint32_t link, uint32_t device);

@@ -176,6 +176,7 @@ if (mode === 'serve') {
   process.stdin.on('data', (d) => s.write(d))
 } else if (mode === 'stream') {
   const s = connect({ host: args[0]!, port: Number(args[1]) }, () => console.log('ready')).resume()
+  s.on('error', () => process.exit(0))
   const piece = Buffer.alloc(1 << 20)
   const more = (): unknown => s.write(piece, () => setImmediate(more))
   more()
