@@ -32,14 +32,18 @@ async function twoHosts(t: ExecutionContext) {
   const flood = async (count = CONNECTIONS): Promise<void> => {
     t.deepEqual((await lab.flood(client.netns, '10.0.1.11', 80, count)).answers, Array(count).fill('same'))
   }
-  /** Whether packets of a flood leave past the device. They alone come into the host by its link to the network. */
-  const goesPast = async (): Promise<boolean> => {
+  const receivesOfFlood = async (netns: string, link: string): Promise<boolean> => {
     const count = async (): Promise<number> =>
-      (await native.netLinks(here.netns)).find((l) => l.name === 'shoalin4097')?.rxPackets ?? 0
+      (await native.netLinks(netns)).find((l) => l.name === link)?.rxPackets ?? 0
     const before = await count()
     await flood()
     return (await count()) > before
   }
+  /** Whether packets of a flood leave past the device. They alone come into the host by its link to the network. */
+  const goesPast = (): Promise<boolean> => receivesOfFlood(here.netns, 'shoalin4097')
+  /** Waits until the daemon has decided about both directions, as frames that arrive past the device show. */
+  const looked = (): Promise<unknown> =>
+    until('frames arrive past the device', () => receivesOfFlood(`${here.runDir}/netns/ov-${OVERLAY}`, 'in0'))
   const becomes = (wanted: boolean): Promise<unknown> =>
     until(`frames ${wanted ? 'go' : 'do not go'} past the device`, async () => (await goesPast()) === wanted)
   const inside = async (netns: string, command: string): Promise<string> => {
@@ -50,7 +54,7 @@ async function twoHosts(t: ExecutionContext) {
   const foreign = (h: Host, chain: string, rule: string): Promise<unknown> =>
     native.netNft(h.netns, `table inet others {\nchain c {\n${chain}\n${rule}\n}\n}`)
   await becomes(true)
-  return { lab, here, there, client, flood, goesPast, becomes, inside, foreign }
+  return { lab, here, there, client, flood, goesPast, becomes, looked, inside, foreign }
 }
 
 run('cut into segments by the wire, their packets are right for a kernel that checks all of them', async (t) => {
@@ -73,16 +77,7 @@ run('cut into segments by the wire, their packets are right for a kernel that ch
 })
 
 run('they go by the device while others have a rule for leaving packets, and while no daemon runs', async (t) => {
-  const { here, client, goesPast, becomes, foreign, flood } = await twoHosts(t)
-  /** Waits until the daemon has looked at the firewall, as frames that arrive past the device show. */
-  const looked = (): Promise<unknown> =>
-    until('frames arrive past the device', async () => {
-      const count = async (): Promise<number> =>
-        (await native.netLinks(`${here.runDir}/netns/ov-${OVERLAY}`)).find((l) => l.name === 'in0')!.rxPackets
-      const before = await count()
-      await flood()
-      return (await count()) > before
-    })
+  const { here, client, goesPast, becomes, looked, foreign, flood } = await twoHosts(t)
   for (const chain of ['filter hook output', 'route hook output', 'filter hook postrouting']) {
     await foreign(here, `type ${chain} priority 0;`, 'udp dport 4789 counter')
     await becomes(false)
@@ -136,9 +131,10 @@ run('frames that do not fit the path are left to the kernel, which makes fragmen
 })
 
 run('an interface that knows no tunnels gets only packets with a checksum', async (t) => {
-  const { here, client, inside, goesPast } = await twoHosts(t)
+  const { here, client, inside, goesPast, looked } = await twoHosts(t)
   await here.kill()
   await inside(here.netns, 'ethtool -K eth0 tx-udp_tnl-segmentation off')
   await here.start({}, [client.id])
-  for (let i = 0; i < 5; i++) t.false(await goesPast())
+  await looked()
+  t.false(await goesPast())
 })
