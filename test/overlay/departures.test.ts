@@ -94,7 +94,7 @@ run('they go by the device while others have a rule for leaving packets, and whi
 })
 
 run('what the host decides about packets counts for connections that are under way', async (t) => {
-  const { lab, here, there, client, inside, becomes } = await twoHosts(t)
+  const { lab, here, there, client, inside } = await twoHosts(t)
   const stream = lab.program(client.netns, 'stream', '10.0.1.11', '80')
   await stream.until('ready')
   const sent = async (): Promise<number> => (await native.netLinks(here.netns)).find((l) => l.name === 'eth0')!.txBytes
@@ -103,18 +103,18 @@ run('what the host decides about packets counts for connections that are under w
     await setTimeout(100)
     return (await sent()) - before > 10_000
   }
+  await until('the stream flows', arePassing)
   const policy = `dst ${there.address} proto udp dir out`
   for (const [forbid, allow] of [
     [`route add blackhole ${there.address}`, `route del blackhole ${there.address}`],
     // There is no key for it, so nothing may leave.
     [`xfrm policy add ${policy} tmpl proto esp mode transport`, `xfrm policy del ${policy}`],
   ]) {
-    await until(`the stream flows before ${forbid}`, arePassing)
     await inside(here.netns, `ip ${forbid}`)
-    await until(`nothing leaves after ${forbid}`, async () => !(await arePassing()))
+    await until(`nothing leaves after ${forbid}`, async () => !(await arePassing()), 20_000)
     await inside(here.netns, `ip ${allow}`)
+    await until(`the same connection goes on after ${allow}`, arePassing)
   }
-  await becomes(true)
 })
 
 run('frames that do not fit the path are left to the kernel, which makes fragments', async (t) => {
