@@ -9,12 +9,10 @@
 #include <netinet/in.h>
 #include <string.h>
 
-#include <memory>
-
 #include "bpf.h"
+#include "net_held.h"
 #include "net_internal.h"
 #include "net_rtnl.h"
-#include "net_thread.h"
 #include "vxlan_packet.h"
 
 namespace {
@@ -119,22 +117,15 @@ class Arrivals {
 Napi::Value NetArrivals(const Napi::CallbackInfo& info) {
   std::string device = info[0].ToString(), address = info[1].ToString();
   uint16_t port = static_cast<uint32_t>(info[2].ToNumber());
-  auto arrivals = std::make_shared<Arrivals>();
-  auto ok = std::make_shared<bool>(false);
-  return RunOnThread(
-      info.Env(), [=] { *ok = arrivals->open(device, Ipv4(address), port); },
-      [=](Napi::Env env) -> Napi::Value {
-        if (!*ok) return env.Null();
-        auto held = std::make_shared<std::shared_ptr<Arrivals>>(arrivals);
-        Napi::Object calls = Napi::Object::New(env);
+  return OpenHeld<Arrivals>(
+      info.Env(), [=](Arrivals& a) { return a.open(device, Ipv4(address), port); },
+      [](auto add) {
         // Single entries take a microsecond, so they need no thread.
-        calls.Set("member", Napi::Function::New(env, [=](const Napi::CallbackInfo& i) {
-          if (*held) (*held)->member(Ipv4(i[0].ToString()), i[1].ToBoolean());
-        }));
-        calls.Set("way", Napi::Function::New(env, [=](const Napi::CallbackInfo& i) {
-          if (*held) (*held)->way(i[0].ToNumber(), i[1].ToString());
-        }));
-        calls.Set("close", Napi::Function::New(env, [=](const Napi::CallbackInfo&) { held->reset(); }));
-        return calls;
+        add("member", [](auto& a, const Napi::CallbackInfo& i) {
+          if (a) a->member(Ipv4(i[0].ToString()), i[1].ToBoolean());
+        });
+        add("way", [](auto& a, const Napi::CallbackInfo& i) {
+          if (a) a->way(i[0].ToNumber(), i[1].ToString());
+        });
       });
 }

@@ -17,9 +17,9 @@
 #include <mutex>
 
 #include "bpf.h"
+#include "net_held.h"
 #include "net_internal.h"
 #include "net_rtnl.h"
-#include "net_thread.h"
 
 extern "C" {
 #include "../runtime/json.h"
@@ -271,26 +271,18 @@ void SetAll(Connects& connects, uint32_t table, const std::string& text) {
 
 // netConnects() -> { use(netns, table), set(table, services as JSON), close() }, or null if the kernel cannot or may not do it.
 Napi::Value NetConnects(const Napi::CallbackInfo& info) {
-  auto connects = std::make_shared<Connects>();
-  auto ok = std::make_shared<bool>(false);
-  return RunOnThread(
-      info.Env(), [=] { *ok = connects->open(); },
-      [=](Napi::Env env) -> Napi::Value {
-        if (!*ok) return env.Null();
-        auto held = std::make_shared<std::shared_ptr<Connects>>(connects);
-        auto nothing = [](Napi::Env e) { return e.Undefined(); };
-        Napi::Object calls = Napi::Object::New(env);
-        calls.Set("use", Napi::Function::New(env, [=](const Napi::CallbackInfo& i) {
+  return OpenHeld<Connects>(
+      info.Env(), [](Connects& c) { return c.open(); },
+      [](auto add) {
+        add("use", [](auto& c, const Napi::CallbackInfo& i) {
           std::string netns = i[0].ToString();
           uint32_t table = i[1].ToNumber();
-          return RunOnThread(i.Env(), [c = *held, netns, table] { if (c) c->use(netns, table); }, nothing);
-        }));
-        calls.Set("set", Napi::Function::New(env, [=](const Napi::CallbackInfo& i) {
+          return RunOnThread(i.Env(), [c, netns, table] { if (c) c->use(netns, table); }, Nothing);
+        });
+        add("set", [](auto& c, const Napi::CallbackInfo& i) {
           uint32_t table = i[0].ToNumber();
           std::string services = i[1].ToString();
-          return RunOnThread(i.Env(), [c = *held, table, services] { if (c) SetAll(*c, table, services); }, nothing);
-        }));
-        calls.Set("close", Napi::Function::New(env, [=](const Napi::CallbackInfo&) { held->reset(); }));
-        return calls;
+          return RunOnThread(i.Env(), [c, table, services] { if (c) SetAll(*c, table, services); }, Nothing);
+        });
       });
 }

@@ -18,10 +18,8 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
-#include <memory>
-
+#include "net_held.h"
 #include "net_internal.h"
-#include "net_thread.h"
 #include "vxlan_packet.h"
 
 namespace {
@@ -264,18 +262,11 @@ void AddDeparture(BpfCode& c, uint32_t vni) {
 Napi::Value NetDepartures(const Napi::CallbackInfo& info) {
   std::string device = info[0].ToString(), address = info[1].ToString();
   uint16_t port = static_cast<uint32_t>(info[2].ToNumber());
-  auto departures = std::make_shared<Departures>();
-  auto ok = std::make_shared<bool>(false);
-  return RunOnThread(
-      info.Env(), [=] { *ok = departures->open(device, Ipv4(address), port); },
-      [=](Napi::Env env) -> Napi::Value {
-        if (!*ok) return env.Null();
-        auto held = std::make_shared<std::shared_ptr<Departures>>(departures);
-        Napi::Object calls = Napi::Object::New(env);
-        calls.Set("way", Napi::Function::New(env, [=](const Napi::CallbackInfo& i) {
-          if (*held) (*held)->way(i[0].ToNumber(), i[1].ToNumber());
-        }));
-        calls.Set("close", Napi::Function::New(env, [=](const Napi::CallbackInfo&) { held->reset(); }));
-        return calls;
+  return OpenHeld<Departures>(
+      info.Env(), [=](Departures& d) { return d.open(device, Ipv4(address), port); },
+      [](auto add) {
+        add("way", [](auto& d, const Napi::CallbackInfo& i) {
+          if (d) d->way(i[0].ToNumber(), i[1].ToNumber());
+        });
       });
 }

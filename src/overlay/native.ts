@@ -238,14 +238,14 @@ export interface NativeArrivals {
   member(address: string, isOne: boolean): void
   /** Frames with this VXLAN id go to the other end of the link. With "" they go the usual way. */
   way(vni: number, link: string): void
-  close(): void
+  close(): Promise<void>
 }
 
 /** Which frames are packed without the device, and where they go. */
 export interface NativeDepartures {
   /** Packets with this VXLAN id leave their network's namespace by the link with this index. With 0 none are made. */
   way(vni: number, link: number): void
-  close(): void
+  close(): Promise<void>
 }
 
 /** Where TCP connections to virtual addresses go. */
@@ -254,7 +254,7 @@ export interface NativeConnects {
   use(netns: string, table: number): Promise<void>
   /** `services`: JSON, a list of [virtual address, number of backends before, [backend, ...]]. */
   set(table: number, services: string): Promise<void>
-  close(): void
+  close(): Promise<void>
 }
 
 /** The errors of the addon, and of Node.js's own calls on files. */

@@ -13,7 +13,7 @@ const MACHINES = {
   'debian-13-6.12': { kernel: 'trixie', root: 'trixie' },
 } as const
 /** In the order in which they run: purge.sh compares with the fresh machine, systemd.sh begins without Shoal. Each script installs what it misses. */
-const CHECKS = ['docker', 'reboot', 'purge', 'systemd', 'firewall', 'apparmor'] as const
+const CHECKS = ['docker', 'reboot', 'purge', 'systemd', 'firewall', 'apparmor', 'shortcuts'] as const
 /** Of two machines in one swarm. */
 const PAIR_CHECKS = ['swarm', 'networks'] as const
 const PAIR = 'two machines'

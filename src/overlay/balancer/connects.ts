@@ -83,7 +83,7 @@ export class Connects {
     this.#soon?.cancel()
     this.#moving.clear()
     await this.#moved
-    ;(await this.#kernel)?.close()
+    await (await this.#kernel)?.close()
   }
 
   /** Tells the kernel which table each container uses that has joined or left networks. */

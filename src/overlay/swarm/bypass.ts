@@ -28,6 +28,12 @@ interface Programs {
   readonly led: Set<number>
 }
 
+function stopLeading({ arrivals, departures, led }: Programs, vni: number): void {
+  led.delete(vni)
+  arrivals?.way(vni, '')
+  departures?.way(vni, 0)
+}
+
 /**
  * A shorter way for TCP frames of plain cluster networks: directly between the host's interface and the network's
  * namespace. The host's firewall does not see their packets then. So in each direction this is only done while no rule
@@ -76,9 +82,7 @@ export class Bypass {
   drop(vnis: readonly number[]): void {
     for (const vni of vnis) {
       this.#sandboxes.delete(vni)
-      this.#programs?.led.delete(vni)
-      this.#programs?.arrivals?.way(vni, '')
-      this.#programs?.departures?.way(vni, 0)
+      if (this.#programs) stopLeading(this.#programs, vni)
     }
   }
 
@@ -97,9 +101,13 @@ export class Bypass {
 
   #close(): void {
     this.#closings++
-    this.#programs?.arrivals?.close()
-    this.#programs?.departures?.close()
+    const programs = this.#programs
     this.#programs = null
+    if (!programs) return
+    // This has its effect at once; closing takes the kernel a while.
+    for (const vni of programs.led) stopLeading(programs, vni)
+    void programs.arrivals?.close()
+    void programs.departures?.close()
   }
 
   #settle(): Promise<void> {

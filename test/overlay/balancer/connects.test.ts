@@ -33,7 +33,7 @@ function fakeKernel() {
         else services.delete(key)
       }
     },
-    close() {},
+    async close() {},
   }
   /** What a container's connections find. */
   const seenBy = (netns: string): Record<string, readonly string[]> =>

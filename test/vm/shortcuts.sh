@@ -1,0 +1,46 @@
+#!/bin/bash
+# The programs of eBPF on this kernel: two hosts in namespaces of the machine, and a large file between their containers.
+./install.sh || exit 1
+. ./checks.sh
+dir=$(mktemp -d); daemons=()
+on() { docker -H "unix://$dir/$1/socket" "${@:2}"; }
+within() { nsenter --net="/run/netns/host$1" "${@:2}"; }
+end() {
+  for n in 2 1; do on $n rm -f "box$n"; on $n swarm leave --force; done
+  kill "${daemons[@]}"; wait
+  for n in 1 2; do ip netns del "host$n"; done
+  rm -rf "$dir"
+} >/dev/null 2>&1
+trap end EXIT
+
+ip netns add host1; ip netns add host2
+ip link add eth0 netns host1 type veth peer eth0 netns host2
+for n in 1 2; do
+  within $n sh -c "ip link set lo up; ip addr add 10.97.0.$n/24 dev eth0; ip link set eth0 up"
+  mkdir "$dir/$n"; echo '{}' >"$dir/$n/daemon.json"
+  nsenter --net="/run/netns/host$n" shoald --data-root "$dir/$n/data" --exec-root "$dir/$n/run" --pidfile "$dir/$n/pid" \
+    --config-file "$dir/$n/daemon.json" --host "unix://$dir/$n/socket" >"$dir/$n/log" 2>&1 &
+  daemons+=($!)
+  eventually 300 on $n version >/dev/null 2>&1 || { cat "$dir/$n/log"; exit 1; }
+  docker save busybox | on $n load -q >/dev/null
+done
+on 1 swarm init --advertise-addr 10.97.0.1 >/dev/null
+on 2 swarm join --token "$(on 1 swarm join-token -q worker)" 10.97.0.1:2377 >/dev/null
+on 1 network create -d overlay --attachable both >/dev/null
+for n in 1 2; do on $n run -d --name "box$n" --network both "${serve[@]}" >/dev/null; done
+sum=$(on 1 exec box1 sh -c 'head -c 20000000 /dev/urandom | tee /www/large | md5sum')
+arrives() { [ "$(on 2 exec box2 sh -c 'timeout 120 wget -qO- http://box1/large | md5sum' 2>/dev/null)" = "$sum" ]; }
+eventually 120 arrives; is "a large file arrives whole on an overlay network" $? 0
+
+for network in "$dir"/*/run/network/netns/ov-*; do nsenter --net="$network" ip link set br0 down; done
+arrives; is "and past the bridges" $? 0
+
+# Only packets that were packed without the VXLAN device come into the host by its link to the network.
+packed() { within 1 awk '$1 ~ /^shoalin/ && $3 > 0 { found = 1 } END { exit !found }' /proc/net/dev; }
+if printf '6.6\n%s\n' "$(uname -r)" | sort -CV; then
+  both() { arrives && packed; }
+  eventually 120 both; is "and past the VXLAN device" $? 0
+else
+  packed; is "but by the VXLAN device, before Linux 6.6" $? 1
+fi
+exit $failed
