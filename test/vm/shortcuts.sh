@@ -14,14 +14,14 @@ end() {
 trap end EXIT
 
 ip netns add host1; ip netns add host2
-ip link add eth0 netns host1 type veth peer eth0 netns host2
+ip link add wire1 netns host1 type veth peer wire2 netns host2
 for n in 1 2; do
-  within $n sh -c "ip link set lo up; ip addr add 10.97.0.$n/24 dev eth0; ip link set eth0 up"
+  within $n sh -c "ip link set lo up; ip addr add 10.97.0.$n/24 dev wire$n; ip link set wire$n up"
   mkdir "$dir/$n"; echo '{}' >"$dir/$n/daemon.json"
   nsenter --net="/run/netns/host$n" shoald --data-root "$dir/$n/data" --exec-root "$dir/$n/run" --pidfile "$dir/$n/pid" \
-    --config-file "$dir/$n/daemon.json" --host "unix://$dir/$n/socket" >"$dir/$n/log" 2>&1 &
+    --config-file "$dir/$n/daemon.json" --host "unix://$dir/$n/socket" --cgroup-parent "/shortcuts/host$n" >"$dir/$n/log" 2>&1 &
   daemons+=($!)
-  eventually 300 on $n version >/dev/null 2>&1 || { cat "$dir/$n/log"; exit 1; }
+  eventually 120 on $n version >/dev/null 2>&1 || { cat "$dir/$n/log"; exit 1; }
   docker save busybox | on $n load -q >/dev/null
 done
 on 1 swarm init --advertise-addr 10.97.0.1 >/dev/null
