@@ -40,10 +40,10 @@ export interface TaskController {
    */
   prepare(signal: AbortSignal): Promise<void>
   /**
-   * Resolves when the container runs and, if it has a health check, is healthy. `runs` is called if it runs but is not
-   * healthy yet.
+   * Resolves with true when the container runs and, if it has a health check, is healthy; with false if it exited
+   * before that, and `wait` then returns its exit code. `runs` is called if it runs but is not healthy yet.
    */
-  start(signal: AbortSignal, runs: () => Promise<void>): Promise<void>
+  start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean>
   /** Resolves when the container has ended by itself. @throws `unhealthy` if its health check failed */
   wait(signal: AbortSignal): Promise<{ readonly exitCode: number; readonly message: string }>
   /** Sends the stop signal, and SIGKILL after the grace period. */

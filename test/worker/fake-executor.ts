@@ -82,9 +82,10 @@ export class FakeExecutor implements Executor {
         exclusively('start', async () => {
           await script.start?.(signal, runs)
           const c = host.containers.get(task.id)!
-          if (c.state !== 'created') return
+          if (c.state !== 'created') return c.state === 'running'
           c.state = 'running'
           c.starts++
+          return true
         }),
       wait: (signal) =>
         exclusively('wait', async () => {

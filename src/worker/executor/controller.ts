@@ -142,7 +142,7 @@ export class ContainerController implements TaskController {
     }
   }
 
-  async start(signal: AbortSignal, runs: () => Promise<void>): Promise<void> {
+  async start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean> {
     const c = this.#must()
     const events = new AbortController()
     const stop = (): void => events.abort()
@@ -153,17 +153,18 @@ export class ContainerController implements TaskController {
       await this.engine.containers.start(c.id).catch((e: unknown) => {
         if (!isKind(e, 'notModified')) throw e
       })
+      const isRunning = (): boolean => ['running', 'paused'].includes(this.#must().state.status)
       const settled = (): boolean => {
-        const s = this.#must().state
-        if (s.status !== 'running' && s.status !== 'paused') return true
-        const health = s.health?.status ?? 'none'
+        if (!isRunning()) return true
+        const health = this.#must().state.health?.status ?? 'none'
         if (health === 'unhealthy') throw unhealthy()
         return health !== 'starting'
       }
-      if (settled()) return
+      if (settled()) return isRunning()
       await runs()
-      for await (const e of changes) if (e.type === 'container' && e.actorId === c.id && settled()) return
+      for await (const e of changes) if (e.type === 'container' && e.actorId === c.id && settled()) return isRunning()
       signal.throwIfAborted()
+      throw new ShoalError('unavailable', 'eventsEnded', 'the event stream ended before the container was healthy')
     } finally {
       signal.removeEventListener('abort', stop)
       events.abort()

@@ -190,8 +190,13 @@ export class TaskRunner {
       await this.#reach(TaskState.TASK_STARTING, await this.#look())
       this.#tell()
     }
-    if (await this.#call((c, signal) => c.start(signal, runs)))
-      await this.#reach(TaskState.TASK_RUNNING, await this.#look())
+    let isRunning = false
+    const isDone = await this.#call(async (c, signal) => {
+      isRunning = await c.start(signal, runs)
+      // Never reported as running: a start-first update would stop the old task for it.
+      if (!isRunning) await this.#ended(await c.wait(signal))
+    })
+    if (isDone && isRunning) await this.#reach(TaskState.TASK_RUNNING, await this.#look())
   }
 
   /** Handles the end of a container that ended by itself. */

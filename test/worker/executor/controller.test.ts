@@ -51,3 +51,26 @@ test('a registry that refuses is no matter while the image is here; else the tas
   t.deepEqual(await pulledFor('web:1', { refusal }), ['web:1'])
   await t.throwsAsync(pulledFor('web:1', { isHere: false, refusal }), { message: refusal })
 })
+
+test('start tells a container that became healthy from one that exited first', async (t) => {
+  const started = (next: { status: string; health: { status: string } }): Promise<boolean> => {
+    const container = {
+      id: 'c1',
+      config: { Labels: { 'com.docker.swarm.task.id': 't1' } },
+      state: { status: 'running', health: { status: 'starting' } },
+    }
+    const engine = {
+      containers: { list: () => [container], get: () => container, start: async () => {} },
+      events: {
+        async *subscribe() {
+          container.state = next
+          yield { type: 'container', actorId: 'c1' }
+        },
+      },
+    }
+    const controller = new ContainerController(Task.create({ id: 't1' }), { engine } as unknown as ControllerModules)
+    return controller.start(new AbortController().signal, async () => {})
+  }
+  t.true(await started({ status: 'running', health: { status: 'healthy' } }))
+  t.false(await started({ status: 'exited', health: { status: 'starting' } }))
+})

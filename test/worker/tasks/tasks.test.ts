@@ -78,6 +78,16 @@ test("a container that ends with another code makes the task failed, with docker
   t.is(last('t1')!.container!.exitCode, 3)
 })
 
+test('a container that exits before it is healthy is never reported as running', async (t) => {
+  const { set, executor, states, last } = await setup(t)
+  executor.scripts.set('typo', { start: async () => executor.host.exit('t1', 1) })
+  executor.scripts.set('short', { start: async () => executor.host.exit('t2', 0) })
+  await set.apply(full(task('t1', { image: 'typo' }), task('t2', { image: 'short' })))
+  await until('both ended', () => states('t1').includes(S.TASK_FAILED) && states('t2').includes(S.TASK_COMPLETE))
+  t.false([...states('t1'), ...states('t2')].includes(S.TASK_RUNNING))
+  t.is(last('t1')!.err, 'task: non-zero exit (1)')
+})
+
 test('a task that cannot be prepared is rejected, one that cannot be started has failed', async (t) => {
   const { set, executor, states, last } = await setup(t)
   executor.scripts.set('none', {
