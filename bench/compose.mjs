@@ -40,7 +40,7 @@ await withEngines(
       const begun = performance.now()
       const r = spawnSync(lane.command, ['compose', '-f', lane.file, ...args], {
         encoding: 'utf8',
-        env: { ...env, SHOAL_HOST: '', DOCKER_HOST: `unix://${lane.socket}`, XDG_CACHE_HOME: directory },
+        env: { ...env, SHOAL_HOST: '', DOCKER_HOST: `unix://${lane.socket}` },
         timeout: 300_000,
       })
       if (r.status !== 0)

@@ -5,7 +5,6 @@
 #   shoal-relay                 musl: published ports that rules cannot lead
 #   shoal-resolver              musl: containers' name servers
 #   shoal-compress              musl, zlib: what a log's rotation left
-#   shoal-again                 musl: a command that has nothing new to say
 #   shoal-layer                 libarchive
 #   shoal-tls                   openssl: to a log server that speaks TLS
 #   shoal-seccomp               libseccomp
@@ -58,7 +57,7 @@ SYSTEMD_C := runtime/dbus.c runtime/systemd.c runtime/delegate.c runtime/userns.
 TABLES    := $(OUT)/gen/syscall-tables.c
 SCMP_H    := $(shell pkg-config --variable=includedir libseccomp 2>/dev/null || echo /usr/include)/seccomp-syscalls.h
 
-PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-relay shoal-resolver shoal-compress shoal-again shoal-layer shoal-tls shoal-seccomp shoal.node)
+PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-relay shoal-resolver shoal-compress shoal-layer shoal-tls shoal-seccomp shoal.node)
 TOOLS     := $(addprefix $(OUT)/,kill-at old-kernel cgroup-values)
 all: $(PRODUCTS) $(if $(SYSROOT),,$(TOOLS))
 
@@ -102,8 +101,7 @@ $(OUT)/cgroup-values: $(OBJ)/musl/tables.o $(LIB_C:%.c=$(OBJ)/musl/%.o) $(OBJ)/m
 # zlib was compiled for glibc; of that, deflate needs no more than memcpy and malloc.
 $(OUT)/shoal-shim: $(OBJ)/musl/tables.o $(LIB_C:%.c=$(OBJ)/musl/%.o) $(SHIM_C:%.c=$(OBJ)/musl/%.o) $(LIBZ)
 $(OUT)/shoal-compress: $(OBJ)/musl/compress/main.o $(OBJ)/musl/runtime/base.o $(OBJ)/musl/runtime/errors.o $(LIBZ)
-$(OUT)/shoal-again: $(OBJ)/musl/again/main.o $(OBJ)/musl/runtime/base.o $(OBJ)/musl/runtime/errors.o
-$(addprefix $(OUT)/,shoal-init shoal-httpd shoal-relay shoal-resolver shoal-runtime shoal-shim shoal-compress shoal-again cgroup-values):
+$(addprefix $(OUT)/,shoal-init shoal-httpd shoal-relay shoal-resolver shoal-runtime shoal-shim shoal-compress cgroup-values):
 	$(MUSL) -s -o $@ $^
 
 # It is started once a layer. Debian's libarchive.so would bring libxml2 and ICU along: 10 ms of relocations that tars never need.

@@ -22,7 +22,6 @@ import { runtime } from './runtime.mjs'
 const NATIVE = [
   'lib',
   'shoal.node',
-  'shoal-again',
   'shoal-compress',
   'shoal-httpd',
   'shoal-init',

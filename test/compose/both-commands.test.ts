@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { skip } from '../support/skip.js'
 import { until } from '../support/until.js'
+import { composeState } from './compose-state.js'
 import { ctrlC } from './ctrl-c.js'
 import { jobs } from './jobs.js'
 import { Turns, whyNoHost } from './turns.js'
-import { unchanged } from './unchanged.js'
 import { upFlags } from './up-flags.js'
 import { waitingVerbs } from './waiting-verbs.js'
 
@@ -237,4 +237,4 @@ onHost('Ctrl-C at a terminal ends containers in order, twice kills them, and rea
   ctrlC(t, h),
 )
 
-onHost('an up with nothing to do is answered without Node, and every change is seen', (t) => unchanged(t, h))
+onHost('the state of a project changes with its containers and images, and only then', (t) => composeState(t, h))

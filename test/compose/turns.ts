@@ -57,7 +57,7 @@ export class Turns {
   }
 
   #options(more: Variables = {}): { cwd: string; env: NodeJS.ProcessEnv } {
-    const own = { SHOAL_HOST: '', DOCKER_HOST: `unix://${this.socket}`, XDG_CACHE_HOME: this.directory, TOKEN: 'hush' }
+    const own = { SHOAL_HOST: '', DOCKER_HOST: `unix://${this.socket}`, TOKEN: 'hush' }
     return { cwd: this.directory, env: { ...process.env, ...own, ...more } }
   }
 

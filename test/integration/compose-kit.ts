@@ -39,7 +39,6 @@ export class ComposeFolder {
         ...process.env,
         SHOAL_HOST: '',
         DOCKER_HOST: `unix://${this.host.socket}`,
-        XDG_CACHE_HOME: this.path,
         ...this.env,
       },
       stdio: ['ignore', 'pipe', 'pipe'],

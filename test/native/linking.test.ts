@@ -27,7 +27,7 @@ test('versions are compared by their parts', (t) => {
 })
 
 test('there is every product', (t) => {
-  for (const name of ['again', 'compress', 'init', 'layer', 'relay', 'resolver', 'runtime', 'seccomp', 'shim', 'tls'])
+  for (const name of ['compress', 'init', 'layer', 'relay', 'resolver', 'runtime', 'seccomp', 'shim', 'tls'])
     t.true(products.includes(`shoal-${name}`), name)
   t.true(products.includes('shoal.node'))
 })

@@ -2,7 +2,6 @@ import { Option } from 'commander'
 import {
   configHash,
   containerName,
-  type Existing,
   type Plan,
   type PlanOptions,
   type Project,
@@ -115,12 +114,10 @@ export interface Up {
   readonly project: Project
   /** The ids of the services' containers, by their names. */
   readonly ids: ReadonlyMap<string, string>
-  /** Makes the plan again, for what exists by then. */
-  readonly plan: (existing: Existing) => Plan
 }
 
 /** Shows the containers that are running already and need no change. */
-export function tellRunning(plan: Plan, progress: Progress): void {
+function tellRunning(plan: Plan, progress: Progress): void {
   const running = plan.kept.filter((c) => c.State === 'running')
   progress.tellAll(
     running.map((c) => `Container ${containerName(c)}`),
@@ -163,17 +160,15 @@ export async function bringUp(
     ignoresOrphans: isSet('COMPOSE_IGNORE_ORPHANS'),
     ...(o.untouched ? { untouched: o.untouched } : {}),
   }
-  const planOf: Up['plan'] = (found) => planUp(project, found, options)
-  const plan = planOf({ ...existing, images: idsOf(images) })
+  const plan = planUp(project, { ...existing, images: idsOf(images) }, options)
   for (const w of plan.warnings) context.warn(w)
   tellRunning(plan, o.progress)
   if (isDry) {
     for (const s of plan.steps) context.cli.out(`DRY-RUN MODE -  ${stepText(s)}\n`)
-    return { project, ids: new Map(), plan: planOf }
+    return { project, ids: new Map() }
   }
   o.prepare?.(project, plan)
-  if (plan.steps.length === 0)
-    return { project, ids: new Map(plan.kept.map((c) => [containerName(c), c.Id])), plan: planOf }
+  if (plan.steps.length === 0) return { project, ids: new Map(plan.kept.map((c) => [containerName(c), c.Id])) }
   const { runPlan } = await import('./run-plan.js')
   const ids = await runPlan(
     {
@@ -191,5 +186,5 @@ export async function bringUp(
     },
     plan,
   )
-  return { project, ids, plan: planOf }
+  return { project, ids }
 }

@@ -1,4 +1,4 @@
-import { type BigIntStats, readFileSync, statSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { ShoalError } from '../../common/errors.js'
 import {
@@ -48,18 +48,6 @@ function reading<T>(read: () => T): T {
 
 let input: Buffer | null = null
 
-/**
- * The files that influence the result, with their state before they were read; null if there was none. See again.ts.
- */
-export const seen = new Map<string, BigIntStats | null>()
-
-/** Returns the present state of a file, and adds it to `seen` the first time. */
-export function glance(path: string): BigIntStats | null {
-  const stats = statSync(path, { bigint: true, throwIfNoEntry: false }) ?? null
-  if (!seen.has(path)) seen.set(path, stats)
-  return stats
-}
-
 /** The files of this host. "-" is standard input. */
 export const disk: Files = {
   home: homedir(),
@@ -67,14 +55,12 @@ export const disk: Files = {
     if (path === '-') {
       // Standard input can only be read once.
       input ??= readFileSync(0)
-      seen.set(path, null)
       return input
     }
     try {
       // A file of more than 16 MiB is refused for its length alone, so its content is not read.
-      const stats = glance(path)
-      if (!stats) return null
-      return stats.size > 16 * 1024 * 1024 ? new Uint8Array(Math.min(Number(stats.size), 2 ** 31)) : readFileSync(path)
+      const { size } = statSync(path)
+      return size > 16 * 1024 * 1024 ? new Uint8Array(Math.min(size, 2 ** 31)) : readFileSync(path)
     } catch (e) {
       const { code } = e as NodeJS.ErrnoException
       if (code === 'ENOENT' || code === 'ENOTDIR' || code === 'EISDIR') return null
@@ -97,12 +83,7 @@ export class Context {
     readonly flags: () => ProjectFlags,
   ) {}
 
-  hasWarned = false
-
-  warn = (text: string): void => {
-    this.hasWarned = true
-    this.cli.err(`WARNING: ${text}\n`)
-  }
+  warn = (text: string): void => this.cli.err(`WARNING: ${text}\n`)
 
   api(): Promise<Api> {
     return this.cli.api()

@@ -1,8 +1,7 @@
-import type { Plan, Project } from '../../compose/index.js'
+import type { Project } from '../../compose/index.js'
 import { type Command, collect, Exit, whole } from '../command.js'
-import { noteUnchanged } from './again.js'
 import type { AttachFlags } from './attached.js'
-import { bringUp, type CreateFlags, createFlags, negativeFlag, style, tellRunning } from './bring-up.js'
+import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
 import { type Condition, States } from './states.js'
@@ -48,18 +47,6 @@ export function registerUp(parent: Command, context: Context): void {
     .action((services: string[], f: UpFlags) => up(context, services, f))
 }
 
-/** The output of an `up` that finds nothing to do. */
-function running(context: Context, plan: Plan): string {
-  let said = ''
-  const err = (text: string): void => {
-    said += text
-  }
-  const progress = new Progress({ ...context.cli, err }, style(context))
-  tellRunning(plan, progress)
-  progress.close()
-  return said
-}
-
 /**
  * The condition that --wait sets for a service. If others wait for its completion it must have completed, otherwise it
  * must run.
@@ -88,12 +75,8 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
     return (await import('./attached.js')).attached(context, api, services, f, progress)
   let waiting: States | null = null
   try {
-    const { project, ids, plan } = await bringUp(context, api, services, f, { progress })
-    if (!f.wait) {
-      if (!f.build && !f.dryRun && !context.flags().dryRun && f.pull !== 'always' && f.pull !== 'build')
-        await noteUnchanged(context, api, project, plan, (next) => running(context, next))
-      return
-    }
+    const { project, ids } = await bringUp(context, api, services, f, { progress })
+    if (!f.wait) return
     const states = new States(api, project.name)
     waiting = states
     const signal = f.waitTimeout ? AbortSignal.timeout(f.waitTimeout * 1000) : undefined
