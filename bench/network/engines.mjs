@@ -99,7 +99,7 @@ async function service(e) {
   const client = netnsOf(e.other, 'ov-client')
   idle(e.other, e, 'ov-bare', 'ov')
   const bare = netnsOf(e.other, 'ov-bare')
-  // An address that no service has: connections to those begin at the task.
+  // An address that no service has.
   const free = network.replace(/\d+\/\d+$/, '251')
   const rule = `table ip bare { chain out { type nat hook output priority -100; ip daddr ${free} dnat to ${task}; }; }`
   for (const text of ['flush ruleset', rule]) execFileSync('nsenter', [`--net=${bare}`, 'nft', text])
@@ -133,7 +133,7 @@ export async function paths(pairs) {
     const figures = await withBareHosts(STREAM_MS, (bare) => inTurn(pairs, { ...measures, ...bare }))
     list(figures, 'Gbit/s')
     compare(figures, 'overlay / VXLAN by hand', ['overlay', 'VXLAN by hand'], 1)
-    compare(figures, 'overlay / host to host', ['overlay', 'host to host'], 0.9)
+    compare(figures, 'overlay / host to host', ['overlay', 'host to host'])
     // An engine's rules cost the host's own packets something too, and that flatters the ratio above.
     compare(figures, "host to host / dockerd's", ['host to host', "dockerd's host to host"])
     compare(figures, 'only routed / host to host, bare', ['their containers, only routed', 'bare host to host'])

@@ -13,21 +13,12 @@ int Bpf(int command, union bpf_attr& a);  // bpf(2)
 
 // A table whose memory grows with what is in it.
 Fd BpfTable(size_t keySize, size_t valueSize, uint32_t most);
-// An array of which each processor has its own, so that programs need no lock for it.
-Fd BpfArrayOfEach(size_t valueSize, uint32_t length);
 bool BpfPut(int table, const void* key, const void* value);
 void BpfRemove(int table, const void* key);
 
 // The kernel's program or table with this id, which another process may have made. `command`: BPF_PROG_GET_FD_BY_ID or BPF_MAP_GET_FD_BY_ID.
 Fd BpfOpen(int command, uint32_t id);
 bool BpfDescribe(const Fd& program, struct bpf_prog_info& about);
-
-// Runs the program at an interface until the result is closed: for frames that arrive after the programs of others, for those that leave before them.
-// Needs Linux 6.6.
-enum class Direction { kArriving, kLeaving };
-Fd BpfAttach(const Fd& program, uint32_t device, Direction direction);
-// The same for frames that arrive, as long as the interface exists. It takes the place of one that was installed before, and no frame is without one.
-bool BpfInstall(const Fd& program, uint32_t device);
 
 class BpfCode {
  public:
@@ -36,19 +27,10 @@ class BpfCode {
 
   void copy(int to, int from) { add(BPF_ALU64 | BPF_MOV | BPF_X, to, from); }
   void set(int to, int32_t value) { add(BPF_ALU64 | BPF_MOV | BPF_K, to, 0, 0, value); }
-  void set32(int to, int32_t value) { add(BPF_ALU | BPF_MOV | BPF_K, to, 0, 0, value); }  // the upper half is 0
-  void set64(int to, uint64_t value);
   void plus(int to, int32_t value) { add(BPF_ALU64 | BPF_ADD | BPF_K, to, 0, 0, value); }
-  void plusBy(int to, int other) { add(BPF_ALU64 | BPF_ADD | BPF_X, to, other); }
-  void shiftRight(int to, int32_t bits) { add(BPF_ALU64 | BPF_RSH | BPF_K, to, 0, 0, bits); }
-  void flip(int to, int32_t bits) { add(BPF_ALU64 | BPF_XOR | BPF_K, to, 0, 0, bits); }
-  void toNetwork16(int to) { add(BPF_ALU | BPF_END | BPF_TO_BE, to, 0, 0, 16); }  // htons(3)
-  void mask(int to, int32_t bits) { add(BPF_ALU64 | BPF_AND | BPF_K, to, 0, 0, bits); }
-  void rest(int to, int by) { add(BPF_ALU | BPF_MOD | BPF_X, to, by); }  // of 32 bits
   // `size`: BPF_B, BPF_H, BPF_W or BPF_DW. `at`: where a register points, and how far from there.
   void load(int size, int to, int at, int offset) { add(BPF_LDX | BPF_MEM | size, to, at, offset); }
   void store(int size, int at, int offset, int from) { add(BPF_STX | BPF_MEM | size, at, from, offset); }
-  void put(int size, int at, int offset, int32_t value) { add(BPF_ST | BPF_MEM | size, at, 0, offset, value); }
   void table(int to, int fd);
   void call(int helper) { add(BPF_JMP | BPF_CALL, 0, 0, 0, helper); }
   void exit(int32_t result);
@@ -66,10 +48,6 @@ class BpfCode {
   void atInterface() { copy(BPF_REG_6, BPF_REG_1); }
   // r7 points to the frame, of which so many bytes can be read, or the program goes on at `shorter`.
   void frame(int bytes, Place& shorter);
-  // Goes on at `other` unless the frame has this value there.
-  void expect(int size, int at, uint32_t value, Place& other);
-  // Writes so many bytes over the beginning of the frame, from where the register points and how far from there.
-  void overwrite(int from, int offset, int bytes);
   // Ends it: the frame arrives at the other end of the link whose index is in this register.
   void toPeer(int link);
   // Ends it: the frame leaves by the link with this index.

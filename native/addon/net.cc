@@ -22,9 +22,6 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netNftWatch", NetNftWatch);
   add("netConntrackDelete", NetConntrackDelete);
   add("netRelay", NetRelay);
-  add("netArrivals", NetArrivals);
-  add("netDepartures", NetDepartures);
-  add("netConnects", NetConnects);
   add("localListen", LocalListen);
   add("localTell", LocalTell);
 }

@@ -18,9 +18,6 @@ Napi::Value NetBatch(const Napi::CallbackInfo& info);
 Napi::Value NetNftWatch(const Napi::CallbackInfo& info);
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info);
 Napi::Value NetRelay(const Napi::CallbackInfo& info);
-Napi::Value NetArrivals(const Napi::CallbackInfo& info);
-Napi::Value NetDepartures(const Napi::CallbackInfo& info);
-Napi::Value NetConnects(const Napi::CallbackInfo& info);
 Napi::Value LocalListen(const Napi::CallbackInfo& info);
 Napi::Value LocalTell(const Napi::CallbackInfo& info);
 

@@ -57,8 +57,6 @@ class Batch {
     else if (kind == "fdbReplace" || kind == "fdbDel") forwarding(op, kind == "fdbReplace");
     else if (kind == "shortcuts") shortcuts(op);
     else if (kind == "shortcutAdd" || kind == "shortcutDel") shortcut(op, kind == "shortcutAdd");
-    else if (kind == "shortcutFrom") entrance(op);
-    else if (kind == "shortcutTo") exit(op);
     else Fail(EINVAL, "rtnetlink", netns_, kind, "no such operation");
   }
 
@@ -320,24 +318,14 @@ class Batch {
         links->second[i].copy(r.ifr_name, sizeof r.ifr_name - 1);
         if (ioctl(asks.get(), SIOCGIFINDEX, &r) == 0) all.push_back({ParseMac(macs->second[i]), static_cast<uint32_t>(r.ifr_ifindex)});
       }
-    MakeShortcuts(socket_, {device, static_cast<uint32_t>(op.num("vni"))}, ParseMac(op.str("own")), all);
+    MakeShortcuts(socket_, device, ParseMac(op.str("own")), all);
   }
 
   void shortcut(const Bag& op, bool add) {
     unsigned device = index(op, op.str("dev"));
     unsigned link = add && device != 0 ? index(op, op.str("name")) : 0;
-    if (link != 0) AddShortcut(socket_, {device, static_cast<uint32_t>(op.num("vni"))}, {ParseMac(op.str("mac")), link});
+    if (link != 0) AddShortcut(socket_, device, {ParseMac(op.str("mac")), link});
     else if (!add && device != 0) RemoveShortcut(socket_, device, ParseMac(op.str("mac")));
-  }
-
-  void entrance(const Bag& op) {
-    unsigned device = index(op, op.str("dev")), link = index(op, op.str("name"));
-    if (!AddEntrance(socket_, device, link)) Fail(EOPNOTSUPP, "rtnetlink", netns_, Describe(op), "no shortcuts");
-  }
-
-  void exit(const Bag& op) {
-    unsigned device = index(op, op.str("dev")), link = index(op, op.str("name"));
-    if (!AddExit(link, device)) Fail(EOPNOTSUPP, "rtnetlink", netns_, Describe(op), "no shortcuts");
   }
 
   // The index of `dev`, remembered within the list while nothing renames links: long lists name one device.

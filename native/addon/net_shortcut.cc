@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "bpf.h"
-#include "net_departures.h"
 
 namespace {
 
@@ -26,7 +25,7 @@ struct Key {
 };
 
 // `away`: the device for frames to receivers that are not in the table; without one the bridge decides about them.
-Fd Program(int table, const ShortcutDevice* away = nullptr) {
+Fd Program(int table, uint32_t away = 0) {
   constexpr int kKey = -8;
   BpfCode c;
   BpfCode::Place bridge, elsewhere;
@@ -47,10 +46,7 @@ Fd Program(int table, const ShortcutDevice* away = nullptr) {
   c.call(BPF_FUNC_skb_change_type);
   c.toPeer(BPF_REG_7);
   c.here(elsewhere);
-  if (away) {
-    AddDeparture(c, away->vni);
-    c.toLink(away->link);
-  }
+  if (away) c.toLink(away);
   c.here(bridge);
   c.exit(TC_ACT_UNSPEC);
   return c.load(BPF_PROG_TYPE_SCHED_CLS);
@@ -136,21 +132,21 @@ bool Put(int table, const std::vector<uint8_t>& mac, uint32_t link) {
 
 }  // namespace
 
-void MakeShortcuts(NlSocket& socket, const ShortcutDevice& device, const std::vector<uint8_t>& own, const std::vector<ShortcutPort>& ports) {
+void MakeShortcuts(NlSocket& socket, uint32_t device, const std::vector<uint8_t>& own, const std::vector<ShortcutPort>& ports) {
   Fd table = BpfTable(sizeof(Key), sizeof(uint32_t), kMostPorts);
   bool ok = table.get() >= 0 && Put(table.get(), own, kBridge);
   for (const ShortcutPort& p : ports) ok = ok && Put(table.get(), p.mac, p.link);
-  if (ok) ok = Attach(socket, device.link, Program(table.get()).get());
+  if (ok) ok = Attach(socket, device, Program(table.get()).get());
   // What was there before may lead to a container that has gone.
-  if (!ok) Detach(socket, device.link);
-  Fd leaving = ok && !ports.empty() ? Program(table.get(), &device) : Fd();
+  if (!ok) Detach(socket, device);
+  Fd leaving = ok && !ports.empty() ? Program(table.get(), device) : Fd();
   for (const ShortcutPort& p : ports)
     if (!Attach(socket, p.link, leaving.get())) Detach(socket, p.link);
 }
 
-void AddShortcut(NlSocket& socket, const ShortcutDevice& device, const ShortcutPort& port) {
-  Fd table = TableOf(socket, device.link);
-  if (table.get() >= 0 && Put(table.get(), port.mac, port.link)) Attach(socket, port.link, Program(table.get(), &device).get());
+void AddShortcut(NlSocket& socket, uint32_t device, const ShortcutPort& port) {
+  Fd table = TableOf(socket, device);
+  if (table.get() >= 0 && Put(table.get(), port.mac, port.link)) Attach(socket, port.link, Program(table.get(), device).get());
 }
 
 void RemoveShortcut(NlSocket& socket, uint32_t device, const std::vector<uint8_t>& mac) {
@@ -158,19 +154,4 @@ void RemoveShortcut(NlSocket& socket, uint32_t device, const std::vector<uint8_t
   if (table.get() < 0) return;
   Key key(mac);
   BpfRemove(table.get(), &key);
-}
-
-// These two exist only on kernels that run programs without a filter of tc(8) around them, which is faster. Containers' interfaces keep the filter:
-// the other way makes the kernel wait for all processors when one goes.
-bool AddEntrance(NlSocket& socket, uint32_t device, uint32_t link) {
-  Fd table = TableOf(socket, device);
-  if (table.get() < 0 || !BpfInstall(Program(table.get()), link)) return false;
-  Detach(socket, link);  // earlier releases had a filter there
-  return true;
-}
-
-bool AddExit(uint32_t link, uint32_t device) {
-  BpfCode c;
-  c.toLink(device);
-  return BpfInstall(c.load(BPF_PROG_TYPE_SCHED_CLS), link);
 }

@@ -89,7 +89,6 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
   | {
       readonly op: 'shortcuts'
       readonly dev: string
-      readonly vni: number
       readonly own: string
       readonly macs: readonly string[]
       readonly links: readonly string[]
@@ -98,15 +97,10 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
   | {
       readonly op: 'shortcutAdd'
       readonly dev: string
-      readonly vni: number
       readonly mac: string
       readonly name: string
     }
   | { readonly op: 'shortcutDel'; readonly dev: string; readonly mac: string }
-  /** Frames that arrive by the link `name` go to the containers of `dev`'s shortcuts. Fails if it has none. */
-  | { readonly op: 'shortcutFrom'; readonly dev: string; readonly name: string }
-  /** Frames that arrive by the link `name` leave by `dev` as they are. Fails if the kernel does not allow it. */
-  | { readonly op: 'shortcutTo'; readonly dev: string; readonly name: string }
 )
 
 /** A network interface, as the kernel lists it. */
@@ -205,22 +199,6 @@ export interface NetNative {
     args: readonly string[],
     descriptors: readonly number[],
   ): Promise<{ readonly pid: number; readonly leash: number }>
-  /**
-   * Takes TCP frames of cluster networks out of the VXLAN packets that arrive at this interface for the address and
-   * port. Null if the kernel does not allow it. It ends with `close` or this process.
-   */
-  netArrivals(device: string, address: string, port: number): Promise<NativeArrivals | null>
-  /**
-   * Notes the headers of the VXLAN packets that leave by this interface from the address to the port, so that the next
-   * TCP frames of their connections can be packed without the VXLAN device. Null if the kernel does not allow it, or
-   * the interface knows no tunnels. It ends with `close` or this process.
-   */
-  netDepartures(device: string, address: string, port: number): Promise<NativeDepartures | null>
-  /**
-   * Has the kernel exchange virtual addresses when TCP connections begin; null if it does not allow that. It ends with
-   * `close` or this process.
-   */
-  netConnects(): Promise<NativeConnects | null>
   /** Opens a socket that listens at a path, for root only. The caller has to close it. */
   localListen(path: string): Promise<number>
   /**
@@ -230,31 +208,6 @@ export interface NetNative {
   localTell(path: string, text: string, descriptors: readonly number[]): Promise<string>
   /** Resolves when the process has ended. `startTicks`: 0 if it does not matter when the process was started. */
   pidfdWait(pid: number, startTicks: 0): Promise<void>
-}
-
-/** Which frames are taken, and where they go. */
-export interface NativeArrivals {
-  /** Whether packets from this IPv4 address count. */
-  member(address: string, isOne: boolean): void
-  /** Frames with this VXLAN id go to the other end of the link. With "" they go the usual way. */
-  way(vni: number, link: string): void
-  close(): Promise<void>
-}
-
-/** Which frames are packed without the device, and where they go. */
-export interface NativeDepartures {
-  /** Packets with this VXLAN id leave their network's namespace by the link with this index. With 0 none are made. */
-  way(vni: number, link: number): void
-  close(): Promise<void>
-}
-
-/** Where TCP connections to virtual addresses go. */
-export interface NativeConnects {
-  /** From now on sockets of this namespace know the services of that table. With 0 they know none. */
-  use(netns: string, table: number): Promise<void>
-  /** `services`: JSON, a list of [virtual address, number of backends before, [backend, ...]]. */
-  set(table: number, services: string): Promise<void>
-  close(): Promise<void>
 }
 
 /** The errors of the addon, and of Node.js's own calls on files. */

@@ -59,7 +59,6 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     firewall,
     tables: [firewall.writer, mesh.host],
     foreign: new ForeignFirewalls(ctx),
-    bypass: cluster.bypass,
     passes: () => ({ bridges: firewall.bridges, relayed: firewall.relayed, ...mesh.senders }),
     lookAround: () => local.lookAround(),
   })

@@ -1,5 +1,6 @@
 // Frames between containers need no bridge, on one host and between two.
 import test from 'ava'
+import { linkAlias } from '../../src/overlay/drivers/link-alias.js'
 import { endpoint, fullUpdate, joinAll, OVERLAY, overlayNetwork } from './support/cluster.js'
 import { type Host, labFor, whyNoLab } from './support/lab.js'
 
@@ -47,7 +48,19 @@ run(
     await goPast('server', server, local, '10.0.1.13')
     t.is((await lab.get(local.netns, '10.0.1.1', 80)).error, 'ECONNREFUSED', 'the gateway is the bridge itself')
     await here.kill()
+    // Earlier releases had a veth pair from the host into each network's namespace, with eBPF programs on both ends.
+    const sandbox = `${here.runDir}/netns/ov-${OVERLAY}`
+    const alias = linkAlias({ options: { instance: 'shoal', runDir: here.runDir } }, 'in:4097')
+    await there.native('netLink', here.netns, [
+      { op: 'linkAdd', name: 'shoalin4097', kind: 'veth', peerName: 'in0', peerNetns: sandbox },
+      { op: 'linkSet', name: 'shoalin4097', alias, up: true },
+    ])
     await here.start({}, [server.id, local.id])
+    const links = [...(await here.native('netLinks', null)), ...(await here.native('netLinks', sandbox))]
+    t.deepEqual(
+      links.filter((l) => ['shoalin4097', 'in0'].includes(l.name)),
+      [],
+    )
     await goPast('server', server)
     await goPast('server', server, local, '10.0.1.13')
 

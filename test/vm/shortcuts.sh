@@ -34,13 +34,4 @@ eventually 120 arrives; is "a large file arrives whole on an overlay network" $?
 
 for network in "$dir"/*/run/network/netns/ov-*; do nsenter --net="$network" ip link set br0 down; done
 arrives; is "and past the bridges" $? 0
-
-# Only packets that were packed without the VXLAN device come into the host by its link to the network.
-packed() { within 1 awk '$1 ~ /^shoalin/ && $3 > 0 { found = 1 } END { exit !found }' /proc/net/dev; }
-if printf '6.6\n%s\n' "$(uname -r)" | sort -CV; then
-  both() { arrives && packed; }
-  eventually 120 both; is "and past the VXLAN device" $? 0
-else
-  packed; is "but by the VXLAN device, before Linux 6.6" $? 1
-fi
 exit $failed

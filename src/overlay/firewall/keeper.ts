@@ -4,7 +4,6 @@ import { linkAlias } from '../drivers/link-alias.js'
 import { neighbourBridges } from '../neighbours.js'
 import type { Passes } from './foreign/firewalld.js'
 import type { ForeignFirewalls } from './foreign/firewalls.js'
-import type { Directions } from './foreign/tables.js'
 import type { HostFirewall } from './host-firewall.js'
 import type { TableWriter } from './table-writer.js'
 
@@ -35,8 +34,6 @@ export interface KeeperModules {
   /** Our tables in the host's network namespace. */
   readonly tables: readonly TableWriter[]
   readonly foreign: ForeignFirewalls
-  /** What goes past the firewall as long as no rule of others could concern it. */
-  readonly bypass: { pause(): void; allow(directions: Directions): Promise<void> }
   passes(): Passes
   /** Called after others have changed the firewall, which engines do for each network that they create. */
   lookAround(): Promise<void>
@@ -122,7 +119,6 @@ export class FirewallKeeper {
       this.#hasWarned = true
       return
     }
-    this.m.bypass.pause()
     if (isUnsure) this.#isUnsure = true
     else for (const t of hit) this.#lost.add(t)
     this.#last = this.ctx.clock.monotonic()
@@ -188,9 +184,6 @@ export class FirewallKeeper {
     if (firewall.setNeighbours(neighbourBridges(links, own, linkAlias(this.ctx, '')))) await firewall.apply()
     const passes = this.m.passes()
     await foreign.settle(passes)
-    const changes = this.#last
-    const unwatched = await foreign.unwatched()
-    if (changes === this.#last) await this.m.bypass.allow(unwatched)
     this.#told = JSON.stringify(passes) // set last, because whoever created a network waits until it is open
     await this.m.lookAround()
   }

@@ -1,4 +1,3 @@
-import { Connects } from '../balancer/connects.js'
 import { changedTable, containerTable } from '../balancer/container-table.js'
 import { namesTable } from '../balancer/names-table.js'
 import { Refusals } from '../balancer/refusals.js'
@@ -50,7 +49,6 @@ export class Discovery {
   readonly #models = new Map<string, { readonly parts: readonly ServiceList[]; readonly tables: Tables }>()
 
   readonly #resolver: Resolver
-  readonly #connects: Connects
   readonly #refusals: Refusals
 
   constructor(
@@ -58,7 +56,6 @@ export class Discovery {
     private readonly m: DiscoveryModules,
   ) {
     this.#resolver = new Resolver(ctx, (id, only) => this.#nameTable(id, only))
-    this.#connects = new Connects(ctx)
     this.#refusals = new Refusals(ctx)
   }
 
@@ -75,7 +72,7 @@ export class Discovery {
   /** `ends`: no container runs on. */
   async stop(ends: boolean): Promise<void> {
     this.#refusals.stop()
-    await Promise.all([this.#connects.close(), this.#resolver.stop(ends)])
+    await this.#resolver.stop(ends)
   }
 
   /** Resolves when containers get answers with the present names. */
@@ -100,7 +97,6 @@ export class Discovery {
   async close(s: Live): Promise<void> {
     if (s.isServed) this.#resolver.drop(s.spec.id)
     if (s.isServed) await this.#resolver.flush()
-    if (ownsNetns(s)) this.#connects.drop(s.netns!)
     for (const table of [s.table, s.table6]) if (table) this.#refusals.forget(table)
     s.isServed = false
     s.table = null
@@ -153,15 +149,7 @@ export class Discovery {
     await Promise.all([
       s.table && this.#refusals.write(s.table, ip, died, revived),
       s.table6 && this.#refusals.write(s.table6, ip6, died, revived),
-      this.#lead(s),
     ])
-  }
-
-  /** Has connections of the container begin at a backend. */
-  async #lead(s: Live): Promise<void> {
-    const networks = networksOf(s).filter((id) => this.m.networkOf(id)?.driver === 'overlay')
-    const parts = networks.map((id) => this.m.cluster.services(id))
-    await this.#connects.follow(s.netns!, networks, parts)
   }
 
   #tables(s: Live): Tables {

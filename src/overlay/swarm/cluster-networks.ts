@@ -19,7 +19,6 @@ import type { IngressMesh } from '../ingress/mesh.js'
 import { isV6 } from '../ipam/ip.js'
 import type { CreatedAs } from '../local-networks.js'
 import { PREDEFINED } from '../network-checks.js'
-import { Bypass } from './bypass.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './entry.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './forwarding-plan.js'
 import { Membership, type Self } from './membership.js'
@@ -90,7 +89,6 @@ export class ClusterNetworks implements ClusterSide {
   }
 
   readonly tunnels: Tunnels
-  readonly bypass: Bypass
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -98,12 +96,12 @@ export class ClusterNetworks implements ClusterSide {
     private readonly mesh: IngressMesh,
   ) {
     this.tunnels = new Tunnels(ctx, () => this.#realizeAll())
-    this.bypass = new Bypass(ctx)
     this.#store = new NetworkRecords(join(ctx.options.root, 'cluster'), ctx.log)
     this.#membership = new Membership(ctx)
-    const { bypass, tunnels } = this
     this.#maker = new SandboxMaker(ctx, {
-      ...{ bypass, tunnels, mesh, membership: this.#membership },
+      tunnels: this.tunnels,
+      mesh,
+      membership: this.#membership,
       entries: () => [...this.#entries.values()],
       save: (e) => this.#save(e),
     })
@@ -153,7 +151,6 @@ export class ClusterNetworks implements ClusterSide {
     const { underlay } = this.#membership
     this.mesh.setMembers(underlay.members, underlay.port)
     await this.mesh.apply()
-    await this.bypass.follow(underlay)
   }
 
   /**
@@ -161,7 +158,6 @@ export class ClusterNetworks implements ClusterSide {
    */
   async stop(keep: boolean): Promise<void> {
     this.mesh.stop()
-    this.bypass.pause()
     this.tunnels.stop()
     this.#store.close()
     for (const timer of this.#unused.values()) timer.cancel()
@@ -186,9 +182,7 @@ export class ClusterNetworks implements ClusterSide {
   belongings(): { readonly netns: readonly string[]; readonly links: readonly string[] } {
     return {
       netns: [...this.#entries.values()].map((e) => this.#maker.path(e.state.network.id)),
-      links: this.#membership.self
-        ? [this.mesh.link, ...this.bypass.links, ...(this.#maker.hasSecret ? this.tunnels.links() : [])]
-        : [],
+      links: this.#membership.self ? [this.mesh.link, ...(this.#maker.hasSecret ? this.tunnels.links() : [])] : [],
     }
   }
 
@@ -251,7 +245,6 @@ export class ClusterNetworks implements ClusterSide {
     await this.mesh.destroy()
     await this.mesh.removeTable()
     this.#membership.leave()
-    await this.bypass.follow(this.#membership.underlay)
     await rm(join(this.ctx.options.root, 'cluster'), { recursive: true, force: true })
     await this.#membership.load() // makes the folders again
     await this.#store.load()
@@ -493,7 +486,6 @@ export class ClusterNetworks implements ClusterSide {
         await this.#locked(e, async () => {
           e.withdrawn = true
           if (!this.#isUsed(e)) return this.#forget(e)
-          this.bypass.drop(vnisOf(e.state.network))
           await this.#maker.of(e).cutOff()
           e.sandbox = null
           await this.#save(e)
@@ -507,7 +499,6 @@ export class ClusterNetworks implements ClusterSide {
       await this.mesh.followPorts([], [], [])
       await this.mesh.destroy()
     }
-    this.bypass.drop(vnisOf(e.state.network))
     if (!isNodeLocal(e.record)) await this.#maker.of(e).destroy()
     else if (this.local.get(id)) await this.local.remove(id, () => this.#sandboxes!.attachmentsOf(id))
     await this.#store.delete(id)

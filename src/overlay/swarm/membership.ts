@@ -4,7 +4,6 @@ import { conflict } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { isIpv4 } from '../ipam/ip.js'
 import { RecordStore } from '../record-store.js'
-import type { Underlay } from './bypass.js'
 
 /** The port that IANA assigned to VXLAN. It is used until the managers name another. */
 const DEFAULT_DATA_PATH_PORT = 4789
@@ -13,6 +12,13 @@ const DEFAULT_DATA_PATH_PORT = 4789
 export interface Self {
   readonly nodeId: string
   readonly dataPathAddress: string
+}
+
+/** Where this node's VXLAN packets leave and arrive, and the nodes that may send them. */
+export interface Underlay {
+  readonly address: string
+  readonly port: number
+  readonly members: readonly string[]
 }
 
 const NOBODY: ClusterMembers = { members: [], dataPathPort: 0 }

@@ -196,7 +196,6 @@ export class OverlaySandbox {
         return {
           op: 'shortcuts',
           dev: `vxlan${s.index}`,
-          vni: s.vni,
           own: this.#bridgeMac(s),
           macs: own.map((p) => p.mac),
           links: own.map((p) => p.dev),
@@ -208,7 +207,7 @@ export class OverlaySandbox {
   #shortcut(s: Segment, { record, hostLink }: Attachment): LinkOperation[] {
     if (this.layout.forwards) return []
     const [dev, mac] = [`vxlan${s.index}`, record.macAddress]
-    return [{ op: 'shortcutAdd', dev, vni: s.vni, mac, name: hostLink, tolerate: ['ENODEV'] }]
+    return [{ op: 'shortcutAdd', dev, mac, name: hostLink, tolerate: ['ENODEV'] }]
   }
 
   #bridgeMac = (s: Segment): string => this.layout.bridgeMac ?? macOf(s.gateway)

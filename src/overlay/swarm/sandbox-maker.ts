@@ -5,8 +5,7 @@ import type { Tunnels } from '../encryption/tunnels.js'
 import { gateways, INGRESS_GATEWAYS, NONE_SECURED } from '../ingress/ingress-plan.js'
 import type { IngressMesh } from '../ingress/mesh.js'
 import { isV6 } from '../ipam/ip.js'
-import type { Bypass } from './bypass.js'
-import { type Entry, vnisOf } from './entry.js'
+import type { Entry } from './entry.js'
 import type { Membership } from './membership.js'
 import { isEncrypted, isNodeLocal } from './network-state.js'
 import { OverlaySandbox } from './overlay-sandbox.js'
@@ -17,7 +16,6 @@ import { sameWire, underlayMtu, wireOf } from './underlay.js'
 export interface SandboxMakerModules {
   readonly membership: Membership
   readonly tunnels: Tunnels
-  readonly bypass: Bypass
   readonly mesh: IngressMesh
   /** All networks that this node knows. */
   readonly entries: () => readonly Entry[]
@@ -44,7 +42,7 @@ export class SandboxMaker {
 
   /** Makes what is missing, and replaces what was made for another port, address, MTU or number of this node. */
   async ensure(e: Entry): Promise<void> {
-    const { bypass, membership, mesh } = this.m
+    const { membership, mesh } = this.m
     const { nodeId } = membership.self!
     const { ingress, name, id } = e.record
     const index = membership.members.find((m) => m.nodeId === nodeId)?.ingressIndex ?? 0
@@ -64,9 +62,7 @@ export class SandboxMaker {
         forwards: ingress,
         ipv6: e.record.ipam.pools.some((p) => isV6(p.subnet)),
       })
-      bypass.drop(vnisOf(e.state.network))
       await sandbox.ensure(fresh)
-      bypass.add(sandbox)
       if (ingress) await mesh.ensure(sandbox, this.gateways)
       e.sandbox = sandbox
       e.wire = wire

@@ -30,7 +30,6 @@ test('a new network is ready when the firewall has taken it, also if another cha
   let answer = Promise.resolve()
   const foreign = {
     mustBeTold: true,
-    unwatched: async () => ({ arriving: false, leaving: false }),
     async settle(passes: unknown) {
       const told = (passes as { bridges: string[] }).bridges
       await answer
@@ -40,7 +39,6 @@ test('a new network is ready when the firewall has taken it, also if another cha
   const keeper = new FirewallKeeper(ctx, {
     firewall: { bridges: [], setNeighbours: () => false } as unknown as HostFirewall,
     tables: [],
-    bypass: { pause: () => {}, allow: async () => {} },
     foreign: foreign as unknown as ForeignFirewalls,
     passes: () => ({ bridges: [...networks], relayed: [], members: [], dataPathPorts: [] }) as never,
     lookAround: async () => {},

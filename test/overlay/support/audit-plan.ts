@@ -26,7 +26,6 @@ import { overlayOptions } from '../../../src/overlay/options.js'
 import { chooseGateway, chooseIpv6Gateway } from '../../../src/overlay/sandbox/gateway.js'
 import type { Live, SandboxRecord } from '../../../src/overlay/sandbox/live.js'
 import { PublishedPorts } from '../../../src/overlay/sandbox/published-ports.js'
-import { wayInto } from '../../../src/overlay/swarm/bypass.js'
 import { type ForwardingPlan, forwardingPlan } from '../../../src/overlay/swarm/forwarding-plan.js'
 import { balancedServices, type NetworkState, recordOf } from '../../../src/overlay/swarm/network-state.js'
 import { OverlaySandbox } from '../../../src/overlay/swarm/overlay-sandbox.js'
@@ -36,8 +35,6 @@ import type { Records } from './audit-records.js'
 export interface Wants {
   /** Links, addresses and routes. */
   readonly lines: readonly string[]
-  /** Those that may be there: the shorter ways into networks are made while nothing stands against them. */
-  readonly allowed?: readonly string[]
   /** Texts that load a table; "": it is missing. Of several any will do. */
   readonly tables: readonly { readonly table: string; readonly texts: readonly string[] }[]
 }
@@ -96,7 +93,6 @@ export function containerWants(r: Records, s: SandboxRecord): Wants {
 export async function hostWants(r: Records): Promise<Wants> {
   const bridges = r.local.filter((n) => n.driver === 'bridge' && !n.configOnly)
   const ingress = r.cluster.find((c) => recordOf(c).ingress)
-  const ways = r.cluster.filter((c) => c !== ingress).flatMap((c) => segmentsOf(c.network).map((s) => s.vni))
   const [near, far] = [1, 2].map((i) => addressAt(parseCidr(MESH_LINK)!, i))
   return {
     lines: [
@@ -115,7 +111,6 @@ export async function hostWants(r: Records): Promise<Wants> {
           ]
         : []),
     ],
-    allowed: ways.map((vni) => `link ${wayInto(instance, vni)} -`),
     tables: [
       { table: `inet ${instance}`, texts: [await hostText(r, ingress)] },
       { table: `inet ${cluster}`, texts: [r.nodeId === '' ? '' : clusterText(r, ingress)] },
@@ -169,7 +164,6 @@ async function hostText(r: Records, ingress: NetworkState | undefined): Promise<
 
 export interface OverlayWants {
   readonly links: readonly string[]
-  readonly allowed: readonly string[]
   readonly entries: readonly string[]
   /** Entries that the kernel has. */
   readonly present: readonly string[]
@@ -195,7 +189,6 @@ export async function overlayWants(r: Records, state: NetworkState): Promise<Ove
       ...(ingress ? ['link up0 -'] : []),
       ...here.map((a) => `link ${a.hostLink} br${segmentOf(segments, addressesOf(a)[0]!.address)!.index}`),
     ],
-    allowed: ingress ? [] : segments.map((s) => `link in${s.index} -`),
     entries: entriesOf(plan),
     present: entriesOf(await sandbox.read()),
   }

@@ -51,14 +51,9 @@ async function tableLines(netns: string, table: string): Promise<string[]> {
   return [...sets, ...chains]
 }
 
-function differences(
-  where: string,
-  wanted: readonly string[],
-  found: readonly string[],
-  allowed: readonly string[] = [],
-): string[] {
+function differences(where: string, wanted: readonly string[], found: readonly string[]): string[] {
   const a = new Set(wanted)
-  const b = new Set(found.filter((x) => !allowed.includes(x)))
+  const b = new Set(found)
   return [
     ...[...a].filter((x) => !b.has(x)).map((x) => `${where}: missing: ${x}`),
     ...[...b].filter((x) => !a.has(x)).map((x) => `${where}: left over: ${x}`),
@@ -95,7 +90,7 @@ export async function disagreements(place: Place, scratch: string): Promise<stri
 
   const host = await hostWants(r)
   const lines = [...host.lines, ...(await given(place.netns))]
-  wrong.push(...differences('host', lines, await has(place.netns), host.allowed))
+  wrong.push(...differences('host', lines, await has(place.netns)))
   wrong.push(...(await tables(scratch, 'host', place.netns, host.tables)))
   for (const s of own) {
     const wants = containerWants(r, s)
@@ -107,10 +102,7 @@ export async function disagreements(place: Place, scratch: string): Promise<stri
     const where = `overlay ${recordOf(n).name}`
     const netns = join(dir, `ov-${n.network.id}`)
     const links = (await has(netns)).filter((l) => l.startsWith('link '))
-    wrong.push(
-      ...differences(where, wants.links, links, wants.allowed),
-      ...differences(where, wants.entries, wants.present),
-    )
+    wrong.push(...differences(where, wants.links, links), ...differences(where, wants.entries, wants.present))
   }
   return [...wrong, ...(await unanswered(r, own))]
 }

@@ -7,7 +7,6 @@
 //                                 slowly by some, half-closed at the end; the answer is "same" for each whose echo is what was sent
 //     dns NAME [TYPE] [tcp]       asks 127.0.0.11; by TCP only for one address of IPv4
 //   hold ADDRESS PORT             TCP: connects, prints the answer, then echoes lines from stdin through it
-//   stream ADDRESS PORT           TCP: sends as fast as it can, for a minute at most
 //   chat ADDRESS PORT             UDP: each line from stdin is sent from one socket; prints what comes back
 //   hear PORT                     UDP: prints each datagram
 //   frame ADDRESS PORT VNI FROM TO TEXT [USER] [SOURCE]   a VXLAN frame made by hand: a datagram with TEXT from FROM to port 7 of TO
@@ -174,13 +173,6 @@ if (mode === 'serve') {
     process.exit(0)
   })
   process.stdin.on('data', (d) => s.write(d))
-} else if (mode === 'stream') {
-  const s = connect({ host: args[0]!, port: Number(args[1]) }, () => console.log('ready')).resume()
-  s.on('error', () => process.exit(0))
-  const piece = Buffer.alloc(1 << 20)
-  const more = (): unknown => s.write(piece, () => setImmediate(more))
-  more()
-  setTimeout(() => process.exit(0), 60_000)
 } else if (mode === 'chat') {
   const udp = udpFor(args[0]!)
   udp.on('message', (m, from) => process.stdout.write(`${m}${strange(from, args[0]!, Number(args[1]))}\n`))

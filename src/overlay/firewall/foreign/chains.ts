@@ -23,8 +23,6 @@ export interface ListedChain {
   readonly isBase: boolean
   /** Null if the chain is not attached to a hook that filters packets. */
   readonly base: { readonly hook: string; readonly priority: number; readonly drops: boolean } | null
-  /** The hook at which the chain sees every packet, as chains that filter or route do. Translations see the first. */
-  readonly everyPacketAt?: string
   readonly rules: readonly ListedRule[]
 }
 
@@ -65,8 +63,6 @@ export function parseChains(listing: string): ListedChain[] {
     } else if (chain && line !== '') {
       const base = /^type filter hook (\w+) .*priority (-?\d+);\s*(?:policy (\w+);)?/.exec(line)
       if (base) chain.base = { hook: base[1]!, priority: Number(base[2]), drops: base[3] === 'drop' }
-      const hook = /^type (?:filter|route) hook (\w+) /.exec(line)?.[1]
-      if (hook) chain.everyPacketAt = hook
       if (line.startsWith('type ')) chain.isBase = true
       // otherwise the rule continues on the next line
       else if (/# handle \d+$/.test(line)) chain.rules.push(ruleOf(line))

@@ -1,9 +1,8 @@
 import type { OverlayContext } from '../../context.js'
 import { hasErrno } from '../../native.js'
-import { programPath } from '../../programs.js'
 import { FIREWALLD_TABLE, Firewalld, type Passes } from './firewalld.js'
 import { hasLegacyTable, settleLegacy } from './legacy.js'
-import { type Directions, ForeignTables, type Hook, NEITHER, usesNftables } from './tables.js'
+import { ForeignTables, type Hook } from './tables.js'
 
 /**
  * Adapts the firewalls that other programs keep on this host: iptables, ufw, firewalld and tables of nftables written
@@ -40,16 +39,6 @@ export class ForeignFirewalls {
   /** Removes our rules from all firewalls. */
   async leave(): Promise<void> {
     await this.#change([], null)
-  }
-
-  /**
-   * The directions in which no rule of others concerns this host's own packets, and none can come without the kernel
-   * telling of it: it does not tell of what iptables-legacy does.
-   */
-  async unwatched(): Promise<Directions> {
-    const { instance } = this.ctx.options
-    if (this.hasLegacy || ((await programPath('iptables')) !== null && !(await usesNftables()))) return NEITHER
-    return this.#tables.unwatched([`inet ${instance}`, `inet ${instance}-cluster`])
   }
 
   async #change(hooks: readonly Hook[], passes: Passes | null): Promise<void> {

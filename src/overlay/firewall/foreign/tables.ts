@@ -11,25 +11,6 @@ export type Hook = 'forward' | 'input'
 /** The chain in which Docker's manual tells people to put their own rules. They take effect before all others. */
 export const USER_CHAIN = 'DOCKER-USER'
 
-/** Something that holds, or not, for packets that arrive for this host itself and for those that it sends. */
-export interface Directions {
-  readonly arriving: boolean
-  readonly leaving: boolean
-}
-
-export const NEITHER: Directions = { arriving: false, leaving: false }
-
-/** The hooks that such packets pass. */
-const DIRECTION_AT: Readonly<Record<string, keyof Directions>> = {
-  ingress: 'arriving',
-  prerouting: 'arriving',
-  input: 'arriving',
-  output: 'leaving',
-  postrouting: 'leaving',
-  egress: 'leaving',
-}
-const SEES_IPV4: readonly string[] = ['ip', 'inet', 'netdev']
-
 /** The most chains that are read for one base chain, following rules without a condition. */
 const MAX_CHAINS = 100
 
@@ -54,19 +35,6 @@ export class ForeignTables {
       if (commands !== '') changes.set(id, (changes.get(id) ?? '') + commands)
     }
     return changes
-  }
-
-  /** The directions in which no rule of others can concern this host's own packets. Translations are no such rules. */
-  async unwatched(own: readonly string[]): Promise<Directions> {
-    const free = { arriving: true, leaving: true }
-    for (const head of parseChains(await this.native.netNft(null, 'list chains', true))) {
-      const at = `${head.family} ${head.table}`
-      const direction = DIRECTION_AT[head.everyPacketAt ?? '']
-      if (!direction || !free[direction] || own.includes(at) || !SEES_IPV4.includes(head.family)) continue
-      const chain = head.base?.drops ? null : await this.#list(`${at} ${head.name}`)
-      if (!chain || chain.rules.some((r) => !r.isOurs)) free[direction] = false
-    }
-    return free
   }
 
   /**
@@ -158,7 +126,7 @@ export class ForeignTables {
 }
 
 /** Whether there is an `iptables` on this host that works on nftables. */
-export async function usesNftables(): Promise<boolean> {
+async function usesNftables(): Promise<boolean> {
   const path = await programPath('iptables')
   return path !== null && (await realpath(path)).includes('nft')
 }
