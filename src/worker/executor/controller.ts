@@ -149,6 +149,9 @@ export class ContainerController implements TaskController {
     signal.addEventListener('abort', stop, { once: true })
     // Subscribed before the start, so that a health change between the two is not missed.
     const changes = this.engine.events.subscribe({ sinceMs: null, untilMs: null, signal: events.signal })
+    // The subscription of a generator only begins with its first `next`.
+    const iterator = changes[Symbol.asyncIterator]()
+    const first = iterator.next()
     try {
       await this.engine.containers.start(c.id).catch((e: unknown) => {
         if (!isKind(e, 'notModified')) throw e
@@ -162,12 +165,14 @@ export class ContainerController implements TaskController {
       }
       if (settled()) return isRunning()
       await runs()
-      for await (const e of changes) if (e.type === 'container' && e.actorId === c.id && settled()) return isRunning()
+      for (let e = await first; !e.done; e = await iterator.next())
+        if (e.value.type === 'container' && e.value.actorId === c.id && settled()) return isRunning()
       signal.throwIfAborted()
       throw new ShoalError('unavailable', 'eventsEnded', 'the event stream ended before the container was healthy')
     } finally {
       signal.removeEventListener('abort', stop)
       events.abort()
+      await iterator.return?.(undefined)
     }
   }
 

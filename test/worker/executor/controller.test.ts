@@ -1,3 +1,4 @@
+import { EventEmitter, once } from 'node:events'
 import test from 'ava'
 import { ContainerSpec, Node, Task, TaskSpec } from '#proto'
 import { notFound, nullLogger, unauthorized } from '../../../src/common/index.js'
@@ -59,17 +60,21 @@ test('start tells a container that became healthy from one that exited first', a
       config: { Labels: { 'com.docker.swarm.task.id': 't1' } },
       state: { status: 'running', health: { status: 'starting' } },
     }
+    const emitter = new EventEmitter()
     const engine = {
       containers: { list: () => [container], get: () => container, start: async () => {} },
       events: {
         async *subscribe() {
-          container.state = next
-          yield { type: 'container', actorId: 'c1' }
+          yield (await once(emitter, 'event', { signal: AbortSignal.timeout(30_000) }))[0]
         },
       },
     }
     const controller = new ContainerController(Task.create({ id: 't1' }), { engine } as unknown as ControllerModules)
-    return controller.start(new AbortController().signal, async () => {})
+    // The state changes while the task's status is being saved.
+    return controller.start(new AbortController().signal, async () => {
+      container.state = next
+      emitter.emit('event', { type: 'container', actorId: 'c1' })
+    })
   }
   t.true(await started({ status: 'running', health: { status: 'healthy' } }))
   t.false(await started({ status: 'exited', health: { status: 'starting' } }))
