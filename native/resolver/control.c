@@ -130,6 +130,12 @@ static bool of_box(struct reading *r, char **f, int n) {
     r->box = NULL;
     return true;
   }
+  if (!strcmp(verb, "stack-of") && n == 3) {
+    struct box *b = box_find(f[1]);
+    if (!b) return false;
+    free(b->stack);
+    return (b->stack = need(strdup(f[2])));
+  }
   if (!r->box || n < 2) return false;
   if (!strcmp(verb, "sockets") && n == 5) {
     int fds[4];
@@ -224,6 +230,9 @@ static void become(int program) {
     dump_map(f, &n->pointers, true);
   }
   for (const struct box *b = boxes; b; b = b->next) dump_box(f, b);
+  // Last, because after a downgrade the older program stops reading at the first line that it does not know.
+  for (const struct box *b = boxes; b; b = b->next)
+    if (b->stack) fprintf(f, "stack-of\t%s\t%s\n", b->id, b->stack);
   fclose(f);
   const int fds[4] = {listener, state, socket_file, notes};
   char numbers[4][16], *argv[] = {"shoal-resolver", "--resume", numbers[0], numbers[1], numbers[2], numbers[3], NULL}, *none[] = {NULL};

@@ -92,6 +92,7 @@ struct box {
   struct server *servers;
   unsigned server_count, pending, connection_count;
   struct membership *memberships;  // in the order in which they are asked
+  char *stack;                     // lower case; NULL if the container is in no stack
   struct connection *connections;
 };
 struct client {

@@ -39,21 +39,32 @@ static uint64_t chance(void) {
   return x;
 }
 
-static const struct entry *named(const struct network *n, const struct membership *m, const char *name) {
+static const struct entry *named(const struct network *n, const struct membership *m, const char *name, const char *stack) {
   for (const struct alias *a = m->aliases; a; a = a->next)
     if (!strcmp(a->own, name)) return map_find(&n->names, a->theirs);
-  return map_find(&n->names, name);
+  if (!stack) return map_find(&n->names, name);
+  char key[2 * NAME_SIZE];
+  return snprintf(key, sizeof key, "%s@%s", name, stack) < (int)sizeof key ? map_find(&n->names, key) : NULL;
 }
 
-// "web", or "web.NETWORK".
-static const struct entry *lookup(const struct network *n, const struct membership *m, const char *name) {
-  const struct entry *e = named(n, m, name);
+// "web", or "web.NETWORK". With `stack`, only among the names of that stack.
+static const struct entry *lookup(const struct network *n, const struct membership *m, const char *name, const char *stack) {
+  const struct entry *e = named(n, m, name, stack);
   size_t whole = strlen(name), tail = strlen(n->title);
   if (e || whole <= tail + 1 || name[whole - tail - 1] != '.' || strcasecmp(name + whole - tail, n->title)) return e;
   char first[NAME_SIZE];
   memcpy(first, name, whole - tail - 1);
   first[whole - tail - 1] = 0;
-  return named(n, m, first);
+  return named(n, m, first, stack);
+}
+
+// The container's stack if it has this name on one of the container's networks, else NULL.
+static const char *stack_with(const struct box *b, const char *name) {
+  for (const struct membership *m = b->stack ? b->memberships : NULL; m; m = m->next) {
+    const struct network *n = network_find(m->network);
+    if (n && lookup(n, m, name, b->stack)) return b->stack;
+  }
+  return NULL;
 }
 
 // "7.0.0.10.in-addr.arpa", or 32 nibbles before "ip6.arpa" (RFC 3596), as the key of the address.
@@ -74,9 +85,10 @@ static bool answer_ours(const struct box *b, const struct query *q, size_t limit
   char key[33];
   bool asks_name = q->type == TYPE_PTR;
   if (q->class != 1 || (asks_name && !reversed(q->name, key))) return false;
+  const char *stack = asks_name ? NULL : stack_with(b, q->name);
   for (const struct membership *m = b->memberships; m; m = m->next) {
     const struct network *n = network_find(m->network);
-    const struct entry *e = !n ? NULL : asks_name ? map_find(&n->pointers, key) : lookup(n, m, q->name);
+    const struct entry *e = !n ? NULL : asks_name ? map_find(&n->pointers, key) : lookup(n, m, q->name, stack);
     if (!e) continue;
     if (asks_name) {
       char text[2 * NAME_SIZE];
@@ -250,6 +262,8 @@ static void memberships_free(struct box *b) {
     free(m->network);
     free(m);
   }
+  free(b->stack);
+  b->stack = NULL;
   free(b->servers);
   b->servers = NULL;
   b->server_count = 0;

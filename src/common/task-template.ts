@@ -40,6 +40,18 @@ export function expandContainerSpec(task: Task, node: Pick<Node, 'id' | 'descrip
   return withTexts(spec, (text) => expandTemplate(text, values))
 }
 
+/** The host name that the task's spec sets, expanded for the node. Empty if it sets none, or the template fails. */
+export function taskHostname(task: Task, node: Pick<Node, 'id' | 'description'>): string {
+  const hostname = task.spec?.container?.hostname ?? ''
+  if (!hostname.includes('{{')) return hostname
+  try {
+    return expandTemplate(hostname, templateValues(task, node))
+  } catch {
+    // The node rejects the task with this error, so no container has the name.
+    return ''
+  }
+}
+
 /** Stands for the node, which is not known when a service is created. */
 const ANY_NODE = Node.create({
   id: 'node',

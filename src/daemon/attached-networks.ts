@@ -1,6 +1,14 @@
 import { join } from 'node:path'
 import { notAttachable } from '../api/index.js'
-import { type Clock, isKind, newObjectId, type ShoalError, unavailable, unlessAborted } from '../common/index.js'
+import {
+  type Clock,
+  isKind,
+  newObjectId,
+  type ShoalError,
+  shortId,
+  unavailable,
+  unlessAborted,
+} from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { AttachmentClient } from '../manager/index.js'
 import type { EndpointRecord, JoinRequest, NetworkService } from '../overlay/index.js'
@@ -21,7 +29,9 @@ export interface AttachedNetworksModules {
   /**
    * The container that has the sandbox. Tasks of services are left alone, since their addresses come from the managers.
    */
-  readonly container: (sandboxId: string) => { readonly name: string; readonly isTask: boolean } | null
+  readonly container: (
+    sandboxId: string,
+  ) => { readonly name: string; readonly hostname?: string; readonly isTask: boolean } | null
 }
 
 /**
@@ -115,7 +125,9 @@ export class AttachedNetworks {
         containerId: sandboxId,
         nodeId: managers.nodeId,
         addresses: [request.ipv4Address, request.ipv6Address].filter((a): a is string => a !== undefined),
-        aliases: [...new Set([container.name, ...(request.aliases ?? [])])],
+        aliases: [
+          ...new Set([container.name, ...(request.aliases ?? []), shortId(sandboxId), container.hostname ?? '']),
+        ].filter(Boolean),
         taskId,
       })
       const { taskId: given, attachment } = await unlessAborted(asked, this.m.stopping).catch((caught: unknown) => {

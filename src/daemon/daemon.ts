@@ -158,7 +158,7 @@ export class Daemon {
       managers: () => attachments(),
       container: (id) => {
         const c = engine.containers.list().find((x) => x.id === id)
-        return c ? { name: c.name, isTask: isTaskContainer(c) } : null
+        return c ? { name: c.name, hostname: c.config.Hostname ?? '', isTask: isTaskContainer(c) } : null
       },
     })
     const engineOptions: Mutable<EngineOptions> = {

@@ -1,5 +1,5 @@
 import { isIPv4, isIPv6 } from 'node:net'
-import { conflict, invalid, isKind, shortId } from '../common/index.js'
+import { conflict, invalid, isKind, STACK_LABEL, shortId } from '../common/index.js'
 import type { JoinRequest, NetworkRecord, Sandbox, SandboxSpec } from '../overlay/index.js'
 import type { Container } from './container.js'
 import type { EngineContext } from './context.js'
@@ -149,6 +149,7 @@ function sandboxSpec(ctx: EngineContext, container: Container): SandboxSpec {
     name: container.name,
     hostname: hostnameOf(container.id, config),
     domainname: config.Domainname ?? '',
+    stack: config.Labels?.[STACK_LABEL],
     mode:
       share !== null
         ? { shareWith: networkOwner(ctx, container, share).id }

@@ -122,6 +122,8 @@ export interface SandboxSpec {
   readonly name: string
   readonly hostname: string
   readonly domainname: string
+  /** The container's stack. A name that several stacks use resolves to this stack's service. */
+  readonly stack?: string | undefined
   /**
    * "private": a namespace of its own. "host": the host's. "none": its own with only lo. "container:<sandbox id>": that
    * of another container.

@@ -45,7 +45,7 @@ function host(t: ExecutionContext, dir = mkdtempSync(join(tmpdir(), 'shoal-attac
     clock: systemClock,
     logger: nullLogger,
     stopping: state.stopping.signal,
-    container: (id) => ({ name: `name-${id}`, isTask: id.startsWith('task') }),
+    container: (id) => ({ name: `name-${id}`, hostname: 'box', isTask: id.startsWith('task') }),
     managers: () => ({
       nodeId: 'n1',
       client: {
@@ -88,7 +88,12 @@ test('only a single container on a network of the cluster is attached, and gets 
   await networks.join('task1', 'swarm1', { ipv4Address: '10.0.1.3' })
   t.is(state.attached.length, 0)
   await networks.join('c1', 'swarm1', { aliases: ['other'] })
-  t.like(state.attached[0], { network: 'swarm1', containerId: 'c1', nodeId: 'n1', aliases: ['name-c1', 'other'] })
+  t.like(state.attached[0], {
+    network: 'swarm1',
+    containerId: 'c1',
+    nodeId: 'n1',
+    aliases: ['name-c1', 'other', 'c1', 'box'],
+  })
   t.like(state.joined.at(-1), { ipv4Address: '10.0.1.7' })
   state.silentCalls = 1
   await networks.deleteSandbox('c1')

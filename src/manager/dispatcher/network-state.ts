@@ -4,11 +4,14 @@ import {
   NetworkEndpoint,
   NetworkServiceEntry,
   NetworkUpdate,
+  type Node,
   PublishMode,
   type Service,
   type Task,
   TaskState,
 } from '#proto'
+import { STACK_LABEL } from '../../common/index.js'
+import { taskHostname } from '../../common/task-template.js'
 import { taskName } from '../control/objects.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 
@@ -32,13 +35,25 @@ function isLive(task: Task): boolean {
   return state >= from && state <= TaskState.TASK_RUNNING
 }
 
+/** Node descriptions by node id, for host name templates. */
+type Descriptions = ReadonlyMap<string, Node['description']>
+
+/** The names that the task's container has for itself. Without a host name in the spec, its short id is the host name. */
+function hostNamesOf(task: Task, nodes: Descriptions): string[] {
+  const hostname = taskHostname(task, { id: task.nodeId, description: nodes.get(task.nodeId) ?? null })
+  return [hostname, task.status?.container?.containerId.slice(0, 12) ?? ''].filter(Boolean)
+}
+
 /** The task's endpoint on each network, by network id. */
-function endpointsOf(task: Task | null): Map<string, NetworkEndpoint> {
+function endpointsOf(task: Task | null, nodes: Descriptions): Map<string, NetworkEndpoint> {
   const found = new Map<string, NetworkEndpoint>()
   if (!task || task.nodeId === '' || !isLive(task)) return found
   const attachment = task.spec?.attachment ?? null
   const wanted = task.desiredState <= TaskState.TASK_RUNNING || task.desiredState === TaskState.TASK_COMPLETE
   const running = attachment !== null || task.status?.state === TaskState.TASK_RUNNING
+  // A task on a dead node stays "running", and must not keep the host name that its replacement has.
+  const hostNames = wanted ? hostNamesOf(task, nodes) : []
+  const stack = task.spec?.container?.hostname ? (task.serviceAnnotations?.labels[STACK_LABEL] ?? '') : ''
   for (const n of task.networks) {
     const address = n.addresses.find(isIpv4) ?? ''
     const ipv6Address = n.addresses.find((a) => !isIpv4(a)) ?? ''
@@ -54,6 +69,8 @@ function endpointsOf(task: Task | null): Map<string, NetworkEndpoint> {
         name: taskName(task),
         aliases: n.aliases,
         ready: running && wanted,
+        // The ingress network has no DNS names, and its updates go to every node.
+        ...(n.network.spec?.ingress ? {} : { hostNames, stack }),
       }),
     )
   }
@@ -66,7 +83,11 @@ function entriesOf(service: Service | null): Map<string, NetworkServiceEntry> {
   if (!service || service.pendingDelete) return found
   const mode = service.endpoint?.spec?.mode ?? service.spec?.endpoint?.mode ?? EndpointMode.VIP
   const labels = service.spec?.annotations?.labels ?? {}
-  const options = { affinity: labels[AFFINITY] === 'client', preferLocal: labels[PREFER_LOCAL] === 'true' }
+  const options = {
+    affinity: labels[AFFINITY] === 'client',
+    preferLocal: labels[PREFER_LOCAL] === 'true',
+    stack: labels[STACK_LABEL] ?? '',
+  }
   const entry = (networkId: string, own: Partial<NetworkServiceEntry>): void => {
     const aliases = service.spec?.task?.networks.find((n) => n.target === networkId)?.aliases ?? []
     const name = service.spec?.annotations?.name ?? ''
@@ -126,11 +147,14 @@ class NetworkRecord {
  */
 export class NetworkState {
   readonly #networks = new Map<string, NetworkRecord>()
+  readonly #nodes = new Map<string, Node['description']>()
   #dirty = new Set<string>()
 
   /** Reads everything anew: at the start, and after a snapshot. */
   reset(view: ReadView, version: number): void {
     this.#networks.clear()
+    this.#nodes.clear()
+    for (const node of view.list('node')) this.#nodes.set(node.id, node.description)
     for (const network of view.list('network')) this.#networks.set(network.id, new NetworkRecord(network))
     for (const service of view.list('service')) this.#service(null, service)
     for (const task of view.list('task')) this.#task(null, task)
@@ -146,6 +170,8 @@ export class NetworkState {
     if (event.kind === 'task') this.#task(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'service') this.#service(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'network') this.#network(event)
+    else if (event.kind === 'node' && event.action === 'remove') this.#nodes.delete(event.object.id)
+    else if (event.kind === 'node') this.#nodes.set(event.object.id, event.object.description)
     return this.#dirty.size > 0
   }
 
@@ -216,8 +242,8 @@ export class NetworkState {
   }
 
   #task(old: Task | null, now: Task | null): void {
-    const before = endpointsOf(old)
-    const after = endpointsOf(now)
+    const before = endpointsOf(old, this.#nodes)
+    const after = endpointsOf(now, this.#nodes)
     for (const [networkId, endpoint] of after) {
       const was = this.#networks.get(networkId)?.endpoints.get(endpoint.id)
       if (was && sameEndpoint(was, endpoint)) continue
@@ -255,4 +281,6 @@ const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.nodeId === b.nodeId &&
   a.name === b.name &&
   a.serviceId === b.serviceId &&
+  a.stack === b.stack &&
+  a.hostNames.join('\0') === b.hostNames.join('\0') &&
   a.aliases.join('\0') === b.aliases.join('\0')

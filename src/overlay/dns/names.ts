@@ -9,6 +9,13 @@ export interface NameTable {
 }
 
 /**
+ * The names, and each also as NAME@STACK. The resolver tries that form first for the containers of the stack, so that
+ * two stacks can use the same name on a shared network.
+ */
+export const withStackNames = (names: readonly string[], stack: string | undefined): readonly string[] =>
+  stack ? [...names, ...names.map((name) => `${name}@${stack}`)] : names
+
+/**
  * Collects a NameTable. With `only`, it collects just the part with these names, and the pointers from these addresses.
  */
 export class NameTableBuilder {

@@ -9,6 +9,8 @@ export interface Box {
     /** Names that only this container has for others, from its name to theirs. */
     readonly aliases: Readonly<Record<string, string>>
   }[]
+  /** The container's stack, whose names are tried first. */
+  readonly stack?: string | undefined
   /** The servers for all other names; null if questions must not leave. `home`: a server inside the container. */
   readonly servers: null | 'host' | readonly { readonly address: string; readonly home: boolean }[]
 }
@@ -61,5 +63,6 @@ export function boxLines(id: string, b: Box): string {
     for (const [own, theirs] of Object.entries(m.aliases))
       if (isPlain(own) && isPlain(theirs)) out.push(`alias\t${own}\t${theirs}`)
   }
+  if (b.stack && isPlain(b.stack)) out.push(`stack-of\t${id}\t${b.stack.toLowerCase()}`)
   return out.join('\n')
 }

@@ -182,6 +182,7 @@ export class Discovery {
       memberships: s.attachments
         .filter((a) => !a.hidden)
         .map(({ record, links }) => ({ network: record.networkId, aliases: links ?? {} })),
+      stack: s.spec.stack,
       servers: this.#hasWayOut(s) ? this.m.files.upstreams(s.spec) : null,
     }
   }

@@ -2,7 +2,7 @@ import type { Network, NetworkEndpoint, NetworkServiceEntry, NetworkUpdate } fro
 import { EndpointMode } from '#proto'
 import type { BalancedService } from '../balancer/container-table.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
-import type { NameTableBuilder } from '../dns/names.js'
+import { type NameTableBuilder, withStackNames } from '../dns/names.js'
 import { isV6 } from '../ipam/ip.js'
 import { type Touched, touched } from '../touched.js'
 import { Lookup } from './lookup.js'
@@ -35,7 +35,12 @@ export type UpdateResult =
 export const addressesOf = (e: Pick<NetworkEndpoint, 'address' | 'ipv6Address'>): string[] =>
   [e.address, e.ipv6Address].filter(Boolean)
 
-const serviceNames = (v: NetworkServiceEntry): string[] => [v.name, ...v.aliases, `tasks.${v.name}`]
+/** The names that resolve to a service's virtual addresses. Each has a `tasks.` name too. */
+const virtualNames = (v: NetworkServiceEntry): string[] => [v.name, ...withStackNames(v.aliases, v.stack)]
+const serviceNames = (v: NetworkServiceEntry): string[] => virtualNames(v).flatMap((name) => [name, `tasks.${name}`])
+/** States that an earlier version saved have no host names. */
+const hostNames = (e: NetworkEndpoint): readonly string[] => withStackNames(e.hostNames ?? [], e.stack)
+const endpointNames = (e: NetworkEndpoint): string[] => [e.name, ...e.aliases, ...hostNames(e)]
 const lower = (names: readonly string[]): string[] => names.map((n) => n.toLowerCase())
 
 /** Lookups by the tables of a state, which later states share. */
@@ -46,7 +51,7 @@ const serviceLookups = new WeakMap<object, Lookup<NetworkServiceEntry>>()
 function endpointLookup({ endpoints }: Pick<NetworkState, 'endpoints'>): Lookup<NetworkEndpoint> {
   let lookup = endpointLookups.get(endpoints)
   if (!lookup) {
-    lookup = new Lookup(endpoints, (e) => [e.serviceId, ...addressesOf(e), ...lower([e.name, ...e.aliases])])
+    lookup = new Lookup(endpoints, (e) => [e.serviceId, ...addressesOf(e), ...lower(endpointNames(e))])
     endpointLookups.set(endpoints, lookup)
   }
   return lookup
@@ -94,7 +99,7 @@ function touchedBy(old: NetworkState, u: NetworkUpdate): StateTouched {
   const entries = [...u.services, ...[...services].flatMap((id) => old.services[id] ?? [])]
   return {
     ...touched(
-      [...endpoints.flatMap((e) => [e.name, ...e.aliases]), ...entries.flatMap(serviceNames)],
+      [...endpoints.flatMap(endpointNames), ...entries.flatMap(serviceNames)],
       [...endpoints.flatMap(addressesOf), ...entries.flatMap(virtualAddressesOf)],
     ),
     services,
@@ -195,7 +200,7 @@ export function balancedServices(s: NetworkState, only: ReadonlySet<string> | nu
 export const virtualAddressesOf = (v: NetworkServiceEntry): string[] => [v.virtualIp, v.virtualIpv6].filter(Boolean)
 
 /**
- * Adds the names that are found on the network: services, tasks.SERVICE, and single endpoints. Only those that are
+ * Adds the names that are found on the network: services, tasks.NAME, and single endpoints. Only those that are
  * wanted are added.
  */
 export function addNames(s: NetworkState, into: NameTableBuilder): void {
@@ -210,26 +215,40 @@ export function addNames(s: NetworkState, into: NameTableBuilder): void {
   for (const v of services) {
     const ready = [...readyOf(v.serviceId), ...readyOf(v.serviceId, true)]
     const virtual = v.mode === EndpointMode.VIP ? virtualAddressesOf(v) : []
-    for (const name of [v.name, ...v.aliases]) {
+    for (const name of virtualNames(v)) {
       into.declare(name)
       for (const a of virtual.length > 0 ? virtual : ready) into.add(name, a)
+      into.declare(`tasks.${name}`)
+      for (const a of ready) into.add(`tasks.${name}`, a)
     }
-    into.declare(`tasks.${v.name}`)
-    for (const a of ready) into.add(`tasks.${v.name}`, a)
     for (const a of virtual) into.reverse(a, v.name)
   }
-  const ofServices = new Set(services.flatMap((v) => [v.name, ...v.aliases]))
-  for (const e of words
+  addEndpointNames(s, into)
+}
+
+/**
+ * Adds the names of single endpoints, unless a service has the name. A host name resolves before its task is ready,
+ * because the members of a cluster such as etcd need each other to become healthy. Ready tasks with that name come first.
+ */
+function addEndpointNames(s: NetworkState, into: NameTableBuilder): void {
+  const { words } = into
+  const listed = words
     ? endpointLookup(s)
         .find(words)
         .map((id) => s.endpoints[id]!)
-    : Object.values(s.endpoints)) {
-    if (!into.wants([e.name, ...e.aliases], [e.address, e.ipv6Address])) continue
-    for (const address of e.ready ? addressesOf(e) : []) {
-      for (const name of [e.name, ...e.aliases]) if (name !== '' && !ofServices.has(name)) into.add(name, address)
-      if (e.name !== '') into.reverse(address, e.name)
-    }
+    : Object.values(s.endpoints)
+  const endpoints = listed.filter((e) => into.wants(endpointNames(e), addressesOf(e)))
+  const add = (e: NetworkEndpoint, names: readonly string[], taken: ReadonlySet<string>): void => {
+    for (const name of names)
+      if (name !== '' && !taken.has(name.toLowerCase())) for (const a of addressesOf(e)) into.add(name, a)
   }
+  const ofServices = into.defined()
+  for (const e of endpoints.filter((e) => e.ready)) {
+    add(e, endpointNames(e), ofServices)
+    if (e.name !== '') for (const a of addressesOf(e)) into.reverse(a, e.name)
+  }
+  const ofReady = into.defined()
+  for (const e of endpoints) if (!e.ready) add(e, hostNames(e), ofReady)
 }
 
 /** Docker's option for encryption. Its value does not matter. */

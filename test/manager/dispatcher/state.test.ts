@@ -2,6 +2,7 @@ import test from 'ava'
 import {
   Annotations,
   ContainerSpec,
+  ContainerStatus,
   Driver,
   Endpoint,
   EndpointMode,
@@ -12,6 +13,8 @@ import {
   NetworkAttachmentSpec,
   NetworkSpec,
   type NetworkUpdate,
+  Node,
+  NodeDescription,
   Secret,
   SecretReference,
   SecretSpec,
@@ -140,6 +143,39 @@ test("a task's own status is not sent back to its node", (t) => {
   t.is(set.changes(view), null)
   set.note(again, { ...again, desiredState: TaskState.TASK_SHUTDOWN })
   t.is(set.changes(view)?.upserts.length, 1)
+})
+
+test("a task's host name is announced from its assignment until it is told to stop", async (t) => {
+  const s = store()
+  const state = new NetworkState()
+  s.onCommit((c) => {
+    for (const e of c.events) state.note(e)
+  })
+  const net = network('n1')
+  const task = Task.create({
+    id: newObjectId(),
+    nodeId: 'a',
+    slot: 2,
+    serviceAnnotations: Annotations.create({ labels: { 'com.docker.stack.namespace': 'shop' } }),
+    spec: TaskSpec.create({ container: ContainerSpec.create({ hostname: 'etcd-{{.Task.Slot}}-{{.Node.Hostname}}' }) }),
+    networks: [NetworkAttachment.create({ network: net, addresses: ['10.0.0.2/24'] })],
+    status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }),
+    desiredState: TaskState.TASK_RUNNING,
+  })
+  await s.update((tx) => {
+    tx.create('network', net)
+    tx.create('node', Node.create({ id: 'a', description: NodeDescription.create({ hostname: 'm1' }) }))
+  })
+  await s.update((tx) => tx.create('task', task))
+  const announced = () => state.flush(s.version).get('n1')?.endpoints[0]
+  const update = (fields: Partial<Task>) =>
+    s.update((tx) => tx.update('task', { ...tx.get('task', task.id)!, ...fields }))
+  t.like(announced(), { hostNames: ['etcd-2-m1'], stack: 'shop', ready: false })
+  const container = ContainerStatus.create({ containerId: 'c'.repeat(64) })
+  await update({ status: TaskStatus.create({ state: TaskState.TASK_STARTING, container }) })
+  t.deepEqual(announced()?.hostNames, ['etcd-2-m1', 'c'.repeat(12)])
+  await update({ desiredState: TaskState.TASK_SHUTDOWN })
+  t.deepEqual(announced()?.hostNames, [])
 })
 
 test('property: deltas put on the first full state give the full state of now, for every network', async (t) => {

@@ -2,6 +2,7 @@
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import test from 'ava'
+import { boxLines } from '../../../src/overlay/dns/resolver-lines.js'
 import { nativeProgram } from '../../../src/overlay/native.js'
 import { addressQuery, type DnsHabit, startNameServers } from '../../support/mock-dns.js'
 import { running } from '../support/resolver.js'
@@ -45,6 +46,21 @@ root('names are answered by the first network that knows them, links by the one 
   t.is(await r.tell('network\tn2\tBack\nno-name\tdb\n'), 'ok\n')
   t.is(rcode(await r.ask(addressQuery('db'))), 2)
   t.regex(await r.tell('network\tn2\tBack\nfrobnicate\n'), /not understood: frobnicate/)
+})
+
+root("a name of the container's stack comes first, on whichever network it is", async (t) => {
+  const r = await running(t, [])
+  const of = async (name: string) => ips(await r.ask(addressQuery(name)), name)
+  const memberships = ['n1', 'n2'].map((network) => ({ network, aliases: {} }))
+  const inStack = (stack?: string) => r.tell(`${boxLines('c', { memberships, servers: null, stack })}\n`)
+  t.is(await r.tell('network\tn2\tBack\nname\tweb@shop\t10.9.0.7\nname\tdb@blog\t10.9.0.8\n'), 'ok\n')
+  t.is(await inStack('Shop'), 'ok\n')
+  t.deepEqual(await of('web'), ['10.9.0.7'])
+  t.deepEqual(await of('web.back'), ['10.9.0.7'])
+  t.deepEqual(await of('web.front'), ['10.0.0.2', '10.0.0.3'])
+  t.deepEqual(await of('db'), ['10.9.0.4'], 'the stack has no such name')
+  t.is(await inStack(), 'ok\n')
+  t.deepEqual(await of('web'), ['10.0.0.2', '10.0.0.3'])
 })
 
 root(

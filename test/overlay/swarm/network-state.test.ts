@@ -51,8 +51,15 @@ test('whatever changes, the part that a change touches is what all of it made an
       name: `Box${one(6)}`,
       aliases: one(3) === 0 ? [`s${one(4)}`] : [],
       ready: one(4) > 0,
+      hostNames: one(2) === 0 ? [`Box${one(8)}`] : [],
+      stack: one(2) === 0 ? 'shop' : '',
     })
-  const entry = () => service(`s${one(4)}`, `10.0.1.${100 + one(6)}`, one(3) === 0 ? { aliases: [`Box${one(6)}`] } : {})
+  const entry = () =>
+    service(
+      `s${one(4)}`,
+      `10.0.1.${100 + one(6)}`,
+      one(3) === 0 ? { aliases: [`Box${one(6)}`], stack: one(2) === 0 ? 'shop' : '' } : {},
+    )
   const some = <T>(n: number, make: () => T): T[] => Array.from({ length: one(n) }, make)
   const names = (s: NetworkState, only: Touched | null): [string, unknown][] => {
     const b = new NameTableBuilder('ov1', only)
@@ -110,6 +117,45 @@ test('only ready endpoints take traffic and have names; all have entries', (t) =
   t.is(ips('c'), undefined)
   const plan = forwardingPlan(s, segmentsOf(net), members, 'n1', new Set())
   t.deepEqual([...plan.keys()].filter((k) => k.includes('neigh')).length, 3)
+})
+
+function resolverOf(fields: Parameters<typeof fullUpdate>[2]): (name: string) => string[] | undefined {
+  const b = new NameTableBuilder('ov1')
+  addNames(state(null, fullUpdate(net, 1, fields)), b)
+  return (name) => b.build().addresses.get(name)?.toSorted()
+}
+
+test('every alias has a tasks. name, and the aliases of two stacks are kept apart', (t) => {
+  const ips = resolverOf({
+    endpoints: [at('a', 'n1', '10.0.1.2', { serviceId: 'a_api' }), at('b', 'n2', '10.0.1.3', { serviceId: 'b_api' })],
+    services: [
+      service('a_api', '10.0.1.8', { aliases: ['api'], stack: 'a' }),
+      service('b_api', '10.0.1.9', { aliases: ['api'], stack: 'b' }),
+    ],
+  })
+  t.deepEqual(ips('api'), ['10.0.1.8', '10.0.1.9'])
+  t.deepEqual(ips('tasks.api'), ['10.0.1.2', '10.0.1.3'])
+  t.deepEqual(ips('api@a'), ['10.0.1.8'])
+  t.deepEqual(ips('tasks.api@b'), ['10.0.1.3'])
+})
+
+test('a host name resolves before its task is ready, unless a ready task or a service has it', (t) => {
+  const { hostNames: _, stack: __, ...saved } = at('saved', 'n1', '10.0.1.6')
+  const ips = resolverOf({
+    endpoints: [
+      at('a', 'n1', '10.0.1.2', { hostNames: ['etcd-1'], stack: 'shop', ready: false }),
+      at('new', 'n2', '10.0.1.3', { hostNames: ['etcd-2'], ready: false }),
+      at('old', 'n2', '10.0.1.4', { hostNames: ['etcd-2'] }),
+      at('c', 'n3', '10.0.1.5', { hostNames: ['Web'] }),
+      saved as NetworkEndpoint,
+    ],
+    services: [service('web', '10.0.1.9')],
+  })
+  t.deepEqual(ips('etcd-1'), ['10.0.1.2'])
+  t.deepEqual(ips('etcd-1@shop'), ['10.0.1.2'])
+  t.deepEqual(ips('etcd-2'), ['10.0.1.4'])
+  t.deepEqual(ips('web'), ['10.0.1.9'])
+  t.deepEqual(ips('saved'), ['10.0.1.6'], 'an endpoint that an earlier version saved')
 })
 
 test('local addresses and own endpoints have no entry; a move is a replacement, never a gap', (t) => {

@@ -1,0 +1,2 @@
+/** The label that names the stack of a service, task, container or network. */
+export const STACK_LABEL = 'com.docker.stack.namespace'
