@@ -1,5 +1,5 @@
-// Loaded by ava in the process of each test file. Notes for the list that `npm test` ends with how long that lived, what it and its
-// programs worked, and how long something kept it open when its tests were over: a timer, say, that nobody waits for any more.
+// Loaded by ava in the process of each test file. Records for the end of build/test.log the file's elapsed time, its CPU time with that
+// of its children, and how long the process stayed alive after its last test, which shows a forgotten timer.
 import { appendFileSync, readFileSync } from 'node:fs'
 import test from 'ava'
 

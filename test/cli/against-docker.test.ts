@@ -1,4 +1,5 @@
 // The same words given to docker and to shoal, on one engine: what they print and their statuses must be the same.
+
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -7,20 +8,15 @@ import { join } from 'node:path'
 import test from 'ava'
 import { BUSYBOX, call, type Lab, webRootfs } from '../../src/lab/index.js'
 import { lab as startLab } from '../integration/support.js'
+import { ALL_DOCKERS, majorVersion } from '../support/docker-clients.js'
+import { Skip } from '../support/skip.js'
 
 const SHOAL = join(process.cwd(), 'bin/shoal')
 
-function docker28(): string | null {
-  for (const path of [process.env.DOCKER, '/usr/local/bin/docker', '/usr/bin/docker']) {
-    if (!path || !existsSync(path)) continue
-    const version = spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout
-    // Words and columns differ between major versions; these are the ones that the command follows.
-    if (/version 28\./.test(version)) return path
-  }
-  return null
-}
-
-const docker = docker28()
+// Words and columns differ between major versions; these are the ones that the command follows.
+const docker = [...(process.env.DOCKER ? [process.env.DOCKER] : []), ...ALL_DOCKERS].find(
+  (path) => majorVersion(path) === 28,
+)
 const reason =
   process.getuid?.() !== 0
     ? 'a lab needs root'
@@ -31,14 +27,13 @@ const reason =
         : !existsSync('build/cli/shoal.cjs')
           ? 'the command is not bundled: npm run build'
           : null
-if (reason) console.log(`skipped: ${reason}`)
-const run = reason ? test.serial.skip : test.serial
+const run = test.serial
 
 let lab: Lab
 let socket = ''
 let dir = ''
 test.before(async () => {
-  if (reason) return
+  if (reason) throw new Skip(reason)
   lab = await startLab('clitest', '10.89.77', 1, 0)
   socket = lab.host('m1').socket
   dir = mkdtempSync(join(tmpdir(), 'shoal-cli-'))

@@ -98,7 +98,7 @@ const onHost = (title: string, body: (t: ExecutionContext) => Promise<void>): vo
     t.timeout(300_000)
     if (why) return skip(t, why)
     await body(t)
-    if (h.clients.length === 1) t.log('docker compose is not installed: shoal compose took all turns')
+    if (h.clients.length === 1) skip(t, 'docker compose is not installed: only shoal compose ran')
   })
 
 /** Both commands find the project as it should be. */

@@ -1,11 +1,12 @@
 // A host with a folder of Compose files, where `docker compose` and `shoal compose` work on the same projects.
-import { spawnSync } from 'node:child_process'
+
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { BUSYBOX, call, type Lab, SHOAL, webRootfs } from '../../src/lab/index.js'
 import { lab } from '../integration/support.js'
+import { ALL_DOCKERS, hasPlugin, PLUGIN_CONFIG } from '../support/docker-clients.js'
 import { type Running, run, start } from '../support/run.js'
 import { Terminal } from '../support/terminal.js'
 
@@ -21,14 +22,16 @@ export interface Outcome {
 export const whyNoHost = (): string | null =>
   process.getuid?.() !== 0 ? 'a lab needs root' : existsSync(BUSYBOX) ? null : `${BUSYBOX} is missing`
 
+/** A docker client with the Compose plugin; empty if there is none. */
+export const STOCK = ALL_DOCKERS.find((docker) => hasPlugin(docker, 'compose')) ?? ''
+
 export class Turns {
   readonly directory = mkdtempSync(join(tmpdir(), 'shoal-compose-'))
   /** Those that are installed. */
   readonly clients: readonly Client[]
 
   private constructor(readonly lab: Lab) {
-    const stock = spawnSync('docker', ['compose', 'version', '--short'], { encoding: 'utf8' })
-    this.clients = stock.status === 0 ? ['docker', 'shoal'] : ['shoal']
+    this.clients = STOCK ? ['docker', 'shoal'] : ['shoal']
   }
 
   static async open(): Promise<Turns> {
@@ -58,7 +61,7 @@ export class Turns {
 
   #options(more: Variables = {}): { cwd: string; env: NodeJS.ProcessEnv } {
     const own = { SHOAL_HOST: '', DOCKER_HOST: `unix://${this.socket}`, TOKEN: 'hush' }
-    return { cwd: this.directory, env: { ...process.env, ...own, ...more } }
+    return { cwd: this.directory, env: { ...process.env, DOCKER_CONFIG: PLUGIN_CONFIG, ...own, ...more } }
   }
 
   /** The other one, where there are two. */
@@ -67,7 +70,7 @@ export class Turns {
   }
 
   async run(client: Client, args: readonly string[], env?: Variables): Promise<Outcome> {
-    const program = client === 'shoal' ? SHOAL : 'docker'
+    const program = client === 'shoal' ? SHOAL : STOCK
     const r = await run(program, ['compose', '-p', 'turns', ...args], { ...this.#options(env), timeout: 90_000 })
     // docker compose clears the line before each one of a container, also where there is no terminal.
     return { status: r.status, out: r.stdout.replaceAll('\u001b[2K', ''), err: r.stderr }
@@ -76,7 +79,7 @@ export class Turns {
   /** One that goes on until somebody does something. */
   start(client: Client, args: string): Running {
     const words = ['compose', '-p', 'turns', ...args.split(' ')]
-    return start(client === 'shoal' ? SHOAL : 'docker', words, this.#options())
+    return start(client === 'shoal' ? SHOAL : STOCK, words, this.#options())
   }
 
   /** `shoal compose` at a terminal. */

@@ -7,7 +7,7 @@ import { buildClients, Context, type Files, ranSteps } from './buildkit/clients.
 import { call, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
 
 // One is enough: buildkit.test.ts looks for differences between clients.
-const client = buildClients().findLast((c) => c.kind === 'buildx')
+const client = buildClients().find((c) => c.kind === 'buildx')
 let l: Lab
 let m1: LabHost
 
@@ -29,8 +29,6 @@ test.after.always(async () => {
 const UUID = 'cat /proc/sys/kernel/random/uuid'
 
 function it(title: string, run: (t: ExecutionContext, open: (files: Files) => Context) => Promise<void>): void {
-  // Debian 12 has no buildx, and CI takes no test for done that was skipped.
-  if (!client && process.env.CI) return
   test.serial(title, async (t) => {
     t.timeout(240_000)
     if (!client) return skip(t, 'no docker with buildx is installed')

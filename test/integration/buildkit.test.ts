@@ -29,8 +29,6 @@ function each(
   needsBuildx = false,
 ): void {
   const fit = clients.filter((c) => !needsBuildx || c.kind === 'buildx')
-  // Debian 12 has no buildx, and CI takes no test for done that was skipped.
-  if (fit.length === 0 && needsBuildx && process.env.CI) return
   test.serial(title, async (t) => {
     t.timeout(240_000)
     if (fit.length === 0)

@@ -1,4 +1,5 @@
 // Every command for one host that cli.md ranks must, by the newest stock docker command and 20.10, with a look at what it did.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -7,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { cgroupRoots, netnsPath } from '../../src/lab/kernel.js'
 import { type LabHost, until } from './support.js'
-import { Walk } from './walk-kit.js'
+import { OLDEST, Walk } from './walk-kit.js'
 
 const walk = new Walk()
 const { scratch, fetch } = walk
@@ -312,7 +313,7 @@ walk.step('containers that wait for input, and their lists', async (t, c) => {
 })
 
 walk.step('volumes', async (t, c) => {
-  const all = c.path === '/usr/bin/docker' ? [] : ['-a']
+  const all = c.path === OLDEST ? [] : ['-a']
   t.is(
     await c.ok(
       'volume',

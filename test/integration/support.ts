@@ -3,14 +3,15 @@ import { join } from 'node:path'
 import { systemClock } from '../../src/common/index.js'
 import { call, Lab, type LabHost, labDir, WEB_CHANGES, webRootfs } from '../../src/lab/index.js'
 import { startTicks } from '../../src/lab/kernel.js'
+import { DOCKERS } from '../support/docker-clients.js'
 import { SHOALD } from '../support/programs.js'
 import { type Result, run } from '../support/run.js'
+import { requireProgram } from '../support/skip.js'
 
 export { call, Lab, type LabHost, labDir, type Result, SHOALD }
 export const clock = systemClock
 
-/** The stock commands that are installed: 28 and 20.10 where both are. */
-export const DOCKERS: readonly string[] = ['/usr/local/bin/docker', '/usr/bin/docker'].filter((p) => existsSync(p))
+export { DOCKERS }
 export const DOCKER = DOCKERS[0] ?? 'docker'
 
 /** Runs a docker command against a host; never throws for its exit status. */
@@ -39,7 +40,7 @@ export async function ok(host: LabHost, ...args: string[]): Promise<string> {
   return r.stdout.trim()
 }
 
-/** A lab of this test's own. What a run that was cut short left under its name goes first. */
+/** A lab of this test's own. What a run that was cut short left under its name goes first. Skips without a docker client. */
 export async function lab(
   name: string,
   subnet: string,
@@ -48,6 +49,7 @@ export async function lab(
   engineFlags: readonly string[] = [],
   engine = SHOALD,
 ): Promise<Lab> {
+  requireProgram('docker')
   const maker = join(labDir(name), 'maker')
   if (existsSync(join(labDir(name), 'lab.json'))) {
     const [pid, ticks] = existsSync(maker) ? readFileSync(maker, 'utf8').split(' ').map(Number) : []

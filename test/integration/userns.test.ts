@@ -1,8 +1,10 @@
 // --userns-remap and --userns=host, through the daemon.
+
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
+import { missingKernelFeature, requireProgram } from '../support/skip.js'
 import { startShoal } from './buildkit/shoal-build.js'
 import { docker, type LabHost, ok, running, swarm, until, webImage } from './support.js'
 import { type RemappedLab, ROOT, remappedLab } from './userns.js'
@@ -203,6 +205,7 @@ test.serial('builds, devices and secrets of services', async (t) => {
 
 for (const runtime of ['other-runc', 'other-crun'])
   test.serial(`${runtime} runs containers in user namespaces, too`, async (t) => {
+    requireProgram(runtime.replace('other-', ''))
     const probe =
       "cat /proc/self/uid_map; touch /data/x; stat -c '%u %n' /data/x /etc/hosts /bin/busybox; echo told >/dev/stdout"
     const r = await docker(h, [
@@ -217,15 +220,9 @@ for (const runtime of ['other-runc', 'other-crun'])
       '-c',
       probe,
     ])
-    // Not there; or crun on a host with both versions of cgroups.
-    const why = /unknown runtime|no such file|not found|hybrid mode/i.exec(r.stderr)
-    if (why) t.log(`left out: ${why[0]}`)
-    else
-      t.regex(
-        r.stdout,
-        new RegExp(`^\\s*0 +${ROOT} +65536\n0 /data/x\n0 /etc/hosts\n0 /bin/busybox\ntold\n$`),
-        r.stderr,
-      )
+    if (runtime === 'other-crun' && /cgroups in hybrid mode not supported/.test(r.stderr))
+      return missingKernelFeature(t, 'a cgroup hierarchy that is only v1 or only v2, which crun needs')
+    t.regex(r.stdout, new RegExp(`^\\s*0 +${ROOT} +65536\n0 /data/x\n0 /etc/hosts\n0 /bin/busybox\ntold\n$`), r.stderr)
     t.is(statSync('/dev/null').uid, 0, "the host's device is the host's")
   })
 

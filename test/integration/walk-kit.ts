@@ -1,10 +1,12 @@
 // What the walks of the stock docker commands share: the commands, a recorder before each daemon that checks every answer
 // against the API's description, and the list of what cli.md ranks must.
+
 import { spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { ALL_DOCKERS, majorVersion } from '../support/docker-clients.js'
 import { type Exchange, Recorder } from '../support/recorder.js'
 import { needShared } from '../support/shared.js'
 import { skip } from '../support/skip.js'
@@ -13,12 +15,12 @@ import { isExplained } from './explained.js'
 import { clock, docker, type Lab, type LabHost, lab, type Result, until, webImage } from './support.js'
 import { difference, traces } from './traces.js'
 
-/** The newest and the oldest that people use. BUILD_DOCKER names a newer one than this machine has. */
+/** The newest and the oldest that people use; the path is empty for one that is not installed. */
 export const COMMANDS = [
-  { version: 'newest', path: process.env.BUILD_DOCKER ?? '/usr/local/bin/docker' },
-  { version: '20.10', path: '/usr/bin/docker' },
+  { version: 'newest', path: ALL_DOCKERS.find((path) => majorVersion(path) >= 28) ?? '' },
+  { version: '20.10', path: ALL_DOCKERS.find((path) => majorVersion(path) === 20) ?? '' },
 ]
-const OLDEST = COMMANDS.at(-1)!.path
+export const OLDEST = COMMANDS.at(-1)!.path
 
 const SLOW_MS = 1500
 /** Of a change that another one came before. */
@@ -204,7 +206,7 @@ export class Walk {
     for (const { version, path } of COMMANDS)
       test.serial(`docker ${version}: ${title}`, async (t) => {
         t.timeout(240_000)
-        if (!existsSync(path)) return skip(t, `no docker command ${version} at ${path}`)
+        if (!path) return skip(t, `docker (${version}) is not installed`)
         const { hosts } = this.lab.plan
         const before = hosts.map((h) => traces(h))
         await fn(t, ...this.hosts.map((h) => new Client(path, h, this.walked.get(path)!)))
@@ -223,7 +225,7 @@ export class Walk {
   checkRows(mine: (row: string) => boolean, excused: Readonly<Record<string, string>> = {}): void {
     for (const { version, path } of COMMANDS)
       test.serial(`docker ${version}: the walk has every row that is ranked must`, (t) => {
-        if (!existsSync(path)) return skip(t, `no docker command ${version} at ${path}`)
+        if (!path) return skip(t, `docker (${version}) is not installed`)
         const page = needShared(t, 'inventory', 'cli.md')
         if (page === null) return
         const rows = mustRows(page)
@@ -252,6 +254,7 @@ export class Walk {
   /** At last: every answer has the shape that the description gives, or a reason not to. */
   checkAnswers(answersMin: number): void {
     test.serial('every answer of the walk has the shape that the API description gives', (t) => {
+      if (COMMANDS.every(({ path }) => !path)) return skip(t, 'neither docker 20.10 nor 28 or newer is installed')
       const description = needShared(t, 'spec', 'engine-api', 'swagger.yaml')
       if (description === null) return
       const swagger = new Swagger(description)

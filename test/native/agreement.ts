@@ -1,6 +1,8 @@
 // The same bundle by shoal-runtime, crun and runc, looked at from inside.
+
 import { chmodSync, existsSync, mkdirSync, readFileSync, readlinkSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { requireProgram } from '../support/skip.js'
 import { type Change, hookTrace } from './bundles.js'
 import { bin, cgroupFolders, exec, makeConfig, makeImage } from './kit.js'
 
@@ -112,6 +114,7 @@ export interface Disagreement {
 
 /** All three fields are empty when shoal-runtime shows what crun and runc agree on, and elsewhere what one of them shows. */
 export async function disagreement(base: string, change: Change): Promise<Disagreement> {
+  for (const peer of ['crun', 'runc']) requireProgram(peer)
   const results: Record<string, Parts> = {}
   chmodSync(base, 0o755) // root of a user namespace has to reach the bundle
   const refused: Record<string, string> = {}
@@ -122,7 +125,7 @@ export async function disagreement(base: string, change: Change): Promise<Disagr
     makeImage(join(dir, 'rootfs'))
     const config = makeConfig(['/bin/sh', '-c', probe])
     change(config, dir)
-    config['linux'].cgroupsPath = `/native-ag-${id}`
+    config.linux.cgroupsPath = `/native-ag-${id}`
     writeFileSync(join(dir, 'config.json'), JSON.stringify(config))
     // crun 1.8 refuses a host whose v2 tree has a controller beside v1 hierarchies: it gets a view without that tree.
     const hide = 'mountpoint -q /sys/fs/cgroup/unified && umount /sys/fs/cgroup/unified; exec "$@"'
@@ -144,15 +147,17 @@ export async function disagreement(base: string, change: Change): Promise<Disagr
     if (!results[program].has('end')) refused[program] = `${r.code} ${r.stderr.trim()}`
   }
   const unwilling = Object.keys(refused)
+  if (!refused.shoal && unwilling.length === 2)
+    throw new Error(`neither crun nor runc ran the bundle, so nothing was compared: ${JSON.stringify(refused)}`)
   // What all three refuse (this host may not raise a limit, say) they agree on; so they do when one of the others refuses it like us.
-  if (refused['shoal'] && unwilling.length > 1) return { differences: [], missing: [], errors: '' }
+  if (refused.shoal && unwilling.length > 1) return { differences: [], missing: [], errors: '' }
   const { shoal, crun, runc } = results as Record<'shoal' | 'crun' | 'runc', Parts>
   const willing = ['crun', 'runc'].filter((p) => !refused[p])
   const others = willing.map((p) => ({ crun, runc })[p as 'crun' | 'runc'])
   const silent = (line: string): boolean => willing.length === 1 && unheard[willing[0]!]!.test(line)
   const differences: string[] = []
   const missing: string[] = []
-  for (const [name, own] of refused['shoal'] ? [] : shoal) {
+  for (const [name, own] of refused.shoal ? [] : shoal) {
     for (const line of own)
       if (others.length && !others.some((o) => o.get(name)!.includes(line))) differences.push(`${name}: ${line}`)
     for (const line of others[0]?.get(name) ?? [])
@@ -161,6 +166,6 @@ export async function disagreement(base: string, change: Change): Promise<Disagr
   return {
     differences: differences.filter((l) => !silent(l)),
     missing: missing.filter((l) => !silent(l)),
-    errors: refused['shoal'] ? `shoal: ${refused['shoal']}` : '',
+    errors: refused.shoal ? `shoal: ${refused.shoal}` : '',
   }
 }

@@ -20,9 +20,12 @@ import { fileURLToPath } from 'node:url'
 import { native, nativeDirectory, type SpawnedShim } from '../../src/runtime/index.js'
 import { until } from '../support/until.js'
 
-/** SHOAL_TEST_SHIM=shoal-shim-san runs the suite on the build with sanitizers (make -C native sanitized). */
-export const bin = (name: string): string =>
-  join(nativeDirectory, name === 'shoal-shim' ? (process.env['SHOAL_TEST_SHIM'] ?? name) : name)
+/** Set by `npm test -- --sanitizers`: the shim and the runtime are the builds of `make -C native sanitized`. */
+export const isSanitized = process.env.SHOAL_TEST_SANITIZERS === '1'
+export function bin(name: string): string {
+  if (isSanitized && (name === 'shoal-shim' || name === 'shoal-runtime')) return join(nativeDirectory, `${name}-san`)
+  return join(nativeDirectory, name === 'shoal-shim' ? (process.env.SHOAL_TEST_SHIM ?? name) : name)
+}
 export const checkout = fileURLToPath(new URL('../../../', import.meta.url))
 export const canRun = process.getuid?.() === 0 && existsSync('/bin/busybox')
 
@@ -166,7 +169,7 @@ export class ShimConnection {
     )
     const c = new ShimConnection(socket)
     const hello = await c.ask({ op: 'hello', version: 1 })
-    if (!hello['ok']) throw new Error(`hello: ${JSON.stringify(hello)}`)
+    if (!hello.ok) throw new Error(`hello: ${JSON.stringify(hello)}`)
     return c
   }
 
@@ -175,8 +178,8 @@ export class ShimConnection {
     else if (f.type === 'e') this.stderr += f.data.toString('latin1')
     else {
       const message = JSON.parse(f.data.toString()) as Json
-      if (message['event']) this.events.push(message)
-      else this.#answers.get(message['id'] as number)?.(message)
+      if (message.event) this.events.push(message)
+      else this.#answers.get(message.id as number)?.(message)
     }
   }
 
@@ -207,12 +210,12 @@ export class ShimConnection {
     const id = this.#next++
     const answer = new Promise<Json>((resolve) => this.#answers.set(id, resolve))
     this.send('J', JSON.stringify({ id, ...request }))
-    return deadline(answer, `the answer to ${request['op']}`)
+    return deadline(answer, `the answer to ${request.op}`)
   }
 
   async event(name: string): Promise<Json> {
-    await this.until(() => this.events.some((e) => e['event'] === name), `event ${name}`)
-    return this.events.find((e) => e['event'] === name)!
+    await this.until(() => this.events.some((e) => e.event === name), `event ${name}`)
+    return this.events.find((e) => e.event === name)!
   }
 
   /** Stops and goes on reading: a slow client. */
@@ -323,15 +326,15 @@ export class TestContainer {
       .split('\n')
       .filter(Boolean)
       .map((l) => JSON.parse(l) as Json)
-      .filter((l) => !stream || l['stream'] === stream)
-      .map((l) => l['log'] as string)
+      .filter((l) => !stream || l.stream === stream)
+      .map((l) => l.log as string)
       .join('')
   }
 
   /** Runs to its end and gives the exit record. */
   async run(): Promise<Json> {
     const lines = await this.start()
-    if (lines.at(-1)?.['error']) return lines.at(-1)!
+    if (lines.at(-1)?.error) return lines.at(-1)!
     await this.ended()
     return this.json('exit.json')
   }

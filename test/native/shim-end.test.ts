@@ -1,8 +1,10 @@
 // How processes and shims end, and what is left then.
+
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { native } from '../../src/runtime/index.js'
+import { missingKernelFeature } from '../support/skip.js'
 import { bin, cgroupFolders, controllerMount, deadline, eventually, traces } from './kit.js'
 import { run, sh, shims } from './shim-kit.js'
 
@@ -13,10 +15,10 @@ run('signals reach the process, and a trap sees them', async (t) => {
   await c.start()
   const s = await c.connect()
   await eventually(() => c.log().includes('ready'), 'the trap')
-  t.is((await s.ask({ op: 'signal', signal: 0 }))['error'].code, 'EINVAL')
-  t.true((await s.ask({ op: 'signal', signal: 15 }))['ok'])
+  t.is((await s.ask({ op: 'signal', signal: 0 })).error.code, 'EINVAL')
+  t.true((await s.ask({ op: 'signal', signal: 15 })).ok)
   await c.ended()
-  t.is(c.json('exit.json')['exitCode'], 5)
+  t.is(c.json('exit.json').exitCode, 5)
   t.is(c.log(), 'ready\ncaught\n')
 })
 
@@ -26,19 +28,19 @@ run('pause stops the process, resume lets it go on, and a paused container can b
   const s = await c.connect()
   const n = (): string => (existsSync(join(c.dir, 'diff/tmp/n')) ? readFileSync(join(c.dir, 'diff/tmp/n'), 'utf8') : '')
   await eventually(() => n() !== '', 'the counter')
-  t.true((await s.ask({ op: 'pause' }))['ok'])
-  t.is((await s.ask({ op: 'hello', version: 1 }))['status'], 'paused')
-  t.is(c.json('state.json')['status'], 'paused')
+  t.true((await s.ask({ op: 'pause' })).ok)
+  t.is((await s.ask({ op: 'hello', version: 1 })).status, 'paused')
+  t.is(c.json('state.json').status, 'paused')
   const states = cgroupFolders(c.cgroup)
     .flatMap((folder) => ['freezer.state', 'cgroup.events'].map((file) => join(folder, file)))
     .filter((file) => existsSync(file))
   t.regex(states.map((file) => readFileSync(file, 'utf8')).join(''), /^FROZEN$|^frozen 1$/m)
   const still = n()
-  t.true((await s.ask({ op: 'resume' }))['ok'])
+  t.true((await s.ask({ op: 'resume' })).ok)
   await eventually(() => n() !== still, 'the counter going on')
   await s.ask({ op: 'pause' })
-  t.is((await s.ask({ op: 'delete' }))['error'].code, 'EBUSY')
-  t.true((await s.ask({ op: 'delete', force: true }))['ok'])
+  t.is((await s.ask({ op: 'delete' })).error.code, 'EBUSY')
+  t.true((await s.ask({ op: 'delete', force: true })).ok)
   await c.ended()
   t.deepEqual(cgroupFolders(c.cgroup), [])
 })
@@ -47,7 +49,7 @@ run('a process killed for memory is recorded as such, with an event', async (t) 
   const c = container(
     sh(
       'head -c 200000000 /dev/zero | tail; sleep 0',
-      (c) => (c['linux'].resources.memory = { limit: 20 << 20, swap: 20 << 20 }),
+      (c) => (c.linux.resources.memory = { limit: 20 << 20, swap: 20 << 20 }),
     ),
   )
   await c.start('--wait-start')
@@ -55,20 +57,17 @@ run('a process killed for memory is recorded as such, with an event', async (t) 
   await s.ask({ op: 'subscribe' })
   await s.ask({ op: 'start' })
   t.truthy(await s.event('oom'))
-  t.true((await s.event('exit'))['oomKilled'])
+  t.true((await s.event('exit')).oomKilled)
   await c.ended()
-  t.true(c.json('exit.json')['oomKilled'])
+  t.true(c.json('exit.json').oomKilled)
 })
 
 run('a process that waits for memory because it is not to be killed has the event too', async (t) => {
-  if (controllerMount('memory').v2) {
-    t.pass('cgroup v2 always kills')
-    return
-  }
+  if (controllerMount('memory').v2) return missingKernelFeature(t, 'the memory controller of cgroup v1')
   const c = container(
     sh(
       'x=a; while true; do x=$x$x$x$x; done',
-      (c) => (c['linux'].resources.memory = { limit: 20 << 20, swap: 20 << 20, disableOOMKiller: true }),
+      (c) => (c.linux.resources.memory = { limit: 20 << 20, swap: 20 << 20, disableOOMKiller: true }),
     ),
   )
   await c.start('--wait-start')
@@ -76,7 +75,7 @@ run('a process that waits for memory because it is not to be killed has the even
   await s.ask({ op: 'subscribe' })
   await s.ask({ op: 'start' })
   t.truthy(await s.event('oom'))
-  t.true((await s.ask({ op: 'delete', force: true }))['ok'])
+  t.true((await s.ask({ op: 'delete', force: true })).ok)
   await c.ended()
 })
 
@@ -90,27 +89,27 @@ run('SIGKILL of the parent leaves the container running, and a new parent finds 
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   await deadline(new Promise((resolve) => parent.stdout.once('data', resolve)), 'the shim')
-  await eventually(() => c.has('state.json') && c.json('state.json')['status'] === 'running', 'running')
+  await eventually(() => c.has('state.json') && c.json('state.json').status === 'running', 'running')
   const dead = new Promise((resolve) => parent.once('exit', resolve))
   parent.kill('SIGKILL')
   await deadline(dead, 'the end of the parent')
   const state = c.json('state.json')
-  t.true(existsSync(`/proc/${state['pid']}`))
-  const gone = native().pidfdWait(state['shimPid'], state['shimStartTicks'])
+  t.true(existsSync(`/proc/${state.pid}`))
+  const gone = native().pidfdWait(state.shimPid, state.shimStartTicks)
   const s = await c.connect()
   await s.ask({ op: 'attach', stdin: true, stdout: true })
   s.send('i', 'again\n')
   await s.event('eof')
   t.is(s.stdout, 'got again\n')
   await deadline(gone, 'the end of the shim')
-  t.is(c.json('exit.json')['exitCode'], 4)
+  t.is(c.json('exit.json').exitCode, 4)
   t.deepEqual(traces(c.id), [])
 })
 
 run('SIGKILL of the shim while it waits for start takes the created process with it', async (t) => {
   const c = container(sh('sleep 1000'))
   await c.start('--wait-start')
-  const pid = c.json('state.json')['pid'] as number
+  const pid = c.json('state.json').pid as number
   process.kill(c.shim!.pid, 'SIGKILL')
   await c.ended()
   await eventually(
@@ -138,7 +137,7 @@ run('many containers started at once all end with their own status, and leave no
   const all = Array.from({ length: 40 }, (_, i) => ({ i, c: container(sh(`echo ${i}; exit ${i}`)) }))
   await Promise.all(all.map(({ c }) => c.run()))
   for (const { i, c } of all) {
-    t.is(c.json('exit.json')['exitCode'], i)
+    t.is(c.json('exit.json').exitCode, i)
     t.is(c.log(), `${i}\n`)
     t.deepEqual(cgroupFolders(c.cgroup), [])
   }

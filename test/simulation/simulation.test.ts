@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
-import { randomInt } from 'node:crypto'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
+import { commitSeed } from '../support/seed.js'
 import { FAULT_KINDS, type FaultKind, PLANTS } from './plan.js'
 import { simulate } from './world.js'
 
@@ -58,7 +58,7 @@ function simulateIn({ seed, runs, steps, members }: Range): Promise<{ clean: boo
 test.serial(`${FIXED_SEEDS + NEW_SEEDS} clusters under half of all faults keep every invariant`, async (t) => {
   t.timeout(30 * 60_000)
   const lanes = Math.max(1, Math.min(availableParallelism(), 4))
-  const drawn = randomInt(1_000_000, 2 ** 31)
+  const drawn = 1_000_000 + commitSeed()
   t.log(`seeds 1 to ${FIXED_SEEDS}, and ${NEW_SEEDS} from ${drawn} on`)
   const share = (first: number, count: number, lane: number): Range => {
     const from = Math.floor((count * lane) / lanes)

@@ -1,10 +1,11 @@
 // The stock clients that build by BuildKit's protocol, as far as this machine has them.
-import { spawnSync } from 'node:child_process'
+
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { ALL_DOCKERS, hasPlugin, majorVersion, PLUGIN_CONFIG } from '../../support/docker-clients.js'
 import { start } from '../../support/run.js'
-import { DOCKERS, type LabHost } from '../support.js'
+import type { LabHost } from '../support.js'
 
 /** buildx speaks gRPC to the engine; docker 18.09 to 22 alone has a session beside `POST /build?version=2`. */
 export interface BuildClient {
@@ -12,25 +13,15 @@ export interface BuildClient {
   readonly kind: 'buildx' | 'session'
 }
 
-/** Docker's plugins are looked for where the system has them, and in this folder's `cli-plugins`. .ci/run makes one. */
-const config = process.env.BUILD_DOCKER_CONFIG ?? process.env.DOCKER_CONFIG ?? '/nonexistent'
-
-const answer = (docker: string, ...args: string[]): string | null => {
-  const r = spawnSync(docker, args, { env: { ...process.env, DOCKER_CONFIG: config }, encoding: 'utf8' })
-  return r.status === 0 ? r.stdout : null
-}
-
-/** Those that are installed; BUILD_DOCKER names one more. */
 export function buildClients(): BuildClient[] {
-  const all = [...DOCKERS, ...(process.env.BUILD_DOCKER ? [process.env.BUILD_DOCKER] : [])]
-  return all.flatMap((docker): BuildClient[] => {
-    const major = Number(/version (\d+)\./.exec(answer(docker, '--version') ?? '')?.[1])
+  return ALL_DOCKERS.flatMap((docker): BuildClient[] => {
+    const major = majorVersion(docker)
     if (major >= 18 && major < 23) return [{ docker, kind: 'session' }]
-    return answer(docker, 'buildx', 'version') ? [{ docker, kind: 'buildx' }] : []
+    return hasPlugin(docker, 'buildx') ? [{ docker, kind: 'buildx' }] : []
   })
 }
 
-export const hasCompose = (client: BuildClient): boolean => answer(client.docker, 'compose', 'version') !== null
+export const hasCompose = (client: BuildClient): boolean => hasPlugin(client.docker, 'compose')
 
 /** By path: a text, with the mode where it is not 0644; or a link. */
 export type Files = Readonly<Record<string, string | readonly [text: string, mode: number] | { readonly link: string }>>
@@ -89,7 +80,7 @@ export class Context {
       env: {
         ...process.env,
         DOCKER_HOST: `unix://${this.host.socket}`,
-        DOCKER_CONFIG: config,
+        DOCKER_CONFIG: PLUGIN_CONFIG,
         DOCKER_BUILDKIT: '1',
         DOCKER_CLI_HINTS: 'false',
         ...env,

@@ -1,4 +1,5 @@
 // Containers and name servers may send shoal-resolver anything. DNS_RANDOM_SEED and DNS_RANDOM_COUNT change what and how much.
+
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -6,9 +7,10 @@ import test from 'ava'
 import { seededRng } from '../../../src/common/index.js'
 import { addressQuery } from '../../support/mock-dns.js'
 import { mutate } from '../../support/mutate.js'
+import { commitSeed } from '../../support/seed.js'
 import { running } from '../support/resolver.js'
 
-const seed = Number(process.env.DNS_RANDOM_SEED ?? 11)
+const seed = Number(process.env.DNS_RANDOM_SEED ?? commitSeed())
 const count = Number(process.env.DNS_RANDOM_COUNT ?? 1000)
 /** Fewer than a container may have under way. */
 const AT_ONCE = 100

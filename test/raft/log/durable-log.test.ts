@@ -20,6 +20,7 @@ import { nullLogger, ShoalError } from '../../../src/common/index.js'
 import { type Disk, nodeDisk, verifyLog } from '../../../src/raft/log/index.js'
 import { crc32c } from '../../../src/raft/log/level-check.js'
 import { Sealer } from '../../../src/raft/log/seal.js'
+import { commitSeed } from '../../support/seed.js'
 import { content, entry, FRESH, hard, OWNER, open, range, scratch } from './fixture.js'
 
 const CONF = { voters: [4711], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
@@ -107,8 +108,8 @@ for (const shape of ['write-ahead file', 'table'] as const)
       const bytes = readFileSync(file)
       // LevelDB's diary and lock hold nothing of ours.
       if (/\/(LOG|LOG\.old|LOCK)$/.test(file)) continue
-      // Every fourth byte; SHOAL_SEED=1, 2 and 3 take the others.
-      for (let at = Number(process.env.SHOAL_SEED ?? 0) % 4; at < bytes.length; at += 4) {
+      // Every fourth byte; other seeds take the others.
+      for (let at = commitSeed() % 4; at < bytes.length; at += 4) {
         const copy = cp(dir, `${dir}-flip`)
         const changed = Buffer.from(bytes)
         changed[at]! ^= 1 << (at % 8)

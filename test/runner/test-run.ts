@@ -1,0 +1,123 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, writeFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { type AvaEvent, FileReport } from './report.js'
+
+export interface TestRunOptions {
+  /** A skip is a failure unless the kernel lacks a feature. */
+  readonly isStrict: boolean
+  /** Gets all output of the tests and their daemons. */
+  readonly logFile: string
+  readonly env: NodeJS.ProcessEnv
+  readonly cwd?: string
+  /** Gets each failure as it happens. */
+  readonly print: (text: string) => void
+}
+
+export interface Batch {
+  readonly files: readonly string[]
+  readonly concurrency: number
+  /** Tells a second run of the same files from the first, in reports. */
+  readonly label?: string
+  readonly env?: NodeJS.ProcessEnv
+}
+
+const AVA = fileURLToPath(new URL('../../../scripts/ava.mjs', import.meta.url))
+
+/** Runs batches of test files with ava and adds up their results. */
+export class TestRun {
+  readonly #reports = new Map<string, FileReport>()
+  readonly #retried: string[] = []
+
+  constructor(private readonly options: TestRunOptions) {
+    writeFileSync(options.logFile, '')
+  }
+
+  get reports(): FileReport[] {
+    return [...this.#reports.values()]
+  }
+
+  get isSuccess(): boolean {
+    return this.reports.every((r) => r.failures.length === 0) && this.reports.some((r) => r.passed + r.skips.length > 0)
+  }
+
+  /** The last line of `npm test`. */
+  get counts(): string {
+    const sum = (count: (report: FileReport) => number): number => this.reports.reduce((n, r) => n + count(r), 0)
+    const [passed, failed, skipped] = [sum((r) => r.passed), sum((r) => r.failures.length), sum((r) => r.skips.length)]
+    return `${passed} passed, ${failed} failed, ${skipped} skipped, ${this.#retried.length} retried`
+  }
+
+  async run({ files, concurrency, label, env }: Batch): Promise<void> {
+    if (files.length === 0) return
+    const reports = new Map(files.map((file) => [file, this.#newReport(label ? `${file} (${label})` : file)]))
+    const ava = spawn(process.execPath, [AVA, '--concurrency', String(concurrency), ...files], {
+      cwd: this.options.cwd,
+      env: { ...this.options.env, ...env, FORCE_COLOR: '0' },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
+    const closed = once(ava, 'close')
+    let problems = ''
+    ava.stderr.on('data', (chunk: Buffer) => (problems += chunk.toString()))
+    let isComplete = false
+    for await (const line of createInterface({ input: ava.stdout })) {
+      const event: AvaEvent = line.startsWith('{') ? JSON.parse(line) : { type: 'text', error: { text: line } }
+      const report = reports.get(event.file ?? '')
+      if (report) this.#record(report, event)
+      else if (event.type === 'run-finished') isComplete = true
+      else if (event.type === 'timeout') problems += 'ava stopped its test processes: no test finished in time\n'
+      else if (event.error) problems += `${event.error.text}\n`
+    }
+    const [code, signal] = await closed
+    for (const report of reports.values()) this.#record(report, { type: 'worker-finished' })
+    if (problems) this.options.print(problems.trimEnd())
+    const isExplained = [...reports.values()].some((r) => r.failures.length + r.skips.length > 0)
+    if (!isComplete || (code !== 0 && !isExplained)) this.add('ava', `ava exited with ${signal ?? code}`)
+  }
+
+  /** Runs those of the files that have failed once more, alone. The second result stands. */
+  async retry(files: readonly string[]): Promise<void> {
+    for (const file of files) {
+      if (!this.#reports.get(file)?.failures.length) continue
+      this.#retried.push(file)
+      this.options.print(`retrying ${file}, which is in test/quarantine.json`)
+      await this.run({ files: [file], concurrency: 1 })
+    }
+  }
+
+  /** Counts a check that is not an ava test: as failed if there is a `failure`. */
+  add(name: string, failure?: string): void {
+    const report = this.#reports.get(name) ?? this.#newReport(name)
+    if (failure) report.fail(failure)
+    else report.passed++
+    report.finish()
+  }
+
+  summary(): string {
+    const skips = this.reports.flatMap((r) => r.skips.map((skip) => `${r.file}: ${skip.detail}`))
+    const lines = [
+      ...[...new Set(skips)].map((skip) => `skipped ${skips.filter((s) => s === skip).length} in ${skip}`),
+      ...this.#retried.map((file) => `retried: ${file}`),
+      ...this.reports.flatMap((r) => r.failures.map((failure) => `failed: ${r.file}: ${failure.title}`)),
+    ]
+    return [...lines, this.counts].join('\n')
+  }
+
+  #newReport(name: string): FileReport {
+    const report = new FileReport(name, this.options.isStrict)
+    this.#reports.set(name, report)
+    return report
+  }
+
+  #record(report: FileReport, event: AvaEvent): void {
+    const result = event.type === 'test-passed' || event.type === 'test-failed' ? `${event.type}: ${event.title}` : ''
+    const text = event.output ?? [result, ...(event.logs ?? [])].join('\n')
+    if (text.trim()) appendFileSync(this.options.logFile, `${text.trim().replace(/^/gm, () => `${report.file}: `)}\n`)
+    const known = report.failures.length
+    report.record(event)
+    for (const { title, detail } of report.failures.slice(known))
+      this.options.print(`FAILED: ${report.file}: ${title}\n${detail.replace(/^/gm, '    ')}`.trimEnd())
+  }
+}
