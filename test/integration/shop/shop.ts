@@ -1,0 +1,120 @@
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { createReadStream } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { SHOAL } from '../../../src/lab/index.js'
+import { netnsPath } from '../../../src/lab/kernel.js'
+import { run } from '../../support/run.js'
+import { call, type Lab, type LabHost, type Result, running, until } from '../support.js'
+
+const STACK = resolve('examples/shop/stack.yaml')
+const REPLICAS = { db: 1, cache: 1, app: 3, web: 2, proxy: 1, etcd: 3, prometheus: 1 }
+const APT_PORT = 8000
+
+/** Downloads the packages of the images, once. Returns their directory. */
+export const fetchPackages = (): string =>
+  execFileSync('test/integration/shop/fetch.sh', { stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8' }).trim()
+
+/** examples/shop on a lab, operated from m1 as docs/manual/shop.md describes. The database is on m3. */
+export class Shop {
+  readonly admin: LabHost
+  #aptServer: ChildProcess | undefined
+
+  constructor(readonly lab: Lab) {
+    this.admin = lab.host('m1')
+  }
+
+  /** Makes the two images that users pull, and serves the packages that the Dockerfile installs. */
+  async prepare(packages: string): Promise<void> {
+    const { registry, subnet, switchNetns } = this.lab.plan
+    const httpd = ['busybox', 'httpd', '-f', '-p', `${subnet}.254:${APT_PORT}`, '-h', join(packages, 'apt')]
+    this.#aptServer = spawn('nsenter', [`--net=${netnsPath(switchNetns)}`, ...httpd], { stdio: 'inherit' })
+    await call(this.admin.socket, 'POST', `/images/create?fromSrc=-&repo=${registry}/root`, {
+      stream: createReadStream(join(packages, 'base.tar')),
+    })
+    const dockerfiles = {
+      debian: `FROM ${registry}/root
+        ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+        RUN echo 'deb [trusted=yes] http://${subnet}.254:${APT_PORT} ./' >/etc/apt/sources.list`,
+      traefik: 'FROM scratch\nCOPY traefik /\nENTRYPOINT ["/traefik"]',
+    }
+    for (const [name, input] of Object.entries(dockerfiles)) {
+      await this.ok(['build', '-q', '-t', `${registry}/${name}`, '-f', '-', join(packages, 'traefik')], { input })
+      await this.ok(['push', '-q', `${registry}/${name}`])
+    }
+    await this.ok(['node', 'update', '--label-add', 'shop.admin=true', 'm1'])
+    await this.ok(['node', 'update', '--label-add', 'shop.db=true', 'm3'])
+    await this.ok(['secret', 'create', 'shop_db_password', '-'], { input: 'only-for-the-lab' })
+  }
+
+  close(): void {
+    this.#aptServer?.kill()
+  }
+
+  /** The shop's own images are never pushed: nodes fetch them from each other. */
+  deploy(variables: Record<string, string>): Promise<Result> {
+    const { registry } = this.lab.plan
+    const env = {
+      REGISTRY: registry,
+      BASE_IMAGE: `${registry}/debian`,
+      TRAEFIK_IMAGE: `${registry}/traefik`,
+      ENGINE_SOCKET: this.admin.socket,
+      ...variables,
+    }
+    return this.shoal(['stack', 'deploy', '--compose-file', STACK, 'shop'], { env })
+  }
+
+  shoal(args: readonly string[], { input, env }: { input?: string; env?: object } = {}): Promise<Result> {
+    return run('nsenter', [`--net=${netnsPath(this.admin.netns)}`, SHOAL, ...args], {
+      env: { ...process.env, DOCKER_HOST: `unix://${this.admin.socket}`, DOCKER_CONFIG: '/nonexistent', ...env },
+      input,
+      timeout: 20 * 60_000,
+    })
+  }
+
+  async ok(...args: Parameters<Shop['shoal']>): Promise<string> {
+    const r = await this.shoal(...args)
+    if (r.status !== 0) throw new Error(`shoal ${args[0].join(' ')}: ${r.status}: ${r.stderr}${r.stdout}`)
+    return r.stdout.trim()
+  }
+
+  async sql(query: string): Promise<string[]> {
+    return (await this.ok(['exec', 'shop_db.1', 'psql', '-Atc', query])).split('\n')
+  }
+
+  async taskIds(service: keyof typeof REPLICAS): Promise<string[]> {
+    return (await running(this.admin, `shop_${service}`, REPLICAS[service], 180)).map((task) => task.ID).sort()
+  }
+
+  async allTaskIds(): Promise<string[]> {
+    return (await Promise.all(Object.keys(REPLICAS).map((s) => this.taskIds(s as keyof typeof REPLICAS)))).flat()
+  }
+
+  /** Waits until all tasks run, etcd has three healthy members, and Prometheus scrapes exactly the running tasks. */
+  async untilHealthy(): Promise<void> {
+    await this.allTaskIds()
+    await until('etcd is healthy', 120, async () => {
+      const r = await this.shoal(['exec', 'shop_etcd.1', 'etcdctl', 'endpoint', 'health', '--cluster'])
+      const text = r.stdout + r.stderr
+      if (text.match(/is healthy/g)?.length !== REPLICAS.etcd) throw new Error(text)
+      return true
+    })
+    await until('Prometheus scrapes every task', 120, async () => {
+      const api = await this.#targets()
+      const expected = [...Array(REPLICAS.etcd).fill('etcd up'), ...Array(REPLICAS.app).fill('tasks up')]
+      if (api.join() !== expected.join()) throw new Error(api.join())
+      return true
+    })
+  }
+
+  async #targets(): Promise<string[]> {
+    const text = await this.ok([
+      'exec',
+      'shop_app.1',
+      'curl',
+      '-fsS',
+      'http://prometheus:9090/api/v1/targets?state=active',
+    ])
+    const { activeTargets } = JSON.parse(text).data as { activeTargets: { scrapePool: string; health: string }[] }
+    return activeTargets.map((target) => `${target.scrapePool} ${target.health}`).sort()
+  }
+}
