@@ -17,6 +17,7 @@ const steps = [
       'scripts',
       'bench',
       'certs',
+      'examples',
     ],
   ],
 ]

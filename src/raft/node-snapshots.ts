@@ -59,7 +59,7 @@ export class Snapshots {
     const { log, interval, logBytes } = this.hooks
     const index = this.hooks.applied()
     if (index - log.snapshotIndex >= interval || (index > log.snapshotIndex && log.bytesSinceSnapshot > logBytes))
-      this.#take()
+      void this.#take()
   }
 
   /** Resolves when a snapshot of now, or the one that is being made, is finished or has failed. */
@@ -91,7 +91,7 @@ export class Snapshots {
     const current = this.hooks.log.currentSnapshot()
     if (current !== null && !namesMember(current.confState, m.to)) {
       // A member refuses a snapshot that does not include it. Its addition is applied here, so a new snapshot does.
-      this.#take().then(() => {
+      void this.#take().then(() => {
         if (!this.#stopped) this.hooks.sent(m.to, false)
       })
       return

@@ -50,7 +50,7 @@ export class Clients {
     const end = (): void => {
       this.stage.guard(() => hold(++ended === 1, 'one outcome', () => `${value} ended ${ended} times`))
     }
-    target.member!.propose([setRegister(key, value)], { deadlineMs: 3 * ELECTION_MS }).then((outcome) => {
+    void target.member!.propose([setRegister(key, value)], { deadlineMs: 3 * ELECTION_MS }).then((outcome) => {
       if (target.life !== life) return
       end()
       this.stage.note(`write ${value} ${outcome.result}`)

@@ -126,7 +126,7 @@ class World {
       hold(await this.#go(() => this.fleet.leader() !== undefined, 10 * ELECTION_MS), 'liveness: a leader', () =>
         this.#describe(),
       )
-      this.fleet
+      void this.fleet
         .leader()!
         .member!.propose([setRegister('k0', `the-last-${tries}`)])
         .then((o) => {

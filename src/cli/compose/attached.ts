@@ -176,7 +176,10 @@ export async function attached(
       stop()
         .catch((error: Error) => context.warn(error.message))
         .finally(end)
-    } else kill().finally(end)
+    } else
+      kill()
+        .catch((error: Error) => context.warn(error.message))
+        .finally(end)
   }
   const kill = async (): Promise<void> => {
     await Promise.all((await left()).map((c) => api.post(`/containers/${c.Id}/kill`).catch(() => {}))) // It ended meanwhile.

@@ -1,0 +1,33 @@
+// Runs clang-tidy on the C and C++ sources that native/clang-tidy-exempt.txt does not list.
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { globSync } from './glob.mjs'
+
+const C_FLAGS = ['-std=gnu11', '-D_GNU_SOURCE', '-iquote', 'native/runtime']
+const CXX_FLAGS = [
+  '-std=c++20',
+  '-DNAPI_VERSION=9',
+  '-isystem',
+  'node_modules/node-addon-api',
+  '-isystem',
+  'node_modules/node-api-headers/include',
+]
+
+const exempt = readFileSync('native/clang-tidy-exempt.txt', 'utf8')
+  .split('\n')
+  .filter((line) => line !== '' && !line.startsWith('#'))
+  .map((line) => `native/${line}`)
+const deleted = exempt.filter((file) => !existsSync(file))
+if (deleted.length > 0) {
+  console.error(`remove from native/clang-tidy-exempt.txt, since they no longer exist: ${deleted.join(' ')}`)
+  process.exit(1)
+}
+for (const file of globSync('native', /\.cc?$/).filter((file) => !exempt.includes(file))) {
+  const flags = file.endsWith('.cc') ? CXX_FLAGS : C_FLAGS
+  const { status, error } = spawnSync('clang-tidy', ['--quiet', file, '--', ...flags], { stdio: 'inherit' })
+  if (error) {
+    console.error(`failed to run clang-tidy (apt-get install clang-tidy): ${error.message}`)
+    process.exit(1)
+  }
+  if (status !== 0) process.exitCode = 1
+}
