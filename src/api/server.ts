@@ -35,6 +35,7 @@ import { registerRegistries } from './routes/registries.js'
 import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServices } from './routes/services.js'
+import { registerStackVolumes } from './routes/stack-volumes.js'
 import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
@@ -183,6 +184,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerPayloadVersions(app, modules)
   registerNodeOperations(app, modules)
   registerClusterStats(app, modules)
+  registerStackVolumes(app, modules)
   registerDistribute(app, modules)
   registerRegistries(app, modules)
   await app.ready()

@@ -111,7 +111,7 @@ const text =
   (v, at) =>
     typeof v === 'string' ? parse(v, at) : isMapping(v) ? v : wrong(at, v, 'a text or a mapping')
 
-const REWRITES = rules<Rewrite>({
+const SHORT_FORMS: Record<string, Rewrite> = {
   'services.*.build': (v, at) =>
     typeof v === 'string' ? mapping({ context: v }) : isMapping(v) ? v : wrong(at, v, 'a path or a mapping'),
   'services.*.build.secrets.*': reference,
@@ -135,11 +135,21 @@ const REWRITES = rules<Rewrite>({
   'networks.*': external,
   'secrets.*': external,
   'configs.*': external,
+}
+const REWRITES = rules<Rewrite>(SHORT_FORMS)
+/** In a stack, the short form of a bind mount does not create a missing source, as with `docker stack deploy`. */
+const STACK_REWRITES = rules<Rewrite>({
+  ...SHORT_FORMS,
+  'services.*.volumes.*': text((short, at) => {
+    const long = parseVolume(short, at)
+    if (isMapping(long.bind)) delete long.bind.create_host_path
+    return long
+  }),
 })
 
 /** Replaces short forms by long ones, in place. */
-export function toLongForms(value: Mapping, top: At): void {
-  rewrite(value, top, REWRITES)
+export function toLongForms(value: Mapping, top: At, isStack = false): void {
+  rewrite(value, top, isStack ? STACK_REWRITES : REWRITES)
 }
 
 function rewrite(value: Tree, at: At, here: Rules<Rewrite> | undefined): Tree {

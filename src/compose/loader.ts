@@ -108,7 +108,7 @@ export class Loader {
       }
       model = mergeFiles(model, value, At.top)
       keepLast(model, At.top)
-      toLongForms(model, At.top)
+      toLongForms(model, At.top, this.options.isStack)
       // A short form may have been a range of ports that includes one of an earlier file.
       keepLast(model, At.top)
     }
@@ -198,7 +198,7 @@ export class Loader {
       ;({ forgotten } = document)
     }
     keepLast(model, At.top)
-    toLongForms(model, At.top)
+    toLongForms(model, At.top, this.options.isStack)
     resolvePaths(model, this.#base(scope.directory), At.top)
     return { model, forgotten }
   }

@@ -1,3 +1,4 @@
+import { networkChanges, volumeChanges } from './drift.js'
 import { COMPOSE_VERSION, LABEL } from './labels.js'
 import type { Project } from './project.js'
 import type { Existing, Step } from './steps.js'
@@ -16,14 +17,20 @@ const projectLabels = (p: Project, kind: string, key: string, own: Readonly<Reco
  */
 export function resources(p: Project, existing: Existing, steps: Step[], warnings: string[]): Set<string> {
   const ground = new Set<string>()
-  const foreign = (
+  const warnAbout = (
     what: 'network' | 'volume',
     key: string,
-    name: string,
-    labels: Readonly<Record<string, string>> | null,
+    { Name: name, Labels: labels }: Existing['volumes'][number],
+    changes: readonly string[],
   ): void => {
     const owner = labels?.[LABEL.project]
-    if (owner === p.name) return
+    if (owner === p.name) {
+      const remedy =
+        what === 'network' ? 'run "down" first' : 'remove it first, which deletes the data of a local volume'
+      const text = `the ${what} ${name} differs from the file (${changes.join(', ')}) and is used as it is: to apply the change, ${remedy}`
+      if (changes.length > 0) warnings.push(p.say([`${what}s`, key], text))
+      return
+    }
     const whose = owner ? `belongs to the project ${owner}` : 'was not made by compose'
     warnings.push(
       p.say(
@@ -36,7 +43,7 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
     if (n.external) continue
     const found = existing.networks.find((e) => e.Name === n.name)
     if (found) {
-      foreign('network', key, n.name!, found.Labels)
+      warnAbout('network', key, found, networkChanges(n, found, 'bridge'))
       continue
     }
     const network = { ...n, labels: projectLabels(p, LABEL.network, key, n.labels) }
@@ -53,7 +60,7 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
       )
     if (v.external) continue
     if (found) {
-      foreign('volume', key, v.name!, found.Labels)
+      warnAbout('volume', key, found, volumeChanges(v, found))
       continue
     }
     const volume = { ...v, labels: projectLabels(p, LABEL.volume, key, v.labels) }

@@ -1,3 +1,4 @@
+import type { ExistingNetwork, ExistingVolume } from './drift.js'
 import { LABEL } from './labels.js'
 import type { Network, Volume } from './model.js'
 
@@ -19,13 +20,8 @@ export interface Container {
 /** What the engine already has of the project. */
 export interface Existing {
   readonly containers: readonly Container[]
-  readonly networks: readonly {
-    readonly Name: string
-    readonly Id: string
-    readonly Scope?: string
-    readonly Labels: Readonly<Record<string, string>> | null
-  }[]
-  readonly volumes: readonly { readonly Name: string; readonly Labels: Readonly<Record<string, string>> | null }[]
+  readonly networks: readonly ExistingNetwork[]
+  readonly volumes: readonly ExistingVolume[]
   /** The ids of images, by the names that the services use for them. */
   readonly images: Readonly<Record<string, string | undefined>>
 }

@@ -125,7 +125,7 @@ test('what a swarm has not is told as docker tells it, and refused where it woul
   const warnings: string[] = []
   stackOf('services: {a: {image: a, network_mode: host, privileged: true, container_name: x}}', {}, warnings)
   t.deepEqual(warnings, [
-    'Ignoring unsupported options: network_mode, privileged',
+    'Ignoring unsupported options: network_mode',
     'Ignoring deprecated options: container_name: tasks have names of their own: services find each other by the names of services',
   ])
   t.throws(() => stackOf('services: {a: {image: a, cpuset: "0"}}'), {

@@ -122,7 +122,10 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
     const swarm = await swarmNetworks()
     const known = new Set(swarm.map((n) => n.id))
     const inUse = (n: NetworkRecord): boolean => networks.endpoints(n.id).length > 0
-    return [...networks.networks().filter((n) => !known.has(n.id)), ...swarm]
+    // A manager still has a removed network of the cluster while its tasks stop. Listing it would keep clients from
+    // creating a new one of that name.
+    const isListed = (n: NetworkRecord): boolean => !known.has(n.id) && !(n.scope === 'swarm' && isManager())
+    return [...networks.networks().filter(isListed), ...swarm]
       .filter(
         (n) =>
           f.exact('driver', n.driver) &&

@@ -8,7 +8,9 @@ import type { ApiModules } from '../contract.js'
 import { serviceJson, serviceSpecFrom, withHostAddresses } from '../convert/service.js'
 import { withServiceDefaults } from '../convert/service-defaults.js'
 import type { ServiceSpecJson } from '../convert/service-json.js'
+import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
+import { volumeWarnings } from '../convert/service-volumes.js'
 import { ignoredText } from '../ignored.js'
 import { bool, Filters, type Query, text } from '../query.js'
 import { PREDEFINED } from './networks.js'
@@ -72,7 +74,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   app.post('/services/create', async (request, reply) => {
     const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
     const spec = serviceSpecFrom({ ...body, Name: body.Name || generateName(m.rng, () => false) }, auth(request))
-    const made = await control().create({ spec: AnySpec.create({ service: spec }) })
+    const made = await control().create({ spec: AnySpec.create({ service: withLabelSettings(spec, null) }) })
     reply.code(201)
     return { ID: idOf(made.object), Warnings: warnings(made.warnings, body) }
   })
@@ -87,14 +89,16 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
       throw invalid('badParameter', `rollback: "${rollback}" is not one of none, previous`)
     const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
     const { id, spec: old } = await service(request.params.id)
-    const spec = withHostAddresses(serviceSpecFrom(body, auth(request)), body, old)
+    const given = withHostAddresses(serviceSpecFrom(body, auth(request)), body, old)
+    // A rollback does not use the body.
+    const spec = rollback === 'previous' ? given : withLabelSettings(given, old)
     const done = await control().update(
       update(ObjectKind.KIND_SERVICE, id, q, AnySpec.create({ service: spec }), {
         rollback: rollback === 'previous',
         registryAuthFrom: from,
       }),
     )
-    return { Warnings: warnings(done.warnings, body) }
+    return { Warnings: warnings([...done.warnings, ...volumeWarnings(spec, old)], body) }
   })
 
   app.delete<P>('/services/:id', async (request, reply) => {

@@ -3,7 +3,7 @@ import { hasColour } from './terminal.js'
 
 /** States that are final. All others lead to one of them. */
 const DONE =
-  /^(?:Created|Recreated|Started|Restarted|Running|Stopped|Removed|Healthy|Exited|Killed|Paused|Unpaused|Built|Pulled|Pushed|Renamed|Skipped|Complete|Converged|Unchanged|Rolled back)/
+  /^(?:Created|Recreated|Started|Restarted|Running|Stopped|Removed|Healthy|Exited|Killed|Paused|Unpaused|Built|Pulled|Pushed|Renamed|Skipped|Complete|Scheduled|Converged|Unchanged|Rolled back)/
 const FAILED = /^Error/
 
 /** A network, volume, image or container with its state. Times are in milliseconds. */

@@ -1,8 +1,10 @@
 import type { Project } from '../../compose/index.js'
 import {
   type Existing,
+  hasSchedule,
   networkName,
   planStack,
+  replacing,
   type Service,
   type ServiceStep,
   type StackPlan,
@@ -19,6 +21,7 @@ import { createService } from './eventually.js'
 import { chooseFiles, createFile, type FileStep, finder } from './files.js'
 import { authHeader, Images, type Resolve } from './images.js'
 import { removeOutdated } from './outdated.js'
+import { checkDefinitions, waitForRemovedTasks } from './preflight.js'
 import { stackLabels } from './project.js'
 import { type Undo, undo } from './rollback.js'
 import { stackFilter, tasksOf, Watch } from './watch.js'
@@ -43,6 +46,7 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   const api = await context.api()
   const existing = await look(api, p.name)
   checkExternalNetworks(p, existing)
+  await checkDefinitions(api, p, existing, context.warn)
   const used = new Set(
     Object.values(p.services).flatMap((s) => [
       ...(s.secrets ?? []).map((x) => `secret ${x.source}`),
@@ -57,6 +61,7 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   const plan = planned()
   if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
 
+  if (plan.services.some((s) => s.do === 'create')) await waitForRemovedTasks(api, p.name, progress, context.warn)
   const watch = new Watch(api, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000)
   const undos: Undo[] = []
   try {
@@ -197,7 +202,12 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
       isNew: s.do !== 'keep',
       forMs: isFresh ? (s.spec.UpdateConfig?.Monitor ?? MONITOR) / 1e6 : 0,
       tell: ({ is, done, of, why }) => {
-        const text = is === 'complete' ? 'Complete' : `${done}/${of} running${why ? `: ${why}` : ''}`
+        const text =
+          is === 'complete'
+            ? hasSchedule(s.spec)
+              ? 'Scheduled'
+              : 'Complete'
+            : `${done}/${of} running${why ? `: ${why}` : ''}`
         if (text !== shown && s.do !== 'keep') progress.tell(`Service ${s.spec.Name}`, text)
         shown = text
       },
@@ -222,10 +232,10 @@ async function perform(d: Deploying, s: ServiceStep): Promise<void> {
     if (s.do === 'update') {
       const { Warnings } = await api.post<{ Warnings: string[] | null }>(`/services/${s.old!.ID}/update`, {
         query: { version: s.old!.Version.Index, registryAuthFrom: 'spec' },
-        body: s.spec,
+        body: replacing(s.old!.Spec, s.spec),
         headers,
       })
-      undos.push({ what: thing, spec: s.old!.Spec, id: s.old!.ID })
+      undos.push({ what: thing, spec: replacing(s.spec, s.old!.Spec), id: s.old!.ID })
       for (const w of Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
       return
     }

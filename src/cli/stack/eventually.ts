@@ -27,8 +27,7 @@ export const createService = (
   until(() => api.post('/services/create', { body: spec, headers }), [409])
 
 /**
- * Removes a network, secret, config or service. Returns only when a network is really gone, after the last task has
- * left it.
+ * Removes a network, secret, config or service. Returns only when a network is no longer listed.
  */
 export async function remove(api: Api, path: string): Promise<void> {
   const isGone = (e: unknown): void => {
@@ -37,7 +36,7 @@ export async function remove(api: Api, path: string): Promise<void> {
   await until(() => api.delete(path).then(() => {}, isGone), [400, 403, 409])
   if (!path.startsWith('/networks/')) return
   const reference = decodeURIComponent(path.slice('/networks/'.length))
-  // This host lists the network for as long as it has it.
+  // dockerd and older versions of Shoal list a removed network until its last task on this host has stopped.
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     const all = await api.get<{ Id: string; Name: string }[]>('/networks')
     if (!all.some((n) => n.Id === reference || n.Name === reference)) return

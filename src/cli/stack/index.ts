@@ -17,7 +17,7 @@ import { Progress } from '../compose/progress.js'
 import { callVerb } from '../compose/verb.js'
 import { TASK_COLUMNS, TASK_SHOWN, type TaskJson, taskRows } from '../task-rows.js'
 import { type DeployFlags, deploy } from './deploy.js'
-import { type FileFlags, stackProject } from './project.js'
+import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
 import { removeStacks, stackRows } from './remove.js'
 
 const fileFlags = (c: Command): Command =>
@@ -47,7 +47,7 @@ export function registerStack(parent: Command, cli: Cli): void {
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
       const progress = new Progress(cli, style(context, f.quiet))
       try {
-        await deploy(context, stackProject(name, f, warn), f, progress)
+        await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), f, progress)
       } finally {
         progress.close()
       }

@@ -1,7 +1,9 @@
+import { resolve } from 'node:path'
 import { findProject, imageOf, loadProject, type Project } from '../../compose/index.js'
 import { checkForSwarm, STACK } from '../../compose/stack/index.js'
 import { Exit } from '../command.js'
 import { disk } from '../compose/context.js'
+import { securityOption } from '../container/body.js'
 
 /** The flags that choose the files of a stack. */
 export interface FileFlags {
@@ -40,5 +42,24 @@ export function stackProject(name: string | undefined, f: FileFlags, warn: (text
   const p = loadProject(disk, { ...found, isStack: true, warn })
   checkForSwarm(p, warn)
   const services = Object.entries(p.services).map(([n, s]) => [n, { ...s, image: imageOf(p, n) }])
+  return { ...p, services: Object.fromEntries(services) }
+}
+
+/** Replaces the paths of seccomp profiles by their content, since the nodes do not have the files. */
+export function withSeccompProfiles(p: Project): Project {
+  const inline = (service: string, option: string): string => {
+    const path = /^seccomp[=:](?!unconfined$|builtin$)(.*)$/.exec(option)?.[1]
+    if (path === undefined) return option
+    try {
+      return securityOption(`seccomp=${resolve(p.directory, path)}`)
+    } catch (e) {
+      const why = `failed to read the seccomp profile ${path}: ${(e as Error).message}`
+      throw new Exit(1, p.say(['services', service, 'security_opt'], why))
+    }
+  }
+  const services = Object.entries(p.services).map(([name, s]) => [
+    name,
+    { ...s, security_opt: s.security_opt?.map((option) => inline(name, option)) },
+  ])
   return { ...p, services: Object.fromEntries(services) }
 }

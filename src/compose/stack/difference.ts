@@ -65,6 +65,8 @@ function* walk(before: unknown, after: unknown, way: readonly string[]): Generat
  */
 const named = (spec: ServiceSpec, networks: ReadonlyMap<string, string>): ServiceSpec => ({
   ...spec,
+  // A file sets the schedule with labels, which are compared.
+  Schedule: undefined,
   TaskTemplate: {
     ...spec.TaskTemplate,
     // This number grows each time somebody restarts the service.

@@ -1,5 +1,6 @@
 import type { Mount } from '../parts.js'
 import type { Project } from '../project.js'
+import { parseBytes } from '../units.js'
 import { type Json, STACK } from './types.js'
 
 /**
@@ -15,8 +16,7 @@ export function mountOf(p: Project, m: Mount): Json {
     ReadOnly: m.read_only || undefined,
     Consistency: m.consistency || undefined,
   }
-  if (type === 'bind' || type === 'npipe')
-    return { ...common, ...(m.bind?.propagation ? { BindOptions: { Propagation: m.bind.propagation } } : {}) }
+  if (type === 'bind' || type === 'npipe') return { ...common, BindOptions: bindOptions(m) }
   if (type === 'tmpfs')
     return {
       ...common,
@@ -24,8 +24,8 @@ export function mountOf(p: Project, m: Mount): Json {
     }
   const volume = p.volumes[m.source ?? '']
   if (type === 'cluster') return { ...common, Source: volume?.name ?? m.source, ClusterOptions: {} }
-  if (!m.source || !volume) return common
   const options = { NoCopy: m.volume?.nocopy || undefined, Subpath: m.volume?.subpath || undefined }
+  if (!m.source || !volume) return options.NoCopy ? { ...common, VolumeOptions: options } : common
   const driver = volume.driver || volume.driver_opts
   return {
     ...common,
@@ -38,4 +38,32 @@ export function mountOf(p: Project, m: Mount): Json {
           ...(driver ? { DriverConfig: { Name: volume.driver ?? '', Options: volume.driver_opts } } : {}),
         },
   }
+}
+
+function bindOptions({ bind }: Mount): Json | undefined {
+  const options = {
+    Propagation: bind?.propagation || undefined,
+    CreateMountpoint: bind?.create_host_path || undefined,
+    NonRecursive: bind?.recursive === 'disabled' || undefined,
+    ReadOnlyNonRecursive: bind?.recursive === 'writable' || undefined,
+    ReadOnlyForceRecursive: bind?.recursive === 'readonly' || undefined,
+  }
+  return Object.values(options).some(Boolean) ? options : undefined
+}
+
+/** An entry of a service's `tmpfs`, such as "/run:size=64m,mode=1777,exec", as a mount. */
+export function tmpfsMount(entry: string): Json {
+  const [Target, list = ''] = entry.split(/:(.*)/s)
+  const Options: string[][] = []
+  let ReadOnly: true | undefined
+  let SizeBytes: number | undefined
+  let Mode: number | undefined
+  for (const option of list.split(',').filter(Boolean)) {
+    const [name, value = ''] = option.split('=')
+    if (option === 'ro' || option === 'rw') ReadOnly = option === 'ro' || undefined
+    else if (name === 'size' && parseBytes(value)) SizeBytes = parseBytes(value)!
+    else if (name === 'mode' && /^0*[1-7][0-7]{0,3}$/.test(value)) Mode = Number.parseInt(value, 8)
+    else Options.push(option.split('='))
+  }
+  return { Type: 'tmpfs', Target, ReadOnly, TmpfsOptions: { SizeBytes, Mode, Options } }
 }

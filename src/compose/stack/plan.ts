@@ -1,3 +1,4 @@
+import type { ExistingNetwork } from '../drift.js'
 import type { Project } from '../project.js'
 import { differences } from './difference.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
@@ -7,7 +8,7 @@ import { modeName, type Service, type ServiceSpec, type Task } from './types.js'
 /** What the swarm has already. `services` are those of the stack, `networks` all that exist. */
 export interface Existing {
   readonly services: readonly Service[]
-  readonly networks: readonly { readonly Id: string; readonly Name: string; readonly Scope?: string }[]
+  readonly networks: readonly ExistingNetwork[]
   /** Only the tasks of each service's newest specification. */
   readonly tasks: readonly Task[]
 }
@@ -46,7 +47,8 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     // The mode of a service cannot be changed, so the service is replaced.
     if (modes[0] !== modes[1]) return { service, do: 'replace', spec, old, changes: [`Mode ${modes.join(' -> ')}`] }
     const force = old.Spec.TaskTemplate.ForceUpdate ?? 0
-    const isAnother = (spec.TaskTemplate.ForceUpdate ?? 0) > 0
+    // A forced update would run a scheduled job at once. Its next run uses the new image anyway.
+    const isAnother = !old.Spec.Schedule && (spec.TaskTemplate.ForceUpdate ?? 0) > 0
     const kept = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: force } }
     const changes = differences(old.Spec, spec, names)
     if (isAnother) changes.push('Image built anew')

@@ -1,7 +1,8 @@
 import type { Service } from '../model.js'
 import type { FileReference, Port } from '../parts.js'
 import type { Project } from '../project.js'
-import { mountOf } from './mounts.js'
+import { gpuCount, hostAddress, hostConfig } from './host-options.js'
+import { mountOf, tmpfsMount } from './mounts.js'
 import { type Json, type ServiceMode, type ServiceSpec, STACK, type StoredFile } from './types.js'
 
 /** Finds the object of the swarm that has the content of a secret or config of the project. */
@@ -10,8 +11,8 @@ export type FindFile = (kind: 'secret' | 'config', key: string) => StoredFile
 const byText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
 /**
- * A service of the project with exactly the fields that `docker stack deploy` sends. The managers replace tasks whose
- * template has changed, so both commands can deploy the same stack without restarting anything.
+ * A service of the project. For the keys that `docker stack deploy` supports, it has exactly the fields that that command
+ * sends. The managers replace tasks whose template has changed, so both can deploy such a stack without restarting it.
  */
 export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSpec {
   const s = p.services[name]!
@@ -40,7 +41,7 @@ export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSp
         TTY: s.tty,
         OpenStdin: s.stdin_open,
         ReadOnly: s.read_only,
-        Mounts: s.volumes?.map((m) => mountOf(p, m)),
+        Mounts: [...(s.volumes ?? []).map((m) => mountOf(p, m)), ...(s.tmpfs ?? []).map(tmpfsMount)],
         StopGracePeriod: s.stop_grace_period,
         Healthcheck: healthcheck(s),
         Hosts: s.extra_hosts?.map((h) => h.replace(/^([^=:]+)[=:](.*)$/, '$2 $1')),
@@ -62,6 +63,7 @@ export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSp
           .sort(([a], [b]) => byText(a, b))
           .map(([Name, { soft, hard }]) => ({ Name, Soft: soft, Hard: hard })),
         OomScoreAdj: s.oom_score_adj,
+        HostConfig: hostConfig(s),
       },
       Resources: resources(s),
       RestartPolicy: restartPolicy(s, isOneShot(p, name)),
@@ -95,8 +97,13 @@ function modeOf(p: Project, name: string): ServiceMode {
   const replicas = s.deploy?.replicas ?? s.scale
   if (s.deploy?.mode === 'global') return { Global: {} }
   if (s.deploy?.mode === 'global-job') return { GlobalJob: {} }
-  if (s.deploy?.mode === 'replicated-job' || isOneShot(p, name))
-    return { ReplicatedJob: { MaxConcurrent: replicas ?? 1, TotalCompletions: replicas ?? 1 } }
+  if (s.deploy?.mode === 'replicated-job' || isOneShot(p, name)) {
+    // The API applies this label, and refuses a wrong value. It is read here too, so that a plan sees no difference.
+    const concurrent = Number.parseInt({ ...s.labels, ...s.deploy?.labels }['shoal.max-concurrent'] ?? '', 10)
+    return {
+      ReplicatedJob: { MaxConcurrent: concurrent > 0 ? concurrent : (replicas ?? 1), TotalCompletions: replicas ?? 1 },
+    }
+  }
   return { Replicated: { Replicas: replicas ?? 1 } }
 }
 
@@ -152,7 +159,8 @@ function resources(s: Service): Json {
     ...more,
   })
   const hasLimits = limits || s.cpus || s.mem_limit || s.pids_limit
-  const hasReservations = reservations || s.mem_reservation
+  const gpus = gpuCount(s)
+  const hasReservations = reservations || s.mem_reservation || gpus > 0
   const memory = limits?.memory || s.mem_limit || 0
   return {
     ...(hasLimits
@@ -161,9 +169,12 @@ function resources(s: Service): Json {
     ...(hasReservations
       ? {
           Reservations: part(reservations?.cpus, reservations?.memory || s.mem_reservation, {
-            GenericResources: reservations?.generic_resources?.map(({ discrete_resource_spec: d }) => ({
-              DiscreteResourceSpec: { Kind: d?.kind, Value: d?.value },
-            })),
+            GenericResources: [
+              ...(reservations?.generic_resources ?? []).map(({ discrete_resource_spec: d }) => ({
+                DiscreteResourceSpec: { Kind: d?.kind, Value: d?.value },
+              })),
+              ...(gpus > 0 ? [{ DiscreteResourceSpec: { Kind: 'gpu', Value: gpus } }] : []),
+            ],
           }),
         }
       : {}),
@@ -241,7 +252,9 @@ function ports(all: readonly Port[]): Json[] {
         Protocol: port.protocol,
         TargetPort: port.target,
         PublishedPort: first + i || undefined,
-        PublishMode: port.mode,
+        // The routing mesh listens on all addresses, so a port on one address is published by the task's node.
+        PublishMode: hostAddress(port) ? 'host' : port.mode,
+        HostIP: hostAddress(port),
       }))
     })
     .sort((a, b) => (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0))

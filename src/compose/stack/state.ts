@@ -34,6 +34,9 @@ export function stateOf(s: Service, all: readonly Task[], isNew = true): State {
   const of = Mode.ReplicatedJob?.TotalCompletions ?? Mode.Replicated?.Replicas ?? Math.max(slots.size, 1)
   const state = (is: State['is'], done: number, why = ''): State => ({ is, done, of, why })
 
+  // A deploy does not run a scheduled job, so there is nothing to wait for.
+  if (s.Spec.Schedule) return state('complete', of)
+
   const update = s.UpdateStatus?.State ?? ''
   const message = [s.UpdateStatus?.Message, lastError].filter(Boolean).join(': ')
   if (update === 'paused' || update === 'rollback_paused') return state('failed', 0, message)

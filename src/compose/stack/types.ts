@@ -27,6 +27,9 @@ export interface ServiceSpec {
   } & Json
   readonly Mode: ServiceMode
   readonly UpdateConfig?: Json & { readonly FailureAction?: string; readonly Monitor?: number }
+  readonly EndpointSpec?: Json & { readonly Ports?: readonly Json[] }
+  /** Set by the API from the label `shoal.schedule`, or by `service update --schedule`. */
+  readonly Schedule?: Json | undefined
   readonly [other: string]: unknown
 }
 
@@ -62,3 +65,6 @@ export interface StoredFile {
 export const modeName = (m: ServiceMode): string => Object.keys(m).find((k) => m[k as keyof ServiceMode]) ?? ''
 /** Whether the service runs to completion. */
 export const isJob = (m: ServiceMode): boolean => Boolean(m.ReplicatedJob || m.GlobalJob)
+/** Whether the labels of a service or of its containers give it a schedule. */
+export const hasSchedule = ({ Labels, TaskTemplate }: ServiceSpec): boolean =>
+  'shoal.schedule' in { ...(TaskTemplate.ContainerSpec.Labels as object), ...Labels }

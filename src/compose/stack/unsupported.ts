@@ -9,32 +9,22 @@ const IGNORED: readonly Key[] = [
   'annotations',
   'blkio_config',
   'cgroup',
-  'cgroup_parent',
   'cpu_count',
   'cpu_percent',
   'cpu_period',
   'cpu_rt_period',
   'cpu_rt_runtime',
-  'device_cgroup_rules',
-  'devices',
   'domainname',
   'external_links',
-  'gpus',
-  'ipc',
   'links',
   'mac_address',
   'network_mode',
   'oom_kill_disable',
-  'pid',
   'platform',
   'post_start',
   'pre_stop',
-  'privileged',
   'runtime',
-  'security_opt',
-  'shm_size',
   'storage_opt',
-  'tmpfs',
   'userns_mode',
   'uts',
 ]
@@ -51,6 +41,9 @@ const REFUSED: Readonly<Partial<Record<Key, string>>> = {
   cpuset: LIMITS,
   volumes_from: 'tasks are on different nodes: name a volume at the top of the file, and mount it in both services',
 }
+
+const NAMESPACE_MODES = { pid: ['host', 'private'], ipc: ['host', 'private', 'shareable', 'none'] }
+const RECURSIVE = ['enabled', 'disabled', 'writable', 'readonly']
 
 const isGiven = (s: Service, key: Key): boolean => {
   const v = s[key]
@@ -70,16 +63,49 @@ export function checkForSwarm(p: Project, warn: (text: string) => void): void {
     throw composeError(
       `Compose file contains unsupported options:\n\n${refused.map((k) => `${k}: ${REFUSED[k]}`).join('\n\n')}`,
     )
-  for (const [name, s] of services)
+  for (const [name, s] of services) {
     if (!s.image && !s.build) throw composeError(`invalid image reference for service ${name}: no image specified`)
+    checkHostOptions(p, name, s)
+  }
   const ignored = used(IGNORED)
   if (ignored.length > 0) warn(`Ignoring unsupported options: ${ignored.join(', ')}`)
-  if (ignored.includes('tmpfs')) warn('tmpfs: write it as a volume: {type: tmpfs, target: /run}')
   const deprecated = used(Object.keys(DEPRECATED) as Key[])
   if (deprecated.length > 0)
     warn(`Ignoring deprecated options: ${deprecated.map((k) => `${k}: ${DEPRECATED[k]}`).join('; ')}`)
-  for (const [name, s] of services)
-    for (const { host_ip: ip, target } of s.ports ?? [])
-      if (ip)
-        warn(`service ${name}: ignoring the address ${ip} of port ${target}: every node listens on all of its own`)
+}
+
+/** Refuses the values that `service create` refuses too, before a deploy has changed anything. */
+function checkHostOptions(p: Project, name: string, s: Service): void {
+  const refuse = (path: readonly (string | number)[], why: string): never => {
+    throw composeError(p.say(['services', name, ...path], why))
+  }
+  for (const [key, modes] of Object.entries(NAMESPACE_MODES) as ['pid' | 'ipc', readonly string[]][])
+    if (s[key] && !modes.includes(s[key]))
+      refuse(
+        [key],
+        `"${s[key]}" is not supported in a stack, where tasks cannot share a namespace: use ${modes.join(', ')}`,
+      )
+  for (const [i, { source = '' }] of (s.devices ?? []).entries())
+    if (!source.startsWith('/'))
+      refuse(['devices', i], `invalid device "${source}": give its path on the nodes, as in /dev/kvm`)
+  for (const [i, { bind }] of (s.volumes ?? []).entries())
+    if (bind?.recursive && !RECURSIVE.includes(bind.recursive))
+      refuse(['volumes', i, 'bind', 'recursive'], `"${bind.recursive}" is not known: use ${RECURSIVE.join(', ')}`)
+  const reserved = ['deploy', 'resources', 'reservations', 'devices']
+  const requests = [
+    ...(s.gpus ?? []).map((request) => ({ path: ['gpus'], request, isGpu: true })),
+    ...(s.deploy?.resources?.reservations?.devices ?? []).map((request) => ({
+      path: reserved,
+      request,
+      isGpu: request.driver === 'nvidia' || (request.capabilities ?? []).includes('gpu'),
+    })),
+  ]
+  for (const { path, request, isGpu } of requests) {
+    if (!isGpu) refuse(path, 'only GPUs can be reserved here: use generic_resources for other devices')
+    if (request.device_ids || (request.count ?? 0) < 0)
+      refuse(
+        path,
+        'the scheduler assigns GPUs to tasks: give their number, as in [{count: 1}], instead of "all" or device_ids',
+      )
+  }
 }

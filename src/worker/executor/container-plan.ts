@@ -96,6 +96,7 @@ function hostConfig(
   const logDriver = task.logDriver ?? task.spec?.logDriver
   const first = task.networks[0]?.network
   const swap = task.spec?.resources?.swapBytes ?? null
+  const swappiness = task.spec?.resources?.memorySwappiness ?? null
   return {
     Mounts: [
       ...spec.mounts.map(mountSpec),
@@ -128,6 +129,7 @@ function hostConfig(
           ...(swap !== null ? { MemorySwap: swap < 0 ? -1 : limits.memoryBytes + swap } : {}),
         }
       : {}),
+    ...(swappiness !== null ? { MemorySwappiness: swappiness } : {}),
     ...(limits?.nanoCpus ? { NanoCpus: limits.nanoCpus } : {}),
     ...(limits?.pids ? { PidsLimit: limits.pids } : {}),
     ...(reserved?.memoryBytes ? { MemoryReservation: reserved.memoryBytes } : {}),
@@ -196,7 +198,15 @@ function mountSpec(m: Mount): MountSpec {
           },
         }
       : {}),
-    ...(m.type === MountType.TMPFS ? { TmpfsOptions: { SizeBytes: m.tmpfsSizeBytes, Mode: m.tmpfsMode } } : {}),
+    ...(m.type === MountType.TMPFS
+      ? {
+          TmpfsOptions: {
+            SizeBytes: m.tmpfsSizeBytes,
+            Mode: m.tmpfsMode,
+            ...(m.tmpfsOptions.length > 0 ? { Options: m.tmpfsOptions.map((o) => o.split('=')) } : {}),
+          },
+        }
+      : {}),
   }
 }
 

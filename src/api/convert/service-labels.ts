@@ -1,0 +1,71 @@
+// Settings of jobs that are given as labels. Compose files have no keys for them, and Docker's clients no flags.
+import { isDeepStrictEqual } from 'node:util'
+import { Schedule, type ServiceSpec } from '#proto'
+import { invalid } from '../../common/index.js'
+import { parseDuration } from '../query.js'
+import { scheduleFrom } from './service-own.js'
+
+const SCHEDULE = 'shoal.schedule'
+const ZONE = `${SCHEDULE}.zone`
+const CATCH_UP = `${SCHEDULE}.catch-up`
+const OVERLAP = `${SCHEDULE}.overlap`
+const KNOWN = [SCHEDULE, ZONE, CATCH_UP, OVERLAP]
+const MAX_CONCURRENT = 'shoal.max-concurrent'
+
+const badLabel = (label: string, why: string): Error => invalid('badLabel', `label ${label}: ${why}`, { label })
+
+/** In a Compose file, `labels` are those of the containers and `deploy.labels` those of the service. Both count. */
+const labelsOf = (spec: ServiceSpec | null): Readonly<Record<string, string>> => ({
+  ...spec?.task?.container?.labels,
+  ...spec?.annotations?.labels,
+})
+
+/**
+ * Applies the labels of a service to its specification. `old` is the stored specification, null for a new service. The
+ * managers check the schedule itself.
+ *
+ * @throws invalid `badLabel`
+ */
+export const withLabelSettings = (spec: ServiceSpec, old: ServiceSpec | null): ServiceSpec => ({
+  ...spec,
+  schedule: scheduleOf(spec, old),
+  mode: modeOf(spec),
+})
+
+function scheduleOf(spec: ServiceSpec, old: ServiceSpec | null): Schedule | null {
+  const fromLabels = labelledSchedule(labelsOf(spec))
+  // Shoal's client sends the stored schedule back with every update.
+  const isSetDirectly = spec.schedule !== null && !isSame(spec.schedule, old?.schedule ?? null)
+  if (fromLabels) {
+    if (isSetDirectly && !isSame(spec.schedule, fromLabels))
+      throw badLabel(
+        SCHEDULE,
+        "it sets this service's schedule: change or remove the label instead of using --schedule",
+      )
+    return fromLabels
+  }
+  // An empty schedule removes the stored one.
+  return SCHEDULE in labelsOf(old) && !isSetDirectly ? Schedule.create() : spec.schedule
+}
+
+const isSame = (a: Schedule | null, b: Schedule | null): boolean => isDeepStrictEqual({ ...a }, { ...b })
+
+function labelledSchedule(labels: Readonly<Record<string, string>>): Schedule | null {
+  const given = Object.keys(labels).filter((key) => key.startsWith(SCHEDULE))
+  if (given.length === 0) return null
+  const unknown = given.find((key) => !KNOWN.includes(key))
+  if (unknown) throw badLabel(unknown, `it is not known: use ${KNOWN.join(', ')}`)
+  const cron = labels[SCHEDULE]?.trim()
+  if (!cron) throw badLabel(SCHEDULE, 'it is missing or empty: give a cron expression, such as "0 3 * * *"')
+  const catchUp = parseDuration(labels[CATCH_UP] || '0')
+  if (catchUp === null) throw badLabel(CATCH_UP, `"${labels[CATCH_UP]}" is not a duration: use one such as 90m or 2h`)
+  return scheduleFrom({ Cron: cron, TimeZone: labels[ZONE] ?? '', CatchUp: catchUp, Overlap: labels[OVERLAP] ?? '' })
+}
+
+function modeOf(spec: ServiceSpec): ServiceSpec['mode'] {
+  const value = labelsOf(spec)[MAX_CONCURRENT]
+  if (value === undefined) return spec.mode
+  if (!/^[1-9]\d{0,8}$/.test(value)) throw badLabel(MAX_CONCURRENT, `"${value}" is not a number of tasks, 1 or more`)
+  if (!spec.mode?.replicatedJob) throw badLabel(MAX_CONCURRENT, 'it is for services of the mode replicated-job')
+  return { ...spec.mode, replicatedJob: { ...spec.mode.replicatedJob, maxConcurrent: Number(value) } }
+}

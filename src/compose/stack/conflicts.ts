@@ -1,0 +1,75 @@
+import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
+import type { Project } from '../project.js'
+import type { Existing } from './plan.js'
+import { networkName, networksOf } from './spec.js'
+import { type Service, STACK } from './types.js'
+
+/** A volume of the stack, and the host name of the node that has it; "" if that is not known. */
+export type NodeVolume = ExistingVolume & { readonly Hostname: string }
+
+/** Definitions in the file that a deploy cannot apply, each with its remedy. */
+export interface Conflicts {
+  /** The services would not work as the file says. */
+  readonly errors: readonly string[]
+  /** Only labels differ. */
+  readonly warnings: readonly string[]
+}
+
+const MAX_NODES_SHOWN = 5
+
+/** Compares the networks and volumes that the stack's services use with those that exist. */
+export function findConflicts(p: Project, networks: Existing['networks'], volumes: readonly NodeVolume[]): Conflicts {
+  const errors: string[] = []
+  const warnings: string[] = []
+  const report = (path: string[], what: string, changes: string[], labels: string[], remedy: string): void => {
+    const all = [...new Set(changes.length > 0 ? changes : labels)]
+    if (all.length === 0) return
+    const text = `${what} differs from the file (${all.join(', ')}) and cannot be changed in place: ${remedy}`
+    ;(changes.length > 0 ? errors : warnings).push(p.say(path, text))
+  }
+  const services = Object.values(p.services)
+  for (const key of new Set(services.flatMap(networksOf))) {
+    const wanted = p.networks[key] ?? {}
+    const actual = networks.find((n) => n.Name === networkName(p, key))
+    // A network that another stack or the operator created is used as it is.
+    if (wanted.external || actual?.Labels?.[STACK.namespace] !== p.name) continue
+    const remedy = `give it a new "name:", so that the services move to a new network, or run "shoal stack rm ${p.name}" first`
+    const changes = networkChanges(wanted, actual, 'overlay')
+    report(['networks', key], `network ${actual.Name}`, changes, labelChanges(wanted, actual), remedy)
+  }
+  const mounted = new Set(services.flatMap((s) => s.volumes ?? []).map((m) => m.source))
+  const names = new Set(Object.values(p.volumes).map((v) => v.name))
+  for (const [key, wanted] of Object.entries(p.volumes)) {
+    if (wanted.external || !mounted.has(key)) continue
+    const own = volumes.filter((v) => v.Name === wanted.name || (!names.has(v.Name) && matches(wanted.name, v.Name)))
+    const changed = own.filter((v) => volumeChanges(wanted, v).length + labelChanges(wanted, v).length > 0)
+    const hosts = [...new Set(changed.map((v) => v.Hostname).filter(Boolean))].sort()
+    const more = hosts.length > MAX_NODES_SHOWN ? ` and ${hosts.length - MAX_NODES_SHOWN} more` : ''
+    report(
+      ['volumes', key],
+      `volume ${wanted.name}${hosts.length > 0 ? ` on ${hosts.slice(0, MAX_NODES_SHOWN).join(', ')}${more}` : ''}`,
+      changed.flatMap((v) => volumeChanges(wanted, v)),
+      changed.flatMap((v) => labelChanges(wanted, v)),
+      'give it a new "name:", so that the services get a new volume, or remove the services and then the volume on each node ("shoal volume rm" deletes the data of a local volume)',
+    )
+  }
+  return { errors, warnings }
+}
+
+interface VolumeMount {
+  readonly Source?: string
+  readonly VolumeOptions?: {
+    readonly Labels?: Readonly<Record<string, string>>
+    readonly DriverConfig?: { readonly Name?: string; readonly Options?: Readonly<Record<string, string>> }
+  }
+}
+
+/** The volumes that nodes create for these services. They stand in for the volumes of nodes that do not answer. */
+export const volumesOf = (services: readonly Service[]): NodeVolume[] =>
+  services
+    .flatMap((s) => (s.Spec.TaskTemplate.ContainerSpec.Mounts ?? []) as readonly VolumeMount[])
+    .flatMap(({ Source: Name, VolumeOptions: { Labels, DriverConfig } = {} }) =>
+      Name && Labels?.[STACK.namespace]
+        ? [{ Hostname: '', Name, Labels, Driver: DriverConfig?.Name ?? '', Options: DriverConfig?.Options ?? {} }]
+        : [],
+    )
