@@ -39,7 +39,7 @@ export interface ExistingVolume {
 }
 
 /** Options that engines add to a network by themselves. */
-const ASSIGNED = /^com\.docker\.network\.(driver\.overlay\.vxlanid_list|enable_ipv[46])$/
+const ASSIGNED = /^com\.docker\.network\.(driver\.overlay\.vxlanid_list|ipam\.serial|enable_ipv[46])$/
 /** Labels that Docker's commands and Shoal's add. */
 const SYSTEM_LABEL = /^com\.docker\./
 
@@ -83,7 +83,7 @@ export function networkChanges(wanted: Network, actual: ExistingNetwork, default
       driverName(actual.IPAM?.Driver || 'default'),
       driverName(wanted.ipam?.driver || 'default'),
     ),
-    ...changedKeys('ipam.options', actual.IPAM?.Options, wanted.ipam?.options),
+    ...changedKeys('ipam.options', actual.IPAM?.Options, wanted.ipam?.options, ASSIGNED),
     ...poolChanges(wanted, actual.IPAM?.Config ?? []),
   ]
 }

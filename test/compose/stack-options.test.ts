@@ -95,7 +95,11 @@ test('a network that differs from the file is an error, and one with other label
     Name: 's_default',
     Driver: 'overlay',
     Labels: OWN,
-    IPAM: { Driver: 'default', Config: [{ Subnet: '10.0.4.0/23', Gateway: '10.0.4.1' }] },
+    IPAM: {
+      Driver: 'default',
+      Options: { 'com.docker.network.ipam.serial': 'true' },
+      Config: [{ Subnet: '10.0.4.0/23', Gateway: '10.0.4.1' }],
+    },
     Options: { 'com.docker.network.driver.overlay.vxlanid_list': '4097' },
   }
   const check = (definition: string, actual: Partial<ExistingNetwork> = {}) =>

@@ -25,7 +25,7 @@ services:
     stop_grace_period: 1m
     healthcheck: {test: "true", interval: 1s, retries: 3, timeout: 2s, start_period: 1s}
     logging: {driver: json-file, options: {max-size: "1m"}}
-    ports: ["8080:80", "127.0.0.1:9000:90/udp", "7000-7001:70-71", {target: 5, published: 6, mode: host}, "99"]
+    ports: ["8080:80", "0.0.0.0:9000:90/udp", "7000-7001:70-71", {target: 5, published: 6, mode: host}, "99"]
     networks: {front: {aliases: [z]}, back: {}}
     secrets: [token, {source: token, target: other, uid: "5", mode: 0400}]
     configs: [{source: text, target: /etc/c}]
