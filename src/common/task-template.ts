@@ -1,7 +1,7 @@
 import type { Annotations, ContainerSpec, Driver, Mount } from '#proto'
 import { Node, NodeDescription, Task } from '#proto'
 import { invalid } from './errors.js'
-import { checkTemplate, expandTemplate, type TemplateValue } from './template.js'
+import { checkTemplate, expandTemplate, type TemplateValue } from './swarm-template.js'
 
 /** A task's name, `<service>.<slot or node id>.<task id>`. It is the container's name and {{.Task.Name}}. */
 export function taskName(task: Task): string {

@@ -1,5 +1,6 @@
 import { Config, type ConfigSpec, Secret, type SecretSpec, type UpdateRequest } from '#proto'
 import { conflict, newObjectId } from '../../common/index.js'
+import { checkPayloadSyntax } from '../../common/swarm-template.js'
 import type { Store } from '../store/index.js'
 import { badSpec, objectNotFound } from './errors.js'
 import { checkSize, checkUnused, exchange, nameOf, type Replaced, versionsOf } from './payload-versions.js'
@@ -30,6 +31,7 @@ export class PayloadControl {
     if (!driver) checkSize(kind, spec.data)
     if (spec.templating && spec.templating.name !== 'golang')
       throw badSpec(`template driver ${spec.templating.name} is not known: use golang`)
+    if (spec.templating) checkPayloadSyntax(`${kind} ${name}`, spec.data)
     const id = newObjectId()
     await this.store.update((tx) => {
       if (tx.byName(kind, name)) throw conflict('nameInUse', `${kind} ${name} already exists`, { name })
@@ -74,6 +76,7 @@ export class PayloadControl {
         `its data is with the driver ${driver.name}: change it there, then replace the tasks with: shoal service restart SERVICE`,
       )
     if (!request.rollback) checkSize(kind, data)
+    if (!request.rollback && stored?.templating) checkPayloadSyntax(`${kind} ${stored.annotations?.name}`, data)
     let done = { id: request.id, warnings: [] as string[] }
     await this.store.update((tx) => {
       if (!tx.get(kind, request.id)) throw objectNotFound(kind, request.id)

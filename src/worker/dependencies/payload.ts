@@ -1,11 +1,8 @@
 import type { Config, Node, Secret, Task } from '#proto'
 import { invalid } from '../../common/index.js'
+import { decodePayload, expandPayload, type PayloadFunctions } from '../../common/swarm-template.js'
 import { expandContainerSpec, templateValues } from '../../common/task-template.js'
-import { expandTemplate, type TemplateFunction, type TemplateValue } from '../../common/template.js'
 import type { Dependencies } from '../contract.js'
-
-/** The most bytes that an expanded payload may have. The limit is the same as for secrets themselves. */
-const PAYLOAD_MAX_BYTES = 500 * 1024
 
 /**
  * The contents of a secret or config for a task's container. With the template driver "golang" they are a template,
@@ -24,30 +21,24 @@ export function payloadFor(
   if (driver === '') return data
   if (driver !== 'golang')
     throw invalid('badTemplate', `template driver "${driver}" of ${spec?.annotations?.name} is not known: use "golang"`)
-  const expanded = expandTemplate(
-    Buffer.from(data).toString('utf8'),
-    templateValues(task, node),
-    payloadFunctions(task, node, dependencies),
-  )
-  if (Buffer.byteLength(expanded) > PAYLOAD_MAX_BYTES)
-    throw invalid('badTemplate', `${spec?.annotations?.name} is longer than ${PAYLOAD_MAX_BYTES} bytes when expanded`)
-  return Buffer.from(expanded)
+  const subject = `template ${spec?.annotations?.name ?? object.id}`
+  return expandPayload(subject, data, templateValues(task, node), payloadFunctions(task, node, dependencies))
 }
 
 function payloadFunctions(
   task: Task,
   node: Pick<Node, 'id' | 'description'>,
   dependencies: Dependencies,
-): Readonly<Record<string, TemplateFunction>> {
+): PayloadFunctions {
   const container = expandContainerSpec(task, node)
-  const named = (what: string, name: TemplateValue, data: Uint8Array | undefined): string => {
+  const named = (what: string, name: unknown, data: Uint8Array | undefined): string => {
     if (data === undefined) throw invalid('badTemplate', `task ${task.id} has no ${what} with target "${name}"`)
-    return Buffer.from(data).toString('utf8')
+    return decodePayload(data)
   }
   return {
     env: (name) => {
       const entry = container.env.find((e) => e.startsWith(`${name}=`))
-      return entry?.slice(entry.indexOf('=') + 1)
+      return entry?.slice(entry.indexOf('=') + 1) ?? ''
     },
     secret: (name) => {
       const reference = container.secrets.find((s) => s.target?.name === name)

@@ -58,7 +58,7 @@ test('what is not understood is refused with its reason', (t) => {
     ['{{toString}}', /no function "toString"/],
     ['{{}}', /empty/],
     ['{{"a" | "b"}}', /pipe/],
-    ['{{ $x := 1 }}', /not understood/],
+    ['{{ $x }}', /undefined variable/],
     ['{{(.Task.Slot}}', /parenthesis/],
   ]
   for (const [text, expected] of cases) t.throws(() => expandTemplate(text, values), { message: expected }, text)
@@ -147,6 +147,7 @@ test("payloads are templates only with their driver, and see the task's own secr
   const payload = (c: Config): string => Buffer.from(payloadFor(c, task, node, dependencies)).toString()
   t.is(payload(config('{{.Task.Slot}}', '')), '{{.Task.Slot}}')
   t.is(payload(config('{{env "OS"}}/{{secret "password"}}')), 'linux/sesame')
+  t.is(payload(config('{{$v := env "NONE"}}{{with $v}}set{{else}}{{join "-" "un" "set"}}{{end}}')), 'un-set')
   t.throws(() => payload(config('{{secret "other"}}')), { message: /no secret with target "other"/ })
   t.throws(() => payload(config('x', 'jinja')), { message: /use "golang"/ })
 })
