@@ -58,6 +58,30 @@ test('an image has its names, and files tell its id', async (t) => {
   t.is(all['image.name'], 'docker.io/library/app:latest')
 })
 
+test('standard output has the id and the tags, unless an archive goes there', async (t) => {
+  const { run, dir } = await client(t, { Dockerfile: lines(`FROM ${BASE}`, 'RUN hello') })
+  const { status, stdout, stderr } = await run([
+    'build',
+    '-t',
+    'app',
+    '-t',
+    'localhost:5000/app:1',
+    '--iidfile',
+    'id',
+    '.',
+  ])
+  t.is(status, 0, stderr)
+  const id = readFileSync(join(dir, 'id'), 'utf8').slice('sha256:'.length, 'sha256:'.length + 12)
+  t.is(
+    stdout,
+    `Successfully built ${id}\nSuccessfully tagged app:latest\nSuccessfully tagged localhost:5000/app:1\n`,
+    stderr,
+  )
+  const archive = await run(['build', '-t', 'app', '-o', 'type=image', '-o', 'type=tar,dest=-', '.'])
+  t.is(archive.status, 0, archive.stderr)
+  t.false(archive.stdout.includes('Successfully'))
+})
+
 test('a failed command is shown with its output and its line, and gives its status', async (t) => {
   const { run } = await client(t, { Dockerfile: lines(`FROM ${BASE}`, 'RUN fail') })
   const { status, stderr } = await run(['build', '.'])

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
-import { splitTag } from '../image/reference.js'
+import { familiarName, splitTag } from '../image/reference.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { nameIn } from './blob-folder.js'
@@ -34,14 +34,36 @@ export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given:
     if (!f.quiet) showWarnings(cli, progress.steps.warnings)
     await finishOutputs(cli, api, request, told, f.quiet ?? false)
     finish(cli, f, told)
+    if (!f.quiet) printSummary(cli, f, request, told)
   } finally {
     request?.close()
     engine.close()
   }
 }
 
+/** Prints the lines that end a classic build, which scripts read. Nothing is added to data on standard output. */
+function printSummary(
+  cli: Cli,
+  f: BuildFlags,
+  { offered }: BuildRequest,
+  response: Readonly<Record<string, string>>,
+): void {
+  const id = imageId(response)
+  const files = [f.iidfile, f.metadataFile, ...offered.outputs.map((o) => o.file)]
+  if (id === '' || files.some((file) => file === '-' || file === '/dev/stdout')) return
+  cli.out(`Successfully built ${id.replace('sha256:', '').slice(0, 12)}\n`)
+  const names = offered.outputs.flatMap((o) => (o.type === 'moby' && o.attributes.name?.split(',')) || [])
+  for (const name of new Set(names)) {
+    const { repository, tag } = splitTag(name)
+    cli.out(`Successfully tagged ${familiarName(repository)}:${tag || 'latest'}\n`)
+  }
+}
+
+const imageId = (response: Readonly<Record<string, string>>): string =>
+  response['containerimage.config.digest'] ?? response['containerimage.digest'] ?? ''
+
 function finish(cli: Cli, f: BuildFlags, told: Readonly<Record<string, string>>): void {
-  const id = told['containerimage.config.digest'] ?? told['containerimage.digest'] ?? ''
+  const id = imageId(told)
   if (f.quiet && id) cli.out(`${id}\n`)
   if (f.iidfile && id === '') throw new Exit(1, 'the result is no image. Cannot write its ID to a file')
   if (f.iidfile) writeFileSync(f.iidfile, id, { mode: 0o666 })

@@ -18,6 +18,8 @@ export interface Output {
   readonly take: ((call: IncomingCall) => Promise<void>) | null
   /** The folder to which the image is written as a layout. */
   readonly layout?: string
+  /** The file to which an archive is written; "-" is standard output. */
+  readonly file?: string
 }
 
 /** Exporters that write one file. The others write to a folder or to the engine. */
@@ -53,7 +55,7 @@ export function readOutput(text: string): Output {
       throw new Exit(1, 'dest file is required for this output: refusing to write an archive to a terminal')
     if (dest !== '-' && existsSync(dest) && statSync(dest).isDirectory())
       throw new Exit(1, `destination file "${dest}" is a directory`)
-    return { type, attributes, isPushed: false, take: (call) => takeFile(call, dest) }
+    return { type, attributes, isPushed: false, take: (call) => takeFile(call, dest), file: dest }
   }
   // Other exporters are passed on, as an engine may know more than this command.
   return { type, attributes: { ...attributes, ...(dest ? { dest } : {}) }, isPushed: false, take: null }
