@@ -60,6 +60,7 @@ import { ImageDesk } from './images/index.js'
 import { AutolockKeeper } from './keys/index.js'
 import { LeaderLink } from './leader-link.js'
 import { Leadership } from './leadership.js'
+import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
 import { RaftSettings } from './raft-settings.js'
 import { clusterReach, ReachDesk } from './reach/index.js'
@@ -114,6 +115,7 @@ interface Parts {
 class SwarmManager implements Manager {
   readonly control: ControlApi
   readonly #clock: Clock
+  private readonly modules: ManagerModules
   readonly #logger: Logger
   readonly #store: ReplicatedStore
   readonly #hub: RaftHub
@@ -138,19 +140,21 @@ class SwarmManager implements Manager {
 
   constructor(
     private readonly options: ManagerOptions,
-    private readonly modules: ManagerModules,
+    modules: ManagerModules,
   ) {
+    const logger = withHostnames(modules.logger, () => this.#store.view())
+    this.modules = { ...modules, logger }
     this.#identity = options.identity
     this.#unlockKey = options.unlockKey
     this.#clock = modules.clock
-    this.#logger = modules.logger.child({ room: 'manager' })
+    this.#logger = logger.child({ room: 'manager' })
     this.#settings = new RaftSettings(options.dir, this.#logger)
     this.#store = createStore({ clock: modules.clock })
     this.#hub = createRaftHub({
       identity: () => this.#identity,
       clock: modules.clock,
       rng: modules.rng,
-      logger: modules.logger.child({ room: 'raft' }),
+      logger: logger.child({ room: 'raft' }),
       authorise: (peer) => void this.#authorise(peer, 'manager'),
     })
     this.control = this.#publicControl()
@@ -491,7 +495,7 @@ class SwarmManager implements Manager {
     const reach = new ReachDesk(ways)
     const images = new ImageDesk(ways)
     const registries = new RegistryLogins(ways)
-    const broker = new LogBroker({ store, dispatcher, managerOf, identity })
+    const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
     const external = new ExternalAuthority({ identity, logger: this.modules.logger.child({ room: 'ca' }) })
     const local = new LeaderControl({ store, clock, raft, external, logs: (r, s) => broker.logs(r, s) })
     const forwarding = new ForwardingControl(link, local)

@@ -25,8 +25,11 @@ export const STATUSES_MAX = 1_000
  * managers.
  */
 export const STATUS_GATHER_MS = 100
-/** How many log subscriptions a session serves at once. A further one is refused with an error. */
-export const LOG_SUBSCRIPTIONS_MAX = 64
+/**
+ * How many log subscriptions a session serves at once. A further one is refused with an error. Each task that starts
+ * while its service is followed has its own.
+ */
+export const LOG_SUBSCRIPTIONS_MAX = 1_024
 /** How many lines one log message can have. */
 export const LOG_LINES_MAX = 256
 /** How many bytes one log message can have. */

@@ -1,19 +1,31 @@
+import { setMaxListeners } from 'node:events'
 import { Metadata } from '@grpc/grpc-js'
 import { Control, LogRequest, ServiceLogsRequest, ServiceLogsResponse, type Task, TaskState } from '#proto'
 import { dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
-import { notFound, ShoalError, unavailable } from '../../common/index.js'
+import { type Clock, notFound, ShoalError, unavailable } from '../../common/index.js'
 import { readStream } from '../control/forwarding.js'
 import { LOCAL_NODES } from '../control/handlers.js'
 import type { Dispatcher } from '../dispatcher/index.js'
+import { stateOf, timestamp } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { Channel } from './channel.js'
+import { LogCursor } from './cursor.js'
+import { inTimeOrder } from './time-order.js'
 
 /** How many batches of lines may wait for the reader. With more, the nodes are slowed down. */
 const UNREAD = 64
+/** How long existing lines are collected to be sorted by time, in ms. Without `follow` the wait ends with the last node. */
+const SORT_WINDOW_MS = 5_000
+const FOLLOW_SORT_WINDOW_MS = 500
+/** How long to wait before a followed log is requested again from a node that lost its session, in ms. */
+const RESUBSCRIBE_MS = 1_000
+
+type Sink = Pick<Channel<ServiceLogsResponse>, 'push'>
 
 /** What the collection of logs needs of the manager. */
 export interface LogModules {
   readonly store: Store
+  readonly clock: Clock
   readonly dispatcher: Pick<Dispatcher, 'holds' | 'logs'>
   /** On the leader: the manager that holds the node's session. */
   readonly managerOf: (nodeId: string) => string | null
@@ -29,7 +41,7 @@ export class LogBroker {
 
   /** The lines for a client; on the leader only. */
   async *logs(request: ServiceLogsRequest, signal: AbortSignal): AsyncGenerator<ServiceLogsResponse> {
-    const { store } = this.modules
+    const { store, clock } = this.modules
     const options = request.options ?? LogRequest.create({ stdout: true, stderr: true, tail: -1 })
     if (options.examination) {
       yield* this.#examine(options, signal)
@@ -37,6 +49,7 @@ export class LogBroker {
     }
     const wanted = wantedTasks(request)
     const end = new AbortController()
+    setMaxListeners(0, end.signal) // each subscription listens
     const stopped = (): void => end.abort(signal.reason)
     signal.addEventListener('abort', stopped, { once: true })
     const channel = new Channel<ServiceLogsResponse>(UNREAD)
@@ -46,7 +59,9 @@ export class LogBroker {
     const ask = (tasks: readonly Task[], from: LogRequest): void => {
       const groups = new Map<string, { nodeId: string; isPast: boolean; ids: string[] }>()
       for (const t of tasks) {
-        if (asked.has(t.id) || t.nodeId === '' || (t.status?.state ?? 0) < TaskState.TASK_ASSIGNED) continue
+        if (asked.has(t.id) || t.nodeId === '' || stateOf(t) < TaskState.TASK_ASSIGNED) continue
+        // A follower asks once the task has started. Others ask now, since the node may be ahead of its last report.
+        if (options.follow && !hasStarted(t)) continue
         asked.add(t.id)
         const isPast = isReplaced(t) && !request.taskIds.includes(t.id)
         const key = `${t.nodeId} ${isPast}`
@@ -59,7 +74,12 @@ export class LogBroker {
         // Containers and nodes of replaced tasks may be gone. What is left of their logs is shown, without a warning
         // about the rest.
         const to = isPast ? { push: async (r: ServiceLogsResponse) => r.warning !== '' || channel.push(r) } : channel
-        this.#pump(nodeId, { ...from, taskIds: ids }, to, end.signal).finally(() => {
+        const subscription = { ...from, taskIds: ids }
+        const reading =
+          options.follow && !isPast
+            ? this.#follow(nodeId, subscription, to, end.signal)
+            : this.#pump(nodeId, subscription, to, end.signal)
+        void reading.finally(() => {
           open--
           if (open === 0 && !options.follow) channel.close()
         })
@@ -73,7 +93,7 @@ export class LogBroker {
       ...request.serviceIds.flatMap((id) => view.tasksOfService(id)),
       ...request.taskIds.flatMap((id) => view.get('task', id) ?? []),
     ]
-    // Tasks that are made later are followed from their first line.
+    // Tasks that start later are followed from their first line.
     const later = { ...options, tail: -1, since: null }
     const stop = store.onCommit((commit) => {
       if (!options.follow) return
@@ -84,7 +104,7 @@ export class LogBroker {
       if (signal.aborted) return
       ask(first, options)
       if (open === 0 && !options.follow) return
-      yield* channel
+      yield* inTimeOrder(channel, { clock, windowMs: options.follow ? FOLLOW_SORT_WINDOW_MS : SORT_WINDOW_MS })
     } finally {
       stop()
       signal.removeEventListener('abort', stopped)
@@ -116,12 +136,42 @@ export class LogBroker {
       }
   }
 
-  async #pump(
-    nodeId: string,
-    options: LogRequest,
-    channel: Pick<Channel<ServiceLogsResponse>, 'push'>,
-    signal: AbortSignal,
-  ): Promise<void> {
+  /**
+   * Follows tasks of one node. If the node's session is lost, as when its daemon restarts, the reader gets one warning,
+   * and each log continues after its last line once the node is back.
+   */
+  async #follow(nodeId: string, options: LogRequest, sink: Sink, signal: AbortSignal): Promise<void> {
+    const { store, clock } = this.modules
+    const cursors = new Map(options.taskIds.map((id) => [id, new LogCursor()]))
+    // With a tail of 0, a second subscription would skip what was written since the first.
+    const fromStart = options.tail === 0 ? { ...options, tail: -1, since: timestamp(clock.now()) } : options
+    let hasWarned = false
+    /** Returns false if the subscription was interrupted. */
+    const read = async (request: LogRequest): Promise<boolean> => {
+      try {
+        for await (const message of this.#ofNode(nodeId, request, signal)) {
+          hasWarned = false
+          const lines = message.lines.filter((line) => cursors.get(line.taskId)?.advance(line) ?? true)
+          if (!(await sink.push({ ...message, lines }))) break
+        }
+        return true
+      } catch (e) {
+        if (hasWarned || signal.aborted) return false
+        hasWarned = true
+        await sink.push(this.#warning(nodeId, request.taskIds, ShoalError.from(e).message))
+        return false
+      }
+    }
+    const resume = async (taskId: string, cursor: LogCursor): Promise<void> => {
+      do {
+        await clock.sleep(RESUBSCRIBE_MS, signal).catch(() => {}) // the reader has left
+        if (signal.aborted || !store.view().get('task', taskId)) return
+      } while (!(await read({ ...(cursor.resume(options) ?? fromStart), taskIds: [taskId] })))
+    }
+    if (!(await read(options))) await Promise.all([...cursors].map(([id, cursor]) => resume(id, cursor)))
+  }
+
+  async #pump(nodeId: string, options: LogRequest, channel: Sink, signal: AbortSignal): Promise<void> {
     try {
       for await (const message of this.#ofNode(nodeId, options, signal)) if (!(await channel.push(message))) return
     } catch (e) {
@@ -171,9 +221,18 @@ async function* relayed(
   }
 }
 
+/**
+ * Whether the task's container has been started. Before that its node may know neither task nor container, and would
+ * end a subscription at once. A task that is starting has a process while it waits for its health check.
+ */
+function hasStarted({ status }: Task): boolean {
+  if (status?.state === TaskState.TASK_STARTING) return (status.container?.pid ?? 0) > 0
+  if (status?.state === TaskState.TASK_REJECTED) return false
+  return (status?.state ?? 0) >= TaskState.TASK_RUNNING
+}
+
 /** The task has ended, and is not to run any more. */
-const isReplaced = (t: Task): boolean =>
-  t.desiredState > TaskState.TASK_COMPLETE && (t.status?.state ?? 0) > TaskState.TASK_RUNNING
+const isReplaced = (t: Task): boolean => t.desiredState > TaskState.TASK_COMPLETE && stateOf(t) > TaskState.TASK_RUNNING
 
 function wantedTasks(request: ServiceLogsRequest): (task: Task) => boolean {
   const services = new Set(request.serviceIds)

@@ -1,0 +1,120 @@
+import test from 'ava'
+import {
+  ContainerStatus,
+  LogChunk,
+  LogLine,
+  LogRequest,
+  Service,
+  ServiceLogsRequest,
+  Task,
+  TaskState,
+  TaskStatus,
+} from '#proto'
+import { Channel } from '../../../src/manager/logs/channel.js'
+import { LogBroker, type LogModules } from '../../../src/manager/logs/index.js'
+import { leadingStore } from '../support/cluster.js'
+import { FakeClock } from '../support/fake-clock.js'
+
+const line = (taskId: string, seconds: number, text: string): LogLine =>
+  LogLine.create({ taskId, timestamp: { seconds, nanos: 0 }, stream: 1, data: Buffer.from(text) })
+
+/** A service whose nodes answer as the test says. An error in place of a chunk ends the node's session. */
+async function cluster() {
+  const clock = new FakeClock()
+  const { store } = leadingStore(clock)
+  await store.update((tx) => tx.create('service', Service.create({ id: 'web' })))
+  const subscriptions: { request: LogRequest; answers: Channel<LogChunk | Error> }[] = []
+  async function* logs(_nodeId: string, request: LogRequest, signal: AbortSignal): AsyncGenerator<LogChunk> {
+    const answers = new Channel<LogChunk | Error>(100)
+    signal.addEventListener('abort', () => answers.close())
+    subscriptions.push({ request, answers })
+    for await (const answer of answers) {
+      if (answer instanceof Error) throw answer
+      yield answer
+      if (answer.end) return
+    }
+  }
+  const broker = new LogBroker({ store, clock, dispatcher: { holds: () => true, logs } } as unknown as LogModules)
+  const end = new AbortController()
+  const seen: string[] = []
+  return {
+    ...{ clock, subscriptions, seen, end },
+    async setTask(id: string, state: TaskState, pid = 0): Promise<void> {
+      const status = TaskStatus.create({ state, container: pid ? ContainerStatus.create({ pid }) : null })
+      await store.update((tx) => {
+        const old = tx.get('task', id)
+        if (old) tx.update('task', { ...old, status })
+        else tx.create('task', Task.create({ id, serviceId: 'web', nodeId: `node-${id}`, status }))
+      })
+      await clock.settle()
+    },
+    async answer(index: number, answer: Partial<LogChunk> | Error): Promise<void> {
+      await subscriptions[index]!.answers.push(answer instanceof Error ? answer : LogChunk.create(answer))
+      await clock.settle()
+    },
+    async read(options: Partial<LogRequest>): Promise<void> {
+      const request = ServiceLogsRequest.create({ serviceIds: ['web'], options: LogRequest.create(options) })
+      for await (const part of broker.logs(request, end.signal))
+        seen.push(...part.lines.map((l) => Buffer.from(l.data).toString()), ...(part.warning ? ['warning'] : []))
+    },
+  }
+}
+
+test('a later task is followed from its first line, and not before its container has started', async (t) => {
+  const c = await cluster()
+  const reading = c.read({ follow: true, tail: 0 })
+  await c.clock.advance(1000)
+  for (const state of [TaskState.TASK_ASSIGNED, TaskState.TASK_READY, TaskState.TASK_STARTING])
+    await c.setTask('a', state)
+  await c.setTask('rejected', TaskState.TASK_REJECTED)
+  t.is(c.subscriptions.length, 0)
+  await c.setTask('a', TaskState.TASK_STARTING, 42)
+  await c.setTask('a', TaskState.TASK_RUNNING, 42)
+  await c.setTask('crashed', TaskState.TASK_FAILED)
+  t.deepEqual(
+    c.subscriptions.map(({ request }) => [request.taskIds, request.tail]),
+    [
+      [['a'], -1],
+      [['crashed'], -1],
+    ],
+  )
+  await c.answer(0, { lines: [line('a', 1, 'ready')] })
+  t.deepEqual(c.seen, ['ready'])
+  c.end.abort()
+  await reading
+})
+
+test('when a node loses its session, its log continues without a repeated or missing line', async (t) => {
+  const c = await cluster()
+  await c.setTask('a', TaskState.TASK_RUNNING)
+  const reading = c.read({ follow: true, tail: 10 })
+  await c.clock.advance(1000)
+  await c.answer(0, { lines: [line('a', 1, 'one'), line('a', 2, 'two')] })
+  for (const index of [0, 1]) {
+    await c.answer(index, new Error('the session ended'))
+    await c.clock.advance(1000)
+  }
+  t.like(c.subscriptions[2]!.request, { tail: -1, since: { seconds: 2 } })
+  await c.answer(2, { lines: [line('a', 2, 'two'), line('a', 2, 'three'), line('a', 3, 'four')] })
+  t.deepEqual(c.seen, ['one', 'two', 'warning', 'three', 'four'])
+  c.end.abort()
+  await reading
+})
+
+test('existing lines are sorted by time, and a node that does not answer holds them back only for a while', async (t) => {
+  const c = await cluster()
+  for (const id of ['a', 'b', 'slow']) await c.setTask(id, TaskState.TASK_RUNNING)
+  const reading = c.read({ tail: 3 })
+  await c.clock.settle()
+  const of = (id: string): number => c.subscriptions.findIndex((s) => s.request.taskIds.includes(id))
+  await c.answer(of('a'), {
+    lines: [line('a', 2, 'a2'), line('a', 4, 'a4'), line('a', 0, 'clock set back')],
+    end: true,
+  })
+  await c.answer(of('b'), { lines: [line('b', 1, 'b1'), line('b', 3, 'b3')], end: true })
+  await c.clock.advance(5000)
+  t.deepEqual(c.seen, ['b1', 'a2', 'b3', 'a4', 'clock set back'])
+  await c.answer(of('slow'), { lines: [line('slow', 1, 'late')], end: true })
+  await reading
+  t.is(c.seen.at(-1), 'late')
+})
