@@ -22,6 +22,27 @@ const RELOADABLE = {
   imageGcThreshold: 'image-gc-threshold',
 } as const satisfies Partial<Record<keyof DaemonOptions, string>>
 
+/** The keys in daemon.json of other settings, where they are not the option's name with dashes. */
+const FILE_KEYS: Partial<Record<keyof DaemonOptions, string>> = {
+  corsHeader: 'api-cors-header',
+  tlsVerify: 'tlsverify',
+  tlsCaCert: 'tlscacert',
+  tlsCert: 'tlscert',
+  tlsKey: 'tlskey',
+  genericResources: 'node-generic-resources',
+  defaultAdvertiseAddr: 'swarm-default-advertise-addr',
+  cgroupDriver: 'exec-opts',
+  execOptions: 'exec-opts',
+  selinux: 'selinux-enabled',
+  logOptions: 'log-opts',
+  publishAddress: 'ip',
+  ipMasquerade: 'ip-masq',
+  dnsOptions: 'dns-opts',
+}
+
+const fileKey = (option: keyof DaemonOptions): string =>
+  FILE_KEYS[option] ?? option.replace(/[A-Z]/g, (c) => `-${c.toLowerCase()}`)
+
 /** Attributes of dockerd's event for settings that have no effect here. */
 const WITHOUT_EFFECT = {
   'allow-nondistributable-artifacts': '[]',
@@ -36,7 +57,7 @@ export interface Reload {
   readonly options: DaemonOptions
   /** What has changed, by dockerd's names. */
   readonly changed: readonly string[]
-  /** Settings that differ and need a restart. */
+  /** Settings that differ and need a restart, by their keys in daemon.json. */
   readonly needRestart: readonly string[]
   /** All changeable settings as they are after the reload: the attributes of the event. */
   readonly attributes: Readonly<Record<string, string>>
@@ -48,7 +69,7 @@ const text = (v: unknown): string => (typeof v === 'object' ? JSON.stringify(v) 
 export function planReload(now: DaemonOptions, next: DaemonOptions): Reload {
   const options = { ...now }
   const changed: string[] = []
-  const needRestart: string[] = []
+  const needRestart = new Set<string>()
   const attributes: Record<string, string> = { ...WITHOUT_EFFECT }
   for (const key of Object.keys(now) as (keyof DaemonOptions)[]) {
     if (key === 'warnings' || key === 'refused') continue
@@ -60,7 +81,7 @@ export function planReload(now: DaemonOptions, next: DaemonOptions): Reload {
         Object.assign(options, { [key]: next[key] })
         changed.push(name)
       }
-    } else if (differs) needRestart.push(key)
+    } else if (differs) needRestart.add(fileKey(key))
   }
-  return { options, changed, needRestart, attributes }
+  return { options, changed, needRestart: [...needRestart], attributes }
 }

@@ -37,9 +37,14 @@ export class Leadership {
     const { logger, leaderChanged, lost } = this.hooks
     if (ready.hardState) this.term = ready.hardState.term
     if (ready.softState) {
-      if (ready.softState.lead !== this.leader) leaderChanged()
-      this.leader = ready.softState.lead
-      this.role = ready.softState.role
+      const { lead, role } = ready.softState
+      if (lead !== this.leader) {
+        leaderChanged()
+        if (lead === NONE) logger.info('raft has no leader', { term: this.term })
+        else if (role !== 'leader') logger.info('raft has a new leader', { term: this.term, leader: lead })
+      }
+      this.leader = lead
+      this.role = role
     }
     const leads = this.role === 'leader'
     if (this.#electedIn !== 0 && (!leads || this.term !== this.#electedIn)) {

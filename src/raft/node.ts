@@ -24,6 +24,7 @@ import {
   type RaftId,
   type Ready,
 } from './core/index.js'
+import { coreLogger } from './core-logger.js'
 import { type Disk, DurableLog } from './log/index.js'
 import { forceNewCluster, initialLog } from './node-bootstrap.js'
 import { Campaigns, type Standing } from './node-campaigns.js'
@@ -185,7 +186,7 @@ export class Member implements RaftNode {
       disableConfChangeValidation: false,
       stepDownOnRemoval: true,
       random: () => modules.rng.random(),
-      logger: this.#logger,
+      logger: coreLogger(this.#logger, log.raftId),
     })
     this.#proposals = new Proposals(log.raftId, log.boots, clock)
     this.#reads = new Reads(log.raftId, log.boots, options.electionTick * READ_RETRY_FACTOR)

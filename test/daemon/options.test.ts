@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { type DaemonOptions, parseOptions } from '../../src/daemon/options.js'
 import { planReload } from '../../src/daemon/reload.js'
+import { FILE_ONLY, SETTINGS } from '../../src/daemon/settings.js'
 import { refusal } from '../support/refusal.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'shoal-options-'))
@@ -282,8 +283,20 @@ test('a reload takes over what may change and names what needs a restart', (t) =
     'max-concurrent-uploads',
     'registry-mirrors',
   ])
-  t.deepEqual([...plan.needRestart].sort(), ['dataRoot', 'mtu'])
+  t.deepEqual([...plan.needRestart].sort(), ['data-root', 'mtu'])
   t.like(plan.options, { labels: ['c=d'], debug: true, liveRestore: true, dataRoot: now.dataRoot, mtu: 0 })
   t.like(plan.attributes, { labels: '["c=d"]', debug: 'true', 'live-restore': 'true', 'shutdown-timeout': '15' })
   t.deepEqual(planReload(now, now).changed, [])
+})
+
+test('a reload names every setting by its key in the file', (t) => {
+  const now = parse({})
+  const other = Object.fromEntries(Object.keys(now).map((key) => [key, 'other'])) as unknown as DaemonOptions
+  const { changed, needRestart } = planReload(now, other)
+  const keys = new Set([...SETTINGS, ...FILE_ONLY].map((s) => s.key))
+  t.true(needRestart.includes('metrics-addr') && needRestart.includes('log-opts'))
+  t.deepEqual(
+    [...changed, ...needRestart].filter((name) => !keys.has(name)),
+    [],
+  )
 })
