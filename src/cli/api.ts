@@ -140,12 +140,19 @@ export class Api {
   }
 }
 
+/** The daemon's messages name commands of `docker`, for its clients' sake. Users of `shoal` are shown their own. */
+export const withOwnCommands = (message: string): string =>
+  message.replace(
+    /(?<![\w/.-])docker (?=swarm (?:init|join|leave|unlock)|node (?:ls|rm)|service (?:ps|update)|system prune|info" command|login')/g,
+    'shoal ',
+  )
+
 function refusal(status: number, text: string, what: string): ApiError {
   const message = text.trim()
   return new ApiError(
     message === '[object Object]' || message === ''
       ? `request returned ${status} for ${what}`
-      : `Error response from daemon: ${message}`,
+      : `Error response from daemon: ${withOwnCommands(message)}`,
     status,
   )
 }

@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import type { Api } from './api.js'
 import { Command } from './flags.js'
+import { fitTable, type Narrowing } from './format/fit.js'
 import { formatList, LABELS, type ListFormat, type Row } from './format/table.js'
 import { compile } from './format/template.js'
 import { parseDuration, parseSize } from './format/units.js'
@@ -152,14 +153,23 @@ export function labels(all: Record<string, string> | null | undefined): Row {
   return { Labels: text, [LABELS]: all ?? {} }
 }
 
-/** Prints rows in the format that the user's flags ask for. */
+/**
+ * The terminal's width if a list is printed there as its default table; otherwise 0. Pipes, `--format`, `--quiet` and
+ * `--no-trunc` get what docker prints.
+ */
+export const tableWidth = (flags: ListFlags): number =>
+  process.stdout.isTTY && !flags.format && !flags.quiet && flags.trunc !== false ? process.stdout.columns : 0
+
+/** Prints rows in the format that the user's flags ask for. With `narrowing`, a table is fitted to the terminal. */
 export function printList(
   cli: Cli,
   rows: readonly Row[],
-  f: Omit<ListFormat, 'format' | 'quiet'>,
+  f: Omit<ListFormat, 'format' | 'quiet'> & { readonly narrowing?: Narrowing },
   flags: ListFlags,
 ): void {
-  cli.out(formatList(rows, { ...f, format: flags.format ?? '', quiet: flags.quiet ?? false }))
+  const width = tableWidth(flags)
+  const fitted = f.narrowing && width > 0 ? fitTable(rows, f, f.narrowing, width) : null
+  cli.out(fitted ?? formatList(rows, { ...f, format: flags.format ?? '', quiet: flags.quiet ?? false }))
 }
 
 /**

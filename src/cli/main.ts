@@ -1,4 +1,5 @@
 import { runToEnd } from '../common/program.js'
+import { nearest } from '../common/suggest.js'
 import type { Api } from './api.js'
 import { type Cli, Exit } from './command.js'
 import { NOUNS, WORDS } from './commands.js'
@@ -16,6 +17,14 @@ function usage(program: Command): string {
   const options = helpText(program).split('\nOptions:\n')[1] ?? ''
   return `Usage:  shoal [OPTIONS] COMMAND\n\nContainers on this host, and on a swarm of hosts\n\nCommands:\n${rows(WORDS)}\nManagement Commands:\n${rows(NOUNS)}\nGlobal Options:\n${options}\nRun 'shoal COMMAND --help' for more information on a command.\n`
 }
+
+/** A paragraph that names the command which was probably meant; "" if none is similar. */
+function suggestion(path: string, word: string, known: readonly string[]): string {
+  const match = nearest(word, known) || (word.length >= 3 && known.find((name) => name.startsWith(word)))
+  return match ? `Did you mean '${path} ${match}'?\n\n` : ''
+}
+
+const FIRST_WORDS = Object.entries({ ...NOUNS, ...WORDS }).flatMap(([name, e]) => (e.hidden ? [] : name))
 
 /** Goes from the program to the verb that was asked for. Reads the flags on the way and loads the verb's module. */
 async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): Promise<void> {
@@ -36,7 +45,10 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
   if (word === undefined) return cli.out(usage(program))
   const noun = NOUNS[word]
   if (!noun && !WORDS[word])
-    throw new Exit(1, `shoal: unknown command: shoal ${word}\n\nRun 'shoal --help' for more information`)
+    throw new Exit(
+      1,
+      `shoal: unknown command: shoal ${word}\n\n${suggestion('shoal', word, FIRST_WORDS)}Run 'shoal --help' for more information`,
+    )
   let command: Command
   const path = [word]
   if (noun) {
@@ -49,10 +61,11 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
       const [verb, ...more] = inner.rest
       if (verb === undefined || inner.help) return cli.out(helpText(parent))
       const found = parent.commands.find((c) => c.name() === verb || c.aliases().includes(verb)) as Command | undefined
+      const verbs = (parent.commands as Command[]).filter((c) => !c.isHidden).flatMap((c) => [c.name(), ...c.aliases()])
       if (!found)
         throw new Exit(
           1,
-          `shoal: unknown command: ${parent.path} ${verb}\n\nUsage:  ${parent.path}\n\nRun '${parent.path} --help' for more information`,
+          `shoal: unknown command: ${parent.path} ${verb}\n\n${suggestion(parent.path, verb, verbs)}Usage:  ${parent.path}\n\nRun '${parent.path} --help' for more information`,
         )
       path.push(found.name())
       command = found

@@ -63,14 +63,14 @@ test('what is wrong: lost nodes and managers, services with too few tasks, updat
 
 test('tasks that begin anew again and again are shown with the reason of those before them', (t) => {
   const ended = [
-    task('web', 'rejected', 'No such image: app'),
     task('web', 'shutdown'),
+    task('web', 'rejected', 'No such image: app'),
     task('fine', 'failed', 'ended'),
   ]
   const wrong = troubles([], [], [service('web', 0, 2), service('fine', 1, 1)], [task('web', 'preparing')], ended)
   t.deepEqual(
     wrong.map((w) => w.message),
-    ['0 of 2 tasks run: the others are being made; before that: No such image: app'],
+    ['0 of 2 tasks run: a task was rejected: No such image: app; it is being restarted'],
   )
 })
 
@@ -105,7 +105,8 @@ test('a large swarm stays one screen, what is wrong first', (t) => {
   t.true(text.split('\n').length <= 40)
   t.regex(text, /TASKS\nn77 /)
   t.regex(text, /STATE\ns222 /)
-  t.regex(text, /and 288 more/)
+  t.regex(text, /and 288 more: shoal status --all/)
+  t.regex(statusText({ Nodes: nodes, Services: services, Tasks: [], Wrong, summary: 'S' }, true), /\ns99 /)
   t.regex(statusText({ Nodes: [], Services: [], Tasks: [], Wrong: [], summary: 'S' }), /Nothing is wrong\.\n$/)
 })
 

@@ -10,7 +10,7 @@ export function registerNodes(app: FastifyInstance, m: ApiModules): void {
   serveObjects(app, m, {
     path: 'nodes',
     kind: ObjectKind.KIND_NODE,
-    filters: ['id', 'label', 'membership', 'name', 'node.label', 'role'],
+    filters: ['availability', 'id', 'label', 'membership', 'name', 'node.label', 'role', 'status'],
     json: (o) => nodeJson(o.node!),
     shape: NODE_SPEC_BODY,
     spec: (body) => AnySpec.create({ node: nodeSpecFrom(object(body, NODE_SPEC_BODY, 'node')) }),

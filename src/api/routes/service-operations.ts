@@ -42,6 +42,7 @@ const verdictJson = (v: ServiceVerdict): object => ({
     Name: t.name,
     State: t.taskId === '' ? '' : stateWord(t.state),
     Why: t.why,
+    ...(t.exitedTaskId && { ExitedTaskID: t.exitedTaskId }),
     Nodes: t.nodes.map((n) => ({
       NodeID: n.nodeId,
       Hostname: n.hostname,

@@ -1,9 +1,9 @@
 // Instructions that both builders read in the same way.
 import { invalid } from '../../common/index.js'
+import { didYouMean } from '../../common/suggest.js'
 import { goQuote } from './go-text.js'
 import { trim } from './lines.js'
 import { bad } from './refusal.js'
-import { didYouMean } from './suggest.js'
 import { blankWords, nameAndRest, quotedWords, splitCommand } from './words.js'
 
 /** A name with its value, of ENV or LABEL. */

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../common/index.js'
+import { didYouMean } from '../../common/suggest.js'
 import { type ImagePlatform, parseReference, withDefaultTag } from '../../runtime/index.js'
-import { didYouMean } from '../dockerfile/suggest.js'
 import type { Plan, Tree } from '../graph.js'
 import { contextTree, gitContext, httpContext } from './context-tree.js'
 import type { FrontendSources, ResolvedImage } from './contract.js'

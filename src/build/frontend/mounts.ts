@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { didYouMean } from '../dockerfile/suggest.js'
+import { didYouMean } from '../../common/suggest.js'
 import { CACHE_MODE, type CacheSharing, type RunMount, type Tree } from '../graph.js'
 import { bad } from './source-error.js'
 import { csvFields, parseBoolean, parseBytes } from './values.js'

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../common/index.js'
+import { didYouMean } from '../../common/suggest.js'
 import { type ImagePlatform, parsePlatform } from '../../runtime/index.js'
-import { didYouMean } from '../dockerfile/suggest.js'
 import type { SourceRange } from '../graph.js'
 import type { Instruction } from './instructions.js'
 import { mountFrom } from './mounts.js'

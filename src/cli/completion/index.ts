@@ -2,7 +2,7 @@ import { type Cli, type Command, Exit } from '../command.js'
 import type { CommandTables } from '../commands.js'
 import { Command as Line, readFlags } from '../flags.js'
 import { SCRIPTS } from './scripts.js'
-import { ARGUMENTS, FILTER_KEYS, FIRST_LEVEL, FLAG_VALUES, type Source, type Word } from './values.js'
+import { ARGUMENTS, FILTER_KEYS, FIRST_LEVEL, FLAG_VALUES, type Source, type Word, wordsOf } from './values.js'
 
 /** How long to wait for the engine. The user has pressed a key and is waiting too. */
 const ENGINE_TIMEOUT_MS = 5000
@@ -124,9 +124,6 @@ async function ofFlags(
   const values = source ? await wordsOf(cli, source) : []
   return open ? values : values.map(([value, about]): Word => [`${name}=${value}`, about])
 }
-
-const wordsOf = async (cli: Cli, source: Source): Promise<readonly Word[]> =>
-  typeof source === 'function' ? source(cli) : source.map((w): Word => [w])
 
 function fits(last: string, all: readonly Word[]): Word[] {
   const found = new Map(all.filter(([w]) => w.startsWith(last)).map((w) => [w[0], w]))

@@ -2,12 +2,17 @@ import type { CallOptions } from '../api.js'
 import type { Cli } from '../command.js'
 import { COMPOSE_ARGUMENTS } from '../compose/words.js'
 import { STACK_ARGUMENTS } from '../stack/words.js'
+import { runningTaskNames } from '../task-rows.js'
 
 /** A word that may come next, with a description. */
 export type Word = readonly [word: string, about?: string | undefined]
 
 /** Where words come from: a list, or a function that may ask the engine and is only called if needed. */
 export type Source = readonly string[] | ((cli: Cli) => Promise<readonly Word[]>)
+
+/** The words of a source. */
+export const wordsOf = async (cli: Cli, source: Source): Promise<readonly Word[]> =>
+  typeof source === 'function' ? source(cli) : source.map((w): Word => [w])
 
 type Json = Readonly<Record<string, never>>
 
@@ -44,6 +49,13 @@ export const NODES = fromEngine('/nodes', (n) => [
   [(n.Description as { Hostname: string }).Hostname, (n.Status as { State: string }).State],
 ])
 export const SERVICES = named('/services')
+/** Adds the short names of running tasks, such as `web.1`, which only a manager knows. */
+const withTasks =
+  (source: Source): Source =>
+  async (cli) => {
+    const [words, tasks] = await Promise.all([wordsOf(cli, source), runningTaskNames(await cli.api()).catch(() => [])])
+    return [...words, ...tasks.map((name): Word => [name, 'task'])]
+  }
 export const SECRETS = named('/secrets')
 export const CONFIGS = named('/configs')
 export const CONTEXTS: Source = async () => {
@@ -115,7 +127,7 @@ export const FILTER_KEYS: Readonly<Record<string, readonly string[]>> = {
   image: ['before', 'dangling', 'label', 'reference', 'since'],
   network: ['driver', 'id', 'label', 'name', 'scope', 'type'],
   volume: ['dangling', 'driver', 'label', 'name'],
-  node: ['id', 'label', 'membership', 'name', 'node.label', 'role'],
+  node: ['availability', 'id', 'label', 'membership', 'name', 'node.label', 'role', 'status'],
   service: ['id', 'label', 'mode', 'name'],
   secret: ['id', 'label', 'name'],
   config: ['id', 'label', 'name'],
@@ -132,15 +144,15 @@ export const ARGUMENTS: Readonly<Record<string, readonly (Source | null | '...')
   ...STACK_ARGUMENTS,
   'config inspect': [CONFIGS, '...'],
   'config rm': [CONFIGS, '...'],
-  'container attach': [RUNNING],
+  'container attach': [withTasks(RUNNING)],
   'container commit': [CONTAINERS, IMAGES],
   'container create': [IMAGES, null, '...'],
   'container diff': [CONTAINERS],
-  'container exec': [RUNNING, null, '...'],
+  'container exec': [withTasks(RUNNING), null, '...'],
   'container export': [CONTAINERS],
-  'container inspect': [CONTAINERS, '...'],
+  'container inspect': [withTasks(CONTAINERS), '...'],
   'container kill': [RUNNING, '...'],
-  'container logs': [CONTAINERS],
+  'container logs': [withTasks(CONTAINERS)],
   'container pause': [RUNNING, '...'],
   'container port': [RUNNING],
   'container rename': [CONTAINERS],
@@ -148,9 +160,9 @@ export const ARGUMENTS: Readonly<Record<string, readonly (Source | null | '...')
   'container rm': [CONTAINERS, '...'],
   'container run': [IMAGES, null, '...'],
   'container start': [STOPPED, '...'],
-  'container stats': [RUNNING, '...'],
+  'container stats': [withTasks(RUNNING), '...'],
   'container stop': [RUNNING, '...'],
-  'container top': [RUNNING],
+  'container top': [withTasks(RUNNING)],
   'container unpause': [PAUSED, '...'],
   'container update': [CONTAINERS, '...'],
   'container wait': [RUNNING, '...'],
@@ -184,22 +196,22 @@ export const ARGUMENTS: Readonly<Record<string, readonly (Source | null | '...')
   'secret inspect': [SECRETS, '...'],
   'secret rm': [SECRETS, '...'],
   'service create': [IMAGES, null, '...'],
-  'service explain': [SERVICES],
+  'service explain': [withTasks(SERVICES)],
   'service inspect': [SERVICES, '...'],
   'service logs': [SERVICES],
   'service ps': [SERVICES, '...'],
-  'service restart': [SERVICES, '...'],
+  'service restart': [withTasks(SERVICES), '...'],
   'service rm': [SERVICES, '...'],
   'service rollback': [SERVICES],
   'service scale': [SERVICES, '...'],
   'service start': [SERVICES, '...'],
-  'service stop': [SERVICES, '...'],
+  'service stop': [withTasks(SERVICES), '...'],
   'service update': [SERVICES],
   'swarm join-token': [['worker', 'manager']],
   'volume inspect': [VOLUMES, '...'],
   'volume rm': [VOLUMES, '...'],
   completion: [['bash', 'fish', 'zsh']],
-  inspect: [CONTAINERS, '...'],
+  inspect: [withTasks(CONTAINERS), '...'],
 }
 
 /** Verbs of the first level that belong to another noun than `container`. */

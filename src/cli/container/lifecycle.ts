@@ -2,6 +2,7 @@ import { Option } from 'commander'
 import { type Cli, type Command, confirm, Exit, filterFlag, filters, forEach, inspectAll, whole } from '../command.js'
 import { alignTop } from '../format/table.js'
 import { humanSize } from '../format/units.js'
+import { orServiceTask } from './service-task.js'
 
 /**
  * The commands `stop`, `restart`, `kill`, `pause`, `unpause`, `rename`, `rm`, `wait`, `inspect`, `port`, `top` and
@@ -145,9 +146,10 @@ export function registerLifecycle(parent: Command, cli: Cli): void {
     .stopAtFirstArgument('CONTAINER [ps OPTIONS]')
     .action(async (id: string, ps: string[]) => {
       const api = await cli.api()
-      const top = await api.get<{ Titles: string[]; Processes: string[][] }>(
-        `/containers/${encodeURIComponent(id)}/top`,
-        { ps_args: ps.join(' ') },
+      const top = await orServiceTask(api, id, (c) =>
+        api.get<{ Titles: string[]; Processes: string[][] }>(`/containers/${encodeURIComponent(c)}/top`, {
+          ps_args: ps.join(' '),
+        }),
       )
       cli.out(alignTop([top.Titles.join('\t'), ...top.Processes.map((p) => p.join('\t'))]))
     })

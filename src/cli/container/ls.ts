@@ -19,6 +19,8 @@ interface Summary {
   NetworkSettings: { Networks: Record<string, object> }
 }
 
+const NARROWING = { optional: ['Command', 'RunningFor', 'ID', 'Image', 'Ports'], shortenable: ['Image', 'Ports'] }
+
 const COLUMNS = {
   ID: 'CONTAINER ID',
   Image: 'IMAGE',
@@ -120,7 +122,7 @@ export function registerLs(parent: Command, cli: Cli, name: string, aliases: rea
           Networks: Object.keys(c.NetworkSettings.Networks).join(','),
         }))
         const shown = ['ID', 'Image', 'Command', 'RunningFor', 'Status', 'Ports', 'Names', ...(f.size ? ['Size'] : [])]
-        printList(cli, rows, { columns: COLUMNS, shown, id: 'ID' }, f)
+        printList(cli, rows, { columns: COLUMNS, shown, id: 'ID', narrowing: NARROWING }, f)
       },
     )
 }

@@ -2,6 +2,7 @@ import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment, forEach } from '../command.js'
 import { converse, demux, proxySignals } from '../streams.js'
 import { envFile } from './body.js'
+import { orServiceTask } from './service-task.js'
 
 interface Inspect {
   Id: string
@@ -10,6 +11,9 @@ interface Inspect {
 }
 
 const at = (id: string): string => `/containers/${encodeURIComponent(id)}`
+
+const inspect = (api: Api, id: string): Promise<Inspect> =>
+  orServiceTask(api, id, (container) => api.get<Inspect>(`${at(container)}/json`))
 
 /** Commands that use a container's streams: `start`, `attach`, `exec` and `logs`. */
 export function registerSession(parent: Command, cli: Cli): void {
@@ -110,7 +114,7 @@ function registerStart(parent: Command, cli: Cli): void {
     .option('--sig-proxy', 'proxy all received signals to the process', true)
     .action(async (id: string, f: { stdin: boolean; detachKeys: string; sigProxy: boolean }) => {
       const api = await cli.api()
-      const c = await api.get<Inspect>(`${at(id)}/json`)
+      const c = await inspect(api, id)
       if (!c.State.Running) throw new Exit(1, 'You cannot attach to a stopped container, start it first')
       if (c.State.Paused) throw new Exit(1, 'You cannot attach to a paused container, unpause it first')
       if (c.State.Restarting) throw new Exit(1, 'You cannot attach to a restarting container, wait until it is running')
@@ -152,21 +156,20 @@ function registerExec(parent: Command, cli: Cli): void {
       const tty = f.tty ?? false
       if (tty && stdin && process.stdin.isTTY !== true) throw new Exit(1, 'the input device is not a TTY')
       const api = await cli.api()
-      const made = await api.post<{ Id: string }>(`${at(id)}/exec`, {
-        body: {
-          AttachStdin: stdin,
-          AttachStdout: !f.detach,
-          AttachStderr: !f.detach,
-          DetachKeys: f.detachKeys,
-          Tty: tty,
-          Env: environment([...(f.envFile ?? []).flatMap(envFile), ...(f.env ?? [])]),
-          Cmd: [command, ...args],
-          Privileged: f.privileged ?? false,
-          User: f.user,
-          WorkingDir: f.workdir,
-          ...(tty && process.stdout.isTTY ? { ConsoleSize: [process.stdout.rows, process.stdout.columns] } : {}),
-        },
-      })
+      const body = {
+        AttachStdin: stdin,
+        AttachStdout: !f.detach,
+        AttachStderr: !f.detach,
+        DetachKeys: f.detachKeys,
+        Tty: tty,
+        Env: environment([...(f.envFile ?? []).flatMap(envFile), ...(f.env ?? [])]),
+        Cmd: [command, ...args],
+        Privileged: f.privileged ?? false,
+        User: f.user,
+        WorkingDir: f.workdir,
+        ...(tty && process.stdout.isTTY ? { ConsoleSize: [process.stdout.rows, process.stdout.columns] } : {}),
+      }
+      const made = await orServiceTask(api, id, (c) => api.post<{ Id: string }>(`${at(c)}/exec`, { body }))
       if (f.detach) {
         await api.post(`/exec/${made.Id}/start`, { body: { Detach: true, Tty: tty } })
         return
@@ -204,7 +207,7 @@ function registerLogs(parent: Command, cli: Cli): void {
     .option('-t, --timestamps', 'show timestamps')
     .action(async (id: string, f: LogFlags) => {
       const api = await cli.api()
-      const c = await api.get<Inspect>(`${at(id)}/json`)
+      const c = await inspect(api, id)
       const stream = await api.stream('GET', `${at(c.Id)}/logs`, {
         query: {
           stdout: true,

@@ -18,10 +18,15 @@ export interface ListFormat {
 }
 
 /** A row of a list: the values by the names of their columns. */
-export type Row = Readonly<Record<string, unknown>> & { readonly [LABELS]?: Readonly<Record<string, string>> }
+export type Row = Readonly<Record<string, unknown>> & {
+  readonly [LABELS]?: Readonly<Record<string, string>>
+  readonly [NOTE]?: string
+}
 
 /** The key of a row's labels as a map, beside the column that shows them as text. */
 export const LABELS = Symbol('labels')
+/** The key of a text that a terminal shows below the row. */
+export const NOTE = Symbol('note')
 
 /**
  * Prints rows as docker does: as an aligned table, with `table TEMPLATE`, with a template for each line, or as `json`.

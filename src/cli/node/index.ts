@@ -12,11 +12,12 @@ import {
   pairs,
   printList,
 } from '../command.js'
-import { nodeReference, TASK_COLUMNS, TASK_SHOWN, type TaskJson, taskRows } from '../task-rows.js'
+import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { dismissed } from './dismiss.js'
 import { emptied } from './drain.js'
 import { prettyNode } from './pretty.js'
+import { findNodes, getNode } from './reference.js'
 
 interface TlsInfo {
   TrustRoot?: string
@@ -117,6 +118,7 @@ export function registerNode(parent: Command, cli: Cli): void {
         columns: COLUMNS,
         shown: ['ID', 'Hostname', 'Status', 'Availability', 'ManagerStatus', 'EngineVersion'],
         id: 'ID',
+        narrowing: { optional: ['EngineVersion'], shortenable: [] },
       },
       f,
     )
@@ -130,12 +132,7 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--pretty', 'for people')
     .action(async (names: string[], f: { format?: string; pretty?: boolean }) => {
       const api = await cli.api()
-      await inspectAll(
-        cli,
-        names,
-        async (n) => api.get(`/nodes/${encodeURIComponent(await nodeReference(api, n))}`),
-        f.pretty ? prettyNode : f.format,
-      )
+      await inspectAll(cli, names, (n) => getNode(api, n), f.pretty ? prettyNode : f.format)
     })
 
   listFlags(parent.command('ps').description('List tasks running on nodes'))
@@ -144,18 +141,14 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--no-trunc', 'whole text')
     .action(async (names: string[], f: ListFlags & { resolve: boolean; trunc: boolean }) => {
       const api = await cli.api()
-      const ids = await Promise.all(
-        (names.length > 0 ? names : ['self']).map(
-          async (n) => (await api.get<NodeJson>(`/nodes/${encodeURIComponent(await nodeReference(api, n))}`)).ID,
-        ),
-      )
+      const ids = await Promise.all((names.length > 0 ? names : ['self']).map(async (n) => (await getNode(api, n)).ID))
       const tasks = await api.get<TaskJson[]>('/tasks', { filters: { ...filters(f.filter), node: ids } })
-      printList(cli, await taskRows(api, tasks, f), { columns: TASK_COLUMNS, shown: TASK_SHOWN, id: 'ID' }, f)
+      await printTasks(cli, tasks, f)
     })
 
   const change = async (name: string, edit: (spec: NodeJson['Spec']) => NodeJson['Spec']): Promise<string> => {
     const api = await cli.api()
-    const n = await api.get<NodeJson>(`/nodes/${encodeURIComponent(await nodeReference(api, name))}`)
+    const n = await getNode<NodeJson>(api, name)
     await api.post(`/nodes/${n.ID}/update`, { query: { version: n.Version.Index }, body: edit(n.Spec) })
     return n.ID
   }
@@ -204,7 +197,7 @@ export function registerNode(parent: Command, cli: Cli): void {
       .action(async (names: string[]) => {
         const api = await cli.api()
         for (const name of names) {
-          const n = await api.get<NodeJson>(`/nodes/${encodeURIComponent(await nodeReference(api, name))}`)
+          const n = await getNode<NodeJson>(api, name)
           if (n.Spec.Role === role) {
             cli.out(`Node ${n.ID} is already a ${role}.\n`)
             continue
@@ -224,9 +217,11 @@ export function registerNode(parent: Command, cli: Cli): void {
     .action(async (names: string[], f: { force?: boolean }) => {
       const api = await cli.api()
       await forEach(cli, names, async (name) => {
-        const path = `/nodes/${encodeURIComponent(await nodeReference(api, name))}`
-        if (f.force) await dismissed(api, path, () => change(name, (spec) => ({ ...spec, Role: 'worker' })))
-        await api.delete(path, { force: f.force ?? false })
+        for (const { ID } of await findNodes(api, name, 'down')) {
+          const path = `/nodes/${ID}`
+          if (f.force) await dismissed(api, path, () => change(ID, (spec) => ({ ...spec, Role: 'worker' })))
+          await api.delete(path, { force: f.force ?? false })
+        }
       })
     })
   registerAdd(parent, cli)

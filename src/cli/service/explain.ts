@@ -1,4 +1,9 @@
+import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
+import { lastLogLines, quotedLog } from '../task-log.js'
+
+/** For how many tasks the log is fetched. Replicas mostly fail alike, and `explain SERVICE.TASK` shows any other. */
+const LOGS_MAX = 3
 
 interface VerdictJson {
   Name: string
@@ -7,6 +12,9 @@ interface VerdictJson {
     Name: string
     State: string
     Why: string
+    ExitedTaskID?: string
+    /** The last lines of that task's log, which this command adds. */
+    Log?: string[]
     Nodes: {
       Hostname: string
       Fits: boolean
@@ -37,17 +45,24 @@ export function registerExplain(parent: Command, cli: Cli): void {
       const { service, task } = taskReference(reference)
       const api = await cli.api()
       const v = await api.get<VerdictJson>(`/shoal/services/${encodeURIComponent(service)}/explain`, { task })
+      await Promise.all(
+        v.Tasks.filter((t) => t.ExitedTaskID)
+          .slice(0, LOGS_MAX)
+          .map(async (t) => {
+            t.Log = await lastLogLines(api, t.ExitedTaskID!)
+          }),
+      )
       cli.out(f.format ? `${JSON.stringify(v)}\n` : explanation(v))
     })
 }
 
 /** Explains for each task which nodes fit and why, as lines for people. */
 export function explanation(v: VerdictJson): string {
-  const lines = v.Remarks.map((r) => `${v.Name}: ${r}`)
+  const lines = v.Remarks.map((r) => `${v.Name}: ${printable(r)}`)
   if (v.Tasks.length === 0) lines.push(`${v.Name} has no tasks`)
   const wide = Math.max(0, ...v.Tasks.flatMap((t) => t.Nodes.flatMap((n) => n.Filters.map((f) => f.Filter.length))))
   for (const t of v.Tasks) {
-    lines.push(`${t.Name}${t.State ? ` (${t.State})` : ''}: ${t.Why}`)
+    lines.push(`${t.Name}${t.State ? ` (${t.State})` : ''}: ${printable(t.Why)}`, ...quotedLog(t.Log))
     for (const n of t.Nodes) {
       const load = `${n.TasksOfService} other task${n.TasksOfService === 1 ? '' : 's'} of ${v.Name}, ${n.Tasks} in all`
       const failing = n.IsFailing ? '; taken last: it failed here five times in five minutes' : ''

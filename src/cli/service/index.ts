@@ -12,7 +12,7 @@ import {
   printList,
 } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { shortImage, TASK_COLUMNS, TASK_SHOWN, type TaskJson, taskRows } from '../task-rows.js'
+import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
 import { converged } from './converge.js'
 import { registerExplain } from './explain.js'
 import { createFlags, createSpec, scaleSpec, updateFlags, updateSpec } from './flags.js'
@@ -112,7 +112,8 @@ export function registerService(parent: Command, cli: Cli): void {
           .map((p) => `*:${p.PublishedPort}->${p.TargetPort}/${p.Protocol}`)
           .join(', '),
       }))
-    printList(cli, rows, { columns: COLUMNS, shown: ['ID', 'Name', 'Mode', 'Replicas', 'Image', 'Ports'], id: 'ID' }, f)
+    const narrowing = { optional: ['ID', 'Mode', 'Image'], shortenable: ['Image', 'Ports'] }
+    printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'ID', narrowing }, f)
   })
 
   createFlags(parent.command('create').description('Create a new service'))
@@ -226,7 +227,7 @@ export function registerService(parent: Command, cli: Cli): void {
       }
       if (ids.length > 0) {
         const tasks = await api.get<TaskJson[]>('/tasks', { filters: { ...filters(f.filter), service: ids } })
-        printList(cli, await taskRows(api, tasks, f), { columns: TASK_COLUMNS, shown: TASK_SHOWN, id: 'ID' }, f)
+        await printTasks(cli, tasks, f)
       }
       if (missing.length > 0) throw new Exit(1, missing.join('\n'))
     })

@@ -1,11 +1,9 @@
-import { createInterface } from 'node:readline'
-import { PassThrough } from 'node:stream'
 import type { Api } from '../api.js'
 import type { Cli, Command } from '../command.js'
 import { timestamp } from '../container/session.js'
-import { demux } from '../streams.js'
 import type { TaskJson } from '../task-rows.js'
 import type { ServiceJson } from './index.js'
+import { logLines } from './log-lines.js'
 
 const TASK = 'com.docker.swarm.task.id'
 const NODE = 'com.docker.swarm.node.id'
@@ -59,12 +57,7 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
             details: true,
           },
         })
-        const nodes = new Map(
-          (await api.get<{ ID: string; Description: { Hostname: string } }[]>('/nodes')).map((n) => [
-            n.ID,
-            n.Description.Hostname,
-          ]),
-        )
+        const nodes = new Map<string, string>()
         const tasks = new Map<string, string>()
         // The width of the longest name that a task can have now, since docker aligns the lines.
         let width = found ? await nameWidth(api, found, f.resolve) : 0
@@ -76,39 +69,36 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
             tasks.set(id, t && f.resolve ? `${service}.${t.Slot ? t.Slot : t.NodeID}` : id)
           }
           const node = attributes[NODE] ?? ''
+          if (f.resolve && !nodes.has(node)) {
+            const n = await api.get<{ Description: { Hostname: string } }>(`/nodes/${node}`).catch(() => null)
+            nodes.set(node, n?.Description?.Hostname ?? node)
+          }
           const name = tasks.get(id)!
           width = Math.max(width, name.length)
           const task = f.taskIds && f.resolve ? `.${f.trunc ? id.slice(0, 12) : id}` : ''
           const text = `${name}${task}@${f.resolve ? (nodes.get(node) ?? node) : node}`
           return `${text}${' '.repeat(width - name.length)}`
         }
-        const print = (from: PassThrough, out: (text: string) => void): Promise<void> =>
-          (async () => {
-            for await (const line of createInterface({ input: from, crlfDelay: Number.POSITIVE_INFINITY })) {
-              // With --details a line is "[TIME ]ATTRIBUTES TEXT", where the attributes are URL-encoded pairs.
-              const parts = line.split(' ')
-              const time = f.timestamps ? `${parts.shift()} ` : ''
-              const attributes = Object.fromEntries(
-                (parts.shift() ?? '').split(',').map((p) => p.split('=').map(decodeURIComponent) as [string, string]),
-              )
-              const text = parts.join(' ')
-              const extra = Object.entries(attributes)
-                .filter(([k]) => !k.startsWith('com.docker.swarm.'))
-                .map(([k, v]) => `${k}=${v}`)
-                .join(',')
-              out(
-                f.raw
-                  ? `${text}\n`
-                  : `${time}${await label(attributes)}    | ${f.details && extra ? `${extra} ` : ''}${text}\n`,
-              )
-            }
-          })()
-        const [stdout, stderr] = [new PassThrough(), new PassThrough()]
-        const split = demux(stream, stdout, stderr).finally(() => {
-          stdout.end()
-          stderr.end()
-        })
-        await Promise.all([split, print(stdout, cli.out), print(stderr, cli.err)])
+        const container = (found?.Spec.TaskTemplate ?? task?.Spec)?.ContainerSpec as { TTY?: boolean } | undefined
+        for await (const { isStderr, line } of logLines(stream, container?.TTY === true)) {
+          // With --details a line is "[TIME ]ATTRIBUTES TEXT", where the attributes are URL-encoded pairs.
+          const parts = line.split(' ')
+          const time = f.timestamps ? `${parts.shift()} ` : ''
+          const attributes = Object.fromEntries(
+            (parts.shift() ?? '').split(',').map((p) => p.split('=').map(decodeURIComponent) as [string, string]),
+          )
+          const text = parts.join(' ')
+          const extra = Object.entries(attributes)
+            .filter(([k]) => !k.startsWith('com.docker.swarm.'))
+            .map(([k, v]) => `${k}=${v}`)
+            .join(',')
+          const out = isStderr ? cli.err : cli.out
+          out(
+            f.raw
+              ? `${text}\n`
+              : `${time}${await label(attributes)}    | ${f.details && extra ? `${extra} ` : ''}${text}\n`,
+          )
+        }
       },
     )
 }

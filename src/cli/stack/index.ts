@@ -15,7 +15,7 @@ import { style } from '../compose/bring-up.js'
 import { Context } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
 import { callVerb } from '../compose/verb.js'
-import { TASK_COLUMNS, TASK_SHOWN, type TaskJson, taskRows } from '../task-rows.js'
+import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { type DeployFlags, deploy } from './deploy.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
 import { removeStacks, stackRows } from './remove.js'
@@ -93,6 +93,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     })
   listFlags(parent.command('ps').description('List the tasks in the stack'))
     .argument('<stack>')
+    .option('-a, --all', 'show earlier tasks on a terminal too')
     .option('--no-resolve', 'do not map IDs to Names')
     .option('--no-trunc', 'do not truncate output')
     .action(async (stack: string, f: ListFlags & { resolve: boolean; trunc: boolean }) => {
@@ -100,6 +101,6 @@ export function registerStack(parent: Command, cli: Cli): void {
       const label = `label=${STACK.namespace}=${stack}`
       const tasks = await api.get<(TaskJson & Task)[]>('/tasks', { filters: filters([...(f.filter ?? []), label]) })
       if (tasks.length === 0) return cli.err(`Nothing found in stack: ${stack}\n`)
-      printList(cli, await taskRows(api, tasks, f), { columns: TASK_COLUMNS, shown: TASK_SHOWN, id: 'ID' }, f)
+      await printCurrentTasks(cli, tasks, f)
     })
 }

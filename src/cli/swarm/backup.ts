@@ -64,7 +64,7 @@ export function registerBackup(parent: Command, cli: Cli): void {
       })
       const id = JSON.parse(await text(answer)) as string
       cli.out(
-        `Swarm restored: current node (${id}) is now its only manager.\n\nNodes that reach this address as a manager of before come back by themselves; the others are shown as down\nand may leave and join anew. See "shoal node ls".\n`,
+        `Swarm restored: current node (${id}) is now its only manager.\n\nNodes that reach this address as a manager of before come back by themselves; the others are shown as down\nand may leave and join anew. See "shoal node ls". To remove all nodes that are down:\n\n    shoal node rm --force $(shoal node ls -q --filter status=down)\n`,
       )
     })
 }

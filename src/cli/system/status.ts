@@ -1,24 +1,40 @@
-import type { Api } from '../api.js'
+import { printable } from '../../common/printable.js'
+import { type Api, withOwnCommands } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
+import { lastLogLines, quotedLog } from '../task-log.js'
 import {
   isHaltedWhole,
   isJob,
   type NodeState,
+  needHistory,
   nodeName,
   type ServiceState,
-  shortOfTasks,
   type TaskState,
   type Trouble,
   troubles,
 } from './trouble.js'
 
-/** The most rows of a table, so that both tables and the troubles fit on one screen. */
-const ROWS_MAX = 12
+/** On a terminal, a list with more rows than `ROWS_MAX` is cut to `ROWS_CUT`, so that a large swarm fits on one screen. */
+const ROWS_MAX = 30
+const ROWS_CUT = 12
+/** For how many problems the log of a task is fetched. */
+const LOGS_MAX = 12
+/** How many services a request's filter may name. With more, the URL would get too long. */
+const FILTER_MAX = 50
+
+/** What the column STATE shows of an update. One that has completed says nothing about the service now. */
+const UPDATE_STATES: Readonly<Record<string, string>> = {
+  updating: 'updating',
+  paused: 'update paused',
+  rollback_started: 'rolling back',
+  rollback_paused: 'rollback paused',
+}
 
 interface Info {
   readonly Name: string
+  readonly SystemTime: string
   readonly Warnings?: readonly string[] | null
   readonly Swarm: {
     readonly LocalNodeState: string
@@ -41,13 +57,14 @@ export function registerStatus(parent: Command, cli: Cli): void {
   parent
     .command('status')
     .description('Nodes, services, and what is wrong with them; status 1 if something is')
+    .option('-a, --all', 'do not shorten long lists on a terminal')
     .option('--json', 'all of it as JSON')
-    .action(async (f: { json?: boolean }) => {
+    .action(async (f: { all?: boolean; json?: boolean }) => {
       const api = await cli.api()
       const info = await api.get<Info>('/info')
       const status = info.Swarm.LocalNodeState === 'inactive' ? await ofHost(api, info) : await ofSwarm(api, info)
       const { summary, Tasks, ...shown } = status
-      cli.out(f.json ? `${JSON.stringify(shown)}\n` : statusText(status))
+      cli.out(f.json ? `${JSON.stringify(shown)}\n` : statusText(status, f.all || !process.stdout.isTTY))
       if (status.Wrong.length > 0) throw new Exit(1)
     })
 }
@@ -56,7 +73,7 @@ async function ofSwarm(api: Api, info: Info): Promise<Status> {
   const { Swarm } = info
   const lost = (message: string): Status => ({
     ...{ Nodes: [], Services: [], Tasks: [], summary: `${info.Name} cannot see the swarm` },
-    Wrong: [{ kind: 'swarm', name: '', message }],
+    Wrong: [{ kind: 'swarm', name: '', message: withOwnCommands(message) }],
   })
   if (Swarm.LocalNodeState !== 'active') return lost(Swarm.Error || `this node is ${Swarm.LocalNodeState}`)
   if (!Swarm.ControlAvailable) {
@@ -70,11 +87,8 @@ async function ofSwarm(api: Api, info: Info): Promise<Status> {
     api.get<ServiceState[]>('/services', { status: true }),
     api.get<TaskState[]>('/tasks', { filters: { 'desired-state': ['running', 'ready', 'complete'] } }),
   ])
-  const short = shortOfTasks(Services).map((s) => s.ID)
-  const ended =
-    short.length === 0
-      ? []
-      : await api.get<TaskState[]>('/tasks', { filters: { service: short, 'desired-state': ['shutdown'] } })
+  const nowMs = Date.parse(info.SystemTime)
+  const ended = await endedTasks(api, needHistory(Services, Tasks, nowMs))
   const warnings = (info.Warnings ?? []).filter((w) => /swarm/i.test(w))
   const managers = Nodes.filter((n) => n.ManagerStatus)
   const leader = managers.find((n) => n.ManagerStatus!.Leader)
@@ -82,9 +96,26 @@ async function ofSwarm(api: Api, info: Info): Promise<Status> {
   const running = Tasks.filter((t) => t.Status.State === 'running').length
   return {
     ...{ Nodes, Services, Tasks },
-    Wrong: troubles(warnings, Nodes, Services, Tasks, ended),
+    Wrong: await withLogs(api, troubles(warnings, Nodes, Services, Tasks, ended, nowMs)),
     summary: `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (${nodeName(leader)} leads)` : ''}, ${count(Services.length, 'service')}, ${count(running, 'running task')}`,
   }
+}
+
+/** The tasks that were replaced, at least those of `services`. */
+async function endedTasks(api: Api, services: readonly ServiceState[]): Promise<TaskState[]> {
+  if (services.length === 0) return []
+  const list = (filter: object = {}): Promise<TaskState[]> =>
+    api.get<TaskState[]>('/tasks', { filters: { ...filter, 'desired-state': ['shutdown'] } })
+  if (services.length > FILTER_MAX) return list()
+  return list({ service: services.map((s) => s.ID) }).catch((e: { status?: number }) => {
+    if (e.status !== 404) throw e
+    return list() // one of the services was removed meanwhile
+  })
+}
+
+function withLogs(api: Api, all: readonly Trouble[]): Promise<Trouble[]> {
+  const wanted = new Set(all.filter((w) => w.taskId).slice(0, LOGS_MAX))
+  return Promise.all(all.map(async (w) => (wanted.has(w) ? { ...w, log: await lastLogLines(api, w.taskId!) } : w)))
 }
 
 /** The status of a host without a swarm: only its containers. */
@@ -99,8 +130,8 @@ async function ofHost(api: Api, info: Info): Promise<Status> {
   }
 }
 
-/** The status as tables, followed by what is wrong. */
-export function statusText(s: Status): string {
+/** The status as tables, followed by what is wrong. Long lists are cut unless `showAll` is set. */
+export function statusText(s: Status, showAll = false): string {
   const wrong = (kind: Trouble['kind'], name: string): boolean =>
     s.Wrong.some((w) => w.kind === kind && w.name === name)
   const nodes = s.Nodes.map((n) => ({
@@ -120,20 +151,36 @@ export function statusText(s: Status): string {
         ? `stopped: ${x.Halt.Places.join(', ')}`
         : isJob(x)
           ? jobState(x)
-          : (x.UpdateStatus?.State ?? ''),
+          : serviceState(x, s.Wrong),
     isWrong: wrong('service', x.Spec.Name),
   }))
-  const problems = s.Wrong.map((w) => `  ${w.kind}${w.name ? ` ${w.name}` : ''}: ${w.message}`)
+  const problems = s.Wrong.map((w) =>
+    [`  ${w.kind}${w.name ? ` ${w.name}` : ''}: ${printable(w.message)}`, ...quotedLog(w.log)].join('\n'),
+  )
   return [
     `${s.summary}\n`,
-    table(nodes, { Node: 'NODE', Status: 'STATUS', Availability: 'AVAILABILITY', Manager: 'MANAGER', Tasks: 'TASKS' }),
-    table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }),
+    table(
+      nodes,
+      { Node: 'NODE', Status: 'STATUS', Availability: 'AVAILABILITY', Manager: 'MANAGER', Tasks: 'TASKS' },
+      showAll,
+    ),
+    table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
     problems.length > 0
-      ? `Wrong:\n${problems.slice(0, ROWS_MAX).join('\n')}${more(problems.length)}\n`
+      ? `Wrong:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
       : 'Nothing is wrong.\n',
   ]
     .filter(Boolean)
     .join('\n')
+}
+
+/** The state of a service that is neither a job nor stopped; "" if all its tasks run. */
+function serviceState({ Spec, UpdateStatus, ServiceStatus }: ServiceState, wrong: readonly Trouble[]): string {
+  const update = UPDATE_STATES[UpdateStatus?.State ?? '']
+  if (update) return update
+  if (wrong.some((w) => w.kind === 'service' && w.name === Spec.Name && w.isCrashLoop)) return 'crash loop'
+  const { RunningTasks = 0, DesiredTasks = 0 } = ServiceStatus ?? {}
+  if (RunningTasks < DesiredTasks) return RunningTasks === 0 ? 'down' : 'degraded'
+  return UpdateStatus?.State === 'rollback_completed' ? 'rolled back' : ''
 }
 
 /** A job's progress, or the time of the next run if none is running. */
@@ -147,12 +194,19 @@ function jobState({ Spec, ServiceStatus, JobStatus }: ServiceState): string {
     : `${done}${total === undefined ? '' : `/${total}`} completed`
 }
 
-const more = (rows: number): string => (rows > ROWS_MAX ? `\n  and ${rows - ROWS_MAX} more` : '')
+const cut = <T>(rows: readonly T[], showAll: boolean): readonly T[] =>
+  showAll || rows.length <= ROWS_MAX ? rows : rows.slice(0, ROWS_CUT)
+
+function more(rows: readonly unknown[], showAll: boolean): string {
+  const hidden = rows.length - cut(rows, showAll).length
+  return hidden > 0 ? `\n  and ${hidden} more: shoal status --all` : ''
+}
 
 /** Rows with problems come first, then the others by name. */
 function table(
   rows: readonly { isWrong: boolean; [column: string]: unknown }[],
   columns: Record<string, string>,
+  showAll: boolean,
 ): string {
   if (rows.length === 0) return ''
   const shown = Object.keys(columns)
@@ -160,6 +214,6 @@ function table(
   const sorted = [...rows].sort(
     (a, b) => Number(b.isWrong) - Number(a.isWrong) || (String(a[key]) < String(b[key]) ? -1 : 1),
   )
-  const text = formatList(sorted.slice(0, ROWS_MAX), { columns, shown, id: key, format: '', quiet: false })
-  return `${text.trimEnd()}${more(rows.length)}\n`
+  const text = formatList(cut(sorted, showAll), { columns, shown, id: key, format: '', quiet: false })
+  return `${text.trimEnd()}${more(rows, showAll)}\n`
 }

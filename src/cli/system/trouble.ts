@@ -1,8 +1,18 @@
+import { RECOVERY_MAX_MS } from '../../common/crash-loop.js'
+import { type Cause, TaskHistory, type TaskState } from './task-history.js'
+
+export type { TaskState }
+
 /** A problem of a swarm, found in what its API reports. */
 export interface Trouble {
   readonly kind: 'swarm' | 'node' | 'service' | 'container'
   readonly name: string
   readonly message: string
+  readonly isCrashLoop?: true
+  /** The task whose container shows the problem. */
+  readonly taskId?: string
+  /** The last lines of that task's log. */
+  readonly log?: readonly string[]
 }
 
 /** The fields of a node from which its state is judged. */
@@ -38,14 +48,6 @@ export interface ServiceState {
   }
 }
 
-/** The fields of a task from which its state is judged. */
-export interface TaskState {
-  readonly ServiceID: string
-  readonly NodeID?: string
-  readonly DesiredState: string
-  readonly Status: { readonly State: string; readonly Err?: string; readonly Message?: string }
-}
-
 /** The name by which users know a node. */
 export const nodeName = (n: NodeState): string => n.Spec.Name || n.Description.Hostname || n.ID
 
@@ -55,23 +57,66 @@ export const isJob = ({ Spec }: ServiceState): boolean => Boolean(Spec.Mode.Repl
 /** Whether an operator has stopped the whole service. */
 export const isHaltedWhole = (s: ServiceState): boolean => s.Halt?.All === true
 
-/** Services of which fewer tasks run than should. */
-export const shortOfTasks = (services: readonly ServiceState[]): ServiceState[] =>
-  services.filter(({ ServiceStatus: s }) => (s?.RunningTasks ?? 0) < (s?.DesiredTasks ?? 0))
+/** What a task waits for in each state before it runs. */
+const BEFORE_START: ReadonlyMap<string, string> = new Map([
+  ['new', 'waiting for IP addresses'],
+  ['pending', 'waiting for the scheduler'],
+  ['assigned', 'waiting for the node to accept the task'],
+  ['accepted', 'waiting for secrets or configs'],
+  ['preparing', 'pulling the image and creating the container'],
+  ['ready', 'waiting for the restart delay, or for the previous task to stop'],
+  ['starting', 'waiting for the container to start and pass its health check'],
+])
 
-/** `tasks` are those that should run or have completed; `ended`, those that were replaced, of services that are short of tasks. */
+const isPaused = (s: ServiceState): boolean => /paused$/.test(s.UpdateStatus?.State ?? '')
+
+/**
+ * The services whose earlier tasks may explain a problem: those that lack tasks, whose update is paused, or that have
+ * a task young enough to be part of a crash loop. `tasks` are those that should run.
+ */
+export function needHistory(
+  services: readonly ServiceState[],
+  tasks: readonly TaskState[],
+  nowMs: number,
+): ServiceState[] {
+  const isSettled = ({ Status }: TaskState): boolean =>
+    Status.State === 'complete' ||
+    (Status.State === 'running' && nowMs - Date.parse(Status.Timestamp ?? '') > RECOVERY_MAX_MS)
+  const unsettled = new Set(tasks.filter((t) => !isSettled(t)).map((t) => t.ServiceID))
+  const isShort = ({ ServiceStatus: s }: ServiceState): boolean => (s?.RunningTasks ?? 0) < (s?.DesiredTasks ?? 0)
+  return services.filter((s) => isShort(s) || isPaused(s) || unsettled.has(s.ID))
+}
+
+/**
+ * `tasks` are those that should run or have completed; `ended`, those that were replaced, of the services that
+ * `needHistory` names. `nowMs` is the manager's time.
+ */
 export function troubles(
   warnings: readonly string[],
   nodes: readonly NodeState[],
   services: readonly ServiceState[],
   tasks: readonly TaskState[],
   ended: readonly TaskState[] = [],
+  nowMs = 0,
 ): Trouble[] {
-  const of = (s: ServiceState, all: readonly TaskState[]) => all.filter((t) => t.ServiceID === s.ID)
+  const names = new Map(nodes.map((n) => [n.ID, nodeName(n)]))
+  // A task that ended between the two requests is in both lists.
+  const current = new Set(tasks.flatMap((t) => t.ID ?? []))
+  const earlier = ended.filter((t) => !current.has(t.ID ?? ''))
+  const ofService = (s: ServiceState): Trouble[] => {
+    const of = (all: readonly TaskState[]): TaskState[] => all.filter((t) => t.ServiceID === s.ID)
+    const own = of(tasks)
+    const history = new TaskHistory([...of(earlier), ...own], {
+      isJob: isJob(s),
+      nowMs,
+      nodeName: (id) => names.get(id),
+    })
+    return serviceTroubles(s, own, history)
+  }
   return [
     ...warnings.map((w): Trouble => ({ kind: 'swarm', name: '', message: w.replace(/^WARNING: /, '') })),
     ...nodes.flatMap((n) => nodeTroubles(n, tasks)),
-    ...services.flatMap((s) => serviceTroubles(s, of(s, tasks), of(s, ended))),
+    ...services.flatMap(ofService),
   ]
 }
 
@@ -92,11 +137,25 @@ function nodeTroubles(n: NodeState, tasks: readonly TaskState[]): Trouble[] {
   ]
 }
 
-function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], ended: readonly TaskState[]): Trouble[] {
-  const trouble = (message: string): Trouble => ({ kind: 'service', name: s.Spec.Name, message })
+function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], history: TaskHistory): Trouble[] {
   const found: Trouble[] = []
-  const update = s.UpdateStatus
-  if (update && /paused$/.test(update.State)) found.push(trouble(update.Message))
+  const trouble = (message: string, { task, isCrashLoop }: Partial<Cause> = {}): Trouble => {
+    const taskId = task?.Status.ContainerStatus?.ContainerID ? task.ID : undefined
+    const isNew = taskId !== undefined && !found.some((other) => other.taskId === taskId)
+    return {
+      kind: 'service',
+      name: s.Spec.Name,
+      message,
+      ...(isCrashLoop && { isCrashLoop }),
+      ...(isNew && { taskId }),
+    }
+  }
+  if (s.UpdateStatus && isPaused(s)) {
+    const { Message } = s.UpdateStatus
+    const failure = /failure/.test(Message) ? history.lastFailure() : null
+    const isNamed = !failure || Message.includes(failure.task?.Status.Err ?? '')
+    found.push(trouble(isNamed ? Message : `${Message}; ${failure.text}`, failure ?? {}))
+  }
   if (isHaltedWhole(s)) return found
   const { RunningTasks: running = 0, DesiredTasks = 0 } = s.ServiceStatus ?? {}
   const wanted = DesiredTasks - (s.Halt?.Places.length ?? 0)
@@ -108,18 +167,22 @@ function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], ended: re
       ),
     )
   const waiting = tasks.filter((t) => t.Status.State !== 'running' && t.Status.State !== 'complete')
-  const reason = mostFrequent(waiting.flatMap((t) => t.Status.Err || []))
+  const blocked = mostFrequent(waiting.flatMap((t) => (BEFORE_START.has(t.Status.State) && t.Status.Err) || []))
+  const loop = history.crashLoop()
   // A job may run for any time, so only what keeps it from running is a problem.
-  if (isJob(s) ? reason !== '' : running < wanted)
-    found.push(trouble(`${running} of ${wanted} tasks run: ${reason || attempt(waiting, ended)}`))
+  const isShort = isJob(s) ? waiting.some((t) => t.Status.Err) : running < wanted
+  if (isShort) {
+    const cause = blocked ? { text: blocked } : (loop ?? history.lastExit() ?? { text: progress(waiting) })
+    found.push(trouble(`${running} of ${wanted} tasks run: ${cause.text}`, cause))
+  }
+  if (loop && (!isShort || blocked)) found.push(trouble(loop.text, loop))
   return found
 }
 
-/** What tasks that have no error yet are doing, and why those before them failed: a new one is made every few seconds. */
-function attempt(waiting: readonly TaskState[], ended: readonly TaskState[]): string {
-  const now = waiting[0]?.Status.Message || 'the others are being made'
-  const failure = mostFrequent(ended.flatMap((t) => t.Status.Err || []))
-  return failure ? `${now}; before that: ${failure}` : now
+/** What tasks that have not failed are doing. */
+function progress(waiting: readonly TaskState[]): string {
+  const state = mostFrequent(waiting.map((t) => t.Status.State))
+  return state === '' ? 'the missing tasks are being created' : (BEFORE_START.get(state) ?? `a task is ${state}`)
 }
 
 function mostFrequent(texts: readonly string[]): string {

@@ -1,4 +1,4 @@
-import { type ListFilter, NodeRole, type Task, TaskState } from '#proto'
+import { type ListFilter, NodeAvailability, NodeRole, NodeState, type Task, TaskState } from '#proto'
 import { invalid } from '../../common/index.js'
 import { isDirty } from '../orchestrator/index.js'
 import type { Kind, ReadView, Tables } from '../store/index.js'
@@ -78,6 +78,14 @@ function resolves(view: ReadView, kind: 'service' | 'node', values: readonly str
 const replaced: Test<Annotated & { readonly replaced: string }> = (o, v) =>
   v.some((name) => lower(o.replaced || nameOf(o)) === lower(name))
 
+const NODE_STATES = {
+  ready: NodeState.NODE_READY,
+  down: NodeState.NODE_DOWN,
+  disconnected: NodeState.NODE_DISCONNECTED,
+  unknown: NodeState.NODE_UNKNOWN,
+}
+const AVAILABILITIES = { active: NodeAvailability.ACTIVE, pause: NodeAvailability.PAUSE, drain: NodeAvailability.DRAIN }
+
 const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>> } = {
   cluster: annotated as Record<string, Test<Tables['cluster']>>,
   node: {
@@ -87,6 +95,8 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
     'node.label': (n, v) => labelled(n.spec?.annotations?.labels, v),
     role: (n, v) => v.some((x) => n.role === oneOf({ manager: NodeRole.MANAGER, worker: NodeRole.WORKER }, 'role', x)),
     membership: (_, v) => v.some((x) => oneOf({ accepted: true, pending: false }, 'membership', x)),
+    status: (n, v) => v.some((x) => (n.status?.state ?? NodeState.NODE_UNKNOWN) === oneOf(NODE_STATES, 'status', x)),
+    availability: (n, v) => v.some((x) => n.spec?.availability === oneOf(AVAILABILITIES, 'availability', x)),
   },
   service: {
     ...(annotated as Record<string, Test<Tables['service']>>),

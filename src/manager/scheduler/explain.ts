@@ -13,6 +13,7 @@ import {
   usesIngress,
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { earlierExits } from './earlier-exits.js'
 import { Explanation, FILTERS } from './filters.js'
 import { NodeMirror, ServiceCounts } from './node-mirror.js'
 import { placeGroup } from './placement.js'
@@ -48,6 +49,8 @@ export interface TaskVerdict {
   readonly name: string
   readonly state: TaskState
   readonly why: string
+  /** The task, this one or an earlier one, whose log may show why it exited; "" if there is none. */
+  readonly exitedTaskId: string
   /** Given for tasks that were asked for by name, and for the first that waits for a node. */
   readonly nodes: readonly NodeVerdict[]
 }
@@ -137,11 +140,18 @@ export function explainService(view: View, service: Service, place: string | nul
       const waits = isWanted(task) && stateOf(task) === TaskState.TASK_PENDING
       const hasNodes: boolean = place !== null || (waits && !isDetailed)
       isDetailed ||= hasNodes
+      const { why, nodes } = explainTask(view, service, task, hasNodes, nowMs)
+      const earlier = isWanted(task)
+        ? earlierExits(tasks.slice(0, tasks.indexOf(task) + 1), isJob(service), nowMs)
+        : null
+      const exited = earlier?.last ?? (stateOf(task) === TaskState.TASK_FAILED ? task : null)
       verdicts.push({
         taskId: task.id,
         name: `${name}.${global ? nameOf(node) || key : key}`,
         state: stateOf(task),
-        ...explainTask(view, service, task, hasNodes, nowMs),
+        why: earlier ? `${why}; ${earlier.summary}${endingOf(view, earlier.last)}` : why,
+        exitedTaskId: exited?.status?.container?.containerId ? exited.id : '',
+        nodes,
       })
     }
   }
@@ -193,6 +203,12 @@ function whyOf(view: View, service: Service, task: Task, nowMs: number): string 
       ? `on ${node}; starts in ${Math.ceil((startMs - nowMs) / 1000)} s, when the restart delay is over`
       : `on ${node}; starts when the one before it has stopped`
   return `on ${node}, not running yet: ${error || task.status?.message || 'no word from the node so far'}`
+}
+
+/** " on w1: task: non-zero exit (3)". */
+function endingOf(view: View, task: Task): string {
+  const node = nameOf(view.get('node', task.nodeId))
+  return `${node ? ` on ${node}` : ''}: ${task.status?.err || 'exit status 0'}`
 }
 
 function policyOf(task: Task): string {
@@ -248,6 +264,7 @@ function verdictsWithout(
     const none = isJob(service) ? 'has none: it did not fit when the job began' : 'has none yet'
     return {
       taskId: '',
+      exitedTaskId: '',
       name: `${name}.${hostname}`,
       state: TaskState.TASK_NEW,
       why: numbers === '' ? none : `has none: ${numbers}`,

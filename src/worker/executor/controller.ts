@@ -15,6 +15,7 @@ import type { Dependencies, TaskController } from '../contract.js'
 import { type AskSecret, expandContainerSpec, taskName, withDriven } from '../dependencies/index.js'
 import type { NodeImages } from '../images/index.js'
 import { containerBody, TASK_LABEL } from './container-plan.js'
+import { oomMessage, unhealthyMessage } from './failure-cause.js'
 import { withChosenDevices } from './task-devices.js'
 import { filesOf, type TaskFiles } from './task-files.js'
 
@@ -28,8 +29,8 @@ const rejected = (e: unknown): ShoalError => {
     : s
 }
 
-/** Docker's message, which scripts look for in a task's error. */
-const unhealthy = (): ShoalError => new ShoalError('unavailable', 'unhealthy', 'dockerexec: unhealthy container')
+const unhealthy = ({ state }: ContainerView): ShoalError =>
+  new ShoalError('unavailable', 'unhealthy', unhealthyMessage(state.health))
 
 /** What a controller needs from the node. */
 export interface ControllerModules {
@@ -160,7 +161,7 @@ export class ContainerController implements TaskController {
       const settled = (): boolean => {
         if (!isRunning()) return true
         const health = this.#must().state.health?.status ?? 'none'
-        if (health === 'unhealthy') throw unhealthy()
+        if (health === 'unhealthy') throw unhealthy(this.#must())
         return health !== 'starting'
       }
       if (settled()) return isRunning()
@@ -193,12 +194,15 @@ export class ContainerController implements TaskController {
 
   async #untilExit(id: string, signal: AbortSignal): Promise<{ exitCode: number; message: string }> {
     const { exitCode, error } = await this.engine.containers.wait(id, 'not-running', signal)
-    return { exitCode, message: error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
+    const oomKilled = this.#container()?.state.oomKilled ?? false
+    const oom = oomMessage({ oomKilled, exitCode }, this.#task.spec?.resources?.limits?.memoryBytes ?? 0)
+    return { exitCode, message: oom || error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
   }
 
   async #untilUnhealthy(id: string, signal: AbortSignal): Promise<never> {
     for await (const e of this.engine.events.subscribe({ sinceMs: null, untilMs: null, signal })) {
-      if (e.type === 'container' && e.actorId === id && e.action === 'health_status: unhealthy') throw unhealthy()
+      if (e.type === 'container' && e.actorId === id && e.action === 'health_status: unhealthy')
+        throw unhealthy(this.#must())
     }
     return new Promise(() => {})
   }

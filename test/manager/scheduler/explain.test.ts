@@ -103,3 +103,19 @@ test('a global service tells of each node without a task; a network without addr
   t.true(why(explain(c, web)).some((x) => /no free address in network tiny/.test(x)))
   await c.stop()
 })
+
+test('earlier failures are named while the next task waits, and as a crash loop while it runs', async (t) => {
+  const c = await startCluster(1)
+  c.behaviours.set('crash', { ...RUNS, runMs: 10_000, end: TaskState.TASK_FAILED })
+  const web = await c.createService('web', { image: 'crash' })
+  await c.clock.advance(12_000)
+  t.regex(why(explain(c, web))[0]!, /when the restart delay is over; the previous task failed on n1: /)
+  await c.clock.advance(8_000)
+  t.deepEqual(why(explain(c, web)), ['web.1: runs on n1'])
+  await c.clock.advance(30_000)
+  t.regex(
+    why(explain(c, web))[0]!,
+    /^web\.1: runs on n1; crash loop: exited 3 times in the last \d+ seconds, last on n1/,
+  )
+  await c.stop()
+})

@@ -1,5 +1,5 @@
 import { invalid } from '../../../common/index.js'
-import { nearest } from '../../dockerfile/suggest.js'
+import { nearest } from '../../../common/suggest.js'
 import type { BuildWarning, SourceRange } from '../../graph.js'
 import { RULES, type Rule, type RuleName, ruleUrl } from './rules.js'
 

@@ -1,0 +1,33 @@
+import type { Api } from '../api.js'
+import { Exit } from '../command.js'
+
+interface NodeJson {
+  readonly ID: string
+  readonly Description: { readonly Hostname: string }
+  readonly Status: { readonly State: string }
+}
+
+/**
+ * Gets the nodes that a reference means: `self`, an id or a host name. A host that joined again, as after a restore,
+ * has its name more than once. The name then means the nodes that are down if `wanted` is 'down', and otherwise the one
+ * that is not.
+ */
+export async function findNodes<N extends NodeJson>(api: Api, reference: string, wanted: 'up' | 'down'): Promise<N[]> {
+  const id = reference === 'self' ? (await api.get<{ Swarm: { NodeID: string } }>('/info')).Swarm.NodeID : reference
+  try {
+    return [await api.get<N>(`/nodes/${encodeURIComponent(id)}`)]
+  } catch (e) {
+    if ((e as { status?: number }).status !== 400) throw e
+    const all = await api.get<N[]>('/nodes')
+    const named = all.filter((n) => n.Description.Hostname.toLowerCase() === reference.toLowerCase())
+    if (named.length < 2) throw e
+    const found = named.filter((n) => (n.Status.State === 'down') === (wanted === 'down'))
+    if (found.length === 1 || (wanted === 'down' && found.length > 1)) return found
+    const ids = named.map((n) => `${n.ID} (${n.Status.State})`).join(', ')
+    throw new Exit(1, `${(e as Error).message}; use an ID: ${ids}`)
+  }
+}
+
+/** Gets the one node that a reference means. */
+export const getNode = async <N extends NodeJson>(api: Api, reference: string): Promise<N> =>
+  (await findNodes<N>(api, reference, 'up'))[0]!

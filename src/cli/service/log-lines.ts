@@ -1,0 +1,31 @@
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import { Exit } from '../command.js'
+
+const HEADER_BYTES = 8
+
+/**
+ * The lines of a service's log without their line ends, those of standard output and standard error in one sequence.
+ * Each frame holds one line. The stream of a service with a terminal has no frames.
+ */
+export async function* logLines(
+  stream: Readable,
+  isTty: boolean,
+): AsyncGenerator<{ readonly isStderr: boolean; readonly line: string }> {
+  if (isTty) {
+    for await (const line of createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }))
+      yield { isStderr: false, line }
+    return
+  }
+  let rest: Buffer = Buffer.alloc(0)
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    rest = Buffer.concat([rest, chunk])
+    while (rest.length >= HEADER_BYTES) {
+      if (rest[0]! > 3) throw new Exit(1, `Unrecognized input header: ${rest[0]}`)
+      const end = HEADER_BYTES + rest.readUInt32BE(4)
+      if (rest.length < end) break
+      yield { isStderr: rest[0]! >= 2, line: rest.toString('utf8', HEADER_BYTES, end).replace(/\r?\n$/, '') }
+      rest = rest.subarray(end)
+    }
+  }
+}

@@ -1,0 +1,55 @@
+import { humanDuration } from './duration.js'
+
+/** One task of a slot, reduced to what shows a crash loop. Times are in ms since 1970. */
+export interface Attempt {
+  /** `exited`: it ended by itself, whatever its exit status. `stopped`: the cluster ended it. */
+  readonly state: 'starting' | 'running' | 'exited' | 'stopped'
+  readonly createdMs: number
+  /** When it reached its state. */
+  readonly stateMs: number
+  /** Equal for tasks that were created from the same specification. */
+  readonly spec: string
+}
+
+/** How many tasks of a slot have to exit in a row. The default task history keeps four beside the current one. */
+const EXITS_MIN = 3
+/** A task that lived longer than this, in ms, is not part of a crash loop. Kubernetes resets its back-off after as long. */
+const LIFETIME_MAX_MS = 10 * 60_000
+/** A crash loop is over when a task has run for twice as long as those before it lived, and at least this long, in ms. */
+const RECOVERY_MIN_MS = 30_000
+/** A slot whose task has run for this long, in ms, is in no crash loop, whatever its history. */
+export const RECOVERY_MAX_MS = 2 * LIFETIME_MAX_MS
+
+const lifetimeMs = (a: Attempt): number => a.stateMs - a.createdMs
+
+/**
+ * The tasks of a slot that exited in a row, up to its newest task and with the same specification; the latest first.
+ * `slot` has the oldest task first.
+ */
+export function exitsInRow<A extends Attempt>(slot: readonly A[]): A[] {
+  const newest = slot.at(-1)
+  const exits: A[] = []
+  for (const attempt of [...slot].reverse()) {
+    if (attempt === newest && attempt.state !== 'exited') continue
+    if (attempt.state !== 'exited' || attempt.spec !== newest?.spec) break
+    exits.push(attempt)
+  }
+  return exits
+}
+
+/** The exits that make up the slot's crash loop, the latest first; none if it is in no such loop. */
+export function crashLoop<A extends Attempt>(slot: readonly A[], nowMs: number): A[] {
+  const all = exitsInRow(slot)
+  const longLived = all.findIndex((a) => lifetimeMs(a) > LIFETIME_MAX_MS)
+  const exits = longLived < 0 ? all : all.slice(0, longLived)
+  const newest = slot.at(-1)
+  if (!newest || newest.state === 'stopped' || exits.length < EXITS_MIN) return []
+  const recoveryMs = Math.max(RECOVERY_MIN_MS, ...exits.map((a) => 2 * lifetimeMs(a)))
+  return newest.state === 'running' && nowMs - newest.stateMs > recoveryMs ? [] : exits
+}
+
+/** "4 times in the last 50 seconds". */
+export function timesSince(exits: readonly Attempt[], nowMs: number): string {
+  const spanMs = Math.max(2000, nowMs - Math.min(...exits.map((a) => a.stateMs)))
+  return `${exits.length} times in the last ${humanDuration(spanMs).replace(/^About an? /, '')}`
+}

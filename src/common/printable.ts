@@ -1,0 +1,23 @@
+/** Control characters, line separators, and the marks that change the direction of text. */
+const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/gu
+
+function escaped(character: string): string {
+  if (character === '\t') return ' '
+  if (character === '\n') return '\\n'
+  const code = character.charCodeAt(0)
+  return code > 0xff ? `\\u${code.toString(16)}` : `\\x${code.toString(16).padStart(2, '0')}`
+}
+
+/**
+ * Makes a program's output safe to show in one line of a terminal: control characters become escapes such as `\x1b`,
+ * and the result has at most `lengthMax` characters.
+ */
+export const printable = (text: string, lengthMax = Number.POSITIVE_INFINITY): string =>
+  truncated(text.replace(UNPRINTABLE, escaped), lengthMax)
+
+/** The text with at most `lengthMax` characters, of which the last is "…" if some were cut off. */
+export function truncated(text: string, lengthMax: number): string {
+  if (text.length <= lengthMax) return text
+  const characters = [...text]
+  return characters.length <= lengthMax ? text : `${characters.slice(0, lengthMax - 1).join('')}…`
+}
