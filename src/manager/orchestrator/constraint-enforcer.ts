@@ -1,9 +1,10 @@
-import type { Node, Task, TaskStatus } from '#proto'
-import { NodeAvailability, TaskState } from '#proto'
+import type { Node, Service, Task, TaskStatus } from '#proto'
+import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
 import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, timestamp } from '../objects/index.js'
 import { fits, matchesConstraints, reservationsOf, subtractResources, totalsOf } from '../scheduler/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unit } from './draft.js'
+import { replacementOrder } from './update-rules.js'
 
 const REASON = 'assigned node no longer meets constraints'
 
@@ -26,10 +27,23 @@ export function unfitTasks(node: Node, view: Pick<ReadView, 'get' | 'tasksOfNode
     const wants = reservationsOf(task)
     // A node that never described itself has no totals to compare with.
     const isShort = node.description?.resources != null && !fits(wants, left)
-    if (isShort || !matchesConstraints(placement?.constraints ?? [], node)) unfit.push(task)
+    const isAllowed =
+      matchesConstraints(placement?.constraints ?? [], node) ||
+      (isLeftToUpdate(service) && matchesConstraints(task.spec?.placement?.constraints ?? [], node))
+    if (isShort || !isAllowed) unfit.push(task)
     else subtractResources(left, wants)
   }
   return unfit
+}
+
+/**
+ * Whether tasks that only violate new constraints are moved by an update, in its order and at its pace. Rejecting them
+ * would stop them all, although their successors may fit nowhere.
+ */
+function isLeftToUpdate(service: Service | null): boolean {
+  if (service === null) return false
+  const status = service.updateStatus
+  return status === null ? replacementOrder(service) === UpdateOrder.START_FIRST : status.completedAt === null
 }
 
 /** Ends a task on the managers' word, if it still holds its node. */

@@ -13,7 +13,9 @@ import {
   timestamp,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { restartHistory } from './attempts.js'
 import { isDirty, newTask } from './new-task.js'
+import { replacementOrder } from './update-rules.js'
 
 /** Writes that belong together, as one transaction. */
 export type Unit = (tx: Transaction) => void
@@ -78,6 +80,21 @@ export class ServiceDraft {
     return isHalted(this.service, key)
   }
 
+  /** The tasks of the slot that were told to stop, and may still run on a node that is up. */
+  stopping(key: string): readonly Task[] {
+    return this.slot(key).filter((t) => !isWanted(t) && holdsNode(t) && !isLostNode(this.node(t.nodeId)))
+  }
+
+  isStopping(key: string): boolean {
+    return this.stopping(key).length > 0
+  }
+
+  /** Gives an empty slot of a service a task. With stop-first, it waits for an earlier one that is still stopping. */
+  fill(key: string): void {
+    const mustWait = this.isStopping(key) && replacementOrder(this.service) === UpdateOrder.STOP_FIRST
+    this.create({ key, desiredState: mustWait ? State.TASK_READY : State.TASK_RUNNING })
+  }
+
   /** How a task that has not ended makes room for another one in its place; null if it stays. */
   leaves(task: Task): UpdateOrder | null {
     if (isTerminal(task)) return null
@@ -99,7 +116,7 @@ export class ServiceDraft {
   /** Makes a new task in the slot; it is the latest one there. */
   create(options: { key: string; desiredState: TaskState; startAfterMs?: number }): Task {
     const global = isGlobal(this.service)
-    const task = newTask({
+    const bare = newTask({
       id: this.newId(),
       service: this.service,
       cluster: this.cluster,
@@ -109,6 +126,8 @@ export class ServiceDraft {
       nowMs: this.nowMs,
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
+    const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
+    const task = hasLimit ? { ...bare, restartHistory: restartHistory(bare, this.slot(options.key)) } : bare
     this.#created.add(task.id)
     this.#add(options.key, task)
     return task
@@ -185,7 +204,7 @@ export class ServiceDraft {
       units.push((tx) => {
         if (!guard(tx)) return
         // A write whose outcome was unknown may have been applied since the plan was made.
-        const isOccupied = (t: Task): boolean => isWanted(t) && !known.has(t.id)
+        const isOccupied = (t: Task): boolean => isWanted(t) && !known.has(t.id) && !this.#removed.has(t.id)
         if (created.length > 0 && !isGlobal(service) && tx.tasksOfSlot(service.id, number).some(isOccupied)) return
         for (const { id, desiredState } of changed) setDesired(tx, id, desiredState, now, this.#handingOver.has(id))
         for (const task of created) tx.create('task', task)

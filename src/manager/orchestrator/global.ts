@@ -27,7 +27,7 @@ export function planGlobal(draft: ServiceDraft, nodes: readonly Node[]): readonl
       draft.slot(node.id),
       (task, slot) => isTerminal(task) && endedHere(task) && isUsedUp(task, slot),
     )
-    if (stands.length === 0) draft.create({ key: node.id, desiredState: TaskState.TASK_RUNNING })
+    if (stands.length === 0) draft.fill(node.id)
   }
   return [...eligible.keys()].filter((id) => draft.slot(id).length > 0 && !draft.isHalted(id))
 }

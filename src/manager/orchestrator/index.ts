@@ -9,7 +9,8 @@ export { beginRun, newIteration, runUnderWay } from './job-run.js'
 export { isDirty, newTask } from './new-task.js'
 export { Orchestrator } from './orchestrator.js'
 export { planService } from './plan.js'
-export { newUpdateMemory, replacementOrder } from './updater.js'
+export { replacementOrder } from './update-rules.js'
+export { newUpdateMemory } from './updater.js'
 
 /**
  * Starts everything that the leader does about services: planning tasks, lending addresses and choosing nodes. These

@@ -2,6 +2,7 @@ import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { isTerminal, stateOf } from '../objects/index.js'
 import { isDeletable, type ServiceDraft } from './draft.js'
+import { usedUp } from './restart.js'
 import type { UpdateMemory } from './updater.js'
 
 /**
@@ -12,15 +13,14 @@ export const DEFAULT_HISTORY = 5
 
 /**
  * Deletes tasks that were told to leave the cluster and have stopped. In each slot it also deletes the oldest ended
- * ones above the history limit. A slot with a limit of restart attempts keeps one more than that, since attempts are
- * counted from these tasks.
+ * ones above the history limit.
  */
 export function planReaping(draft: ServiceDraft, memory: UpdateMemory, together = 0): void {
   const isResting = rests(draft, memory, together)
   const limit = draft.cluster?.spec ? draft.cluster.spec.taskHistoryRetentionLimit : DEFAULT_HISTORY
   for (const slot of [...draft.slots.values()]) {
     let length = slot.length
-    const keep = historyForRestarts(slot.at(-1)) ?? limit
+    const keep = Math.max(limit, neededForRestarts(draft, slot))
     for (const task of slot) {
       if (task.desiredState === TaskState.TASK_REMOVE) {
         if (!isDeletable(task) || (isResting && isTerminal(task))) continue
@@ -55,9 +55,17 @@ function rests(draft: ServiceDraft, memory: UpdateMemory, together: number): boo
   return false
 }
 
-const historyForRestarts = (newest: Task | undefined): number | null => {
-  const attempts = newest?.spec?.restart?.maxAttempts ?? 0
-  return attempts > 0 ? attempts + 1 : null
+/**
+ * How many tasks of the slot its restart policy needs, whatever the history limit. The last task of a slot that is not
+ * restarted has to stay, or the slot would look free. Tasks of older versions do not carry their restart history, so
+ * their attempts are counted from the slot.
+ */
+function neededForRestarts(draft: ServiceDraft, slot: readonly Task[]): number {
+  const newest = slot.at(-1)
+  if (newest === undefined) return 0
+  const attempts = newest.spec?.restart?.maxAttempts ?? 0
+  if (attempts > 0 && newest.restartHistory === null) return attempts + 1
+  return usedUp(draft)(newest, slot) ? 1 : 0
 }
 
 /** Whether the task has ended and was replaced, or was called off before a node had it. */

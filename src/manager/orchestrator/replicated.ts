@@ -41,7 +41,7 @@ export function planReplicas(draft: ServiceDraft): readonly string[] {
     if (taken.has(key)) continue
     taken.add(key)
     fresh.push(key)
-    draft.create({ key, desiredState: TaskState.TASK_RUNNING })
+    draft.fill(key)
   }
   for (const key of dead) if (!taken.has(key)) removeSlot(draft, key)
   return kept

@@ -2,10 +2,8 @@ import type { Task, TaskSpec } from '#proto'
 import { RestartCondition, TaskState, UpdateOrder } from '#proto'
 import {
   createdMs,
-  holdsNode,
   isInvalidNode,
   isJob,
-  isLostNode,
   isTerminal,
   isWanted,
   millis,
@@ -13,14 +11,19 @@ import {
   stateOf,
   statusMs,
 } from '../objects/index.js'
+import { attemptsBefore, endedByItself } from './attempts.js'
 import type { ServiceDraft } from './draft.js'
+import { rulesFor } from './update-rules.js'
 
 /** The delay that docker's clients show as default, in ms. */
 export const DEFAULT_RESTART_DELAY_MS = 5_000
 /**
- * How long a replacement waits for the end of its predecessor, in ms. A node that hangs must not hold a slot for ever.
+ * How long a replacement waits for its predecessor beyond that one's stop grace period, in ms. A node that hangs must
+ * not hold a slot for ever.
  */
 export const PREDECESSOR_TIMEOUT_MS = 60_000
+/** The engine's stop timeout for a task without a grace period, in ms. */
+const DEFAULT_STOP_GRACE_MS = 10_000
 
 /** A restart policy, with its defaults filled in. */
 export interface RestartRules {
@@ -28,8 +31,6 @@ export interface RestartRules {
   readonly delayMs: number
   /** 0 means no limit. */
   readonly maxAttempts: number
-  /** 0 means that attempts are counted for ever. */
-  readonly windowMs: number
 }
 
 /** The rules for a task's specification. A job that succeeded is done, so for jobs "any" means "on-failure". */
@@ -40,38 +41,14 @@ export function restartRules(spec: TaskSpec | null, job: boolean): RestartRules 
     condition: job && condition === RestartCondition.RESTART_ANY ? RestartCondition.RESTART_ON_FAILURE : condition,
     delayMs: policy?.delay == null ? DEFAULT_RESTART_DELAY_MS : policy.delay / NANOS_PER_MS,
     maxAttempts: policy?.maxAttempts ?? 0,
-    windowMs: (policy?.window ?? 0) / NANOS_PER_MS,
   }
 }
 
-const endedByItself = (task: Task): boolean => {
-  const state = stateOf(task)
-  return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED
-}
-
-/**
- * Whether the slot may have another task after this one. Attempts are the earlier tasks of the same version that ended
- * by themselves. They are counted from the slot's history, which the reaper keeps long enough, so a new leader counts
- * the same.
- */
+/** Whether the slot may have another task after this one. */
 export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRules): boolean {
   if (rules.condition === RestartCondition.RESTART_NONE) return false
   if (rules.condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE) return false
-  if (rules.maxAttempts === 0) return true
-  const position = slot.findIndex((t) => t.id === task.id)
-  const endMs = statusMs(task)
-  let attempts = 0
-  for (let i = position - 1; i >= 0; i--) {
-    const earlier = slot[i]!
-    if (earlier.specVersion?.index !== task.specVersion?.index) break
-    if (earlier.jobIteration?.index !== task.jobIteration?.index) break
-    // The task was started again by hand, so earlier attempts do not count.
-    if (earlier.replace !== null) break
-    if (!endedByItself(earlier)) continue
-    if (rules.windowMs > 0 && statusMs(earlier) <= endMs - rules.windowMs) break
-    attempts++
-  }
-  return attempts < rules.maxAttempts
+  return rules.maxAttempts === 0 || attemptsBefore(task, slot) < rules.maxAttempts
 }
 
 /** Tells whether a slot is used up: its newest task has ended, and the policy forbids another one. */
@@ -114,7 +91,7 @@ export function planRestarts(draft: ServiceDraft): void {
       const newerStands = slot.slice(position + 1).some(isWanted)
       if (newerStands || !isReplaced) continue
       const delayMs = ended && !isInvalidNode(node) ? rules.delayMs : 0
-      const mustWait = !ended && !isLostNode(node)
+      const mustWait = draft.isStopping(key)
       draft.create({
         key,
         desiredState: delayMs > 0 || mustWait ? TaskState.TASK_READY : wantedState,
@@ -130,8 +107,13 @@ export function planRestarts(draft: ServiceDraft): void {
  */
 function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly Task[], rules: RestartRules): void {
   const heirs = later.filter((t) => isWanted(t) && draft.leaves(t) === null)
-  if (heirs.some((t) => stateOf(t) === TaskState.TASK_RUNNING)) draft.handOver(task)
-  else if (heirs.length === 0) {
+  const running = heirs.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
+  if (running !== undefined) {
+    // A successor with another specification is monitored first, as in an update.
+    const monitoredMs = draft.isDirty(task) ? statusMs(running) + rulesFor(draft.service, false).monitorMs : 0
+    if (monitoredMs > draft.nowMs) draft.wakeAt(monitoredMs)
+    else draft.handOver(task)
+  } else if (heirs.length === 0) {
     const last = later.at(-1)
     if (last !== undefined && endedByItself(last) && !mayRestart(last, later, rules)) return
     draft.create({ key, desiredState: TaskState.TASK_RUNNING })
@@ -141,7 +123,7 @@ function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly 
 /** Lets tasks run whose delay is over, and whose predecessors in the slot have stopped or take too long to. */
 export function planPromotions(draft: ServiceDraft): void {
   const wantedState = isJob(draft.service) ? TaskState.TASK_COMPLETE : TaskState.TASK_RUNNING
-  for (const slot of [...draft.slots.values()]) {
+  for (const [key, slot] of [...draft.slots]) {
     for (const task of slot) {
       if (task.desiredState !== TaskState.TASK_READY || isTerminal(task)) continue
       const startAfterMs = millis(task.startAfter)
@@ -149,12 +131,15 @@ export function planPromotions(draft: ServiceDraft): void {
         draft.wakeAt(startAfterMs)
         continue
       }
-      const stopping = slot.some(
-        (t) => t.id !== task.id && !isWanted(t) && holdsNode(t) && !isLostNode(draft.node(t.nodeId)),
-      )
-      const giveUpMs = createdMs(task) + PREDECESSOR_TIMEOUT_MS
-      if (stopping && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
+      const stopping = draft.stopping(key)
+      const giveUpMs = createdMs(task) + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
+      if (stopping.length > 0 && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
       else draft.setDesired(task, wantedState)
     }
   }
+}
+
+const graceMs = (task: Task): number => {
+  const grace = task.spec?.container?.stopGracePeriod ?? null
+  return grace === null ? DEFAULT_STOP_GRACE_MS : grace / NANOS_PER_MS
 }

@@ -1,60 +1,16 @@
-import type { Service, Task, UpdateConfig } from '#proto'
-import { PublishMode, TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
-import {
-  createdMs,
-  holdsNode,
-  isLostNode,
-  isTerminal,
-  isWanted,
-  millis,
-  NANOS_PER_MS,
-  stateOf,
-  statusMs,
-  timestamp,
-} from '../objects/index.js'
+import type { Task } from '#proto'
+import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
+import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
 import type { ServiceDraft } from './draft.js'
-
-/** How long a new task is watched, in ms, if the service has no update settings. Docker shows the same default. */
-export const DEFAULT_MONITOR_MS = 5_000
-
-/** The settings of an update, with their defaults filled in. */
-export interface UpdateRules {
-  /** How many slots are updated at a time; Infinity: all. */
-  readonly parallelism: number
-  readonly delayMs: number
-  readonly monitorMs: number
-  readonly onFailure: UpdateFailureAction
-  readonly maxFailureRatio: number
-  readonly order: UpdateOrder
-}
-
-/** The rules for a service's update settings. */
-export function updateRules(config: UpdateConfig | null): UpdateRules {
-  return {
-    parallelism: config === null ? 1 : config.parallelism || Number.POSITIVE_INFINITY,
-    delayMs: (config?.delay ?? 0) / NANOS_PER_MS,
-    monitorMs: config?.monitor == null ? DEFAULT_MONITOR_MS : config.monitor / NANOS_PER_MS,
-    onFailure: config?.failureAction ?? UpdateFailureAction.FAILURE_PAUSE,
-    maxFailureRatio: config?.maxFailureRatio ?? 0,
-    order: config?.order ?? UpdateOrder.STOP_FIRST,
-  }
-}
-
-/** In which order the service's tasks are replaced. */
-export const replacementOrder = (service: Service): UpdateOrder => rulesFor(service, false).order
-
-/**
- * The rules of the update or rollback under way. The old and the new task cannot have the same host port at the same
- * time. With fixed host ports, start-first would wait for ever if every node has a task, so the old one is then stopped
- * first.
- */
-function rulesFor(service: Service, isRollback: boolean): UpdateRules {
-  const rules = updateRules((isRollback ? service.spec?.rollback : service.spec?.update) ?? null)
-  const hasHostPort = service.spec?.endpoint?.ports.some(
-    (p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0,
-  )
-  return hasHostPort ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
-}
+import {
+  errorOf,
+  failingReason,
+  failureCause,
+  pendingReason,
+  reportBlocked,
+  rollbackCompleted,
+} from './update-messages.js'
+import { rulesFor, type UpdateRules } from './update-rules.js'
 
 /**
  * What a leader knows of a running update beyond the store. A new leader starts with an empty memory, and sees from the
@@ -66,8 +22,8 @@ export interface UpdateMemory {
   update: string
   /** The slots to which this update has given a new task. */
   readonly updated: Set<string>
-  /** From a slot to the task that failed in it. */
-  readonly failed: Map<string, string>
+  /** From a slot to its latest failure. */
+  readonly failed: Map<string, Failure>
   /** From a task to when it was first seen running, in ms of the wall clock. */
   readonly runningSince: Map<string, number>
   /**
@@ -77,6 +33,15 @@ export interface UpdateMemory {
   readonly settled: Map<string, number>
   /** Until when ended tasks that leave the cluster stay listed, in ms of the wall clock; 0 if there are none. */
   restsUntilMs: number
+}
+
+/** A new task that ended before it ran, or within the monitor period. */
+interface Failure {
+  readonly taskId: string
+  readonly createdMs: number
+  readonly error: string
+  /** Whether an earlier task of this update failed in the same slot. */
+  readonly isRepeated: boolean
 }
 
 /** The memory of a service without an update. */
@@ -107,7 +72,10 @@ interface SlotView {
 export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory: UpdateMemory): void {
   const { service } = draft
   const status = service.updateStatus
-  if (status?.state === UpdateState.UPDATE_PAUSED || status?.state === UpdateState.ROLLBACK_PAUSED) return
+  if (status?.state === UpdateState.UPDATE_PAUSED || status?.state === UpdateState.ROLLBACK_PAUSED) {
+    for (const key of keys) keepOldTask(draft, key)
+    return
+  }
   for (const key of keys) keepOneStale(draft, key)
   const slots = keys.map((key) => viewSlot(draft, key))
   const dirty = slots.filter((s) => s.clean.length === 0 && s.stale.length > 0)
@@ -122,25 +90,72 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
   const startedMs = isActive ? millis(status?.startedAt ?? null) : draft.nowMs
   remember(draft, slots, memory, startedMs)
 
-  if (isActive) {
-    const failure = noteFailures(draft, memory, rules, startedMs)
-    const total = new Set([...memory.updated, ...dirty.map((s) => s.key)]).size
-    if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
-      if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
-        act(draft, rules, isRollback, failure)
-        return
-      }
-  }
+  for (const { key } of mixed) memory.updated.add(key)
+  const failure = isActive ? noteFailures(draft, memory, rules, startedMs) : null
+  const total = new Set([...memory.updated, ...dirty.map((s) => s.key)]).size
+  if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
+    if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
+      act(draft, rules.onFailure, isRollback, failure)
+      return
+    }
 
-  for (const slot of mixed) finishSlot(draft, slot, rules)
+  const overlapping = mixed.filter((slot) => !finishSlot(draft, slot, memory, rules))
+  // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
+  const todo = dirty.filter((s) => !memory.failed.has(s.key))
+  const isOverlapping = new Set(overlapping)
   let busy = 0
-  for (const slot of slots) if (isBusy(draft, slot, memory, rules, dirty.length > 0)) busy++
-  const start = dirty.slice(0, Math.max(0, rules.parallelism - busy))
-  for (const slot of start) {
+  for (const slot of slots)
+    if (
+      !memory.failed.has(slot.key) &&
+      (isOverlapping.has(slot) || isBusy(draft, slot, memory, rules, todo.length > 0))
+    )
+      busy++
+  for (const slot of todo.slice(0, Math.max(0, rules.parallelism - busy))) {
     memory.updated.add(slot.key)
     replace(draft, slot, rules)
   }
-  if (isActive && dirty.length + mixed.length + busy === 0) complete(draft, slots, memory, rules, isRollback)
+  if (!isActive) return
+  if (todo.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
+    act(draft, UpdateFailureAction.FAILURE_PAUSE, isRollback, failure)
+    return
+  }
+  // A task that is stopping may be about to free what a pending one needs.
+  if (!keys.some((key) => draft.isStopping(key))) reportBlocked(draft, blockedReason(slots, overlapping, memory))
+  if (dirty.length + mixed.length + busy === 0) complete(draft, slots, memory, rules, isRollback)
+}
+
+/** Why the update cannot proceed: a new task has no address or node, or keeps failing beside the old one. */
+function blockedReason(
+  slots: readonly SlotView[],
+  overlapping: readonly SlotView[],
+  memory: UpdateMemory,
+): string | null {
+  for (const slot of slots) {
+    if (!memory.updated.has(slot.key)) continue
+    const pending = slot.clean.find((t) => isWanted(t) && stateOf(t) < TaskState.TASK_ASSIGNED && t.status?.err)
+    if (pending) return pendingReason(pending, overlapping.includes(slot))
+  }
+  const failing = overlapping.map((s) => memory.failed.get(s.key)).find((f) => f?.isRepeated)
+  return failing ? failingReason(failing.error) : null
+}
+
+/**
+ * While an update is paused, a slot whose old task still runs has only that task. A failed successor would otherwise be
+ * restarted beside it for ever, and get requests each time.
+ */
+function keepOldTask(draft: ServiceDraft, key: string): void {
+  const wanted = draft.slot(key).filter(isWanted)
+  const [old, ...successors] = wanted
+  if (old === undefined || successors.length === 0 || !isRunning(old) || draft.leaves(old) !== null) return
+  if (wanted.some((t) => draft.isDirty(t))) for (const task of successors) retire(draft, task)
+}
+
+const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING
+
+/** Stops a task beside which another one serves. If it gets requests, load balancers first have time to drop it. */
+function retire(draft: ServiceDraft, task: Task): void {
+  if (isRunning(task)) draft.handOver(task)
+  else draft.setDesired(task, TaskState.TASK_SHUTDOWN)
 }
 
 /**
@@ -154,7 +169,7 @@ function keepOneStale(draft: ServiceDraft, key: string): void {
   if (stale.length < 2) return
   const worth = (t: Task): number => (isTerminal(t) ? -1 : stateOf(t))
   const best = stale.reduce((a, b) => (worth(b) > worth(a) ? b : a))
-  for (const task of stale) if (task !== best) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+  for (const task of stale) if (task !== best) retire(draft, task)
 }
 
 function viewSlot(draft: ServiceDraft, key: string): SlotView {
@@ -179,8 +194,8 @@ function remember(draft: ServiceDraft, slots: readonly SlotView[], memory: Updat
     memory.failed.clear()
     memory.runningSince.clear()
     memory.settled.clear()
-    for (const { key, clean } of slots) {
-      const isNew = clean.some((t) => createdMs(t) >= startedMs)
+    for (const { key } of slots) {
+      const isNew = draft.slot(key).some((t) => createdMs(t) >= startedMs && !draft.isDirty(t))
       if (isNew && draft.slot(key).some((t) => createdMs(t) < startedMs)) memory.updated.add(key)
     }
   }
@@ -207,28 +222,35 @@ const settle = (memory: UpdateMemory, key: string, task: Task): void => {
 /**
  * Notes tasks of this update that ended before they ran, or within the monitor time afterwards. Returns the latest one.
  */
-function noteFailures(draft: ServiceDraft, memory: UpdateMemory, rules: UpdateRules, startedMs: number): string | null {
-  let latest: string | null = null
+function noteFailures(
+  draft: ServiceDraft,
+  memory: UpdateMemory,
+  rules: UpdateRules,
+  startedMs: number,
+): Failure | null {
+  let latest: Failure | null = null
   for (const key of memory.updated) {
     for (const task of draft.slot(key)) {
-      if (createdMs(task) < startedMs || !isTerminal(task) || memory.failed.get(key) === task.id) continue
+      if (createdMs(task) < startedMs || !isTerminal(task)) continue
+      const known = memory.failed.get(key)
+      if (known !== undefined && createdMs(task) <= known.createdMs) continue
       const state = stateOf(task)
       if (state === TaskState.TASK_SHUTDOWN || state === TaskState.TASK_ORPHANED) continue
       if (draft.isDirty(task)) continue
       const since = memory.runningSince.get(task.id)
       if (since !== undefined && statusMs(task) - since > rules.monitorMs) continue
-      if (!memory.failed.has(key)) memory.failed.set(key, task.id)
+      latest = { taskId: task.id, createdMs: createdMs(task), error: errorOf(task), isRepeated: known !== undefined }
+      memory.failed.set(key, latest)
       settle(memory, key, task)
-      latest = task.id
     }
   }
   return latest ?? [...memory.failed.values()].at(-1) ?? null
 }
 
-function act(draft: ServiceDraft, rules: UpdateRules, isRollback: boolean, taskId: string): void {
-  const cause = `due to failure or early termination of task ${taskId}`
+function act(draft: ServiceDraft, action: UpdateFailureAction, isRollback: boolean, failure: Failure): void {
+  const cause = failureCause(failure.taskId, failure.error)
   if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_PAUSED, `rollback paused ${cause}`)
-  else if (rules.onFailure === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {
+  else if (action === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {
     const startedAt = timestamp(draft.nowMs)
     draft.changeService((service) => ({
       ...service,
@@ -245,13 +267,30 @@ function act(draft: ServiceDraft, rules: UpdateRules, isRollback: boolean, taskI
   } else draft.setUpdateStatus(UpdateState.UPDATE_PAUSED, `update paused ${cause}`)
 }
 
-/** Ends the old task of a slot: with start-first when the new one runs, otherwise at once. */
-function finishSlot(draft: ServiceDraft, slot: SlotView, rules: UpdateRules): void {
-  const runs = slot.clean.some((t) => stateOf(t) === TaskState.TASK_RUNNING)
-  if (rules.order === UpdateOrder.START_FIRST && !runs) return
-  for (const task of slot.stale)
-    if (rules.order === UpdateOrder.START_FIRST) draft.handOver(task)
-    else draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+/**
+ * Stops the old task of a slot that has a new one: with start-first when the new one has run for the monitor period,
+ * otherwise at once. Returns false if the old task stays for now.
+ */
+function finishSlot(draft: ServiceDraft, slot: SlotView, memory: UpdateMemory, rules: UpdateRules): boolean {
+  if (rules.order === UpdateOrder.STOP_FIRST) {
+    for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+    // The order was changed while a successor waited for room. It would start while the old task is stopping.
+    const isEager = (t: Task): boolean => t.desiredState === TaskState.TASK_RUNNING && !holdsNode(t)
+    if (slot.clean.every(isEager) && draft.isStopping(slot.key)) {
+      for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+      draft.create({ key: slot.key, desiredState: TaskState.TASK_READY })
+    }
+    return true
+  }
+  const successor = slot.clean.find(isRunning)
+  if (successor === undefined) return false
+  const monitoredMs = (memory.runningSince.get(successor.id) ?? statusMs(successor)) + rules.monitorMs
+  if (monitoredMs > draft.nowMs && slot.stale.some(isRunning)) {
+    draft.wakeAt(monitoredMs)
+    return false
+  }
+  for (const task of slot.stale) draft.handOver(task)
+  return true
 }
 
 /**
@@ -266,7 +305,6 @@ function isBusy(
   moreToDo: boolean,
 ): boolean {
   if (!memory.updated.has(slot.key) || slot.clean.length === 0) return false
-  if (memory.failed.has(slot.key)) return false
   const running = slot.clean.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
   if (running === undefined) return true
   if (!moreToDo || rules.delayMs === 0) return false
@@ -282,7 +320,7 @@ function replace(draft: ServiceDraft, slot: SlotView, rules: UpdateRules): void 
     return
   }
   for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
-  const mustWait = running.some((t) => holdsNode(t) && !isLostNode(draft.node(t.nodeId)))
+  const mustWait = draft.isStopping(slot.key)
   draft.create({ key: slot.key, desiredState: mustWait ? TaskState.TASK_READY : TaskState.TASK_RUNNING })
 }
 
@@ -301,6 +339,8 @@ function complete(
   let lastMs = 0
   for (const { key } of slots) lastMs = Math.max(lastMs, memory.settled.get(key) ?? 0)
   if (lastMs + watchMs > draft.nowMs) draft.wakeAt(lastMs + watchMs)
-  else if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_COMPLETED, 'rollback completed', { completed: true })
-  else draft.setUpdateStatus(UpdateState.UPDATE_COMPLETED, 'update completed', { completed: true })
+  else if (isRollback) {
+    const message = rollbackCompleted(draft.service.updateStatus?.message ?? '')
+    draft.setUpdateStatus(UpdateState.ROLLBACK_COMPLETED, message, { completed: true })
+  } else draft.setUpdateStatus(UpdateState.UPDATE_COMPLETED, 'update completed', { completed: true })
 }

@@ -105,7 +105,7 @@ test('an update start-first loses no request', async (t) => {
     update: UpdateConfig.create({ parallelism: 1, order: UpdateOrder.START_FIRST }),
     task: { ...s.task!, container: { ...s.task!.container!, image: 'v2' } },
   }))
-  await c.clock.advance(10_000)
+  await c.clock.advance(12_000)
   t.deepEqual(new Set(c.running(web).map((x) => x.spec!.container!.image)), new Set(['v2']))
   t.is(requests.lost, 0)
   await c.stop()

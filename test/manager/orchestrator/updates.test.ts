@@ -72,7 +72,7 @@ test('with start-first no slot is ever without a running task', async (t) => {
     most = Math.max(most, c.tasks(web).filter((x) => stateOf(x) === TaskState.TASK_RUNNING).length)
   })
   await c.updateService(web, withImage('v2', { parallelism: 1, order: UpdateOrder.START_FIRST }))
-  await c.clock.advance(10_000)
+  await c.clock.advance(20_000)
   t.deepEqual(images(c, web), ['v2', 'v2', 'v2'])
   t.is(least, 3)
   t.is(most, 4)

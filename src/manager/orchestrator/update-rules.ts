@@ -1,0 +1,45 @@
+import type { Service, UpdateConfig } from '#proto'
+import { PublishMode, UpdateFailureAction, UpdateOrder } from '#proto'
+import { NANOS_PER_MS } from '../objects/index.js'
+
+/** How long a new task is watched, in ms, if the service has no update settings. Docker shows the same default. */
+export const DEFAULT_MONITOR_MS = 5_000
+
+/** The settings of an update, with their defaults filled in. */
+export interface UpdateRules {
+  /** How many slots are updated at a time; Infinity: all. */
+  readonly parallelism: number
+  readonly delayMs: number
+  readonly monitorMs: number
+  readonly onFailure: UpdateFailureAction
+  readonly maxFailureRatio: number
+  readonly order: UpdateOrder
+}
+
+/** The rules for a service's update settings. */
+export function updateRules(config: UpdateConfig | null): UpdateRules {
+  return {
+    parallelism: config === null ? 1 : config.parallelism || Number.POSITIVE_INFINITY,
+    delayMs: (config?.delay ?? 0) / NANOS_PER_MS,
+    monitorMs: config?.monitor == null ? DEFAULT_MONITOR_MS : config.monitor / NANOS_PER_MS,
+    onFailure: config?.failureAction ?? UpdateFailureAction.FAILURE_PAUSE,
+    maxFailureRatio: config?.maxFailureRatio ?? 0,
+    order: config?.order ?? UpdateOrder.STOP_FIRST,
+  }
+}
+
+/** In which order the service's tasks are replaced. */
+export const replacementOrder = (service: Service): UpdateOrder => rulesFor(service, false).order
+
+/**
+ * The rules of the update or rollback under way. The old and the new task cannot have the same host port at the same
+ * time. With fixed host ports, start-first would wait for ever if every node has a task, so the old one is then stopped
+ * first.
+ */
+export function rulesFor(service: Service, isRollback: boolean): UpdateRules {
+  const rules = updateRules((isRollback ? service.spec?.rollback : service.spec?.update) ?? null)
+  const hasHostPort = service.spec?.endpoint?.ports.some(
+    (p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0,
+  )
+  return hasHostPort ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+}
