@@ -18,6 +18,7 @@ export async function converged(api: Api, cli: Cli, id: string, quiet: boolean):
     shown = line
   }
   let stableSince: number | null = null
+  let reported = ''
   for (;;) {
     const s = await api.get<ServiceJson>(`/services/${id}`)
     const next = s.JobStatus?.NextExecution
@@ -31,6 +32,9 @@ export async function converged(api: Api, cli: Cli, id: string, quiet: boolean):
     const tasks = await api.get<TaskJson[]>('/tasks', { filters: { service: [id], '_up-to-date': ['true'] } })
     const { done, wanted, of } = progress(s, tasks)
     say(`overall progress: ${done} out of ${wanted} ${of}`)
+    const message = s.UpdateStatus?.Message ?? ''
+    if (message !== reported && message.includes('; blocked: ')) cli.err(`${message}\n`)
+    reported = message
     const updating = state === 'updating' || state === 'rollback_started'
     if (done >= wanted && !updating) {
       if (s.Spec.Mode.ReplicatedJob || s.Spec.Mode.GlobalJob) {

@@ -62,7 +62,7 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
 
   if (plan.services.some((s) => s.do === 'create')) await waitForRemovedTasks(api, p.name, progress, context.warn)
-  const watch = new Watch(api, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000)
+  const watch = new Watch(api, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, existing.tasks)
   const undos: Undo[] = []
   try {
     if (f.prune) await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, undos)))
@@ -195,12 +195,10 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
     await asked.get(s.service)
     if (d.flags.detach) return
     let shown = ''
-    // The updater has watched the tasks of an updated service already. Those of a new service are watched here.
-    const isFresh = s.do === 'create' || s.do === 'replace'
     await watch.until(s.spec.Name, {
       isMet: ({ is }) => is === 'running' || is === 'complete',
       isNew: s.do !== 'keep',
-      forMs: isFresh ? (s.spec.UpdateConfig?.Monitor ?? MONITOR) / 1e6 : 0,
+      forMs: s.do !== 'keep' ? (s.spec.UpdateConfig?.Monitor ?? MONITOR) / 1e6 : 0,
       tell: ({ is, done, of, why }) => {
         const text =
           is === 'complete'

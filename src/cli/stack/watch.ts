@@ -1,6 +1,7 @@
 import { type Service, STACK, type State, stateOf, type Task } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
+import { TaskMonitor } from './monitor.js'
 
 const POLL_MS = 100
 /** How long to wait for a task that no node can take. A node may be about to return. */
@@ -13,14 +14,15 @@ export const stackFilter = (stack: string): { label: string[] } => ({ label: [`$
 export const tasksOf = (api: Api, stack: string): Promise<Task[]> =>
   api.get<Task[]>('/tasks', { filters: { ...stackFilter(stack), '_up-to-date': ['true'] } })
 
+const isRunning = (t: Task): boolean => t.Status.State === 'running'
+
 interface Waiter {
   readonly name: string
   readonly isNew: boolean
   readonly isMet: (s: State) => boolean
-  /** How long the condition must hold, in milliseconds. A service that has ended is not watched longer. */
-  readonly forMs: number
+  /** Watches new tasks for the monitor period. A service that has ended is not watched longer. */
+  readonly monitor: TaskMonitor
   readonly tell: (s: State) => void
-  met: number | null
   held: number | null
   readonly done: (error?: Error) => void
 }
@@ -35,6 +37,8 @@ export class Watch {
     readonly api: Api,
     readonly stack: string,
     readonly timeoutMs: number,
+    /** The stack's tasks before the deploy. Those that were running are not monitored again. */
+    readonly earlier: readonly Task[] = [],
   ) {}
 
   /** Resolves when `isMet` accepts the service's state. Rejects with the reason if that will not happen. */
@@ -43,9 +47,8 @@ export class Watch {
       const waiter: Waiter = {
         ...o,
         name,
-        forMs: o.forMs ?? 0,
+        monitor: new TaskMonitor(o.forMs ?? 0, new Set(this.earlier.filter(isRunning).map((t) => t.ID))),
         tell: o.tell ?? (() => {}),
-        met: null,
         held: null,
         done: (error) => {
           this.#waiters.delete(waiter)
@@ -82,9 +85,9 @@ export class Watch {
     const state = stateOf(s, own, w.isNew)
     w.tell(state)
     w.held = state.why ? (w.held ?? now) : null
-    w.met = w.isMet(state) ? (w.met ?? now) : null
+    const isStable = w.monitor.haveOutlasted(own, now)
     const isHopeless = state.is === 'failed' || (w.held !== null && now - w.held > HELD_MS)
-    const isLongMet = w.met !== null && (state.is === 'complete' || now - w.met >= w.forMs)
+    const isLongMet = w.isMet(state) && (state.is === 'complete' || isStable)
     if (isHopeless) fail(state.why)
     else if (isLongMet) w.done()
     else if (now - this.#begun > this.timeoutMs)

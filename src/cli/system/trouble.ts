@@ -157,6 +157,7 @@ function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], history: 
     found.push(trouble(isNamed ? Message : `${Message}; ${failure.text}`, failure ?? {}))
   }
   if (isHaltedWhole(s)) return found
+  if (s.UpdateStatus?.Message.includes('; blocked: ')) found.push(trouble(s.UpdateStatus.Message))
   const { RunningTasks: running = 0, DesiredTasks = 0 } = s.ServiceStatus ?? {}
   const wanted = DesiredTasks - (s.Halt?.Places.length ?? 0)
   const lastRun = s.JobStatus?.Runs?.findLast((r) => r.Result !== 'running')

@@ -38,7 +38,8 @@ export function stateOf(s: Service, all: readonly Task[], isNew = true): State {
   if (s.Spec.Schedule) return state('complete', of)
 
   const update = s.UpdateStatus?.State ?? ''
-  const message = [s.UpdateStatus?.Message, lastError].filter(Boolean).join(': ')
+  const reported = s.UpdateStatus?.Message ?? ''
+  const message = [reported, reported.includes(lastError) ? '' : lastError].filter(Boolean).join(': ')
   if (update === 'paused' || update === 'rollback_paused') return state('failed', 0, message)
   if (isNew && update === 'rollback_completed') return state('failed', 0, `rolled back: ${message}`)
   const isUpdating = update === 'updating' || update === 'rollback_started'
@@ -62,7 +63,10 @@ export function stateOf(s: Service, all: readonly Task[], isNew = true): State {
       if (last && !slot.some((t) => t.Status.State === 'running') && (isOver || failures.length >= ATTEMPTS))
         return state('failed', running, last.Status.Err || `a task ended as ${last.Status.State}`)
     }
-  const held = tasks.find((t) => isActive(t) && t.Status.State === 'pending' && t.Status.Err)
-  const why = held?.Status.Err ?? (tasks.length === 0 && !Mode.Replicated ? 'no node takes it' : '')
+  const held = tasks.find((t) => isActive(t) && ['new', 'pending'].includes(t.Status.State) && t.Status.Err)
+  const why =
+    reported.split('; blocked: ')[1] ??
+    held?.Status.Err ??
+    (tasks.length === 0 && !Mode.Replicated ? 'no node takes it' : '')
   return state(count(['starting', 'running']) >= of ? 'started' : 'waits', running, why)
 }

@@ -117,6 +117,8 @@ export async function badHour(seed: number, byHand = false): Promise<readonly st
       c.log.late = 1 + Math.floor(c.rng.random() * 3)
       await c.clock.advance(1_000)
       c.log.late = 0
+      // A late write holds up all others until its time has come.
+      await c.clock.advance(200)
     }
   }
   for (const id of lost) await c.comeBack(id)
