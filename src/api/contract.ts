@@ -163,6 +163,8 @@ export interface ApiModules {
   readonly plugins: PluginService
   readonly cluster: ClusterBackend
   readonly facts: SystemFacts
+  /** The ids of the images that services need, which a prune keeps. */
+  readonly serviceImages?: () => Promise<ReadonlySet<string>>
   /** Finds what keeps containers from working on this host. */
   readonly checkHost: () => Promise<readonly Finding[]>
   readonly clock: Clock

@@ -29,7 +29,7 @@ import {
   Plugins,
   removeEmptyCgroup,
 } from '../runtime/index.js'
-import { createAgent, createExecutor, NodeImages, secretsOfManagers } from '../worker/index.js'
+import { createAgent, createExecutor, listServiceImages, NodeImages, secretsOfManagers } from '../worker/index.js'
 import { AttachedNetworks } from './attached-networks.js'
 import { Authorizers } from './authorizers.js'
 import { type CgroupPlace, containersGroup, isMachineGoingDown, leaveShims, openCgroups } from './cgroups.js'
@@ -48,6 +48,7 @@ import { claimCgroup } from './ownership.js'
 import { effectiveProxies, useProxies } from './proxies.js'
 import { planReload } from './reload.js'
 import { secretDriver } from './secret-driver.js'
+import { serviceImages } from './service-images.js'
 import { networkNameOf, stateDirOf } from './state-dir.js'
 import { takeStopWish } from './stop-wish.js'
 import { userMapsOf } from './user-remap.js'
@@ -257,6 +258,7 @@ export class Daemon {
           clock,
           logger: logger.child({ room: 'executor' }),
           cleanUp: (wanted) => cleanUp(api, wanted),
+          cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
           images: nodeImages,
           askSecret: secretsOfManagers(() => cluster.place()),
           membership: () => cluster.membership(),
@@ -275,7 +277,15 @@ export class Daemon {
       },
     )
     attachments = () => cluster.attachments()
+    const keptImages = (): Promise<ReadonlySet<Digest>> =>
+      serviceImages({
+        logger,
+        images,
+        isInSwarm: () => cluster.state().localNodeState !== 'inactive',
+        references: () => listServiceImages(cluster.place()),
+      })
     const api: Api = await createApi({
+      serviceImages: keptImages,
       engine,
       builder,
       buildkit,
@@ -300,15 +310,19 @@ export class Daemon {
           })
     if (metrics) logger.info('metrics are served', { address: metrics.address })
     await listenAll(api, o, logger)
-    const inUse = (id: Digest) => engine.containers.userOfImage(id)
+    let kept: ReadonlySet<Digest> = new Set()
+    const inUse = (id: Digest) =>
+      engine.containers.userOfImage(id) ?? (kept.has(id) ? { container: 'a service', running: false } : null)
     const imageGc = new ImageGc({
       ...{ clock, logger: logger.child({ room: 'image' }) },
       threshold: () => running.o.imageGcThreshold,
       usedPercent: () => usedPercentAt(o.dataRoot),
-      unused: async () =>
-        (await images.list())
+      unused: async () => {
+        kept = await keptImages()
+        return (await images.list())
           .filter((i) => inUse(i.id) === null)
-          .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs })),
+          .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs }))
+      },
       remove: (name) => images.remove(name, { force: false, prune: true, inUse }),
     })
     const running: Running = {

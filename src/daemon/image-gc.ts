@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises'
 import type { Clock, Timer } from '../common/index.js'
-import { ShoalError } from '../common/index.js'
+import { isKind, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 
 const LOOK_MS = 60_000
@@ -21,7 +21,7 @@ export interface ImageGcModules {
   /** How full the disk may be, in percent, before images are removed; 0: they never are. */
   readonly threshold: () => number
   readonly usedPercent: () => Promise<number>
-  /** The images that no container uses. */
+  /** The images that neither a container nor a service needs. */
   readonly unused: () => Promise<readonly UnusedImage[]>
   readonly remove: (name: string) => Promise<unknown>
 }
@@ -75,11 +75,15 @@ export class ImageGc {
       for (const name of image.names.length > 0 ? image.names : [image.id])
         await remove(name).then(
           () => removed.push(name),
-          // A container uses the image by now, or another image is based on it.
-          () => {},
+          (e: unknown) => {
+            // A conflict: a container uses the image by now, or another image is based on it.
+            if (!isKind(e, 'conflict') && !isKind(e, 'notFound'))
+              logger.warn('failed to remove an unused image', { image: name, error: ShoalError.from(e).message })
+          },
         )
     }
-    logger.info('the disk is fuller than image-gc-threshold: unused images were removed', { removed })
+    if (removed.length > 0)
+      logger.info('the disk is fuller than image-gc-threshold: unused images were removed', { removed })
     if (await isFull())
       logger.warn('the disk is still fuller than image-gc-threshold, and no other image is unused', {})
   }

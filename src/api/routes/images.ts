@@ -141,14 +141,17 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
     const f = Filters.parse(request.query as Query, ['dangling', 'until', 'label', 'label!'])
     const onlyDangling = f.bool('dangling', true)
     const until = pruneUntil(f, m.clock.now())
+    const kept = await m.serviceImages?.()
+    const userOf: typeof inUse = (id) =>
+      inUse(id) ?? (kept?.has(id) ? { container: 'a service', running: false } : null)
     const deleted: object[] = []
     const before = (await images.usage()).layersBytes
     for (const i of withoutIntermediate(await images.list())) {
-      if (inUse(i.id) !== null || (onlyDangling && i.repoTags.length > 0) || i.createdMs > until) continue
+      if (userOf(i.id) !== null || (onlyDangling && i.repoTags.length > 0) || i.createdMs > until) continue
       if (!f.labels('label', i.config.config?.Labels) || !f.notLabels('label!', i.config.config?.Labels)) continue
       const refs = i.repoTags.length > 0 ? i.repoTags : [i.id]
       for (const r of refs)
-        deleted.push(...((await unlessTaken(images.remove(r, { force: false, prune: true, inUse }))) ?? []))
+        deleted.push(...((await unlessTaken(images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []))
     }
     // Layers that other images use stay, and free no space.
     const reclaimed = deleted.length > 0 ? Math.max(0, before - (await images.usage()).layersBytes) : 0

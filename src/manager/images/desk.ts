@@ -9,6 +9,7 @@ import {
   Images,
   NodeAnswer,
   type PermitImageRequest,
+  ServiceImagesResponse,
 } from '#proto'
 import { callUnary, dialGrpc, type Peer, peerOf, type TlsIdentity, unary } from '../../common/grpc/index.js'
 import { type Clock, isKind, unavailable } from '../../common/index.js'
@@ -18,6 +19,7 @@ import type { LeaderLink } from '../leader-link.js'
 import type { Store } from '../store/index.js'
 import { ImageDirectory } from './directory.js'
 import { ANSWER_MS } from './options.js'
+import { imagesOfServices } from './service-images.js'
 
 /** What the questions about images need of the manager. */
 export interface ImageDeskModules {
@@ -89,6 +91,13 @@ export class ImageDesk {
         if (!link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
         this.#directory.permit(request)
         return Empty.create()
+      }),
+      ServiceImages: unary(async (request: Empty, call) => {
+        authorise(peerOf(call), 'any')
+        return link.read(
+          async () => ServiceImagesResponse.create({ references: imagesOfServices(this.m.store.view()) }),
+          (client, signal) => callUnary(client, Images.ServiceImages, request, { deadlineMs: FIND_MS, signal }),
+        )
       }),
       Ask: unary(async ({ query, nodeIds, waitMs }: AskNodesRequest, call) => {
         authorise(peerOf(call), 'manager')

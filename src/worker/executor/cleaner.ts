@@ -1,5 +1,6 @@
+import { readFile } from 'node:fs/promises'
 import { CleanedUp, type CleanUp, type Node } from '#proto'
-import { type Clock, millisOf, ShoalError } from '../../common/index.js'
+import { type Clock, millisOf, replaceFile, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 
 /** What the clean-up needs from the daemon. */
@@ -8,6 +9,8 @@ export interface CleanerModules {
   readonly logger: Logger
   /** Removes unused data like `system prune`. Resolves with the number of bytes that this has freed. */
   readonly cleanUp: (wanted: CleanUp) => Promise<number>
+  /** Where the last request is recorded, so that the next daemon does not repeat it. */
+  readonly cleanUpFile?: string
 }
 
 /** Carries out what operators request from all nodes at once. Each request is carried out once. */
@@ -31,11 +34,33 @@ export class Cleaner {
   async #clean(wanted: CleanUp): Promise<CleanedUp> {
     const { id } = wanted
     try {
+      const earlier = await this.#recorded()
+      if (earlier?.id === id) return earlier
+      await this.#record(CleanedUp.create({ id, error: 'the daemon restarted during the prune: run it again' }))
       const reclaimedBytes = await this.m.cleanUp(wanted)
       this.m.logger.info('unused data were removed, as a manager asked', { reclaimedBytes })
-      return CleanedUp.create({ id, reclaimedBytes })
+      return await this.#record(CleanedUp.create({ id, reclaimedBytes }))
     } catch (e) {
-      return CleanedUp.create({ id, error: ShoalError.from(e).message })
+      return this.#record(CleanedUp.create({ id, error: ShoalError.from(e).message }))
     }
+  }
+
+  async #recorded(): Promise<CleanedUp | null> {
+    if (!this.m.cleanUpFile) return null
+    try {
+      return CleanedUp.create(JSON.parse(await readFile(this.m.cleanUpFile, 'utf8')))
+    } catch {
+      return null // No prune has run on this node yet.
+    }
+  }
+
+  /** Never rejects: a full disk must not prevent the prune that frees it. */
+  async #record(result: CleanedUp): Promise<CleanedUp> {
+    const { cleanUpFile, logger } = this.m
+    if (cleanUpFile)
+      await replaceFile(cleanUpFile, JSON.stringify(result)).catch((e: unknown) =>
+        logger.warn('failed to record a cluster prune', { error: ShoalError.from(e).message }),
+      )
+    return result
   }
 }

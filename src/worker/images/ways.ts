@@ -1,11 +1,20 @@
 import { type FindImageRequest, type FindImageResponse, type ImageSource, Images, Registries } from '#proto'
 import { callUnary } from '../../common/grpc/index.js'
-import type { Clock } from '../../common/index.js'
+import { type Clock, unavailable } from '../../common/index.js'
 import type { RegistryAuth } from '../../runtime/index.js'
 import type { ImageWays } from './images.js'
 import { FIND_MS } from './options.js'
 import { Peer, type PeerLink, type Unreachable } from './peer.js'
 import { askManagers, type NodePlace } from './place.js'
+
+/** Asks a manager for the images in the current and previous specifications of all services. */
+export async function listServiceImages(place: NodePlace | null): Promise<readonly string[]> {
+  if (!place) throw unavailable('noManager', 'no manager is known to this node')
+  const answer = await askManagers(place, (client) =>
+    callUnary(client, Images.ServiceImages, {}, { deadlineMs: FIND_MS }),
+  )
+  return answer.references
+}
 
 /** Fetches images from other nodes over the cluster's network. */
 export class ClusterWays implements ImageWays {
