@@ -32,6 +32,7 @@ import {
 import { createAgent, createExecutor, listServiceImages, NodeImages, secretsOfManagers } from '../worker/index.js'
 import { AttachedNetworks } from './attached-networks.js'
 import { Authorizers } from './authorizers.js'
+import { claimCgroups } from './cgroup-parent.js'
 import { type CgroupPlace, containersGroup, isMachineGoingDown, leaveShims, openCgroups } from './cgroups.js'
 import { metricsAddress } from './check.js'
 import { checkThisHost } from './check-host.js'
@@ -44,7 +45,6 @@ import { checkInherited, listenAll } from './listen.js'
 import { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlay-probe.js'
-import { claimCgroup } from './ownership.js'
 import { effectiveProxies, useProxies } from './proxies.js'
 import { planReload } from './reload.js'
 import { secretDriver } from './secret-driver.js'
@@ -95,8 +95,7 @@ export class Daemon {
     const facts: Mutable<SystemFacts> = await systemFacts(o, top, clock.now(), pools, confinement, users !== null)
     const modules = (room: string) => ({ clock, rng, logger: logger.child({ room }) })
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
-    const cgroups = openCgroups(o, nativeDir, logger)
-    await claimCgroup(cgroups.parent, clock)
+    const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
 
     const images = createImageService(
       {

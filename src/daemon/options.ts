@@ -56,6 +56,8 @@ export interface DaemonOptions {
   defaultRuntime: string
   /** If no flag names one, it depends on the machine. */
   cgroupParent: string
+  /** No flag names one, so the daemon takes another if a second daemon has it. */
+  isCgroupParentDefault: boolean
   cgroupDriver: CgroupPlan['cgroupDriver']
   execOptions: string[]
   init: boolean
@@ -289,6 +291,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     runtimes: (values.get('runtimes') as DaemonOptions['runtimes'] | undefined) ?? {},
     defaultRuntime: text('default-runtime'),
     cgroupParent: text('cgroup-parent'),
+    isCgroupParentDefault: text('cgroup-parent') === '',
     cgroupDriver: 'cgroupfs',
     execOptions: list('exec-opts'),
     init: is('init'),

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { type Clock, type Logger, systemClock } from '../common/index.js'
 import { removeNetworks } from '../overlay/index.js'
 import { destroyCgroup, endShims, isSlice, native, systemdRoot } from '../runtime/index.js'
+import { chosenCgroupParent } from './cgroup-parent.js'
 import { planCgroups } from './cgroups.js'
 import type { DaemonOptions } from './options.js'
 import { knownNetworkName, stateDirs } from './state-dir.js'
@@ -23,7 +24,10 @@ export async function tearDown(o: DaemonOptions, logger: Logger, clock: Clock = 
     if (ended > 0) logger.info('containers have ended', { containers: ended })
   }
   const { cgroupParent } = planCgroups(o.execOptions, o.cgroupParent, systemdRoot())
-  if (!isSlice(cgroupParent)) await destroyCgroup(clock, cgroupParent, CGROUP_TIMEOUT_MS)
+  // A daemon that chose another parent must leave the default one to the daemon that has it.
+  const chosen = o.isCgroupParentDefault ? stateDirs(o.execRoot).flatMap((dir) => chosenCgroupParent(dir) ?? []) : []
+  for (const parent of chosen.length > 0 ? chosen : [cgroupParent])
+    if (!isSlice(parent)) await destroyCgroup(clock, parent, CGROUP_TIMEOUT_MS)
   for (const dir of stateDirs(o.execRoot))
     await removeNetworks(
       {
