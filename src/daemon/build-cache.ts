@@ -13,10 +13,27 @@ export interface BuilderSetting {
       readonly all?: boolean
       readonly keepStorage?: string
       readonly maxUsedSpace?: string
-      /** "NAME=VALUE" */
-      readonly filter?: readonly string[]
+      readonly filter?: Filter | null
     }[]
   }
+}
+
+/** A list of "NAME=VALUE", or a mapping from each name to a value, a list of values, or `{VALUE: true}`. */
+type Filter =
+  | readonly string[]
+  | Readonly<Record<string, string | readonly string[] | Readonly<Record<string, boolean>>>>
+
+function filterList(filter: Filter): readonly string[] {
+  if (Array.isArray(filter)) return filter
+  return Object.entries(filter).flatMap(([name, given]) => {
+    const values: string[] =
+      typeof given === 'string'
+        ? [given]
+        : Array.isArray(given)
+          ? given
+          : Object.entries(given).flatMap(([value, isSet]) => (isSet ? [value] : []))
+    return values.map((value) => `${name}=${value}`)
+  })
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }
@@ -42,7 +59,7 @@ export function buildCacheLimits({ gc = {} }: BuilderSetting = {}): BuildCacheLi
   const policies = (gc.policy ?? []).map((p) => {
     const filters: Record<string, string[]> = {}
     let keepMs = 0
-    for (const text of p.filter ?? []) {
+    for (const text of filterList(p.filter ?? [])) {
       const [name = '', value] = text.split(/=(.*)/s)
       if (value === undefined)
         throw invalid('configuration', `builder.gc: the filter "${text}" is not of the form NAME=VALUE`)

@@ -324,7 +324,15 @@ const BUILDER = {
               all: { type: 'boolean' },
               keepStorage: TEXT,
               maxUsedSpace: TEXT,
-              filter: { type: 'array', items: TEXT },
+              filter: {
+                type: ['array', 'object', 'null'],
+                items: TEXT,
+                additionalProperties: {
+                  type: ['string', 'array', 'object'],
+                  items: TEXT,
+                  additionalProperties: { type: 'boolean' },
+                },
+              },
             },
           },
         },

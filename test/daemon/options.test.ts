@@ -176,6 +176,11 @@ test('builder.gc limits the build cache', (t) => {
       { all: true, filters: {}, keepMs: 0, keepBytes: null },
     ],
   )
+  for (const type of ['regular', ['regular'], { regular: true, other: false }])
+    t.deepEqual(
+      gc({ policy: [{ filter: { 'unused-for': { '48h': true }, type } }] }),
+      gc({ policy: [{ filter: ['unused-for=48h', 'type=regular'] }] }),
+    )
   const mistake = (setting: object): string => mistakes({ builder: { gc: setting } })
   t.is(mistake({ policy: [{ filter: ['unused-for=long'] }] }), 'builder.gc: "long" is no duration; use one such as 48h')
   t.regex(mistake({ defaultKeepStorage: 'much' }), /^builder.gc: "much": use a size such as 64m/)
