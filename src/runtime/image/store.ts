@@ -310,6 +310,12 @@ export class ImageStore {
       const reference = this.findReference(parseReference(text))
       const image = reference && this.db.images.get(reference.image)
       if (image) return { record: image, reference }
+      // A built image whose tag has moved to a later build: a rollback still names it by digest.
+      const { digest } = parseReference(text)
+      const untagged = digest
+        ? [...this.db.images.values()].find((i) => i.manifest.digest === digest && this.referencesOf(i.id).length === 0)
+        : undefined
+      if (untagged) return { record: untagged, reference: null }
     }
     if (!/^[0-9a-f]{1,64}$/.test(bare)) return null
     const fits = [...this.db.images.values()].filter((i) => i.id.startsWith(`sha256:${bare}`))
