@@ -58,8 +58,8 @@ export class LeaderLink {
     return this.#changed.on(listener)
   }
 
-  /** Uses the renewed certificate for new connections. */
-  identityChanged(): void {
+  /** Uses a new connection from now on: the certificate was renewed, or the leader does not answer. */
+  reconnect(): void {
     this.#drop()
   }
 

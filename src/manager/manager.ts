@@ -237,7 +237,7 @@ class SwarmManager implements Manager {
   setIdentity(identity: NodeIdentity): void {
     this.#identity = identity
     this.#server?.setIdentity(identity)
-    this.#parts?.link.identityChanged()
+    this.#parts?.link.reconnect()
   }
 
   onRemoved(listener: () => void): () => void {

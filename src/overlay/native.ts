@@ -144,6 +144,13 @@ export interface ConntrackFilter {
   /** Port numbers in digits; one of them has to fit. */
   readonly originalDestinationPorts?: readonly string[]
   readonly replySources?: readonly string[]
+  /**
+   * Flows to or from one of these addresses, except TCP connections that are closing. The other end of each established
+   * connection is sent a probe, so that an idle connection is reset too.
+   */
+  readonly removedPeers?: readonly string[]
+  /** Only flows whose destination was translated. With `removedPeers`: translated to one of them. */
+  readonly dnatOnly?: boolean
 }
 
 /** A socket that is to be opened. */

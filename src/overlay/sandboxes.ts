@@ -363,7 +363,7 @@ export class Sandboxes {
     await this.#discovery.tell()
     if (died.length > 0) {
       const places = [...new Set(on.flatMap((s) => s.netns ?? []))]
-      await this.ctx.native.netConntrackDelete(places, { protocol: 'udp', replySources: died })
+      await this.ctx.native.netConntrackDelete(places, { removedPeers: died })
     }
     for (const r of results) if (r.status === 'rejected') throw r.reason
   }

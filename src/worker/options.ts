@@ -7,6 +7,16 @@ export const BEAT_MS = 1_000
 export const DESCRIBE_MS = 20_000
 /** How long a manager may take to answer a registration, in ms. */
 export const REGISTER_TIMEOUT_MS = 2_500
+/**
+ * An agent gives up a silent manager within 3 s. It has to learn from another one within 4 s that the tasks on that
+ * manager's host are to be avoided.
+ */
+export const SESSION_KEEPALIVE = { intervalMs: 1_000, timeoutMs: 2_000 } as const
+/**
+ * The longest time between two checks whether the agent can move to its preferred manager, in ms. Each wait is between
+ * half and all of it, so that agents do not move at the same time.
+ */
+export const REBALANCE_MS = 20_000
 /** The shortest wait before the next manager is tried, in ms. It doubles with each failure, with jitter. */
 export const BACKOFF_MIN_MS = 100
 /**

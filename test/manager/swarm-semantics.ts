@@ -158,7 +158,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
   {
     name: 'nodes, sessions, heartbeats',
     rows: [
-      ['a silent node is down, after 8 s here', [[desk, 'a node is down 8 s after it was last heard']]],
+      ['a silent node is down, after 10 s here', [[desk, 'a node is down 10 s after it was last heard']]],
       [
         'one session a node; refused ones are tried again',
         [

@@ -112,6 +112,51 @@ run('on an overlay network containers of three hosts reach each other, their ser
   }
 })
 
+run('idle connections to a task on a dead host are reset when its endpoint is removed', async (t) => {
+  const lab = await labFor(t, 2)
+  const hosts = lab.hosts as [Host, Host]
+  const [alive, dead] = hosts
+  await joinAll(hosts)
+  const ingress = overlayNetwork({ id: INGRESS, name: 'ingress', subnet: '10.0.0.0/24', vni: 4096, ingress: true })
+  const overlay = fullUpdate(overlayNetwork(), 1, {
+    endpoints: [
+      endpoint('db.1', dead, '10.0.1.11', { serviceId: 'db' }),
+      endpoint('client', alive, '10.0.1.20'),
+      endpoint('other', dead, '10.0.1.12'),
+    ],
+    services: [service('db', '10.0.1.100')],
+  })
+  const mesh = fullUpdate(ingress, 1, {
+    endpoints: [endpoint('web.1', dead, '10.0.0.21', { serviceId: 'web' })],
+    services: [service('web', '10.0.0.5', { ports: [port(8080, 80)] })],
+  })
+  for (const h of hosts) for (const update of [overlay, mesh]) await h.service.applyNetworkUpdate(update)
+  const client = await alive.container('client', OVERLAY, { address: '10.0.1.20' })
+  const db = await dead.container('db.1', OVERLAY, { address: '10.0.1.11' })
+  const other = await dead.container('other', OVERLAY, { address: '10.0.1.12' })
+  const web = await dead.container('web.1', INGRESS, { address: '10.0.0.21' })
+  const replacement = await alive.container('web.2', INGRESS, { address: '10.0.0.22' })
+  for (const box of [db, other, web, replacement]) await lab.serve(box.netns, 'hello', 80)
+  const idle = [
+    lab.program(client.netns, 'hold', '10.0.1.100', '80'),
+    lab.program(client.netns, 'hold', '10.0.1.11', '80'),
+    lab.program(lab.outside, 'hold', alive.address, '8080'),
+    lab.program(alive.netns, 'hold', '127.0.0.1', '8080'),
+  ]
+  const unrelated = lab.program(client.netns, 'hold', '10.0.1.12', '80')
+  for (const connection of [...idle, unrelated]) await connection.until('hello')
+  // From now on these tasks send nothing, not even a reset.
+  const silence = 'table ip off { chain out { type filter hook output priority 0; policy drop; }; }'
+  for (const box of [db, web]) await loadNetNative().netNft(box.netns, silence)
+
+  await alive.service.applyNetworkUpdate(change(OVERLAY, 1, { removedEndpoints: ['db.1'] }))
+  const endpoints = [endpoint('web.2', alive, '10.0.0.22', { serviceId: 'web' })]
+  await alive.service.applyNetworkUpdate(change(INGRESS, 1, { removedEndpoints: ['web.1'], endpoints }))
+  for (const connection of idle) t.regex(await connection.until('error'), /error ECONNRESET/)
+  unrelated.write('still open')
+  await unrelated.until('still open')
+})
+
 run('a published port answers on every host, also without a task there, and the task sees the client', async (t) => {
   const lab = await labFor(t, 3)
   const hosts = lab.hosts as [Host, Host, Host]

@@ -251,6 +251,8 @@ export interface ClientOptions {
   /** The roots to trust if `identity` is null; any if missing. */
   readonly ca?: string
   readonly maxMessageBytes?: number
+  /** The time between two pings, and how long an answer may take before the connection is closed. */
+  readonly keepalive?: { readonly intervalMs: number; readonly timeoutMs: number }
 }
 
 /** Connects to one manager. Its certificate must be a manager's from our root; host names are not compared. */
@@ -275,10 +277,9 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
     'grpc.enable_http_proxy': 0,
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
-    // A host that lost its power sends no reset. This finds it within 4 s, half the time after which a node counts as
-    // down.
-    'grpc.keepalive_time_ms': 1500,
-    'grpc.keepalive_timeout_ms': 2500,
+    // A host that lost its power sends no reset. By default this finds it within 4 s.
+    'grpc.keepalive_time_ms': options.keepalive?.intervalMs ?? 1500,
+    'grpc.keepalive_timeout_ms': options.keepalive?.timeoutMs ?? 2500,
     'grpc.keepalive_permit_without_calls': 1,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.min_reconnect_backoff_ms': 100,

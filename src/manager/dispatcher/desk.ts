@@ -14,7 +14,17 @@ import type { Logger } from '../../common/log.js'
 import { timestamp } from '../ca/index.js'
 import { ENFORCED_MESSAGE, mayStillRun } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
-import { nodeDownMs, ORPHAN_MS, ORPHAN_SWEEP_MS, SWEEP_MS } from './options.js'
+import {
+  BEAT_MS,
+  ELECTION_SHARE,
+  FAILOVER_MS,
+  MANAGER_SILENT_MS,
+  nodeDownMs,
+  ORPHAN_MS,
+  ORPHAN_SWEEP_MS,
+  SWEEP_MS,
+  unresponsiveMs,
+} from './options.js'
 import type { LeaderDesk } from './reporter.js'
 
 interface Presence {
@@ -22,19 +32,24 @@ interface Presence {
   /** The id of the manager that holds the node's session. */
   manager: string
   lastHeard: number
-  down: boolean
+  health: Health
 }
+
+/** What the age of a node's last heartbeat means. */
+type Health = 'responsive' | 'unresponsive' | 'down'
 
 const NOT_HEARD = 'heartbeat failure'
 const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cluster'
 
 /**
  * The leader's record of which nodes are present. After a change of leader, a node that was Ready is Unknown until it
- * reports, and has one grace period for that. A node that is silent for `nodeDownMs` is Down. This is the only place
- * that writes the statuses of tasks.
+ * reports, and has one grace period for that. A node that is silent for `unresponsiveMs` is marked unresponsive, and
+ * after `nodeDownMs` it is Down. This is the only place that writes the statuses of tasks.
  */
 export class PresenceDesk implements LeaderDesk {
   readonly #present = new Map<string, Presence>()
+  /** When each manager last reported, in ms of the monotonic clock. */
+  readonly #reportedMs = new Map<string, number>()
   readonly #orphans: Timer
   #silence: Timer
   /** When to look for silent nodes again, in ms of the monotonic clock. */
@@ -62,12 +77,13 @@ export class PresenceDesk implements LeaderDesk {
   /** The manager that holds the node's session; null if it is not known. */
   managerOf(nodeId: string): string | null {
     const p = this.#present.get(nodeId)
-    return p && !p.down && p.manager !== '' ? p.manager : null
+    return p && p.health !== 'down' && p.manager !== '' ? p.manager : null
   }
 
   async accept(fromManager: string, batch: ReportBatch): Promise<void> {
     if (this.#stopped) throw unavailable('notLeader', 'this manager does not lead any more')
     const writes: ((tx: Transaction) => void)[] = []
+    this.#reportedMs.set(fromManager, this.clock.monotonic())
     for (const report of batch.reports) this.#take(fromManager, report, writes)
     if (writes.length === 0) return
     for (const e of await this.store.batch(writes)) {
@@ -78,27 +94,62 @@ export class PresenceDesk implements LeaderDesk {
   }
 
   #take(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
-    const { nodeId, sessionId, description } = report
-    const now = this.clock.monotonic()
-    let p = this.#present.get(nodeId)
+    const { nodeId, sessionId } = report
     if (report.gone) {
       // The grace period begins when the node was last heard.
+      const p = this.#present.get(nodeId)
       if (p?.sessionId === sessionId) p.manager = ''
       return
     }
-    if (description) {
-      p = { sessionId, manager, lastHeard: now, down: false }
-      this.#present.set(nodeId, p)
-      writes.push((tx) => registered(tx, nodeId, description, report.address))
-    } else if (p?.sessionId === sessionId) {
-      p.lastHeard = Math.max(p.lastHeard, now - report.silentMs)
-      if (p.down && now - p.lastHeard < nodeDownMs(this.store.view().cluster())) {
-        // The manager was cut off for a while, not the node.
-        p.down = false
-        writes.push((tx) => setState(tx, nodeId, NodeState.NODE_READY, ''))
-      }
-    }
+    this.#heartbeat(manager, report, writes)
     for (const update of report.statuses) writes.push((tx) => this.#status(tx, nodeId, update))
+  }
+
+  /**
+   * The session in which the node was heard last is its current one. A manager may report an earlier session for a
+   * while, since an agent that is cut off cannot close it.
+   */
+  #heartbeat(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
+    const { nodeId, sessionId, description, silentMs } = report
+    const now = this.clock.monotonic()
+    const heardMs = now - silentMs
+    const old = this.#present.get(nodeId)
+    const isRegistered = old !== undefined && old.sessionId !== ''
+    if (!isRegistered && !description) return
+    // A report of the earlier session may have been delayed, so a registration need not be the very latest.
+    const toleranceMs = description ? BEAT_MS : 0
+    if (isRegistered && old.sessionId !== sessionId && heardMs + toleranceMs <= old.lastHeard) return
+    const lastHeard = Math.max(old?.lastHeard ?? heardMs, heardMs)
+    const p: Presence = { sessionId, manager, lastHeard, health: old?.health ?? 'down' }
+    this.#present.set(nodeId, p)
+    const cluster = this.store.view().cluster()
+    // Only the sweep makes a node's health worse.
+    if (silentMs < Math.min(unresponsiveMs(cluster), nodeDownMs(cluster))) p.health = 'responsive'
+    if (description) writes.push((tx) => this.#register(tx, nodeId, description, report.address))
+    else if (p.health !== old?.health) writes.push((tx) => this.#writeHealth(tx, nodeId))
+  }
+
+  #register(tx: Transaction, nodeId: string, description: NodeDescription, address: string): void {
+    const node = tx.get('node', nodeId)
+    if (node) updateIfChanged(tx, node, { ...node, description, status: { ...this.#statusOf(node), address } })
+  }
+
+  /** Writes the health as it is now, since the node may have been heard again while this write was queued. */
+  #writeHealth(tx: Transaction, nodeId: string): void {
+    const node = tx.get('node', nodeId)
+    if (node) updateIfChanged(tx, node, { ...node, status: this.#statusOf(node) })
+  }
+
+  #statusOf(node: Node): NodeStatus {
+    const p = this.#present.get(node.id)
+    const stored = node.status ?? NodeStatus.create()
+    if (!p) return stored
+    const status = { ...stored, unresponsive: p.health !== 'responsive' }
+    if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: NOT_HEARD }
+    if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
+    return stored.state === NodeState.NODE_READY
+      ? { ...status, state: NodeState.NODE_UNKNOWN, message: NEW_LEADER }
+      : status
   }
 
   #status(tx: Transaction, nodeId: string, { taskId, status }: TaskStatusUpdate): void {
@@ -120,13 +171,20 @@ export class PresenceDesk implements LeaderDesk {
   /** Takes over the nodes as the last leader left them. */
   #adopt(): void {
     const now = this.clock.monotonic()
+    const view = this.store.view()
     const writes: ((tx: Transaction) => void)[] = []
-    for (const node of this.store.view().list('node')) {
+    for (const node of view.list('node')) {
       const state = node.status?.state ?? NodeState.NODE_UNKNOWN
       if (state === NodeState.NODE_DOWN) continue
-      this.#present.set(node.id, { sessionId: '', manager: '', lastHeard: now, down: false })
-      if (state === NodeState.NODE_READY)
-        writes.push((tx) => setState(tx, node.id, NodeState.NODE_UNKNOWN, NEW_LEADER, NodeState.NODE_READY))
+      const health = node.status?.unresponsive ? 'unresponsive' : 'responsive'
+      const p: Presence = { sessionId: '', manager: '', lastHeard: now, health }
+      if (node.managerStatus?.leader && node.id !== this.selfId) {
+        // If the previous leader has failed, that was before the election.
+        p.manager = node.id
+        p.lastHeard -= ELECTION_SHARE * nodeDownMs(view.cluster())
+      }
+      this.#present.set(node.id, p)
+      if (state === NodeState.NODE_READY) writes.push((tx) => this.#writeHealth(tx, node.id))
     }
     this.#write(writes)
   }
@@ -140,32 +198,49 @@ export class PresenceDesk implements LeaderDesk {
     const writes: ((tx: Transaction) => void)[] = []
     const view = this.store.view()
     const downMs = nodeDownMs(view.cluster())
+    const avoidMs = unresponsiveMs(view.cluster())
     let waitMs = SWEEP_MS
     for (const [id, p] of this.#present) {
-      const leftMs = p.lastHeard + downMs - now
-      if (!p.down && leftMs > 0) waitMs = Math.min(waitMs, leftMs)
-      if (p.down || leftMs > 0) continue
-      p.down = true
+      if (p.health === 'down') continue
+      const graceMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS : 0
+      const limitMs = p.health === 'responsive' ? Math.min(downMs, avoidMs + graceMs) : downMs
+      const silentMs = now - p.lastHeard
+      if (silentMs < limitMs) {
+        waitMs = Math.min(waitMs, limitMs - silentMs)
+        continue
+      }
       if (!view.get('node', id)) {
         this.#present.delete(id)
         continue
       }
-      this.logger.info('node is down', { nodeId: id })
-      writes.push((tx) => {
-        // The node may have been heard again while this write was under way.
-        if (this.#present.get(id)?.down) setState(tx, id, NodeState.NODE_DOWN, NOT_HEARD)
-      })
+      p.health = silentMs < downMs ? 'unresponsive' : 'down'
+      this.logger.info(p.health === 'down' ? 'node is down' : 'node is unresponsive', { nodeId: id })
+      writes.push((tx) => this.#writeHealth(tx, id))
     }
     this.#nextSweep = now + waitMs
     this.#silence = this.clock.after(waitMs, () => this.#sweep())
     this.#write(writes)
   }
 
+  /** Whether the node's heartbeats may be missing only because another node, its manager, has failed. */
+  #isFailingOver(nodeId: string, p: Presence, now: number): boolean {
+    if (p.manager === nodeId) return false
+    if (p.manager === '') return p.sessionId === ''
+    return now - (this.#reportedMs.get(p.manager) ?? 0) > MANAGER_SILENT_MS
+  }
+
   /** Notes a change of a node. One that joined and never appeared is watched too; a removed one is forgotten. */
   noteNode(node: Node, removed: boolean): void {
-    if (removed) this.#present.delete(node.id)
-    else if (!this.#present.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
-      this.#present.set(node.id, { sessionId: '', manager: '', lastHeard: this.clock.monotonic(), down: false })
+    if (removed) {
+      this.#present.delete(node.id)
+      this.#reportedMs.delete(node.id)
+    } else if (!this.#present.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
+      this.#present.set(node.id, {
+        sessionId: '',
+        manager: '',
+        lastHeard: this.clock.monotonic(),
+        health: 'responsive',
+      })
   }
 
   /** Gives up the tasks of nodes that are down for a day, so that their addresses and names become free. */
@@ -204,18 +279,7 @@ export class PresenceDesk implements LeaderDesk {
   }
 }
 
-function setState(tx: Transaction, nodeId: string, state: NodeState, message: string, only?: NodeState): void {
-  const node = tx.get('node', nodeId)
-  if (!node || node.status?.state === state) return
-  if (only !== undefined && node.status?.state !== only) return
-  tx.update('node', { ...node, status: NodeStatus.create({ ...node.status, state, message }) })
-}
-
-function registered(tx: Transaction, nodeId: string, description: NodeDescription, address: string): void {
-  const node = tx.get('node', nodeId)
-  if (!node) return
-  const status = NodeStatus.create({ state: NodeState.NODE_READY, address })
-  const next: Node = { ...node, description, status }
-  const same = (n: Node): Uint8Array => Node.encode({ ...n, meta: null })
-  if (Buffer.compare(same(node), same(next)) !== 0) tx.update('node', next)
+function updateIfChanged(tx: Transaction, node: Node, next: Node): void {
+  const encode = (n: Node): Uint8Array => Node.encode({ ...n, meta: null })
+  if (Buffer.compare(encode(node), encode(next)) !== 0) tx.update('node', next)
 }

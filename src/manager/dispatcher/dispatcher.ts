@@ -2,6 +2,7 @@ import type * as grpc from '@grpc/grpc-js'
 import {
   type AgentMessage,
   Dispatcher as DispatcherService,
+  Empty,
   type ImageAnswer,
   type ImageQuery,
   type LogChunk,
@@ -23,11 +24,12 @@ import { NetworkState } from './network-state.js'
 import {
   CATCH_UP_MS,
   FLUSH_MS,
+  HANDOVER_MANAGERS_MIN,
   MEMBERS_MS,
   NODE_APPEARS_MS,
-  NODE_DOWN_MS,
   nodeDownMs,
   REGISTRATIONS_MAX,
+  REGISTRATIONS_WINDOW_MS,
   RENEW_BATCH,
   RENEW_PAUSE_MS,
   SWEEP_MS,
@@ -72,6 +74,7 @@ export class Dispatcher {
   #membersSentAt = Number.NEGATIVE_INFINITY
   readonly #sweep: Timer
   readonly #stopWatch: () => void
+  readonly #offStalled: () => void
   #stopped = false
 
   constructor(private readonly modules: DispatcherModules) {
@@ -81,6 +84,7 @@ export class Dispatcher {
     this.#networks.reset(view, store.version)
     this.#facts = this.#readFacts()
     this.#sweep = clock.every(SWEEP_MS, () => this.#endSilent())
+    this.#offStalled = modules.reporter.onStalled(() => this.#handOver())
   }
 
   /** The service's definition. A message that goes to many streams is encoded once. */
@@ -106,6 +110,12 @@ export class Dispatcher {
     return {
       Session: (call: Call) => this.#open(call),
       Report: (call: grpc.ServerDuplexStream<ReportBatch, ReportAck>) => this.#report(call),
+      Check: (call: grpc.ServerUnaryCall<Empty, Empty>, answer: grpc.sendUnaryData<Empty>) => {
+        this.#check(peerOf(call)).then(
+          () => answer(null, Empty.create()),
+          (e: unknown) => answer(toServiceError(e)),
+        )
+      },
     }
   }
 
@@ -151,6 +161,7 @@ export class Dispatcher {
   stop(): void {
     this.#stopped = true
     this.#stopWatch()
+    this.#offStalled()
     this.#sweep.cancel()
     this.#flushTimer?.cancel()
     this.#membersTimer?.cancel()
@@ -159,6 +170,25 @@ export class Dispatcher {
   }
 
   // ---------------------------------------------------------------- sessions
+
+  #isCutOff(): boolean {
+    return this.modules.reporter.isStalled && this.#facts.managers.length >= HANDOVER_MANAGERS_MIN
+  }
+
+  /** Ends all sessions, so that the agents move to a manager that can pass their heartbeats on. */
+  #handOver(): void {
+    if (!this.#isCutOff() || this.#sessions.size === 0) return
+    this.modules.logger.warn('cannot reach the leader: handing agents over to the other managers', {
+      agents: this.#sessions.size,
+    })
+    for (const s of [...this.#sessions.values()]) this.#end(s, cannotReport())
+  }
+
+  async #check(peer: Peer | null): Promise<void> {
+    this.modules.authorise(peer, 'any')
+    if (this.#isCutOff()) throw cannotReport()
+    await this.#caughtUp()
+  }
 
   #open(call: Call): void {
     let session: Session | null = null
@@ -170,6 +200,7 @@ export class Dispatcher {
     try {
       if (this.#stopped) throw unavailable('stopping', 'this manager stops')
       peer = this.modules.authorise(peerOf(call), 'any')
+      if (this.#isCutOff()) throw cannotReport()
     } catch (e) {
       refuse(e)
       return
@@ -219,6 +250,7 @@ export class Dispatcher {
     await this.#caughtUp()
     const node = await this.#node(peer.nodeId)
     if (call.cancelled || this.#stopped) throw unavailable('stopping', 'the session ended while it began')
+    if (this.#isCutOff()) throw cannotReport()
     const old = this.#sessions.get(peer.nodeId)
     const session = new Session(call, peer, clock.monotonic(), this.#facts.rootEpoch)
     session.isReachable = register.isReachable
@@ -268,7 +300,7 @@ export class Dispatcher {
   /** Refuses an agent that registers again and again, so that it does not keep all others busy. */
   #limit(nodeId: string): void {
     const now = this.modules.clock.monotonic()
-    const recent = (this.#registrations.get(nodeId) ?? []).filter((t) => now - t < NODE_DOWN_MS)
+    const recent = (this.#registrations.get(nodeId) ?? []).filter((t) => now - t < REGISTRATIONS_WINDOW_MS)
     if (recent.length >= REGISTRATIONS_MAX)
       throw unavailable('tooManyRegistrations', `node ${nodeId} registered ${recent.length} times within 8 s: wait`)
     this.#registrations.set(nodeId, [...recent, now])
@@ -311,7 +343,7 @@ export class Dispatcher {
     const now = this.modules.clock.monotonic()
     const downMs = nodeDownMs(this.modules.store.view().cluster())
     for (const [id, times] of this.#registrations)
-      if (now - times.at(-1)! > NODE_DOWN_MS) this.#registrations.delete(id)
+      if (now - times.at(-1)! > REGISTRATIONS_WINDOW_MS) this.#registrations.delete(id)
     for (const s of [...this.#sessions.values()])
       if (now - s.lastHeard > downMs)
         this.#end(s, unavailable('silent', `nothing was heard of node ${s.nodeId} for ${downMs} ms`))
@@ -530,6 +562,8 @@ export class Dispatcher {
 }
 
 const EMPTY = new Uint8Array()
+
+const cannotReport = (): ShoalError => unavailable('noLeader', 'this manager cannot reach the leader')
 
 const isReady = (n: Node | null): boolean => n?.status?.state === NodeState.NODE_READY
 

@@ -13,7 +13,9 @@ import {
 import { STACK_LABEL } from '../../common/index.js'
 import { taskHostname } from '../../common/task-template.js'
 import { taskName } from '../control/objects.js'
+import { isWanted } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
+import { type Availability, TaskAvailability } from './task-availability.js'
 
 /** Settings of the mesh are labels of the service, so that docker's own clients and stack files can set them. */
 export const AFFINITY = 'shoal.affinity'
@@ -25,11 +27,12 @@ const isIpv4 = (cidr: string): boolean => !cidr.includes(':')
 
 /** The networks that a node needs for this task, from its assignment until it has stopped. */
 export function networksOf(task: Task | null): readonly string[] {
-  if (!task || task.nodeId === '' || !isLive(task)) return []
+  if (!hasEndpoints(task)) return []
   return task.networks.flatMap((n) => (n.network ? [n.network.id] : []))
 }
 
-function isLive(task: Task): boolean {
+function hasEndpoints(task: Task | null): task is Task {
+  if (!task || task.nodeId === '') return false
   const state = task.status?.state ?? TaskState.TASK_NEW
   const from = task.spec?.attachment ? TaskState.TASK_PENDING : TaskState.TASK_ASSIGNED
   return state >= from && state <= TaskState.TASK_RUNNING
@@ -45,14 +48,12 @@ function hostNamesOf(task: Task, nodes: Descriptions): string[] {
 }
 
 /** The task's endpoint on each network, by network id. */
-function endpointsOf(task: Task | null, nodes: Descriptions): Map<string, NetworkEndpoint> {
+function endpointsOf(task: Task | null, nodes: Descriptions, availability: Availability): Map<string, NetworkEndpoint> {
   const found = new Map<string, NetworkEndpoint>()
-  if (!task || task.nodeId === '' || !isLive(task)) return found
+  if (!hasEndpoints(task) || availability === 'removed') return found
   const attachment = task.spec?.attachment ?? null
-  const wanted = task.desiredState <= TaskState.TASK_RUNNING || task.desiredState === TaskState.TASK_COMPLETE
-  const running = attachment !== null || task.status?.state === TaskState.TASK_RUNNING
   // A task on a dead node stays "running", and must not keep the host name that its replacement has.
-  const hostNames = wanted ? hostNamesOf(task, nodes) : []
+  const hostNames = isWanted(task) ? hostNamesOf(task, nodes) : []
   const stack = task.spec?.container?.hostname ? (task.serviceAnnotations?.labels[STACK_LABEL] ?? '') : ''
   for (const n of task.networks) {
     const address = n.addresses.find(isIpv4) ?? ''
@@ -68,7 +69,7 @@ function endpointsOf(task: Task | null, nodes: Descriptions): Map<string, Networ
         ipv6Address: plain(ipv6Address),
         name: taskName(task),
         aliases: n.aliases,
-        ready: running && wanted,
+        ready: availability === 'ready',
         // The ingress network has no DNS names, and its updates go to every node.
         ...(n.network.spec?.ingress ? {} : { hostNames, stack }),
       }),
@@ -148,13 +149,15 @@ class NetworkRecord {
 export class NetworkState {
   readonly #networks = new Map<string, NetworkRecord>()
   readonly #nodes = new Map<string, Node['description']>()
+  #availability = new TaskAvailability()
   #dirty = new Set<string>()
 
   /** Reads everything anew: at the start, and after a snapshot. */
   reset(view: ReadView, version: number): void {
     this.#networks.clear()
     this.#nodes.clear()
-    for (const node of view.list('node')) this.#nodes.set(node.id, node.description)
+    this.#availability = new TaskAvailability()
+    for (const node of view.list('node')) this.#node(node, false)
     for (const network of view.list('network')) this.#networks.set(network.id, new NetworkRecord(network))
     for (const service of view.list('service')) this.#service(null, service)
     for (const task of view.list('task')) this.#task(null, task)
@@ -170,8 +173,7 @@ export class NetworkState {
     if (event.kind === 'task') this.#task(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'service') this.#service(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'network') this.#network(event)
-    else if (event.kind === 'node' && event.action === 'remove') this.#nodes.delete(event.object.id)
-    else if (event.kind === 'node') this.#nodes.set(event.object.id, event.object.description)
+    else if (event.kind === 'node') this.#node(event.object, event.action === 'remove')
     return this.#dirty.size > 0
   }
 
@@ -241,9 +243,22 @@ export class NetworkState {
     this.#dirty.add(event.object.id)
   }
 
+  #node(node: Node, isRemoved: boolean): void {
+    if (isRemoved) this.#nodes.delete(node.id)
+    else this.#nodes.set(node.id, node.description)
+    for (const task of this.#availability.noteNode(node, isRemoved)) this.#endpoints(task, task)
+  }
+
   #task(old: Task | null, now: Task | null): void {
-    const before = endpointsOf(old, this.#nodes)
-    const after = endpointsOf(now, this.#nodes)
+    const id = (now ?? old)!.id
+    const others = this.#availability.noteTask(id, hasEndpoints(now) ? now : null)
+    this.#endpoints(old, now)
+    for (const task of others) this.#endpoints(task, task)
+  }
+
+  #endpoints(old: Task | null, now: Task | null): void {
+    const before = endpointsOf(old, this.#nodes, 'notReady')
+    const after = endpointsOf(now, this.#nodes, now ? this.#availability.of(now.id) : 'removed')
     for (const [networkId, endpoint] of after) {
       const was = this.#networks.get(networkId)?.endpoints.get(endpoint.id)
       if (was && sameEndpoint(was, endpoint)) continue

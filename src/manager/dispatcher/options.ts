@@ -1,7 +1,10 @@
 import type { Cluster } from '#proto'
 
-/** A node counts as down after this silence, in ms. Swarm takes three times its period of 5 s; this is quicker. */
-export const NODE_DOWN_MS = 8_000
+/**
+ * A node is down after this long without a heartbeat, in ms. A network outage of 5 s must stay below it, together with
+ * the age of the last heartbeat before it (1.5 s) and the agent's reconnect after it (2 s).
+ */
+export const NODE_DOWN_MS = 10_000
 /** The stored period that NODE_DOWN_MS belongs to. Another period, for slow links, stretches it in proportion. */
 const USUAL_PERIOD_NANOS = 5e9
 const NODE_DOWN_MIN_MS = 3_000
@@ -12,6 +15,24 @@ export const nodeDownMs = (cluster: Cluster | null): number =>
     NODE_DOWN_MIN_MS,
     (NODE_DOWN_MS * (cluster?.spec?.dispatcherHeartbeatPeriod || USUAL_PERIOD_NANOS)) / USUAL_PERIOD_NANOS,
   )
+/** A node is unresponsive after this long without a heartbeat, in ms. Load balancers then avoid its tasks. */
+const UNRESPONSIVE_MS = 3_000
+/** The same for the cluster's heartbeat period. A short period does not lower it, since agents do not send more often. */
+export const unresponsiveMs = (cluster: Cluster | null): number =>
+  Math.max(UNRESPONSIVE_MS, (UNRESPONSIVE_MS * nodeDownMs(cluster)) / NODE_DOWN_MS)
+/** The extra time that a node gets before it is unresponsive if its manager has failed, in ms, to reach another one. */
+export const FAILOVER_MS = 3_000
+/** The leader assumes such a failure after this long without a report from the manager, in ms. */
+export const MANAGER_SILENT_MS = 1_250
+/** The share of the heartbeat timeout that a new leader counts as used up for the previous leader: one election. */
+export const ELECTION_SHARE = 0.2
+/**
+ * After this many heartbeat reports without an acknowledgement (4 s), a manager hands its agents to the others. It is
+ * longer than an election.
+ */
+export const STALLED_REPORTS = 8
+/** With fewer managers, no other one has a leader while this one has none, so agents are not handed over. */
+export const HANDOVER_MANAGERS_MIN = 3
 /** How many nodes of one manager are asked to renew their certificates at a time. */
 export const RENEW_BATCH = 30
 /** How long the next ones wait, in ms. */
@@ -56,5 +77,6 @@ export const ORPHAN_MS = 24 * 3_600_000
 export const ORPHAN_SWEEP_MS = 60_000
 /** How many log lines of one subscription may wait for the reader. */
 export const LOG_BACKLOG = 1_024
-/** How many times a node may register within NODE_DOWN_MS. Further attempts are refused for a while. */
+/** How many times a node may register within REGISTRATIONS_WINDOW_MS. Further attempts are refused for a while. */
 export const REGISTRATIONS_MAX = 10
+export const REGISTRATIONS_WINDOW_MS = 8_000

@@ -8,10 +8,10 @@ import {
   type TaskStatusUpdate,
 } from '#proto'
 import { openBidi } from '../../common/grpc/index.js'
-import { type Clock, ShoalError, type Timer, unavailable } from '../../common/index.js'
+import { type Clock, Emitter, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { LeaderLink } from '../leader-link.js'
-import { GONE_MAX, PRESENCE_MS, REPORT_MAX, REPORT_MS, SESSION_STATUS_MAX } from './options.js'
+import { GONE_MAX, PRESENCE_MS, REPORT_MAX, REPORT_MS, SESSION_STATUS_MAX, STALLED_REPORTS } from './options.js'
 
 /** How long to wait, in ms, before the leader is tried again. */
 const RETRY_MS = 200
@@ -45,6 +45,9 @@ interface LiveNode {
  * Carries presence and statuses of the nodes with sessions here to the leader. One batch is under way at a time. What
  * comes meanwhile makes the next one, so a slow leader gets larger batches, not more of them. If the connection breaks,
  * everything unacknowledged is sent again, and every node is registered anew; the leader accepts repetitions.
+ *
+ * Heartbeats go in batches of their own, which do not wait for the leader's disk. So a slow write takes no node down,
+ * and missing acknowledgements mean that the leader is unreachable.
  */
 export class Reporter {
   readonly #nodes = new Map<string, LiveNode>()
@@ -60,18 +63,33 @@ export class Reporter {
   /** When the last batch was sent, in ms of the monotonic clock. */
   #sentMs = Number.NEGATIVE_INFINITY
   #registeredAt: unknown = null
+  /** Heartbeat periods since the last acknowledgement. A count, so that a pause of this process is not included. */
+  #unacknowledged = 0
+  readonly #stalled = new Emitter<void>()
   readonly #presence: Timer
   readonly #offLink: () => void
 
   constructor(
-    private readonly link: LeaderLink,
+    private readonly link: Pick<LeaderLink, 'connection' | 'onChange' | 'reconnect'>,
     private readonly desk: () => LeaderDesk | null,
     private readonly selfId: string,
     private readonly clock: Clock,
     private readonly logger: Logger,
   ) {
     this.#presence = clock.every(PRESENCE_MS, () => this.#beat())
-    this.#offLink = link.onChange(() => this.#schedule(0))
+    this.#offLink = link.onChange(() => {
+      if (this.#way() !== this.#registeredAt) this.#sendHeartbeats()
+    })
+  }
+
+  /** Whether the leader has acknowledged nothing for longer than an election takes. */
+  get isStalled(): boolean {
+    return this.#unacknowledged >= STALLED_REPORTS
+  }
+
+  /** Calls the listener when `isStalled` becomes true. */
+  onStalled(listener: () => void): () => void {
+    return this.#stalled.on(listener)
   }
 
   register(nodeId: string, sessionId: string, description: NodeDescription, address: string): void {
@@ -148,8 +166,51 @@ export class Reporter {
   }
 
   #beat(): void {
-    for (const [id, node] of this.#nodes) if (node.heard) this.#dirty.add(id)
-    if (this.#dirty.size > 0) this.#schedule(0)
+    if (++this.#unacknowledged % STALLED_REPORTS === 0) {
+      // TCP retransmits ever more rarely, so a new connection notices the end of an outage sooner.
+      this.#drop(unavailable('noAck', 'the leader does not acknowledge reports'))
+      this.link.reconnect()
+      if (this.#unacknowledged === STALLED_REPORTS) this.#stalled.emit()
+    }
+    this.#sendHeartbeats()
+  }
+
+  #sendHeartbeats(): void {
+    const way = this.#way()
+    if (way === null) return
+    this.#registerAt(way)
+    this.#schedule(0)
+    const reports: NodeReport[] = []
+    for (const [nodeId, node] of this.#nodes) {
+      if (!node.heard || node.unregistered) continue
+      node.heard = false
+      reports.push(NodeReport.create({ nodeId, sessionId: node.sessionId, silentMs: this.#silentMs(node) }))
+    }
+    const batch = ReportBatch.create({ sequence: ++this.#sequence, reports })
+    if (this.#stream) this.#stream.call.write(batch)
+    else {
+      this.#unacknowledged = 0
+      // The registrations repeat whatever could not be written.
+      ;(way as LeaderDesk).accept(this.selfId, batch).catch(() => this.#failedAt(way))
+    }
+  }
+
+  /** Another leader, or a new stream to it, knows none of our nodes. */
+  #registerAt(way: unknown): void {
+    if (way === this.#registeredAt) return
+    this.#registeredAt = way
+    for (const [id, node] of this.#nodes) {
+      node.unregistered = true
+      this.#dirty.add(id)
+    }
+  }
+
+  #failedAt(way: unknown): void {
+    if (way === this.#registeredAt) this.#registeredAt = null
+  }
+
+  #silentMs(node: LiveNode): number {
+    return Math.max(0, Math.round(this.clock.monotonic() - node.heardMs))
   }
 
   #schedule(ms: number): void {
@@ -175,22 +236,15 @@ export class Reporter {
   async #send(): Promise<void> {
     const way = this.#way()
     if (way === null) throw unavailable('noLeader', 'no leader to report to')
-    // This is another leader, or a new stream to it, and it knows none of our nodes.
-    if (way !== this.#registeredAt) {
-      this.#registeredAt = way
-      for (const [id, node] of this.#nodes) {
-        node.unregistered = true
-        this.#dirty.add(id)
-      }
-    }
+    this.#registerAt(way)
     const { batch, settle } = this.#collect()
     this.#sentMs = this.clock.monotonic()
     try {
       if (way === this.desk()) await (way as LeaderDesk).accept(this.selfId, batch)
       else await this.#deliver(batch)
     } catch (e) {
-      this.#registeredAt = null
-      this.#drop(ShoalError.from(e))
+      this.#failedAt(way)
+      if (way === this.#stream?.call) this.#drop(ShoalError.from(e))
       settle(false)
       throw e
     }
@@ -216,7 +270,10 @@ export class Reporter {
         this.#stream = null
         this.#broken?.(error)
       }
-      call.on('data', (ack: ReportAck) => this.#acked?.(ack.sequence))
+      call.on('data', (ack: ReportAck) => {
+        this.#unacknowledged = 0
+        this.#acked?.(ack.sequence)
+      })
       call.on('error', broken)
       call.on('end', () => broken(unavailable('leaderMoved', 'the leader ended the report stream')))
     }
@@ -247,7 +304,7 @@ export class Reporter {
           description: registered ? node.description : null,
           address: registered ? node.address : '',
           statuses: taken.map((w) => w.update),
-          silentMs: Math.max(0, Math.round(this.clock.monotonic() - node.heardMs)),
+          silentMs: this.#silentMs(node),
         }),
       )
     }

@@ -184,7 +184,7 @@ export class IngressMesh {
         protocol: 'udp',
         originalDestinationPorts: opened.map((p) => String(p.publishedPort)),
       })
-    if (died.length > 0) await this.ctx.native.netConntrackDelete(null, { protocol: 'udp', replySources: died })
+    if (died.length > 0) await this.ctx.native.netConntrackDelete(null, { removedPeers: died, dnatOnly: true })
   }
 
   async #reserve(p: MeshPort): Promise<readonly PortPublication[]> {

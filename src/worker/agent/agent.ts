@@ -1,21 +1,28 @@
 import type { SessionInfo } from '#proto'
-import { ShoalError, unavailable } from '../../common/index.js'
+import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
-import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, GOOD_SESSION_MS, MANAGERS_MAX } from '../options.js'
+import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, GOOD_SESSION_MS, REBALANCE_MS } from '../options.js'
 import { TaskSet } from '../tasks/index.js'
+import { ManagerSelector } from './manager-selector.js'
 import { Session, type SessionMemory } from './session.js'
 import { StatusReporter } from './status-reporter.js'
-import { type Dial, dialDispatcher } from './stream.js'
+import { type Check, checkDispatcher, type Dial, dialDispatcher } from './stream.js'
 
 /** How long a leaving node tries to stop and remove its tasks, in ms. After that it leaves anyway. */
 const LEAVE_MAX_MS = 60_000
+
+/** Replacements for gRPC. */
+interface Transport {
+  readonly dial?: Dial
+  readonly check?: Check
+}
 
 /**
  * The worker's side of the cluster. It keeps a session with some manager, runs the tasks that are assigned to this
  * node, and reports on them. Tasks never depend on a session: they continue from disk before the first one, and between
  * any two.
  */
-export function createAgent(options: AgentOptions, modules: AgentModules & { readonly dial?: Dial }): Agent {
+export function createAgent(options: AgentOptions, modules: AgentModules & Transport): Agent {
   return new SessionAgent(options, modules)
 }
 
@@ -24,25 +31,28 @@ class SessionAgent implements Agent {
   readonly #reporter: StatusReporter
   readonly #memory: SessionMemory = { sessionId: '', node: null, resyncMs: Number.NEGATIVE_INFINITY }
   readonly #dial: Dial
-  /** The managers' addresses from the last session. */
-  #told: readonly string[] = []
-  /** Managers that failed since the last good session. */
-  readonly #failed = new Set<string>()
-  /** Whether the session was ended on purpose, so that the next one is opened with the same manager. */
-  #isReconnecting = false
+  readonly #selector: ManagerSelector
+  /** The manager of the current session. */
+  #address: string | null = null
+  /** The manager for the next session, if the current one was ended on purpose. */
+  #target: string | null = null
+  /** The preferred manager, if its last check failed. */
+  #unavailable: string | null = null
   #session: Session | null = null
   #loop: Promise<void> | null = null
   #wait: AbortController | null = null
+  #rebalanceTimer: Timer | null = null
   #isStopped = false
   /** Whether the manager of the last session had accepted this node. */
   #wasRegistered = false
 
   constructor(
     options: AgentOptions,
-    private readonly modules: AgentModules & { readonly dial?: Dial },
+    private readonly modules: AgentModules & Transport,
   ) {
     this.#reporter = new StatusReporter(modules.clock, () => this.#tasks.isStarting)
     this.#dial = modules.dial ?? dialDispatcher
+    this.#selector = new ManagerSelector(options.nodeId, () => modules.managers())
     this.#tasks = new TaskSet(options, {
       clock: modules.clock,
       logger: modules.logger,
@@ -80,7 +90,7 @@ class SessionAgent implements Agent {
   }
 
   reconnect(): void {
-    this.#isReconnecting = this.#session !== null
+    this.#target ??= this.#address
     this.#wait?.abort()
     this.#session?.close()
   }
@@ -95,13 +105,14 @@ class SessionAgent implements Agent {
     const { clock, logger } = this.modules
     let backoffMs = BACKOFF_MIN_MS
     while (!this.#isStopped) {
-      const address = this.#nextManager()
+      const address = this.#target ?? this.#selector.next()
+      this.#target = null
       const startedMs = clock.monotonic()
       if (address !== null) {
         try {
           await this.#converse(address)
           logger.info('the session ended', { manager: address })
-          if (!this.#wasRegistered && !this.#isReconnecting) this.modules.onFailure?.(address)
+          if (!this.#wasRegistered && this.#target === null) this.modules.onFailure?.(address)
         } catch (caught) {
           const error = ShoalError.from(caught)
           if (error.code === 'nodeRemoved') {
@@ -114,14 +125,15 @@ class SessionAgent implements Agent {
         }
       }
       if (this.#isStopped) return
-      if (this.#wasRegistered && clock.monotonic() - startedMs >= GOOD_SESSION_MS) {
+      const elapsedMs = clock.monotonic() - startedMs
+      if (this.#wasRegistered && elapsedMs >= GOOD_SESSION_MS) {
         backoffMs = BACKOFF_MIN_MS
-        this.#failed.clear()
+        this.#selector.forgetFailures(this.#unavailable)
       }
-      if (this.#isReconnecting) backoffMs = BACKOFF_MIN_MS
-      else if (address !== null) this.#failed.add(address)
-      this.#isReconnecting = false
-      await this.#pause(backoffMs)
+      if (this.#target !== null) backoffMs = BACKOFF_MIN_MS
+      else if (address !== null) this.#selector.noteFailure(address)
+      // The backoff counts from the start of the attempt, so that a timeout is not followed by a long wait.
+      await this.#pause(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs))
       backoffMs = Math.min(BACKOFF_MAX_MS, backoffMs * 2)
     }
   }
@@ -141,29 +153,54 @@ class SessionAgent implements Agent {
       ...(modules.doors && { doors: modules.doors }),
     })
     this.#session = session
+    this.#address = address
+    this.#unavailable = null
+    const ended = new AbortController()
+    this.#rebalanceLater(session, ended.signal)
     try {
       if (this.#isStopped) session.close()
       await session.run()
     } finally {
       this.#wasRegistered = session.isRegistered
       this.#session = null
+      this.#address = null
+      ended.abort()
+      this.#rebalanceTimer?.cancel()
     }
   }
 
-  #onInfo(info: SessionInfo): void {
-    this.#told = info.managers.map((m) => m.address).slice(0, MANAGERS_MAX)
-    this.modules.onSession(info)
+  /** Moves the session to the preferred manager once that is available. `signal` fires when the session ends. */
+  #rebalanceLater(session: Session, signal: AbortSignal): void {
+    const { clock, rng } = this.modules
+    if (signal.aborted) return
+    this.#rebalanceTimer = clock.after(REBALANCE_MS * (0.5 + rng.random() / 2), () => {
+      void this.#rebalance(session, signal).then(() => this.#rebalanceLater(session, signal))
+    })
   }
 
-  /**
-   * The next manager to try. Those that the daemon names come first, in their order, and then the others. Managers that
-   * failed are tried again only when all have. So the manager that a session was just lost with is not the first: it
-   * may be switched off, and would cost a whole time-out.
-   */
-  #nextManager(): string | null {
-    const all = [...new Set([...this.modules.managers(), ...this.#told])].filter((a) => a !== '')
-    if (all.every((a) => this.#failed.has(a))) this.#failed.clear()
-    return all.find((a) => !this.#failed.has(a)) ?? null
+  async #rebalance(session: Session, ended: AbortSignal): Promise<void> {
+    const { logger, identity, check = checkDispatcher } = this.modules
+    const { preferred } = this.#selector
+    if (preferred === null || preferred === this.#address) return
+    try {
+      // A signal for each call, so that listeners do not accumulate during a long session.
+      await check(preferred, identity(), AbortSignal.any([ended]))
+    } catch (error) {
+      logger.debug('the preferred manager is unavailable', { manager: preferred, error: String(error) })
+      if (!ended.aborted) this.#unavailable = preferred
+      return
+    }
+    if (ended.aborted) return
+    this.#unavailable = null
+    if (!session.isIdle) return
+    logger.info('moving the session to the preferred manager', { manager: preferred })
+    this.#target = preferred
+    session.close()
+  }
+
+  #onInfo(info: SessionInfo): void {
+    this.#selector.update(info)
+    this.modules.onSession(info)
   }
 
   /**

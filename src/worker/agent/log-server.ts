@@ -17,6 +17,10 @@ export class LogServer {
     private readonly examine: Executor['examineNetworks'],
   ) {}
 
+  get hasSubscriptions(): boolean {
+    return this.#subscriptions.size > 0
+  }
+
   handle(request: LogRequest): void {
     if (request.close) {
       this.#subscriptions.get(request.subscription)?.abort()

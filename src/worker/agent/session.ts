@@ -71,6 +71,11 @@ export class Session {
     return this.#isRegistered
   }
 
+  /** Whether the session can be moved to another manager without interrupting a log stream or a status report. */
+  get isIdle(): boolean {
+    return this.#isRegistered && !this.#logs.hasSubscriptions && this.modules.reporter.pending === 0
+  }
+
   async run(): Promise<void> {
     const { clock, reporter } = this.modules
     try {

@@ -1,6 +1,14 @@
 import type { Duplex } from 'node:stream'
-import { type AgentMessage, Dispatcher, type ManagerMessage, Reach } from '#proto'
-import { beginTunnel, dialGrpc, fromServiceError, openBidi, type TlsIdentity } from '../../common/grpc/index.js'
+import { type AgentMessage, Dispatcher, Empty, type ManagerMessage, Reach } from '#proto'
+import {
+  beginTunnel,
+  callUnary,
+  dialGrpc,
+  fromServiceError,
+  openBidi,
+  type TlsIdentity,
+} from '../../common/grpc/index.js'
+import { REGISTER_TIMEOUT_MS, SESSION_KEEPALIVE } from '../options.js'
 
 /** The stream between a session and a manager. A simulated cluster has an implementation of its own. */
 export interface AgentStream {
@@ -22,9 +30,22 @@ export interface AgentStream {
 /** Opens a stream to the manager at this address. */
 export type Dial = (address: string, identity: TlsIdentity) => AgentStream
 
+/** Resolves if the manager at this address would accept a session now. */
+export type Check = (address: string, identity: TlsIdentity, signal: AbortSignal) => Promise<void>
+
+/** Asks the manager with gRPC. Versions that do not have the call reject it. */
+export const checkDispatcher: Check = async (address, identity, signal) => {
+  const client = dialGrpc({ address, identity })
+  try {
+    await callUnary(client, Dispatcher.Check, Empty.create(), { deadlineMs: REGISTER_TIMEOUT_MS, signal })
+  } finally {
+    client.close()
+  }
+}
+
 /** Opens the stream with gRPC. */
 export const dialDispatcher: Dial = (address, identity) => {
-  const client = dialGrpc({ address, identity })
+  const client = dialGrpc({ address, identity, keepalive: SESSION_KEEPALIVE })
   const call = openBidi<AgentMessage, ManagerMessage>(client, Dispatcher.Session)
   let isClosed = false
   const close = (): void => {

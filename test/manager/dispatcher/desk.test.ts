@@ -2,6 +2,7 @@ import test from 'ava'
 import {
   Cluster,
   ClusterSpec,
+  ManagerStatus,
   Node,
   NodeDescription,
   NodeReport,
@@ -29,7 +30,10 @@ interface Desk {
   readonly clock: FakeClock
   readonly store: ReplicatedStore
   state(id: string): NodeState | undefined
-  tell(report: Partial<NodeReport>): Promise<void>
+  isUnresponsive(id: string): boolean | undefined
+  tell(report: Partial<NodeReport>, manager?: string): Promise<void>
+  /** Lets time pass while manager m1 keeps reporting, without heartbeats. */
+  pass(ms: number): Promise<void>
 }
 
 async function desk(nodes: readonly Node[], periodNanos = 5e9): Promise<Desk> {
@@ -52,8 +56,16 @@ async function desk(nodes: readonly Node[], periodNanos = 5e9): Promise<Desk> {
     clock,
     store,
     state: (id) => store.view().get('node', id)?.status?.state,
-    tell: (report) =>
-      made.accept('m1', ReportBatch.create({ sequence: ++sequence, reports: [NodeReport.create(report)] })),
+    isUnresponsive: (id) => store.view().get('node', id)?.status?.unresponsive,
+    tell: (report, manager = 'm1') =>
+      made.accept(manager, ReportBatch.create({ sequence: ++sequence, reports: [NodeReport.create(report)] })),
+    async pass(ms) {
+      for (let left = ms; left > 0; left -= 500) {
+        await made.accept('m1', ReportBatch.create({ sequence: ++sequence }))
+        await clock.advance(Math.min(left, 500))
+      }
+      await settled()
+    },
   }
 }
 const description = NodeDescription.create({ hostname: 'h' })
@@ -66,13 +78,13 @@ test('a new leader takes ready nodes as unknown, and those that stay silent for 
   t.is(d.state('a'), NODE_READY)
   t.is(d.store.view().get('node', 'a')?.status?.address, '10.1.1.1')
   t.is(d.desk.managerOf('a'), 'm1')
-  await d.clock.advance(4000)
+  await d.clock.advance(6000)
   await settled()
   t.deepEqual(['a', 'b', 'c'].map(d.state), [NODE_READY, NODE_DOWN, NODE_DOWN])
   d.desk.stop()
 })
 
-test('a node is down 8 s after it was last heard, and up again when its session goes on', async (t) => {
+test('a node is down 10 s after it was last heard, and up again when its session goes on', async (t) => {
   const d = await desk([node('a', NODE_UNKNOWN)])
   await d.tell({ nodeId: 'a', sessionId: 's', description })
   for (let i = 0; i < 20; i++) {
@@ -81,9 +93,9 @@ test('a node is down 8 s after it was last heard, and up again when its session 
   }
   t.is(d.state('a'), NODE_READY)
   // An older session of the node does not keep it alive.
-  for (let i = 0; i < 7; i++) {
+  for (let i = 1; i <= 9; i++) {
     await d.clock.advance(1000)
-    await d.tell({ nodeId: 'a', sessionId: 'older' })
+    await d.tell({ nodeId: 'a', sessionId: 'older', silentMs: 5000 + i * 1000 })
   }
   await settled()
   t.is(d.state('a'), NODE_READY)
@@ -101,21 +113,81 @@ test('a beat counts from when it was heard, however long it was on its way to th
   await d.tell({ nodeId: 'a', sessionId: 's', description })
   await d.clock.advance(2000)
   await d.tell({ nodeId: 'a', sessionId: 's', silentMs: 500 })
-  await d.clock.advance(7400)
+  await d.clock.advance(9400)
   await settled()
   t.is(d.state('a'), NODE_READY)
   await d.clock.advance(200)
   await settled()
   t.is(d.state('a'), NODE_DOWN)
-  await d.tell({ nodeId: 'a', sessionId: 's', silentMs: 9000 })
+  await d.tell({ nodeId: 'a', sessionId: 's', silentMs: 11_000 })
   t.is(d.state('a'), NODE_DOWN, 'that one was sent before')
+  d.desk.stop()
+})
+
+test('a node is unresponsive 3 s after its last heartbeat, stays ready, and recovers with the next one', async (t) => {
+  const d = await desk([node('a', NODE_UNKNOWN)])
+  await d.tell({ nodeId: 'a', sessionId: 's', description })
+  await d.pass(2900)
+  t.false(d.isUnresponsive('a'))
+  await d.pass(100)
+  t.true(d.isUnresponsive('a'))
+  // An outage of 5 s, 1.5 s after the last reported heartbeat, and 3 s to reconnect.
+  await d.pass(6500)
+  t.is(d.state('a'), NODE_READY)
+  await d.tell({ nodeId: 'a', sessionId: 'next', description })
+  t.false(d.isUnresponsive('a'))
+  await d.pass(3000)
+  t.true(d.isUnresponsive('a'))
+  await d.tell({ nodeId: 'a', sessionId: 'next' })
+  t.false(d.isUnresponsive('a'))
+  d.desk.stop()
+})
+
+test('when a manager falls silent, it is unresponsive after 3 s, and its agents have 6 s to move', async (t) => {
+  const d = await desk([node('m2', NODE_UNKNOWN), node('a', NODE_UNKNOWN)])
+  for (const nodeId of ['m2', 'a']) await d.tell({ nodeId, sessionId: 's', description }, 'm2')
+  await d.pass(3000)
+  t.deepEqual(['m2', 'a'].map(d.isUnresponsive), [true, false])
+  await d.pass(3000)
+  t.true(d.isUnresponsive('a'))
+  d.desk.stop()
+})
+
+test('a new leader counts the election against the previous leader, and keeps the marks on other nodes', async (t) => {
+  const previous = { ...node('previous', NODE_READY), managerStatus: ManagerStatus.create({ leader: true }) }
+  const silent = Node.create({ id: 'silent', status: NodeStatus.create({ state: NODE_READY, unresponsive: true }) })
+  const d = await desk([previous, silent, node('a', NODE_READY)])
+  const ids = ['previous', 'silent', 'a']
+  t.deepEqual(ids.map(d.isUnresponsive), [false, true, false])
+  await d.pass(1000)
+  t.deepEqual(ids.map(d.isUnresponsive), [true, true, false])
+  await d.pass(7000)
+  t.deepEqual(ids.map(d.state), [NODE_DOWN, NODE_UNKNOWN, NODE_UNKNOWN])
+  d.desk.stop()
+})
+
+test('a manager that registers an abandoned session again does not displace the current one', async (t) => {
+  const d = await desk([node('a', NODE_UNKNOWN)])
+  await d.tell({ nodeId: 'a', sessionId: 'abandoned', description }, 'm2')
+  await d.pass(3000)
+  await d.tell({ nodeId: 'a', sessionId: 'current', description })
+  await d.tell({ nodeId: 'a', sessionId: 'abandoned', description, silentMs: 3000 }, 'm2')
+  t.is(d.desk.managerOf('a'), 'm1')
+  // Even if that report was delayed, so that it seems recent, the next heartbeat corrects it.
+  await d.tell({ nodeId: 'a', sessionId: 'abandoned', description }, 'm2')
+  for (let i = 0; i < 15; i++) {
+    await d.pass(1000)
+    await d.tell({ nodeId: 'a', sessionId: 'current' })
+    t.is(d.state('a'), NODE_READY)
+  }
+  t.is(d.desk.managerOf('a'), 'm1')
   d.desk.stop()
 })
 
 test('a longer heartbeat period gives nodes more time', async (t) => {
   const d = await desk([node('a', NODE_UNKNOWN)], 20e9)
   await d.tell({ nodeId: 'a', sessionId: 's', description })
-  await d.clock.advance(30_000)
+  await d.clock.advance(38_000)
   await settled()
   t.is(d.state('a'), NODE_READY)
   await d.clock.advance(3000)
@@ -159,7 +231,7 @@ test('tasks of a node that is down for a day are orphaned, others are not', asyn
     tx.create('task', task('other', 'b', TaskState.TASK_RUNNING))
   })
   await d.tell({ nodeId: 'b', sessionId: 's', description })
-  await d.clock.advance(9000)
+  await d.clock.advance(11_000)
   await settled()
   t.is(d.state('a'), NODE_DOWN)
   const state = (id: string): TaskState | undefined => d.store.view().get('task', id)?.status?.state
@@ -202,7 +274,7 @@ test('a node that joins and never comes is down too; a stopped desk takes nothin
   const n = node('late', NODE_UNKNOWN)
   await d.store.update((tx) => tx.create('node', n))
   d.desk.noteNode(n, false)
-  await d.clock.advance(9000)
+  await d.clock.advance(11_000)
   await settled()
   t.is(d.state('late'), NODE_DOWN)
   d.desk.stop()

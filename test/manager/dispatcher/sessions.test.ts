@@ -17,6 +17,7 @@ import {
   SecretSpec,
   TaskState,
 } from '#proto'
+import { checkDispatcher } from '../../../src/worker/agent/stream.js'
 import { until } from '../../support/until.js'
 import { createService, EMPTY_SPEC, type FakeAgent, type LabManager, list, ManagerLab, serviceSpec } from '../lab.js'
 
@@ -27,7 +28,7 @@ const create = (m: LabManager, spec: Partial<CreateRequest['spec'] & object>) =>
   m.manager.control.create(CreateRequest.create({ spec: { ...EMPTY_SPEC, ...spec } }))
 
 test.serial(
-  'a node that falls silent is down after 8 s and its task is replaced; one that comes back is ready',
+  'a node that falls silent is down after 10 s and its task is replaced; one that comes back is ready',
   async (t) => {
     t.timeout(240_000)
     const lab = await ManagerLab.create(1)
@@ -86,6 +87,32 @@ test.serial('a manager that was away tells nobody of what has changed meanwhile 
     t.deepEqual([...after.tasks.keys()], [next.id])
     const told = sessions.flatMap((s) => s.messages.flatMap((m) => m.assignments?.upserts.map((u) => u.task?.id) ?? []))
     t.false(told.includes(old.id))
+  } finally {
+    await lab.close()
+  }
+})
+
+test.serial('a manager without a leader ends its sessions and takes none until it can report again', async (t) => {
+  t.timeout(240_000)
+  const lab = await ManagerLab.create(3)
+  try {
+    const alone = lab.followers()[0]!
+    const others = lab.managers.filter((m) => m !== alone)
+    const agent = await lab.worker(alone)
+    const check = (): Promise<void> => checkDispatcher(alone.address, agent.identity, new AbortController().signal)
+    const isAvailable = (): Promise<boolean> =>
+      check().then(
+        () => true,
+        () => false,
+      )
+    await until('the manager is available', isAvailable)
+    for (const m of others) await m.manager.stop()
+    t.regex((await until('the session ends', () => agent.error)).message, /this manager cannot reach the leader/)
+    const refused = lab.agent(agent.identity, alone)
+    t.regex((await until('a new one is refused', () => refused.error)).message, /cannot reach the leader/)
+    t.false(await isAvailable())
+    await lab.restart(others[0]!)
+    await until('the manager is available again', isAvailable)
   } finally {
     await lab.close()
   }

@@ -1,0 +1,107 @@
+import { type Node, NodeState, type Task, TaskState } from '#proto'
+import { isWanted } from '../objects/index.js'
+
+/**
+ * What the nodes are told about a task's endpoints. `ready`: it gets new connections. `notReady`: it only keeps its
+ * open ones. `removed`: those are reset.
+ */
+export type Availability = 'ready' | 'notReady' | 'removed'
+
+type NodeHealth = 'unresponsive' | 'down'
+
+/**
+ * `healthy`: serves, on a node that sends heartbeats. `suspect`: serves, on a node that does not. `lost`: was running when
+ * its node went down, and is being replaced.
+ */
+type Condition = 'healthy' | 'suspect' | 'lost' | 'notReady' | 'removed'
+
+interface ServiceTasks {
+  readonly healthy: Set<string>
+  /** Suspect and lost tasks. They get connections only while no task is healthy. */
+  readonly fallback: Set<string>
+}
+
+/**
+ * Decides which tasks get traffic, from their states and their nodes' heartbeats. Tasks on silent nodes are avoided, but
+ * a service is never left empty for that reason: it may be only the managers that cannot reach those nodes.
+ */
+export class TaskAvailability {
+  readonly #tasks = new Map<string, { readonly task: Task; readonly condition: Condition }>()
+  readonly #tasksOfNode = new Map<string, Set<string>>()
+  readonly #services = new Map<string, ServiceTasks>()
+  /** Only nodes that miss heartbeats. */
+  readonly #nodes = new Map<string, NodeHealth>()
+
+  of(taskId: string): Availability {
+    const entry = this.#tasks.get(taskId)
+    if (!entry) return 'removed'
+    const { task, condition } = entry
+    if (condition === 'healthy') return 'ready'
+    if (condition === 'notReady' || condition === 'removed') return condition
+    return this.#services.get(task.serviceId)?.healthy.size ? 'notReady' : 'ready'
+  }
+
+  /** `task`: null if it has ended. Returns the other tasks whose availability may have changed. */
+  noteTask(id: string, task: Task | null): Task[] {
+    const old = this.#tasks.get(id)
+    const serviceId = (task ?? old?.task)?.serviceId
+    if (serviceId === undefined) return []
+    const service = this.#services.get(serviceId) ?? { healthy: new Set(), fallback: new Set() }
+    const hadHealthy = service.healthy.size > 0
+    service.healthy.delete(id)
+    service.fallback.delete(id)
+    if (old) this.#forget(old.task)
+    if (task) {
+      // A removed task must not return when its replacement restarts, or when its node does.
+      const condition = old?.condition === 'removed' ? 'removed' : conditionOf(task, this.#nodes.get(task.nodeId))
+      this.#remember(task, condition === 'lost' && service.healthy.size > 0 ? 'removed' : condition, service)
+    }
+    const hasHealthy = service.healthy.size > 0
+    const others = hasHealthy === hadHealthy ? [] : [...service.fallback].map((other) => this.#tasks.get(other)!)
+    for (const other of hasHealthy ? others : [])
+      if (other.condition === 'lost') {
+        service.fallback.delete(other.task.id)
+        this.#remember(other.task, 'removed', service)
+      }
+    if (hasHealthy || service.fallback.size > 0) this.#services.set(serviceId, service)
+    else this.#services.delete(serviceId)
+    return others.map((other) => other.task)
+  }
+
+  /** Returns the tasks whose availability may have changed. */
+  noteNode(node: Node, isRemoved: boolean): Task[] {
+    const health = isRemoved ? undefined : healthOf(node)
+    if (health === this.#nodes.get(node.id)) return []
+    if (health) this.#nodes.set(node.id, health)
+    else this.#nodes.delete(node.id)
+    // The orchestrator ends the tasks of a removed node next.
+    if (isRemoved) return []
+    const tasks = [...(this.#tasksOfNode.get(node.id) ?? [])].map((id) => this.#tasks.get(id)!.task)
+    return [...tasks, ...tasks.flatMap((task) => this.noteTask(task.id, task))]
+  }
+
+  #remember(task: Task, condition: Condition, service: ServiceTasks): void {
+    this.#tasks.set(task.id, { task, condition })
+    this.#tasksOfNode.set(task.nodeId, (this.#tasksOfNode.get(task.nodeId) ?? new Set<string>()).add(task.id))
+    if (condition === 'healthy') service.healthy.add(task.id)
+    else if (condition === 'suspect' || condition === 'lost') service.fallback.add(task.id)
+  }
+
+  #forget({ id, nodeId }: Task): void {
+    this.#tasks.delete(id)
+    const ofNode = this.#tasksOfNode.get(nodeId)
+    if (ofNode?.delete(id) && ofNode.size === 0) this.#tasksOfNode.delete(nodeId)
+  }
+}
+
+const healthOf = ({ status }: Node): NodeHealth | undefined =>
+  status?.state === NodeState.NODE_DOWN ? 'down' : status?.unresponsive ? 'unresponsive' : undefined
+
+function conditionOf(task: Task, node: NodeHealth | undefined): Condition {
+  // A standalone container has no replica that could serve in its place.
+  if (task.spec?.attachment) return isWanted(task) ? 'healthy' : 'notReady'
+  const isRunning = task.status?.state === TaskState.TASK_RUNNING
+  if (isWanted(task)) return !isRunning ? 'notReady' : node ? 'suspect' : 'healthy'
+  if (node !== 'down') return 'notReady'
+  return isRunning && task.desiredState === TaskState.TASK_SHUTDOWN ? 'lost' : 'removed'
+}

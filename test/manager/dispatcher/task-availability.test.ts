@@ -1,0 +1,108 @@
+// What nodes are told about the tasks of a node that misses heartbeats.
+import test from 'ava'
+import { Driver, Network, NetworkAttachment, Node, NodeState, NodeStatus, Task, TaskState, TaskStatus } from '#proto'
+import { NetworkState } from '../../../src/manager/dispatcher/network-state.js'
+import { createStore } from '../../../src/manager/index.js'
+import { MemoryLog } from '../memory-log.js'
+import { FakeClock } from '../support/fake-clock.js'
+
+const { TASK_RUNNING, TASK_STARTING, TASK_SHUTDOWN, TASK_REMOVE, TASK_FAILED } = TaskState
+const STATUSES = {
+  ready: { state: NodeState.NODE_READY },
+  unresponsive: { state: NodeState.NODE_READY, unresponsive: true },
+  down: { state: NodeState.NODE_DOWN, unresponsive: true },
+}
+
+/** Nodes a, b and c, and a network on which each of the given tasks runs, on the node that its id begins with. */
+async function cluster(...taskIds: string[]) {
+  const store = createStore({ clock: new FakeClock() })
+  store.connect(new MemoryLog().proposer(store))
+  store.setLeading(true)
+  const network = Network.create({ id: 'net', driverState: Driver.create({ name: 'overlay' }) })
+  const state = new NetworkState()
+  const told = new Map<string, boolean>()
+  store.onCommit((commit) => {
+    for (const event of commit.events) state.note(event)
+    const update = state.flush(store.version).get('net')
+    for (const e of update?.endpoints ?? []) told.set(e.id, e.ready)
+    for (const id of update?.removedEndpoints ?? []) told.delete(id)
+  })
+  await store.update((tx) => {
+    tx.create('network', network)
+    for (const id of 'abc') tx.create('node', Node.create({ id, status: NodeStatus.create(STATUSES.ready) }))
+  })
+  let host = 1
+  const task = (id: string, observed: TaskState, desiredState: TaskState = TASK_RUNNING) =>
+    store.update((tx) => {
+      const fields = { desiredState, status: TaskStatus.create({ state: observed }) }
+      const old = tx.get('task', id)
+      const networks = [NetworkAttachment.create({ network, addresses: [`10.0.1.${++host}/24`] })]
+      if (old) tx.update('task', { ...old, ...fields })
+      else tx.create('task', Task.create({ id, serviceId: 'web', nodeId: id[0]!, networks, ...fields }))
+    })
+  for (const id of taskIds) await task(id, TASK_RUNNING)
+  return {
+    task,
+    node: (id: string, status: keyof typeof STATUSES) =>
+      store.update((tx) => tx.update('node', { ...tx.get('node', id)!, status: NodeStatus.create(STATUSES[status]) })),
+    /** From each endpoint to whether it is ready. */
+    endpoints: () => Object.fromEntries(told),
+    /** The same from a manager that has just loaded a snapshot. */
+    reloaded() {
+      const fresh = new NetworkState()
+      fresh.reset(store.view(), store.version)
+      return Object.fromEntries(fresh.full('net')!.endpoints.map((e) => [e.id, e.ready]))
+    },
+  }
+}
+
+test('tasks on an unresponsive node get no new connections, and get them again when it recovers', async (t) => {
+  const c = await cluster('a1', 'a2', 'b1')
+  await c.node('a', 'unresponsive')
+  t.deepEqual(c.endpoints(), { a1: false, a2: false, b1: true })
+  t.deepEqual(c.reloaded(), c.endpoints())
+  await c.node('a', 'ready')
+  t.deepEqual(c.endpoints(), { a1: true, a2: true, b1: true })
+})
+
+test('a service whose tasks are all on silent nodes keeps them until another task runs', async (t) => {
+  const c = await cluster('a1', 'b1')
+  for (const id of 'ab') await c.node(id, 'unresponsive')
+  t.deepEqual(c.endpoints(), { a1: true, b1: true })
+  for (const id of 'ab') {
+    await c.node(id, 'down')
+    await c.task(`${id}1`, TASK_RUNNING, TASK_SHUTDOWN)
+  }
+  await c.task('c1', TASK_STARTING)
+  t.deepEqual(c.endpoints(), { a1: true, b1: true, c1: false })
+  t.deepEqual(c.reloaded(), c.endpoints())
+  await c.task('c1', TASK_RUNNING)
+  t.deepEqual(c.endpoints(), { c1: true })
+  t.deepEqual(c.reloaded(), c.endpoints())
+})
+
+test('a task on an unresponsive node is used again when the last other task fails', async (t) => {
+  const c = await cluster('a1', 'b1')
+  await c.node('a', 'unresponsive')
+  await c.task('b1', TASK_FAILED)
+  t.deepEqual(c.endpoints(), { a1: true })
+})
+
+test('a replaced task stays removed when its replacement fails and when its node returns', async (t) => {
+  const c = await cluster('a1', 'b1')
+  await c.node('a', 'down')
+  await c.task('a1', TASK_RUNNING, TASK_SHUTDOWN)
+  t.deepEqual(c.endpoints(), { b1: true })
+  await c.task('b1', TASK_FAILED)
+  t.deepEqual(c.endpoints(), {})
+  await c.node('a', 'ready')
+  t.deepEqual(c.endpoints(), {})
+})
+
+test('a stopping task keeps its connections on a live node; on a dead one, scaling to zero removes it', async (t) => {
+  const c = await cluster('a1', 'b1')
+  await c.node('a', 'down')
+  await c.task('b1', TASK_RUNNING, TASK_REMOVE)
+  await c.task('a1', TASK_RUNNING, TASK_REMOVE)
+  t.deepEqual(c.endpoints(), { b1: false })
+})
