@@ -1,123 +1,99 @@
 #include "bpf.h"
 
+#include <errno.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-constexpr char kName[] = "shoal";  // of all programs, as bpftool(8) shows it
+#include <string>
 
-int Bpf(int command, union bpf_attr& a) { return static_cast<int>(syscall(SYS_bpf, command, &a, sizeof a)); }
+namespace {
 
-static Fd Map(enum bpf_map_type type, uint32_t flags, size_t keySize, size_t valueSize, uint32_t most) {
-  union bpf_attr a = {};
-  a.map_type = type;
-  a.map_flags = flags;
-  a.key_size = keySize;
-  a.value_size = valueSize;
-  a.max_entries = most;
-  return Fd(Bpf(BPF_MAP_CREATE, a));
+constexpr char kProgName[] = "shoal";  // as bpftool(8) shows it
+constexpr uint32_t kLogSize = 64 * 1024;
+
+int Bpf(enum bpf_cmd command, bpf_attr& attr) { return static_cast<int>(syscall(SYS_bpf, command, &attr, sizeof attr)); }
+
+int Checked(int result, const char* command) {
+  if (result < 0) Fail(errno, "bpf", "", command);
+  return result;
 }
 
-Fd BpfTable(size_t keySize, size_t valueSize, uint32_t most) { return Map(BPF_MAP_TYPE_HASH, BPF_F_NO_PREALLOC, keySize, valueSize, most); }
-
-static union bpf_attr Element(int table, const void* key) {
-  union bpf_attr a = {};
-  a.map_fd = table;
-  a.key = reinterpret_cast<uintptr_t>(key);
-  return a;
+// The kernel requires all unused bytes to be zero, and `= {}` only promises that for a union's first member.
+bpf_attr Zeroed() {
+  bpf_attr attr;
+  memset(&attr, 0, sizeof attr);
+  return attr;
 }
 
-bool BpfPut(int table, const void* key, const void* value) {
-  union bpf_attr a = Element(table, key);
-  a.value = reinterpret_cast<uintptr_t>(value);
-  return Bpf(BPF_MAP_UPDATE_ELEM, a) == 0;
+bpf_attr Element(const Fd& map, const void* key) {
+  bpf_attr attr = Zeroed();
+  attr.map_fd = map.get();
+  attr.key = reinterpret_cast<uintptr_t>(key);
+  return attr;
 }
 
-void BpfRemove(int table, const void* key) {
-  union bpf_attr a = Element(table, key);
-  Bpf(BPF_MAP_DELETE_ELEM, a);
+}  // namespace
+
+Fd BpfHashMapCreate(uint32_t keySize, uint32_t valueSize, uint32_t maxEntries) {
+  bpf_attr attr = Zeroed();
+  attr.map_type = BPF_MAP_TYPE_HASH;
+  attr.map_flags = BPF_F_NO_PREALLOC;
+  attr.key_size = keySize;
+  attr.value_size = valueSize;
+  attr.max_entries = maxEntries;
+  return Fd(Checked(Bpf(BPF_MAP_CREATE, attr), "BPF_MAP_CREATE"));
 }
 
-Fd BpfOpen(int command, uint32_t id) {
-  union bpf_attr a = {};
-  a.prog_id = id;  // the same place for tables
-  return Fd(Bpf(command, a));
+void BpfMapUpdateElem(const Fd& map, const void* key, const void* value) {
+  bpf_attr attr = Element(map, key);
+  attr.value = reinterpret_cast<uintptr_t>(value);
+  Checked(Bpf(BPF_MAP_UPDATE_ELEM, attr), "BPF_MAP_UPDATE_ELEM");
 }
 
-bool BpfDescribe(const Fd& program, struct bpf_prog_info& about) {
-  union bpf_attr a = {};
-  a.info.bpf_fd = program.get();
-  a.info.info_len = sizeof about;
-  a.info.info = reinterpret_cast<uintptr_t>(&about);
-  return program.get() >= 0 && Bpf(BPF_OBJ_GET_INFO_BY_FD, a) == 0;
+void BpfMapDeleteElem(const Fd& map, const void* key) {
+  bpf_attr attr = Element(map, key);
+  if (Bpf(BPF_MAP_DELETE_ELEM, attr) < 0 && errno != ENOENT) Fail(errno, "bpf", "", "BPF_MAP_DELETE_ELEM");
 }
 
-void BpfCode::add(int code, int dst, int src, int offset, int32_t imm) {
-  struct bpf_insn i = {};
-  i.code = code;
-  i.dst_reg = dst;
-  i.src_reg = src;
-  i.off = offset;
-  i.imm = imm;
-  code_.push_back(i);
+Fd BpfProgLoad(enum bpf_prog_type type, const std::vector<bpf_insn>& insns) {
+  bpf_attr attr = Zeroed();
+  attr.prog_type = type;
+  memcpy(attr.prog_name, kProgName, sizeof kProgName);
+  attr.insns = reinterpret_cast<uintptr_t>(insns.data());
+  attr.insn_cnt = insns.size();
+  attr.license = reinterpret_cast<uintptr_t>("Apache-2.0");
+  Fd prog(Bpf(BPF_PROG_LOAD, attr));
+  if (prog.get() >= 0) return prog;
+  int error = errno;
+
+  // Logging slows the verifier down, so only the second attempt asks for it.
+  std::string log(kLogSize, '\0');
+  attr.log_level = 1;
+  attr.log_size = kLogSize;
+  attr.log_buf = reinterpret_cast<uintptr_t>(log.data());
+  prog = Fd(Bpf(BPF_PROG_LOAD, attr));
+  if (prog.get() >= 0) return prog;
+  log.resize(strnlen(log.data(), log.size()));
+  Fail(error, "bpf", "", "BPF_PROG_LOAD", log.empty() ? "" : "rejected by the verifier\n" + log);
 }
 
-void BpfCode::leap(int code, int dst, int src, int32_t imm, Place& to) {
-  to.push_back(code_.size());
-  add(code, dst, src, 0, imm);
-}
+Fd BpfMapOfProg(uint32_t progId) {
+  bpf_attr attr = Zeroed();
+  attr.prog_id = progId;
+  Fd prog(Checked(Bpf(BPF_PROG_GET_FD_BY_ID, attr), "BPF_PROG_GET_FD_BY_ID"));
 
-void BpfCode::here(const Place& place) {
-  for (size_t from : place) code_[from].off = code_.size() - from - 1;
-}
+  uint32_t mapId = 0;
+  bpf_prog_info info = {};
+  info.nr_map_ids = 1;
+  info.map_ids = reinterpret_cast<uintptr_t>(&mapId);
+  attr = Zeroed();
+  attr.info.bpf_fd = prog.get();
+  attr.info.info_len = sizeof info;
+  attr.info.info = reinterpret_cast<uintptr_t>(&info);
+  Checked(Bpf(BPF_OBJ_GET_INFO_BY_FD, attr), "BPF_OBJ_GET_INFO_BY_FD");
 
-void BpfCode::table(int to, int fd) {
-  add(BPF_LD | BPF_DW | BPF_IMM, to, BPF_PSEUDO_MAP_FD, 0, fd);
-  add(0);
-}
-
-void BpfCode::exit(int32_t result) {
-  set(BPF_REG_0, result);
-  exit();
-}
-
-void BpfCode::lookUp(int fd, int key, Place& missing) {
-  table(BPF_REG_1, fd);
-  copy(BPF_REG_2, BPF_REG_10);
-  plus(BPF_REG_2, key);
-  call(BPF_FUNC_map_lookup_elem);
-  jump(BPF_JEQ, BPF_REG_0, 0, missing);
-}
-
-void BpfCode::frame(int bytes, Place& shorter) {
-  load(BPF_W, BPF_REG_7, BPF_REG_6, offsetof(struct __sk_buff, data));
-  load(BPF_W, BPF_REG_3, BPF_REG_6, offsetof(struct __sk_buff, data_end));
-  copy(BPF_REG_4, BPF_REG_7);
-  plus(BPF_REG_4, bytes);
-  jumpBy(BPF_JGT, BPF_REG_4, BPF_REG_3, shorter);
-}
-
-void BpfCode::toPeer(int link) {
-  copy(BPF_REG_1, link);
-  set(BPF_REG_2, 0);
-  call(BPF_FUNC_redirect_peer);
-  exit();
-}
-
-void BpfCode::toLink(uint32_t link) {
-  set(BPF_REG_1, link);
-  set(BPF_REG_2, 0);
-  call(BPF_FUNC_redirect);
-  exit();
-}
-
-Fd BpfCode::load(enum bpf_prog_type type, enum bpf_attach_type attach) const {
-  union bpf_attr a = {};
-  a.prog_type = type;
-  memcpy(a.prog_name, kName, sizeof kName);
-  a.expected_attach_type = attach;
-  a.insns = reinterpret_cast<uintptr_t>(code_.data());
-  a.insn_cnt = code_.size();
-  a.license = reinterpret_cast<uintptr_t>("Apache-2.0");
-  return Fd(Bpf(BPF_PROG_LOAD, a));
+  attr = Zeroed();
+  attr.map_id = mapId;
+  return Fd(Checked(Bpf(BPF_MAP_GET_FD_BY_ID, attr), "BPF_MAP_GET_FD_BY_ID"));
 }

@@ -13,6 +13,7 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netSocket", NetSocket);
   add("netSockets", NetSockets);
   add("netLink", NetLink);
+  add("netFastPath", NetFastPath);
   add("netLinks", NetLinks);
   add("netAddresses", NetAddresses);
   add("netRoutes", NetRoutes);

@@ -9,6 +9,7 @@ Napi::Value NetSysctl(const Napi::CallbackInfo& info);
 Napi::Value NetSocket(const Napi::CallbackInfo& info);
 Napi::Value NetSockets(const Napi::CallbackInfo& info);
 Napi::Value NetLink(const Napi::CallbackInfo& info);
+Napi::Value NetFastPath(const Napi::CallbackInfo& info);
 Napi::Value NetLinks(const Napi::CallbackInfo& info);
 Napi::Value NetAddresses(const Napi::CallbackInfo& info);
 Napi::Value NetRoutes(const Napi::CallbackInfo& info);

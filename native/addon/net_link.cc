@@ -10,7 +10,6 @@
 #include <linux/veth.h>
 #include <net/if.h>
 #include <netinet/in.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -23,7 +22,6 @@ extern "C" {
 }
 #include "net_internal.h"
 #include "net_rtnl.h"
-#include "net_shortcut.h"
 #include "net_thread.h"
 
 namespace {
@@ -55,8 +53,6 @@ class Batch {
     else if (kind == "ruleAdd" || kind == "ruleDel") rule(op, kind == "ruleAdd");
     else if (kind == "neighReplace" || kind == "neighDel") neighbour(op, kind == "neighReplace");
     else if (kind == "fdbReplace" || kind == "fdbDel") forwarding(op, kind == "fdbReplace");
-    else if (kind == "shortcuts") shortcuts(op);
-    else if (kind == "shortcutAdd" || kind == "shortcutDel") shortcut(op, kind == "shortcutAdd");
     else Fail(EINVAL, "rtnetlink", netns_, kind, "no such operation");
   }
 
@@ -303,29 +299,6 @@ class Batch {
       auto a = ParseAddress(op.str("dst"));
       m.attr(NDA_DST, a.data(), a.size());
     }
-  }
-
-  // `macs` and `links` in the same order. A link that is gone is left out.
-  void shortcuts(const Bag& op) {
-    unsigned device = index(op, op.str("dev"));
-    if (device == 0) return;
-    auto macs = op.lists.find("macs"), links = op.lists.find("links");
-    std::vector<ShortcutPort> all;
-    Fd asks(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));  // if_nametoindex(3) would open one for each name
-    if (macs != op.lists.end() && links != op.lists.end())
-      for (size_t i = 0; i < macs->second.size() && i < links->second.size(); i++) {
-        struct ifreq r = {};
-        links->second[i].copy(r.ifr_name, sizeof r.ifr_name - 1);
-        if (ioctl(asks.get(), SIOCGIFINDEX, &r) == 0) all.push_back({ParseMac(macs->second[i]), static_cast<uint32_t>(r.ifr_ifindex)});
-      }
-    MakeShortcuts(socket_, device, ParseMac(op.str("own")), all);
-  }
-
-  void shortcut(const Bag& op, bool add) {
-    unsigned device = index(op, op.str("dev"));
-    unsigned link = add && device != 0 ? index(op, op.str("name")) : 0;
-    if (link != 0) AddShortcut(socket_, device, {ParseMac(op.str("mac")), link});
-    else if (!add && device != 0) RemoveShortcut(socket_, device, ParseMac(op.str("mac")));
   }
 
   // The index of `dev`, remembered within the list while nothing renames links: long lists name one device.

@@ -140,6 +140,7 @@ export class Daemon {
         forwarding: o.ipForward,
         packetRules: o.iptables,
         packetRules6: o.ip6tables,
+        fastPath: o.overlayFastPath,
         relay: o.userlandProxy ? join(nativeDir, 'shoal-relay') : null,
         resolver: join(nativeDir, 'shoal-resolver'),
         hostGateway: o.hostGatewayIp || null,

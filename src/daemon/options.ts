@@ -87,6 +87,7 @@ export interface DaemonOptions {
   iptables: boolean
   ip6tables: boolean
   userlandProxy: boolean
+  overlayFastPath: boolean
   mtu: number
   defaultAddressPools: AddressBlock[]
   hostGatewayIp: string
@@ -319,6 +320,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     iptables: is('iptables'),
     ip6tables: is('ip6tables'),
     userlandProxy: is('userland-proxy'),
+    overlayFastPath: is('overlay-fast-path'),
     mtu: number('mtu'),
     defaultAddressPools: (values.get('default-address-pools') as AddressBlock[] | undefined) ?? [],
     hostGatewayIp: text('host-gateway-ip'),

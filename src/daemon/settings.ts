@@ -258,6 +258,7 @@ export const SETTINGS: readonly Setting[] = [
   setting('default-gateway-v6', string('address'), 'IPv6 gateway of containers on the default network'),
   setting('icc', toggle(true), 'containers on the default network reach each other'),
   setting('ip', string('address', '0.0.0.0'), 'address that ports are published on'),
+  setting('overlay-fast-path', toggle(true), 'overlay networks bypass their bridges with eBPF (Linux 6.7 or later)'),
   setting('ip-forward', toggle(true), 'set net.ipv4.ip_forward'),
   setting('ip-masq', toggle(true), 'containers of the default network reach the outside by the address of the host'),
   setting('iptables', toggle(true), "the host's packet rules: published ports, masquerading, isolation"),

@@ -2,6 +2,7 @@ import type { Clock, KeyedMutex, Logger, Rng } from '../common/index.js'
 import type { NetNative } from './native.js'
 import type { OverlayOptions } from './options.js'
 import type { NetworkPlugins } from './plugins/calls.js'
+import type { FastPath } from './swarm/fast-path.js'
 
 /** What networking needs of the daemon. */
 export interface OverlayModules {
@@ -20,6 +21,7 @@ export interface OverlayContext {
   readonly rng: Rng
   readonly log: Logger
   readonly locks: KeyedMutex
+  readonly fastPath: FastPath
   /** Whether the kernel has IPv6. It then has to be switched off on interfaces of networks without it. */
   readonly kernelIpv6: boolean
 }

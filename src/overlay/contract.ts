@@ -244,6 +244,8 @@ export interface NetworkService {
    * node cannot encrypt.
    */
   dataPathKeys(): Promise<string[]>
+  /** Whether overlay networks use the eBPF fast path, and if not, why: one line for `shoal info`. */
+  fastPathStatus(): string
   /** Applies a complete or incremental update. Resolves when the kernel has it. */
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
   /** Withdraws all networks of the cluster but these, as an update would that this node has missed. */

@@ -81,27 +81,21 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
   | { readonly op: 'neighDel'; readonly dev: string; readonly address: string }
   /** With `dst`, it is an entry of a VXLAN device's own table, otherwise of the bridge that `dev` is a port of. */
   | { readonly op: 'fdbReplace' | 'fdbDel'; readonly dev: string; readonly mac: string; readonly dst?: string }
-  /**
-   * Frames between the containers behind `links` and the VXLAN device `dev` go past the bridge, and so do those among
-   * these containers. `macs` are their addresses in the same order, `own` is the bridge's. What was there before is
-   * replaced. Without effect on a kernel that does not allow it.
-   */
-  | {
-      readonly op: 'shortcuts'
-      readonly dev: string
-      readonly own: string
-      readonly macs: readonly string[]
-      readonly links: readonly string[]
-    }
-  /** One container more, behind the link `name`. Without effect if `dev` has no shortcuts. */
-  | {
-      readonly op: 'shortcutAdd'
-      readonly dev: string
-      readonly mac: string
-      readonly name: string
-    }
-  | { readonly op: 'shortcutDel'; readonly dev: string; readonly mac: string }
 )
+
+/** One change of an overlay network's eBPF fast path. Links are given by name; those that are gone are skipped. */
+export type FastPathRequest =
+  /** Replaces a subnet's map and programs. `macs[i]` is the address of the container behind `ports[i]`. */
+  | {
+      readonly op: 'attach'
+      readonly vxlan: string
+      readonly bridgeMac: string
+      readonly macs: readonly string[]
+      readonly ports: readonly string[]
+    }
+  | { readonly op: 'add'; readonly vxlan: string; readonly mac: string; readonly port: string }
+  | { readonly op: 'remove'; readonly vxlan: string; readonly mac: string }
+  | { readonly op: 'detach'; readonly links: readonly string[] }
 
 /** A network interface, as the kernel lists it. */
 export interface LinkState extends InterfaceStats {
@@ -177,6 +171,8 @@ export interface NetNative {
   /** The same for several sockets: all or none. */
   netSockets(netns: string | null, sockets: readonly SocketRequest[]): Promise<number[]>
   netLink(netns: string | null, operations: readonly LinkOperation[]): Promise<void>
+  /** If the verifier rejects a program, its log follows the first line of the error's message. */
+  netFastPath(netns: string, request: FastPathRequest): Promise<void>
   netLinks(netns: string | null): Promise<LinkState[]>
   netAddresses(netns: string | null): Promise<AddressState[]>
   netRoutes(netns: string | null): Promise<RouteState[]>

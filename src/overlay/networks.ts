@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readdir } from 'node:fs/promises'
+import { release } from 'node:os'
 import { join } from 'node:path'
 import { KeyedMutex } from '../common/index.js'
 import type { OverlayContext, OverlayModules } from './context.js'
@@ -21,6 +22,7 @@ import { PluginDebts } from './plugins/debts.js'
 import { NodeDiscovery } from './plugins/node-discovery.js'
 import { Sandboxes } from './sandboxes.js'
 import { ClusterNetworks } from './swarm/cluster-networks.js'
+import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
 import { isUnbornVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
 
 /**
@@ -28,13 +30,17 @@ import { isUnbornVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
  * that are bound below `runDir`.
  */
 export function createNetworkService(input: OverlayOptionsInput, modules: OverlayModules): NetworkService {
+  const options = overlayOptions(input)
+  const native = loadNetNative()
+  const log = modules.logger.child({ room: 'overlay' })
   const ctx: OverlayContext = {
-    options: overlayOptions(input),
-    native: loadNetNative(),
+    options,
+    native,
     clock: modules.clock,
     rng: modules.rng,
-    log: modules.logger.child({ room: 'overlay' }),
+    log,
     locks: new KeyedMutex(),
+    fastPath: new FastPath({ native, log, disabledBecause: whyNoFastPath(options.fastPath, release()) }),
     kernelIpv6: existsSync('/proc/sys/net/ipv6'),
   }
   const firewall = new HostFirewall(ctx)
@@ -176,6 +182,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     applyNetworkUpdate: (update) => cluster.applyNetworkUpdate(update),
     keepNetworks: (ids) => cluster.keepNetworks(ids),
     ensureSwarmNetwork: (network) => cluster.ensureSwarmNetwork(network),
+    fastPathStatus: () => ctx.fastPath.status,
     dataPathKeys: () => cluster.tunnels.publicKeys(),
     examine: (ids, repair) => doctor.examine(ids, repair),
   }

@@ -47,6 +47,8 @@ export interface OverlayOptions {
   readonly packetRules: boolean
   /** Whether that table has rules for IPv6. */
   readonly packetRules6: boolean
+  /** Whether overlay networks bypass their bridges with eBPF, where the kernel supports it. */
+  readonly fastPath: boolean
   /** The program that carries what rules cannot lead: IPv6 to containers without it, and ::1. Null if nothing does. */
   readonly relay: string | null
   /** The program that answers containers' questions for names, even while no daemon runs. */
@@ -93,6 +95,7 @@ const DEFAULTS = {
   forwarding: true,
   packetRules: true,
   packetRules6: true,
+  fastPath: true,
   relay: null,
   resolver: nativeProgram('shoal-resolver'),
   hostGateway: null,

@@ -129,6 +129,8 @@ test.serial('docker info tells of the kernel as it is now, and the host check of
   t.regex(await forwarding(), /^false .*WARNING: IPv4 forwarding is disabled/)
   inHost(`echo 1 >${file}`)
   t.regex(await forwarding(), /^true /)
+  const info = spawnSync(SHOAL, ['-H', `unix://${h.socket}`, 'info'], { encoding: 'utf8' })
+  t.regex(info.stdout, /^ Overlay Fast Path: (enabled|disabled \(requires Linux 6\.7 or later\))$/m)
   const check = spawnSync(SHOAL, ['-H', `unix://${h.socket}`, 'system', 'check', '--verbose'], { encoding: 'utf8' })
   t.regex(check.stdout, /^ok: ports: /m)
   t.is(check.status, /^fault: /m.test(check.stdout) ? 1 : 0, check.stderr)

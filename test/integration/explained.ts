@@ -137,6 +137,12 @@ const EXPLAINED: readonly Explanation[] = [
   },
   {
     operation: /^GET \/info 200$/,
+    pointer: /^\/OverlayFastPath$/,
+    message: UNKNOWN,
+    why: "Shoal's own field, for `shoal info`",
+  },
+  {
+    operation: /^GET \/info 200$/,
     pointer: /^\/Swarm\/Warnings$/,
     message: UNKNOWN,
     why: 'missing in the description; the command prints them',

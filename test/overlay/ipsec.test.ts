@@ -1,19 +1,17 @@
 // The host's IPsec policies apply to overlay traffic.
 import test from 'ava'
 import { run as runProgram } from '../support/run.js'
+import { missingKernelFeature } from '../support/skip.js'
 import { endpoint, fullUpdate, joinAll, OVERLAY, overlayNetwork } from './support/cluster.js'
 import { type Host, labFor, whyNoLab } from './support/lab.js'
 
-async function whyNoXfrm(): Promise<string | null> {
-  const { status, stderr } = await runProgram('unshare', ['--net', 'ip', 'xfrm', 'policy', 'list'])
-  return status === 0 ? null : `this kernel has no IPsec policies: ${stderr.trim()}`
-}
-
-const reason = (await whyNoLab()) ?? (await whyNoXfrm())
+const reason = await whyNoLab()
 if (reason) console.log(`skipped: ${reason}`)
 const run = reason ? test.serial.skip : test.serial
 
 run('a host whose policy requires ESP for VXLAN neither accepts nor sends it in clear text', async (t) => {
+  const xfrm = await runProgram('unshare', ['--net', 'ip', 'xfrm', 'policy', 'list'])
+  if (xfrm.status !== 0) return missingKernelFeature(t, `IPsec policies (${xfrm.stderr.trim()})`)
   const lab = await labFor(t, 2)
   const [here, there] = lab.hosts as [Host, Host]
   await joinAll([here, there])

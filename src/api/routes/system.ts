@@ -220,6 +220,7 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
     DefaultRuntime: f.defaultRuntime,
     Swarm: swarm,
     LiveRestoreEnabled: f.liveRestore,
+    OverlayFastPath: engine.networks.fastPathStatus(),
     Isolation: '',
     InitBinary: f.initBinary,
     ContainerdCommit: commit('N/A'),

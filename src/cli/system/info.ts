@@ -89,6 +89,7 @@ export const INFO = `Server:
   {{.}}{{end}}{{if .RegistryConfig.Mirrors}}
  Registry Mirrors:{{range .RegistryConfig.Mirrors}}
   {{.}}{{end}}{{end}}{{end}}
- Live Restore Enabled: {{.LiveRestoreEnabled}}{{if .DefaultAddressPools}}
+ Live Restore Enabled: {{.LiveRestoreEnabled}}{{if .OverlayFastPath}}
+ Overlay Fast Path: {{.OverlayFastPath}}{{end}}{{if .DefaultAddressPools}}
  Default Address Pools:{{range .DefaultAddressPools}}
    Base: {{.Base}}, Size: {{.Size}}{{end}}{{end}}`

@@ -6,6 +6,7 @@ import { bringUp } from '../drivers/interface.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { isV6, macOf, parseCidr } from '../ipam/ip.js'
 import { hasErrno, type LinkOperation, type LinkState } from '../native.js'
+import type { FastPathSubnet } from './fast-path.js'
 import { type ForwardingPlan, type PlanEntry, planChanges, planOf } from './forwarding-plan.js'
 import type { Segment } from './segments.js'
 
@@ -49,9 +50,6 @@ const unbornName = (ctx: OverlayContext, vni: number): string => `${ctx.options.
 export const isUnbornVxlan = (ctx: OverlayContext, name: string, kind: string): boolean =>
   kind === 'vxlan' && name.startsWith(unbornName(ctx, 0).slice(0, -1))
 
-/** Whether frames to this MAC address are for several. */
-const isGroup = (mac: string): boolean => (Number.parseInt(mac.slice(0, 2), 16) & 1) === 1
-
 /** How many changes the addon gets at once. */
 const OPERATIONS_A_CALL = 500
 
@@ -80,7 +78,7 @@ export class OverlaySandbox {
       }
       const there = new Set((await this.ctx.native.netLinks(this.netns)).map((l) => l.name))
       for (const s of this.layout.segments) await this.#ensureSegment(s, there, fresh)
-      if (!this.layout.forwards) await this.#makeShortcuts(there.size > 1)
+      if (!this.layout.forwards) await this.ctx.fastPath.reconcile(this.netns, this.#fastPathSubnets())
     } catch (e) {
       if (!(e instanceof Error) || !('syscall' in e)) throw e
       const vnis = this.layout.segments.map((s) => s.vni).join(', ')
@@ -103,6 +101,7 @@ export class OverlaySandbox {
   async destroy(): Promise<void> {
     await this.#remove((l) => l.name !== 'lo')
     await this.ctx.native.netnsDelete(this.netns)
+    this.ctx.fastPath.forget(this.netns)
   }
 
   /** Removes the VXLAN devices, so that their ids are free. Containers of this node still reach each other. */
@@ -144,8 +143,8 @@ export class OverlaySandbox {
         { op: 'linkSet', name: a.hostLink, master: `br${segment.index}`, up: true },
         { op: 'bridgePort', name: a.hostLink, learning: false, flood: false },
         { op: 'fdbReplace', dev: a.hostLink, mac: e.macAddress },
-        ...this.#shortcut(segment, a),
       ])
+      await this.#addToFastPath(segment, a)
       await bringUp(this.ctx, a, containerNetns)
     } catch (error) {
       await this.detach(a)
@@ -160,54 +159,35 @@ export class OverlaySandbox {
       { op: 'linkSet', name: a.hostLink, master: `br${segment.index}`, up: true, tolerate },
       { op: 'bridgePort', name: a.hostLink, learning: false, flood: false, tolerate },
       { op: 'fdbReplace', dev: a.hostLink, mac: a.record.macAddress, tolerate },
-      ...this.#shortcut(segment, a),
     ])
+    await this.#addToFastPath(segment, a)
   }
 
   /** Disconnects a container. Idempotent. */
   async detach(a: Attachment): Promise<void> {
+    // The address may soon belong to a container on another node.
+    for (const { vxlan } of this.#fastPathSubnets())
+      await this.ctx.fastPath.apply(this.netns, { op: 'remove', vxlan, mac: a.record.macAddress })
     try {
-      await this.ctx.native.netLink(this.netns, [
-        // The address may soon belong to another container of this node.
-        ...(this.layout.forwards ? [] : this.layout.segments).map((s): LinkOperation => {
-          return { op: 'shortcutDel', dev: `vxlan${s.index}`, mac: a.record.macAddress, tolerate: ['ENODEV'] }
-        }),
-        { op: 'linkDel', name: a.hostLink, tolerate: ['ENODEV'] },
-      ])
+      await this.ctx.native.netLink(this.netns, [{ op: 'linkDel', name: a.hostLink, tolerate: ['ENODEV'] }])
     } catch (e) {
       if (!hasErrno(e, 'ENOENT', 'EINVAL')) throw e // the sandbox is gone, and the link with it
     }
   }
 
-  /**
-   * Frames need not pass the bridge, unless this namespace routes: then the bridge is where its rules are. With
-   * `hasPorts` there may be containers that an earlier process has connected.
-   */
-  async #makeShortcuts(hasPorts: boolean): Promise<void> {
-    const { native } = this.ctx
-    const bridges = new Map(hasPorts ? (await native.netLinks(this.netns)).map((l) => [l.name, l.master]) : [])
-    const ports = (hasPorts ? await native.netNeighbours(this.netns, 'bridge') : []).filter(
-      (n) => n.dev.startsWith('veth') && !isGroup(n.mac),
-    )
-    await native.netLink(
-      this.netns,
-      this.layout.segments.map((s) => {
-        const own = ports.filter((p) => bridges.get(p.dev) === `br${s.index}`)
-        return {
-          op: 'shortcuts',
-          dev: `vxlan${s.index}`,
-          own: this.#bridgeMac(s),
-          macs: own.map((p) => p.mac),
-          links: own.map((p) => p.dev),
-        }
-      }),
-    )
+  /** A namespace that routes has no fast path, since its rules are on the bridge. */
+  #fastPathSubnets(): FastPathSubnet[] {
+    if (this.layout.forwards) return []
+    return this.layout.segments.map((s) => ({
+      vxlan: `vxlan${s.index}`,
+      bridge: `br${s.index}`,
+      bridgeMac: this.#bridgeMac(s),
+    }))
   }
 
-  #shortcut(s: Segment, { record, hostLink }: Attachment): LinkOperation[] {
-    if (this.layout.forwards) return []
-    const [dev, mac] = [`vxlan${s.index}`, record.macAddress]
-    return [{ op: 'shortcutAdd', dev, mac, name: hostLink, tolerate: ['ENODEV'] }]
+  async #addToFastPath(s: Segment, { record, hostLink: port }: Attachment): Promise<void> {
+    if (this.layout.forwards) return
+    await this.ctx.fastPath.apply(this.netns, { op: 'add', vxlan: `vxlan${s.index}`, mac: record.macAddress, port })
   }
 
   #bridgeMac = (s: Segment): string => this.layout.bridgeMac ?? macOf(s.gateway)

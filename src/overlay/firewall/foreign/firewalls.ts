@@ -17,7 +17,7 @@ export class ForeignFirewalls {
   /** The warnings that were logged, so that each is logged once. */
   readonly #told = new Set<string>()
 
-  constructor(private readonly ctx: OverlayContext) {
+  constructor(private readonly ctx: Pick<OverlayContext, 'options' | 'native' | 'log' | 'kernelIpv6'>) {
     this.#tables = new ForeignTables(ctx.native)
     this.#firewalld = new Firewalld(ctx.log)
   }
