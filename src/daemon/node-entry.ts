@@ -1,7 +1,8 @@
 import type { SwarmInitRequest, SwarmJoinRequest } from '../api/index.js'
 import { type Clock, invalid, newObjectId, type ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import type { CaClient, ManagerOptions, NodeIdentity } from '../manager/index.js'
+import { type CaClient, defaultPoolFor, type ManagerOptions, type NodeIdentity } from '../manager/index.js'
+import type { NetworkService } from '../overlay/index.js'
 import { chooseAddresses, type NodeAddresses } from './addresses.js'
 import { requireLogSpace } from './disk-space.js'
 import type { ManagerSeat } from './manager-seat.js'
@@ -23,6 +24,7 @@ export interface NodeEntryModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly ca: CaClient
+  readonly networks: Pick<NetworkService, 'hostRoutes'>
   readonly node: Membership
   readonly seat: ManagerSeat
   readonly certificate: NodeCertificate
@@ -42,6 +44,7 @@ export class NodeEntry {
     const addresses = this.addresses(request)
     if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
       throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
+    const hostRoutes = await this.m.networks.hostRoutes()
     const root = await ca.createRoot()
     const identity = await ca.issueFirst(root, {
       clusterId: newObjectId(),
@@ -52,8 +55,10 @@ export class NodeEntry {
       kind: 'create',
       root,
       init: {
-        defaultAddressPool: request.defaultAddressPool.length > 0 ? request.defaultAddressPool : ['10.0.0.0/8'],
+        defaultAddressPool:
+          request.defaultAddressPool.length > 0 ? request.defaultAddressPool : [defaultPoolFor(hostRoutes)],
         subnetSize: request.subnetSize,
+        hostRoutes,
         dataPathPort: request.dataPathPort,
         spec: request.spec,
         availability: request.availability,

@@ -7,9 +7,7 @@ export const NOT_IN_SWARM =
 /** The answer of a worker to a call that only managers can carry out. */
 export const IS_WORKER =
   "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager."
-/** The answer to `init` and `join` on a host that is in a swarm. */
-export const IN_SWARM =
-  'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.'
+export { IN_SWARM } from '../api/index.js'
 /** The answer to `leave` on a host that is in no swarm. */
 export const NO_SWARM = 'This node is not part of a swarm'
 /** The answer of a manager that needs its unlock key. */

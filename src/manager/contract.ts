@@ -83,6 +83,8 @@ export interface ClusterInit {
   /** IPv4 ranges that networks' subnets are taken from; 10.0.0.0/8 by default. */
   readonly defaultAddressPool: readonly string[]
   readonly subnetSize: number
+  /** The ranges that the first host routes, in CIDR notation. The ingress network avoids them. */
+  readonly hostRoutes?: readonly string[]
   readonly dataPathPort: number
   readonly spec: import('#proto').ClusterSpec
   readonly availability: import('#proto').NodeAvailability

@@ -1,3 +1,4 @@
+export { defaultPoolFor } from './allocator/host-routes.js'
 export { type Backup, type RestoredManager, readBackup, restoreManager } from './backup/index.js'
 export {
   createCaClient,

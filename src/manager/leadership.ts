@@ -4,7 +4,7 @@ import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
 import { newNode, RootRotator, timestamp } from './ca/index.js'
 import type { ClusterInit, NodeIdentity } from './contract.js'
-import { ingressNetwork, newCluster } from './control/index.js'
+import { firstSubnet, ingressNetwork, newCluster } from './control/index.js'
 import { PresenceDesk } from './dispatcher/index.js'
 import type { LeaderLink } from './leader-link.js'
 import { startOrchestration } from './orchestrator/index.js'
@@ -138,8 +138,9 @@ export class Leadership {
   #first(tx: Transaction, { init, root }: NonNullable<LeadershipModules['create']>): void {
     const self = this.modules.identity()
     if (tx.cluster()) return
-    tx.create('cluster', newCluster(self.clusterId, init, root))
+    const cluster = newCluster(self.clusterId, init, root)
+    tx.create('cluster', cluster)
     tx.create('node', newNode(self.nodeId, NodeRole.MANAGER, init.availability, self.cert, 1))
-    tx.create('network', ingressNetwork(newObjectId()))
+    tx.create('network', ingressNetwork(newObjectId(), firstSubnet(cluster, init.hostRoutes ?? [])))
   }
 }

@@ -174,6 +174,7 @@ export interface NetworkFault {
     | 'name'
     | 'pathMtu'
     | 'publishedPort'
+    | 'subnet'
     | 'unreachable'
     | 'virtualAddress'
   /** The network's name; "" if all are concerned. Several are separated by commas. */
@@ -246,6 +247,12 @@ export interface NetworkService {
   dataPathKeys(): Promise<string[]>
   /** Whether overlay networks use the eBPF fast path, and if not, why: one line for `shoal info`. */
   fastPathStatus(): string
+  /** The IPv4 ranges that overlay networks should avoid: the host's own routes, and subnets of its bridges. */
+  hostRoutes(): Promise<string[]>
+  /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */
+  subnetConflicts(): readonly NetworkFault[]
+  /** @throws notFound `noSuchPlugin` if the driver is neither built in nor a plugin of this host */
+  requireDriver(driver: string): Promise<void>
   /** Applies a complete or incremental update. Resolves when the kernel has it. */
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
   /** Withdraws all networks of the cluster but these, as an update would that this node has missed. */

@@ -7,6 +7,11 @@ import { GATEWAY_OF_ENDPOINTS } from './ipam/addresses.js'
 import { formatCidr, isIpv4, overlaps, parseCidr } from './ipam/ip.js'
 import { completePool, poolsOf, type Subnets } from './ipam/subnets.js'
 import type { Neighbours } from './neighbours.js'
+import { DEFAULT_ADDRESS_POOLS } from './options.js'
+import { programPath } from './programs.js'
+
+/** The subnet of dockerd's default bridge. Many Compose files reach the host at 172.17.0.1. */
+const DOCKER_SUBNET = '172.17.0.0/16'
 
 /** The network `bridge`, as the settings want it. */
 export class DefaultNetwork {
@@ -21,7 +26,11 @@ export class DefaultNetwork {
     const { bridge, icc, masquerade, mtu, publishAddress, fixedCidr, defaultGateway, ipv6 } = this.ctx.options
     const name = bridge || (await this.#usualName(old))
     const pool = completePool('bridge', {
-      ...(await this.#block(name, old && [name, ...DOCKERS_BRIDGES].includes(bridgeName(old)) ? old : null)),
+      ...(await this.#block(
+        name,
+        old && [name, ...DOCKERS_BRIDGES].includes(bridgeName(old)) ? old : null,
+        old === null,
+      )),
       ...(fixedCidr ? { range: formatCidr(parseCidr(fixedCidr)!) } : {}),
       ...(defaultGateway ? { reserved: { [GATEWAY_OF_ENDPOINTS[4]]: defaultGateway } } : {}),
     })
@@ -59,18 +68,27 @@ export class DefaultNetwork {
 
   /**
    * Chooses subnet and gateway: those of the existing bridge that the settings name, of `bip`, the earlier ones, or a
-   * free subnet.
+   * free subnet. `isNew`: the data root has no default network yet.
    */
-  async #block(name: string, old: NetworkRecord | null): Promise<IpamPool> {
+  async #block(name: string, old: NetworkRecord | null, isNew: boolean): Promise<IpamPool> {
     const { bip, bridge, fixedCidr } = this.ctx.options
     if (bridge !== '') return this.#blockOf(bridge, fixedCidr)
     if (bip) return { subnet: formatCidr(parseCidr(bip)!), gateway: bip.split('/')[0]! }
     const pool = old && poolsOf(old.ipam.pools, 4)[0]
+    if (isNew && (await this.#takesDockerSubnet(name))) return { subnet: DOCKER_SUBNET }
     // If there is no record, a bridge that an earlier daemon has left keeps its address, and does not get another one.
     if (!pool) return this.#addressOf(name, null)
     const isUp = (await this.ctx.native.netLinks(null)).some((l) => l.name === name)
     if (isUp || !(await this.neighbours.sharing([pool], [name]))) return { subnet: pool.subnet, gateway: pool.gateway! }
     return { subnet: await this.subnets.free('bridge', 4) }
+  }
+
+  /** Whether a new bridge gets dockerd's subnet: no dockerd is here, the subnet is free, and no pools are configured. */
+  async #takesDockerSubnet(name: string): Promise<boolean> {
+    const { defaultAddressPools, dockerProgram } = this.ctx.options
+    if (JSON.stringify(defaultAddressPools) !== JSON.stringify(DEFAULT_ADDRESS_POOLS)) return false
+    if ((await this.ctx.native.netLinks(null)).some((l) => [name, ...DOCKERS_BRIDGES].includes(l.name))) return false
+    return (await programPath(dockerProgram)) === null && (await this.subnets.isFree(DOCKER_SUBNET))
   }
 
   async #block6(old: NetworkRecord | null): Promise<IpamPool> {

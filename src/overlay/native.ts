@@ -115,6 +115,12 @@ export interface AddressState {
   readonly dev: string
 }
 
+/**
+ * The metric of the routes that Shoal adds on the host. The kernel replaces only a route with the same destination and
+ * metric, so the host's own routes are never replaced, and take precedence.
+ */
+export const OWN_ROUTE_METRIC = 24_064
+
 /** A route. */
 export interface RouteState {
   /** CIDR; "default" of IPv4, "::/0" of IPv6. */

@@ -3,9 +3,9 @@ import type { OverlayContext } from './context.js'
 import type { IpamPool, NetworkRecord } from './contract.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, EGRESS_NETWORK, egressBridge } from './drivers/bridge-options.js'
 import { isOfShoal, linkAlias } from './drivers/link-alias.js'
-import { isV6, overlaps, parseCidr } from './ipam/ip.js'
+import { contains, isIpv4, isV6, overlaps, parseCidr, parseIp } from './ipam/ip.js'
 import { completePool, type Subnets } from './ipam/subnets.js'
-import type { LinkState } from './native.js'
+import type { AddressState, LinkState, RouteState } from './native.js'
 import { programPath } from './programs.js'
 
 /** Kinds of ports that lead to a container or a virtual machine, and not to another host. */
@@ -24,6 +24,31 @@ export function neighbourBridges(links: readonly LinkState[], own: ReadonlySet<s
     .sort()
 }
 
+const MAIN_TABLE = 254
+
+/**
+ * What the host would lose to a bridge with this pool: an address, a route or a gateway; null if nothing. A subnet
+ * inside a wider route is allowed, as in Docker. Pure.
+ */
+export function displacedBy(
+  pool: IpamPool,
+  host: { readonly addresses: readonly AddressState[]; readonly routes: readonly RouteState[] },
+): string | null {
+  if (isV6(pool.subnet)) return null
+  const block = parseCidr(pool.subnet)!
+  const address = host.addresses.find(
+    (a) =>
+      a.address === pool.gateway ||
+      (isIpv4(a.address) && a.prefix <= block.prefix && contains(block, parseIp(a.address)!)),
+  )
+  if (address) return `address ${address.address}/${address.prefix} on ${address.dev}`
+  const routes = host.routes.filter((r) => r.table === MAIN_TABLE)
+  const same = routes.find((r) => r.to === pool.subnet)
+  if (same) return `route to ${same.to} on ${same.dev}`
+  const gateway = routes.find((r) => r.via === pool.gateway)
+  return gateway ? `gateway ${gateway.via} on ${gateway.dev}` : null
+}
+
 /** A block that one of our networks and a bridge of another program both have. */
 export interface Shared {
   readonly subnet: string
@@ -31,8 +56,8 @@ export interface Shared {
 }
 
 /**
- * Other engines on this host. Our names and default subnets differ from dockerd's, so the two do not meet, whoever
- * starts first. This class is for older networks, and for subnets that somebody chose.
+ * Other engines on this host. Where dockerd is installed, our names and default subnets differ from its own, so the
+ * two do not meet, whoever starts first. This class is for older networks, and for subnets that somebody chose.
  */
 export class Neighbours {
   /** What was reported, so that it is reported once. */
@@ -97,8 +122,8 @@ export class Neighbours {
   }
 
   /**
-   * @throws if the bridge would have a subnet that another program uses. `own`: the names of our bridges, including the
-   * new one
+   * @throws if the bridge would have a subnet that another program or the host itself uses. `own`: the names of our
+   * bridges, including the new one
    */
   async admit(network: string, pools: readonly IpamPool[], own: readonly string[]): Promise<void> {
     const shared = await this.sharing(pools, own)
@@ -108,6 +133,23 @@ export class Neighbours {
         `Pool overlaps with other one on this address space: subnet ${shared.subnet} of network ${network} is in use by bridge ${shared.bridge} of another program: choose another`,
         { subnet: shared.subnet, bridge: shared.bridge },
       )
+    // Automatic subnets were chosen around all routes.
+    const chosen = pools.filter((p) => !p.isAutomatic)
+    if (chosen.length === 0) return
+    const { native } = this.ctx
+    const [addresses, routes] = await Promise.all([native.netAddresses(null), native.netRoutes(null)])
+    const links = await native.netLinks(null)
+    const foreign = links.filter((l) => !own.includes(l.name) && !isOfShoal(this.ctx, l.alias)).map((l) => l.name)
+    const isForeign = ({ dev }: { readonly dev: string }): boolean => foreign.includes(dev)
+    for (const pool of chosen) {
+      const lost = displacedBy(pool, { addresses: addresses.filter(isForeign), routes: routes.filter(isForeign) })
+      if (lost)
+        throw forbidden(
+          'subnetOverlap',
+          `Pool overlaps with other one on this address space: subnet ${pool.subnet} of network ${network} conflicts with this host's ${lost}: choose another, or use the macvlan driver to put containers on that network`,
+          { subnet: pool.subnet },
+        )
+    }
   }
 
   /** Reports subnets that another program has taken since. */

@@ -13,6 +13,7 @@ import { HostFirewall } from './firewall/host-firewall.js'
 import { FirewallKeeper } from './firewall/keeper.js'
 import { PortReservations } from './firewall/port-reservations.js'
 import { Forwarding } from './forwarding.js'
+import { HostRoutes } from './host-routes.js'
 import { IngressMesh } from './ingress/mesh.js'
 import { LocalNetworks } from './local-networks.js'
 import { loadNetNative } from './native.js'
@@ -24,6 +25,8 @@ import { Sandboxes } from './sandboxes.js'
 import { ClusterNetworks } from './swarm/cluster-networks.js'
 import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
 import { isUnbornVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
+
+const BUILT_IN_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay']
 
 /**
  * All networking of one host. Everything happens in the network namespace that this process runs in, and in namespaces
@@ -75,6 +78,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     repair: (id) => cluster.repair(id),
   })
   const discovery = new NodeDiscovery(ctx, calls, () => local.networkPlugins())
+  const routes = new HostRoutes(ctx)
   let ownAddress = ''
 
   const networks = (): NetworkRecord[] => [...local.list(), ...cluster.list()]
@@ -184,7 +188,23 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     ensureSwarmNetwork: (network) => cluster.ensureSwarmNetwork(network),
     fastPathStatus: () => ctx.fastPath.status,
     dataPathKeys: () => cluster.tunnels.publicKeys(),
-    examine: (ids, repair) => doctor.examine(ids, repair),
+    async hostRoutes() {
+      const found = await routes.read()
+      routes.logConflicts(cluster.list())
+      // Automatic subnets come and go with Compose projects, and each change would be a write to the Raft log.
+      const chosen = local.list().flatMap((n) => (n.driver === 'bridge' ? n.ipam.pools : []))
+      return [...found, ...chosen.filter((p) => !p.isAutomatic && !p.subnet.includes(':'))].map((r) => r.subnet)
+    },
+    subnetConflicts: () => routes.conflicts(cluster.list()),
+    async requireDriver(driver) {
+      if (!BUILT_IN_DRIVERS.includes(driver))
+        await calls.tell({ plugin: driver, method: 'NetworkDriver.GetCapabilities', body: {} })
+    },
+    async examine(ids, repair) {
+      await routes.read()
+      const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))
+      return [...conflicts, ...(await doctor.examine(ids, repair))]
+    },
   }
 }
 

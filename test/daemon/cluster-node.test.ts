@@ -87,7 +87,7 @@ async function waitingNode(t: ExecutionContext) {
       }),
     },
     disconnect: async () => {},
-    networks: { clusterLeft: async () => {} },
+    networks: { hostRoutes: async () => [], clusterLeft: async () => {} },
     createManager: () => manager as unknown as Manager,
   } as unknown as ClusterNodeModules)
   const init = node.init(REQUEST)
@@ -131,7 +131,7 @@ test('a swarm is made when the cluster has its first node as ready, not when tha
     rng: seededRng(1),
     logger: nullLogger,
     ca: { createRoot: async () => ({}), issueFirst: async () => identity },
-    networks: { clusterJoined: async () => {} },
+    networks: { hostRoutes: async () => [], clusterJoined: async () => {} },
     createManager: () => ({ onRemoved() {}, onFailed() {}, start: async () => {}, status: () => ({ members: [] }) }),
     createAgent(_: unknown, m: AgentModules) {
       onSession = m.onSession

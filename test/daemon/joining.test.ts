@@ -190,6 +190,7 @@ class Host {
         rng: seededRng(1),
         logger: nullLogger,
         networks: {
+          hostRoutes: async () => [],
           clusterJoined: async () => {},
           clusterLeft: async () => {
             lives.getStore()?.step()

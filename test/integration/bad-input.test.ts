@@ -372,6 +372,8 @@ bad('a swarm: tokens, addresses, services', async (t) => {
   await ok(m1, 'swarm', 'init', '--advertise-addr', m1.address)
   await refused(t, m1, ['swarm', 'init'], 1, /already part of a swarm.*swarm leave/)
   t.is((await ask(m1.socket, 'POST', '/swarm/init', '{"ListenAddr":"0.0.0.0:2377"}')).status, 503)
+  t.is((await ask(m1.socket, 'POST', '/swarm/join', '{}')).status, 503)
+  await refused(t, m1, ['network', 'create', '--scope', 'swarm', '-d', 'nosuch', 'n'], 1, /plugin "nosuch" not found/)
   const token = await ok(m1, 'swarm', 'join-token', '-q', 'worker')
   const before = traces(w1)
   const [, , digest, secret] = token.split('-') as [string, string, string, string]

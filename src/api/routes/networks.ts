@@ -162,6 +162,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
     if (!sameName && others.some((n) => n.name === b.Name))
       throw conflict('networkNameInUse', `network with name ${b.Name} already exists`)
     if (toSwarm) {
+      await networks.requireDriver(driver)
       const created = await m.cluster.control().create({ spec: AnySpec.create({ network: swarmSpec(b, driver) }) })
       reply.code(201)
       return { Id: created.object?.network?.id ?? '', Warning: created.warnings.join('; ') }

@@ -1,13 +1,14 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { AnySpec, type Cluster, NodeAvailability, ObjectKind } from '#proto'
-import { invalid } from '../../common/index.js'
+import { invalid, unavailable } from '../../common/index.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { availabilities } from '../convert/state-words.js'
 import { CLUSTER_SPEC_BODY, clusterSpecFrom, swarmJson } from '../convert/swarm.js'
 import { tellIgnored } from '../ignored.js'
+import { IN_SWARM } from '../in-swarm.js'
 import { bool, type Query, text } from '../query.js'
 import { bodyOf } from '../streams.js'
 
@@ -94,6 +95,9 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
   app.post('/swarm/join', async (request, reply) => {
     const b = object<JoinBody>(request.body, JOIN, 'swarm join')
     tellIgnored(m, reply, b, JOIN)
+    // A complete request goes on to the node: a member with an expired certificate may join again.
+    const isComplete = b.RemoteAddrs?.length && b.RemoteAddrs.every(Boolean) && b.JoinToken && b.ListenAddr
+    if (!isComplete && m.cluster.state().localNodeState !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
     if (!b.RemoteAddrs || b.RemoteAddrs.length === 0)
       throw invalid('noRemote', 'at least 1 RemoteAddr is required to join')
     const remoteAddresses = b.RemoteAddrs.map((a) => notEmpty('remoteAddr', a))

@@ -145,7 +145,8 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
   const system = osRelease()
   const host = await f.host()
   const swarm = await swarmInfo(m)
-  const warnings = [...host.warnings, ...(swarm.Warnings ?? [])]
+  const conflicts = engine.networks.subnetConflicts().map((c) => `WARNING: ${c.cause}; ${c.remedy}`)
+  const warnings = [...host.warnings, ...(swarm.Warnings ?? []), ...conflicts]
   const security = [
     ...host.securityModules.map((name) => `name=${name}`),
     `name=seccomp,profile=${f.seccompProfile}`,

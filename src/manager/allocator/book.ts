@@ -2,6 +2,7 @@ import type { Cluster, IPAMConfig, Network, Node, PortConfig, Service, Task } fr
 import { IPAMOptions, PublishMode } from '#proto'
 import { AddressPool } from './address-pool.js'
 import { parseCidr } from './cidr.js'
+import { parseRoutes, routesOf } from './host-routes.js'
 import { SubnetPool } from './subnet-pool.js'
 
 /** The VXLAN ids of overlay networks: from Swarm's lowest to the highest that 24 bits hold. */
@@ -51,6 +52,8 @@ export class AllocationBook {
   readonly #portsOfService = new Map<string, Set<string>>()
   readonly #indexes = new Map<string, number>()
   readonly #indexesUsed = new Set<number>()
+  /** By node id. Automatic subnets avoid them. */
+  readonly #routes = new Map<string, readonly string[]>()
   #clusterId = ''
   #nextVni = VNI_MIN
   #nextPort = PORT_MIN
@@ -150,6 +153,7 @@ export class AllocationBook {
   }
 
   noteNode(node: Node): void {
+    this.#routes.set(node.id, routesOf(node))
     if (node.ingressIndex === 0) return
     const present = this.#indexes.get(node.id)
     if (present !== undefined) this.#indexesUsed.delete(present)
@@ -158,6 +162,7 @@ export class AllocationBook {
   }
 
   forgetNode(id: string): void {
+    this.#routes.delete(id)
     const index = this.#indexes.get(id)
     if (index === undefined) return
     this.#indexes.delete(id)
@@ -199,7 +204,7 @@ export class AllocationBook {
     for (const config of asked) {
       let subnet: string | null = config.subnet
       if (subnet === '' || subnet === ANY_V6) {
-        subnet = subnet === '' ? this.#subnets.take() : this.#subnets.takeUniqueLocal(this.#clusterId)
+        subnet = subnet === '' ? this.#takeSubnet() : this.#subnets.takeUniqueLocal(this.#clusterId)
         if (subnet === null)
           return undo(`no free subnet for network ${nameOf(network)}: the default address pools are used up`)
       } else {
@@ -353,6 +358,10 @@ export class AllocationBook {
     const held = this.#addresses.get(owner)
     held?.delete(address)
     if (held?.size === 0) this.#addresses.delete(owner)
+  }
+
+  #takeSubnet(): string | null {
+    return this.#subnets.take(parseRoutes(new Set([...this.#routes.values()].flat())))
   }
 
   #takeVni(asked: number | undefined): number | null {

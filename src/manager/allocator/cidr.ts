@@ -71,3 +71,6 @@ export const formatCidr = (c: Cidr): string => `${formatAddress(c.family, c.firs
 /** Whether two ranges have an address in common. */
 export const overlaps = (a: Cidr, b: Cidr): boolean =>
   a.family === b.family && a.first < b.first + sizeOf(b) && b.first < a.first + sizeOf(a)
+
+/** Whether `outer` has all addresses of `inner`. */
+export const covers = (outer: Cidr, inner: Cidr): boolean => outer.bits <= inner.bits && overlaps(outer, inner)

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type Cidr, formatCidr, overlaps, parseCidr, sizeOf } from './cidr.js'
+import { type Cidr, covers, formatCidr, overlaps, parseCidr, sizeOf } from './cidr.js'
 
 /** Cuts subnets of one size out of the cluster's default address pools. */
 export class SubnetPool {
@@ -19,9 +19,17 @@ export class SubnetPool {
     for (const cidr of this.#used.values()) this.#mark(cidr, 1)
   }
 
-  /** Takes the lowest piece that overlaps nothing in use; null if all pools are used up. */
-  take(): string | null {
-    const large = [...this.#used.values()].filter((c) => c.bits < this.#bits)
+  /**
+   * Takes the lowest subnet that overlaps nothing in use, and if possible none of the hosts' `routes`. A route to a whole
+   * pool is the first to be ignored. Null if all pools are used up.
+   */
+  take(routes: readonly Cidr[] = []): string | null {
+    const partial = routes.filter((r) => !this.#pools.some((pool) => covers(r, pool)))
+    return this.#takeAvoiding(routes) ?? this.#takeAvoiding(partial) ?? this.#takeAvoiding([])
+  }
+
+  #takeAvoiding(routes: readonly Cidr[]): string | null {
+    const avoided = [...[...this.#used.values()].filter((c) => c.bits < this.#bits), ...routes]
     for (const pool of this.#pools) {
       if (pool.bits > this.#bits) continue
       const step = 1n << BigInt((pool.family === 4 ? 32 : 128) - this.#bits)
@@ -29,7 +37,7 @@ export class SubnetPool {
       for (let first = pool.first; first < end; first += step) {
         if (this.#cuts.has(first)) continue
         const cut: Cidr = { family: pool.family, first, bits: this.#bits }
-        const blocking = large.find((c) => overlaps(c, cut))
+        const blocking = avoided.find((c) => overlaps(c, cut))
         if (blocking !== undefined) {
           const after = blocking.first + sizeOf(blocking)
           first = after - step > first ? after - step : first

@@ -1,7 +1,8 @@
 import {
   Annotations,
+  type Cluster,
   Driver,
-  type IPAMConfig,
+  IPAMConfig,
   IPAMOptions,
   Network,
   NetworkSpec,
@@ -12,6 +13,8 @@ import {
 } from '#proto'
 import { conflict, forbidden, newObjectId } from '../../common/index.js'
 import { overlaps, parseCidr } from '../allocator/cidr.js'
+import { parseRoutes, routedBy } from '../allocator/host-routes.js'
+import { SubnetPool } from '../allocator/subnet-pool.js'
 import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
 import { resized } from './resize.js'
@@ -20,16 +23,26 @@ import { checkName } from './validate-common.js'
 const PREDEFINED_LABEL = 'com.docker.swarm.predefined'
 
 /**
- * The routing mesh's own network, which is made with the cluster. The allocator gives it the pool's first subnet, and a
- * VNI.
+ * The first subnet of a new cluster's pools that avoids its host's routes. The allocator cannot choose it, because it
+ * runs before the node has reported them.
  */
-export const ingressNetwork = (id: string): Network =>
+export function firstSubnet(cluster: Cluster, hostRoutes: readonly string[]): string | null {
+  const pool = new SubnetPool()
+  pool.configure(cluster.defaultAddressPool, cluster.subnetSize)
+  return pool.take(parseRoutes(hostRoutes))
+}
+
+/** The routing mesh's own network, which is made with the cluster. Without a subnet the allocator chooses one. */
+export const ingressNetwork = (id: string, subnet: string | null = null): Network =>
   Network.create({
     id,
     spec: NetworkSpec.create({
       annotations: Annotations.create({ name: 'ingress' }),
       driverConfig: Driver.create({ name: 'overlay' }),
-      ipam: IPAMOptions.create({ driver: Driver.create({ name: 'default' }) }),
+      ipam: IPAMOptions.create({
+        driver: Driver.create({ name: 'default' }),
+        configs: subnet ? [IPAMConfig.create({ subnet })] : [],
+      }),
       ingress: true,
     }),
   })
@@ -52,12 +65,12 @@ export class NetworkControl {
       if (ingress)
         throw conflict('ingressExists', `ingress network (${ingress.id}) is already present`, { id: ingress.id })
       checkOverlap(tx, spec)
+      if (spec.ingress) checkNodeAddresses(tx, spec)
       tx.create('network', Network.create({ id, spec }))
     })
-    return {
-      id,
-      warnings: spec.driverConfig?.options.encrypted === undefined ? [] : unableToEncrypt(this.store.view()),
-    }
+    const view = this.store.view()
+    const encryption = spec.driverConfig?.options.encrypted === undefined ? [] : unableToEncrypt(view)
+    return { id, warnings: [...routeWarnings(view, spec), ...encryption] }
   }
 
   /**
@@ -104,6 +117,33 @@ export class NetworkControl {
       else tx.remove('network', id)
     })
   }
+}
+
+/** Refuses an ingress subnet with a node's address in it: no task with a published port could connect to that node. */
+function checkNodeAddresses(view: ReadView, spec: NetworkSpec): void {
+  for (const { subnet } of spec.ipam?.configs ?? []) {
+    const block = parseCidr(subnet)
+    for (const { id, description } of block ? view.list('node') : []) {
+      const address = parseCidr(description?.dataPathAddress ?? '')
+      if (address && overlaps(address, block!))
+        throw forbidden(
+          'subnetOverlap',
+          `subnet ${subnet} of the ingress network contains the address ${description!.dataPathAddress} of node ${description!.hostname || id}: choose another, or leave out --subnet`,
+          { subnet, node: id },
+        )
+    }
+  }
+}
+
+/** Warns of overlay subnets that a node routes elsewhere. Other drivers, such as macvlan, use the hosts' networks. */
+function routeWarnings(view: ReadView, spec: NetworkSpec): string[] {
+  if ((spec.driverConfig?.name || 'overlay') !== 'overlay') return []
+  return (spec.ipam?.configs ?? []).flatMap(({ subnet }) => {
+    const hit = routedBy(view.list('node'), subnet)
+    return hit
+      ? `subnet ${subnet} overlaps the route to ${hit.route} of node ${hit.node}: containers on the network cannot connect to hosts in ${subnet}; create it again without --subnet, or with a free one`
+      : []
+  })
 }
 
 function unableToEncrypt(view: ReadView): string[] {

@@ -1,5 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkFault } from '../contract.js'
+import { mappedAddress } from '../ingress/host-route.js'
 import { type MeshPort, meshPorts } from '../ingress/ingress-plan.js'
 import { hasErrno } from '../native.js'
 import { fault, REPAIR } from './fault.js'
@@ -70,7 +71,7 @@ async function deafTasks(n: NetworkHere, ports: readonly MeshPort[]): Promise<{ 
     .filter((p) => p.protocol === 'tcp')
     .flatMap((p) => p.backends.filter((b) => own.has(b)).map((address) => ({ p, address })))
   const found = await Promise.all(
-    asked.map(async (a) => ({ ...a, answer: await tcpAnswer(a.address, a.p.targetPort, ACCEPT_MS) })),
+    asked.map(async (a) => ({ ...a, answer: await tcpAnswer(mappedAddress(a.address), a.p.targetPort, ACCEPT_MS) })),
   )
   return found
     .filter((f) => f.answer === 'refusal')

@@ -6,7 +6,7 @@ import type { ClusterMember } from '#proto'
 import { type Timer, unavailable, unimplemented } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
-import { hasErrno } from '../native.js'
+import { hasErrno, OWN_ROUTE_METRIC } from '../native.js'
 import { programPath } from '../programs.js'
 import {
   type Key,
@@ -117,7 +117,7 @@ export class Tunnels {
       await this.ctx.native.netLink(null, [
         { op: 'linkSet', name, mtu: u.mtu, up: true, alias: linkAlias(this.ctx, 'tunnel') },
         { op: 'addrAdd', dev: name, address, prefix: 32, tolerate: ['EEXIST'] },
-        { op: 'routeReplace', to: tunnelNet(slot), dev: name, source: address },
+        { op: 'routeReplace', to: tunnelNet(slot), dev: name, source: address, metric: OWN_ROUTE_METRIC },
       ])
     }
     this.#told = wanted

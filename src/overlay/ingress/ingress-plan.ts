@@ -7,11 +7,13 @@ import type { TableModel } from '../firewall/table.js'
 import { addressAt, macOf, parseCidr } from '../ipam/ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
 import { type NetworkState, readyIn } from '../swarm/network-state.js'
+import { mappedAddress } from './host-route.js'
 
 /**
  * The routing mesh that keeps the client's address. Path of a connection:
  *
- *   client -> any node: DNAT to a task's address, no SNAT -> ingress sandbox of that node
+ *   client -> any node: DNAT to a task's mapped address (host-route.ts), no SNAT
+ *          -> ingress sandbox of that node: DNAT to the task's address
  *          -> routed hop to the gateway of the task's node -> task
  *   task -> its node's gateway, which remembers by conntrack which gateway the flow came from -> that gateway -> client
  *
@@ -280,7 +282,7 @@ const interfaces = (names: readonly string[]): string => `{ ${names.map((n) => `
  * mesh, and lets nothing else in. As with virtual addresses (balancer/), the verdict for a port depends only on its
  * number of backends. A port without backends is left to the bound socket that reserves it, which refuses connections.
  * `isAlone`: the table of this host's own networks has no rules, and so does not take the mark of passed packets away.
- * Pure.
+ * `subnets`: those of the ingress network. Pure.
  */
 export function clusterTable(
   name: string,
@@ -290,6 +292,7 @@ export function clusterTable(
   ports: readonly MeshPort[],
   secured = NONE_SECURED,
   isAlone = false,
+  subnets: readonly string[] = [],
 ): TableModel {
   const verdicts = new Map<string, string>()
   const be = new Map<string, string>()
@@ -299,7 +302,7 @@ export function clusterTable(
     if (chain === '') continue
     verdicts.set(`${p.protocol} . ${p.publishedPort}`, `goto ${chain}`)
     for (const [i, b] of backends.entries())
-      be.set(`${PICK_BASE + i} . ${p.protocol} . ${p.publishedPort}`, `${b} . ${p.targetPort}`)
+      be.set(`${PICK_BASE + i} . ${p.protocol} . ${p.publishedPort}`, `${mappedAddress(b)} . ${p.targetPort}`)
     chains[chain] ??= [
       drawing(chain, 'ip', PICK_BASE),
       'meta l4proto { tcp, udp, sctp } dnat ip to meta mark . meta l4proto . th dport map @be',
@@ -336,7 +339,8 @@ export function clusterTable(
       'nat-out': ['type nat hook output priority -100; policy accept;', pick],
       'nat-post': [
         'type nat hook postrouting priority srcnat; policy accept;',
-        `ip saddr 127.0.0.0/8 oifname "${link}" masquerade`,
+        // A task would look for a client with an address of the ingress subnet on the ingress network.
+        ...['127.0.0.0/8', ...subnets].map((subnet) => `ip saddr ${subnet} oifname "${link}" masquerade`),
       ],
       forw: [
         `type filter hook forward priority ${PASS_PRIORITY}; policy accept;`,

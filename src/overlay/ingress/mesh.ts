@@ -12,6 +12,7 @@ import { TableWriter } from '../firewall/table-writer.js'
 import { addressAt, parseCidr } from '../ipam/ip.js'
 import { MESH_LINK } from '../ipam/subnets.js'
 import type { OverlaySandbox } from '../swarm/overlay-sandbox.js'
+import { IngressRoutes } from './host-route.js'
 import {
   clusterTable,
   type Gateways,
@@ -31,6 +32,7 @@ const OWNER = 'ingress'
 /** This node's part of the routing mesh: the link between host and ingress sandbox, and the tables of both. */
 export class IngressMesh {
   readonly host: TableWriter
+  readonly #routes: IngressRoutes
   #ip: TableWriter | null = null
   #bridge: TableWriter | null = null
   /**
@@ -55,6 +57,7 @@ export class IngressMesh {
     private readonly firewall: HostFirewall,
   ) {
     this.#relays = new Relays(ctx)
+    this.#routes = new IngressRoutes(ctx)
     this.host = new TableWriter(ctx.native, null, ctx.log)
   }
 
@@ -107,13 +110,9 @@ export class IngressMesh {
     await native.netLink(null, [
       { op: 'addrAdd', dev: this.link, address: host, prefix: 30, tolerate: ['EEXIST'] },
       { op: 'linkSet', name: this.link, up: true, alias: linkAlias(this.ctx, OWNER) },
-      ...sandbox.layout.segments.map((s) => ({
-        op: 'routeReplace' as const,
-        to: s.subnet,
-        via: inner,
-        dev: this.link,
-      })),
     ])
+    const subnets = sandbox.layout.segments.map((s) => s.subnet)
+    await this.#routes.ensure({ netns: sandbox.netns, link: this.link, via: inner, subnets })
     // This serves 127.0.0.1:PORT on this host. The guard in the table closes 127.0.0.0/8 to the outside.
     await native.netSysctl(null, { [`net.ipv4.conf.${this.link}.route_localnet`]: '1' })
   }
@@ -184,7 +183,7 @@ export class IngressMesh {
         protocol: 'udp',
         originalDestinationPorts: opened.map((p) => String(p.publishedPort)),
       })
-    if (died.length > 0) await this.ctx.native.netConntrackDelete(null, { removedPeers: died, dnatOnly: true })
+    if (died.length > 0) await this.ctx.native.netConntrackDelete(null, { removedPeers: this.#routes.destinations(died), dnatOnly: true })
   }
 
   async #reserve(p: MeshPort): Promise<readonly PortPublication[]> {
@@ -264,8 +263,12 @@ export class IngressMesh {
       this.#ports,
       this.#secured,
       !this.ctx.options.packetRules,
+      this.#routes.subnets,
     )
-    return this.host.write(model, deadCommands(model, died, revived))
+    return this.host.write(
+      model,
+      deadCommands(model, this.#routes.destinations(died), this.#routes.destinations(revived)),
+    )
   }
 }
 

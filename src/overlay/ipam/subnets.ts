@@ -86,8 +86,13 @@ export class Subnets {
     return { subnet: formatCidr(block), gateway: left.address }
   }
 
-  async free(network: string, family: Family): Promise<string> {
-    const { defaultAddressPools, uniqueLocalSeed } = this.ctx.options
+  /** Whether the subnet overlaps no network, and nothing that the host routes. */
+  async isFree(subnet: string): Promise<boolean> {
+    const block = parseCidr(subnet)!
+    return !(await this.#used()).some((c) => overlaps(c, block))
+  }
+
+  async #used(): Promise<Cidr[]> {
     const used: Cidr[] = []
     const add = (text: string): void => {
       const c = parseCidr(text)
@@ -99,6 +104,12 @@ export class Subnets {
     // A subnet that the host already reaches would be cut off by a network with the same one.
     for (const r of await this.ctx.native.netRoutes(null)) add(r.to)
     for (const a of await this.ctx.native.netAddresses(null)) add(`${a.address}/${a.prefix}`)
+    return used
+  }
+
+  async free(network: string, family: Family): Promise<string> {
+    const { defaultAddressPools, uniqueLocalSeed } = this.ctx.options
+    const used = await this.#used()
     const pools = defaultAddressPools.filter((p) => isV6(p.base) === (family === 6))
     const subnet = chooseSubnet(
       family === 6 && pools.length === 0 ? [{ base: uniqueLocalBlock(uniqueLocalSeed), size: 64 }] : pools,

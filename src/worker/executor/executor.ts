@@ -83,6 +83,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       dataPathAddress: membership?.dataPathAddress ?? '',
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],
+      hostRoutes: await m.engine.networks.hostRoutes(),
     }
   }
   return {

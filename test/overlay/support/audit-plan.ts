@@ -10,6 +10,7 @@ import { bridgeName, bridgeState } from '../../../src/overlay/drivers/bridge-opt
 import { addressesOf } from '../../../src/overlay/drivers/interface.js'
 import { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
 import { renderTable } from '../../../src/overlay/firewall/table.js'
+import { mappedSubnet } from '../../../src/overlay/ingress/host-route.js'
 import {
   clusterTable,
   gateways,
@@ -107,7 +108,7 @@ export async function hostWants(r: Records): Promise<Wants> {
         ? [
             `link ${mesh} -`,
             ...withAddress(mesh, near!, 30),
-            ...segmentsOf(ingress.network).map((s) => `route ${s.subnet} ${far} ${mesh}`),
+            ...segmentsOf(ingress.network).map((s) => `route ${mappedSubnet(s.subnet)} ${far} ${mesh}`),
           ]
         : []),
     ],
@@ -122,7 +123,8 @@ function clusterText(r: Records, ingress: NetworkState | undefined): string {
   const { members, dataPathPort } = r.members
   const addresses = [...new Set(members.map((m) => m.dataPathAddress).filter(isIpv4))]
   const ports = ingress ? meshPorts(ingress, r.nodeId) : []
-  return renderTable(clusterTable(cluster, mesh, addresses, dataPathPort || 4789, ports))
+  const subnets = ingress ? segmentsOf(ingress.network).map((s) => s.subnet) : []
+  return renderTable(clusterTable(cluster, mesh, addresses, dataPathPort || 4789, ports, undefined, false, subnets))
 }
 
 /** As the product puts it together from the same records, with a kernel that only listens. */

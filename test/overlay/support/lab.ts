@@ -23,6 +23,9 @@ const here = fileURLToPath(new URL('.', import.meta.url))
 const HOST_PROCESS = testProgram('overlay/support/host-process.js')
 const native = loadNetNative()
 
+/** Default subnets depend on whether dockerd is installed. Hosts behave as if it were, on every machine. */
+const WITH_DOCKER = { dockerProgram: 'sh' }
+
 /** null when namespaces can be made here; else why not. */
 export async function whyNoLab(): Promise<string | null> {
   if (!isMainThread) return 'needs processes'
@@ -167,7 +170,13 @@ export class Host {
       this.#waiting.clear()
     })
     await this.#call('open', [
-      { root: join(this.lab.dir, this.name, 'root'), runDir: this.runDir, hostResolvConf: '/dev/null', ...options },
+      {
+        root: join(this.lab.dir, this.name, 'root'),
+        runDir: this.runDir,
+        hostResolvConf: '/dev/null',
+        ...WITH_DOCKER,
+        ...options,
+      },
       keep,
     ])
   }
