@@ -57,6 +57,8 @@ const roomOf = ({ spec }: SetModel): number => Number(/ size (\d+);/.exec(spec)?
  * are one map. That is plain data: with a verdict in it the kernel would look through all services at each change. Verdicts are in `draws`
  * alone, which has a few. A virtual address without backends is answered with a refusal at once. No rule here sees more than the first
  * packet of a connection; the one for tasks that are gone is added while it is needed (refusals.ts).
+ *
+ * `nat-pre` and `forw` do the same for packets that the container forwards, as a VPN server does for its clients.
  */
 export function containerTable(
   name: string,
@@ -87,6 +89,11 @@ export function containerTable(
         `ip daddr ${dns.address} tcp dport 53 dnat to ${server}`,
       ]
     : []
+  const balance = `meta mark set ${to} map @vips meta mark vmap @draws`
+  const rejectEmpty = [
+    `${to} @empty meta l4proto tcp reject with tcp reset`,
+    `${to} @empty reject with ${family === 'ip' ? 'icmp type port-unreachable' : 'icmpv6 type port-unreachable'}`,
+  ]
   const type = addressType(family)
   return {
     family,
@@ -100,12 +107,13 @@ export function containerTable(
     },
     chains: {
       ...chains,
-      pick: [
-        'type nat hook output priority -100; policy accept;',
-        ...names,
-        `meta mark set ${to} map @vips meta mark vmap @draws`,
-        `${to} @empty meta l4proto tcp reject with tcp reset`,
-        `${to} @empty reject with ${family === 'ip' ? 'icmp type port-unreachable' : 'icmpv6 type port-unreachable'}`,
+      pick: ['type nat hook output priority -100; policy accept;', ...names, balance, ...rejectEmpty],
+      'nat-pre': ['type nat hook prerouting priority -100; policy accept;', balance],
+      // Older kernels do not allow `reject` at the prerouting hook.
+      forw: [
+        'type filter hook forward priority filter; policy accept;',
+        ...rejectEmpty,
+        `${to} @${DEAD} meta l4proto tcp reject with tcp reset`,
       ],
     },
   }

@@ -20,7 +20,7 @@ const MESSAGES = {
 } as const
 const FAMILIES = { ip: 2, ip6: 10 } as const
 const GOTO = -4
-const OUTPUT = 3
+const HOOKS: Readonly<Record<string, number>> = { prerouting: 0, forward: 2, output: 3 }
 const ACCEPT = 1
 const PRIORITIES: Readonly<Record<string, number>> = { filter: 0, raw: -300 }
 const IS_MAP = 8
@@ -41,7 +41,7 @@ const TYPES: Readonly<Record<string, { readonly id: number; readonly size: numbe
 const VERDICT = 0xffffff00
 
 const COMMAND = /^((?:add|delete|flush) (?:table|set|map|chain|rule|element)) (ip6?) (\S+)(?: (\S+))?(?: (.+))?$/
-const BASE_CHAIN = /^\{ type (\S+) hook output priority (\S+); policy accept; \}$/
+const BASE_CHAIN = /^\{ type (\S+) hook (prerouting|forward|output) priority (\S+); policy accept; \}$/
 const SET = /^\{ type ([^:;]+?)(?: : (\S+))?;( flags timeout;)?(?: size (\d+);)? \}$/
 /** An element, such as "3 . 10.0.1.100 : 10.0.1.11", "10.0.1.100 : 3", "3 : goto lb3" or "10.0.1.11 timeout 5m". */
 const ELEMENT = /^(?:(\d+) \. )?([\da-f.:]+)(?: timeout (\d+)m)?(?: : (?:goto (\S+)|([\da-f.:]+)))?$/
@@ -149,12 +149,12 @@ function writeSet(w: NetlinkWriter, written: string, number: number): boolean {
 function writeChain(w: NetlinkWriter, written: string | undefined): boolean {
   if (written === undefined) return true
   const m = BASE_CHAIN.exec(written)
-  const priority = m && (PRIORITIES[m[2]!] ?? Number(m[2]))
+  const priority = m && (PRIORITIES[m[3]!] ?? Number(m[3]))
   if (!m || !Number.isInteger(priority)) return false
   w.text(7, m[1]!)
   w.u32(5, ACCEPT)
   return w.nest(4, () => {
-    w.u32(1, OUTPUT)
+    w.u32(1, HOOKS[m[2]!]!)
     w.u32(2, priority!)
   })
 }

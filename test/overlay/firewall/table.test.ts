@@ -344,7 +344,7 @@ test('what only nft knows is left to it', (t) => {
     'add element ip shoal be { 10.0.0.0/8 }',
     'add element ip shoal vips { 10.0.0.256 : 3 }',
     'add set ip shoal bridges { type ifname; }',
-    'add chain ip shoal pre { type nat hook prerouting priority 0; policy accept; }',
+    'add chain ip shoal post { type nat hook postrouting priority 0; policy accept; }',
     'list ruleset',
   ])
     t.is(tableBatch(`${whole}${line}\n`), null, line)
