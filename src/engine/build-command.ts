@@ -7,6 +7,7 @@ import type { BuildCommand, EngineOptions } from './contract.js'
 import { deviceNumber } from './host.js'
 import { labelsFor } from './labels.js'
 import { allSettled } from './launch.js'
+import { staticAddresses } from './network.js'
 import { runtimeProgram } from './other-runtime.js'
 import { parseSecurity } from './security.js'
 import { effectiveCapabilities } from './spec/capabilities.js'
@@ -149,7 +150,10 @@ async function startAs(
     ctx.apparmor.profileFor('', false),
     runtimeProgram(options.defaultRuntime, options),
   ])
-  if (mode === 'private') await ctx.networks.join(id, ctx.networks.findNetwork(network).id, { aliases: [] })
+  if (mode === 'private') {
+    const record = ctx.networks.findNetwork(network)
+    await ctx.networks.join(id, record.id, { aliases: [], reservedAddresses: staticAddresses(ctx, record) })
+  }
   // What is bound from the host has the host's labels, and belongs to other builds too. So it cannot get a label of
   // this command's own.
   const labels = labelsFor(ctx, { SecurityOpt: command.mounts.length > 0 ? ['label=disable'] : [] })

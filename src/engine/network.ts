@@ -125,13 +125,31 @@ function endpointLink(text: string): [alias: string, name: string] {
   return [alias, reference]
 }
 
-function joinRequest(container: Container, networkName: string, settings: EndpointSettings): JoinRequest {
+/** The addresses that containers were given with `--ip` and `--ip6` on a network, whether they run or not. */
+export function staticAddresses(ctx: EngineContext, network: NetworkRecord): string[] {
+  if (PREDEFINED.has(network.name)) return []
+  return ctx.registry.all().flatMap(({ record: { endpoints } }) => {
+    // As at a start, the name counts if the network was removed and created again.
+    const { IPAMConfig } =
+      endpoints[network.name] ?? Object.values(endpoints).find((e) => e.NetworkID === network.id) ?? {}
+    return [IPAMConfig?.IPv4Address, IPAMConfig?.IPv6Address].filter((a): a is string => Boolean(a))
+  })
+}
+
+function joinRequest(
+  ctx: EngineContext,
+  container: Container,
+  network: NetworkRecord,
+  settings: EndpointSettings,
+): JoinRequest {
+  const reservedAddresses = staticAddresses(ctx, network)
   return {
+    ...(reservedAddresses.length > 0 ? { reservedAddresses } : {}),
     ...(settings.IPAMConfig?.IPv4Address ? { ipv4Address: settings.IPAMConfig.IPv4Address } : {}),
     ...(settings.IPAMConfig?.IPv6Address ? { ipv6Address: settings.IPAMConfig.IPv6Address } : {}),
     ...(settings.IPAMConfig?.LinkLocalIPs?.length ? { linkLocalAddresses: settings.IPAMConfig.LinkLocalIPs } : {}),
     ...(settings.MacAddress ? { macAddress: settings.MacAddress } : {}),
-    aliases: PREDEFINED.has(networkName)
+    aliases: PREDEFINED.has(network.name)
       ? []
       : [...new Set([...(settings.Aliases ?? []), ...(settings.DNSNames ?? []), shortId(container.id)])],
     ...(settings.Links?.length ? { links: Object.fromEntries(settings.Links.map(endpointLink)) } : {}),
@@ -205,7 +223,7 @@ export async function joinNetworks(ctx: EngineContext, container: Container): Pr
     // The network may have been removed and made anew under the same name.
     const network = ctx.networks.networks().find((n) => n.id === settings.NetworkID) ?? ctx.networks.findNetwork(name)
     settings.NetworkID = network.id
-    await ctx.networks.join(container.id, network.id, joinRequest(container, name, settings))
+    await ctx.networks.join(container.id, network.id, joinRequest(ctx, container, network, settings))
     networkEvent(ctx, container, network, 'connect')
   }
   const ports = publications(container.record.config, container.record.hostConfig)
@@ -281,7 +299,7 @@ export async function connect(
     )
   const { isRunning } = container
   if (isRunning) {
-    await ctx.networks.join(container.id, network.id, joinRequest(container, network.name, wanted))
+    await ctx.networks.join(container.id, network.id, joinRequest(ctx, container, network, wanted))
     container.sandbox = ctx.networks.sandbox(container.id)
   }
   record.endpoints = { ...record.endpoints, [network.name]: wanted }

@@ -82,6 +82,8 @@ export interface JoinRequest {
    */
   readonly ipv4Address?: string
   readonly ipv6Address?: string
+  /** The static addresses of other containers, running or not. None of them is chosen automatically. */
+  readonly reservedAddresses?: readonly string[]
   /** Additional addresses of 169.254.0.0/16 or fe80::/10. */
   readonly linkLocalAddresses?: readonly string[]
   readonly macAddress?: string

@@ -28,21 +28,31 @@ export class AddressPool {
 
   /** Lends the wanted address, or the lowest free one of the range. */
   allocate(wanted?: string): Allocation {
-    if (wanted !== undefined) {
-      const ip = parseIp(wanted)
-      if (ip === null || !contains(this.subnet, ip)) return { ok: false, reason: 'outside' }
-      if (this.#taken.has(ip.value)) return { ok: false, reason: 'inUse' }
-      this.#taken.add(ip.value)
-      return { ok: true, address: formatIp(ip) }
-    }
+    if (wanted === undefined) return this.allocateNext()
+    const ip = parseIp(wanted)
+    if (ip === null || !contains(this.subnet, ip)) return { ok: false, reason: 'outside' }
+    if (this.#taken.has(ip.value)) return { ok: false, reason: 'inUse' }
+    this.#taken.add(ip.value)
+    return { ok: true, address: formatIp(ip) }
+  }
+
+  /** Allocates the lowest free address of the range that is not among `reserved`. */
+  allocateNext(reserved: readonly string[] = []): Allocation {
+    const skipped = new Set(reserved.map(parseIp).flatMap((ip) => (ip && contains(this.subnet, ip) ? [ip.value] : [])))
     const last = lastOf(this.#range)
+    while (this.#lowest <= last && this.#taken.has(this.#lowest)) this.#lowest++
     for (let n = this.#lowest; n <= last; n++) {
-      if (this.#taken.has(n)) continue
+      if (this.#taken.has(n) || skipped.has(n)) continue
       this.#taken.add(n)
-      this.#lowest = n + 1n
       return { ok: true, address: formatIp({ bits: this.subnet.bits, value: n }) }
     }
     return { ok: false, reason: 'exhausted' }
+  }
+
+  /** Whether the address is in the range and not allocated. */
+  isFree(address: string): boolean {
+    const ip = parseIp(address)
+    return ip !== null && contains(this.#range, ip) && !this.#taken.has(ip.value)
   }
 
   release(address: string): void {

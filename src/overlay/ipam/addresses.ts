@@ -24,6 +24,8 @@ export interface AddressRequest {
   readonly container: string
   readonly wanted: string | undefined
   readonly mac: string
+  /** Addresses that are only allocated when `wanted` names them. IPAM plugins decide for themselves. */
+  readonly reserved?: readonly string[]
 }
 
 const NONE: Lent = { ip: '', prefix: 0, gateway: '' }
@@ -95,12 +97,14 @@ export class Addresses {
         r.family === 6 && isDefaultBridge(n) && pool.subnet.prefix <= 80 && r.mac !== ''
           ? pool.allocate(addressOfMac(pool.subnet, r.mac))
           : null
-      const got = byMac?.ok ? byMac : pool.allocate()
+      const got = byMac?.ok ? byMac : pool.allocateNext(r.reserved)
       if (got.ok) return got.address
     }
+    const kept = (r.reserved ?? []).filter((a) => pools.some((p) => p.isFree(a)))
+    const hint = kept.length > 0 ? ` (stopped containers keep their static addresses, such as ${kept[0]})` : ''
     throw unavailable(
       'noFreeAddress',
-      `no available IPv${r.family} addresses on this network's address pools: ${n.name} (${n.id}): remove containers or make a larger network`,
+      `no available IPv${r.family} addresses on this network's address pools: ${n.name} (${n.id}): remove containers${hint} or make a larger network`,
       { network: n.name },
     )
   }

@@ -185,7 +185,7 @@ export class Endpoints {
       return { v4: v4!, v6: v6!, mac: macOf(first) }
     }
     const { addresses } = this.m.local
-    const about = { endpointId, container: s.spec.name }
+    const about = { endpointId, container: s.spec.name, reserved: r.reservedAddresses ?? [] }
     const given = r.macAddress ?? ''
     const v4 = await addresses.lend(n, { ...about, family: 4, wanted: r.ipv4Address, mac: given })
     // A plugin chooses the MAC address itself, unless the user does.
