@@ -125,7 +125,11 @@ export class Allocator {
           this.#waitingServices.delete(event.object.id)
           this.#services.delete(event.object.id)
           this.#retryWaiting()
-        } else this.#noteService(event.object)
+        } else {
+          this.#noteService(event.object)
+          // Another service may be waiting for a port that this one had.
+          if (event.old && !equal(event.old.endpoint?.ports, event.object.endpoint?.ports)) this.#retryWaiting()
+        }
         break
       case 'task':
         if (event.action === 'remove') this.#release(event.object.id)
@@ -299,6 +303,11 @@ export class Allocator {
     writes: Write[],
   ): Map<string, Endpoint> {
     const planned = new Map<string, Endpoint>()
+    // An update that came while a service was being written may have removed ports. They are free for this pass.
+    for (const id of this.#services) {
+      const service = view.get('service', id)
+      if (service) this.#book.setPorts(id, service.endpoint?.ports ?? [])
+    }
     for (const id of this.#services) {
       const service = view.get('service', id)
       if (service === null || service.pendingDelete) continue

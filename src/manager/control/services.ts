@@ -1,5 +1,6 @@
 import {
   type CreateResponse,
+  type Endpoint,
   HostOptions,
   JobStatus,
   type OperateRequest,
@@ -94,6 +95,7 @@ export class ServiceControl {
     return {
       ...service,
       spec,
+      endpoint: withoutRemovedPorts(service.endpoint, spec),
       previousSpec: service.spec,
       previousSpecVersion: service.specVersion,
       // This is not the version that the write will get. It only has to differ from the one before.
@@ -173,9 +175,11 @@ function rolledBack(view: ReadView, service: Service, nowMs: number): Service {
       'noPreviousSpec',
       `service ${service.spec?.annotations?.name ?? service.id} does not have a previous spec`,
     )
+  checkPortConflicts(view, service.previousSpec, service.id)
   return {
     ...service,
     spec: service.previousSpec,
+    endpoint: withoutRemovedPorts(service.endpoint, service.previousSpec),
     specVersion: service.previousSpecVersion,
     previousSpec: service.spec,
     previousSpecVersion: service.specVersion,
@@ -250,6 +254,23 @@ function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): v
       )
     }
   }
+}
+
+/**
+ * The endpoint without the ports that `spec` no longer publishes. They are removed with the update itself, and not
+ * later by the allocator, so that the very next request can publish them for another service.
+ */
+function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endpoint | null {
+  if (!endpoint) return null
+  const ports = endpoint.ports.filter((had) =>
+    spec.endpoint?.ports.some(
+      (p) =>
+        p.protocol === had.protocol &&
+        p.publishMode === had.publishMode &&
+        (p.publishedPort === 0 ? p.targetPort === had.targetPort : p.publishedPort === had.publishedPort),
+    ),
+  )
+  return ports.length === endpoint.ports.length ? endpoint : { ...endpoint, ports }
 }
 
 /**

@@ -177,6 +177,22 @@ test('ports are chosen from 30000 on, kept over updates, and given back', async 
   await c.stop()
 })
 
+test('a service that waits for a port gets it as soon as its owner publishes another', async (t) => {
+  const c = await startCluster(1, { ingress: true })
+  const ports = (publishedPort: number) => [
+    { name: '', protocol: 0 as const, targetPort: 80, publishedPort, publishMode: PublishMode.INGRESS, hostIp: '' },
+  ]
+  const owner = await c.createService('owner', { replicas: 0, endpoint: { ports: ports(8080) } })
+  await c.clock.settle()
+  const waiting = await c.createService('waiting', { endpoint: { ports: ports(8080) } })
+  await c.clock.advance(1_000)
+  t.is(c.running(waiting).length, 0)
+  await c.updateService(owner, (s) => ({ ...s, endpoint: { mode: 0, ports: ports(8081) } }))
+  await c.clock.advance(1_000)
+  t.is(c.running(waiting).length, 1)
+  await c.stop()
+})
+
 test('networks that engines have by themselves are attached without an address', async (t) => {
   const c = await startCluster(1)
   const web = await c.createService('web', { networks: ['host'] })

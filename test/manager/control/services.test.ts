@@ -204,6 +204,19 @@ test('a published port belongs to one service; host ports may repeat among thems
   await lab.service(spec({ annotations: named('d'), endpoint: ports({ publishedPort: 80 }) }))
 })
 
+test('a port is free for another service as soon as an update removes it; a rollback to it is then refused', async (t) => {
+  const lab = await ControlLab.create()
+  await lab.create({ network: NetworkSpec.create({ annotations: named('mesh'), ingress: true }) })
+  const a = await lab.service(spec({ annotations: named('a'), endpoint: ports({ publishedPort: 80 }) }))
+  const allocated = { spec: a.spec!.endpoint, ports: a.spec!.endpoint!.ports, virtualIps: [] }
+  await lab.store.update((tx) => tx.update('service', { ...tx.get('service', a.id)!, endpoint: allocated }))
+  await lab.update(KIND, a.id, { service: { ...a.spec!, endpoint: ports({ publishedPort: 90 }) } })
+  const b = await lab.service(spec({ annotations: named('b'), endpoint: ports({ publishedPort: 80 }) }))
+  await t.throwsAsync(lab.update(KIND, a.id, {}, { rollback: true }), {
+    message: `port '80' is already in use by service 'b' (${b.id}) as an ingress port`,
+  })
+})
+
 test('rename and mode change are refused as not implemented; a stale version as out of sequence', async (t) => {
   const lab = await ControlLab.create()
   const s = await lab.service(spec())
