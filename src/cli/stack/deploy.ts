@@ -21,6 +21,7 @@ import { createService } from './eventually.js'
 import { chooseFiles, createFile, type FileStep, finder } from './files.js'
 import { authHeader, Images, type Resolve } from './images.js'
 import { removeOutdated } from './outdated.js'
+import { PortMoves } from './port-moves.js'
 import { checkDefinitions, waitForRemovedTasks } from './preflight.js'
 import { stackLabels } from './project.js'
 import { type Undo, undo } from './rollback.js'
@@ -168,6 +169,7 @@ class Held extends Error {}
  */
 async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Promise<void> {
   const { p, watch, progress } = d
+  const ports = new PortMoves(d, steps)
   const asked = new Map<string, Promise<void>>()
   const nameOf = new Map(steps.map((s) => [s.service, s.spec.Name]))
   const isNew = new Map(steps.map((s) => [s.service, s.do !== 'keep']))
@@ -184,7 +186,7 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
     const needs = Object.entries(p.services[s.service]!.depends_on ?? {}).filter(([on]) => nameOf.has(on))
     if (needs.length > 0 && s.do !== 'keep') progress.tell(`Service ${s.spec.Name}`, 'Waiting')
     await Promise.all(needs.map(([on, { condition = '', required = true }]) => dependency(on, condition, required)))
-    await perform(d, s)
+    await perform(d, await ports.prepare(s))
   }
   for (const s of steps)
     asked.set(

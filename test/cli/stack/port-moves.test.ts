@@ -1,0 +1,69 @@
+import test from 'ava'
+import { PortMoves, type PortMovesModules } from '../../../src/cli/stack/port-moves.js'
+import type { Undo } from '../../../src/cli/stack/rollback.js'
+import type { ServiceSpec, ServiceStep } from '../../../src/compose/stack/index.js'
+
+const spec = (Name: string, Image: string, ports: readonly object[], Mode: ServiceSpec['Mode']): ServiceSpec => ({
+  Name,
+  Labels: {},
+  TaskTemplate: { ContainerSpec: { Image } },
+  Mode,
+  EndpointSpec: { Ports: ports },
+})
+
+const tcp = (PublishedPort: number, more: object = {}): object => ({ Protocol: 'tcp', PublishedPort, ...more })
+
+const update = (name: string, from: object[], to: object[], mode: ServiceSpec['Mode'] = {}): ServiceStep => ({
+  service: name,
+  do: 'update',
+  spec: spec(name, 'new', to, mode),
+  old: { ID: name, Version: { Index: 1 }, Spec: spec(name, 'old', from, mode) },
+  changes: [],
+})
+
+function setUp(steps: readonly ServiceStep[]): { moves: PortMoves; calls: string[]; undos: Undo[] } {
+  const calls: string[] = []
+  const undos: Undo[] = []
+  const api = {
+    post: async (path: string, { body }: { body: ServiceSpec }) => {
+      const { Ports } = body.EndpointSpec as { Ports: { PublishedPort: number }[] }
+      calls.push(`${path} ${body.TaskTemplate.ContainerSpec.Image} [${Ports.map((p) => p.PublishedPort)}]`)
+    },
+    get: async () => ({ Version: { Index: 2 } }),
+  }
+  const watch = { until: async (name: string) => void calls.push(`wait ${name}`) }
+  const modules = { api, watch, progress: { tell() {} }, undos } as unknown as PortMovesModules
+  return { moves: new PortMoves(modules, steps), calls, undos }
+}
+
+test('in a swap each service releases its port once, with its old image, and is then updated from that version', async (t) => {
+  const steps = [update('a', [tcp(1), tcp(9)], [tcp(2), tcp(9)]), update('b', [tcp(2)], [tcp(1)])]
+  const { moves, calls, undos } = setUp(steps)
+  const prepared = await Promise.all(steps.map((s) => moves.prepare(s)))
+  t.deepEqual(calls, ['/services/a/update old [9]', '/services/b/update old []'])
+  for (const step of prepared) t.is(step.old!.Version.Index, 2)
+  t.deepEqual(
+    undos,
+    steps.map(({ service, old }) => ({ what: `Service ${service}`, spec: old!.Spec, id: service })),
+  )
+})
+
+test('ports that no other service takes need no extra update', async (t) => {
+  const steps = [
+    update('a', [tcp(1), tcp(0)], [tcp(3)]),
+    update('b', [tcp(2)], [tcp(1, { Protocol: 'udp' }), tcp(0), tcp(2, { PublishMode: 'host' })]),
+  ]
+  const { moves, calls } = setUp(steps)
+  for (const step of steps) t.is(await moves.prepare(step), step)
+  t.deepEqual(calls, [])
+})
+
+test('a host-mode port of a global service is taken only after all its tasks have released it', async (t) => {
+  const port = tcp(1, { PublishMode: 'host' })
+  const steps = [update('a', [port], [], { Global: {} }), update('b', [], [port]), update('c', [], [])]
+  const { moves, calls } = setUp(steps)
+  await moves.prepare(steps[2]!)
+  t.deepEqual(calls, [])
+  await moves.prepare(steps[1]!)
+  t.deepEqual(calls, ['/services/a/update old []', 'wait a'])
+})
