@@ -66,7 +66,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
 
   const keeper = new FirewallKeeper(ctx, {
     firewall,
-    tables: [firewall.writer, mesh.host],
+    tables: [firewall.writer, firewall.isolation.writer, mesh.host],
     foreign: new ForeignFirewalls(ctx),
     passes: () => ({ bridges: firewall.bridges, relayed: firewall.relayed, ...mesh.senders }),
     lookAround: () => local.lookAround(),
@@ -183,7 +183,10 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await keeper.follow()
       discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
     },
-    applyNetworkUpdate: (update) => cluster.applyNetworkUpdate(update),
+    async applyNetworkUpdate(update) {
+      await cluster.applyNetworkUpdate(update)
+      await keeper.follow() // the relay may serve other ports now
+    },
     keepNetworks: (ids) => cluster.keepNetworks(ids),
     ensureSwarmNetwork: (network) => cluster.ensureSwarmNetwork(network),
     fastPathStatus: () => ctx.fastPath.status,

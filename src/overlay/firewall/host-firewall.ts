@@ -9,6 +9,7 @@ import {
   type PortForward,
   type RelayedPort,
 } from './host-table.js'
+import { PortIsolation } from './port-isolation.js'
 import { portRuns } from './port-runs.js'
 import { TableWriter } from './table-writer.js'
 
@@ -35,9 +36,11 @@ export class HostFirewall {
   #neighbours: HostState['neighbours'] = []
   #closed: HostState['closed'] = []
   readonly writer: TableWriter
+  readonly isolation: PortIsolation
 
   constructor(private readonly ctx: OverlayContext) {
     this.writer = new TableWriter(ctx.native, null, ctx.log)
+    this.isolation = new PortIsolation(ctx)
   }
 
   get bridges(): BridgeState[] {
@@ -85,7 +88,7 @@ export class HostFirewall {
     else this.#forwards.set(owner, portRuns(forwards, groupOf))
   }
 
-  /** Sets the ports that the relay serves for other hosts: those of IPv6 that no rule leads to the container. */
+  /** Sets the IPv6 ports on which the relay accepts connections from other hosts. */
   setRelayed(owner: string, ports: readonly PortPublication[]): void {
     const relayed = ports.flatMap(({ protocol, hostIp, hostPort }) =>
       protocol === 'sctp' || !isV6(hostIp) || hostIp === '::1'

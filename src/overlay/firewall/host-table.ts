@@ -129,7 +129,8 @@ function familySets(
  *
  * Accepted packets are marked for the chains of other programs (pass-mark.ts), except those to another program's
  * network, which is not ours to open. The guard keeps 127.0.0.0/8 closed to the outside although route_localnet is on,
- * which published ports on 127.0.0.1 need. IPv6 has no such switch, so connections to ::1 are left to the relay.
+ * which published ports on 127.0.0.1 need. IPv6 has no such switch, so connections to ::1 are left to the relay. So are
+ * those with a link-local address, which cannot be routed.
  *
  * If the host only forwards because of us, it is no router for its neighbours: packets that concern no network on it
  * are dropped.
@@ -195,6 +196,8 @@ export function hostTable(name: string, s: HostState): TableModel {
         `${PORTS} dnat ip to meta l4proto . th dport map @pub-any`,
         ...PROTOCOLS.map((protocol) => `dnat ip to ${protocol} dport map @runs-${protocol}`),
         'ip6 daddr ::1 return',
+        'ip6 saddr fe80::/10 return',
+        'ip6 daddr fe80::/10 return',
         `${PORTS} dnat ip6 to ip6 daddr . meta l4proto . th dport map @pub-addr6`,
         `${PORTS} dnat ip6 to meta l4proto . th dport map @pub-any6`,
         ...PROTOCOLS.map((protocol) => `dnat ip6 to ${protocol} dport map @runs-${protocol}6`),

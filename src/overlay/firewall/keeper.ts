@@ -69,7 +69,7 @@ export class FirewallKeeper {
   async start(): Promise<void> {
     const { instance, packetRules } = this.ctx.options
     try {
-      const own = [`inet ${instance}`, `inet ${instance}-cluster`]
+      const own = [`inet ${instance}`, `inet ${instance}-cluster`, `bridge ${instance}`]
       this.#unwatch = this.ctx.native.netNftWatch(own, (tables, by) => this.#changed(tables, by))
     } catch (e) {
       this.ctx.log.warn('changes of the firewall are only noticed once a minute', { error: String(e) })

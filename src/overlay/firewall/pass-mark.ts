@@ -38,6 +38,23 @@ export const ACCEPT_PASSED = `meta mark & ${BIT} == ${BIT} counter accept commen
 /** The same rule as arguments for iptables. */
 export const ACCEPT_PASSED_XT = `-m mark --mark ${BIT}/${BIT} -m comment --comment shoal -j ACCEPT`
 
-/** Whether a rule is one of these two, as nft or iptables list it. */
-export const acceptsPassed = (rule: string): boolean =>
-  /\bmark\b/.test(rule) && new RegExp(`\\b0x0*${PASS_BIT.toString(16)}\\b`).test(rule) && /\baccept\b/i.test(rule)
+/** The chain in which Docker's manual tells people to put their own rules. They take effect before all others. */
+export const USER_CHAIN = 'DOCKER-USER'
+
+/**
+ * The rule for ip6tables' INPUT chain. Connections that the relay accepts never pass FORWARD, and they are the only IPv6
+ * packets that have the bit at this hook. As for IPv4, the host's own connections are not filtered.
+ */
+export const FILTER_RELAYED = `iifname != "lo" meta mark & ${BIT} == ${BIT} counter jump ${USER_CHAIN}`
+
+/** The same rule as arguments for ip6tables. */
+export const FILTER_RELAYED_XT = `! -i lo -m mark --mark ${BIT}/${BIT} -j ${USER_CHAIN}`
+
+const matchesBit = (rule: string): boolean =>
+  /\bmark\b/.test(rule) && new RegExp(`\\b0x0*${PASS_BIT.toString(16)}\\b`).test(rule)
+
+/** Whether a listed rule is `FILTER_RELAYED`. */
+export const filtersRelayed = (rule: string): boolean => matchesBit(rule) && rule.includes(USER_CHAIN)
+
+/** Whether a rule is `ACCEPT_PASSED`, as nft or iptables list it. */
+export const acceptsPassed = (rule: string): boolean => matchesBit(rule) && /\baccept\b/i.test(rule)

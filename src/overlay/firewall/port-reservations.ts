@@ -8,6 +8,9 @@ import { portHolder } from './port-holder.js'
 /** The ports from which one is chosen if the user names none; both ends are included. */
 export const DYNAMIC_PORTS = { first: 32768, last: 60999 }
 
+/** The owner under which the routing mesh reserves its ports. For a container's ports it is the container's ID. */
+export const MESH_OWNER = 'ingress'
+
 /** The most ports of one range that are tried. */
 const MAX_TRIES = 4096
 /** From this number of ports on, they are bound in one call. */
@@ -30,7 +33,12 @@ export interface Holding {
    * can be renamed.
    */
   readonly holder: () => string
+  /** Skips the search for the process that uses a refused port, which reads all of /proc. */
+  readonly isRetry?: boolean
 }
+
+/** Called after an owner has released ports. */
+export type ReleaseListener = (owner: string, ports: readonly PortPublication[]) => void
 
 /**
  * Holds published ports by sockets that this process binds. No other program can take such a port, and if one is taken
@@ -41,6 +49,7 @@ export class PortReservations {
   readonly #held = new Map<string, Held>()
   /** The next dynamic port. It moves on, so that a port is not used again right after it was released. */
   #cursor = DYNAMIC_PORTS.first
+  readonly #listeners = new Set<ReleaseListener>()
 
   constructor(private readonly native: Pick<NetNative, 'netSocket' | 'netSockets'>) {}
 
@@ -111,6 +120,18 @@ export class PortReservations {
       if (held.fd !== null) closeSync(held.fd)
       this.#held.delete(key)
     }
+    for (const listener of [...this.#listeners]) listener(owner, ports)
+  }
+
+  /** Adds a listener. Returns the function that removes it. */
+  onRelease(listener: ReleaseListener): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Whether the routing mesh has reserved this port number. */
+  isMeshPort({ protocol, hostPort }: PortPublication): boolean {
+    return this.#held.get(keyOf(protocol, '0.0.0.0', hostPort))?.owner === MESH_OWNER
   }
 
   /** The socket that holds a port; null if there is none. */
@@ -156,8 +177,9 @@ export class PortReservations {
    * Adds the name of the port's user to a refusal: a container or service here, or another program, which may belong to
    * another engine.
    */
-  async #named(refusal: unknown, { p }: Wish): Promise<unknown> {
+  async #named(refusal: unknown, { p, how }: Wish): Promise<unknown> {
     if (
+      how.isRetry ||
       !(refusal instanceof ShoalError) ||
       refusal.code !== 'portInUse' ||
       (p.hostPortEnd ?? p.hostPort) !== p.hostPort

@@ -12,11 +12,15 @@ export interface Leg {
 
 /** How long to wait before a relay that ended by itself is started again, in milliseconds. */
 const AGAIN_MS = 500
+/** How long to wait for a relay to exit, in milliseconds. It normally takes about one. */
+const EXIT_TIMEOUT_MS = 2000
 
 interface Relay {
   readonly legs: readonly Leg[]
   /** The relay ends when this file descriptor is closed. Null while the relay is not running yet. */
   leash: number | null
+  /** Resolves when its last process has exited. */
+  exited: Promise<void>
 }
 
 /**
@@ -26,6 +30,7 @@ interface Relay {
  */
 export class Relays {
   readonly #running = new Map<string, Relay>()
+  readonly #exiting = new Set<Promise<void>>()
 
   constructor(private readonly ctx: OverlayContext) {}
 
@@ -34,11 +39,26 @@ export class Relays {
     if (JSON.stringify(this.#running.get(owner)?.legs ?? []) === JSON.stringify(legs)) return
     this.#end(owner)
     if (legs.length === 0) return
-    const relay: Relay = { legs, leash: null }
+    const relay: Relay = { legs, leash: null, exited: Promise.resolve() }
     this.#running.set(owner, relay)
-    void this.#keep(owner, relay).catch((error: unknown) =>
+    relay.exited = this.#keep(owner, relay).catch((error: unknown) =>
       this.ctx.log.error('cannot start the relay of published ports', { sandbox: owner, error: String(error) }),
     )
+  }
+
+  /**
+   * Resolves when the relays that were replaced or removed have exited. Until then they have their sockets open, and
+   * nobody can bind those ports.
+   */
+  async exited(): Promise<void> {
+    if (this.#exiting.size === 0) return
+    await new Promise<void>((resolve) => {
+      const timer = this.ctx.clock.after(EXIT_TIMEOUT_MS, resolve)
+      void Promise.all(this.#exiting).then(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
   }
 
   stop(): void {
@@ -48,7 +68,10 @@ export class Relays {
   #end(owner: string): void {
     const relay = this.#running.get(owner)
     this.#running.delete(owner)
-    if (relay) letGo(relay)
+    if (!relay) return
+    letGo(relay)
+    const exiting: Promise<void> = relay.exited.finally(() => this.#exiting.delete(exiting))
+    this.#exiting.add(exiting)
   }
 
   /** Runs the relay, and starts it again if it ends, until it was replaced or removed. */

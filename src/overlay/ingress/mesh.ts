@@ -1,12 +1,11 @@
 import type { ClusterMember } from '#proto'
+import type { Timer } from '../../common/index.js'
 import { deadCommands } from '../balancer/container-table.js'
 import type { OverlayContext } from '../context.js'
-import type { PortPublication } from '../contract.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { tunnelPorts } from '../encryption/keys.js'
 import type { HostFirewall } from '../firewall/host-firewall.js'
-import type { PortReservations } from '../firewall/port-reservations.js'
-import { type Leg, Relays } from '../firewall/relays.js'
+import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
 import { deleteTable } from '../firewall/table.js'
 import { TableWriter } from '../firewall/table-writer.js'
 import { addressAt, parseCidr } from '../ipam/ip.js'
@@ -25,9 +24,11 @@ import {
   type Secured,
   sandboxTables,
 } from './ingress-plan.js'
+import { MeshReservations } from './mesh-reservations.js'
 
-/** The owner under which the mesh reserves its ports. For containers' ports it is the container's id. */
-const OWNER = 'ingress'
+/** How often a port that another program uses is tried again, in milliseconds. */
+const RETRY_MS = 2000
+const PORTS_LOCK = 'mesh-ports'
 
 /** This node's part of the routing mesh: the link between host and ingress sandbox, and the tables of both. */
 export class IngressMesh {
@@ -35,29 +36,26 @@ export class IngressMesh {
   readonly #routes: IngressRoutes
   #ip: TableWriter | null = null
   #bridge: TableWriter | null = null
-  /**
-   * The ports that this node publishes for the cluster, as they are reserved: on 0.0.0.0, and on "::" if the relay
-   * serves it.
-   */
-  readonly #reserved = new Map<string, readonly PortPublication[]>()
-  /** The relays that carry IPv6. Ports that were published together share one. */
-  readonly #relays: Relays
-  readonly #relayed = new Map<string, readonly string[]>()
-  #relayNumber = 0
-  /** Ports that a program of this host has, with its name. Each is reported once. */
-  readonly #refused = new Map<string, string>()
+  readonly #reserved: MeshReservations
+  /** The ports that services publish. */
+  #wanted: readonly MeshPort[] = []
+  /** Those of them that this node serves. */
   #ports: readonly MeshPort[] = []
+  #retryTimer: Timer | null = null
   #members: readonly string[] = []
   #dataPathPort = 0
   #secured = NONE_SECURED
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly reservations: PortReservations,
-    private readonly firewall: HostFirewall,
+    reservations: PortReservations,
+    firewall: HostFirewall,
   ) {
-    this.#relays = new Relays(ctx)
     this.#routes = new IngressRoutes(ctx)
+    this.#reserved = new MeshReservations(ctx, reservations, firewall)
+    reservations.onRelease((owner, ports) => {
+      if (owner !== MESH_OWNER && this.#reserved.needsAny(ports)) this.#retry()
+    })
     this.host = new TableWriter(ctx.native, null, ctx.log)
   }
 
@@ -84,7 +82,7 @@ export class IngressMesh {
 
   /** The ports ("protocol/port") that this node does not serve, with the reason. */
   get refused(): ReadonlyMap<string, string> {
-    return this.#refused
+    return this.#reserved.refused
   }
 
   /** Makes link, routes and tables of the sandbox. Idempotent. */
@@ -109,7 +107,7 @@ export class IngressMesh {
     ])
     await native.netLink(null, [
       { op: 'addrAdd', dev: this.link, address: host, prefix: 30, tolerate: ['EEXIST'] },
-      { op: 'linkSet', name: this.link, up: true, alias: linkAlias(this.ctx, OWNER) },
+      { op: 'linkSet', name: this.link, up: true, alias: linkAlias(this.ctx, MESH_OWNER) },
     ])
     const subnets = sandbox.layout.segments.map((s) => s.subnet)
     await this.#routes.ensure({ netns: sandbox.netns, link: this.link, via: inner, subnets })
@@ -142,100 +140,42 @@ export class IngressMesh {
   }
 
   /**
-   * Updates published ports in the host's table. A port that a program of this host has is left to it, and the log says
-   * so.
+   * Updates published ports in the host's table. A port that is in use on this host is logged, and is served as soon as
+   * it is free.
    */
-  async followPorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
-    const keys = new Set(wanted.map(keyOf))
-    for (const key of this.#refused.keys()) if (!keys.has(key)) this.#refused.delete(key)
-    for (const [key, p] of this.#reserved)
-      if (!keys.has(key)) {
-        this.reservations.release(OWNER, p)
-        this.#reserved.delete(key)
-      }
-    const added: string[] = []
-    for (const p of wanted) {
-      if (this.#reserved.has(keyOf(p))) continue
-      try {
-        this.#reserved.set(keyOf(p), await this.#reserve(p))
-        added.push(keyOf(p))
-        this.#refused.delete(keyOf(p))
-      } catch (e) {
-        const isKnown = this.#refused.has(keyOf(p))
-        this.#refused.set(keyOf(p), e instanceof Error ? e.message : String(e))
-        if (isKnown) continue
-        this.ctx.log.error('a published port of a service is in use on this node and is not served here', {
-          port: p.publishedPort,
-          protocol: p.protocol,
-          error: String(e),
-        })
-      }
-    }
-    await this.#relay(added)
-    const served = new Set(this.#ports.flatMap((p) => (p.backends.length > 0 ? [keyOf(p)] : [])))
-    this.#ports = wanted.filter((p) => this.#reserved.has(keyOf(p)))
+  followPorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
+    return this.ctx.locks.run(PORTS_LOCK, () => this.#updatePorts(wanted, died, revived))
+  }
+
+  async #updatePorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
+    this.#wanted = wanted
+    await this.#reserved.update(wanted)
+    if (this.#wanted !== wanted) return // stopped meanwhile
+    this.#retryTimer?.cancel()
+    this.#retryTimer = this.#reserved.isComplete ? null : this.ctx.clock.after(RETRY_MS, () => this.#retry())
+    const before = this.#ports
+    this.#ports = wanted.filter((p) => this.#reserved.has(p))
     await this.#write(died, revived)
-    // To the kernel, clients that have kept sending to the port are talking to this host itself, where nobody listens.
-    // These entries have to go.
-    const opened = this.#ports.filter((p) => p.protocol === 'udp' && p.backends.length > 0 && !served.has(keyOf(p)))
-    if (opened.length > 0)
-      await this.ctx.native.netConntrackDelete(null, {
-        protocol: 'udp',
-        originalDestinationPorts: opened.map((p) => String(p.publishedPort)),
-      })
+    const changed = changedUdpPorts(before, this.#ports)
+    if (changed.length > 0)
+      await this.ctx.native.netConntrackDelete(null, { protocol: 'udp', originalDestinationPorts: changed.map(String) })
     if (died.length > 0) await this.ctx.native.netConntrackDelete(null, { removedPeers: this.#routes.destinations(died), dnatOnly: true })
   }
 
-  async #reserve(p: MeshPort): Promise<readonly PortPublication[]> {
-    const port = { containerPort: p.targetPort, protocol: p.protocol, hostIp: '', hostPort: p.publishedPort }
-    const { relay, packetRules6 } = this.ctx.options
-    const holder = (): string => `service ${p.service}`
-    if (relay !== null && packetRules6 && this.ctx.kernelIpv6 && p.protocol !== 'sctp')
-      try {
-        return await this.reservations.reserve(OWNER, [port], { ipv6: true, isServed: (ip) => ip === '::', holder })
-      } catch {
-        // Perhaps a program has the port for IPv6 only. IPv4 is served all the same.
-      }
-    return this.reservations.reserve(OWNER, [port], { ipv6: false, isServed: () => false, holder })
-  }
-
-  /**
-   * Clients of IPv6 come by the relay, as if they were clients on this host, since the mesh has only IPv4. Connections
-   * of ports that stay are not interrupted.
-   */
-  async #relay(added: readonly string[]): Promise<void> {
-    if (added.length > 0) this.#relayed.set(`${OWNER}-${++this.#relayNumber}`, added)
-    for (const [relay, keys] of this.#relayed) {
-      const left = keys.filter((key) => this.#reserved.has(key))
-      if (left.length === keys.length && keys !== added) continue
-      if (left.length > 0) this.#relayed.set(relay, left)
-      else this.#relayed.delete(relay)
-      this.#relays.set(
-        relay,
-        left.flatMap((key) => this.#legs(key)),
-      )
-    }
-    // Ports that follow each other are one entry, which one of them may leave.
-    const before = JSON.stringify(this.firewall.relayed)
-    this.firewall.setRelayed(OWNER, [...this.#reserved.values()].flat())
-    if (added.length > 0 || JSON.stringify(this.firewall.relayed) !== before) await this.firewall.apply()
-  }
-
-  #legs(key: string): Leg[] {
-    return this.#reserved.get(key)!.flatMap((p) => {
-      const fd = p.hostIp === '::' ? this.reservations.descriptor(p) : null
-      return fd === null || p.protocol === 'sctp'
-        ? []
-        : [{ protocol: p.protocol, fd, targetIp: '127.0.0.1', targetPort: p.hostPort }]
-    })
+  /** Tries again to reserve the ports that were in use. */
+  #retry(): void {
+    void this.ctx.locks
+      .run(PORTS_LOCK, async () => {
+        if (this.#wanted.length > 0) await this.#updatePorts(this.#wanted, [], [])
+      })
+      .catch((e: unknown) => this.ctx.log.error('failed to publish the ports of services', { error: String(e) }))
   }
 
   /** Closes only this process's sockets. The kernel continues. */
   stop(): void {
-    this.#relays.stop()
-    this.#relayed.clear()
-    this.reservations.release(OWNER, [...this.#reserved.values()].flat())
-    this.#reserved.clear()
+    this.#wanted = []
+    this.#retryTimer?.cancel()
+    this.#reserved.stop()
   }
 
   /** Removes everything outside of the sandbox, which is removed separately. */
@@ -272,4 +212,20 @@ export class IngressMesh {
   }
 }
 
-const keyOf = (p: MeshPort): string => `${p.protocol}/${p.publishedPort}`
+/**
+ * The UDP ports that were opened, closed, or forwarded to another service or target port. Their conntrack entries must
+ * be deleted: a client that keeps sending would never get to the new destination.
+ */
+function changedUdpPorts(before: readonly MeshPort[], after: readonly MeshPort[]): number[] {
+  const targets = (ports: readonly MeshPort[]): Map<number, string> =>
+    new Map(
+      ports
+        .filter((p) => p.protocol === 'udp' && p.backends.length > 0)
+        .map((p) => [p.publishedPort, `${p.service}:${p.targetPort}`]),
+    )
+  const [old, now] = [targets(before), targets(after)]
+  // A service whose last task is stopping keeps its port, and its flows until that task is gone.
+  const kept = new Set(after.filter((p) => p.protocol === 'udp').map((p) => p.publishedPort))
+  const closed = before.filter((p) => p.protocol === 'udp' && !kept.has(p.publishedPort)).map((p) => p.publishedPort)
+  return [...closed, ...[...now.keys()].filter((port) => now.get(port) !== old.get(port))]
+}

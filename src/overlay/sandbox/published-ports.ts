@@ -1,6 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkRecord, PortPublication } from '../contract.js'
-import { BRIDGE_OPTION } from '../drivers/bridge-options.js'
+import { BRIDGE_OPTION, isInterConnected } from '../drivers/bridge-options.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { HostFirewall, Target } from '../firewall/host-firewall.js'
 import { NO_TARGET } from '../firewall/host-firewall.js'
@@ -19,6 +19,12 @@ export interface PublishedPortsModules {
 }
 
 const ANY = ['', '0.0.0.0', '::']
+
+/**
+ * How long a container waits for a port of the routing mesh, in milliseconds. When a port changes from ingress to host
+ * mode, the new task can reach this node before the update that removes the port from the mesh.
+ */
+const MESH_RELEASE_TIMEOUT_MS = 3000
 
 /**
  * Publishes the ports of containers on the host. Sockets reserve them, rules lead their packets, and relays carry what
@@ -53,6 +59,7 @@ export class PublishedPorts {
     const asked = wanted.map((p) => (p.hostIp === '' ? { ...p, hostIp: standard } : p))
     const kept = before.filter((p) => asked.some((a) => answers(p, a)))
     const dropped = before.filter((p) => !kept.includes(p))
+    await this.#waitForMesh(asked)
     const added = await this.m.reservations.reserve(
       id,
       asked.filter((a) => !kept.some((p) => answers(p, a))),
@@ -67,11 +74,31 @@ export class PublishedPorts {
       s.ports = before
       s.published = published
       this.lead(s)
+      await this.#relays.exited()
       this.m.reservations.release(id, added)
       throw e
     }
+    if (dropped.length > 0) await this.#relays.exited()
     this.m.reservations.release(id, dropped)
     await this.#forgetFlows([...added, ...dropped])
+  }
+
+  /** Resolves when the routing mesh has none of these ports, or after the timeout. */
+  async #waitForMesh(ports: readonly PortPublication[]): Promise<void> {
+    const { reservations } = this.m
+    const isFree = (): boolean => !ports.some((p) => p.hostPortEnd === undefined && reservations.isMeshPort(p))
+    if (isFree()) return
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        timer.cancel()
+        unsubscribe()
+        resolve()
+      }
+      const timer = this.ctx.clock.after(MESH_RELEASE_TIMEOUT_MS, done)
+      const unsubscribe = reservations.onRelease(() => {
+        if (isFree()) done()
+      })
+    })
   }
 
   /**
@@ -86,8 +113,10 @@ export class PublishedPorts {
 
   /** Resolves when the kernel leads the ports to where they belong now. */
   async forward(s: Live): Promise<void> {
+    const hadLink = this.m.firewall.isolation.has(s.spec.id)
     this.lead(s)
     await this.m.firewall.apply()
+    if (hadLink || this.m.firewall.isolation.has(s.spec.id)) await this.m.firewall.isolation.apply()
   }
 
   /** The same without telling the kernel, which hears of it with the next `apply`. */
@@ -95,7 +124,8 @@ export class PublishedPorts {
     const target = this.#target(s)
     this.m.firewall.setForwards(s.spec.id, s.ports, target)
     this.m.firewall.setWays(s.spec.id, waysOf(s, this.m.networkOf))
-    const isRelayed = this.ctx.options.relay !== null && target.v6 === '' && target.v4 !== ''
+    this.m.firewall.isolation.set(s.spec.id, this.#publishingLink(s))
+    const isRelayed = this.ctx.options.relay !== null && (target.v4 !== '' || target.v6 !== '')
     this.m.firewall.setRelayed(s.spec.id, isRelayed ? s.ports : [])
     this.#relays.set(s.spec.id, this.#legs(s.ports, target))
   }
@@ -107,7 +137,10 @@ export class PublishedPorts {
     this.m.firewall.setWays(id, [])
     this.m.firewall.setRelayed(id, [])
     this.#relays.set(id, [])
+    this.m.firewall.isolation.set(id, null)
     await this.m.firewall.apply()
+    if (this.#isolatedLinks(s).length > 0) await this.m.firewall.isolation.apply()
+    await this.#relays.exited()
     this.m.reservations.release(id, s.ports)
     await this.#forgetFlows(s.ports)
     s.ports = []
@@ -115,6 +148,9 @@ export class PublishedPorts {
 
   /** Reserves the ports again, after a restart. */
   async resume(s: Live): Promise<void> {
+    // The previous daemon may have cleared the flag of a link that this one does not list in its table.
+    if (s.ports.length > 0)
+      await this.m.firewall.isolation.isolate(this.#isolatedLinks(s).filter((l) => l !== this.#publishingLink(s)))
     for (const p of s.ports) {
       try {
         await this.m.reservations.reserve(s.spec.id, [p], this.#holding(s))
@@ -136,6 +172,20 @@ export class PublishedPorts {
       isServed: (hostIp) => hasRelay && this.#needsRelay(hostIp),
       holder: () => `container ${s.spec.name}`,
     }
+  }
+
+  /** The container's links on bridges with `icc=false`. */
+  #isolatedLinks(s: Live): string[] {
+    return s.attachments.flatMap((a) => {
+      const network = a.driver === 'bridge' ? this.m.networkOf(a.record.networkId) : null
+      return network && !isInterConnected(network) ? [a.hostLink] : []
+    })
+  }
+
+  /** The one of these that published ports are forwarded to by DNAT; null if there is none. */
+  #publishingLink(s: Live): string | null {
+    const link = s.ports.length > 0 && this.ctx.options.packetRules ? this.way(s)?.hostLink : undefined
+    return link !== undefined && this.#isolatedLinks(s).includes(link) ? link : null
   }
 
   #needsRelay(hostIp: string): boolean {

@@ -22,7 +22,8 @@ test('the host closes an IPv6 port of the mesh that goes, also if the ones besid
   const options = { ...overlayOptions({ root: '', runDir: '' }), relay: 'relay' }
   const ctx = { options, native, log: nullLogger, locks: new KeyedMutex(), kernelIpv6: true }
   const reservations = {
-    reserve: async (_: string, [p]: PortPublication[]) => ['0.0.0.0', '::'].map((hostIp) => ({ ...p, hostIp })),
+    reserve: async (_: string, [p]: PortPublication[]) => [p],
+    onRelease() {},
     release() {},
     descriptor: () => null,
   }

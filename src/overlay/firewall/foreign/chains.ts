@@ -1,4 +1,4 @@
-import { acceptsPassed } from '../pass-mark.js'
+import { acceptsPassed, filtersRelayed } from '../pass-mark.js'
 
 /** What a rule does with every packet, if it has no condition. */
 export type Verdict =
@@ -10,6 +10,8 @@ export interface ListedRule {
   /** Null if the rule has a condition or decides nothing. */
   readonly verdict: Verdict | null
   readonly isOurs: boolean
+  /** Whether it is our jump from INPUT to DOCKER-USER. */
+  readonly isRelayFilter: boolean
   /** The handle that nft gives the rule; for iptables-legacy the number of the rule, from 1. */
   readonly handle: number
 }
@@ -79,8 +81,13 @@ function ruleOf(line: string): ListedRule {
     .replace(/\bcounter\b( packets \d+ bytes \d+)?/, '')
     .replace(/\s+/g, ' ')
     .trim()
-  return { verdict: verdictOf(bare), isOurs: acceptsPassed(text), handle: Number(handle) }
+  return { verdict: verdictOf(bare), ...ownership(text), handle: Number(handle) }
 }
+
+const ownership = (rule: string): Pick<ListedRule, 'isOurs' | 'isRelayFilter'> => ({
+  isOurs: acceptsPassed(rule),
+  isRelayFilter: filtersRelayed(rule),
+})
 
 function verdictOf(bare: string): Verdict | null {
   const to = /^(jump|goto) (\S+)$/.exec(bare)
@@ -100,7 +107,7 @@ export function parseSaved(family: 'ip' | 'ip6', saved: string): ListedChain[] {
     }
     const [, chain, rule] = /^-A (\S+) (.*)$/.exec(line) ?? []
     const rules = chain ? chains.get(chain)?.rules : undefined
-    rules?.push({ verdict: savedVerdict(rule!), isOurs: acceptsPassed(rule!), handle: rules.length + 1 })
+    rules?.push({ verdict: savedVerdict(rule!), ...ownership(rule!), handle: rules.length + 1 })
   }
   return [...chains.values()]
 }

@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process'
 import { readFile, realpath } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { programPath } from '../../programs.js'
-import { ACCEPT_PASSED_XT } from '../pass-mark.js'
+import { ACCEPT_PASSED_XT, FILTER_RELAYED_XT, USER_CHAIN } from '../pass-mark.js'
 import { type ListedRule, parseSaved, placeAccept } from './chains.js'
-import { type Hook, USER_CHAIN } from './tables.js'
+import type { Hook } from './tables.js'
 
 const run = promisify(execFile)
 
@@ -52,17 +52,20 @@ export async function settleLegacy(
   }
   const isJump = (r: ListedRule): boolean => r.verdict !== null && 'to' in r.verdict && r.verdict.to === USER_CHAIN
   const jumps = byName.get('FORWARD')?.rules.some(isJump)
+  const filtersRelay = byName.get('INPUT')?.rules.some((r) => r.isRelayFilter)
   const user = byName.get(USER_CHAIN)
   if (!withUserChain) {
     // As with nftables, the chain is only removed if nobody needs it.
     if (user?.rules.length !== 0 || byName.has('DOCKER')) return
     if (jumps) await change('-D', 'FORWARD', '-j', USER_CHAIN)
+    if (filtersRelay) await change('-D', 'INPUT', ...FILTER_RELAYED_XT.split(' '))
     await change('-X', USER_CHAIN)
     return
   }
-  if (jumps || (!user && !(await isUsual(program)))) return
+  if (!user && !(await isUsual(program))) return
   if (!user) await change('-N', USER_CHAIN)
-  await change('-I', 'FORWARD', '-j', USER_CHAIN)
+  if (!jumps) await change('-I', 'FORWARD', '-j', USER_CHAIN)
+  if (family === 'ip6' && !filtersRelay) await change('-I', 'INPUT', ...FILTER_RELAYED_XT.split(' '))
 }
 
 /** Whether `iptables` on this host is this program. */

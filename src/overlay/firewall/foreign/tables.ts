@@ -2,14 +2,20 @@ import { realpath } from 'node:fs/promises'
 import type { NetNative } from '../../native.js'
 import { hasErrno } from '../../native.js'
 import { programPath } from '../../programs.js'
-import { ACCEPT_PASSED, PASS_PRIORITY } from '../pass-mark.js'
-import { followed, type ListedChain, parseChains, placeAccept } from './chains.js'
+import { ACCEPT_PASSED, FILTER_RELAYED, PASS_PRIORITY, USER_CHAIN } from '../pass-mark.js'
+import { followed, type ListedChain, type ListedRule, parseChains, placeAccept } from './chains.js'
 
 /** The hooks of the kernel at which other firewalls may drop our traffic. */
 export type Hook = 'forward' | 'input'
 
-/** The chain in which Docker's manual tells people to put their own rules. They take effect before all others. */
-export const USER_CHAIN = 'DOCKER-USER'
+const FORWARD_JUMP = {
+  name: 'FORWARD',
+  rule: `counter jump ${USER_CHAIN}`,
+  isJump: (r: ListedRule): boolean => r.verdict !== null && 'to' in r.verdict && r.verdict.to === USER_CHAIN,
+}
+const INPUT_JUMP = { name: 'INPUT', rule: FILTER_RELAYED, isJump: (r: ListedRule): boolean => r.isRelayFilter }
+/** The built-in chains that jump to DOCKER-USER. */
+const USER_JUMPS = { ip: [FORWARD_JUMP], ip6: [FORWARD_JUMP, INPUT_JUMP] }
 
 /** The most chains that are read for one base chain, following rules without a condition. */
 const MAX_CHAINS = 100
@@ -43,17 +49,19 @@ export class ForeignTables {
    */
   async userChain(family: 'ip' | 'ip6'): Promise<string> {
     const table = `${family} filter`
-    const forward = await this.#list(`${table} FORWARD`)
-    if (forward?.rules.some((r) => r.verdict && 'to' in r.verdict && r.verdict.to === USER_CHAIN)) return ''
-    if (!(await usesNftables()) && !(forward && (await this.#list(`${table} ${USER_CHAIN}`)))) return ''
-    return [
-      `add table ${table}`,
+    const missing: string[] = []
+    let forward: ListedChain | null = null
+    for (const { name, rule, isJump } of USER_JUMPS[family]) {
+      const chain = await this.#list(`${table} ${name}`)
+      if (name === 'FORWARD') forward = chain
+      if (chain?.rules.some(isJump)) continue
       // The chain must be exactly as iptables creates it, or iptables could not use the table any more.
-      ...(forward ? [] : [`add chain ${table} FORWARD { type filter hook forward priority 0; policy accept; }`]),
-      `add chain ${table} ${USER_CHAIN}`,
-      `insert rule ${table} FORWARD counter jump ${USER_CHAIN}`,
-      '',
-    ].join('\n')
+      const hook = `type filter hook ${name.toLowerCase()} priority 0; policy accept;`
+      missing.push(...(chain ? [] : [`add chain ${table} ${name} { ${hook} }`]), `insert rule ${table} ${name} ${rule}`)
+    }
+    if (missing.length === 0) return ''
+    if (!(await usesNftables()) && !(forward && (await this.#list(`${table} ${USER_CHAIN}`)))) return ''
+    return [`add table ${table}`, `add chain ${table} ${USER_CHAIN}`, ...missing, ''].join('\n')
   }
 
   /**
@@ -62,26 +70,24 @@ export class ForeignTables {
    */
   async dropUserChain(family: 'ip' | 'ip6'): Promise<string> {
     const table = `${family} filter`
-    const chain = await this.#list(`${table} ${USER_CHAIN}`)
-    const forward = await this.#list(`${table} FORWARD`)
-    if (!chain || !forward || chain.rules.length > 0 || (await this.#list(`${table} DOCKER`))) return ''
-    const jumps = forward.rules.filter((r) => r.verdict && 'to' in r.verdict && r.verdict.to === USER_CHAIN)
-    return [
-      ...jumps.map((r) => `delete rule ${table} FORWARD handle ${r.handle}`),
-      `delete chain ${table} ${USER_CHAIN}`,
+    const user = await this.#list(`${table} ${USER_CHAIN}`)
+    if (!user || user.rules.length > 0 || (await this.#list(`${table} DOCKER`))) return ''
+    const commands: string[] = []
+    const unused = [USER_CHAIN]
+    for (const { name, isJump } of USER_JUMPS[family]) {
+      const chain = await this.#list(`${table} ${name}`)
+      if (!chain && name === 'FORWARD') return ''
+      if (!chain) continue
+      commands.push(...chain.rules.filter(isJump).map((r) => `delete rule ${table} ${name} handle ${r.handle}`))
       // A base chain that accepts everything has no effect, and iptables creates it when needed. So it only stays if
       // others have rules in it.
-      ...(forward.rules.length > jumps.length || forward.base?.drops ? [] : await this.#dropForward(table)),
-      '',
-    ].join('\n')
-  }
-
-  async #dropForward(table: string): Promise<string[]> {
+      if (chain.rules.every(isJump) && !chain.base?.drops) unused.push(name)
+    }
     const listing = await this.native.netNft(null, `list table ${table}`, true)
-    const others = [
-      ...listing.matchAll(/^\s+(?:chain|set|map|flowtable|counter|quota|limit|ct \S+) (\S+) \{/gm),
-    ].filter(([, name]) => name !== 'FORWARD' && name !== USER_CHAIN)
-    return [`delete chain ${table} FORWARD`, ...(others.length === 0 ? [`delete table ${table}`] : [])]
+    const objects = [...listing.matchAll(/^\s+(?:chain|set|map|flowtable|counter|quota|limit|ct \S+) (\S+) \{/gm)]
+    commands.push(...unused.map((name) => `delete chain ${table} ${name}`))
+    if (objects.every(([, name]) => unused.includes(name!))) commands.push(`delete table ${table}`)
+    return `${commands.join('\n')}\n`
   }
 
   async #accept(head: ListedChain, isWanted: boolean): Promise<string> {
