@@ -2,8 +2,9 @@ import test from 'ava'
 import { PortMoves, type PortMovesModules } from '../../../src/cli/stack/port-moves.js'
 import type { Undo } from '../../../src/cli/stack/rollback.js'
 import type { ServiceSpec, ServiceStep } from '../../../src/compose/stack/index.js'
+import type { Json } from '../../../src/compose/stack/types.js'
 
-const spec = (Name: string, Image: string, ports: readonly object[], Mode: ServiceSpec['Mode']): ServiceSpec => ({
+const spec = (Name: string, Image: string, ports: readonly Json[], Mode: ServiceSpec['Mode']): ServiceSpec => ({
   Name,
   Labels: {},
   TaskTemplate: { ContainerSpec: { Image } },
@@ -11,9 +12,9 @@ const spec = (Name: string, Image: string, ports: readonly object[], Mode: Servi
   EndpointSpec: { Ports: ports },
 })
 
-const tcp = (PublishedPort: number, more: object = {}): object => ({ Protocol: 'tcp', PublishedPort, ...more })
+const tcp = (PublishedPort: number, more: Json = {}): Json => ({ Protocol: 'tcp', PublishedPort, ...more })
 
-const update = (name: string, from: object[], to: object[], mode: ServiceSpec['Mode'] = {}): ServiceStep => ({
+const update = (name: string, from: Json[], to: Json[], mode: ServiceSpec['Mode'] = {}): ServiceStep => ({
   service: name,
   do: 'update',
   spec: spec(name, 'new', to, mode),
