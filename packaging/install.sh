@@ -52,6 +52,7 @@ if [ -d /run/systemd/system ]; then
   systemctl enable --quiet shoald.socket shoald.service
   # The new daemon finds containers as the old one leaves them, whatever live-restore says.
   [ ! -d /run/shoal ] || echo keep >/run/shoal/when-stopped
+  # The socket unit is never restarted: containers that mount its file would keep the old one.
   systemctl start shoald.socket
   systemctl restart shoald.service || fail "installed, but shoald does not run; why: journalctl -u shoald; what this host lacks: shoald --check"
   echo "Shoal is installed in $lib and runs: shoal run, or docker run"

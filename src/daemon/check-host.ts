@@ -1,6 +1,8 @@
+import { realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemClock } from '../common/index.js'
-import { checkHost, type Finding, findingLines, type WantedPort } from '../host-check/index.js'
+import type { ContainerView } from '../engine/index.js'
+import { checkHost, type Finding, findingLines, type SocketMount, type WantedPort } from '../host-check/index.js'
 import { createCaClient, type ManagerTime } from '../manager/index.js'
 import { defaultBridge } from '../overlay/index.js'
 import { splitHostPort } from './addresses.js'
@@ -21,9 +23,13 @@ export interface CheckOutput {
 
 /**
  * Runs the host check with the daemon's settings, and those of the swarm that the data root belongs to. No daemon has
- * to run.
+ * to run; one that does passes its containers.
  */
-export async function checkThisHost(o: DaemonOptions, top: string): Promise<Finding[]> {
+export async function checkThisHost(
+  o: DaemonOptions,
+  top: string,
+  containers?: readonly ContainerView[],
+): Promise<Finding[]> {
   const swarm = await new NodeStateStore(join(o.dataRoot, 'swarm')).load().catch(() => null) // the daemon reports it
   const managers = (swarm?.state.remoteManagers ?? [])
     .map((m) => m.address)
@@ -35,9 +41,24 @@ export async function checkThisHost(o: DaemonOptions, top: string): Promise<Find
     forwarding: o.ipForward,
     bridge: o.bridge && o.bridge !== 'none' ? o.bridge : defaultBridge(knownNetworkName(o.execRoot)),
     ports: wantedPorts(o, swarm && { isManager: swarm.identity.role === 'manager', listen: swarm.state.listenAddress }),
+    ...(containers && { socketMounts: containers.flatMap(socketMounts) }),
     nowMs: systemClock.now(),
     builtMs: Date.parse(buildFacts(top).buildTime),
     managerTime: () => firstTime(managers),
+  })
+}
+
+/** The Unix sockets of this host that a running container has as bind mounts. */
+function socketMounts({ name, state, config, mounts }: ContainerView): SocketMount[] {
+  if (state.pid === 0) return []
+  const service = config.Labels?.['com.docker.swarm.service.name'] ?? null
+  return mounts.flatMap(({ type, source }) => {
+    try {
+      if (type !== 'bind' || !statSync(source).isSocket()) return []
+      return [{ container: name, service, pid: state.pid, source: realpathSync(source) }]
+    } catch {
+      return [] // the source is gone, so a restart would not help
+    }
   })
 }
 

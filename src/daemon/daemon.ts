@@ -293,7 +293,7 @@ export class Daemon {
       plugins: managed,
       cluster,
       facts,
-      checkHost: () => checkThisHost(o, top),
+      checkHost: () => checkThisHost(o, top, engine.containers.list()),
       clock,
       rng,
       logger: logger.child({ room: 'api' }),

@@ -9,6 +9,7 @@ import { judgeFirewall, readFirewall } from './rules/firewall.js'
 import { judgeKernel, readKernel } from './rules/kernel.js'
 import { judgeNameServers, readNameServers } from './rules/names.js'
 import { judgePorts, readPorts, type WantedPort } from './rules/ports.js'
+import { judgeSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
 
 /** The daemon's settings and its role in a swarm, which decide what a host needs. */
 export interface CheckOptions {
@@ -20,6 +21,8 @@ export interface CheckOptions {
   /** The bridge of the default network. */
   readonly bridge: string
   readonly ports: readonly WantedPort[]
+  /** The sockets that running containers mount. Absent without a running daemon, and then not checked. */
+  readonly socketMounts?: readonly SocketMount[]
   readonly nowMs: number
   readonly builtMs: number
   /** See `ClockFacts.manager`. */
@@ -45,6 +48,7 @@ export async function checkHost(o: CheckOptions, look: Look = lookAt()): Promise
       return judgeClock({ nowMs: o.nowMs, builtMs: o.builtMs, isSynchronised: synchronised, manager })
     },
     ports: async () => judgePorts(readPorts(look, o.ports)),
+    sockets: async () => (o.socketMounts ? judgeSockets(readStaleSockets(look, o.socketMounts)) : []),
     apparmor: async () => judgeAppArmor(await readAppArmor(look)),
     'other engines': async () => judgeEngines(readEngines(look)),
   }

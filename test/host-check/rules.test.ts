@@ -2,13 +2,14 @@
 import test, { type ExecutionContext } from 'ava'
 import { checkHost, type Finding, findingLines, type Look } from '../../src/host-check/index.js'
 import { judgeAppArmor } from '../../src/host-check/rules/apparmor.js'
-import { judgeCgroups } from '../../src/host-check/rules/cgroups.js'
+import { judgeCgroups, readCgroups } from '../../src/host-check/rules/cgroups.js'
 import { judgeClock } from '../../src/host-check/rules/clock.js'
 import { judgeDisk, mountOf } from '../../src/host-check/rules/disk.js'
 import { judgeFirewall } from '../../src/host-check/rules/firewall.js'
 import { judgeKernel, readKernel } from '../../src/host-check/rules/kernel.js'
 import { judgeNameServers, readNameServers } from '../../src/host-check/rules/names.js'
 import { judgePorts, readPorts, type WantedPort } from '../../src/host-check/rules/ports.js'
+import { judgeSockets, readStaleSockets } from '../../src/host-check/rules/sockets.js'
 
 /** A host of these files, links and programs. */
 function host(
@@ -97,8 +98,36 @@ test('cgroups: missing controllers and a unit without delegation', (t) => {
   says(t, judge({}, true))
   says(t, judge({ memory: false, swap: false }), /^warning: .*--memory has no effect; add cgroup_enable=memory/)
   says(t, judge({ swap: false }), /swapaccount=1/)
-  says(t, judge({ pids: false, cpuset: false }, false), /missing: pids.*, cpuset/, /Delegate=yes.*systemctl revert/)
+  says(t, judge({ pids: false, cpuset: false }, false), /missing: pids.*, cpuset/, /Delegate=yes.*systemctl cat/)
   says(t, judgeCgroups({ isMounted: false, support, isDelegated: null }), /^fault: .*mount -t cgroup2/)
+})
+
+test("cgroups: delegation is asked of the containers' unit, not of the daemon's", async (t) => {
+  const show = (unit: string): string => `systemctl show ${unit}.service --property=LoadState,Delegate`
+  const isDelegated = async (containers: string) => {
+    const programs = { [show('shoald')]: 'LoadState=loaded\nDelegate=no\n', [show('shoal-containers')]: containers }
+    return (await readCgroups(host({}, programs))).isDelegated
+  }
+  t.is(await isDelegated('LoadState=not-found\nDelegate=no\n'), null)
+  t.is(await isDelegated('LoadState=loaded\nDelegate=yes\n'), true)
+  t.is(await isDelegated('LoadState=loaded\nDelegate=no\n'), false)
+})
+
+test('sockets: a container that mounts a replaced socket is named, with the command for it or for its service', (t) => {
+  const mounted = (root: string): string => `70 60 0:25 ${root} /sock rw - tmpfs tmpfs rw\n`
+  const look = host({
+    '/proc/1/mountinfo': mounted('/shoal/my\\040api.sock//deleted'),
+    '/proc/2/mountinfo': mounted('/shoal/my\\040api.sock//deleted'),
+    '/proc/3/mountinfo': mounted('/shoal/my\\040api.sock') + mounted('/etc/app.conf//deleted'),
+  })
+  const source = '/run/shoal/my api.sock'
+  const stale = readStaleSockets(look, [
+    { container: 'portainer', service: null, pid: 1, source },
+    { container: 'proxy.1.abc', service: 'proxy', pid: 2, source },
+    { container: 'restarted', service: null, pid: 3, source },
+    { container: 'ended', service: null, pid: 4, source },
+  ])
+  says(t, judgeSockets(stale), /^fault: .*portainer.*\(shoal restart portainer\)/, /service update --force proxy\)/)
 })
 
 test('disk: room, inodes, and file systems that carry no layers', (t) => {

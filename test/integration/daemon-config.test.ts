@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import test from 'ava'
 import { SHOALD } from '../support/programs.js'
-import { call, clock, docker, type Lab, type LabHost, lab, ok, until } from './support.js'
+import { call, clock, docker, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
 
 let l: Lab
 let h: LabHost
@@ -134,6 +134,24 @@ test.serial('docker info tells of the kernel as it is now, and the host check of
   const check = spawnSync(SHOAL, ['-H', `unix://${h.socket}`, 'system', 'check', '--verbose'], { encoding: 'utf8' })
   t.regex(check.stdout, /^ok: ports: /m)
   t.is(check.status, /^fault: /m.test(check.stdout) ? 1 : 0, check.stderr)
+})
+
+test.serial('the host check names a container whose socket was replaced, until it is restarted', async (t) => {
+  const path = join(dirname(h.socket), 'other.sock')
+  const server = createServer()
+  const listen = () => new Promise<void>((resolve) => server.listen(path, resolve))
+  const check = (): string =>
+    spawnSync(SHOAL, ['-H', `unix://${h.socket}`, 'system', 'check', '--verbose'], { encoding: 'utf8' }).stdout
+  await listen()
+  t.teardown(() => void server.close())
+  await ok(h, 'run', '-d', '--name', 'proxy', '-v', `${path}:/sock`, await webImage(l, h))
+  t.regex(check(), /^ok: sockets: /m)
+  await new Promise((resolve) => server.close(resolve))
+  await listen()
+  t.regex(check(), /^fault: sockets: container proxy cannot connect to .*other\.sock: .*shoal restart proxy/m)
+  await ok(h, 'restart', '-t', '0', 'proxy')
+  t.regex(check(), /^ok: sockets: /m)
+  await ok(h, 'rm', '-f', 'proxy')
 })
 
 test.serial('-H fd:// takes the socket that was handed over', async (t) => {

@@ -7,13 +7,16 @@ export interface CgroupFacts {
   /** Whether control groups are mounted, in either version. */
   readonly isMounted: boolean
   readonly support: CgroupSupport
-  /** Whether systemd delegates control groups to the daemon's unit; null without systemd or such a unit. */
+  /** Whether systemd delegates the control groups below the containers' unit; null without systemd or that unit. */
   readonly isDelegated: boolean | null
 }
 
+/** The daemon creates this unit (native/runtime/delegate.c). shoald.service has no containers, and needs no delegation. */
+const UNIT = 'shoal-containers.service'
+
 /** Reads what the rule looks at. */
 export async function readCgroups(look: Look): Promise<CgroupFacts> {
-  const unit = (await look.run('systemctl', 'show', 'shoald.service', '--property=LoadState,Delegate')) ?? ''
+  const unit = (await look.run('systemctl', 'show', UNIT, '--property=LoadState,Delegate')) ?? ''
   return {
     isMounted: / - cgroup2? /.test(look.text('/proc/self/mountinfo') ?? ''),
     support: cgroupSupport(look),
@@ -57,7 +60,7 @@ export function judgeCgroups({ isMounted, support, isDelegated }: CgroupFacts): 
   if (isDelegated === false)
     all.push(
       warning(
-        "the unit shoald.service does not have Delegate=yes: systemd may undo containers' limits; take the override away (systemctl revert shoald)",
+        `the unit ${UNIT} does not have Delegate=yes: systemd may undo containers' limits; remove the override that systemctl cat ${UNIT} shows`,
       ),
     )
   return all.length > 0 ? all : [ok(`version ${support.version}, with every controller`)]
