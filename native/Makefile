@@ -8,11 +8,8 @@
 #   shoal-layer                 libarchive
 #   shoal-tls                   openssl: to a log server that speaks TLS
 #   shoal-seccomp               libseccomp
-#   shoal.node                  the addon: Node-API, libseccomp, libnftables, netlink
-# The programs are static; the addon takes libnftables and, of the C library, what there was in glibc 2.31 (test/native/linking.test.ts).
-#
-# Older systems (Debian 11, Ubuntu 20.04) have a libnftables that does not know all of what src/overlay writes. `make -C native libraries` puts this
-# machine's one, with what it needs, into lib/ beside the addon, which looks there first. These are Debian's files, under their own licences (GPL 2).
+#   shoal.node                  the addon: Node-API, libseccomp, netlink
+# The programs are static; the addon needs only what glibc 2.31 has (test/native/linking.test.ts).
 #
 # For another machine: make -C native ARCH=arm64 (or amd64), into build/native-arm64. It takes g++-aarch64-linux-gnu; the libraries of that
 # architecture are fetched by sysroot.sh, into build/sysroot-arm64.
@@ -114,24 +111,10 @@ $(OUT)/shoal-tls: tls/main.c tls/alone.c runtime/base.c runtime/errors.c $(HEADE
 $(OUT)/shoal-seccomp: seccomp/main.c $(FILTER_C) $(TABLES) $(HEADERS) $(READY)
 	@mkdir -p $(OUT)
 	$(STATIC) -o $@ $(filter %.c,$^) -lseccomp -lm
-# libnftables is the one library that Debian has no static form of.
 $(OUT)/shoal.node: $(OBJ)/glibc/tables.o $(ADDON_CC:addon/%.cc=$(OBJ)/addon/%.o) $(FILTER_C:%.c=$(OBJ)/glibc/%.o) $(SYSTEMD_C:%.c=$(OBJ)/glibc/%.o) \
                $(OBJ)/glibc/older-glibc.o addon/exports
-	$(CXX_GNU) -shared -s -static-libstdc++ -Wl,--gc-sections -Wl,--version-script=addon/exports -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/lib' \
-	  -o $@ $(filter %.o,$^) -l:libseccomp.a -lnftables
-# Of these libraries' own needs two are met here: libxtables, and a C library as young as the one they were made for.
-LIBRARIES := libnftables.so.1 libnftnl.so.11 libmnl.so.0 libjansson.so.4 libgmp.so.10
-SHARED    := $(if $(SYSROOT),$(SYSROOT)/usr/lib/$(GNU),/usr/lib/$(GNU))
-$(OUT)/gen/weaken: nftables/weaken.c
-	@mkdir -p $(dir $@)
-	gcc -std=gnu11 -O1 $(WARN) -o $@ $<
-$(LIBRARIES:%=$(OUT)/lib/%): $(OUT)/lib/%: $(OUT)/gen/weaken $(READY)
-	@mkdir -p $(dir $@)
-	$< $(SHARED)/$* $@
-$(OUT)/lib/libxtables.so.12: $(OBJ)/glibc/nftables/xtables.o $(OBJ)/glibc/older-glibc.o
-	@mkdir -p $(dir $@)
-	$(CC_GNU) -shared -s -Wl,-soname,libxtables.so.12 -o $@ $^
-libraries: $(LIBRARIES:%=$(OUT)/lib/%) $(OUT)/lib/libxtables.so.12
+	$(CXX_GNU) -shared -s -static-libstdc++ -Wl,--gc-sections -Wl,--version-script=addon/exports \
+	  -o $@ $(filter %.o,$^) -l:libseccomp.a
 
 # Sanitizers want glibc: the same sources, compiled for it.
 SAN := gcc -std=gnu11 -O1 -g -D_GNU_SOURCE $(WARN) -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -Iruntime
@@ -152,4 +135,4 @@ $(OUT)/shoal-runtime-san: $(TABLES) $(LIB_C) $(CLI_C) $(HEADERS)
 sanitized: $(OUT)/shoal-shim-san $(OUT)/shoal-runtime-san
 clean:
 	rm -rf $(OUT)
-.PHONY: all libraries clean fuzz sanitized
+.PHONY: all clean fuzz sanitized

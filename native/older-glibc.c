@@ -1,5 +1,5 @@
-// The addon is built with the C library of today and loaded with that of any supported system, from glibc 2.31 on. What it, or a library that
-// goes with it, would take from a younger one stands here instead, in words of the older. test/native/linking.test.ts finds what is missing.
+// The addon is built with the C library of today and loaded with that of any supported system, from glibc 2.31 on. What it
+// would take from a younger one stands here instead, in words of the older. test/native/linking.test.ts finds what is missing.
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdarg.h>

@@ -24,7 +24,7 @@ try {
   const only = process.argv[2]
   if (!only || only === 'proto') await run(process.execPath, ['scripts/proto.mjs'])
   await Promise.all([
-    !only || only === 'native' ? run('make', ['-s', '-C', 'native', '-j2', 'all', 'libraries']) : null,
+    !only || only === 'native' ? run('make', ['-s', '-C', 'native', '-j2', 'all']) : null,
     !only || only === 'ts' ? run(process.execPath, ['node_modules/typescript/bin/tsc', '-b']) : null,
   ])
   if (only === 'cli') await run(process.execPath, ['node_modules/typescript/bin/tsc', '-b', 'src/cli'])

@@ -33,7 +33,7 @@ if (values.node && !existsSync(join(values.node, 'bin/node'))) {
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 const out = 'build/package'
 mkdirSync(out, { recursive: true })
-execFileSync('make', ['-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all', 'libraries'], { stdio: 'inherit' })
+execFileSync('make', ['-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all'], { stdio: 'inherit' })
 const tree = await stage({ arch, out: `${out}/tree-${arch}`, release: values.node })
 const options = { tree, arch, version, out, level }
 const files = [deb(options), tarball(options), npmPackage(options)]

@@ -18,7 +18,8 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netAddresses", NetAddresses);
   add("netRoutes", NetRoutes);
   add("netNeighbours", NetNeighbours);
-  add("netNft", NetNft);
+  add("netNftSend", NetNftSend);
+  add("netNftGet", NetNftGet);
   add("netBatch", NetBatch);
   add("netNftWatch", NetNftWatch);
   add("netConntrackDelete", NetConntrackDelete);

@@ -14,13 +14,11 @@ Napi::Value NetLinks(const Napi::CallbackInfo& info);
 Napi::Value NetAddresses(const Napi::CallbackInfo& info);
 Napi::Value NetRoutes(const Napi::CallbackInfo& info);
 Napi::Value NetNeighbours(const Napi::CallbackInfo& info);
-Napi::Value NetNft(const Napi::CallbackInfo& info);
+Napi::Value NetNftSend(const Napi::CallbackInfo& info);
+Napi::Value NetNftGet(const Napi::CallbackInfo& info);
 Napi::Value NetBatch(const Napi::CallbackInfo& info);
 Napi::Value NetNftWatch(const Napi::CallbackInfo& info);
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info);
 Napi::Value NetRelay(const Napi::CallbackInfo& info);
 Napi::Value LocalListen(const Napi::CallbackInfo& info);
 Napi::Value LocalTell(const Napi::CallbackInfo& info);
-
-// Drops the cached nftables context of a namespace, and its netfilter socket, which would keep the namespace alive.
-void NftForget(const std::string& netns);

@@ -18,6 +18,7 @@
 
 #include "../runtime/userns.h"
 #include "net_internal.h"
+#include "net_netfilter.h"
 #include "net_thread.h"
 
 #ifndef IPPROTO_SCTP
@@ -160,7 +161,7 @@ Napi::Value NetnsDelete(const Napi::CallbackInfo& info) {
           Fail(errno, "umount2", path, "unbind");
         if (unlink(path.c_str()) < 0 && errno != ENOENT) Fail(errno, "unlink", path, "file");
         // Not before: somebody might come for another one.
-        NftForget(path);
+        NetfilterForget(path);
       },
       [](Napi::Env env) { return env.Undefined(); });
 }

@@ -1,108 +1,80 @@
-// nftables rulesets as text, run by libnftables inside a given namespace.
-//
-// A context stays bound to the namespace in which it was made, whichever thread uses it, and making one costs three
-// times what an element change does, so the last ones used are kept. libnftables is not documented as thread-safe: one
-// lock covers all of them.
-#include <nftables/libnftables.h>
-#include <string.h>
-#include <sys/stat.h>
+// Netlink requests to nf_tables in a network namespace. src/overlay/firewall builds the messages and reads the replies.
+#include <errno.h>
+#include <linux/netfilter/nfnetlink.h>
 
-#include <list>
 #include <memory>
-#include <mutex>
 
 #include "net_change.h"
 #include "net_internal.h"
 #include "net_netfilter.h"
-#include "net_thread.h"
 
 namespace {
 
-constexpr size_t kMaxContexts = 64;
-constexpr unsigned kPlain =
-    NFT_CTX_OUTPUT_HANDLE | NFT_CTX_OUTPUT_STATELESS | NFT_CTX_OUTPUT_NUMERIC_PRIO | NFT_CTX_OUTPUT_TERSE;
+using Bytes = std::vector<uint8_t>;
 
-struct Context {
-  std::string netns;
-  dev_t device;
-  ino_t inode;  // of the namespace: the same path may be bound to another one later
-  struct nft_ctx* nft;
-};
+// A dump that a change of the ruleset has interrupted may lack objects, so it is repeated, at most this often.
+constexpr int kDumpAttempts = 10;
 
-struct Cache {
-  std::mutex mutex;
-  std::list<Context> contexts;  // the last used in front
-};
-Cache& TheCache() {
-  static Cache* cache = new Cache;
-  return *cache;
+Bytes BytesOf(const Napi::Value& value) {
+  auto array = value.As<Napi::Uint8Array>();
+  return {array.Data(), array.Data() + array.ByteLength()};
 }
 
-void Drop(Cache& cache, std::list<Context>::iterator it) {
-  nft_ctx_free(it->nft);
-  cache.contexts.erase(it);
-}
-
-// libnftables leaves no dependable errno, only the kernel's words in its messages.
-int ErrnoOf(const char* messages) {
-  for (int err : {ENOENT, EEXIST, EPERM, EBUSY, EOPNOTSUPP, ENOMEM, ENOSPC, ENOBUFS, EMSGSIZE})
-    if (strstr(messages, strerror(err))) return err;
-  return EINVAL;
-}
-
-struct nft_ctx* Find(Cache& cache, const std::string& netns) {
-  struct stat st = {};
-  std::string path = netns.empty() ? "/proc/thread-self/ns/net" : netns;
-  if (stat(path.c_str(), &st) < 0) Fail(errno, "stat", path, "namespace");
-  for (auto it = cache.contexts.begin(); it != cache.contexts.end(); ++it) {
-    if (it->netns != netns) continue;
-    if (it->device == st.st_dev && it->inode == st.st_ino) {
-      cache.contexts.splice(cache.contexts.begin(), cache.contexts, it);
-      return it->nft;
+// The messages of the reply. None if the object does not exist.
+Bytes Get(NlSocket& socket, NlMessage& request, bool is_dump) {
+  for (int attempt = 0; attempt < kDumpAttempts; attempt++) {
+    Bytes reply;
+    bool interrupted = false;
+    auto append = [&](const nlmsghdr* header) {
+      const auto* first = reinterpret_cast<const uint8_t*>(header);
+      reply.insert(reply.end(), first, first + header->nlmsg_len);
+      reply.resize(NLMSG_ALIGN(reply.size()));
+      interrupted = interrupted || (header->nlmsg_flags & NLM_F_DUMP_INTR) != 0;
+    };
+    try {
+      if (is_dump)
+        socket.dump(request, append);
+      else
+        socket.ask(request, append);
+    } catch (const NetError& e) {
+      if (e.err != ENOENT) throw;
+      return {};
     }
-    Drop(cache, it);
-    break;
+    if (!interrupted) return reply;
   }
-  EnterNetns(netns);
-  struct nft_ctx* nft = nft_ctx_new(NFT_CTX_DEFAULT);
-  if (!nft) Fail(ENOMEM, "nft_ctx_new", netns, "context");
-  nft_ctx_buffer_output(nft);
-  nft_ctx_buffer_error(nft);
-  cache.contexts.push_front({netns, st.st_dev, st.st_ino, nft});
-  while (cache.contexts.size() > kMaxContexts) Drop(cache, std::prev(cache.contexts.end()));
-  return nft;
+  Fail(EAGAIN, "netlink", "", "dump", "the nftables ruleset keeps changing");
 }
 
 }  // namespace
 
-void NftForget(const std::string& netns) {
-  NetfilterForget(netns);
-  Cache& cache = TheCache();
-  std::unique_lock lock(cache.mutex);
-  for (auto it = cache.contexts.begin(); it != cache.contexts.end(); ++it)
-    if (it->netns == netns) return Drop(cache, it);
-}
-
-// netNft(netns, text, plain) -> what a listing printed. One text is one transaction: all of it or nothing.
-// `plain`: a listing to be read by a program, with handles, without counters and elements of sets.
-Napi::Value NetNft(const Napi::CallbackInfo& info) {
+// netNftSend(netns, bytes): sends messages that are one transaction. If the kernel refuses one, the error's stage is
+// "message SEQUENCE-NUMBER", and nothing has changed.
+Napi::Value NetNftSend(const Napi::CallbackInfo& info) {
   std::string netns = StringOr(info[0]);
-  std::string text = info[1].ToString();
-  bool plain = info[2].ToBoolean();
-  auto output = std::make_shared<std::string>();
+  auto batch = std::make_shared<Bytes>(BytesOf(info[1]));
   return RunOnThread(
       info.Env(),
-      [netns, text, plain, output] {
-        Cache& cache = TheCache();
-        std::unique_lock lock(cache.mutex);
+      [netns, batch] {
         NftChange change(netns.empty());
-        struct nft_ctx* nft = Find(cache, netns);
-        nft_ctx_output_set_flags(nft, plain ? kPlain : 0);
-        int failed = nft_run_cmd_from_buffer(nft, text.c_str());
-        const char* out = nft_ctx_get_output_buffer(nft);
-        *output = out ? out : "";
-        const char* errors = nft_ctx_get_error_buffer(nft);
-        if (failed) Fail(errors ? ErrnoOf(errors) : EINVAL, "nft", netns, "ruleset", errors ? errors : "");
+        WithNetfilter(netns, [&](NlSocket& socket) { socket.batch(*batch); });
       },
-      [output](Napi::Env env) { return Napi::String::New(env, *output); });
+      [](Napi::Env env) { return env.Undefined(); });
+}
+
+// netNftGet(netns, type, family, attributes, isDump) -> the messages of the reply to a request NFT_MSG_GET*.
+Napi::Value NetNftGet(const Napi::CallbackInfo& info) {
+  std::string netns = StringOr(info[0]);
+  int type = (NFNL_SUBSYS_NFTABLES << 8) | info[1].ToNumber().Int32Value();
+  nfgenmsg header = {static_cast<uint8_t>(info[2].ToNumber().Int32Value()), NFNETLINK_V0, 0};
+  auto request = std::make_shared<NlMessage>(type, 0, &header, sizeof header);
+  Bytes attributes = BytesOf(info[3]);
+  request->raw(attributes.data(), attributes.size());
+  bool is_dump = info[4].ToBoolean();
+  auto reply = std::make_shared<Bytes>();
+  return RunOnThread(
+      info.Env(),
+      [netns, request, is_dump, reply] {
+        WithNetfilter(netns, [&](NlSocket& socket) { *reply = Get(socket, *request, is_dump); });
+      },
+      [reply](Napi::Env env) { return Napi::Buffer<uint8_t>::Copy(env, reply->data(), reply->size()); });
 }

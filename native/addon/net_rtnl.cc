@@ -152,7 +152,7 @@ void NlSocket::batch(const std::vector<uint8_t>& bytes) {
     for (auto* h = reinterpret_cast<struct nlmsghdr*>(in); NLMSG_OK(h, size); h = NLMSG_NEXT(h, size)) {
       if (h->nlmsg_type != NLMSG_ERROR) continue;
       int err = -static_cast<const struct nlmsgerr*>(NLMSG_DATA(h))->error;
-      if (err) Fail(err, "netlink", "", "batch", ExtendedAck(h));
+      if (err) Fail(err, "netlink", "", "message " + std::to_string(h->nlmsg_seq), ExtendedAck(h));
       if (h->nlmsg_seq == last) return;
     }
   }

@@ -1,9 +1,12 @@
-// The licences of everything that a package holds: the file that Debian wants as /usr/share/doc/shoal/copyright.
+// The licence files of a package.
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** Debian's packages that native/Makefile links in, or puts beside the addon. */
+/**
+ * Debian's packages that native/Makefile links statically. libstdc++6 stands for GCC's runtime libraries, which also come
+ * with Node.js: its copyright file has the GCC Runtime Library Exception.
+ */
 const LINKED = [
   'libarchive-dev',
   'libssl-dev',
@@ -15,30 +18,49 @@ const LINKED = [
   'libseccomp-dev',
   'musl-dev',
   'libc6-dev',
+  'libstdc++6',
 ]
-const BESIDE = ['libnftables1', 'libnftnl11', 'libmnl0', 'libjansson4', 'libgmp10']
-/** Texts that their copyright files refer to, and other distributions do not have in that place. */
+/** What is compiled into the addons, besides the npm packages that the bundles import. */
+const COMPILED = {
+  'node-addon-api': 'node_modules/node-addon-api/LICENSE.md',
+  LevelDB: 'node_modules/classic-level/deps/leveldb/leveldb-1.20/LICENSE',
+  Snappy: 'node_modules/classic-level/deps/snappy/snappy/COPYING',
+}
+/** Texts that Debian's copyright files refer to, and other distributions do not have in that place. */
 const COMMON = ['GPL-2', 'GPL-3', 'LGPL-2.1', 'LGPL-3']
 
 const LINE = `\n${'-'.repeat(100)}\n`
 
-/** @param {{ modules: ReadonlySet<string>, node: string, licence: string }} of directories of npm packages, the runtime's LICENSE */
-export function copyright({ modules, node, licence }) {
-  const parts = [`Shoal is under the ${licence} licence. It is distributed together with the following software.\n`]
+/** /usr/share/doc/shoal/copyright, where Debian expects the licence. */
+export const copyright = () => `Shoal
+Copyright the Shoal contributors
+
+Licensed under the Apache License, Version 2.0: see LICENSE in this directory
+or, on Debian, /usr/share/common-licenses/Apache-2.0.
+
+NOTICE names the projects whose work Shoal follows. THIRD-PARTY-LICENSES has
+the copyright notices and licences of the other software in this package.
+`
+
+/**
+ * The licences of all other software in a package.
+ * @param {{ modules: ReadonlySet<string>, node: string }} of directories of npm packages, the runtime's LICENSE
+ */
+export function thirdPartyLicenses({ modules, node }) {
+  const parts = ['Shoal is distributed together with the following software.\n']
   for (const dir of [...modules].sort()) {
-    const { name, version, license } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'))
-    const file = readdirSync(dir).find((f) => /^(licen[cs]e|copying)/i.test(f))
-    parts.push(`${name} ${version}: ${license}\n\n${file ? readFileSync(join(dir, file), 'utf8') : ''}`)
+    const { name, version, license = 'see below' } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'))
+    const files = readdirSync(dir).filter((f) => /^(licen[cs]e|copying|notice)/i.test(f))
+    parts.push(`${name} ${version}: ${license}\n\n${files.map((f) => readFileSync(join(dir, f), 'utf8')).join('\n')}`)
   }
-  for (const name of [...LINKED, ...BESIDE]) {
+  for (const [name, file] of Object.entries(COMPILED)) parts.push(`${name}\n\n${readFileSync(file, 'utf8')}`)
+  for (const name of LINKED) {
     // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields
     const source = execFileSync('dpkg-query', ['-W', '-f', '${source:Package} ${source:Version}', name], {
       encoding: 'utf8',
     })
-    const how = BESIDE.includes(name)
-      ? 'its shared library, with weaker versions of symbols (native/nftables/weaken.c)'
-      : 'linked into programs'
-    parts.push(`Debian source package ${source}: ${how}\n\n${readFileSync(`/usr/share/doc/${name}/copyright`, 'utf8')}`)
+    const text = readFileSync(`/usr/share/doc/${name}/copyright`, 'utf8')
+    parts.push(`Debian source package ${source}: its library is linked statically\n\n${text}`)
   }
   parts.push(`Node.js and its libraries: runtime\n\n${readFileSync(node, 'utf8')}`)
   for (const name of COMMON) {

@@ -9,16 +9,17 @@ import { DEBIAN_ARCHITECTURES } from './stage.mjs'
 const control = ({ version, architecture, kib }) => `Package: shoal
 Version: ${version}
 Architecture: ${architecture}
-Maintainer: Shoal maintainers <root@localhost>
+Maintainer: ${process.env.DEBFULLNAME ?? 'Shoal maintainers'} <${process.env.DEBEMAIL ?? 'root@localhost'}>
 Installed-Size: ${kib}
 Section: admin
 Priority: optional
 Depends: init-system-helpers, libc6 (>= 2.31), passwd
 Suggests: apparmor, docker-cli, git
 Description: containers on one host and on a cluster of hosts, with Docker's commands
- Shoal makes Linux hosts into one cluster that runs containers. Its daemon speaks the Docker Engine API, so that the docker
- command, Compose and client libraries drive it; its own command is shoal. It brings its own Node.js and needs no containerd, runc
- or iptables.
+ Shoal makes Linux hosts into one cluster that runs containers. Its daemon
+ speaks the Docker Engine API, so that the docker command, Compose and client
+ libraries drive it; its own command is shoal. It brings its own Node.js and
+ needs no containerd, runc, iptables or nft.
 `
 
 /** @param {{ tree: string, arch: 'x64' | 'arm64', version: string, out: string, level: number }} options */
@@ -27,12 +28,14 @@ export function deb({ tree, arch, version, out, level }) {
   const root = join(out, `deb-${arch}`)
   rmSync(root, { recursive: true, force: true })
   execFileSync('cp', ['-al', tree, root]) // 120 MB: links are enough, since nothing here is changed
+  cpSync('packaging/lintian-overrides', join(root, 'usr/share/lintian/overrides/shoal'))
+  const sums = md5sums(root)
   const dir = join(root, 'DEBIAN')
   mkdirSync(dir)
   const kib = execFileSync('du', ['-sk', '--apparent-size', tree], { encoding: 'utf8' }).split('\t')[0]
   writeFileSync(join(dir, 'control'), control({ version, architecture, kib }))
   writeFileSync(join(dir, 'conffiles'), '/etc/shoal/daemon.json\n')
-  writeFileSync(join(dir, 'md5sums'), md5sums(tree))
+  writeFileSync(join(dir, 'md5sums'), sums)
   for (const script of readdirSync('packaging/debian')) {
     cpSync(join('packaging/debian', script), join(dir, script))
     chmodSync(join(dir, script), 0o755)

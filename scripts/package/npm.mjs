@@ -3,6 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { copyFileSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
+const DOCUMENTS = ['README.md', 'LICENSE', 'NOTICE', 'THIRD-PARTY-LICENSES']
+
 /** @param {{ tree: string, arch: 'x64' | 'arm64', out: string }} options */
 export function npmPackage({ tree, arch, out }) {
   const root = join(out, `npm-${arch}`)
@@ -16,10 +18,9 @@ export function npmPackage({ tree, arch, out }) {
   rmSync(join(root, 'package.json'))
   writeFileSync(
     join(root, 'package.json'),
-    `${JSON.stringify({ ...own, bin: { shoal: 'bin/shoal', shoald: 'bin/shoald' }, files: ['bin', 'build', 'certs'] }, null, 2)}\n`,
+    `${JSON.stringify({ ...own, bin: { shoal: 'bin/shoal', shoald: 'bin/shoald' }, files: ['bin', 'build', 'certs', ...DOCUMENTS] }, null, 2)}\n`,
   )
-  copyFileSync('README.md', join(root, 'README.md'))
-  copyFileSync(join(tree, 'usr/share/doc/shoal/copyright'), join(root, 'LICENSE'))
+  for (const name of DOCUMENTS) copyFileSync(join(tree, 'usr/share/doc/shoal', name), join(root, name))
   const [packed] = JSON.parse(
     execFileSync('npm', ['pack', '--json', '--ignore-scripts'], { cwd: root, encoding: 'utf8' }),
   )

@@ -14,13 +14,12 @@ import {
 import { dirname, extname, join } from 'node:path'
 import { bundleCli, keepCliCode } from '../bundle.mjs'
 import { bundle, bundleScript, keepCode, modulesOf } from './bundle.mjs'
-import { copyright } from './copyright.mjs'
+import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
 import { runtime } from './runtime.mjs'
 
 /** Programs of build/native that run on hosts; the others there serve tests. */
 const NATIVE = [
-  'lib',
   'shoal.node',
   'shoal-compress',
   'shoal-httpd',
@@ -110,10 +109,11 @@ export async function stage({ arch, out, release }) {
   copy('packaging/daemon.json', join(out, 'etc/shoal/daemon.json'))
   for (const [shell, place] of Object.entries(COMPLETIONS))
     put(join(out, place), execFileSync('bin/shoal', ['completion', shell]))
-  const { version, license } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
   await writeManuals(join(out, 'usr/share/man'), version)
   const doc = join(out, 'usr/share/doc/shoal')
-  for (const page of ['README.md', 'docs']) copy(page, join(doc, page))
-  put(join(doc, 'copyright'), copyright({ modules, node: join(own, 'LICENSE'), licence: license }))
+  for (const page of ['README.md', 'LICENSE', 'NOTICE', 'docs']) copy(page, join(doc, page))
+  put(join(doc, 'copyright'), copyright())
+  put(join(doc, 'THIRD-PARTY-LICENSES'), thirdPartyLicenses({ modules, node: join(own, 'LICENSE') }))
   return out
 }

@@ -1,5 +1,4 @@
-import { createRequire } from 'node:module'
-import type { NetNative } from '../overlay/native.js'
+import { loadNetNative, type NetNative } from '../overlay/native.js'
 
 /** The addon's calls that labs use. A host that has only the package has neither ip nor nft. */
 interface Native extends NetNative {
@@ -9,10 +8,5 @@ interface Native extends NetNative {
   umount(target: string, flags: number): Promise<void>
 }
 
-let loaded: Native | null = null
-
 /** Loads the addon at the first call. */
-export function native(): Native {
-  loaded ??= createRequire(import.meta.url)('../../native/shoal.node') as Native
-  return loaded
-}
+export const native = (): Native => loadNetNative() as Native

@@ -1,6 +1,8 @@
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import type { InterfaceStats } from './contract.js'
+import { runNft } from './firewall/nft.js'
+import type { SetSpecs } from './firewall/table.js'
 
 /** One change by rtnetlink. `tolerate`: names of errors that count as success, such as EEXIST and ENODEV. */
 export type LinkOperation = { readonly tolerate?: readonly string[] } & (
@@ -183,8 +185,22 @@ export interface NetNative {
   netAddresses(netns: string | null): Promise<AddressState[]>
   netRoutes(netns: string | null): Promise<RouteState[]>
   netNeighbours(netns: string | null, family: 'ip' | 'bridge'): Promise<NeighbourState[]>
-  /** `plain`: a listing for programs, with handles, but without counters and the elements of sets. */
-  netNft(netns: string | null, text: string, plain?: boolean): Promise<string>
+  /**
+   * Runs nft commands as one transaction. All commands that the daemon uses are compiled and sent by netlink
+   * (firewall/table-batch.ts); `sets` has the definitions of sets that they use and do not create. Any other text, such
+   * as "list ruleset", is run by the host's program nft, whose output is returned.
+   */
+  netNft(netns: string | null, text: string, sets?: SetSpecs): Promise<string>
+  /** Sends netfilter messages that are one transaction. The stage of an error is "message SEQUENCE-NUMBER". */
+  netNftSend(netns: string | null, batch: Uint8Array): Promise<void>
+  /** Sends a request NFT_MSG_GET*. Returns the messages of the reply: none if the object does not exist. */
+  netNftGet(
+    netns: string | null,
+    type: number,
+    family: number,
+    attributes: Uint8Array,
+    isDump: boolean,
+  ): Promise<Buffer>
   /**
    * Sends netfilter messages that are one transaction in each namespace. The result for each is "" for success, or the
    * name of the error.
@@ -244,6 +260,8 @@ let loaded: NetNative | null = null
 
 /** Loads the addon. Nothing else in this package does. @throws if it was not built */
 export function loadNetNative(): NetNative {
-  loaded ??= createRequire(import.meta.url)('../../native/shoal.node') as NetNative
+  if (loaded) return loaded
+  const addon = createRequire(import.meta.url)('../../native/shoal.node') as Omit<NetNative, 'netNft'>
+  loaded = { ...addon, netNft: (netns, text, sets) => runNft(addon, netns, text, sets) }
   return loaded
 }

@@ -3,12 +3,12 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { nativeDirectory } from '../../src/runtime/index.js'
-import { checkout, exec, makeDir, removeDir } from './kit.js'
+import { exec } from './kit.js'
 
-/** glibc of Ubuntu 20.04 and Debian 11; GCC_ is libgcc_s, which had all that C++ exceptions take long before; libnftables is that of 0.9. */
-const LIMITS: Record<string, readonly number[]> = { GLIBC: [2, 31], GCC: [4, 2], LIBNFTABLES: [1, 0] }
-/** Node itself needs these, so they are where it runs. libnftables has no static form; it is in Debian's and Ubuntu's package libnftables1. */
-const LIBRARIES = /^(libnftables\.so\.1|libgcc_s\.so\.1|libc\.so\.6|ld-linux-[\w-]+\.so\.[12])$/
+/** glibc of Ubuntu 20.04 and Debian 11; GCC_ is libgcc_s, which had all that C++ exceptions take long before. */
+const LIMITS: Record<string, readonly number[]> = { GLIBC: [2, 31], GCC: [4, 2] }
+/** Node itself needs these, so they are where it runs. */
+const LIBRARIES = /^(libgcc_s\.so\.1|libc\.so\.6|ld-linux-[\w-]+\.so\.[12])$/
 
 const products = readdirSync(nativeDirectory).filter((name) => name.startsWith('shoal') && !name.endsWith('-san'))
 
@@ -66,28 +66,3 @@ for (const name of products)
     )
     t.deepEqual(needs.beyond, [])
   })
-
-test('the libraries that go with the addon need nothing but each other and glibc 2.31', async (t) => {
-  const out = makeDir('libraries')
-  t.teardown(() => removeDir(out))
-  const made = await exec('make', ['-s', '-C', join(checkout, 'native'), 'libraries', `OUT=${out}`])
-  t.is(made.code, 0, made.stderr)
-  const lib = join(out, 'lib')
-  const names = readdirSync(lib)
-  t.true(names.includes('libnftables.so.1'))
-  const given = (await exec('readelf', ['--dyn-syms', '-W', join(lib, 'libxtables.so.12')])).stdout
-  for (const name of names) {
-    const { libraries, beyond } = await needsOf(join(lib, name))
-    t.deepEqual(
-      libraries.filter((l) => !names.includes(l) && !LIBRARIES.test(l)),
-      [],
-      name,
-    )
-    const versions = (await exec('readelf', ['-VW', join(lib, name)])).stdout
-    for (const wanted of beyond) {
-      const [symbol, version] = wanted.split('@')
-      t.regex(versions, new RegExp(`Name: ${version} +Flags: WEAK`), `${name}: ${wanted}`)
-      t.regex(given, new RegExp(` GLOBAL +DEFAULT +\\d+ ${symbol}\n`), `${name}: ${wanted}`)
-    }
-  }
-})

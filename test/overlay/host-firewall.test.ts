@@ -248,7 +248,7 @@ run('a port that the relay carries is open where IPv6 is dropped by default', as
 run('what accepts on a condition that only iptables knows does not pass for an open chain', async (t) => {
   const { h } = await hostWithContainers(t)
   nft(h.netns, DROPPING('ip'))
-  sh(h.netns, `python3 test/overlay/support/iptables-rule.py ip filter FORWARD`)
+  sh(h.netns, '/usr/sbin/iptables-nft -A FORWARD -m conntrack --ctstate ESTABLISHED -j ACCEPT')
   await h.start()
   t.regex(nft(h.netns, 'list chain ip filter FORWARD'), /accept comment "shoal"/)
 })

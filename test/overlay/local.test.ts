@@ -200,7 +200,7 @@ run('a killed daemon finds its sandboxes again, removes the dead ones, and serve
   for (const family of ['ip', 'ip6'])
     await native.netNft(c.netns, `add table ${family} shoal; add chain ${family} shoal left`)
   await h.start({}, [a.id, b.id, c.id])
-  t.notRegex(await native.netNft(c.netns, 'list ruleset', true), /left|ip6/)
+  t.notRegex(await native.netNft(c.netns, 'list ruleset'), /left|ip6/)
 
   await h.kill()
   await h.start({}, [])

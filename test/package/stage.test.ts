@@ -111,7 +111,10 @@ test('the Debian package: root owns all, settings are a conffile, and the purge 
   const control = join(dir, 'control')
   execFileSync('dpkg-deb', ['-e', file, control])
   t.is(readFileSync(join(control, 'conffiles'), 'utf8'), '/etc/shoal/daemon.json\n')
-  t.regex(readFileSync(join(control, 'md5sums'), 'utf8'), /^[0-9a-f]{32} {2}usr\/lib\/shoal\/package\.json\n$/)
+  t.regex(
+    readFileSync(join(control, 'md5sums'), 'utf8'),
+    /^[0-9a-f]{32} {2}usr\/lib\/shoal\/package\.json\n[0-9a-f]{32} {2}usr\/share\/lintian\/overrides\/shoal\n$/,
+  )
   for (const name of ['postinst', 'prerm', 'postrm']) {
     t.is(statSync(join(control, name)).mode & 0o777, 0o755)
     t.is(spawnSync('sh', ['-n', join(control, name)]).status, 0)

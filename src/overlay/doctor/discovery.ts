@@ -2,6 +2,7 @@ import type { OverlayContext } from '../context.js'
 import type { NetworkFault } from '../contract.js'
 import { type NameTable, NameTableBuilder } from '../dns/names.js'
 import { DNS_ADDRESS } from '../dns/resolver.js'
+import { TableReader } from '../firewall/table-reader.js'
 import { hasErrno } from '../native.js'
 import { addNames, balancedServices } from '../swarm/network-state.js'
 import { ask } from './exchange.js'
@@ -86,14 +87,13 @@ async function addressFaults(ctx: Context, n: NetworkHere, c: ContainerHere): Pr
 
 async function backendsIn(ctx: Context, netns: string): Promise<Map<string, Set<string>>> {
   const out = new Map<string, Set<string>>()
-  const table = `ip ${ctx.options.instance}`
+  const elements = (map: string) => new TableReader(ctx.native, netns).elements('ip', ctx.options.instance, map)
   try {
-    const vips = await ctx.native.netNft(netns, `list map ${table} vips`)
-    for (const [, ip] of vips.matchAll(/(\d+(?:\.\d+){3}) : 0x/g)) out.set(ip!, new Set())
-    const backends = await ctx.native.netNft(netns, `list map ${table} be`)
-    for (const [, ip, to] of backends.matchAll(/ \. (\d+(?:\.\d+){3}) : (\d+(?:\.\d+){3})/g)) out.get(ip!)?.add(to!)
+    for (const { key } of await elements('vips')) out.set(key.join('.'), new Set())
+    // A key is "SLOT . VIRTUAL-ADDRESS", with four bytes for each.
+    for (const { key, value } of await elements('be')) out.get(key.subarray(4).join('.'))?.add(value.join('.'))
   } catch (e) {
-    if (!hasErrno(e, 'ENOENT', 'EINVAL')) throw e // without a table, nothing is led anywhere
+    if (!hasErrno(e, 'ENOENT', 'EINVAL')) throw e // the container has ended
   }
   return out
 }

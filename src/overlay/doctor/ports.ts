@@ -1,8 +1,9 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkFault } from '../contract.js'
 import { mappedAddress } from '../ingress/host-route.js'
+import { TYPES } from '../firewall/data-types.js'
+import { TableReader } from '../firewall/table-reader.js'
 import { type MeshPort, meshPorts } from '../ingress/ingress-plan.js'
-import { hasErrno } from '../native.js'
 import { fault, REPAIR } from './fault.js'
 import type { NetworkHere } from './here.js'
 import { tcpAnswer } from './tcp-answer.js'
@@ -50,15 +51,10 @@ export async function portFaults(
 }
 
 async function portsIn({ native }: Pick<OverlayContext, 'native'>, table: string): Promise<Set<string>> {
-  try {
-    const text = await native.netNft(null, `list map inet ${table} ports`)
-    return new Set(
-      [...text.matchAll(/(tcp|udp|sctp) \. (\d+) : goto/g)].map(([, protocol, port]) => `${protocol}/${port}`),
-    )
-  } catch (e) {
-    if (hasErrno(e, 'ENOENT')) return new Set()
-    throw e
-  }
+  const elements = await new TableReader(native, null).elements('inet', table, 'ports')
+  const protocols = new Map<number, string>(Object.entries(TYPES.inet_proto.names).map(([name, n]) => [n, name]))
+  // A key is "PROTOCOL . PORT", with four bytes for each.
+  return new Set(elements.map(({ key }) => `${protocols.get(key[0]!)}/${key.readUInt16BE(4)}`))
 }
 
 /**

@@ -1,4 +1,5 @@
 import type { NetNative } from '../native.js'
+import type { SetSpecs } from './table.js'
 import { tableBatch } from './table-batch.js'
 
 /** The most namespaces that one thread of the addon changes. */
@@ -17,24 +18,18 @@ const waiting = new Map<string, { readonly batch: Buffer | null; readonly listen
 
 /**
  * Changes a table of a namespace in one transaction. If many namespaces get the same commands in one turn, the netlink
- * messages are built once for all of them. `text` gives the commands for nft, which runs them if the messages cannot be
- * built here.
+ * messages are built once for all of them. `sets` has the definitions of the table's sets.
  */
-export async function tell(
-  native: Native,
-  netns: string | null,
-  commands: string,
-  text: () => string = () => commands,
-): Promise<void> {
-  if (!native.netBatch || netns === null) return void (await native.netNft(netns, text()))
+export async function tell(native: Native, netns: string | null, commands: string, sets: SetSpecs = {}): Promise<void> {
+  if (!native.netBatch || netns === null) return void (await native.netNft(netns, commands, sets))
   let told = waiting.get(commands)
   if (!told) {
-    told = { batch: tableBatch(commands), listeners: [] }
+    told = { batch: tableBatch(commands, sets), listeners: [] }
     waiting.set(commands, told)
     setImmediate(() => waiting.delete(commands))
   }
   const { batch, listeners } = told
-  if (!batch) return void (await native.netNft(netns, text()))
+  if (!batch) return void (await native.netNft(netns, commands, sets))
   await new Promise<void>((resolve, reject) => {
     listeners.push({ netns, resolve, reject })
     if (listeners.length === 1) setImmediate(() => send(native, listeners.splice(0), batch))

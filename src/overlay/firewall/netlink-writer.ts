@@ -1,3 +1,8 @@
+/** Attributes by their types: numbers of 32 bits, names, bytes, or nested attributes. Undefined ones are left out. */
+export interface Attributes {
+  readonly [type: number]: number | string | Uint8Array | Attributes | undefined
+}
+
 /** From linux/netlink.h. */
 const HEADER = 16
 const REQUEST = 1
@@ -16,11 +21,6 @@ export class NetlinkWriter {
   /** Everything that was written. The last message must have been ended. */
   get bytes(): Buffer {
     return this.#buffer.subarray(0, this.#size)
-  }
-
-  /** Changes a byte that was written before. */
-  set(at: number, value: number): void {
-    this.#buffer[at] = value
   }
 
   /** Begins a message. Call `end` after its last attribute. */
@@ -51,14 +51,14 @@ export class NetlinkWriter {
     return true
   }
 
-  /**
-   * Copies finished attributes, of which the caller may change some bytes with `set`. Returns their position in
-   * `bytes`.
-   */
-  put(template: Uint8Array): number {
-    const at = this.#grow(template.length)
-    this.#buffer.set(template, at)
-    return at
+  attributes(all: Attributes): void {
+    for (const [key, value] of Object.entries(all) as [string, Attributes[number]][]) {
+      const type = Number(key)
+      if (typeof value === 'number') this.u32(type, value)
+      else if (typeof value === 'string') this.text(type, value)
+      else if (value instanceof Uint8Array) this.raw(type, value)
+      else if (value) this.nest(type, () => this.attributes(value))
+    }
   }
 
   raw(type: number, content: Uint8Array): void {

@@ -1,8 +1,8 @@
 import type { Logger } from '../../common/index.js'
-import { hasErrno, type NetNative } from '../native.js'
+import type { NetNative } from '../native.js'
 import { tell } from './broadcast.js'
-import { parseChains } from './foreign/chains.js'
-import { deleteTable, renderAnew, renderDifference, renderGuards, renderTable, type TableModel } from './table.js'
+import { deleteTable, isBase, renderAnew, renderDifference, renderGuards, type TableModel } from './table.js'
+import { TableReader } from './table-reader.js'
 
 /**
  * For each model, the one that replaced it and the commands between them. Such models share the elements of their sets,
@@ -85,7 +85,7 @@ export class TableWriter {
   #next: Promise<void> | null = null
 
   constructor(
-    private readonly native: Pick<NetNative, 'netNft'> & Partial<Pick<NetNative, 'netBatch'>>,
+    private readonly native: Pick<NetNative, 'netNft' | 'netNftGet'> & Partial<Pick<NetNative, 'netBatch'>>,
     private readonly netns: string | null,
     private readonly log: Logger,
   ) {}
@@ -138,16 +138,11 @@ export class TableWriter {
   async isWhole(): Promise<boolean> {
     const model = this.#wanted
     if (!model || this.#running) return true // it is being written
-    let listing: string
-    try {
-      listing = await this.native.netNft(this.netns, `list table ${model.family} ${model.name}`, true)
-    } catch (e) {
-      if (hasErrno(e, 'ENOENT')) return false
-      throw e
-    }
+    const counts = await new TableReader(this.native, this.netns).ruleCounts(model.family, model.name)
     if (this.#wanted !== model) return true
-    const there = new Map(parseChains(listing).map((c) => [c.name, c.rules.length + (c.isBase ? 1 : 0)]))
-    return Object.entries(model.chains).every(([name, rules]) => there.get(name) === rules.length)
+    return Object.entries(model.chains).every(
+      ([name, lines]) => counts.get(name) === lines.length - (isBase(lines) ? 1 : 0),
+    )
   }
 
   /** Removes the table. */
@@ -178,7 +173,7 @@ export class TableWriter {
       if (difference === '' && tail === '') return
       if (difference !== null) {
         try {
-          await tell(this.native, this.netns, difference + tail)
+          await tell(this.native, this.netns, difference + tail, model.sets)
           this.#applied = model
           return
         } catch (e) {
@@ -191,8 +186,7 @@ export class TableWriter {
         }
       }
       this.#applied = null
-      const rest = lines(this.additions) + tail
-      await tell(this.native, this.netns, anew(model) + rest, () => renderTable(model) + rest)
+      await tell(this.native, this.netns, anew(model) + lines(this.additions) + tail, model.sets)
       this.#applied = model
     } finally {
       this.#running = null

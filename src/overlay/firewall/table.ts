@@ -24,6 +24,9 @@ export interface SetModel {
   readonly elements: ReadonlyMap<string, string>
 }
 
+/** The definitions of a table's sets, by their names. */
+export type SetSpecs = Readonly<Record<string, Pick<SetModel, 'spec'>>>
+
 /** The most elements in one command. Longer lists are split. */
 export const ELEMENTS_A_COMMAND = 500
 
@@ -34,7 +37,7 @@ const setLine = (name: string, s: SetModel): string => {
 
 const element = ([key, value]: readonly [string, string]): string => (value === '' ? key : `${key} : ${value}`)
 
-/** The commands that replace the whole table in one transaction. */
+/** The whole table as a script for the program nft, which replaces it in one transaction. */
 export function renderTable(m: TableModel): string {
   const out = [`table ${m.family} ${m.name}`, `delete table ${m.family} ${m.name}`, `table ${m.family} ${m.name} {`]
   for (const [name, s] of Object.entries(m.sets)) out.push(setLine(name, s))
@@ -44,44 +47,44 @@ export function renderTable(m: TableModel): string {
   return `${out.join('\n')}\n`
 }
 
-/** The same with one command for each object. `tableBatch` can turn these into netlink messages without nft. */
+/** The same with one command for each object. `tableBatch` compiles these into netlink messages. */
 export function renderAnew(m: TableModel): string {
+  return deleteTable(m) + addObjects(m, Object.entries(m.sets), Object.entries(m.chains), false)
+}
+
+/** The commands that add the table with these sets and chains. `mayExist`: the chains may have rules, which are removed. */
+function addObjects(
+  m: TableModel,
+  sets: readonly (readonly [string, SetModel])[],
+  chains: readonly (readonly [string, readonly string[]])[],
+  mayExist: boolean,
+): string {
   const table = `${m.family} ${m.name}`
-  const chains = Object.entries(m.chains)
-  const out = [`add table ${table}`, `delete table ${table}`, `add table ${table}`]
-  for (const [name, s] of Object.entries(m.sets)) out.push(`add ${s.kind} ${table} ${name} { ${s.spec} }`)
-  for (const [name, lines] of chains) out.push(`add chain ${table} ${name}${isBase(lines) ? ` { ${lines[0]} }` : ''}`)
+  const out = [`add table ${table}`]
+  for (const [name, s] of sets) out.push(`add ${s.kind} ${table} ${name} { ${s.spec} }`)
+  for (const [name, lines] of chains) {
+    out.push(`add chain ${table} ${name}${isBase(lines) ? ` { ${lines[0]} }` : ''}`)
+    if (mayExist) out.push(`flush chain ${table} ${name}`)
+  }
   for (const [name, lines] of chains)
     out.push(...lines.slice(isBase(lines) ? 1 : 0).map((l) => `add rule ${table} ${name} ${l}`))
-  for (const [name, s] of Object.entries(m.sets))
-    out.push(...elementLines('add', table, name, [...s.elements].map(element)))
+  for (const [name, s] of sets) out.push(...elementLines('add', table, name, [...s.elements].map(element)))
   return `${out.join('\n')}\n`
 }
 
 /** The commands that restore the guards and leave the rest of the table as it is; "" if the table has no guards. */
 export function renderGuards(m: TableModel): string {
   const names = m.guards ?? []
-  if (!names.every((n) => m.chains[n])) return ''
-  const rules = names.map((n) => ({ name: n, lines: m.chains[n]! }))
-  const text = rules.flatMap((r) => r.lines).join('\n')
+  if (names.length === 0 || !names.every((n) => m.chains[n])) return ''
+  const chains = names.map((n) => [n, m.chains[n]!] as const)
+  const text = chains.flatMap(([, lines]) => lines).join('\n')
   const sets = Object.entries(m.sets).filter(([name]) => new RegExp(`@${name}\\b`).test(text))
-  const table = `${m.family} ${m.name}`
-  return names.length === 0
-    ? ''
-    : [
-        `table ${table} {`,
-        ...sets.map(([name, s]) => setLine(name, s)),
-        ...rules.map((r) => `  chain ${r.name} { ${isBase(r.lines) ? r.lines[0] : ''} }`),
-        '}',
-        ...rules.map((r) => `flush chain ${table} ${r.name}`),
-        ...rules.flatMap((r) => r.lines.slice(isBase(r.lines) ? 1 : 0).map((l) => `add rule ${table} ${r.name} ${l}`)),
-        '',
-      ].join('\n')
+  return addObjects(m, sets, chains, true)
 }
 
 /** The commands that remove the table. They also succeed if it does not exist. */
 export const deleteTable = (m: Pick<TableModel, 'family' | 'name'>): string =>
-  `table ${m.family} ${m.name}\ndelete table ${m.family} ${m.name}\n`
+  `add table ${m.family} ${m.name}\ndelete table ${m.family} ${m.name}\n`
 
 const elementLines = (verb: 'add' | 'delete', table: string, set: string, items: readonly string[]): string[] =>
   Array.from({ length: Math.ceil(items.length / ELEMENTS_A_COMMAND) }, (_, i) => {
@@ -89,7 +92,8 @@ const elementLines = (verb: 'add' | 'delete', table: string, set: string, items:
     return `${verb} element ${table} ${set} { ${some.join(', ')} }`
   })
 
-const isBase = (lines: readonly string[]): boolean => lines[0]?.startsWith('type ') ?? false
+/** Whether these are the statements of a base chain. */
+export const isBase = (lines: readonly string[]): boolean => lines[0]?.startsWith('type ') ?? false
 
 /**
  * The commands that change `from` into `to`; "" if they are the same, null if the table must be replaced as a whole.

@@ -3,7 +3,7 @@ import { PortProtocol, PublishMode } from '#proto'
 import { drawing, slotsOf } from '../balancer/slots.js'
 import { tunnelPorts } from '../encryption/keys.js'
 import { PASS_CHAINS, PASS_PRIORITY } from '../firewall/pass-mark.js'
-import type { TableModel } from '../firewall/table.js'
+import { renderAnew, type TableModel } from '../firewall/table.js'
 import { addressAt, macOf, parseCidr } from '../ipam/ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
 import { type NetworkState, readyIn } from '../swarm/network-state.js'
@@ -164,21 +164,22 @@ export function sandboxTables(
  * recognise the answer.
  */
 export function answersTable(instance: string, dev: string, address: string): string {
-  const name = `ip ${instance}-answers`
-  return `table ${name}
-delete table ${name}
-table ${name} {
-  set asked { typeof ip saddr . udp sport . udp dport; flags dynamic,timeout; size 65535; timeout 3m; }
-  chain in {
-    type filter hook prerouting priority raw; policy accept;
-    meta l4proto udp iifname "${dev}" ip daddr ${address} update @asked { ip saddr . udp sport . udp dport }
-  }
-  chain out {
-    type route hook output priority raw; policy accept;
-    ip saddr != ${address} ip daddr . udp dport . udp sport @asked ip saddr set ${address}
-  }
-}
-`
+  const spec = 'type ipv4_addr . inet_service . inet_service; flags dynamic,timeout; size 65535; timeout 3m;'
+  return renderAnew({
+    family: 'ip',
+    name: `${instance}-answers`,
+    sets: { asked: { kind: 'set', spec, elements: new Map() } },
+    chains: {
+      in: [
+        'type filter hook prerouting priority raw; policy accept;',
+        `meta l4proto udp iifname "${dev}" ip daddr ${address} update @asked { ip saddr . udp sport . udp dport }`,
+      ],
+      out: [
+        'type route hook output priority raw; policy accept;',
+        `ip saddr != ${address} ip daddr . udp dport . udp sport @asked ip saddr set ${address}`,
+      ],
+    },
+  })
 }
 
 /** A port that every node publishes. */

@@ -13,9 +13,15 @@ import {
   type PortForward,
 } from '../../../src/overlay/firewall/host-table.js'
 import { portRuns, runText } from '../../../src/overlay/firewall/port-runs.js'
-import { renderAnew, renderDifference, renderTable, type TableModel } from '../../../src/overlay/firewall/table.js'
+import {
+  renderAnew,
+  renderDifference,
+  renderGuards,
+  renderTable,
+  type TableModel,
+} from '../../../src/overlay/firewall/table.js'
 import { tableBatch } from '../../../src/overlay/firewall/table-batch.js'
-import { clusterTable, gateways, sandboxTables } from '../../../src/overlay/ingress/ingress-plan.js'
+import { answersTable, clusterTable, gateways, sandboxTables } from '../../../src/overlay/ingress/ingress-plan.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { whyNoLab } from '../support/lab.js'
 
@@ -187,8 +193,9 @@ async function emptyNetns(t: ExecutionContext) {
   return { native, dir, netns }
 }
 
-run('nftables takes every table, and every change gives the same ruleset as writing it new', async (t) => {
+run('every table and every change is sent by netlink, and gives the ruleset that nft makes of the table', async (t) => {
   const { native, netns } = await emptyNetns(t)
+  const byNft = (await emptyNetns(t)).netns
   const g = gateways('198.18.0.0/15')
   const member = (i: number) => ({
     nodeId: `n${i}`,
@@ -261,11 +268,21 @@ run('nftables takes every table, and every change gives the same ruleset as writ
     for (const m of models) {
       const change: string | null = last && renderDifference(last, m)
       if (last) t.truthy(change)
-      await native.netNft(netns, change ?? renderTable(m))
-      const changed = await native.netNft(netns, `list table ${m.family} ${m.name}`)
-      await native.netNft(netns, renderTable(m))
-      const fresh = await native.netNft(netns, `list table ${m.family} ${m.name}`)
-      t.deepEqual(sorted(changed), sorted(fresh))
+      const list = async (path: string) => {
+        const listing = await native.netNft(path, `list table ${m.family} ${m.name}`)
+        // nft stores the expressions of "typeof" in a private format.
+        const typed = listing.replace('typeof ether saddr : ct zone', 'type ether_addr : integer')
+        // Without them it also lists the VXLAN ids in decimal.
+        return sorted(typed.replace(/0x[\da-f]+/g, (hex) => String(Number(hex))))
+      }
+      await native.netNft(byNft, renderTable(m))
+      const wanted = await list(byNft)
+      for (const commands of [change ?? renderAnew(m), renderGuards(m)].filter((c) => c !== '')) {
+        const batch = tableBatch(commands, m.sets)
+        if (!batch) throw new Error(`not supported without nft:\n${commands}`)
+        await native.netNftSend(netns, batch)
+        t.deepEqual(await list(netns), wanted)
+      }
       last = m
     }
   }
@@ -310,7 +327,7 @@ run(
           sorted(await native.netNft(path, `list table ${m.family} shoal`)).map(withoutExpiry)
         const dead = deadCommands(m, ['10.0.0.9', 'fd00::99'], []).join('\n')
         const difference: string | null = last && renderDifference(last, m)
-        const batch = tableBatch(`${difference ?? renderAnew(m)}${dead}`)!
+        const batch = tableBatch(`${difference ?? renderAnew(m)}${dead}`, m.sets)!
         t.deepEqual(await native.netBatch([...paths.slice(0, 2), join(dir, 'nobody')], batch), ['', '', 'ENOENT'])
         await native.netNft(paths[2]!, `${difference ?? renderTable(m)}${dead}`)
         const wanted = await list(paths[2]!)
@@ -333,18 +350,44 @@ test('the mark of passed packets is taken away once, whichever tables there are'
   t.is(ends(cluster(true)), 1)
 })
 
-test('what only nft knows is left to it', (t) => {
+/** Rules for which the tables above have no example. */
+const RULES = [
+  'tcp flags & (fin|syn|rst|ack) == syn counter accept comment "new"',
+  'tcp dport != 1000-2000 tcp sport { 1, 5-9, 60000-65535 } return',
+  'iifname "veth*" ip saddr != 10.1.0.0/17 drop',
+  'ct state vmap { established : accept, invalid : drop }',
+  'meta l4proto tcp ct original proto-dst 80 ct mark set 0x10',
+  'ip6 saddr fe80::/10 reject with icmpv6 type admin-prohibited',
+  'ip6 daddr ::1 ip6 saddr set fd00::1',
+  'iif "lo" meta mark set numgen inc mod 3 offset 7 reject',
+  'meta nfproto ipv6 tcp dport 80 dnat ip6 to [fd00::2]:8080',
+  'dnat ip to tcp dport map { 80 : 10.0.0.1, 81 : 10.0.0.2 }',
+]
+
+run('other rules, and intervals at the ends of their range, are the same by netlink and by nft', async (t) => {
+  const [ours, theirs] = [await emptyNetns(t), await emptyNetns(t)]
+  const { native } = ours
+  const elements = new Map(['0-9', '10', '11-20', '65000-65535'].map((e) => [e, '']))
+  const sets = { ports: { kind: 'set', spec: 'type inet_service; flags interval;', elements } } as const
+  const m: TableModel = { family: 'inet', name: 'x', sets, chains: { c: RULES } }
+  const answers = answersTable('shoal', 'eth1', '10.0.0.5')
+  await native.netNftSend(ours.netns, tableBatch(renderAnew(m) + answers)!)
+  await native.netNft(theirs.netns, renderTable(m) + answers)
+  t.is(await native.netNft(ours.netns, 'list ruleset'), await native.netNft(theirs.netns, 'list ruleset'))
+})
+
+test('a command with unknown syntax or a value that does not fit is not compiled', (t) => {
   const whole = renderAnew(containerTable('shoal', dns, [vip(100, 3)]))
   t.truthy(tableBatch(whole))
   for (const line of [
-    'add rule ip shoal pick counter',
-    'add rule ip shoal pick ip daddr 10.0.0.1 accept',
+    'add rule ip shoal pick limit rate 1/second',
+    'add rule ip shoal pick tcp dport 65536 accept',
+    'add rule ip shoal pick iifname "a-name-of-16-char" accept',
     'add rule ip shoal pick ip6 daddr @dead meta l4proto tcp reject with tcp reset',
     'add element inet shoal ports { tcp . 80 : goto lb3 }',
     'add element ip shoal be { 10.0.0.0/8 }',
     'add element ip shoal vips { 10.0.0.256 : 3 }',
-    'add set ip shoal bridges { type ifname; }',
-    'add chain ip shoal post { type nat hook postrouting priority 0; policy accept; }',
+    'add set ip shoal bridges { type constructor; }',
     'list ruleset',
   ])
     t.is(tableBatch(`${whole}${line}\n`), null, line)
@@ -355,8 +398,9 @@ const withoutExpiry = (block: string): string => block.replace(/ expires \w+/g, 
 
 run('a ruleset that is refused says where, and changes nothing', async (t) => {
   const { native, dir, netns } = await emptyNetns(t)
-  const e = await t.throwsAsync(native.netNft(netns, 'table ip x { }\nadd rule ip x nosuch accept\n'))
-  t.like(e, { syscall: 'nft', path: netns })
+  const e = await t.throwsAsync(native.netNft(netns, 'add table ip x\nadd rule ip x nosuch accept\n'))
+  t.like(e, { syscall: 'nft', path: netns, code: 'ENOENT' })
+  t.regex(e.message, /"add rule ip x nosuch accept"/)
   t.is(await native.netNft(netns, 'list tables'), '')
   const missing = await t.throwsAsync(native.netLink(netns, [{ op: 'linkSet', name: 'nosuch0', up: true }]))
   t.like(missing, { code: 'ENODEV', stage: 'linkSet nosuch0' })

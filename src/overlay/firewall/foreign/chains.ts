@@ -44,58 +44,6 @@ const UFW_DEFAULT = /^ufw6?-(after|reject|track)/
 
 type Building = { -readonly [K in keyof Omit<ListedChain, 'rules'>]: ListedChain[K] } & { rules: ListedRule[] }
 
-/** Reads the chains from the output of `nft list` with handles and without counters. */
-export function parseChains(listing: string): ListedChain[] {
-  const chains: ListedChain[] = []
-  let table = { family: '', name: '' }
-  let chain: Building | null = null
-  for (const raw of listing.split('\n')) {
-    const line = raw.trim()
-    const [, family, name] = /^table (\S+) (\S+) \{/.exec(line) ?? []
-    if (family) {
-      table = { family, name: name! }
-      continue
-    }
-    const start = /^chain (\S+) \{/.exec(line)
-    if (start)
-      chain = { family: table.family, table: table.name, name: start[1]!, isBase: false, base: null, rules: [] }
-    else if (chain && line === '}') {
-      chains.push(chain)
-      chain = null
-    } else if (chain && line !== '') {
-      const base = /^type filter hook (\w+) .*priority (-?\d+);\s*(?:policy (\w+);)?/.exec(line)
-      if (base) chain.base = { hook: base[1]!, priority: Number(base[2]), drops: base[3] === 'drop' }
-      if (line.startsWith('type ')) chain.isBase = true
-      // otherwise the rule continues on the next line
-      else if (/# handle \d+$/.test(line)) chain.rules.push(ruleOf(line))
-    }
-  }
-  return chains
-}
-
-function ruleOf(line: string): ListedRule {
-  const [, text = '', handle] = /^(.*?)\s*# handle (\d+)$/.exec(line)!
-  const bare = text
-    .replace(/\bcomment "[^"]*"/, '')
-    .replace(/\blog( (prefix "[^"]*"|(level|group|snaplen|queue-threshold) \S+|flags \S+( \S+)?))*/, '')
-    .replace(/\bcounter\b( packets \d+ bytes \d+)?/, '')
-    .replace(/\s+/g, ' ')
-    .trim()
-  return { verdict: verdictOf(bare), ...ownership(text), handle: Number(handle) }
-}
-
-const ownership = (rule: string): Pick<ListedRule, 'isOurs' | 'isRelayFilter'> => ({
-  isOurs: acceptsPassed(rule),
-  isRelayFilter: filtersRelayed(rule),
-})
-
-function verdictOf(bare: string): Verdict | null {
-  const to = /^(jump|goto) (\S+)$/.exec(bare)
-  if (to) return { kind: to[1] as 'jump' | 'goto', to: to[2]! }
-  if (/^(drop|reject( with .*)?|xt target "?(REJECT|DROP)"?|# xt_(REJECT|DROP))$/.test(bare)) return { kind: 'drop' }
-  return bare === 'accept' || bare === 'return' ? { kind: bare } : null
-}
-
 /** Reads the chains of the filter table from the output of `iptables-save`. */
 export function parseSaved(family: 'ip' | 'ip6', saved: string): ListedChain[] {
   const chains = new Map<string, Building>()
@@ -107,7 +55,7 @@ export function parseSaved(family: 'ip' | 'ip6', saved: string): ListedChain[] {
     }
     const [, chain, rule] = /^-A (\S+) (.*)$/.exec(line) ?? []
     const rules = chain ? chains.get(chain)?.rules : undefined
-    rules?.push({ verdict: savedVerdict(rule!), ...ownership(rule!), handle: rules.length + 1 })
+    rules?.push({ verdict: savedVerdict(rule!), isOurs: acceptsPassed(rule!), isRelayFilter: filtersRelayed(rule!), handle: rules.length + 1 })
   }
   return [...chains.values()]
 }

@@ -1,9 +1,10 @@
 import { realpath } from 'node:fs/promises'
 import type { NetNative } from '../../native.js'
-import { hasErrno } from '../../native.js'
 import { programPath } from '../../programs.js'
 import { ACCEPT_PASSED, FILTER_RELAYED, PASS_PRIORITY, USER_CHAIN } from '../pass-mark.js'
-import { followed, type ListedChain, type ListedRule, parseChains, placeAccept } from './chains.js'
+import type { TableFamily } from '../rule-expressions.js'
+import { type ChainHead, TableReader } from '../table-reader.js'
+import { followed, type ListedChain, type ListedRule, placeAccept } from './chains.js'
 
 /** The hooks of the kernel at which other firewalls may drop our traffic. */
 export type Hook = 'forward' | 'input'
@@ -22,14 +23,18 @@ const MAX_CHAINS = 100
 
 /** The tables of other programs in nftables, including those of `iptables`. */
 export class ForeignTables {
-  constructor(private readonly native: Pick<NetNative, 'netNft'>) {}
+  readonly #reader: TableReader
+
+  constructor(native: Pick<NetNative, 'netNftGet'>) {
+    this.#reader = new TableReader(native, null)
+  }
 
   /**
    * The commands that each table needs, by its "FAMILY NAME"; those of one table must run together. `hooks` are the
    * hooks at which our accept is wanted. At others it is removed.
    */
   async changes(own: (table: string) => boolean, hooks: readonly Hook[]): Promise<Map<string, string>> {
-    const all = parseChains(await this.native.netNft(null, 'list chains', true))
+    const all = await this.#reader.chains()
     const changes = new Map<string, string>()
     for (const head of all) {
       const id = `${head.family} ${head.table}`
@@ -83,14 +88,12 @@ export class ForeignTables {
       // others have rules in it.
       if (chain.rules.every(isJump) && !chain.base?.drops) unused.push(name)
     }
-    const listing = await this.native.netNft(null, `list table ${table}`, true)
-    const objects = [...listing.matchAll(/^\s+(?:chain|set|map|flowtable|counter|quota|limit|ct \S+) (\S+) \{/gm)]
     commands.push(...unused.map((name) => `delete chain ${table} ${name}`))
-    if (objects.every(([, name]) => unused.includes(name!))) commands.push(`delete table ${table}`)
+    if ((await this.#reader.objectCount(family, 'filter')) === unused.length) commands.push(`delete table ${table}`)
     return `${commands.join('\n')}\n`
   }
 
-  async #accept(head: ListedChain, isWanted: boolean): Promise<string> {
+  async #accept(head: ChainHead, isWanted: boolean): Promise<string> {
     const at = `${head.family} ${head.table}`
     const chain = await this.#list(`${at} ${head.name}`)
     if (!chain) return ''
@@ -120,14 +123,9 @@ export class ForeignTables {
     return found
   }
 
-  /** Reads a chain; null if it does not exist. */
-  async #list(chain: string): Promise<ListedChain | null> {
-    try {
-      return parseChains(await this.native.netNft(null, `list chain ${chain}`, true))[0] ?? null
-    } catch (e) {
-      if (hasErrno(e, 'ENOENT')) return null
-      throw e
-    }
+  /** Reads a chain by its "FAMILY TABLE NAME"; null if it does not exist. */
+  #list(chain: string): Promise<ListedChain | null> {
+    return this.#reader.chain(...(chain.split(' ') as [TableFamily, string, string]))
   }
 }
 

@@ -1,0 +1,29 @@
+// Shoal is under Apache-2.0, so nothing that it links or bundles may be under the GPL alone.
+import { readFileSync } from 'node:fs'
+import test from 'ava'
+
+const PERMISSIVE = /^(MIT|ISC|Apache-2\.0|0BSD|BSD-[23]-Clause|Unlicense)$/
+
+interface Locked {
+  readonly dev?: boolean
+  readonly license?: string
+}
+
+test('every npm package of the product has a permissive licence', (t) => {
+  const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8')) as { packages: Record<string, Locked> }
+  const shipped = Object.entries(packages).filter(([dir, p]) => dir !== '' && !p.dev)
+  t.true(shipped.length > 0)
+  // These have an MIT licence in a format that the lock file does not record.
+  const undeclared = ['buildcheck', 'cpu-features', 'ssh2'].map((name) => `node_modules/${name}`)
+  const others = shipped.filter(([dir, { license }]) =>
+    license === undefined ? !undeclared.includes(dir) : !license.split(/[()]| OR /).some((l) => PERMISSIVE.test(l)),
+  )
+  t.deepEqual(others, [])
+})
+
+test('native programs link only libraries whose licences were checked', (t) => {
+  // The LGPL is among them: nettle and seccomp. packaging/README.md says what that asks of a publisher.
+  const checked = ['archive', 'bz2', 'crypto', 'lzma', 'm', 'nettle', 'seccomp', 'ssl', 'z', 'zstd']
+  const linked = [...readFileSync('native/Makefile', 'utf8').matchAll(/ -l(?::lib)?(\w+)/g)].map((m) => m[1])
+  t.deepEqual([...new Set(linked)].sort(), checked)
+})
