@@ -20,6 +20,7 @@ const steps = [
       'examples',
     ],
   ],
+  ['floating promises', ['node_modules/oxlint/bin/oxlint', '--type-aware', 'src', 'test']],
 ]
 let failed = 0
 for (const [name, args] of steps) {

@@ -26,7 +26,7 @@ std::string LinkName(unsigned index) {
 
 struct Link {
   std::string name, alias, kind, mac, master;
-  unsigned index, mtu;
+  unsigned index, mtu, vni;
   bool up;
   struct rtnl_link_stats64 stats;
 };
@@ -46,6 +46,10 @@ Link ReadLink(const struct nlmsghdr* h) {
   if (at[IFLA_LINKINFO]) {
     auto info = NlAttributes(RTA_DATA(at[IFLA_LINKINFO]), RTA_PAYLOAD(at[IFLA_LINKINFO]), IFLA_INFO_MAX);
     l.kind = Text(info[IFLA_INFO_KIND]);
+    if (l.kind == "vxlan" && info[IFLA_INFO_DATA]) {
+      auto vxlan = NlAttributes(RTA_DATA(info[IFLA_INFO_DATA]), RTA_PAYLOAD(info[IFLA_INFO_DATA]), IFLA_VXLAN_MAX);
+      l.vni = Word(vxlan[IFLA_VXLAN_ID]);
+    }
   }
   if (at[IFLA_STATS64])
     memcpy(&l.stats, RTA_DATA(at[IFLA_STATS64]), std::min(sizeof l.stats, size_t(RTA_PAYLOAD(at[IFLA_STATS64]))));
@@ -96,6 +100,7 @@ Napi::Value NetLinks(const Napi::CallbackInfo& info) {
         o.Set("up", l.up);
         o.Set("master", l.master);
         o.Set("alias", l.alias);
+        o.Set("vni", l.vni);
         o.Set("rxBytes", double(l.stats.rx_bytes));
         o.Set("rxPackets", double(l.stats.rx_packets));
         o.Set("rxErrors", double(l.stats.rx_errors));

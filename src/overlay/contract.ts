@@ -177,6 +177,7 @@ export interface NetworkFault {
     | 'pathMtu'
     | 'publishedPort'
     | 'subnet'
+    | 'setup'
     | 'unreachable'
     | 'virtualAddress'
   /** The network's name; "" if all are concerned. Several are separated by commas. */

@@ -108,6 +108,8 @@ export interface LinkState extends InterfaceStats {
   readonly up: boolean
   readonly master: string
   readonly alias: string
+  /** The VXLAN id; 0 for other kinds of links. */
+  readonly vni: number
 }
 
 /** An address of an interface. */

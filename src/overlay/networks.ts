@@ -6,6 +6,7 @@ import { KeyedMutex } from '../common/index.js'
 import type { OverlayContext, OverlayModules } from './context.js'
 import type { EndpointRecord, NetworkRecord, NetworkService } from './contract.js'
 import { Doctor } from './doctor/doctor.js'
+import { NetworkSetup } from './doctor/setup.js'
 import { linkAlias } from './drivers/link-alias.js'
 import { findNetwork } from './find-network.js'
 import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
@@ -72,6 +73,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     lookAround: () => local.lookAround(),
   })
 
+  const setup = new NetworkSetup(ctx, cluster)
   const doctor = new Doctor(ctx, {
     networks: (ids) => cluster.here(ids),
     mesh: () => mesh,
@@ -184,11 +186,11 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
     },
     async applyNetworkUpdate(update) {
-      await cluster.applyNetworkUpdate(update)
+      await setup.applyUpdate(update)
       await keeper.follow() // the relay may serve other ports now
     },
     keepNetworks: (ids) => cluster.keepNetworks(ids),
-    ensureSwarmNetwork: (network) => cluster.ensureSwarmNetwork(network),
+    ensureSwarmNetwork: (network) => setup.ensure(network),
     fastPathStatus: () => ctx.fastPath.status,
     dataPathKeys: () => cluster.tunnels.publicKeys(),
     async hostRoutes() {

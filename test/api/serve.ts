@@ -38,7 +38,13 @@ export async function listen(
 ): Promise<Server> {
   const engine = {
     containers: { list: () => [], ...parts.containers },
-    networks: { networks: () => [], endpoints: () => [], subnetConflicts: () => [], fastPathStatus: () => 'enabled', requireDriver: async () => {} },
+    networks: {
+      networks: () => [],
+      endpoints: () => [],
+      subnetConflicts: () => [],
+      fastPathStatus: () => 'enabled',
+      requireDriver: async () => {},
+    },
     images: { list: async () => [], lineageOf: () => [], isCalled: () => false, ...parts.images },
     volumes: { list: async () => [], drivers: async () => ['local'] },
     events: { readers: 0 },

@@ -20,6 +20,10 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
     return [{ node: m.facts.name, faults: await m.engine.networks.examine(ids, repair) }]
   const control = m.cluster.control()
   const { objects } = await control.list({ kind: ObjectKind.KIND_NODE, filters: [] })
+  // A node does not learn that a network which it could not set up has been removed.
+  const networks = await control.list({ kind: ObjectKind.KIND_NETWORK, filters: [] })
+  const names = new Set(networks.objects.map((o) => o.network?.spec?.annotations?.name))
+  const isCurrent = (f: NetworkFault): boolean => f.kind !== 'setup' || names.has(f.network)
   const said = new Map<string, readonly NetworkFault[]>()
   const silent = new Map<string, string>()
   const end = new AbortController()
@@ -32,7 +36,7 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
           nodeId: string
           faults: NetworkFault[]
         }
-        said.set(nodeId, faults)
+        said.set(nodeId, faults.filter(isCurrent))
       }
       if (part.warning !== '') silent.set(part.attributes[NODE_ID] ?? '', part.warning)
     }
@@ -54,7 +58,7 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
 function unasked(node: Node, warning: string | undefined): NetworkFault {
   const fault = { kind: 'unreachable', network: '', peer: '' } as const
   if (node.status?.state === NodeState.NODE_DOWN)
-    return { ...fault, cause: 'the node is down', remedy: 'start it, or remove it: docker node rm --force NODE' }
+    return { ...fault, cause: 'the node is down', remedy: 'start it, or remove it: shoal node rm --force NODE' }
   return warning
     ? { ...fault, cause: warning, remedy: 'see whether shoald runs there: journalctl -u shoald' }
     : {

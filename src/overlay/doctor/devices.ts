@@ -77,7 +77,7 @@ async function interfaceFault(
 ): Promise<{ readonly text: string; readonly remedy: string } | null> {
   const { interfaceName, name, ipv4Address, ipv6Address } = attachment.record
   const outside = outer.get(attachment.hostLink)
-  const restart = `docker restart ${name}, or for a task: shoal service restart SERVICE.TASK`
+  const restart = `shoal restart ${name}, or for a task: shoal service restart SERVICE.TASK`
   if (!outside) return { text: `its interface ${interfaceName} is gone`, remedy: restart }
   if (!outside.up || outside.master === '') return { text: `the outer end of ${interfaceName} is down`, remedy: REPAIR }
   const inside = (await linksOf(ctx, netns))?.get(interfaceName)

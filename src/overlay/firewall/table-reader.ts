@@ -115,7 +115,10 @@ function ruleOf(rule: NetlinkAttributes): ListedRule {
   return {
     verdict: last && (conditions.length === 0 || isImpliedBy(last, conditions)) ? verdict : null,
     isOurs: verdict?.kind === 'accept' && matchesPassBit(conditions),
-    isRelayFilter: verdict?.kind === 'jump' && verdict.to === USER_CHAIN && conditions.some((_, i) => matchesPassBit(conditions.slice(i))),
+    isRelayFilter:
+      verdict?.kind === 'jump' &&
+      verdict.to === USER_CHAIN &&
+      conditions.some((_, i) => matchesPassBit(conditions.slice(i))),
     handle: rule.number(3) ?? 0,
   }
 }

@@ -159,7 +159,8 @@ export class IngressMesh {
     const changed = changedUdpPorts(before, this.#ports)
     if (changed.length > 0)
       await this.ctx.native.netConntrackDelete(null, { protocol: 'udp', originalDestinationPorts: changed.map(String) })
-    if (died.length > 0) await this.ctx.native.netConntrackDelete(null, { removedPeers: this.#routes.destinations(died), dnatOnly: true })
+    if (died.length > 0)
+      await this.ctx.native.netConntrackDelete(null, { removedPeers: this.#routes.destinations(died), dnatOnly: true })
   }
 
   /** Tries again to reserve the ports that were in use. */

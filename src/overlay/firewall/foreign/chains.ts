@@ -55,7 +55,12 @@ export function parseSaved(family: 'ip' | 'ip6', saved: string): ListedChain[] {
     }
     const [, chain, rule] = /^-A (\S+) (.*)$/.exec(line) ?? []
     const rules = chain ? chains.get(chain)?.rules : undefined
-    rules?.push({ verdict: savedVerdict(rule!), isOurs: acceptsPassed(rule!), isRelayFilter: filtersRelayed(rule!), handle: rules.length + 1 })
+    rules?.push({
+      verdict: savedVerdict(rule!),
+      isOurs: acceptsPassed(rule!),
+      isRelayFilter: filtersRelayed(rule!),
+      handle: rules.length + 1,
+    })
   }
   return [...chains.values()]
 }
