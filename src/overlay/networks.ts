@@ -208,7 +208,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     async examine(ids, repair) {
       await routes.read()
       const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))
-      return [...conflicts, ...(await doctor.examine(ids, repair))]
+      return [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
     },
   }
 }

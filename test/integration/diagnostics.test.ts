@@ -2,14 +2,16 @@
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { netnsPath } from '../../src/lab/kernel.js'
+import { loadNetNative } from '../../src/overlay/native.js'
 import { DOCKER, type LabHost, lab, ok, running, swarm, tasks, until, webImage } from './support.js'
 import { shoal } from './updates.js'
 
-test.serial('diagnostics name a crash loop, an OOM kill and a failed health check', async (t) => {
+test.serial('diagnostics name a crash loop, an OOM kill, a failed health check and a VXLAN id in use', async (t) => {
   t.timeout(400_000)
   const l = await lab('idiag', '10.92.106', 1, 1)
   t.teardown(() => l.down())
-  const [m1] = l.plan.hosts as [LabHost]
+  const [m1, w1] = l.plan.hosts as [LabHost, LabHost]
   await swarm(l)
   const image = await webImage(l, m1)
   const create = (name: string, flags: string[], script: string): Promise<string> => {
@@ -20,6 +22,9 @@ test.serial('diagnostics name a crash loop, an OOM kill and a failed health chec
     until(`a task of ${name} fails`, 120, async () => (await tasks(m1, name)).find((x) => x.Status.Err)?.Status.Err)
   const once = ['--restart-condition', 'none']
 
+  const device = { name: 'taken', kind: 'vxlan', vni: 4777, port: 4789 } as const
+  await loadNetNative().netLink(netnsPath(w1.netns), [{ op: 'linkAdd', ...device }])
+  await ok(m1, 'network', 'create', '-d', 'overlay', '-o', 'com.docker.network.driver.overlay.vxlanid_list=4777', 'net')
   await create('talk', [], 'echo ready; exec sleep 900')
   await create('hog', [...once, '--limit-memory', '16m'], 'exec dd if=/dev/zero of=/dev/null bs=2000M count=1')
   await create('sick', [...once, '--health-cmd', 'echo no database; exit 1', '--health-interval', '200ms'], 'sleep 900')
@@ -69,6 +74,10 @@ test.serial('diagnostics name a crash loop, an OOM kill and a failed health chec
   )
   await shows(/service loop: .*crash loop: exited \d times in the last .*, last on w1: .*exit \(3\)/, 'status')
   await ok(m1, 'service', 'rm', 'loop')
+
+  await create('cut', [...once, '--network', 'net'], 'sleep 900')
+  t.regex(await errorOf('cut'), /cannot set up overlay network net/)
+  await shows(/^w1, network net: cannot be set up: VXLAN id 4777 is in use by device taken; /m, 'network', 'doctor')
 
   t.regex((await shoal(m1, 'servcie', 'ls')).stderr, /Did you mean 'shoal service'\?/)
   t.regex((await shoal(m1, 'service', 'explian')).stderr, /Did you mean 'shoal service explain'\?/)

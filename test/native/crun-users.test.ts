@@ -168,7 +168,7 @@ run("hooks: the runtime's environment unless they have one, /dev/stdin, and file
     }),
   )
   const r = await exec(runtime, ['--root', kit.state, 'run', '--bundle', b.dir, b.id], {
-    env: { MARK: 'seen' },
+    env: { ...process.env, MARK: 'seen' },
   })
   t.is(r.code, 0, r.stderr)
   const lines = readFileSync(file('out'), 'utf8').split('\n')

@@ -5,7 +5,7 @@ import { closeSync, existsSync, openSync, readFileSync, rmdirSync } from 'node:f
 import { join } from 'node:path'
 import { native } from '../../src/runtime/index.js'
 import { missingKernelFeature } from '../support/skip.js'
-import { bin, cgroupFolders, controllerMount, deadline, eventually, traces } from './kit.js'
+import { bin, cgroupFolders, controllerMount, deadline, eventually, isSanitized, traces } from './kit.js'
 import { run, sh, shims } from './shim-kit.js'
 
 const { container } = shims('end')
@@ -126,7 +126,7 @@ run('an idle shim is one thread within one MiB of memory', async (t) => {
   const status = readFileSync(`/proc/${c.shim!.pid}/status`, 'utf8')
   const rss = Number(/^VmRSS:\s+(\d+) kB/m.exec(status)![1])
   t.log(`VmRSS ${rss} kB`)
-  t.true(rss <= 1024)
+  t.true(rss <= (isSanitized ? 32 * 1024 : 1024)) // ASan has shadow memory
   t.regex(status, /^Threads:\t1$/m)
   const s = await c.connect()
   await s.ask({ op: 'delete', force: true })

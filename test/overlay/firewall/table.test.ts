@@ -12,6 +12,7 @@ import {
   hostTable as hostTableOf,
   type PortForward,
 } from '../../../src/overlay/firewall/host-table.js'
+import { isolationTable } from '../../../src/overlay/firewall/port-isolation.js'
 import { portRuns, runText } from '../../../src/overlay/firewall/port-runs.js'
 import {
   renderAnew,
@@ -222,6 +223,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
       hostTable('shoal', [], []),
     ],
     [hostTable('shoal', [dual], [web6], { withIpv6: false })],
+    [isolationTable('shoal', ['veth1']), isolationTable('shoal', ['veth1', 'veth2'])],
     [
       hostTable('shoal', [front], [], { closed: ['ipv4', 'ipv6'], neighbours: ['docker0'] }),
       hostTable('shoal', [front], [], {
