@@ -2,6 +2,7 @@ import type { ClusterMember } from '#proto'
 import type { OverlayContext } from '../context.js'
 import type { NetworkFault } from '../contract.js'
 import { tunnelPorts } from '../encryption/keys.js'
+import { mappedAddress } from '../ingress/host-route.js'
 import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
 import { addressesOf, ENCRYPTED } from '../swarm/network-state.js'
 import { isReached } from './exchange.js'
@@ -89,7 +90,8 @@ async function carried(ctx: Context, n: NetworkHere, peer: ClusterMember): Promi
   const there = Object.values(n.state.endpoints).filter((e) => e.nodeId === peer.nodeId && e.ready)
   const source = sourceOf(n)
   if (!source || there.length === 0) return null
-  const targets = there.slice(0, TARGETS).map((e) => addressesOf(e)[0]!)
+  const addresses = there.slice(0, TARGETS).map((e) => addressesOf(e)[0]!)
+  const targets = n.record.ingress ? addresses.map(mappedAddress) : addresses
   const reached = await Promise.all(targets.map((to) => isReached(ctx, { ...source, to, bytes: SMALL_BYTES })))
   const to = targets[reached.indexOf(true)]
   if (to === undefined) return 0

@@ -273,7 +273,10 @@ run('every table and every change is sent by netlink, and gives the ruleset that
       const list = async (path: string) => {
         const listing = await native.netNft(path, `list table ${m.family} ${m.name}`)
         // nft stores the expressions of "typeof" in a private format.
-        const typed = listing.replace('typeof ether saddr : ct zone', 'type ether_addr : integer')
+        const typed = listing.replace(
+          /typeof ether saddr : ct zone|type ether_addr : (0|integer)$/m,
+          'type ether_addr : zone',
+        )
         // Without them it also lists the VXLAN ids in decimal.
         return sorted(typed.replace(/0x[\da-f]+/g, (hex) => String(Number(hex))))
       }
