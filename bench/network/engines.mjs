@@ -134,8 +134,8 @@ export async function paths(pairs) {
     list(figures, 'Gbit/s')
     compare(figures, 'overlay / VXLAN by hand', ['overlay', 'VXLAN by hand'], 1)
     compare(figures, 'overlay / host to host', ['overlay', 'host to host'])
-    // An engine's rules cost the host's own packets something too, and that flatters the ratio above.
-    compare(figures, "host to host / dockerd's", ['host to host', "dockerd's host to host"])
+    // What an engine's rules cost the host's own traffic.
+    compare(figures, "host to host / dockerd's", ['host to host', "dockerd's host to host"], 0.98)
     compare(figures, 'only routed / host to host, bare', ['their containers, only routed', 'bare host to host'])
     compare(figures, 'virtual address / direct', ['virtual address', 'the same task directly'], 0.95)
     compare(figures, 'translated by hand / direct', ['translated by hand', 'the same, directly'])

@@ -11,14 +11,19 @@ export const REFUSING = 'outf'
 type TableName = Pick<TableModel, 'family' | 'name'>
 
 /**
- * Has containers' tables reset connections to tasks that are gone. Every packet of a container passes that rule, so it
- * is only there while there are such addresses.
+ * Makes the tables of containers and of the host reset connections to removed tasks. Every outgoing packet passes that
+ * rule, so it exists only while there are such addresses.
  */
 export class Refusals {
   /** For tables with the rule: removes it. */
   readonly #ends = new Map<TableWriter, Timer>()
 
-  constructor(private readonly m: { readonly clock: Pick<Clock, 'after'>; readonly log: Logger }) {}
+  /** `rule`: the rule for a table, if not the one for containers. */
+  constructor(
+    private readonly m: { readonly clock: Pick<Clock, 'after'>; readonly log: Logger },
+    private readonly rule = (table: TableName): string =>
+      `${table.family} daddr @${DEAD} meta l4proto tcp reject with tcp reset`,
+  ) {}
 
   /** Writes a table, in one transaction with the addresses that have lost their endpoint, or have one again. */
   write(writer: TableWriter, table: TableModel, died: readonly string[], revived: readonly string[]): Promise<void> {
@@ -30,8 +35,7 @@ export class Refusals {
       this.m.clock.after(DEAD_MS, () => void this.#end(writer, table)),
     )
     if (writer.additions.length > 0) return writer.write(table, commands)
-    const rule = `add rule ${chainOf(table)} ${table.family} daddr @${DEAD} meta l4proto tcp reject with tcp reset`
-    writer.additions = [...emptyChain(table), rule]
+    writer.additions = [...emptyChain(table), `add rule ${chainOf(table)} ${this.rule(table)}`]
     return writer.write(table, [...commands, ...writer.additions])
   }
 
@@ -54,7 +58,7 @@ export class Refusals {
     } catch (e) {
       // With these, the container has ended.
       if (!hasErrno(e, 'ENOENT', 'EINVAL'))
-        this.m.log.warn('a rule that has nothing to refuse stays in a container', { error: String(e) })
+        this.m.log.warn('failed to remove the reset rule for removed tasks', { error: String(e) })
     }
   }
 }

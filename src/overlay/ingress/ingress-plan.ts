@@ -235,6 +235,8 @@ function frameGuards(dataPathPort: number, s: Secured): Record<'guard' | 'vx-in'
   const secret = `${vxlan} @th,96,24 { ${s.vnis.join(', ')} }`
   const tunnels = interfaces(s.links)
   const has = s.vnis.length > 0
+  // Without tunnels, the rules concern only UDP, and the host's TCP traffic need not pass them.
+  const skipOthers = 'meta l4proto != udp accept'
   return {
     guard: [
       'type filter hook prerouting priority raw; policy accept;',
@@ -251,13 +253,15 @@ function frameGuards(dataPathPort: number, s: Secured): Record<'guard' | 'vx-in'
             `${secret} drop`,
             `udp dport { ${tunnelPorts(dataPathPort).join(', ')} } ip saddr @nodes goto pass`,
           ]
-        : []),
+        : [skipOthers]),
       `${vxlan} ip saddr @nodes goto pass`,
       `meta nfproto ipv4 ${vxlan} drop`,
     ],
     'vx-out': [
       `type filter hook postrouting priority ${LEAVING_PRIORITY}; policy accept;`,
-      ...(has ? [`oifname != ${tunnels} ${secret} drop`, `oifname ${tunnels} meta skuid 0-4294967295 drop`] : []),
+      ...(has
+        ? [`oifname != ${tunnels} ${secret} drop`, `oifname ${tunnels} meta skuid 0-4294967295 drop`]
+        : [skipOthers]),
       // The conditions that genuine frames do not meet come first, since each costs every frame a little.
       `${vxlan} ct status snat ip saddr @nodes ct original ip saddr != @nodes drop`,
       `${vxlan} meta skuid 0-4294967295 ct status != dnat ip saddr @nodes drop`,
@@ -275,6 +279,9 @@ export const NONE_SECURED: Secured = { links: [], vnis: [] }
 
 /** A set that knows how large it may become is looked up faster. The table is written anew when it has to be larger. */
 const roomFor = (members: number): number => 2 ** Math.ceil(Math.log2(Math.max(members, 64) + 1))
+
+/** Resets connections from outside the mesh, which are always translated, to tasks that were removed. */
+export const RESET_REMOVED = 'ct status dnat ip daddr @dead meta l4proto tcp reject with tcp reset'
 
 const interfaces = (names: readonly string[]): string => `{ ${names.map((n) => `"${n}"`).join(', ')} }`
 
@@ -310,8 +317,6 @@ export function clusterTable(
     ]
   }
   const pick = 'fib daddr type local meta l4proto . th dport vmap @ports'
-  // Others can be left out: what goes to a task from outside of the mesh was always translated.
-  const dead = 'ct status dnat ip daddr @dead meta l4proto tcp reject with tcp reset'
   return {
     family: 'inet',
     name,
@@ -334,7 +339,7 @@ export function clusterTable(
       ...chains,
       pass: PASS_CHAINS.pass,
       ...(isAlone ? { 'pass-end': PASS_CHAINS['pass-end'] } : {}),
-      mesh: [dead, 'ct state established,related goto pass', 'ct status dnat goto pass', 'drop'],
+      mesh: [RESET_REMOVED, 'ct state established,related goto pass', 'ct status dnat goto pass', 'drop'],
       ...frameGuards(dataPathPort, secured),
       'nat-pre': ['type nat hook prerouting priority dstnat; policy accept;', pick],
       'nat-out': ['type nat hook output priority -100; policy accept;', pick],
@@ -352,7 +357,6 @@ export function clusterTable(
         `iifname "${link}" goto mesh`,
         `oifname "${link}" goto mesh`,
       ],
-      outf: ['type filter hook output priority filter; policy accept;', dead],
     },
   }
 }

@@ -1,6 +1,6 @@
 import type { ClusterMember } from '#proto'
 import type { Timer } from '../../common/index.js'
-import { deadCommands } from '../balancer/container-table.js'
+import { Refusals } from '../balancer/refusals.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { tunnelPorts } from '../encryption/keys.js'
@@ -19,6 +19,7 @@ import {
   type MeshPort,
   meshLink,
   NONE_SECURED,
+  RESET_REMOVED,
   RETURN_PRIORITY,
   RETURN_TABLE,
   type Secured,
@@ -34,6 +35,7 @@ const PORTS_LOCK = 'mesh-ports'
 export class IngressMesh {
   readonly host: TableWriter
   readonly #routes: IngressRoutes
+  readonly #refusals: Refusals
   #ip: TableWriter | null = null
   #bridge: TableWriter | null = null
   readonly #reserved: MeshReservations
@@ -52,6 +54,7 @@ export class IngressMesh {
     firewall: HostFirewall,
   ) {
     this.#routes = new IngressRoutes(ctx)
+    this.#refusals = new Refusals(ctx, () => RESET_REMOVED)
     this.#reserved = new MeshReservations(ctx, reservations, firewall)
     reservations.onRelease((owner, ports) => {
       if (owner !== MESH_OWNER && this.#reserved.needsAny(ports)) this.#retry()
@@ -177,6 +180,7 @@ export class IngressMesh {
     this.#wanted = []
     this.#retryTimer?.cancel()
     this.#reserved.stop()
+    this.#refusals.stop()
   }
 
   /** Removes everything outside of the sandbox, which is removed separately. */
@@ -191,6 +195,8 @@ export class IngressMesh {
   /** Removes the host's table too, when the node has left its cluster. */
   async removeTable(): Promise<void> {
     this.#members = []
+    this.#refusals.stop()
+    this.host.additions = []
     await this.host.remove()
     await this.ctx.native.netNft(null, deleteTable({ family: 'inet', name: this.table }))
   }
@@ -206,10 +212,7 @@ export class IngressMesh {
       !this.ctx.options.packetRules,
       this.#routes.subnets,
     )
-    return this.host.write(
-      model,
-      deadCommands(model, this.#routes.destinations(died), this.#routes.destinations(revived)),
-    )
+    return this.#refusals.write(this.host, model, this.#routes.destinations(died), this.#routes.destinations(revived))
   }
 }
 

@@ -22,6 +22,7 @@ import {
   type TableModel,
 } from '../../../src/overlay/firewall/table.js'
 import { tableBatch } from '../../../src/overlay/firewall/table-batch.js'
+import { unmappingTable } from '../../../src/overlay/ingress/host-route.js'
 import { answersTable, clusterTable, gateways, sandboxTables } from '../../../src/overlay/ingress/ingress-plan.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { whyNoLab } from '../support/lab.js'
@@ -379,6 +380,12 @@ run('other rules, and intervals at the ends of their range, are the same by netl
   await native.netNftSend(ours.netns, tableBatch(renderAnew(m) + answers)!)
   await native.netNft(theirs.netns, renderTable(m) + answers)
   t.is(await native.netNft(ours.netns, 'list ruleset'), await native.netNft(theirs.netns, 'list ruleset'))
+})
+
+test("the host's own packets pass no filter at the output hook, and the mesh's address mapping needs no nft program", (t) => {
+  const chains = Object.values(clusterTable('shoal-cluster', 'ing', ['10.88.0.1'], 4789, []).chains)
+  t.false(chains.some((lines) => lines[0]!.startsWith('type filter hook output')))
+  t.truthy(tableBatch(unmappingTable('shoal', ['10.0.0.0/24'])))
 })
 
 test('a command with unknown syntax or a value that does not fit is not compiled', (t) => {

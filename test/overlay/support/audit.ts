@@ -46,7 +46,7 @@ async function tableLines(netns: string, table: string): Promise<string[]> {
       .map((e) => `${table}: ${name} { ${e} }`),
   )
   const chains = [...text.matchAll(/^\tchain (\S+) \{([\s\S]*?)^\t\}/gm)]
-    .filter(([, name]) => name !== REFUSING || table.startsWith('inet '))
+    .filter(([, name]) => name !== REFUSING)
     .flatMap(([, name, body]) => body!.split('\n').map((rule) => `${table}: ${name}: ${rule.trim()}`))
   return [...sets, ...chains]
 }
