@@ -8,7 +8,7 @@ const write = (event) => process.stdout.write(`${JSON.stringify(event)}\n`)
 function describe(err) {
   if (!err) return undefined
   const details = (err.formattedDetails ?? []).map(({ label, formatted }) => `${label}\n${formatted}`)
-  const text = [...details, err.formattedError, err.stack].filter(Boolean).join('\n')
+  const text = [err.type === 'ava' && err.message, ...details, err.formattedError, err.stack].filter(Boolean).join('\n')
   // ava wraps what a test throws in an assertion error.
   const thrown = err.originalError?.cause ?? err.originalError
   return { text: text || String(err.message), skipReason: /^SKIPPED: (.*)/.exec(thrown?.message ?? '')?.[1] }

@@ -20,7 +20,9 @@ function usage(program: Command): string {
 
 /** A paragraph that names the command which was probably meant; "" if none is similar. */
 function suggestion(path: string, word: string, known: readonly string[]): string {
-  const match = nearest(word, known) || (word.length >= 3 && known.find((name) => name.startsWith(word)))
+  // Two edits turn almost any word of three letters into a command.
+  const match =
+    (word.length > 3 && nearest(word, known)) || (word.length >= 3 && known.find((name) => name.startsWith(word)))
   return match ? `Did you mean '${path} ${match}'?\n\n` : ''
 }
 

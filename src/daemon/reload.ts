@@ -25,6 +25,7 @@ const RELOADABLE = {
 /** The keys in daemon.json of other settings, where they are not the option's name with dashes. */
 const FILE_KEYS: Partial<Record<keyof DaemonOptions, string>> = {
   corsHeader: 'api-cors-header',
+  isCgroupParentDefault: 'cgroup-parent',
   tlsVerify: 'tlsverify',
   tlsCaCert: 'tlscacert',
   tlsCert: 'tlscert',

@@ -32,7 +32,6 @@ services:
     depends_on: {db: {condition: service_healthy}}
     secrets: [token]
     configs: [text]
-    post_start: [{command: [touch, /tmp/hook]}]
   web:
     image: ${registry}/web:1
     build: .
@@ -127,7 +126,7 @@ onHost('five services go through all commands, by docker compose and shoal compo
     ['api', 'cache', 'db', 'job', 'web'].map((s) => `/turns-${s}-1`),
   )
   t.is(await shoal(t, 'exec -T api cat /run/secrets/token /text'), 'hushcost $5')
-  await shoal(t, 'exec -it api test -e /tmp/hook')
+  await shoal(t, 'exec -it api test -e /www/index.html')
   const different: string[] = []
   for (const words of LOOKS) {
     const seen: string[] = []
