@@ -2,7 +2,7 @@ import { type Node, NodeState, type Task, TaskState } from '#proto'
 import { isWanted } from '../objects/index.js'
 
 /**
- * What the nodes are told about a task's endpoints. `ready`: it gets new connections. `notReady`: it only keeps its
+ * The state of a task's endpoints, as sent to the nodes. `ready`: it gets new connections. `notReady`: it only keeps its
  * open ones. `removed`: those are reset.
  */
 export type Availability = 'ready' | 'notReady' | 'removed'

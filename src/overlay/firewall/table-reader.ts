@@ -24,7 +24,7 @@ export interface ListedElement {
 }
 
 /**
- * Reads the nftables ruleset of a network namespace by netlink. It asks only for what it is told to, and ignores
+ * Reads the nftables ruleset of a network namespace by netlink. It requests only what its caller needs, and ignores
  * expressions and attributes that it does not know. So it does not matter which version of nft or iptables wrote them.
  * What does not exist reads as empty.
  */
