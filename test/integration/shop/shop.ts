@@ -35,7 +35,7 @@ export class Shop {
       debian: `FROM ${registry}/root
         ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
         RUN echo 'deb [trusted=yes] http://${subnet}.254:${APT_PORT} ./' >/etc/apt/sources.list`,
-      traefik: 'FROM scratch\nCOPY traefik /\nENTRYPOINT ["/traefik"]',
+      traefik: `FROM ${registry}/debian\nCOPY traefik /\nENTRYPOINT ["/traefik"]`,
     }
     for (const [name, input] of Object.entries(dockerfiles)) {
       await this.ok(['build', '-q', '-t', `${registry}/${name}`, '-f', '-', join(packages, 'traefik')], { input })
