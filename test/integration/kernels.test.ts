@@ -8,9 +8,12 @@ import { webRootfs } from '../../src/lab/index.js'
 import { Machine } from '../vm/machine.js'
 import { clock } from './support.js'
 
+/** An emulated machine on a busy host is very slow. */
+const STEP_SECONDS = 400
+
 // The machine that tests run on has one kernel; users have many. This one is the oldest that Debian still ships with.
 test("on Debian 12's kernel a container starts and its published port answers", async (t) => {
-  t.timeout(600_000, 'a virtual machine, and what it takes from Debian the first time')
+  t.timeout(900_000, 'a virtual machine, and what it takes from Debian the first time')
   const dir = await mkdtemp(join(tmpdir(), 'shoal-kernels-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   await pipeline(webRootfs(), createWriteStream(join(dir, 'web.tar')))
@@ -23,13 +26,20 @@ test("on Debian 12's kernel a container starts and its published port answers", 
   t.regex(kernel, /^6\.1\./)
   told(`Linux ${kernel}`)
 
-  await machine.ok(`shoald >/tmp/log 2>&1 &
-    while [ ! -S /run/shoal/shoal.sock ]; do kill -0 $! || { cat /tmp/log; exit 1; }; sleep 0.2; done`)
+  await machine.ok(
+    `shoald >/tmp/log 2>&1 &
+    while [ ! -S /run/shoal/shoal.sock ]; do kill -0 $! || { cat /tmp/log; exit 1; }; sleep 0.2; done`,
+    STEP_SECONDS,
+  )
   told('the daemon')
-  await machine.ok(`shoal import --change 'CMD ["httpd", "-f", "-p", "80", "-h", "/var/www"]' web.tar web`)
+  await machine.ok(
+    `shoal import --change 'CMD ["httpd", "-f", "-p", "80", "-h", "/var/www"]' web.tar web`,
+    STEP_SECONDS,
+  )
   told('the image')
   const container = await machine.run(
-    'shoal run -d -p 8080:80 web && for n in 1 2 3 4 5; do timeout 5 wget -qO- http://127.0.0.1:8080/ && break; sleep 1; done',
+    'shoal run -d -p 8080:80 web && for n in $(seq 20); do timeout 10 wget -qO- http://127.0.0.1:8080/ && break; sleep 1; done',
+    { seconds: STEP_SECONDS },
   )
   told('the container')
   t.is(container.status, 0, container.output)

@@ -207,7 +207,7 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
             ? hasSchedule(s.spec)
               ? 'Scheduled'
               : 'Complete'
-            : `${done}/${of} running${why ? `: ${why}` : ''}`
+            : `${done}/${of} running${s.do === 'update' ? ' the new spec' : ''}${why ? `: ${why}` : ''}`
         if (text !== shown && s.do !== 'keep') progress.tell(`Service ${s.spec.Name}`, text)
         shown = text
       },
