@@ -32,6 +32,7 @@ services:
     depends_on: {db: {condition: service_healthy}}
     secrets: [token]
     configs: [text]
+    post_start: [{command: [touch, /tmp/hook]}]
   web:
     image: ${registry}/web:1
     build: .
@@ -126,7 +127,7 @@ onHost('five services go through all commands, by docker compose and shoal compo
     ['api', 'cache', 'db', 'job', 'web'].map((s) => `/turns-${s}-1`),
   )
   t.is(await shoal(t, 'exec -T api cat /run/secrets/token /text'), 'hushcost $5')
-  await shoal(t, 'exec -it api test -e /www/index.html')
+  await shoal(t, 'exec -it api test -e /tmp/hook')
   const different: string[] = []
   for (const words of LOOKS) {
     const seen: string[] = []

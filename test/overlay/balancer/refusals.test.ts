@@ -32,11 +32,11 @@ for (const [family, gone, next, foreign] of [
     const refusals = new Refusals({ clock, log: nullLogger })
     const writer = new TableWriter(native, netns, nullLogger)
     const table = containerTable('shoal', null, [], family)
-    /** The rules of chains that see every packet. */
+    /** The rules of chains that see every packet of the container itself. */
     const rules = async (): Promise<string[]> => {
       await writer.write(table)
       const listed = await native.netNft(netns, `list table ${family} shoal`)
-      return [...listed.matchAll(/type filter hook.*\n([^}]*)/g)].map(([, body]) => body!.trim())
+      return [...listed.matchAll(/type filter hook (?!forward).*\n([^}]*)/g)].map(([, body]) => body!.trim())
     }
     const RESET = [`${family} daddr @dead reject with tcp reset`]
 
