@@ -13,7 +13,7 @@ Maintainer: ${process.env.DEBFULLNAME ?? 'Shoal maintainers'} <${process.env.DEB
 Installed-Size: ${kib}
 Section: admin
 Priority: optional
-Depends: init-system-helpers, libc6 (>= 2.31), passwd
+Depends: init-system-helpers (>= 1.54~), libc6 (>= 2.31), passwd
 Suggests: apparmor, docker-cli, git
 Description: containers on one host and on a cluster of hosts, with Docker's commands
  Shoal makes Linux hosts into one cluster that runs containers. Its daemon

@@ -46,7 +46,7 @@ function copyProgram(from, to, strip) {
     const target = join(to, file)
     mkdirSync(dirname(target), { recursive: true })
     execFileSync(strip, ['--strip-unneeded', '-o', target, join(from, file)])
-    chmodSync(target, 0o755)
+    chmodSync(target, /\.so[.\d]*$/.test(target) ? 0o644 : 0o755)
     for (const name of needs(target)) if (existsSync(join(from, 'lib', name))) waiting.push(join('lib', name))
   }
   symlinkSync('bin/node', join(to, 'node'))
