@@ -90,8 +90,9 @@ export async function tables(changes) {
       ...all.slice(0, n).map((s) => ({ ...s, backends: s.backends.slice(1) })),
       ...all.slice(n),
     ])
+  const { sets } = after(0)
   const send = async (commands) => {
-    const batch = tableBatch(commands)
+    const batch = tableBatch(commands, sets)
     const begun = performance.now()
     const refused = (await native.netBatch(paths, batch)).filter((code) => code !== '')
     if (refused.length > 0) throw new Error(`a table was refused: ${refused[0]}`)
