@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { docker, image, swarm, until, withEngines } from '../lib.mjs'
 import { withBareHosts } from './bare.mjs'
-import { answersASecond, compare, gigabits, inTurn, list, PORT, serve } from './traffic.mjs'
+import { answersASecond, compare, gigabits, list, PORT, serve, withLock } from './traffic.mjs'
 
 /** One stream, ms. */
 const STREAM_MS = 500
@@ -130,7 +130,7 @@ export async function paths(pairs) {
       measures["dockerd's host to host"] = () => gigabits(hostNs(theirs.other), theirs.host.address, STREAM_MS)
       measures["dockerd's overlay"] = await across(theirs, 'ov')
     }
-    const figures = await withBareHosts(STREAM_MS, (bare) => inTurn(pairs, { ...measures, ...bare }))
+    const figures = await withBareHosts(STREAM_MS, (bare) => withLock(pairs, { ...measures, ...bare }))
     list(figures, 'Gbit/s')
     compare(figures, 'overlay / VXLAN by hand', ['overlay', 'VXLAN by hand'], 1)
     compare(figures, 'overlay / host to host', ['overlay', 'host to host'])
@@ -154,7 +154,7 @@ export async function bridges(pairs) {
       const [from, to] = [netnsOf(e.host, 'client'), addressOf(e.host, 'server', 'own')]
       measures[`bridge of ${e.name}`] = () => gigabits(from, to, STREAM_MS)
     }
-    const figures = await inTurn(pairs, measures)
+    const figures = await withLock(pairs, measures)
     list(figures, 'Gbit/s')
     compare(figures, "container to container / dockerd's", Object.keys(figures), 1)
   })
@@ -167,7 +167,7 @@ export async function names(pairs) {
       const from = netnsOf(e.host, 'client')
       measures[`names by ${e.name}`] = () => answersASecond(from, 'client', NAMES_MS)
     }
-    const figures = await inTurn(pairs, measures)
+    const figures = await withLock(pairs, measures)
     list(figures, 'answers/s', 0)
     compare(figures, "names answered / dockerd's", Object.keys(figures), 2)
   })

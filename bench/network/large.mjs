@@ -18,7 +18,7 @@ import {
 } from '../../build/test/overlay/support/cluster.js'
 import { Lab } from '../../build/test/overlay/support/lab.js'
 import { median } from '../lib.mjs'
-import { compare, connectMicroseconds, inTurn, list, serve } from './traffic.mjs'
+import { compare, connectMicroseconds, list, serve, withLock } from './traffic.mjs'
 
 const CONNECTS = 1000
 /** So many changes are not counted: V8 compiles while they run, and a daemon has done that long ago. */
@@ -70,7 +70,7 @@ export async function services(pairs) {
       await serve(server.netns)
       measures[`connect among ${count} services`] = () => connectMicroseconds(client.netns, vip, CONNECTS)
     }
-    const figures = await inTurn(pairs, measures)
+    const figures = await withLock(pairs, measures)
     list(figures, 'µs', 1)
     compare(figures, 'among 5,000 services / among 10', Object.keys(figures).reverse(), 1.1, true)
   })

@@ -42,7 +42,7 @@ export const connectMicroseconds = (netns, to, count) => run(netns, 'connect', t
 export const answersASecond = (netns, name, ms) => run(netns, 'ask', name, ms)
 
 /** All of `measures` in turn, forwards and backwards, so that a drift of the machine meets all alike: name → figures. */
-export async function inTurn(rounds, measures) {
+export async function withLock(rounds, measures) {
   const figures = Object.fromEntries(Object.keys(measures).map((k) => [k, []]))
   for (let i = -1; i < rounds; i++) {
     const names = Object.keys(measures)

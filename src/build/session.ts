@@ -68,7 +68,7 @@ export class Session {
   readonly #budget = new Budget()
 
   constructor(
-    private readonly m: SessionModules,
+    private readonly deps: SessionModules,
     private readonly request: BuildRequest,
     private readonly context: BuildContext,
     private readonly o: {
@@ -77,8 +77,8 @@ export class Session {
       readonly signal: AbortSignal
     },
   ) {
-    this.#containers = new BuildContainers(m.engine.containers, request.host, (text) => this.#print(text))
-    this.#bases = new BaseImages(m.engine.images, request, { onProgress: o.onMessage, signal: o.signal })
+    this.#containers = new BuildContainers(deps.engine.containers, request.host, (text) => this.#print(text))
+    this.#bases = new BaseImages(deps.engine.images, request, { onProgress: o.onMessage, signal: o.signal })
   }
 
   #print(text: string): void {
@@ -152,9 +152,9 @@ export class Session {
     const found: Image[] = []
     for (const reference of this.request.cacheFrom)
       try {
-        found.push(await this.m.engine.images.get(reference))
+        found.push(await this.deps.engine.images.get(reference))
       } catch (caught) {
-        this.m.logger.warn('an image of --cache-from is not here', { reference, error: String(caught) })
+        this.deps.logger.warn('an image of --cache-from is not here', { reference, error: String(caught) })
       }
     return found
   }
@@ -281,7 +281,7 @@ export class Session {
 
   async #copyFrom(current: Current, step: CopyInstruction, source: Source | null): Promise<void> {
     const items = await findSources(step, source, {
-      tool: this.m.tool,
+      tool: this.deps.tool,
       dir: this.o.dir,
       signal: this.o.signal,
       onDownload: (url) => this.o.onMessage({ status: 'Downloading', id: url }),
@@ -303,7 +303,7 @@ export class Session {
     await copyItems(
       items,
       { root, destination, owner: keepsOwners ? null : owner, unpacks: step.kind === 'add' },
-      this.m.tool,
+      this.deps.tool,
     )
   }
 
@@ -311,10 +311,10 @@ export class Session {
   async #withTree(image: Image | null, fn: (root: string, snapshot: string) => Promise<void>): Promise<void> {
     const snapshot = newHexId()
     try {
-      await this.m.snapshots.prepare(snapshot, image?.id ?? null, { isBare: true })
-      await this.m.snapshots.withMounted(snapshot, (root) => fn(root, snapshot))
+      await this.deps.snapshots.prepare(snapshot, image?.id ?? null, { isBare: true })
+      await this.deps.snapshots.withMounted(snapshot, (root) => fn(root, snapshot))
     } finally {
-      await this.m.snapshots.remove(snapshot)
+      await this.deps.snapshots.remove(snapshot)
     }
   }
 
@@ -332,7 +332,7 @@ export class Session {
   }
 
   async #cached(current: Current, step: RunConfig): Promise<Image | null> {
-    const { images } = this.m.engine
+    const { images } = this.deps.engine
     const parent = current.image
     const child = cachedChild(await images.childrenOf(parent?.id ?? null), step)
     if (this.request.cacheFrom.length === 0) return child
@@ -365,7 +365,7 @@ export class Session {
     step: { readonly snapshot: string | null; readonly containerId: string; readonly container: RunConfig },
   ): Promise<void> {
     const parent = current.image
-    current.image = await this.m.engine.images.derive({
+    current.image = await this.deps.engine.images.derive({
       base: parent?.id ?? null,
       snapshot: step.snapshot,
       parent: parent?.id ?? null,
@@ -379,7 +379,7 @@ export class Session {
             containerId: step.containerId,
             image: parent?.id ?? '',
             author: current.state.author,
-            created: rfc3339(this.m.clock.now()),
+            created: rfc3339(this.deps.clock.now()),
           },
           diffId,
         ),

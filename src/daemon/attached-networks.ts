@@ -53,7 +53,7 @@ export class AttachedNetworks {
   private constructor(
     dir: string,
     private readonly inner: NetworkService,
-    private readonly m: AttachedNetworksModules,
+    private readonly deps: AttachedNetworksModules,
   ) {
     this.#file = join(dir, 'attachments.json')
   }
@@ -107,14 +107,14 @@ export class AttachedNetworks {
 
   async #join(sandboxId: string, networkId: string, request: JoinRequest): Promise<EndpointRecord> {
     const network = this.inner.findNetwork(networkId)
-    const container = network.scope === 'swarm' ? this.m.container(sandboxId) : null
+    const container = network.scope === 'swarm' ? this.deps.container(sandboxId) : null
     // A container that is on the network already is refused there, and keeps its address.
     const isOn = this.inner.endpoints(networkId).some((e) => e.sandboxId === sandboxId)
     if (!container || container.isTask || isOn) return this.inner.join(sandboxId, networkId, request)
-    const managers = this.m.managers()
+    const managers = this.deps.managers()
     if (!managers)
       throw unavailable('notInSwarm', `network ${network.name} belongs to a swarm, which this node is not part of`)
-    this.m.stopping.throwIfAborted()
+    this.deps.stopping.throwIfAborted()
     const key = keyOf(sandboxId, networkId)
     const taskId = newObjectId()
     this.#held.set(key, taskId)
@@ -130,7 +130,7 @@ export class AttachedNetworks {
         ].filter(Boolean),
         taskId,
       })
-      const { taskId: given, attachment } = await unlessAborted(asked, this.m.stopping).catch((caught: unknown) => {
+      const { taskId: given, attachment } = await unlessAborted(asked, this.deps.stopping).catch((caught: unknown) => {
         if (isKind(caught, 'forbidden') && (caught as ShoalError).code !== 'addressInUse')
           throw notAttachable(network.name)
         throw caught
@@ -147,7 +147,7 @@ export class AttachedNetworks {
       return await this.inner.join(sandboxId, networkId, { ...request, ...addresses })
     } catch (caught) {
       // If the daemon stops, a manager may still grant the address. The next start then gives it back.
-      if (!this.m.stopping.aborted) await this.#release((k) => k === key)
+      if (!this.deps.stopping.aborted) await this.#release((k) => k === key)
       throw caught
     }
   }
@@ -167,14 +167,14 @@ export class AttachedNetworks {
     this.#leaving.add(task)
     void this.#detach(task).catch((error: unknown) => {
       if (!this.#stop.signal.aborted)
-        this.m.logger.error('an attachment was not given back', { taskId: task, error: String(error) })
+        this.deps.logger.error('an attachment was not given back', { taskId: task, error: String(error) })
     })
   }
 
   async #detach(task: string): Promise<void> {
     for (let waitMs = DETACH_MIN_MS; this.#leaving.has(task); waitMs = Math.min(DETACH_MAX_MS, waitMs * 2)) {
       try {
-        const managers = this.m.managers()
+        const managers = this.deps.managers()
         if (managers) {
           await managers.client.detach(task)
           break
@@ -182,11 +182,11 @@ export class AttachedNetworks {
       } catch (caught) {
         // Only silence is worth another attempt: a manager that refused would refuse again.
         if (!isKind(caught, 'unavailable')) {
-          this.m.logger.warn('a manager refuses to take an attachment back', { taskId: task, error: String(caught) })
+          this.deps.logger.warn('a manager refuses to take an attachment back', { taskId: task, error: String(caught) })
           break
         }
       }
-      await this.m.clock.sleep(waitMs, this.#stop.signal)
+      await this.deps.clock.sleep(waitMs, this.#stop.signal)
     }
     this.#leaving.delete(task)
     await this.#save()

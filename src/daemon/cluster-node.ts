@@ -94,10 +94,10 @@ export class ClusterNode implements ClusterBackend {
 
   constructor(
     options: ClusterNodeOptions,
-    private readonly m: ClusterNodeModules,
+    private readonly deps: ClusterNodeModules,
   ) {
     const node = new Membership(options.dir)
-    const { clock, rng, logger, publish, createManager, secretDriver } = m
+    const { clock, rng, logger, publish, createManager, secretDriver } = deps
     const seat = new ManagerSeat(
       { dir: options.dir, tickMs: options.tickMs },
       {
@@ -109,7 +109,7 @@ export class ClusterNode implements ClusterBackend {
         onWithoutLog: () => role.joinAgain(),
       },
     )
-    const shared = { ...m, node, seat }
+    const shared = { ...deps, node, seat }
     const certificate = new NodeCertificate({
       ...shared,
       onRenewed: (identity, before) => role.onRenewed(identity, before),
@@ -137,7 +137,7 @@ export class ClusterNode implements ClusterBackend {
       this.#node.identity = found.identity
       await this.#node.exclusive(() => this.#life.takeUp())
     } else if (await store.hasRemains()) {
-      this.m.logger.warn(
+      this.deps.logger.warn(
         'an init, join or leave was broken off: this node is in no swarm, and what was left of it is removed',
       )
       await this.#life.forget()
@@ -217,7 +217,7 @@ export class ClusterNode implements ClusterBackend {
   }
 
   async bringImage(reference: string, options: Parameters<ClusterBackend['bringImage']>[1]): Promise<void> {
-    const { images } = this.m
+    const { images } = this.deps
     if (await images.has(reference, options.digest)) return
     await images.bring(reference, options, async () => {
       throw notFound('noSuchImage', `No such image: ${reference}: no node of the cluster has it, or none can send it`)

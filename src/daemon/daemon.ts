@@ -93,7 +93,7 @@ export class Daemon {
     if (users) await checkMappedMounts(o.dataRoot, join(nativeDir, 'shoal-layer'), users)
     const confinement = () => engine.confinement()
     const facts: Mutable<SystemFacts> = await systemFacts(o, top, clock.now(), pools, confinement, users !== null)
-    const modules = (room: string) => ({ clock, rng, logger: logger.child({ room }) })
+    const modules = (component: string) => ({ clock, rng, logger: logger.child({ component }) })
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
     const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
 
@@ -256,7 +256,7 @@ export class Daemon {
           engine,
           mounts: native(),
           clock,
-          logger: logger.child({ room: 'executor' }),
+          logger: logger.child({ component: 'executor' }),
           cleanUp: (wanted) => cleanUp(api, wanted),
           cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
           images: nodeImages,
@@ -296,7 +296,7 @@ export class Daemon {
       checkHost: () => checkThisHost(o, top, engine.containers.list()),
       clock,
       rng,
-      logger: logger.child({ room: 'api' }),
+      logger: logger.child({ component: 'api' }),
       unreadBytes: (fd) => native().unreadBytes(fd),
     })
     await cluster.start()
@@ -314,7 +314,7 @@ export class Daemon {
     const inUse = (id: Digest) =>
       engine.containers.userOfImage(id) ?? (kept.has(id) ? { container: 'a service', running: false } : null)
     const imageGc = new ImageGc({
-      ...{ clock, logger: logger.child({ room: 'image' }) },
+      ...{ clock, logger: logger.child({ component: 'image' }) },
       threshold: () => running.o.imageGcThreshold,
       usedPercent: () => usedPercentAt(o.dataRoot),
       unused: async () => {

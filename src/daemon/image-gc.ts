@@ -41,15 +41,15 @@ export class ImageGc {
   readonly #timer: Timer
   #running: Promise<void> | null = null
 
-  constructor(private readonly m: ImageGcModules) {
-    this.#timer = m.clock.every(LOOK_MS, () => void this.look())
+  constructor(private readonly deps: ImageGcModules) {
+    this.#timer = deps.clock.every(LOOK_MS, () => void this.look())
   }
 
   /** Looks once, and removes what is needed. Never rejects. */
   look(): Promise<void> {
     this.#running ??= this.#collect()
       .catch((e: unknown) =>
-        this.m.logger.warn('unused images were not removed', { error: ShoalError.from(e).message }),
+        this.deps.logger.warn('unused images were not removed', { error: ShoalError.from(e).message }),
       )
       .finally(() => {
         this.#running = null
@@ -63,7 +63,7 @@ export class ImageGc {
   }
 
   async #collect(): Promise<void> {
-    const { clock, logger, threshold, usedPercent, unused, remove } = this.m
+    const { clock, logger, threshold, usedPercent, unused, remove } = this.deps
     const isFull = async (): Promise<boolean> => threshold() > 0 && (await usedPercent()) > threshold()
     if (!(await isFull())) return
     const old = (await unused())

@@ -73,7 +73,7 @@ export class ManagerSeat {
 
   constructor(
     private readonly options: ManagerSeatOptions,
-    private readonly m: ManagerSeatModules,
+    private readonly deps: ManagerSeatModules,
   ) {}
 
   /** The running manager. Null if this node is no manager, or if its manager cannot run now. */
@@ -101,7 +101,7 @@ export class ManagerSeat {
         return
       } catch (e) {
         if ((e as ShoalError).code === 'wrongUnlockKey' && i < keys.length - 1) continue
-        if (bootstrap.kind === 'restart' && isWithoutLog(e)) return this.#soon('joining again', this.m.onWithoutLog)
+        if (bootstrap.kind === 'restart' && isWithoutLog(e)) return this.#soon('joining again', this.deps.onWithoutLog)
         if (bootstrap.kind !== 'restart' || !isOutOfSpace(e)) throw e
         await this.#waitForSpace(unlockKeys, e)
         return
@@ -110,17 +110,17 @@ export class ManagerSeat {
   }
 
   async #start(bootstrap: ManagerOptions['bootstrap'], unlockKey: Uint8Array | null): Promise<void> {
-    const { identity, listenAddress, advertiseAddress } = this.m.place()
-    const { clock, rng, logger, sealNodeKey, secretDriver } = this.m
-    const manager = this.m.createManager(
+    const { identity, listenAddress, advertiseAddress } = this.deps.place()
+    const { clock, rng, logger, sealNodeKey, secretDriver } = this.deps
+    const manager = this.deps.createManager(
       { ...this.options, identity, listenAddress, advertiseAddress, bootstrap, unlockKey },
-      { clock, rng, logger: logger.child({ room: 'manager' }), sealNodeKey, secretDriver },
+      { clock, rng, logger: logger.child({ component: 'manager' }), sealNodeKey, secretDriver },
     )
     manager.onRemoved(() => {
       logger.warn('this manager was removed from the raft cluster')
       // A member that was removed before it could vote has failed to start, and its state is of no more use.
       this.#soon('stopping the removed manager', async () => {
-        if (this.#manager === manager) await this.m.onRemoved()
+        if (this.#manager === manager) await this.deps.onRemoved()
       })
     })
     manager.onFailed((e) => this.#soon('stopping the failed manager', () => this.#failed(manager, e)))
@@ -147,7 +147,7 @@ export class ManagerSeat {
       if (this.#manager !== manager) return
       if (isWithoutLog(e)) {
         this.#manager = null
-        this.#soon('joining again', this.m.onWithoutLog)
+        this.#soon('joining again', this.deps.onWithoutLog)
         return
       }
       this.#trouble = (e as Error).message
@@ -161,7 +161,7 @@ export class ManagerSeat {
   }
 
   #soon(what: string, fn: () => Promise<void>): void {
-    this.m.exclusive(fn).catch((e: unknown) => this.m.logger.error(what, { error: String(e) }))
+    this.deps.exclusive(fn).catch((e: unknown) => this.deps.logger.error(what, { error: String(e) }))
   }
 
   /**
@@ -171,7 +171,7 @@ export class ManagerSeat {
     const ending = new AbortController()
     this.#events?.abort()
     this.#events = ending
-    const { clock, logger, publish } = this.m
+    const { clock, logger, publish } = this.deps
     const follow = (): Promise<void> =>
       followCluster(manager.control, { clock, logger, publish }, ending.signal).catch((e: unknown) => {
         if (!ending.signal.aborted) logger.error('cluster events are not told any more', { error: String(e) })
@@ -187,7 +187,7 @@ export class ManagerSeat {
     if (isOutOfSpace(error)) await this.#waitForSpace(keys, error)
     else {
       this.#trouble = `${error.message}; repair the disk and restart shoald`
-      this.m.logger.error('this manager stopped until shoald is restarted', { error: error.message })
+      this.deps.logger.error('this manager stopped until shoald is restarted', { error: error.message })
     }
   }
 
@@ -196,24 +196,24 @@ export class ManagerSeat {
     const waiting = new AbortController()
     this.#waiting = waiting
     this.#trouble = await waitsForSpace(dir)
-    this.m.logger.error('the disk is full: this manager stopped and starts again once there is space', {
+    this.deps.logger.error('the disk is full: this manager stopped and starts again once there is space', {
       dir,
       error: (error as Error).message,
     })
     void this.#restartWithSpace(unlockKeys, waiting).catch((e: unknown) => {
       if (waiting.signal.aborted) return
       this.#trouble = (e as Error).message
-      this.m.logger.error('this manager could not start again', { error: String(e) })
+      this.deps.logger.error('this manager could not start again', { error: String(e) })
     })
   }
 
   async #restartWithSpace(unlockKeys: readonly Uint8Array[], waiting: AbortController): Promise<void> {
     const { dir } = this.options
-    do await this.m.clock.sleep(SPACE_LOOK_MS, waiting.signal)
+    do await this.deps.clock.sleep(SPACE_LOOK_MS, waiting.signal)
     while (!(await hasLogSpace(dir)))
-    await this.m.exclusive(async () => {
+    await this.deps.exclusive(async () => {
       if (waiting.signal.aborted) return
-      this.m.logger.info('there is disk space again: this manager starts', { dir })
+      this.deps.logger.info('there is disk space again: this manager starts', { dir })
       await this.start({ kind: 'restart' }, unlockKeys)
     })
   }

@@ -40,23 +40,23 @@ export class NodeCertificate {
   /** The certificate has run out, and managers are being asked whether they admit this node again. */
   #isReturning = false
 
-  constructor(private readonly m: NodeCertificateModules) {
-    this.#time = new CertificateTime(m.clock, (address) => m.ca.timeOf(address))
+  constructor(private readonly deps: NodeCertificateModules) {
+    this.#time = new CertificateTime(deps.clock, (address) => deps.ca.timeOf(address))
   }
 
   /** Whether the certificate is not valid now: it ran out while the node was off, or a clock is wrong. */
   get isOutOfTime(): boolean {
-    const { identity } = this.m.node
+    const { identity } = this.deps.node
     return identity !== null && !this.#time.isValid(identity)
   }
 
   /** Why no manager accepts this node, if certificates or clocks are the reason; otherwise "". */
   get trouble(): string {
-    const { identity, agent } = this.m.node
+    const { identity, agent } = this.deps.node
     if (!identity) return ''
     // A session that still lives shows that the clocks agree well enough. Once the certificate has run out, the next
     // session fails.
-    const isOver = identity.expiresAtMs <= this.m.clock.now()
+    const isOver = identity.expiresAtMs <= this.deps.clock.now()
     return isOver || !agent?.connected ? this.#time.trouble(identity) : ''
   }
 
@@ -65,7 +65,7 @@ export class NodeCertificate {
     // The message contains a time, which changes. One line in the log for each kind of problem is enough.
     const kind = trouble.replace(/\d/g, '')
     if (trouble !== '' && kind !== this.#toldTrouble)
-      this.m.logger.error('this node cannot talk to its swarm', { error: trouble })
+      this.deps.logger.error('this node cannot talk to its swarm', { error: trouble })
     this.#toldTrouble = kind
   }
 
@@ -76,7 +76,7 @@ export class NodeCertificate {
 
   /** To be called when the agent gets no session. */
   async onFailure(): Promise<void> {
-    const { node } = this.m
+    const { node } = this.deps
     await this.#time.compare(node.state ? node.otherManagers : [])
     if (node.isStopping || node.status !== 'active') return
     this.tellTrouble()
@@ -91,7 +91,7 @@ export class NodeCertificate {
   /** Sets the timer for the next renewal. */
   plan(): void {
     this.stop()
-    const { clock, rng, node } = this.m
+    const { clock, rng, node } = this.deps
     if (!node.identity) return
     const at = renewalTime(node.identity, rng)
     const look = (): void => {
@@ -107,7 +107,7 @@ export class NodeCertificate {
 
   /** Resolves after the attempt. If it failed, it is repeated later. */
   renewSoon(): Promise<void> {
-    const { node, logger, clock } = this.m
+    const { node, logger, clock } = this.deps
     return node
       .exclusive(() => this.#renew())
       .catch((e: unknown) => {
@@ -120,14 +120,14 @@ export class NodeCertificate {
   }
 
   async #renew(): Promise<void> {
-    const { node, seat } = this.m
+    const { node, seat } = this.deps
     const before = node.identity
     if (node.isStopping || !before || !node.state || node.status !== 'active') return
     const identity = await this.#renewed(before)
     // The key that encrypts the node's private key goes with a manager, and a new manager brings its own.
     if (identity.role === 'worker' || !seat.taken) await node.store.sealWith(null)
     await node.saveIdentity(identity)
-    await this.m.onRenewed(identity, before)
+    await this.deps.onRenewed(identity, before)
     node.agent?.reconnect()
     this.plan()
   }
@@ -138,7 +138,7 @@ export class NodeCertificate {
    * recovered.
    */
   async #renewed(identity: NodeIdentity): Promise<NodeIdentity> {
-    const { node, seat, ca } = this.m
+    const { node, seat, ca } = this.deps
     const { manager } = seat
     if (!this.isOutOfTime)
       return ca.renew({ remotes: [...new Set([...node.managers, ...(manager ? [node.localAddress] : [])])], identity })
@@ -158,7 +158,7 @@ export class NodeCertificate {
    * cluster.
    */
   async #readmitted(before: NodeIdentity, remotes: readonly string[]): Promise<NodeIdentity> {
-    const { node, seat, ca } = this.m
+    const { node, seat, ca } = this.deps
     const { identity, remote } = await ca.readmit({ remotes, identity: before })
     if (seat.taken) {
       await node.store.sealWith(null)

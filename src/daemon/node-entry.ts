@@ -35,16 +35,16 @@ export interface NodeEntryModules {
 export class NodeEntry {
   constructor(
     private readonly options: NodeEntryOptions,
-    private readonly m: NodeEntryModules,
+    private readonly deps: NodeEntryModules,
   ) {}
 
   async init(request: SwarmInitRequest): Promise<string> {
-    const { node, ca } = this.m
+    const { node, ca } = this.deps
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
     const addresses = this.addresses(request)
     if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
       throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
-    const hostRoutes = await this.m.networks.hostRoutes()
+    const hostRoutes = await this.deps.networks.hostRoutes()
     const root = await ca.createRoot()
     const identity = await ca.issueFirst(root, {
       clusterId: newObjectId(),
@@ -68,11 +68,11 @@ export class NodeEntry {
   }
 
   async join(request: SwarmJoinRequest): Promise<void> {
-    const { node, certificate } = this.m
+    const { node, certificate } = this.deps
     if (node.status !== 'inactive' && certificate.isOutOfTime) return this.#comeBack(request)
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
     const addresses = this.addresses(request)
-    const key = await this.m.node.store.joiningKey()
+    const key = await this.deps.node.store.joiningKey()
     const { identity, remote } = await this.#askForCertificate(request, { key })
     const state = { ...addresses, remoteManagers: [{ nodeId: '', address: remote }], autolock: false }
     await this.enter(state, identity, identity.role === 'manager' ? { kind: 'join', remotes: [remote] } : null)
@@ -83,7 +83,7 @@ export class NodeEntry {
    * log is still that of a member.
    */
   async #comeBack(request: SwarmJoinRequest): Promise<void> {
-    const { node, life } = this.m
+    const { node, life } = this.deps
     const { identity, remote } = await this.#askForCertificate(request, { previous: node.identity! })
     await life.stop()
     await node.saveIdentity(identity)
@@ -102,7 +102,7 @@ export class NodeEntry {
     for (const address of remoteAddresses) {
       const remote = /:\d+$/.test(address) ? address : `${address}:2377`
       try {
-        const identity = await this.m.ca.join({ remote, token, availability, ...as })
+        const identity = await this.deps.ca.join({ remote, token, availability, ...as })
         return { identity, remote }
       } catch (e) {
         failure = e
@@ -127,7 +127,7 @@ export class NodeEntry {
     bootstrap: ManagerOptions['bootstrap'] | null,
     unlockKeys: readonly Uint8Array[] = [],
   ): Promise<void> {
-    const { node, seat, life, logger } = this.m
+    const { node, seat, life, logger } = this.deps
     if (bootstrap) await requireLogSpace(this.options.dir)
     node.status = 'pending'
     node.error = ''
@@ -166,7 +166,7 @@ export class NodeEntry {
   }
 
   async leave(force: boolean): Promise<void> {
-    const { node, seat, life } = this.m
+    const { node, seat, life } = this.deps
     if (node.status === 'inactive') throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked' && !force) throw unavailable('locked', LEAVE_LOCKED)
     if (seat.manager && !force) {

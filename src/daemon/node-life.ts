@@ -52,12 +52,12 @@ export interface NodeLifeModules extends HostModules {
 export class NodeLife {
   constructor(
     private readonly options: NodeLifeOptions,
-    private readonly m: NodeLifeModules,
+    private readonly deps: NodeLifeModules,
   ) {}
 
   /** Continues the membership that is on disk. Never throws: an error is shown in `docker info`. */
   async takeUp(): Promise<void> {
-    const { node, logger, certificate } = this.m
+    const { node, logger, certificate } = this.deps
     certificate.tellTrouble()
     try {
       await this.resume(null)
@@ -77,7 +77,7 @@ export class NodeLife {
    * for it.
    */
   async resume(unlockKey: Uint8Array | null): Promise<void> {
-    const { node, seat } = this.m
+    const { node, seat } = this.deps
     try {
       const { key, secret } = await openNodeKey(node.identity!.key, join(this.options.dir, 'raft'), unlockKey)
       node.store.opened(key, secret)
@@ -96,15 +96,15 @@ export class NodeLife {
   }
 
   async startAgent(): Promise<void> {
-    const { node, networks, clock, rng, logger, executor, doors, seat, certificate } = this.m
+    const { node, networks, clock, rng, logger, executor, doors, seat, certificate } = this.deps
     const { nodeId } = node.identity!
     await networks.clusterJoined({ nodeId, dataPathAddress: node.state!.dataPathAddress })
-    const agent = this.m.createAgent(
+    const agent = this.deps.createAgent(
       { dir: join(this.options.dir, 'worker'), scratchDir: this.options.scratchDir, nodeId },
       {
         clock,
         rng,
-        logger: logger.child({ room: 'worker' }),
+        logger: logger.child({ component: 'worker' }),
         executor,
         identity: () => node.identity!,
         managers: () => managersToAsk(node, seat),
@@ -125,7 +125,7 @@ export class NodeLife {
   }
 
   #onSession(info: SessionInfo): void {
-    const { node, logger, certificate, role } = this.m
+    const { node, logger, certificate, role } = this.deps
     certificate.inOrder()
     node.isReady = info.node?.status?.state === WrittenState.NODE_READY
     const remoteManagers = info.managers.map((x) => ({ nodeId: x.nodeId, address: x.address }))
@@ -142,7 +142,7 @@ export class NodeLife {
    * its object no more.
    */
   async untilReady(): Promise<void> {
-    const { node, clock } = this.m
+    const { node, clock } = this.deps
     const deadline = clock.monotonic() + JOIN_TIMEOUT_MS
     while (!node.agent?.connected || !node.isReady) {
       if (node.isStopping || clock.monotonic() > deadline) throw joinTimeout()
@@ -153,12 +153,12 @@ export class NodeLife {
   /** Stops agent and manager. Tasks keep running. */
   async stop(): Promise<void> {
     await this.#endAgent((agent) => agent.stop())
-    await this.m.seat.stop()
+    await this.deps.seat.stop()
   }
 
   /** Leaves the swarm, however much of the entry was completed. `graceful`: the node's tasks are stopped first. */
   async goAway(graceful: boolean): Promise<void> {
-    const { node, seat, role } = this.m
+    const { node, seat, role } = this.deps
     await this.#endAgent((agent) => (graceful ? agent.leave() : agent.stop()))
     await seat.stop()
     await this.forget()
@@ -170,7 +170,7 @@ export class NodeLife {
   }
 
   async #endAgent(end: (agent: Agent) => Promise<void>): Promise<void> {
-    const { node, certificate } = this.m
+    const { node, certificate } = this.deps
     certificate.stop()
     const { agent } = node
     node.agent = null
@@ -179,7 +179,7 @@ export class NodeLife {
 
   /** Removes the node's state, including what an interrupted operation has left. */
   async forget(): Promise<void> {
-    const { node, disconnect, networks } = this.m
+    const { node, disconnect, networks } = this.deps
     await node.store.leave()
     await disconnect()
     await networks.clusterLeft()

@@ -30,14 +30,14 @@ export class NodeRescue {
   constructor(
     /** <data-root>/swarm */
     private readonly dir: string,
-    private readonly m: NodeRescueModules,
+    private readonly deps: NodeRescueModules,
   ) {
     this.#staged = new NodeStateStore(`${dir}.restore`)
   }
 
   /** Finishes or discards an interrupted restore. Runs before anything else is read. */
   finishRestore(): Promise<void> {
-    return this.m.node.store.takeStaged(this.#staged)
+    return this.deps.node.store.takeStaged(this.#staged)
   }
 
   /**
@@ -49,7 +49,7 @@ export class NodeRescue {
     this.#mayRestore(request.force)
     const key = request.unlockKey === '' ? null : parseUnlockKey(request.unlockKey)
     const backup = await readBackup(request.file, key)
-    const { node, life, entry, clock, rng, logger } = this.m
+    const { node, life, entry, clock, rng, logger } = this.deps
     return node.exclusive(async () => {
       this.#mayRestore(request.force)
       const addresses = entry.addresses(request)
@@ -76,7 +76,7 @@ export class NodeRescue {
   }
 
   #mayRestore(force: boolean): void {
-    if (this.m.node.status !== 'inactive' && !force)
+    if (this.deps.node.status !== 'inactive' && !force)
       throw unavailable(
         'inSwarm',
         'This node is already part of a swarm. Use "shoal swarm restore --force" to leave it and restore the backup.',
@@ -85,7 +85,7 @@ export class NodeRescue {
 
   /** Continues the cluster with this manager alone, from the state that it has. Runs exclusively. */
   async forceNewCluster(request: SwarmInitRequest): Promise<string> {
-    const { node, seat, life, entry } = this.m
+    const { node, seat, life, entry } = this.deps
     const { identity, state } = node
     if (identity?.role !== 'manager' || !state) throw unavailable('notManager', NOT_IN_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
@@ -105,7 +105,7 @@ export class NodeRescue {
 
   /** Gives the node another address. If that fails, everything stays as it was. Runs exclusively. */
   async move(request: SwarmMoveRequest): Promise<void> {
-    const { node, seat, life } = this.m
+    const { node, seat, life } = this.deps
     const before = node.state
     if (!before || !node.identity) throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
@@ -122,7 +122,7 @@ export class NodeRescue {
   }
 
   async #goOnAs(state: NodeState, unlockKeys: readonly Uint8Array[]): Promise<void> {
-    const { node, seat, life } = this.m
+    const { node, seat, life } = this.deps
     await node.saveState(state)
     if (node.identity!.role === 'manager') await seat.start({ kind: 'restart' }, unlockKeys)
     await life.startAgent()

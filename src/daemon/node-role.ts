@@ -25,14 +25,14 @@ export class NodeRole {
   /** Rises each time the managers want this node to renew its certificate. */
   #certificateEpoch = 0
 
-  constructor(private readonly m: NodeRoleModules) {}
+  constructor(private readonly deps: NodeRoleModules) {}
 
   /** To be called with what managers say of this node. */
   onSession({ node: said, certificateEpoch }: SessionInfo): void {
     const wanted = said?.spec?.desiredRole === 1 ? 'manager' : 'worker'
     const epochRose = certificateEpoch > this.#certificateEpoch && this.#certificateEpoch !== 0
     this.#certificateEpoch = certificateEpoch
-    if (said && (epochRose || wanted !== this.m.node.identity?.role)) void this.m.certificate.renewSoon()
+    if (said && (epochRose || wanted !== this.deps.node.identity?.role)) void this.deps.certificate.renewSoon()
   }
 
   /** To be called when the node has left its swarm. */
@@ -42,7 +42,7 @@ export class NodeRole {
 
   /** Starts or stops the manager if the new certificate has another role. */
   async onRenewed(identity: NodeIdentity, before: NodeIdentity): Promise<void> {
-    const { node, seat } = this.m
+    const { node, seat } = this.deps
     if (identity.role === 'manager' && !seat.taken) {
       const remotes = node.otherManagers
       if (remotes.length === 0) throw unavailable('noManager', 'no manager is known to join')
@@ -56,7 +56,7 @@ export class NodeRole {
    * it joins with its next certificate.
    */
   async joinAgain(): Promise<void> {
-    const { node, logger, certificate } = this.m
+    const { node, logger, certificate } = this.deps
     if (node.otherManagers.length === 0) {
       node.status = 'error'
       node.error = LOG_GONE
@@ -70,7 +70,7 @@ export class NodeRole {
   }
 
   async dropManager(): Promise<void> {
-    const { node, seat, certificate } = this.m
+    const { node, seat, certificate } = this.deps
     await node.store.sealWith(null)
     await seat.remove()
     if (node.identity?.role === 'manager') void certificate.renewSoon()

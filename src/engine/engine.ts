@@ -31,7 +31,7 @@ export interface EngineParts {
 
 /** Makes the engine of its parts. Containers work only after `start`. */
 export function assembleEngine(options: EngineOptions, modules: EngineModules, parts: EngineParts): Engine {
-  const logger = modules.logger.child({ room: 'engine' })
+  const logger = modules.logger.child({ component: 'engine' })
   const hub = new EventHub(modules.clock)
   let isStopping = false
   const ctx: EngineContext = {

@@ -82,7 +82,7 @@ export function createEngine(options: EngineOptions, modules: EngineModules): En
   return assembleEngine(options, modules, {
     runtime: createContainerRuntime(shimOptions(options, options.execRoot), {
       clock: modules.clock,
-      logger: modules.logger.child({ room: 'shims' }),
+      logger: modules.logger.child({ component: 'shims' }),
       native: calls,
     }),
     mounts: calls,

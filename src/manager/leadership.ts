@@ -85,13 +85,13 @@ export class Leadership {
     await this.#writeFirst()
     await this.#openForReturn()
     if (!this.#wanted) return
-    const desk = new PresenceDesk(store, identity().nodeId, clock, logger.child({ room: 'dispatcher' }))
+    const desk = new PresenceDesk(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
     const watch = store.onCommit((commit) => {
       for (const e of commit.events) if (e.kind === 'node') desk.noteNode(e.object, e.action === 'remove')
     })
     const orchestration = startOrchestration({ store, clock, rng, logger })
-    const roles = new RoleKeeper(store, raft, clock, logger.child({ room: 'roles' }))
-    const rotator = new RootRotator(store, clock, logger.child({ room: 'ca' }))
+    const roles = new RoleKeeper(store, raft, clock, logger.child({ component: 'roles' }))
+    const rotator = new RootRotator(store, clock, logger.child({ component: 'ca' }))
     this.#parts = {
       desk,
       async stop() {

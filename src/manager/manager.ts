@@ -147,14 +147,14 @@ class SwarmManager implements Manager {
     this.#identity = options.identity
     this.#unlockKey = options.unlockKey
     this.#clock = modules.clock
-    this.#logger = logger.child({ room: 'manager' })
+    this.#logger = logger.child({ component: 'manager' })
     this.#settings = new RaftSettings(options.dir, this.#logger)
     this.#store = createStore({ clock: modules.clock })
     this.#hub = createRaftHub({
       identity: () => this.#identity,
       clock: modules.clock,
       rng: modules.rng,
-      logger: logger.child({ room: 'raft' }),
+      logger: logger.child({ component: 'raft' }),
       authorise: (peer) => void this.#authorise(peer, 'manager'),
     })
     this.control = this.#publicControl()
@@ -426,7 +426,7 @@ class SwarmManager implements Manager {
       {
         clock: this.#clock,
         rng: this.modules.rng,
-        logger: this.modules.logger.child({ room: 'raft' }),
+        logger: this.modules.logger.child({ component: 'raft' }),
         stateMachine: this.#store,
         transport: this.#hub.transport,
       },
@@ -481,7 +481,7 @@ class SwarmManager implements Manager {
       create: bootstrap.kind === 'create' ? bootstrap : null,
     })
     const check = (peer: Peer | null, role: 'manager' | 'any'): Peer => this.#authorise(peer, role)
-    const logger = this.modules.logger.child({ room: 'dispatcher' })
+    const logger = this.modules.logger.child({ component: 'dispatcher' })
     const desk = () => leadership.desk
     const reporter = new Reporter(link, desk, this.#identity.nodeId, clock, logger)
     const self = {
@@ -496,7 +496,7 @@ class SwarmManager implements Manager {
     const images = new ImageDesk(ways)
     const registries = new RegistryLogins(ways)
     const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
-    const external = new ExternalAuthority({ identity, logger: this.modules.logger.child({ room: 'ca' }) })
+    const external = new ExternalAuthority({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
     const local = new LeaderControl({ store, clock, raft, external, logs: (r, s) => broker.logs(r, s) })
     const forwarding = new ForwardingControl(link, local)
     const authority = new CertificateAuthority(store, clock, external)
@@ -510,7 +510,7 @@ class SwarmManager implements Manager {
         store,
         raft,
         this.modules.sealNodeKey,
-        this.modules.logger.child({ room: 'keys' }),
+        this.modules.logger.child({ component: 'keys' }),
         this.#unlockKey,
       ),
       authority,

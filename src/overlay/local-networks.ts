@@ -59,17 +59,17 @@ export class LocalNetworks {
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: LocalNetworksModules,
+    private readonly deps: LocalNetworksModules,
   ) {
     this.#store = new RecordStore(join(ctx.options.root, 'local'), 'power', ctx.log)
-    this.#subnets = new Subnets(ctx, () => [...this.#records.values(), ...this.#changing.values()], m.clusterSubnets)
-    this.#ipam = new RemoteIpam(m.calls, m.debts)
+    this.#subnets = new Subnets(ctx, () => [...this.#records.values(), ...this.#changing.values()], deps.clusterSubnets)
+    this.#ipam = new RemoteIpam(deps.calls, deps.debts)
     this.#neighbours = new Neighbours(ctx)
     this.#default = new DefaultNetwork(ctx, this.#subnets, this.#neighbours)
     this.addresses = new Addresses(this.#ipam)
     this.bridge = new BridgeDriver(ctx)
     this.subInterface = new SubInterfaceDriver(ctx)
-    this.remote = new RemoteDriver(ctx, m.calls, m.debts)
+    this.remote = new RemoteDriver(ctx, deps.calls, deps.debts)
   }
 
   /** Loads the records, makes the predefined networks, and restores every bridge that is missing. */
@@ -109,12 +109,12 @@ export class LocalNetworks {
 
   /** Switches on the forwarding that bridges need, after the host's table was written. */
   async forward(): Promise<void> {
-    await this.m.forwarding.open('ipv4')
+    await this.deps.forwarding.open('ipv4')
     if (this.list().some(routesIpv6)) await this.#forwardIpv6()
   }
 
   async #forwardIpv6(): Promise<void> {
-    if (this.ctx.kernelIpv6) await this.m.forwarding.open('ipv6')
+    if (this.ctx.kernelIpv6) await this.deps.forwarding.open('ipv6')
   }
 
   list(): NetworkRecord[] {
@@ -168,7 +168,7 @@ export class LocalNetworks {
       if (!record.configOnly && this.driver(record) === this.remote) await this.remote.createNetwork(record)
       return await this.#locked(() => this.#add(record))
     } catch (e) {
-      await this.m.debts.release(id)
+      await this.deps.debts.release(id)
       throw e
     } finally {
       this.#changing.delete(id)
@@ -238,7 +238,7 @@ export class LocalNetworks {
     } finally {
       this.#changing.delete(id)
     }
-    await this.m.debts.release(id)
+    await this.deps.debts.release(id)
   }
 
   /** Gives a network a wider subnet. `lent`: the addresses of its endpoints, which they keep. */
@@ -257,7 +257,7 @@ export class LocalNetworks {
       for (const address of lent) this.addresses.claim(network, address)
       await this.#realize(network, false)
       if (old.driver === 'bridge') await this.bridge.narrow(old, network)
-      await this.m.firewall.apply()
+      await this.deps.firewall.apply()
       return network
     })
   }
@@ -280,8 +280,8 @@ export class LocalNetworks {
   }
 
   async #destroyBridge(n: NetworkRecord): Promise<void> {
-    this.m.firewall.dropBridge(bridgeName(n))
-    await this.m.firewall.apply()
+    this.deps.firewall.dropBridge(bridgeName(n))
+    await this.deps.firewall.apply()
     await this.bridge.destroy(n)
   }
 
@@ -306,7 +306,7 @@ export class LocalNetworks {
     await this.#store.put(record.id, record)
     try {
       await this.#realize(record, true)
-      await this.m.firewall.apply()
+      await this.deps.firewall.apply()
       if (routesIpv6(record)) await this.#forwardIpv6()
     } catch (e) {
       await this.#undo(record)
@@ -368,7 +368,7 @@ export class LocalNetworks {
       }
     }
     if (n.driver !== 'bridge') return
-    this.m.firewall.setBridge(bridgeState(n))
+    this.deps.firewall.setBridge(bridgeState(n))
     await this.bridge.ensure(n)
   }
 

@@ -36,7 +36,7 @@ const BUILT_IN_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overla
 export function createNetworkService(input: OverlayOptionsInput, modules: OverlayModules): NetworkService {
   const options = overlayOptions(input)
   const native = loadNetNative()
-  const log = modules.logger.child({ room: 'overlay' })
+  const log = modules.logger.child({ component: 'overlay' })
   const ctx: OverlayContext = {
     options,
     native,

@@ -48,7 +48,7 @@ export class Changes {
 
   add(nodeId: string, address: string, incarnation: string): Promise<RaftMember> {
     const { members, rng, logger } = this.hooks
-    return this.#inTurn(async () => {
+    return this.#withLock(async () => {
       const before = members.byNode(nodeId)
       if (before && incarnation !== '' && this.#incarnations.get(before.raftId) !== incarnation) {
         logger.warn('a manager joins with an empty disk; its old raft id is removed', { nodeId, raftId: before.raftId })
@@ -70,7 +70,7 @@ export class Changes {
   }
 
   remove(raftId: RaftId, force: boolean): Promise<void> {
-    return this.#inTurn(() => this.#remove(raftId, force))
+    return this.#withLock(() => this.#remove(raftId, force))
   }
 
   async #remove(raftId: RaftId, force: boolean): Promise<void> {
@@ -99,7 +99,7 @@ export class Changes {
   }
 
   updateAddress(address: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#withLock(async () => {
       const own = this.hooks.members.get(this.hooks.own)
       if (own === undefined)
         throw unavailable('notMember', 'this member is not in its own log yet; wait until it has caught up')
@@ -118,7 +118,7 @@ export class Changes {
     logger.info(member ? 'raft member caught up; it becomes a voter' : 'raft member made no progress; it is dropped', {
       raftId: promote ?? drop,
     })
-    this.#inTurn(() => this.#change(work)).catch((e) => {
+    this.#withLock(() => this.#change(work)).catch((e) => {
       logger.warn('learner not changed; looked at again', { error: ShoalError.from(e).message })
     })
   }
@@ -147,7 +147,7 @@ export class Changes {
     waiter?.reject(error)
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #withLock<T>(work: () => Promise<T>): Promise<T> {
     const run = async (): Promise<T> => {
       if (this.hooks.leading()) return work()
       const at = this.hooks.leaderAddress() ?? 'no known address'

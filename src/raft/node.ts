@@ -112,7 +112,7 @@ export class Member implements RaftNode {
     private readonly modules: RaftNodeModules,
     private readonly platform: RaftPlatform,
   ) {
-    this.#logger = modules.logger.child({ room: 'raft' })
+    this.#logger = modules.logger.child({ component: 'raft' })
     this.#leadership = new Leadership({
       logger: this.#logger,
       leaderChanged: () => this.#reads.again(),

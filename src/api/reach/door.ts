@@ -16,7 +16,7 @@ const FOR_NODES = /^\/shoal\/(node\/stats|node\/images|node\/volumes)(\?|$)/
 export class ManagerDoor {
   readonly #connections = new WeakSet<object>()
 
-  constructor(private readonly m: Pick<ApiModules, 'engine'>) {}
+  constructor(private readonly deps: Pick<ApiModules, 'engine'>) {}
 
   admit(connection: object): void {
     this.#connections.add(connection)
@@ -34,7 +34,7 @@ export class ManagerDoor {
   }
 
   #check(request: FastifyRequest): void {
-    const { containers } = this.m.engine
+    const { containers } = this.deps.engine
     const { id = '' } = request.params as { id?: string }
     if (FOR_NODES.test(request.url)) return
     const isExec = FOR_EXECS.test(request.url)

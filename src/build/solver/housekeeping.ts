@@ -30,7 +30,7 @@ export class Housekeeping {
   #running: Promise<unknown> = Promise.resolve()
 
   constructor(
-    private readonly m: {
+    private readonly deps: {
       readonly cache: BuildCache
       readonly store: ImageStore
       readonly clock: Clock
@@ -39,7 +39,7 @@ export class Housekeeping {
   ) {}
 
   async usage(): Promise<readonly CacheRecord[]> {
-    const { cache, store } = this.m
+    const { cache, store } = this.deps
     const ids = [...cache.notes.keys()]
     await cache.layers.measure(ids)
     await cache.layers.measure(
@@ -73,7 +73,7 @@ export class Housekeeping {
   }
 
   async #prune(options: PruneOptions): Promise<readonly CacheRecord[]> {
-    const { cache, clock, store } = this.m
+    const { cache, clock, store } = this.deps
     // Records that came into use after the list was made are kept.
     const removed = planPrune(await this.usage(), options, clock.now()).filter((r) => !cache.isInUse(r.id))
     const images = removed.flatMap((r) => pulledImage(cache.notes.get(r.id)) ?? [])
@@ -85,11 +85,11 @@ export class Housekeeping {
 
   /** Call it when a build has ended. */
   wake(): void {
-    if (this.m.store.options.buildCache.isOff) return
+    if (this.deps.store.options.buildCache.isOff) return
     this.#timer?.cancel()
-    this.#timer = this.m.clock.after(QUIET_MS, () => {
+    this.#timer = this.deps.clock.after(QUIET_MS, () => {
       this.tidy().catch((caught: unknown) =>
-        this.m.logger.warn('the build cache could not be brought below its limit', { error: String(caught) }),
+        this.deps.logger.warn('the build cache could not be brought below its limit', { error: String(caught) }),
       )
     })
   }
@@ -101,7 +101,7 @@ export class Housekeeping {
 
   /** Brings the cache below its limits. */
   async tidy(): Promise<void> {
-    const { cache, store } = this.m
+    const { cache, store } = this.deps
     const lost = lostLayers(cache.notes).filter((id) => !cache.isInUse(id))
     if (lost.length > 0) await cache.remove(lost)
     const { keepBytes: wanted, policies } = store.options.buildCache

@@ -1,7 +1,12 @@
 import { type KeyedMutex, unlessAborted } from '../../common/index.js'
 
 /** Waits for the lock of a key until the signal aborts. Work that has begun is always finished. */
-export async function inTurn<T>(locks: KeyedMutex, key: string, signal: AbortSignal, fn: () => Promise<T>): Promise<T> {
+export async function withLock<T>(
+  locks: KeyedMutex,
+  key: string,
+  signal: AbortSignal,
+  fn: () => Promise<T>,
+): Promise<T> {
   let begin = (): void => {}
   const begun = new Promise<void>((resolve) => {
     begin = resolve
@@ -28,7 +33,7 @@ export async function takeAll(locks: KeyedMutex, keys: readonly string[], signal
     for (const key of [...new Set(keys)].sort())
       taken.push(
         await new Promise<() => void>((resolve, reject) => {
-          inTurn(locks, key, signal, () => new Promise<void>((end) => resolve(end))).catch(reject)
+          withLock(locks, key, signal, () => new Promise<void>((end) => resolve(end))).catch(reject)
         }),
       )
     return giveBack

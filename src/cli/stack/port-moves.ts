@@ -38,7 +38,7 @@ export class PortMoves {
   readonly #released = new Map<string, Promise<Service>>()
 
   constructor(
-    private readonly m: PortMovesModules,
+    private readonly deps: PortMovesModules,
     private readonly steps: readonly ServiceStep[],
   ) {}
 
@@ -66,7 +66,7 @@ export class PortMoves {
   }
 
   async #release({ ID, Spec, Version }: Service, lost: readonly Port[]): Promise<Service> {
-    const { api, watch, progress, undos } = this.m
+    const { api, watch, progress, undos } = this.deps
     const what = `Service ${Spec.Name}`
     const names = lost.map(keyOf).join(', ')
     const Ports = portsOf(Spec).filter((p) => !lost.includes(p))

@@ -82,9 +82,9 @@ export class PluginService {
 
   constructor(
     private readonly options: { readonly root: string; readonly liveRestore: () => boolean },
-    private readonly m: PluginServiceModules,
+    private readonly deps: PluginServiceModules,
   ) {
-    this.#store = new PluginStore(options.root, m.distribution, m.logger)
+    this.#store = new PluginStore(options.root, deps.distribution, deps.logger)
   }
 
   /**
@@ -98,12 +98,12 @@ export class PluginService {
       [...this.#entries.values()].map(async (e) => {
         const p = this.#toRun(e.record)
         if (!e.record.enabled) {
-          this.m.plugins.drop(e.record.name)
-          return this.m.processes.remove(p)
+          this.deps.plugins.drop(e.record.name)
+          return this.deps.processes.remove(p)
         }
-        const live = await this.m.processes.adopt(p)
+        const live = await this.deps.processes.adopt(p)
         if (live) return this.#joined(e, live)
-        await this.m.processes.remove(p)
+        await this.deps.processes.remove(p)
         await this.#relaunch(e, RESTART_DELAY_MIN_MS, START_MS)
       }),
     )
@@ -116,7 +116,7 @@ export class PluginService {
         e.restarting?.abort()
         if (this.options.liveRestore()) return
         await e.lock.run(async () => {
-          if (e.live) await this.m.processes.stop(this.#toRun(e.record), e.live)
+          if (e.live) await this.deps.processes.stop(this.#toRun(e.record), e.live)
         })
       }),
     )
@@ -143,9 +143,9 @@ export class PluginService {
    * dockerd. The pull that follows tells why, and refuses a plugin that asks for more than was granted.
    */
   async privileges(remote: string, options: TransferOptions): Promise<PluginPrivilege[]> {
-    const config = await this.m.distribution.config(remote, options).catch((e: unknown) => {
+    const config = await this.deps.distribution.config(remote, options).catch((e: unknown) => {
       if (!(e instanceof ShoalError) || e.kind === 'invalid') throw e
-      this.m.logger.warn('a registry does not tell what a plugin asks for', { remote, reason: e.message })
+      this.deps.logger.warn('a registry does not tell what a plugin asks for', { remote, reason: e.message })
       return null
     })
     return config === null ? [] : privilegesOf(parsePluginConfig(config))
@@ -157,7 +157,7 @@ export class PluginService {
   ): Promise<void> {
     const { familiar, full } = PluginDistribution.names(options.name || remote)
     await this.#install(familiar, async (tree) => {
-      const pulled = await this.m.distribution.pull(remote, tree, options)
+      const pulled = await this.deps.distribution.pull(remote, tree, options)
       const config = parsePluginConfig(pulled.config)
       checkPrivileges(privilegesOf(config), options.privileges)
       return {
@@ -176,7 +176,7 @@ export class PluginService {
     await this.#install(familiar, async (tree) => {
       const config = parsePluginConfig(await this.#store.unpackContext(tar, tree))
       const { rootfs: _, ...kept } = config
-      const packed = parsePluginConfig((await this.m.distribution.pack(tree, kept)).config)
+      const packed = parsePluginConfig((await this.deps.distribution.pack(tree, kept)).config)
       return { name: familiar, reference: full, enabled: false, config: packed, settings: defaultSettings(packed) }
     })
     this.#tell('create', familiar)
@@ -207,7 +207,7 @@ export class PluginService {
       if (e.record.enabled)
         throw conflict('pluginEnabled', `plugin must be disabled before upgrading: plugin ${e.record.name} is enabled`)
       await this.#store.replace(e.record, async (tree) => {
-        const config = parsePluginConfig((await this.m.distribution.pull(remote, tree, options)).config)
+        const config = parsePluginConfig((await this.deps.distribution.pull(remote, tree, options)).config)
         checkPrivileges(privilegesOf(config), options.privileges)
         return { reference: PluginDistribution.names(remote).full, config, settings: defaultSettings(config) }
       })
@@ -217,7 +217,7 @@ export class PluginService {
 
   async push(reference: string, options: TransferOptions): Promise<void> {
     const { record } = this.#find(reference)
-    await this.m.distribution.push(record.name, this.#store.treeDir(record), options)
+    await this.deps.distribution.push(record.name, this.#store.treeDir(record), options)
     this.#tell('push', record.name)
   }
 
@@ -231,14 +231,14 @@ export class PluginService {
       if (e.record.enabled)
         throw conflict('pluginEnabled', `plugin ${e.record.name} is already enabled`, { name: e.record.name })
       const p = this.#toRun(e.record)
-      const live = await this.m.processes.launch(
+      const live = await this.deps.processes.launch(
         p,
         options.timeoutSeconds > 0 ? options.timeoutSeconds * 1000 : ENABLE_MS,
       )
       try {
         await this.#store.put({ ...e.record, enabled: true })
       } catch (caught) {
-        await this.m.processes.remove(p)
+        await this.deps.processes.remove(p)
         throw caught
       }
       e.record.enabled = true
@@ -263,12 +263,12 @@ export class PluginService {
     await this.#store.put({ ...e.record, enabled: false })
     e.record.enabled = false
     e.restarting?.abort()
-    this.m.plugins.drop(e.record.name)
+    this.deps.plugins.drop(e.record.name)
     const p = this.#toRun(e.record)
     const { live } = e
     e.live = null
-    if (live) await this.m.processes.stop(p, live)
-    else await this.m.processes.remove(p)
+    if (live) await this.deps.processes.stop(p, live)
+    else await this.deps.processes.remove(p)
   }
 
   async remove(reference: string, options: { readonly force: boolean }): Promise<PluginView> {
@@ -323,7 +323,7 @@ export class PluginService {
   }
 
   #checkUnused(record: PluginRecord): void {
-    if (this.m.driversInUse().has(record.name))
+    if (this.deps.driversInUse().has(record.name))
       throw conflict(
         'pluginInUse',
         `plugin ${record.name} is in use: volumes or networks of it exist; remove them, or use force`,
@@ -342,32 +342,35 @@ export class PluginService {
   #joined(e: Entry, live: LiveContainer): void {
     const p = this.#toRun(e.record)
     e.live = live
-    this.m.plugins.add({
+    this.deps.plugins.add({
       name: p.name,
-      client: new PluginClient(p.name, { socket: this.m.processes.socket(p) }, this.m.clock),
+      client: new PluginClient(p.name, { socket: this.deps.processes.socket(p) }, this.deps.clock),
       implements: p.config.Interface.Types.flatMap((t) => SUBSYSTEMS[/^docker\.([a-z]+)\//.exec(t)?.[1] ?? ''] ?? []),
-      hostPath: (path) => this.m.processes.hostPath(p, path),
+      hostPath: (path) => this.deps.processes.hostPath(p, path),
     })
-    const sinceMs = this.m.clock.monotonic()
+    const sinceMs = this.deps.clock.monotonic()
     void live.exited
       .then(async (exit) => {
         if (e.live !== live || this.#isStopping) return
         e.live = null
-        this.m.logger.warn('a plugin ended by itself and is started again', { plugin: p.name, exitCode: exit.exitCode })
-        const ran = this.m.clock.monotonic() - sinceMs
-        await this.m.processes.remove(p)
+        this.deps.logger.warn('a plugin ended by itself and is started again', {
+          plugin: p.name,
+          exitCode: exit.exitCode,
+        })
+        const ran = this.deps.clock.monotonic() - sinceMs
+        await this.deps.processes.remove(p)
         const delay = ran >= RESTART_RESET_AFTER_MS ? RESTART_DELAY_MIN_MS : RESTART_DELAY_MIN_MS * 5
         await this.#later(e, delay)
       })
       .catch((caught: unknown) =>
-        this.m.logger.error('a plugin could not be started again', { plugin: p.name, error: String(caught) }),
+        this.deps.logger.error('a plugin could not be started again', { plugin: p.name, error: String(caught) }),
       )
   }
 
   async #later(e: Entry, delayMs: number): Promise<void> {
     const stop = new AbortController()
     e.restarting = stop
-    await this.m.clock.sleep(delayMs, stop.signal).catch(() => {}) // an aborted wait is noticed below
+    await this.deps.clock.sleep(delayMs, stop.signal).catch(() => {}) // an aborted wait is noticed below
     if (!stop.signal.aborted && !this.#isStopping) await this.#relaunch(e, delayMs)
   }
 
@@ -376,10 +379,10 @@ export class PluginService {
     try {
       await e.lock.run(async () => {
         if (!e.record.enabled || e.live) return
-        this.#joined(e, await this.m.processes.launch(this.#toRun(e.record), timeoutMs))
+        this.#joined(e, await this.deps.processes.launch(this.#toRun(e.record), timeoutMs))
       })
     } catch (caught) {
-      this.m.logger.error('an enabled plugin does not start', {
+      this.deps.logger.error('an enabled plugin does not start', {
         plugin: e.record.name,
         error: ShoalError.from(caught).message,
       })
@@ -388,7 +391,7 @@ export class PluginService {
   }
 
   #tell(action: string, name: string): void {
-    this.m.publish({ type: 'plugin', action, actorId: name, attributes: { name }, scope: 'local' })
+    this.deps.publish({ type: 'plugin', action, actorId: name, attributes: { name }, scope: 'local' })
   }
 }
 

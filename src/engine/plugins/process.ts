@@ -58,7 +58,7 @@ export interface PluginToRun {
 export class PluginProcesses {
   constructor(
     private readonly options: PluginProcessOptions,
-    private readonly m: PluginProcessModules,
+    private readonly deps: PluginProcessModules,
   ) {}
 
   /** Named by a part of the id, since the path of a unix socket can have 108 bytes only. */
@@ -93,7 +93,7 @@ export class PluginProcesses {
       await rm(this.socketDir(p.id), { recursive: true, force: true })
       await mkdir(this.socketDir(p.id), { recursive: true, mode: 0o700 })
       await this.#openPropagated(p)
-      const live = await this.m.runtime.create({
+      const live = await this.deps.runtime.create({
         id: p.id,
         spec,
         rootfs: null,
@@ -124,7 +124,7 @@ export class PluginProcesses {
   }
 
   async adopt(p: PluginToRun): Promise<LiveContainer | null> {
-    const found = await this.m.runtime.adopt(p.id)
+    const found = await this.deps.runtime.adopt(p.id)
     return found === null || isExitRecord(found) ? null : found
   }
 
@@ -135,23 +135,23 @@ export class PluginProcesses {
     const late = new AbortController()
     const isGone = await Promise.race([
       ended.then(() => true),
-      this.m.clock.sleep(STOP_MS, late.signal).then(
+      this.deps.clock.sleep(STOP_MS, late.signal).then(
         () => false,
         () => true,
       ),
     ])
     late.abort()
-    if (!isGone) this.m.logger.warn('a plugin does not end by SIGTERM and is killed', { plugin: p.name })
+    if (!isGone) this.deps.logger.warn('a plugin does not end by SIGTERM and is killed', { plugin: p.name })
     await this.remove(p)
   }
 
   /** Kills what is still running, and removes everything that a run has made. */
   async remove(p: Pick<PluginToRun, 'id' | 'dir'>): Promise<void> {
-    await this.m.runtime.delete(p.id)
+    await this.deps.runtime.delete(p.id)
     await rm(this.socketDir(p.id), { recursive: true, force: true })
     // This includes everything that the plugin mounted below. A busy mount is detached, and disappears with its last
     // user.
-    await this.m.mounts.umount(join(p.dir, 'propagated-mount'), MNT_DETACH).catch((caught: unknown) => {
+    await this.deps.mounts.umount(join(p.dir, 'propagated-mount'), MNT_DETACH).catch((caught: unknown) => {
       // Nothing is mounted there.
       if (!['EINVAL', 'ENOENT'].includes((caught as NodeJS.ErrnoException).code ?? '')) throw caught
     })
@@ -162,8 +162,8 @@ export class PluginProcesses {
     if (p.config.PropagatedMount === '') return
     const path = this.propagated(p)
     await mkdir(path, { recursive: true, mode: 0o755 })
-    await this.m.mounts.mount({ source: path, target: path, type: '', flags: MS_BIND | MS_REC, data: '' })
-    await this.m.mounts.mount({ source: '', target: path, type: '', flags: MS_SHARED | MS_REC, data: '' })
+    await this.deps.mounts.mount({ source: path, target: path, type: '', flags: MS_BIND | MS_REC, data: '' })
+    await this.deps.mounts.mount({ source: '', target: path, type: '', flags: MS_SHARED | MS_REC, data: '' })
   }
 
   #cgroup(p: PluginToRun): string {
@@ -210,7 +210,7 @@ export class PluginProcesses {
         add: config.Linux.Capabilities ?? [],
         drop: [],
         privileged: false,
-        bounding: this.m.facts.boundingCapabilities,
+        bounding: this.deps.facts.boundingCapabilities,
       }),
       noNewPrivileges: false,
       // dockerd gives plugins no profile either, since they have to mount.
@@ -241,7 +241,7 @@ export class PluginProcesses {
       },
       links: [],
       shmSource: config.IpcHost ? '/dev/shm' : null,
-      hostHasMqueue: this.m.facts.hasMqueue,
+      hostHasMqueue: this.deps.facts.hasMqueue,
       defaultUlimits: [],
     })
     if (config.Linux.AllowAllDevices) {
@@ -252,7 +252,7 @@ export class PluginProcesses {
   }
 
   async #untilAnswers(p: PluginToRun, live: LiveContainer, timeoutMs: number): Promise<void> {
-    const deadline = this.m.clock.monotonic() + timeoutMs
+    const deadline = this.deps.clock.monotonic() + timeoutMs
     let ended: { readonly exitCode: number } | null = null
     void live.exited.then((exit) => {
       ended = exit
@@ -265,12 +265,12 @@ export class PluginProcesses {
           'pluginEnded',
           `plugin ${p.name} ended with status ${(ended as { exitCode: number }).exitCode} before it answered on its socket; ${said}`,
         )
-      if (this.m.clock.monotonic() > deadline)
+      if (this.deps.clock.monotonic() > deadline)
         throw internal(
           'pluginSilent',
           `plugin ${p.name} does not answer on ${p.config.Interface.Socket} within ${Math.round(timeoutMs / 1000)} s; ${said}`,
         )
-      await this.m.clock.sleep(SOCKET_LOOK_MS)
+      await this.deps.clock.sleep(SOCKET_LOOK_MS)
     }
   }
 }

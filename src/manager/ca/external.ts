@@ -36,7 +36,7 @@ export const issuersFor = (ca: CAConfig | null | undefined, root: string): reado
 
 /** Certificate authorities outside of the cluster. They sign what managers ask for, by cfssl's API. */
 export class ExternalAuthority {
-  constructor(private readonly m: { readonly identity: () => TlsIdentity; readonly logger: Logger }) {}
+  constructor(private readonly deps: { readonly identity: () => TlsIdentity; readonly logger: Logger }) {}
 
   /** Gets a node's certificate. The authority decides how long it is valid. */
   async signLeaf(
@@ -99,12 +99,12 @@ export class ExternalAuthority {
       } catch (e) {
         failures.push(`${issuer.url}: ${(e as Error).message}`)
       }
-    this.m.logger.warn('no external CA issued a certificate', { failures })
+    this.deps.logger.warn('no external CA issued a certificate', { failures })
     throw unavailable('externalCa', `no external CA issued a certificate: ${failures.join('; ')}`)
   }
 
   async #ask(issuer: ExternalCA, root: string, asked: SignRequest): Promise<string> {
-    const { key, cert } = this.m.identity()
+    const { key, cert } = this.deps.identity()
     const agent = new Agent({
       connect: { key, cert, ca: [root, ...(issuer.caCert.length > 0 ? [text(issuer.caCert)] : [])] },
       headersTimeout: ANSWER_MS,

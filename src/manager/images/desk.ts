@@ -43,17 +43,17 @@ const FIND_MS = 20_000
 export class ImageDesk {
   readonly #directory: ImageDirectory
 
-  constructor(private readonly m: ImageDeskModules) {
+  constructor(private readonly deps: ImageDeskModules) {
     this.#directory = new ImageDirectory({
-      store: m.store,
-      clock: m.clock,
+      store: deps.store,
+      clock: deps.clock,
       ask: (nodeIds, query, waitMs) => this.#ask(nodeIds, query, waitMs),
     })
   }
 
   /** Answers for the node that `request.nodeId` names. */
   find(request: FindImageRequest): Promise<FindImageResponse> {
-    return this.m.link.read(
+    return this.deps.link.read(
       async () => {
         const { isDone, gaveUp, isLook, ...wish } = request
         if (isLook) return this.#directory.look(wish)
@@ -67,7 +67,7 @@ export class ImageDesk {
 
   /** Permits these nodes to fetch the image although none of their tasks needs it. */
   async permit(request: PermitImageRequest): Promise<void> {
-    await this.m.link.read(
+    await this.deps.link.read(
       async () => {
         this.#directory.permit(request)
         return Empty.create()
@@ -77,7 +77,7 @@ export class ImageDesk {
   }
 
   handlers(): grpc.UntypedServiceImplementation {
-    const { authorise, link } = this.m
+    const { authorise, link } = this.deps
     return {
       Find: unary(async (request: FindImageRequest, call) => {
         const peer = authorise(peerOf(call), 'any')
@@ -95,7 +95,7 @@ export class ImageDesk {
       ServiceImages: unary(async (request: Empty, call) => {
         authorise(peerOf(call), 'any')
         return link.read(
-          async () => ServiceImagesResponse.create({ references: imagesOfServices(this.m.store.view()) }),
+          async () => ServiceImagesResponse.create({ references: imagesOfServices(this.deps.store.view()) }),
           (client, signal) => callUnary(client, Images.ServiceImages, request, { deadlineMs: FIND_MS, signal }),
         )
       }),
@@ -108,7 +108,7 @@ export class ImageDesk {
   }
 
   async #ask(wanted: readonly string[] | null, query: ImageQuery, waitMs: number): Promise<readonly NodeAnswer[]> {
-    const { store, dispatcher, managerOf } = this.m
+    const { store, dispatcher, managerOf } = this.deps
     const nodeIds =
       wanted ??
       store
@@ -129,7 +129,7 @@ export class ImageDesk {
   }
 
   async #askHere(nodeIds: readonly string[], query: ImageQuery, waitMs: number): Promise<NodeAnswer[]> {
-    const { dispatcher } = this.m
+    const { dispatcher } = this.deps
     const answers = await Promise.all(
       nodeIds.map(async (nodeId) =>
         NodeAnswer.create({ nodeId, answer: await dispatcher.askImage(nodeId, query, waitMs) }),
@@ -147,14 +147,14 @@ export class ImageDesk {
     query: ImageQuery,
     waitMs: number,
   ): Promise<readonly NodeAnswer[]> {
-    const address = this.m.store.view().get('node', manager)?.managerStatus?.address ?? ''
+    const address = this.deps.store.view().get('node', manager)?.managerStatus?.address ?? ''
     if (address === '') return []
-    const client = dialGrpc({ address, identity: this.m.identity() })
+    const client = dialGrpc({ address, identity: this.deps.identity() })
     try {
       const deadlineMs = waitMs + ANSWER_MS
       return (await callUnary(client, Images.Ask, { query, nodeIds, waitMs }, { deadlineMs })).answers
     } catch (e) {
-      this.m.logger.debug('a manager was not asked for images', { manager, error: (e as Error).message })
+      this.deps.logger.debug('a manager was not asked for images', { manager, error: (e as Error).message })
       return isKind(e, 'unimplemented') ? [] : nodeIds.map((nodeId) => NodeAnswer.create({ nodeId }))
     } finally {
       client.close()

@@ -62,7 +62,7 @@ export class ImageDirectory {
   /** From node and reference to the end of the permission, in ms of the monotonic clock. */
   readonly #permits = new Map<string, number>()
 
-  constructor(private readonly m: DirectoryModules) {}
+  constructor(private readonly deps: DirectoryModules) {}
 
   /** @throws forbidden `notManager` if no task of a worker needs the image */
   async find(wish: Wish): Promise<FindImageResponse> {
@@ -97,7 +97,7 @@ export class ImageDirectory {
   }
 
   permit({ reference, nodeIds }: PermitImageRequest): void {
-    const until = this.m.clock.monotonic() + PERMIT_MS
+    const until = this.deps.clock.monotonic() + PERMIT_MS
     for (const nodeId of nodeIds) this.#permits.set(`${nodeId} ${reference}`, until)
     // The oldest permissions go first.
     for (const key of this.#permits.keys()) {
@@ -108,8 +108,8 @@ export class ImageDirectory {
 
   #admit({ nodeId, reference }: Wish): void {
     if (reference === '') throw invalid('noReference', 'name the image that is looked for')
-    const view = this.m.store.view()
-    const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.m.clock.monotonic()
+    const view = this.deps.store.view()
+    const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.deps.clock.monotonic()
     if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER || needsImage(view, nodeId, reference))
       return
     throw forbidden('notManager', `node ${nodeId} is no manager, and no task of it needs the image ${reference}`)
@@ -131,7 +131,7 @@ export class ImageDirectory {
       }
       const asked = [...sources, ...spares]
       const query = ImageQuery.create({ reference, digest, askerIds: [nodeId] })
-      const answers = new Map((await this.m.ask(asked, query, waitMs)).map((a) => [a.nodeId, a.answer]))
+      const answers = new Map((await this.deps.ask(asked, query, waitMs)).map((a) => [a.nodeId, a.answer]))
       waitMs = ANSWER_MS
       const having = new Map<string, ImageAnswer>()
       for (const id of asked) {
@@ -158,7 +158,7 @@ export class ImageDirectory {
   }
 
   #source(nodeId: string, { port }: ImageAnswer, isSpare: boolean): ImageSource {
-    const node = this.m.store.view().get('node', nodeId)
+    const node = this.deps.store.view().get('node', nodeId)
     const host = node?.status?.address ?? ''
     const address = port === 0 || host === '' ? '' : `${host.includes(':') ? `[${host}]` : host}:${port}`
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
@@ -180,16 +180,16 @@ export class ImageDirectory {
 
   /** Waits for a busy node, unless another one has all that is wanted. */
   async #askAll(query: ImageQuery, patience: Patience): Promise<readonly NodeAnswer[]> {
-    const answers = await this.m.ask(null, query, ANSWER_MS)
+    const answers = await this.deps.ask(null, query, ANSWER_MS)
     const busy = answers.filter((a) => !a.answer).map((a) => a.nodeId)
     const isKnown = query.digest !== '' && answers.some((a) => a.answer?.isWhole && a.answer.digest === query.digest)
     if (isKnown || busy.length === 0 || !patience.isLeft) return answers
     patience.isLeft = false
-    return [...answers, ...(await this.m.ask(busy, query, PATIENT_MS))]
+    return [...answers, ...(await this.deps.ask(busy, query, PATIENT_MS))]
   }
 
   #entry(digest: string): Entry {
-    const usedMs = this.m.clock.monotonic()
+    const usedMs = this.deps.clock.monotonic()
     const entry = this.#entries.get(digest) ?? { book: new ImageBook(), isPublished: null, usedMs }
     entry.usedMs = usedMs
     this.#entries.set(digest, entry)
@@ -197,7 +197,7 @@ export class ImageDirectory {
   }
 
   #forgetOld(): void {
-    const oldest = this.m.clock.monotonic() - BOOK_MS
+    const oldest = this.deps.clock.monotonic() - BOOK_MS
     for (const [digest, { usedMs }] of this.#entries) if (usedMs < oldest) this.#entries.delete(digest)
   }
 }

@@ -23,7 +23,7 @@ export function startOrchestration(modules: {
   readonly rng: Rng
   readonly logger: Logger
 }): { stop(): Promise<void> } {
-  const part = (room: string) => ({ ...modules, logger: modules.logger.child({ room }) })
+  const part = (component: string) => ({ ...modules, logger: modules.logger.child({ component }) })
   const parts = [
     new Allocator(part('allocator')),
     new Scheduler(part('scheduler')),

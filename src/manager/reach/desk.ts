@@ -55,13 +55,13 @@ export class ReachDesk {
   readonly #called = new Map<string, { readonly nodeId: string; readonly take: (answer: Tunnel) => void }>()
   #open = 0
 
-  constructor(private readonly m: ReachModules) {}
+  constructor(private readonly deps: ReachModules) {}
 
   /** `askerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
   async open(nodeId: string, door: ReachDoor, askerId: string): Promise<Duplex> {
-    if (!this.m.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
-    if (this.m.dispatcher.holds(nodeId)) return this.#call(nodeId, door, askerId)
-    const client = dialGrpc({ address: await this.#locate(nodeId), identity: this.m.identity() })
+    if (!this.deps.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
+    if (this.deps.dispatcher.holds(nodeId)) return this.#call(nodeId, door, askerId)
+    const client = dialGrpc({ address: await this.#locate(nodeId), identity: this.deps.identity() })
     try {
       const tunnel = await openTunnel(client, { nodeId, door, askerId, isPassedOn: true })
       return tunnel.once('close', () => client.close())
@@ -77,20 +77,20 @@ export class ReachDesk {
    * It is waited for until the managers count it as down, or until `gone` fires.
    */
   async openWhenBack(nodeId: string, door: ReachDoor, askerId: string, gone: AbortSignal): Promise<Duplex> {
-    const giveUpMs = this.m.clock.monotonic() + BACK_MS
+    const giveUpMs = this.deps.clock.monotonic() + BACK_MS
     for (;;) {
       try {
         return await this.open(nodeId, door, askerId)
       } catch (e) {
-        const isDown = this.m.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
-        if (!isKind(e, 'unavailable') || isDown || this.m.clock.monotonic() >= giveUpMs) throw e
+        const isDown = this.deps.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
+        if (!isKind(e, 'unavailable') || isDown || this.deps.clock.monotonic() >= giveUpMs) throw e
       }
-      await this.m.clock.sleep(BACK_LOOK_MS, gone)
+      await this.deps.clock.sleep(BACK_LOOK_MS, gone)
     }
   }
 
   #locate(nodeId: string): Promise<string> {
-    return this.m.link.read(
+    return this.deps.link.read(
       async () => this.#managerAddress(nodeId),
       async (client, signal) =>
         (await callUnary(client, Reach.Locate, { nodeId }, { deadlineMs: LOCATE_MS, signal })).address,
@@ -98,14 +98,14 @@ export class ReachDesk {
   }
 
   #managerAddress(nodeId: string): string {
-    const manager = this.m.managerOf(nodeId)
-    const address = manager === null ? '' : (this.m.store.view().get('node', manager)?.managerStatus?.address ?? '')
+    const manager = this.deps.managerOf(nodeId)
+    const address = manager === null ? '' : (this.deps.store.view().get('node', manager)?.managerStatus?.address ?? '')
     if (address === '') throw this.#isAway(nodeId)
     return address
   }
 
   #isAway(nodeId: string): ShoalError {
-    const name = this.m.store.view().get('node', nodeId)?.description?.hostname || nodeId
+    const name = this.deps.store.view().get('node', nodeId)?.description?.hostname || nodeId
     return unavailable('nodeDown', `node ${name} is not connected to any manager now: see \`docker node ls\``)
   }
 
@@ -114,7 +114,7 @@ export class ReachDesk {
       throw unavailable('tooManyTunnels', `this manager holds ${TUNNELS_MAX} streams into nodes already: end some`)
     const callId = newObjectId()
     const answer = new Promise<Tunnel>((resolve, reject) => {
-      const late = this.m.clock.after(ANSWER_MS, () => {
+      const late = this.deps.clock.after(ANSWER_MS, () => {
         this.#called.delete(callId)
         reject(unavailable('nodeSilent', `node ${nodeId} did not open a stream within ${ANSWER_MS} ms`))
       })
@@ -127,7 +127,7 @@ export class ReachDesk {
     })
     this.#open++
     try {
-      this.m.dispatcher.call(nodeId, ReachCall.create({ callId, door, askerId }))
+      this.deps.dispatcher.call(nodeId, ReachCall.create({ callId, door, askerId }))
       const tunnel = await answer
       return tunnel.once('close', () => this.#open--)
     } catch (e) {
@@ -143,21 +143,21 @@ export class ReachDesk {
       Open: (call: Call) => firstFrame(call, (first) => this.#opened(call, first)),
       Answer: (call: Call) => firstFrame(call, async (first) => this.#answered(call, first)),
       Locate: unary(async ({ nodeId }: LocateNodeRequest, call) => {
-        this.m.authorise(peerOf(call), 'manager')
-        if (!this.m.link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+        this.deps.authorise(peerOf(call), 'manager')
+        if (!this.deps.link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
         return LocateNodeResponse.create({ address: this.#managerAddress(nodeId) })
       }),
     } as grpc.UntypedServiceImplementation
   }
 
   async #opened(call: Call, first: ReachFrame): Promise<void> {
-    const peer = this.m.authorise(peerOf(call), 'any')
+    const peer = this.deps.authorise(peerOf(call), 'any')
     const isManager = peer.role === 'manager'
     // The node that has the image checks whether managers have named this one to it. Containers of tasks are open to
     // managers only.
     if (!isManager && first.door !== ReachDoor.DOOR_IMAGES)
       throw forbidden('notManager', `node ${peer.nodeId} is no manager and may not reach into tasks of other nodes`)
-    if (first.isPassedOn && !this.m.dispatcher.holds(first.nodeId)) throw this.#isAway(first.nodeId)
+    if (first.isPassedOn && !this.deps.dispatcher.holds(first.nodeId)) throw this.#isAway(first.nodeId)
     const askerId = isManager && first.isPassedOn ? first.askerId : peer.nodeId
     const node = await this.open(first.nodeId, first.door, askerId)
     if (call.cancelled) {
@@ -169,7 +169,7 @@ export class ReachDesk {
   }
 
   #answered(call: Call, first: ReachFrame): void {
-    const peer = this.m.authorise(peerOf(call), 'any')
+    const peer = this.deps.authorise(peerOf(call), 'any')
     const called = this.#called.get(first.callId)
     if (called?.nodeId !== peer.nodeId) throw notFound('noSuchCall', 'nobody waits for this stream any more')
     called.take(new Tunnel(call))

@@ -31,24 +31,24 @@ export function registryOf(reference: string): string {
  * secrets are.
  */
 export class RegistryLogins {
-  constructor(private readonly m: RegistryModules) {}
+  constructor(private readonly deps: RegistryModules) {}
 
   /** The logins without their passwords and tokens. */
   list(): readonly RegistryLogin[] {
-    const logins = this.m.store.view().cluster()?.registryLogins ?? []
+    const logins = this.deps.store.view().cluster()?.registryLogins ?? []
     return logins.map(({ registry, username, helper }) => RegistryLogin.create({ registry, username, helper }))
   }
 
   async login(login: RegistryLogin): Promise<void> {
     if (login.helper !== '') checkHelper(login.helper)
-    await this.m.link.call(
+    await this.deps.link.call(
       () => this.#keep(login),
       (client) => callUnary(client, Registries.Login, login, { deadlineMs: CALL_MS }),
     )
   }
 
   async logout(registry: string): Promise<void> {
-    await this.m.link.call(
+    await this.deps.link.call(
       () => this.#change((all) => without(all, registry)),
       (client) => callUnary(client, Registries.Logout, { registry }, { deadlineMs: CALL_MS }),
     )
@@ -57,7 +57,7 @@ export class RegistryLogins {
   /** The cluster's login at the registry of an image; null if it has none there. */
   async credentials(reference: string): Promise<RegistryLogin | null> {
     const registry = registryOf(reference)
-    const login = this.m.store
+    const login = this.deps.store
       .view()
       .cluster()
       ?.registryLogins.find((l) => l.registry === registry)
@@ -71,7 +71,7 @@ export class RegistryLogins {
   }
 
   async #change(to: (all: readonly RegistryLogin[]) => readonly RegistryLogin[]): Promise<Empty> {
-    await this.m.store.update((tx) => {
+    await this.deps.store.update((tx) => {
       const cluster = tx.cluster()
       if (!cluster) throw unavailable('noCluster', 'the cluster is not set up yet; try again')
       const registryLogins = [...to(cluster.registryLogins)]
@@ -83,7 +83,7 @@ export class RegistryLogins {
   }
 
   handlers(): grpc.UntypedServiceImplementation {
-    const { authorise, link, store } = this.m
+    const { authorise, link, store } = this.deps
     const leads = (call: Parameters<typeof peerOf>[0]): void => {
       authorise(peerOf(call), 'manager')
       if (!link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')

@@ -32,12 +32,12 @@ const APPEARS_MS = 1_000
  * asks.
  */
 export class SecretProviders {
-  constructor(private readonly m: SecretProviderModules) {}
+  constructor(private readonly deps: SecretProviderModules) {}
 
   handlers(): grpc.UntypedServiceImplementation {
     return {
       Provide: unary(async (request: ProvideSecretRequest, call) => {
-        const { nodeId } = this.m.authorise(peerOf(call), 'any')
+        const { nodeId } = this.deps.authorise(peerOf(call), 'any')
         return ProvideSecretResponse.create({ data: await this.provide(request, nodeId) })
       }),
     } as grpc.UntypedServiceImplementation
@@ -51,7 +51,7 @@ export class SecretProviders {
     if (!driver) throw invalid('noDriver', `secret ${name} has no driver: its data is with the cluster`)
     const service = task.serviceAnnotations
     try {
-      const data = await this.m.secretDriver(driver.name, {
+      const data = await this.deps.secretDriver(driver.name, {
         SecretName: name,
         SecretLabels: annotations?.labels ?? {},
         ServiceID: task.serviceId,
@@ -72,7 +72,7 @@ export class SecretProviders {
 
   /** @throws forbidden `notManager` if no task of the node needs the secret */
   async #needed(id: string, taskId: string, nodeId: string): Promise<{ secret: Secret; task: Task }> {
-    const { store, clock } = this.m
+    const { store, clock } = this.deps
     const look = () => {
       const view = store.view()
       const [secret, task] = [view.get('secret', id), view.get('task', taskId)]

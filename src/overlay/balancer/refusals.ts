@@ -20,7 +20,7 @@ export class Refusals {
 
   /** `rule`: the rule for a table, if not the one for containers. */
   constructor(
-    private readonly m: { readonly clock: Pick<Clock, 'after'>; readonly log: Logger },
+    private readonly deps: { readonly clock: Pick<Clock, 'after'>; readonly log: Logger },
     private readonly rule = (table: TableName): string =>
       `${table.family} daddr @${DEAD} meta l4proto tcp reject with tcp reset`,
   ) {}
@@ -32,7 +32,7 @@ export class Refusals {
     this.forget(writer)
     this.#ends.set(
       writer,
-      this.m.clock.after(DEAD_MS, () => void this.#end(writer, table)),
+      this.deps.clock.after(DEAD_MS, () => void this.#end(writer, table)),
     )
     if (writer.additions.length > 0) return writer.write(table, commands)
     writer.additions = [...emptyChain(table), `add rule ${chainOf(table)} ${this.rule(table)}`]
@@ -58,7 +58,7 @@ export class Refusals {
     } catch (e) {
       // With these, the container has ended.
       if (!hasErrno(e, 'ENOENT', 'EINVAL'))
-        this.m.log.warn('failed to remove the reset rule for removed tasks', { error: String(e) })
+        this.deps.log.warn('failed to remove the reset rule for removed tasks', { error: String(e) })
     }
   }
 }

@@ -23,21 +23,21 @@ const SETTLE_MS = 500
 export class Doctor {
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: DoctorModules,
+    private readonly deps: DoctorModules,
   ) {}
 
   /** Without ids, checks all networks. It reports only what two checks find; on a healthy node there is only one. */
   async examine(ids: readonly string[], repair: boolean): Promise<readonly NetworkFault[]> {
     const first = await this.#look(ids)
     if (first.length === 0) return []
-    if (repair) for (const n of this.m.networks(ids)) await this.m.repair(n.record.id)
+    if (repair) for (const n of this.deps.networks(ids)) await this.deps.repair(n.record.id)
     await this.ctx.clock.sleep(SETTLE_MS)
     const before = new Set(first.map(keyOf))
     return (await this.#look(ids)).filter((f) => before.has(keyOf(f)))
   }
 
   async #look(ids: readonly string[]): Promise<readonly NetworkFault[]> {
-    const networks = this.m.networks(ids)
+    const networks = this.deps.networks(ids)
     if (networks.length === 0) return []
     const { ctx } = this
     const found = await Promise.all([
@@ -46,7 +46,7 @@ export class Doctor {
       ...networks.map((n) => deviceFaults(ctx, n)),
       ...networks.map((n) => entryFaults(n)),
       ...networks.filter((n) => !n.record.ingress).map((n) => discoveryFaults(ctx, n)),
-      ...networks.filter((n) => n.record.ingress).map((n) => portFaults(ctx, n, this.m.mesh())),
+      ...networks.filter((n) => n.record.ingress).map((n) => portFaults(ctx, n, this.deps.mesh())),
     ])
     return effectsLeftOut(found.flat())
   }

@@ -62,7 +62,7 @@ export class FirewallKeeper {
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: KeeperModules,
+    private readonly deps: KeeperModules,
   ) {}
 
   /** Starts watching. Our tables must exist already. Resolves when the firewalls of others let our traffic pass. */
@@ -75,14 +75,14 @@ export class FirewallKeeper {
       this.ctx.log.warn('changes of the firewall are only noticed once a minute', { error: String(e) })
     }
     this.#lookLater()
-    if (!packetRules) return this.m.foreign.leave() // removes what a daemon with other settings left
+    if (!packetRules) return this.deps.foreign.leave() // removes what a daemon with other settings left
     this.#isDue = true
     while (this.#isDue) await this.#work()
   }
 
   #lookLater(): void {
     const { clock } = this.ctx
-    this.#look = clock.after(this.m.foreign.hasLegacy ? LEGACY_LOOK_MS : LOOK_MS, () => {
+    this.#look = clock.after(this.deps.foreign.hasLegacy ? LEGACY_LOOK_MS : LOOK_MS, () => {
       this.#changed(['*'], '')
       this.#lookLater()
     })
@@ -97,20 +97,20 @@ export class FirewallKeeper {
     this.#lost.clear()
     this.#isDue = false
     await this.#running
-    if (forGood && this.ctx.options.packetRules) await this.m.foreign.leave()
+    if (forGood && this.ctx.options.packetRules) await this.deps.foreign.leave()
   }
 
   /** Call this when networks, members or relayed ports may have changed. Resolves when they can be used. */
   async follow(): Promise<void> {
-    if (!this.#look || !this.ctx.options.packetRules || JSON.stringify(this.m.passes()) === this.#told) return
+    if (!this.#look || !this.ctx.options.packetRules || JSON.stringify(this.deps.passes()) === this.#told) return
     this.#isDue = true
-    if (this.m.foreign.mustBeTold) while (this.#isDue) await this.#work()
+    if (this.deps.foreign.mustBeTold) while (this.#isDue) await this.#work()
     else void this.#work()
   }
 
   #changed(tables: readonly string[], by: string): void {
     const isUnsure = tables.includes('*')
-    const hit = this.m.tables.filter((t) => t.table !== null && (isUnsure || tables.includes(t.table)))
+    const hit = this.deps.tables.filter((t) => t.table !== null && (isUnsure || tables.includes(t.table)))
     if (hit.length > 0 && SHOAL_THREAD.test(by)) {
       if (!this.#hasWarned)
         this.ctx.log.error('another shoald writes the same tables in this network namespace: stop one of them', {
@@ -140,7 +140,7 @@ export class FirewallKeeper {
   }
 
   async #run(): Promise<void> {
-    const doubted = this.#isUnsure ? this.m.tables : []
+    const doubted = this.#isUnsure ? this.deps.tables : []
     this.#isUnsure = false
     for (const t of doubted) if (!(await t.isWhole())) this.#lost.add(t)
     await this.#restore()
@@ -177,14 +177,14 @@ export class FirewallKeeper {
   }
 
   async #settle(): Promise<void> {
-    const { firewall, foreign } = this.m
+    const { firewall, foreign } = this.deps
     const links = await this.ctx.native.netLinks(null)
     // The bridges are read after the links, so that they include those that were created in between.
     const own = new Set(firewall.bridges.map((b) => b.bridge))
     if (firewall.setNeighbours(neighbourBridges(links, own, linkAlias(this.ctx, '')))) await firewall.apply()
-    const passes = this.m.passes()
+    const passes = this.deps.passes()
     await foreign.settle(passes)
     this.#told = JSON.stringify(passes) // set last, because whoever created a network waits until it is open
-    await this.m.lookAround()
+    await this.deps.lookAround()
   }
 }

@@ -53,7 +53,7 @@ export class Discovery {
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: DiscoveryModules,
+    private readonly deps: DiscoveryModules,
   ) {
     this.#resolver = new Resolver(ctx, (id, only) => this.#nameTable(id, only))
     this.#refusals = new Refusals(ctx)
@@ -121,9 +121,9 @@ export class Discovery {
 
   /** Brings name server and virtual addresses in line with the container's attachments. */
   async settle(s: Live): Promise<void> {
-    const named = s.attachments.some((a) => !a.hidden && hasNames(this.m.networkOf(a.record.networkId)))
+    const named = s.attachments.some((a) => !a.hidden && hasNames(this.deps.networkOf(a.record.networkId)))
     const hasIpv6 = s.attachments.some((a) => a.record.ipv6Address !== '')
-    const wanted = named || (await this.m.files.needsForwarder(s.spec, hasIpv6))
+    const wanted = named || (await this.deps.files.needsForwarder(s.spec, hasIpv6))
     if (wanted) this.#resolver.set(s.spec.id, s.netns!, this.#box(s))
     else if (s.isServed) this.#resolver.drop(s.spec.id)
     s.isServed = wanted
@@ -136,7 +136,7 @@ export class Discovery {
 
   async #writeResolvConf(s: Live, wanted: ServersInFile): Promise<void> {
     if (s.namesInFile === wanted) return
-    await this.m.files.writeResolvConf(s.spec, wanted)
+    await this.deps.files.writeResolvConf(s.spec, wanted)
     s.namesInFile = wanted
   }
 
@@ -155,7 +155,7 @@ export class Discovery {
   #tables(s: Live): Tables {
     const networks = networksOf(s)
     const key = `${s.isServed ? 'dns' : ''} ${networks.join(' ')}`
-    const parts = networks.map((id) => this.m.cluster.services(id))
+    const parts = networks.map((id) => this.deps.cluster.services(id))
     const known = this.#models.get(key)
     const steps = known ? stepsTo(known.parts, parts) : null
     const changed = known && steps?.reduce(changedTables, known.tables)
@@ -167,7 +167,7 @@ export class Discovery {
     const { instance } = this.ctx.options
     const services = parts.flatMap((p) => [...p.services.values()])
     const tables = {
-      ip: networks.some((id) => this.m.networkOf(id)?.driver === 'overlay')
+      ip: networks.some((id) => this.deps.networkOf(id)?.driver === 'overlay')
         ? containerTable(instance, dns, services)
         : namesTable(instance, dns),
       ip6: containerTable(instance, null, services, 'ip6'),
@@ -183,7 +183,7 @@ export class Discovery {
         .filter((a) => !a.hidden)
         .map(({ record, links }) => ({ network: record.networkId, aliases: links ?? {} })),
       stack: s.spec.stack,
-      servers: this.#hasWayOut(s) ? this.m.files.upstreams(s.spec) : null,
+      servers: this.#hasWayOut(s) ? this.deps.files.upstreams(s.spec) : null,
     }
   }
 
@@ -192,16 +192,16 @@ export class Discovery {
    * (CVE-2024-29018).
    */
   #hasWayOut = (s: Live): boolean =>
-    s.attachments.some((a) => !a.hidden && this.m.networkOf(a.record.networkId)?.internal === false)
+    s.attachments.some((a) => !a.hidden && this.deps.networkOf(a.record.networkId)?.internal === false)
 
   /** The names of one network, or a part of them. */
   #nameTable(networkId: string, only: Touched | null): NameTable {
-    const network = this.m.networkOf(networkId)
+    const network = this.deps.networkOf(networkId)
     const b = new NameTableBuilder(network?.name ?? '', only)
     if (network && hasNames(network)) {
-      this.m.cluster.names(networkId, b)
+      this.deps.cluster.names(networkId, b)
       const given = b.defined()
-      for (const { record } of this.m.attachmentsOf(networkId)) {
+      for (const { record } of this.deps.attachmentsOf(networkId)) {
         if (!b.wants(record.dnsNames, [record.ipv4Address, record.ipv6Address])) continue
         // A name that the managers have given to a service belongs to the service, not to one of its tasks.
         for (const address of [record.ipv4Address, record.ipv6Address].filter((a) => a !== '')) {

@@ -38,7 +38,7 @@ export class Endpoints {
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: EndpointsModules,
+    private readonly deps: EndpointsModules,
   ) {}
 
   /** Resolves when all of them are gone. */
@@ -54,12 +54,12 @@ export class Endpoints {
     const linkLocalAddresses = driver ? (request.linkLocalAddresses ?? []) : []
     for (const address of linkLocalAddresses) checkLinkLocal(address)
     const endpointId = newHexId()
-    const isRemote = driver === this.m.local.remote
+    const isRemote = driver === this.deps.local.remote
     let addresses: Addressed
     try {
       addresses = driver ? await this.#lend(s, network, endpointId, request) : UNADDRESSED
     } catch (e) {
-      await this.m.debts.release(endpointId)
+      await this.deps.debts.release(endpointId)
       throw e
     }
     const { v4, v6, mac } = addresses
@@ -90,7 +90,7 @@ export class Endpoints {
       },
     }
     s.attachments = [...s.attachments, attachment]
-    await this.m.save(s)
+    await this.deps.save(s)
     try {
       const { isUnfinished: _, ...made } = (await driver?.attach(network, attachment, s.netns!)) ?? attachment
       attachment = await this.become(s, attachment, made)
@@ -104,7 +104,7 @@ export class Endpoints {
         { cause: e },
       )
     }
-    this.m.changed(attachment.record)
+    this.deps.changed(attachment.record)
     return attachment
   }
 
@@ -112,7 +112,7 @@ export class Endpoints {
   async become(s: Live, from: Attachment, to: Attachment): Promise<Attachment> {
     if (from === to) return from
     s.attachments = s.attachments.map((x) => (x === from ? to : x))
-    await this.m.save(s)
+    await this.deps.save(s)
     return to
   }
 
@@ -127,7 +127,7 @@ export class Endpoints {
     }
     await this.#free(a)
     s.attachments = s.attachments.filter((x) => x !== a)
-    await this.m.save(s)
+    await this.deps.save(s)
   }
 
   /**
@@ -161,16 +161,16 @@ export class Endpoints {
 
   async #free(a: Attachment): Promise<void> {
     const { networkId, endpointId } = a.record
-    for (const { address } of addressesOf(a)) this.m.local.addresses.release(networkId, address)
-    this.m.changed(a.record)
-    await this.m.debts.release(endpointId)
+    for (const { address } of addressesOf(a)) this.deps.local.addresses.release(networkId, address)
+    this.deps.changed(a.record)
+    await this.deps.debts.release(endpointId)
   }
 
   /** Marks the endpoints' addresses as lent, after a restart. */
   claim(s: Live): void {
     for (const a of s.attachments) {
-      const n = this.m.local.get(a.record.networkId)
-      if (n) for (const { address } of addressesOf(a)) this.m.local.addresses.claim(n, address)
+      const n = this.deps.local.get(a.record.networkId)
+      if (n) for (const { address } of addressesOf(a)) this.deps.local.addresses.claim(n, address)
     }
   }
 
@@ -184,13 +184,13 @@ export class Endpoints {
         })
       return { v4: v4!, v6: v6!, mac: macOf(first) }
     }
-    const { addresses } = this.m.local
+    const { addresses } = this.deps.local
     const about = { endpointId, container: s.spec.name, reserved: r.reservedAddresses ?? [] }
     const given = r.macAddress ?? ''
     const v4 = await addresses.lend(n, { ...about, family: 4, wanted: r.ipv4Address, mac: given })
     // A plugin chooses the MAC address itself, unless the user does.
     const random = `${LOCAL_MAC}:${endpointId.slice(0, 8).replace(/..(?=.)/g, '$&:')}`
-    const made = this.driver(n) === this.m.local.remote ? '' : v4.ip === '' ? random : macOf(v4.ip, LOCAL_MAC)
+    const made = this.driver(n) === this.deps.local.remote ? '' : v4.ip === '' ? random : macOf(v4.ip, LOCAL_MAC)
     const mac = (given || made).toLowerCase()
     try {
       const v6 = await addresses.lend(n, { ...about, family: 6, wanted: n.ipv6 ? r.ipv6Address : '', mac })
@@ -203,11 +203,11 @@ export class Endpoints {
 
   /** Null for host and none, which have nothing to make. */
   driver(n: NetworkRecord): NetworkDriver | null {
-    return n.driver === 'overlay' ? this.m.cluster.driver : this.m.local.driver(n)
+    return n.driver === 'overlay' ? this.deps.cluster.driver : this.deps.local.driver(n)
   }
 
   networkOrNull(id: string): NetworkRecord | null {
-    return this.m.local.get(id) ?? this.m.cluster.get(id)
+    return this.deps.local.get(id) ?? this.deps.cluster.get(id)
   }
 }
 

@@ -35,19 +35,19 @@ export class PublishedPorts {
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: PublishedPortsModules,
+    private readonly deps: PublishedPortsModules,
   ) {
     this.#relays = new Relays(ctx)
   }
 
   stop(sandboxes: Iterable<Live>): void {
     this.#relays.stop()
-    for (const s of sandboxes) this.m.reservations.release(s.spec.id, s.ports)
+    for (const s of sandboxes) this.deps.reservations.release(s.spec.id, s.ports)
   }
 
   /** The attachment by which the container's ports are reached. If it is a plugin's, the plugin publishes them. */
   way(s: Live): Attachment | null {
-    const choice = chooseGateway(s.attachments, this.m.networkOf)
+    const choice = chooseGateway(s.attachments, this.deps.networkOf)
     return choice.by === 'attachment' ? choice.attachment : (s.attachments.find((a) => a.hidden) ?? null)
   }
 
@@ -60,7 +60,7 @@ export class PublishedPorts {
     const kept = before.filter((p) => asked.some((a) => answers(p, a)))
     const dropped = before.filter((p) => !kept.includes(p))
     await this.#waitForMesh(asked)
-    const added = await this.m.reservations.reserve(
+    const added = await this.deps.reservations.reserve(
       id,
       asked.filter((a) => !kept.some((p) => answers(p, a))),
       this.#holding(s),
@@ -75,17 +75,17 @@ export class PublishedPorts {
       s.published = published
       this.lead(s)
       await this.#relays.exited()
-      this.m.reservations.release(id, added)
+      this.deps.reservations.release(id, added)
       throw e
     }
     if (dropped.length > 0) await this.#relays.exited()
-    this.m.reservations.release(id, dropped)
+    this.deps.reservations.release(id, dropped)
     await this.#forgetFlows([...added, ...dropped])
   }
 
   /** Resolves when the routing mesh has none of these ports, or after the timeout. */
   async #waitForMesh(ports: readonly PortPublication[]): Promise<void> {
-    const { reservations } = this.m
+    const { reservations } = this.deps
     const isFree = (): boolean => !ports.some((p) => p.hostPortEnd === undefined && reservations.isMeshPort(p))
     if (isFree()) return
     await new Promise<void>((resolve) => {
@@ -113,35 +113,35 @@ export class PublishedPorts {
 
   /** Resolves when the kernel leads the ports to where they belong now. */
   async forward(s: Live): Promise<void> {
-    const hadLink = this.m.firewall.isolation.has(s.spec.id)
+    const hadLink = this.deps.firewall.isolation.has(s.spec.id)
     this.lead(s)
-    await this.m.firewall.apply()
-    if (hadLink || this.m.firewall.isolation.has(s.spec.id)) await this.m.firewall.isolation.apply()
+    await this.deps.firewall.apply()
+    if (hadLink || this.deps.firewall.isolation.has(s.spec.id)) await this.deps.firewall.isolation.apply()
   }
 
   /** The same without telling the kernel, which hears of it with the next `apply`. */
   lead(s: Live): void {
     const target = this.#target(s)
-    this.m.firewall.setForwards(s.spec.id, s.ports, target)
-    this.m.firewall.setWays(s.spec.id, waysOf(s, this.m.networkOf))
-    this.m.firewall.isolation.set(s.spec.id, this.#publishingLink(s))
+    this.deps.firewall.setForwards(s.spec.id, s.ports, target)
+    this.deps.firewall.setWays(s.spec.id, waysOf(s, this.deps.networkOf))
+    this.deps.firewall.isolation.set(s.spec.id, this.#publishingLink(s))
     const isRelayed = this.ctx.options.relay !== null && (target.v4 !== '' || target.v6 !== '')
-    this.m.firewall.setRelayed(s.spec.id, isRelayed ? s.ports : [])
+    this.deps.firewall.setRelayed(s.spec.id, isRelayed ? s.ports : [])
     this.#relays.set(s.spec.id, this.#legs(s.ports, target))
   }
 
   async release(s: Live): Promise<void> {
     const { id } = s.spec
     if (s.ports.length === 0 && !s.spec.links?.length) return
-    this.m.firewall.setForwards(id, [], NO_TARGET)
-    this.m.firewall.setWays(id, [])
-    this.m.firewall.setRelayed(id, [])
+    this.deps.firewall.setForwards(id, [], NO_TARGET)
+    this.deps.firewall.setWays(id, [])
+    this.deps.firewall.setRelayed(id, [])
     this.#relays.set(id, [])
-    this.m.firewall.isolation.set(id, null)
-    await this.m.firewall.apply()
-    if (this.#isolatedLinks(s).length > 0) await this.m.firewall.isolation.apply()
+    this.deps.firewall.isolation.set(id, null)
+    await this.deps.firewall.apply()
+    if (this.#isolatedLinks(s).length > 0) await this.deps.firewall.isolation.apply()
     await this.#relays.exited()
-    this.m.reservations.release(id, s.ports)
+    this.deps.reservations.release(id, s.ports)
     await this.#forgetFlows(s.ports)
     s.ports = []
   }
@@ -150,10 +150,10 @@ export class PublishedPorts {
   async resume(s: Live): Promise<void> {
     // The previous daemon may have cleared the flag of a link that this one does not list in its table.
     if (s.ports.length > 0)
-      await this.m.firewall.isolation.isolate(this.#isolatedLinks(s).filter((l) => l !== this.#publishingLink(s)))
+      await this.deps.firewall.isolation.isolate(this.#isolatedLinks(s).filter((l) => l !== this.#publishingLink(s)))
     for (const p of s.ports) {
       try {
-        await this.m.reservations.reserve(s.spec.id, [p], this.#holding(s))
+        await this.deps.reservations.reserve(s.spec.id, [p], this.#holding(s))
       } catch (e) {
         this.ctx.log.warn('a published port was taken while the daemon was down', {
           sandbox: s.spec.id,
@@ -177,7 +177,7 @@ export class PublishedPorts {
   /** The container's links on bridges with `icc=false`. */
   #isolatedLinks(s: Live): string[] {
     return s.attachments.flatMap((a) => {
-      const network = a.driver === 'bridge' ? this.m.networkOf(a.record.networkId) : null
+      const network = a.driver === 'bridge' ? this.deps.networkOf(a.record.networkId) : null
       return network && !isInterConnected(network) ? [a.hostLink] : []
     })
   }
@@ -196,7 +196,7 @@ export class PublishedPorts {
     if (this.ctx.options.relay === null) return []
     return ports.flatMap((p): Leg[] => {
       const targetIp = isV6(p.hostIp) ? target.v6 || target.v4 : target.v4
-      const fd = this.m.reservations.descriptor(p)
+      const fd = this.deps.reservations.descriptor(p)
       if (!this.#needsRelay(p.hostIp) || p.protocol === 'sctp' || targetIp === '' || fd === null) return []
       return [{ protocol: p.protocol, fd, targetIp, targetPort: p.containerPort }]
     })
@@ -204,8 +204,8 @@ export class PublishedPorts {
 
   /** Where ports without an address are published: the network's own setting, or else the daemon's. */
   #standardAddress(s: Live): string {
-    const choice = chooseGateway(s.attachments, this.m.networkOf)
-    const network = choice.by === 'attachment' ? this.m.networkOf(choice.attachment.record.networkId) : null
+    const choice = chooseGateway(s.attachments, this.deps.networkOf)
+    const network = choice.by === 'attachment' ? this.deps.networkOf(choice.attachment.record.networkId) : null
     const own = network?.options[BRIDGE_OPTION.hostBinding] ?? ''
     return own === '' || own === '0.0.0.0' ? this.ctx.options.publishAddress : own
   }
@@ -216,7 +216,7 @@ export class PublishedPorts {
    */
   #target(s: Live): Target {
     const v4 = this.way(s)
-    const v6 = chooseIpv6Gateway(s.attachments, this.m.networkOf)
+    const v6 = chooseIpv6Gateway(s.attachments, this.deps.networkOf)
     return {
       v4: v4?.driver === 'bridge' ? v4.record.ipv4Address : '',
       v6: v6?.driver === 'bridge' ? v6.record.ipv6Address : '',

@@ -28,7 +28,7 @@ export class SandboxMaker {
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly m: SandboxMakerModules,
+    private readonly deps: SandboxMakerModules,
   ) {}
 
   path(networkId: string): string {
@@ -42,7 +42,7 @@ export class SandboxMaker {
 
   /** Makes what is missing, and replaces what was made for another port, address, MTU or number of this node. */
   async ensure(e: Entry): Promise<void> {
-    const { membership, mesh } = this.m
+    const { membership, mesh } = this.deps
     const { nodeId } = membership.self!
     const { ingress, name, id } = e.record
     const index = membership.members.find((m) => m.nodeId === nodeId)?.ingressIndex ?? 0
@@ -66,7 +66,7 @@ export class SandboxMaker {
       if (ingress) await mesh.ensure(sandbox, this.gateways)
       e.sandbox = sandbox
       e.wire = wire
-      await this.m.save(e)
+      await this.deps.save(e)
     }
     if (ingress) await mesh.followNodes(e.sandbox, membership.members, nodeId, this.gateways)
   }
@@ -80,7 +80,7 @@ export class SandboxMaker {
    * opens another way.
    */
   async secure(): Promise<void> {
-    const { membership, mesh, tunnels } = this.m
+    const { membership, mesh, tunnels } = this.deps
     const vnis = this.#secret().flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
     await mesh.secure(vnis.length > 0 ? { links: tunnels.links(), vnis } : NONE_SECURED)
     if (vnis.length === 0) return tunnels.remove()
@@ -90,6 +90,6 @@ export class SandboxMaker {
   }
 
   #secret(): Entry[] {
-    return this.m.entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
+    return this.deps.entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
   }
 }

@@ -29,7 +29,7 @@ export class CachedLayers {
 
   constructor(
     root: string,
-    private readonly m: {
+    private readonly deps: {
       readonly tool: LayerTool
       readonly db: ImageDatabase
       readonly exclusive: <T>(fn: () => Promise<T>) => Promise<T>
@@ -41,7 +41,7 @@ export class CachedLayers {
   /** Removes layers that a power failure may have damaged, and those without a record. */
   async open(): Promise<void> {
     await mkdir(this.#root, { recursive: true, mode: 0o710 })
-    const { db } = this.m
+    const { db } = this.deps
     const there = new Set(await readdir(this.#root))
     const doomed = [...db.cached.values()].filter((r) => !there.has(r.id) || (r.boot !== null && r.boot !== this.#boot))
     await db.commit(doomed.map((r) => ({ delete: 'cached', key: r.id })))
@@ -49,7 +49,7 @@ export class CachedLayers {
   }
 
   get all(): ReadonlyMap<string, CachedLayerRecord> {
-    return this.m.db.cached
+    return this.deps.db.cached
   }
 
   path(id: string): string {
@@ -73,13 +73,13 @@ export class CachedLayers {
   /** Records a layer that is complete. It replaces a record with this id. */
   async keep({ id }: { readonly id: string }, note: unknown, changes: readonly Change[] = []): Promise<void> {
     const record: CachedLayerRecord = { id, sizeBytes: null, packed: null, boot: this.#boot, note }
-    await this.m.exclusive(() => this.m.db.commit([{ put: 'cached', record }, ...changes], false))
+    await this.deps.exclusive(() => this.deps.db.commit([{ put: 'cached', record }, ...changes], false))
     this.#drafts.delete(id)
   }
 
   async discard({ id }: { readonly id: string }): Promise<void> {
     this.#drafts.delete(id)
-    await this.m.tool.run('remove', ['--root', join(this.#root, id)])
+    await this.deps.tool.run('remove', ['--root', join(this.#root, id)])
   }
 
   /** Writes notes on layers that still exist. They are not flushed, so a power failure may lose them. */
@@ -88,7 +88,7 @@ export class CachedLayers {
   }
 
   async #update(updates: readonly (readonly [string, Partial<CachedLayerRecord>])[]): Promise<void> {
-    const { db, exclusive } = this.m
+    const { db, exclusive } = this.deps
     await exclusive(() =>
       db.commit(
         updates.flatMap(([id, update]): Change[] => {
@@ -109,7 +109,7 @@ export class CachedLayers {
     for (let at = 0; at < wanted.length; at += MEASURED_MAX) {
       const some = wanted.slice(at, at + MEASURED_MAX)
       const args = ['--', ...some.map((id) => this.path(id))]
-      const { bytes } = (await this.m.tool.run('shares', args)) as { bytes: (number | null)[] }
+      const { bytes } = (await this.deps.tool.run('shares', args)) as { bytes: (number | null)[] }
       await this.#update(some.map((id, i) => [id, { sizeBytes: bytes[i] ?? 0 }]))
     }
   }
@@ -126,7 +126,7 @@ export class CachedLayers {
     if (!record) throw notFound('noCachedLayer', `the build cache has no layer ${id} any more: build again`, { id })
     if (record.packed) return record.packed
     const args = ['--root', this.path(id), '--overlay', '--still', '--blob', '/dev/null']
-    const result = (await this.m.tool.run('pack', args)) as unknown as LayerResult & { readonly hasHoles: boolean }
+    const result = (await this.deps.tool.run('pack', args)) as unknown as LayerResult & { readonly hasHoles: boolean }
     const { diffId, tarBytes, sizeBytes, hasHoles } = result
     const packed = { diffId, tarBytes, sizeBytes, hasHoles }
     await this.#update([[id, { packed }]])
@@ -139,7 +139,7 @@ export class CachedLayers {
    */
   async flush(): Promise<() => Change[]> {
     const before = [...this.all.values()].filter((r) => r.boot !== null).map((r) => r.id)
-    await this.m.tool.run('sync', ['--root', this.#root])
+    await this.deps.tool.run('sync', ['--root', this.#root])
     return () =>
       before.flatMap((id): Change[] => {
         const record = this.all.get(id)
@@ -151,12 +151,12 @@ export class CachedLayers {
   async settle(): Promise<void> {
     if (![...this.all.values()].some((r) => r.boot !== null)) return
     const flushed = await this.flush()
-    await this.m.exclusive(() => this.m.db.commit(flushed()))
+    await this.deps.exclusive(() => this.deps.db.commit(flushed()))
   }
 
   async remove(ids: readonly string[]): Promise<void> {
-    await this.m.exclusive(() =>
-      this.m.db.commit(
+    await this.deps.exclusive(() =>
+      this.deps.db.commit(
         ids.map((id) => ({ delete: 'cached', key: id })),
         false,
       ),
@@ -166,7 +166,7 @@ export class CachedLayers {
 
   /** Removes directories that neither a record nor a layer of an image names. */
   async sweep(): Promise<void> {
-    const { db, tool } = this.m
+    const { db, tool } = this.deps
     const named = new Set([...db.layers.values()].map((l) => l.cached))
     for (const id of await readdir(this.#root))
       if (!named.has(id) && !db.cached.has(id) && !this.#drafts.has(id))

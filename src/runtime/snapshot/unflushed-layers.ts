@@ -28,11 +28,11 @@ export class UnflushedLayers {
   readonly #boot = bootId()
   #timer: Timer | null = null
 
-  constructor(private readonly m: Modules) {}
+  constructor(private readonly deps: Modules) {}
 
   /** The record of a layer that is not flushed. */
   marked(record: LayerRecord): LayerRecord {
-    this.#timer ??= this.m.clock.after(FLUSH_AFTER_MS, () => {
+    this.#timer ??= this.deps.clock.after(FLUSH_AFTER_MS, () => {
       this.#timer = null
       void this.settle()
     })
@@ -44,10 +44,10 @@ export class UnflushedLayers {
     const before = this.#records()
     if (before.length === 0) return
     try {
-      await this.m.layers.sync()
-      await this.m.exclusive(() => this.m.db.commit(this.#flushed(before), false))
+      await this.deps.layers.sync()
+      await this.deps.exclusive(() => this.deps.db.commit(this.#flushed(before), false))
     } catch (error) {
-      this.m.logger.warn('layers are not flushed yet', { error: String(error) })
+      this.deps.logger.warn('layers are not flushed yet', { error: String(error) })
     }
   }
 
@@ -57,7 +57,7 @@ export class UnflushedLayers {
    */
   async flush(chainIds: ReadonlySet<Digest>): Promise<Change[]> {
     const doomed = this.#records().filter((r) => chainIds.has(r.chainId))
-    if (doomed.length > 0) await this.m.layers.sync()
+    if (doomed.length > 0) await this.deps.layers.sync()
     return this.#flushed(doomed)
   }
 
@@ -66,7 +66,7 @@ export class UnflushedLayers {
    * is gone.
    */
   async restore(): Promise<void> {
-    const { db, layers, blobs } = this.m
+    const { db, layers, blobs } = this.deps
     const lost = new Map([...db.layers].filter(([, r]) => r.boot !== undefined && r.boot !== this.#boot))
     const all = [...lost.values()]
     const batch = new LayerBatch(layers.tool)
@@ -86,10 +86,10 @@ export class UnflushedLayers {
   }
 
   async #unpack({ chainId, diffId }: LayerRecord, image: ImageRecord, index: number, batch: LayerBatch): Promise<void> {
-    const { layers, logger } = this.m
+    const { layers, logger } = this.deps
     logger.warn('the machine went down before a layer was on the disk: unpacking it again', { chainId })
     try {
-      const { directory, result } = await unpackBlob(this.m, image.blobs[index]!, { batch })
+      const { directory, result } = await unpackBlob(this.deps, image.blobs[index]!, { batch })
       await layers.remove(chainId)
       if (result.diffId === diffId) await layers.place([{ directory, index, result }], image.layers, batch)
       else await layers.discard(directory)
@@ -101,13 +101,13 @@ export class UnflushedLayers {
   }
 
   #records(): LayerRecord[] {
-    return [...this.m.db.layers.values()].filter((r) => r.boot === this.#boot)
+    return [...this.deps.db.layers.values()].filter((r) => r.boot === this.#boot)
   }
 
   /** Marks as flushed those records that have not changed meanwhile. */
   #flushed(records: readonly LayerRecord[]): Change[] {
     return records
-      .filter((r) => this.m.db.layers.get(r.chainId) === r)
+      .filter((r) => this.deps.db.layers.get(r.chainId) === r)
       .map(({ boot: _, ...record }) => ({ put: 'layer', record }))
   }
 }

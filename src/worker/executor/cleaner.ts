@@ -19,12 +19,12 @@ export class Cleaner {
   /** The result of the last clean-up; null if there was none since this daemon started. */
   cleaned: CleanedUp | null = null
 
-  constructor(private readonly m: CleanerModules) {}
+  constructor(private readonly deps: CleanerModules) {}
 
   follow({ cleanUp }: Node, done: () => void): void {
     if (!cleanUp || cleanUp.id === this.#id) return
     this.#id = cleanUp.id
-    if (this.m.clock.now() > millisOf(cleanUp.until?.seconds ?? 0, cleanUp.until?.nanos ?? 0)) return
+    if (this.deps.clock.now() > millisOf(cleanUp.until?.seconds ?? 0, cleanUp.until?.nanos ?? 0)) return
     void this.#clean(cleanUp).then((cleaned) => {
       this.cleaned = cleaned
       done()
@@ -37,8 +37,8 @@ export class Cleaner {
       const earlier = await this.#recorded()
       if (earlier?.id === id) return earlier
       await this.#record(CleanedUp.create({ id, error: 'the daemon restarted during the prune: run it again' }))
-      const reclaimedBytes = await this.m.cleanUp(wanted)
-      this.m.logger.info('unused data were removed, as a manager asked', { reclaimedBytes })
+      const reclaimedBytes = await this.deps.cleanUp(wanted)
+      this.deps.logger.info('unused data were removed, as a manager asked', { reclaimedBytes })
       return await this.#record(CleanedUp.create({ id, reclaimedBytes }))
     } catch (e) {
       return this.#record(CleanedUp.create({ id, error: ShoalError.from(e).message }))
@@ -46,9 +46,9 @@ export class Cleaner {
   }
 
   async #recorded(): Promise<CleanedUp | null> {
-    if (!this.m.cleanUpFile) return null
+    if (!this.deps.cleanUpFile) return null
     try {
-      return CleanedUp.create(JSON.parse(await readFile(this.m.cleanUpFile, 'utf8')))
+      return CleanedUp.create(JSON.parse(await readFile(this.deps.cleanUpFile, 'utf8')))
     } catch {
       return null // No prune has run on this node yet.
     }
@@ -56,7 +56,7 @@ export class Cleaner {
 
   /** Never rejects: a full disk must not prevent the prune that frees it. */
   async #record(result: CleanedUp): Promise<CleanedUp> {
-    const { cleanUpFile, logger } = this.m
+    const { cleanUpFile, logger } = this.deps
     if (cleanUpFile)
       await replaceFile(cleanUpFile, JSON.stringify(result)).catch((e: unknown) =>
         logger.warn('failed to record a cluster prune', { error: ShoalError.from(e).message }),

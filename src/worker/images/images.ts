@@ -74,12 +74,12 @@ export class NodeImages {
   readonly #server: ImageServer
   readonly #ways: ImageWays
 
-  constructor(private readonly m: NodeImagesModules) {
-    this.#ways = m.ways ?? new ClusterWays(m.clock)
+  constructor(private readonly deps: NodeImagesModules) {
+    this.#ways = deps.ways ?? new ClusterWays(deps.clock)
     const isComing = (image: string): boolean => this.#coming.has(image)
-    this.#server = m.server
-      ? m.server(isComing)
-      : new PeerServer({ clock: m.clock, logger: m.logger, share: m.images.share, isComing })
+    this.#server = deps.server
+      ? deps.server(isComing)
+      : new PeerServer({ clock: deps.clock, logger: deps.logger, share: deps.images.share, isComing })
   }
 
   stop(): void {
@@ -88,16 +88,16 @@ export class NodeImages {
 
   /** Whether the image is here and in no registry, because it was built on a node. */
   async isBuilt(reference: string): Promise<boolean> {
-    return (await this.m.images.share.find(reference))?.isPublished === false
+    return (await this.deps.images.share.find(reference))?.isPublished === false
   }
 
   /** Whether the image is here already. If it is, it gets this name too. */
   async has(reference: string, digest: string): Promise<boolean> {
-    const { share } = this.m.images
+    const { share } = this.deps.images
     const here = await share.find(reference, digest)
     if (!here) return false
     const named = reference.includes('@') ? here : await share.find(reference)
-    if (named?.id !== here.id) await this.m.images.tag(here.id, reference)
+    if (named?.id !== here.id) await this.deps.images.tag(here.id, reference)
     return true
   }
 
@@ -107,7 +107,7 @@ export class NodeImages {
    * that name is used.
    */
   async bring(reference: string, o: BringOptions, fromRegistry: () => Promise<unknown>): Promise<void> {
-    const place = this.m.place()
+    const place = this.deps.place()
     if (!place) return void (await fromRegistry())
     const digest = /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? o.digest ?? ''
     const wish = { place, reference, digest }
@@ -125,7 +125,10 @@ export class NodeImages {
         if (o.signal?.aborted) throw e
         got = await this.#fromNodes(wish, true, o)
         if (got === '') throw nowhere(e)
-        this.m.logger.warn('the registry did not give an image: another node had it', { reference, error: String(e) })
+        this.deps.logger.warn('the registry did not give an image: another node had it', {
+          reference,
+          error: String(e),
+        })
       }
     } finally {
       this.#end(digest, coming)
@@ -147,7 +150,7 @@ export class NodeImages {
 
   /** The digest of the image that came; "" if no node has it or can send it. */
   async #fromNodes({ place, reference, digest }: Wish, isPublishedTaken: boolean, o: BringOptions): Promise<string> {
-    const { clock, logger, images } = this.m
+    const { clock, logger, images } = this.deps
     const find = (avoid: readonly string[]): Promise<FindImageResponse> =>
       this.#find(place, { reference, digest, avoid: [...avoid] })
     const begunMs = clock.monotonic()
@@ -197,7 +200,7 @@ export class NodeImages {
   /** Tells the managers whether other nodes may fetch an image from here. */
   async #tell(place: NodePlace, request: Partial<FindImageRequest>): Promise<void> {
     await this.#find(place, request).catch((e: unknown) =>
-      this.m.logger.debug('the managers were not told of an image', { error: String(e) }),
+      this.deps.logger.debug('the managers were not told of an image', { error: String(e) }),
     )
   }
 
@@ -206,13 +209,13 @@ export class NodeImages {
    * if no manager answers.
    */
   async credentials(reference: string): Promise<RegistryAuth | undefined> {
-    const place = this.m.place()
+    const place = this.deps.place()
     if (!place) return undefined
     try {
       return await this.#ways.credentials(place, reference)
     } catch (e) {
       if (!isKind(e, 'unimplemented'))
-        this.m.logger.warn("the cluster's login at a registry is not known", { reference, error: String(e) })
+        this.deps.logger.warn("the cluster's login at a registry is not known", { reference, error: String(e) })
       return undefined
     }
   }
@@ -221,10 +224,10 @@ export class NodeImages {
 
   async answer(query: ImageQuery): Promise<ImageAnswer> {
     const { reference, digest, askerIds } = query
-    const here = await this.m.images.share.find(reference, digest).catch(() => null)
+    const here = await this.deps.images.share.find(reference, digest).catch(() => null)
     const coming = this.#coming.get(digest)
     const isComing = coming !== undefined && (coming.isUnderWay || askerIds.length > 0)
-    const place = this.m.place()
+    const place = this.deps.place()
     if (!place || (!here && !isComing)) return ImageAnswer.create({ query: query.query })
     const found = here?.digest ?? digest
     this.#server.grant(found, askerIds)

@@ -52,7 +52,7 @@ export class Peer implements PeerLink {
   constructor(
     private readonly source: Pick<ImageSource, 'nodeId' | 'address' | 'hostname'>,
     private readonly image: string,
-    private readonly m: { readonly place: NodePlace; readonly clock: Clock; readonly unreachable: Unreachable },
+    private readonly deps: { readonly place: NodePlace; readonly clock: Clock; readonly unreachable: Unreachable },
   ) {
     this.nodeId = source.nodeId
     this.name = source.hostname || source.nodeId
@@ -101,16 +101,16 @@ export class Peer implements PeerLink {
         headers: range ? { range: `bytes=${range.from}-${range.to - 1}` } : {},
         ...(signal && { signal }),
       })
-      let heard = this.m.clock.monotonic()
-      const silence = this.m.clock.every(SILENT_MS / 3, () => {
-        if (this.m.clock.monotonic() - heard > SILENT_MS)
+      let heard = this.deps.clock.monotonic()
+      const silence = this.deps.clock.every(SILENT_MS / 3, () => {
+        if (this.deps.clock.monotonic() - heard > SILENT_MS)
           ask.destroy(unavailable('peerSilent', `node ${this.name} sent nothing for ${SILENT_MS} ms`))
       })
       ask.on('close', () => silence.cancel())
       ask.on('error', reject)
       ask.on('response', (response) => {
         response.on('data', () => {
-          heard = this.m.clock.monotonic()
+          heard = this.deps.clock.monotonic()
         })
         response.pause()
         if (response.statusCode === (range ? 206 : 200)) return resolve(response)
@@ -124,7 +124,7 @@ export class Peer implements PeerLink {
 
   async #dial(): Promise<Duplex> {
     const { address } = this.source
-    const { clock, unreachable, place } = this.m
+    const { clock, unreachable, place } = this.deps
     if (address !== '' && (unreachable.get(address) ?? 0) < clock.monotonic()) {
       try {
         return await this.#direct(address)
@@ -139,7 +139,7 @@ export class Peer implements PeerLink {
 
   #direct(address: string): Promise<Duplex> {
     const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
-    const { key, cert, ca } = this.m.place.identity
+    const { key, cert, ca } = this.deps.place.identity
     return new Promise((resolve, reject) => {
       const socket = connect({
         ...{ host, port: Number(port), key, cert, ca },
@@ -148,7 +148,7 @@ export class Peer implements PeerLink {
         checkServerIdentity: (_host, { subject }) =>
           String(subject.CN) === this.nodeId ? undefined : new Error(`${address} is not node ${this.nodeId}`),
       })
-      const late = this.m.clock.after(DIRECT_MS, () => socket.destroy(new Error(`${address} does not answer`)))
+      const late = this.deps.clock.after(DIRECT_MS, () => socket.destroy(new Error(`${address} does not answer`)))
       socket.once('error', reject)
       socket.once('secureConnect', () => {
         late.cancel()

@@ -39,13 +39,13 @@ export class PeerServer {
   #certificate = ''
   #closing: Timer | null = null
 
-  constructor(private readonly m: PeerServerModules) {
+  constructor(private readonly deps: PeerServerModules) {
     this.#http = createServer((request, response) => void this.#answer(request, response))
     this.#http.keepAliveTimeout = 30_000
   }
 
   grant(image: string, nodeIds: readonly string[]): void {
-    const now = this.m.clock.monotonic()
+    const now = this.deps.clock.monotonic()
     for (const [key, until] of this.#grants) if (until < now) this.#grants.delete(key)
     for (const id of nodeIds) this.#grants.set(`${image} ${id}`, now + GRANT_MS)
   }
@@ -63,7 +63,7 @@ export class PeerServer {
   async listen(place: NodePlace): Promise<number> {
     this.#closing?.cancel()
     // Closing the port does not end running transfers.
-    this.#closing = this.m.clock.after(GRANT_MS, () => this.#shut())
+    this.#closing = this.deps.clock.after(GRANT_MS, () => this.#shut())
     const { key, cert, ca } = place.identity
     if (this.#tls && this.#certificate !== cert) this.#tls.setSecureContext({ key, cert, ca, minVersion: 'TLSv1.3' })
     this.#certificate = cert
@@ -81,7 +81,7 @@ export class PeerServer {
     server.on('tlsClientError', () => {})
     return new Promise((resolve) => {
       server.once('error', (e) => {
-        this.m.logger.warn('other nodes cannot fetch images here directly: the managers pass them on', {
+        this.deps.logger.warn('other nodes cannot fetch images here directly: the managers pass them on', {
           port: PEER_PORT,
           error: e.message,
         })
@@ -112,24 +112,24 @@ export class PeerServer {
     const [, image, blob] = PATH.exec(request.url ?? '') ?? []
     if (request.method !== 'GET' || !image || !blob) return refuse(400)
     const key = `${image} ${this.#askers.get(request.socket) ?? ''}`
-    if ((this.#grants.get(key) ?? 0) < this.m.clock.monotonic()) return refuse(403)
-    this.#grants.set(key, this.m.clock.monotonic() + GRANT_MS)
+    if ((this.#grants.get(key) ?? 0) < this.deps.clock.monotonic()) return refuse(403)
+    this.#grants.set(key, this.deps.clock.monotonic() + GRANT_MS)
     const gone = new AbortController()
     response.on('close', () => gone.abort())
-    const isComing = (): boolean => this.m.isComing(image)
+    const isComing = (): boolean => this.deps.isComing(image)
     try {
-      if (!(await this.m.share.hasDocument(image, isComing, gone.signal))) return refuse(404)
-      if (!(await this.m.share.isPartOf(image, blob))) return refuse(404)
+      if (!(await this.deps.share.hasDocument(image, isComing, gone.signal))) return refuse(404)
+      if (!(await this.deps.share.isPartOf(image, blob))) return refuse(404)
       if (request.headers.range === undefined) {
-        if (!(await this.m.share.hasDocument(blob, isComing, gone.signal))) return refuse(404)
-        const data = await this.m.share.document(blob)
+        if (!(await this.deps.share.hasDocument(blob, isComing, gone.signal))) return refuse(404)
+        const data = await this.deps.share.document(blob)
         response.writeHead(200, { 'content-length': data.length }).end(data)
         return
       }
       const [, from, last] = RANGE.exec(request.headers.range) ?? []
       if (from === undefined || Number(last) < Number(from)) return refuse(416)
       const range = { from: Number(from), to: Number(last) + 1 }
-      const bytes = this.m.share.read(blob, range, isComing, gone.signal)
+      const bytes = this.deps.share.read(blob, range, isComing, gone.signal)
       const first = await bytes.next()
       response.writeHead(206, { 'content-length': range.to - range.from })
       if (!first.done) response.write(first.value)
@@ -137,7 +137,7 @@ export class PeerServer {
     } catch (e) {
       if (response.headersSent) response.destroy()
       else refuse(isKind(e, 'notFound') ? 404 : 500)
-      if (!gone.signal.aborted) this.m.logger.info('an image was not sent', { image, blob, error: String(e) })
+      if (!gone.signal.aborted) this.deps.logger.info('an image was not sent', { image, blob, error: String(e) })
     }
   }
 }

@@ -38,7 +38,7 @@ export class NodesAsSource implements ImageSource {
 
   constructor(
     private found: FindImageResponse,
-    private readonly m: SourceModules,
+    private readonly deps: SourceModules,
   ) {
     this.isUnpublished = !found.isPublished
   }
@@ -89,7 +89,7 @@ export class NodesAsSource implements ImageSource {
       const peers = this.#usable().filter((p) => !failed.has(p.nodeId))
       try {
         if (peers.length === 0) throw failure
-        return await firstOf(this.m.clock, peers.map(from), DOCUMENT_MS, signal)
+        return await firstOf(this.deps.clock, peers.map(from), DOCUMENT_MS, signal)
       } catch (e) {
         signal?.throwIfAborted()
         failure = e
@@ -107,7 +107,7 @@ export class NodesAsSource implements ImageSource {
     const known = this.#peers.get(nodeId)
     if (known) return known
     const source = this.found.sources.find((s) => s.nodeId === nodeId)!
-    const peer = this.m.connect(source, this.found.digest)
+    const peer = this.deps.connect(source, this.found.digest)
     this.#peers.set(nodeId, peer)
     return peer
   }
@@ -117,16 +117,20 @@ export class NodesAsSource implements ImageSource {
     if (this.#usable().length === 0) await this.#look()
     const lanes = new Map<Lane, string>()
     this.#lanes.add(lanes)
-    let heardMs = this.m.clock.monotonic()
+    let heardMs = this.deps.clock.monotonic()
     const heard = (): void => {
-      heardMs = this.m.clock.monotonic()
+      heardMs = this.deps.clock.monotonic()
     }
     const stream = new PieceStream({
       ...{ from: offset, size: d.size, pieceBytes: PIECE_BYTES, ahead: PIECES_AHEAD },
       onFailure: async (lane, error) => {
         const nodeId = lanes.get(lane)!
         lanes.delete(lane)
-        this.m.logger.info('a node stopped sending a layer', { node: nodeId, digest: d.digest, error: String(error) })
+        this.deps.logger.info('a node stopped sending a layer', {
+          node: nodeId,
+          digest: d.digest,
+          error: String(error),
+        })
         if ([...lanes.values()].includes(nodeId)) return
         failed.add(nodeId)
         if (lanes.size > 0) return
@@ -152,14 +156,14 @@ export class NodesAsSource implements ImageSource {
     }
     add(true)
     const timers = [
-      this.m.clock.every(LOOK_MS, () => {
+      this.deps.clock.every(LOOK_MS, () => {
         this.#look(failed).then(
           () => add(false),
           () => {},
         )
       }),
-      this.m.clock.every(STUCK_MS / 3, () => {
-        if (this.m.clock.monotonic() - heardMs < STUCK_MS) return
+      this.deps.clock.every(STUCK_MS / 3, () => {
+        if (this.deps.clock.monotonic() - heardMs < STUCK_MS) return
         heard()
         add(true)
         stream.repeat()
@@ -201,7 +205,7 @@ export class NodesAsSource implements ImageSource {
   }
 
   async #look(failed: ReadonlySet<string> = new Set()): Promise<void> {
-    const next = await this.m.find([...this.#avoid, ...failed])
+    const next = await this.deps.find([...this.#avoid, ...failed])
     if (next.digest === this.found.digest) this.found = next
     else if (next.digest !== '') throw unavailable('imageChanged', 'the image was built anew meanwhile')
   }
@@ -221,7 +225,7 @@ export class NodesAsSource implements ImageSource {
     if (senders.length === 1) this.#shun(this.#peer(senders[0]!), digest)
     else {
       const nodes = senders.map((id) => this.#peer(id).name)
-      this.m.logger.warn('one of these nodes sent wrong bytes: each is asked alone now', { nodes, digest })
+      this.deps.logger.warn('one of these nodes sent wrong bytes: each is asked alone now', { nodes, digest })
     }
     this.#isCareful = true
     return true
@@ -229,7 +233,7 @@ export class NodesAsSource implements ImageSource {
 
   #shun(peer: PeerLink, digest: Digest): void {
     this.#avoid.add(peer.nodeId)
-    this.m.logger.warn('a node sent wrong bytes: its disk may be damaged', {
+    this.deps.logger.warn('a node sent wrong bytes: its disk may be damaged', {
       node: peer.name,
       nodeId: peer.nodeId,
       digest,

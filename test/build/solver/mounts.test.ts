@@ -115,8 +115,8 @@ it('a private cache mount is another one while the first is used; a locked one i
   }
   const apart = await lab.build(twice('private'), { files: ['seen1', 'seen2'] })
   t.deepEqual(apart.files, { seen1: '', seen2: '' })
-  const inTurn = await lab.build(twice('locked'), { files: ['seen1', 'seen2'] })
-  t.deepEqual(Object.values(inTurn.files).sort(), ['', inTurn.files.seen1 === '' ? 'f1\n' : 'f2\n'])
+  const withLock = await lab.build(twice('locked'), { files: ['seen1', 'seen2'] })
+  t.deepEqual(Object.values(withLock.files).sort(), ['', withLock.files.seen1 === '' ? 'f1\n' : 'f2\n'])
 })
 
 it('commands that lock several cache mounts do not wait for each other in a ring, and can be cancelled while they wait', async (t) => {

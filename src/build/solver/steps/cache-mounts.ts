@@ -4,7 +4,7 @@ import { CACHE_MODE, type RunMount } from '../../graph.js'
 import { selectionArgs } from '../contents.js'
 import type { SolverParts, StepRun } from '../parts.js'
 import { digestOfJson, type Tree } from '../tree.js'
-import { inTurn, takeAll } from '../turns.js'
+import { takeAll, withLock } from '../turns.js'
 import { withView } from './copy.js'
 
 type CacheMount = Extract<RunMount, { type: 'cache' }>
@@ -54,7 +54,7 @@ export async function openCacheMount(
   newCaches: Set<string> | null,
 ): Promise<OpenCacheMount> {
   const { cache, locks } = parts
-  const id = await inTurn(locks, `mounts ${mount.id}`, signal, async () => {
+  const id = await withLock(locks, `mounts ${mount.id}`, signal, async () => {
     let number = 0
     if (mount.sharing === 'private') while (cache.isInUse(cache.find(keyOf(mount, first, number)) ?? '')) number++
     const key = keyOf(mount, first, number)

@@ -5,7 +5,7 @@ import type { KeptCopy } from '../../client.js'
 import type { LocalStep } from '../../graph.js'
 import type { StepRun } from '../parts.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
-import { inTurn } from '../turns.js'
+import { withLock } from '../turns.js'
 
 /** The most layers with changes on a copy. After that they are merged, because each one slows down every look-up. */
 const CHANGES_MAX = 16
@@ -17,7 +17,7 @@ const CHANGES_MAX = 16
 export async function receive(o: StepRun, step: LocalStep, onBytes: (bytes: number) => void): Promise<Tree> {
   const { folder, followPaths, excludePatterns } = step
   const key = `local:${digestOfJson([o.client.sharedKey, folder, followPaths, excludePatterns])}`
-  return inTurn(o.parts.locks, key, o.signal, async () => {
+  return withLock(o.parts.locks, key, o.signal, async () => {
     const before = lastCopy(o, key)
     try {
       return await update(o, { step, key, before, onBytes })
