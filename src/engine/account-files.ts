@@ -7,9 +7,9 @@ import { type ResolvedUser, resolveUser } from './spec/user.js'
 
 /** How much of /etc/passwd and /etc/group is read, in bytes. */
 const MAX_BYTES = 4 * 1024 * 1024
-/** For how many images the files are kept in memory, a few KiB each. */
+/** Number of images whose files are cached, a few KiB each. */
 const KEPT_IMAGES = 64
-/** For how many layers it is remembered whether they have an /etc. */
+/** Number of layers for which the presence of /etc is cached. */
 const KEPT_LAYERS = 4096
 
 interface Accounts {
@@ -18,9 +18,9 @@ interface Accounts {
 }
 
 /**
- * The files /etc/passwd and /etc/group of containers. Looking into layers costs a helper process, and the layers of an
- * image never change. So as long as a container's own layer has no /etc, the files of its image are used. Layers
- * without an /etc make no difference: the steps of a build, each on a new layer, mostly read the files once.
+ * Cache of containers' /etc/passwd and /etc/group. Reading layers costs a helper process and image layers are
+ * immutable, so the image's files are used while the writable layer has no /etc. Layers without /etc are left out of
+ * the key, so that the steps of a build, each on a new layer, mostly read the files once.
  */
 export class AccountFiles {
   readonly #byLayers = new Map<string, Promise<Accounts>>()
@@ -56,7 +56,7 @@ export class AccountFiles {
   }
 }
 
-/** The kernel has looked at both the container's new layer and its image's a moment ago, so it answers from memory. */
+/** Synchronous: both the writable layer and the image's layers were just accessed, so this hits the dentry cache. */
 const isThere = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined
 
 /** Looks the user up in the container's own account files, with groups and home directory. */

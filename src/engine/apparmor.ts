@@ -15,7 +15,7 @@ const PARSER_TIMEOUT_MS = 60_000
 export interface AppArmorHost {
   /** The directory of apparmorfs, which exists only while AppArmor is on. */
   readonly dir: string
-  /** The parent of the directories with descriptions for the parser. */
+  /** The parent of the parser's include and ABI directories. */
   readonly policyDir: string
   /** Compiles a profile, and loads it in place of the one with the same name. Rejects with the parser's message. */
   readonly load: (text: string) => Promise<void>
@@ -36,7 +36,7 @@ export class AppArmor {
     return this.#trouble
   }
 
-  /** Whether processes on this host can get profiles. The kernel answers from memory, so there is nothing to wait for. */
+  /** Whether AppArmor is enabled on this host. Synchronous, since securityfs does no I/O. */
   get isEnabled(): boolean {
     return existsSync(join(this.host.dir, 'profiles'))
   }
@@ -46,10 +46,7 @@ export class AppArmor {
     if (this.isEnabled) await this.#load()
   }
 
-  /**
-   * The profile that a container is started under; "" on a host without AppArmor. `named`: the one that its user asks
-   * for, or "".
-   */
+  /** The profile to start a container under; "" on a host without AppArmor. `requested`: the user's choice, or "". */
   async profileFor(named: string, privileged: boolean): Promise<string> {
     if (!this.isEnabled) return ''
     if (named === '' && privileged) return UNCONFINED
@@ -57,8 +54,8 @@ export class AppArmor {
   }
 
   /**
-   * Loads the profile again if it is missing, and returns it. Other programs remove profiles from the kernel (upgrades
-   * of the package, `aa-teardown`), and ours lies in no directory from which it would come back.
+   * Reloads the profile if it is missing, and returns it. Other programs unload profiles (package upgrades,
+   * `aa-teardown`), and ours is not in a policy directory from which it would be reloaded.
    */
   async present(profile: string): Promise<string> {
     if (profile !== DEFAULT_PROFILE || (await this.#isLoaded()) || (await this.#load())) return profile
@@ -90,10 +87,10 @@ export class AppArmor {
       const { code, message } = caught as NodeJS.ErrnoException
       const reason =
         code === 'ENOENT'
-          ? 'apparmor_parser is not there; install the package apparmor'
-          : `apparmor_parser says: ${message.trim().replaceAll('\n', '; ')}`
+          ? 'apparmor_parser not found; install the package apparmor'
+          : `apparmor_parser failed: ${message.trim().replaceAll('\n', '; ')}`
       const trouble = `containers run without an AppArmor profile: ${reason}`
-      // The same trouble is logged once, not at each start.
+      // Logged once, not at each container start.
       if (trouble !== this.#trouble) this.logger.warn(trouble)
       this.#trouble = trouble
       return false
@@ -115,7 +112,7 @@ const HOST: AppArmorHost = {
         else if ((error as NodeJS.ErrnoException).code === 'ENOENT') reject(error)
         else reject(new Error(said || error.message))
       })
-      // A parser that ends early says why itself.
+      // Ignore EPIPE: a parser that exits early reports the cause on stderr.
       parser.stdin!.on('error', () => {})
       parser.stdin!.end(text)
     }),

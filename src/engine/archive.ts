@@ -44,16 +44,16 @@ export function goFileMode(mode: number): number {
 /** These files are bound over the tree from the container's directory once it has been started. */
 const NETWORK_FILES = new Set(['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'])
 
-/** A place inside a container's tree, as this host reaches it. */
+/** A path inside a container's file system, resolved to a host path. */
 interface Place {
   /** The tree that `path` must not leave. */
   readonly root: string
   readonly path: string
-  /** False if a read-only root or mount covers the place. */
+  /** False if a read-only rootfs or mount covers the path. */
   readonly isWritable: boolean
-  /** Whether the place is in a volume or a bind. */
+  /** Whether the path is in a volume or a bind mount. */
   readonly isMounted: boolean
-  /** The mapping by which ids are seen there; null if they are those on the disk. */
+  /** The id mapping in effect there; null for the on-disk ids. */
   readonly users: UserMaps | null
 }
 
@@ -72,8 +72,8 @@ interface Way {
 }
 
 /**
- * Runs `fn` on the container's tree, to read. A running container's tree is read as its processes see it. That of any
- * other one is made of its layers, with its volumes and binds in their places.
+ * Runs `fn` for reading. A running container is read through /proc/PID/root, any other through its snapshot and the
+ * sources of its volumes and bind mounts.
  */
 const withPlace = <T>(
   ctx: EngineContext,
@@ -85,7 +85,7 @@ const withPlace = <T>(
     ? inProcesses(ctx, container, container.live, way, fn)
     : ctx.snapshots.withView(container.id, (root) => inLayers(ctx, container, root, way, fn))
 
-/** The same to write. Unless the container runs, a start has to wait for it. */
+/** The same for writing. If the container is not running, this blocks its start. */
 async function withWritablePlace(
   ctx: EngineContext,
   container: Container,
@@ -114,7 +114,7 @@ async function inProcesses<T>(
   const inside = posix.join('/', relative(root, path))
   const isMounted = mountAt(container, inside) !== undefined
   const place = { root, path, isWritable: isWritable(container, inside), isMounted, users: await usersOf(live.pid) }
-  return withSources(ctx, container, () => fn(place)) // they stay, although the container may end meanwhile
+  return withSources(ctx, container, () => fn(place)) // they stay mounted even if the container exits
 }
 
 const inLayers = <T>(
@@ -140,15 +140,12 @@ const inLayers = <T>(
   })
 
 interface Source {
-  /** The directory that nothing may lead out of: a volume, even if only a part of it is mounted. */
+  /** The directory that links must not escape: the whole volume, even if only a subpath is mounted. */
   readonly root: string
   readonly path: string
 }
 
-/**
- * Finds where a container's volumes and binds lie on this host, by their places in the container. They cannot be
- * unmounted until `fn` is done.
- */
+/** Maps mount destinations to their sources on the host. Volumes stay mounted until `fn` is done. */
 async function withSources<T>(
   ctx: EngineContext,
   container: Container,
@@ -258,8 +255,8 @@ function streamed<T extends object>(
 ): Promise<T & { readonly tar: Readable }> {
   return new Promise((resolve, reject) => {
     const held = hold(async (extra, packer) => {
-      // The last part of the archive is delivered only after the tree was released. So a client that has read the end
-      // finds nothing in use.
+      // Hold back the last chunk until the rootfs is unmounted, so that a client that has read to EOF finds nothing in
+      // use.
       let last: Buffer | undefined
       const tar = new Transform({
         transform(part: Buffer, _encoding, done) {
@@ -268,7 +265,7 @@ function streamed<T extends object>(
         },
         flush: (done) => void held.catch(() => {}).then(() => done(null, last)),
       })
-      // If the client goes away, the packer has to end, since it holds the tree.
+      // If the client disconnects, kill the packer, since it holds the mount.
       pipeline(packer.stdout, tar, () => void packer.kill())
       resolve({ ...extra, tar })
       try {
@@ -321,7 +318,7 @@ export async function putArchive(
   containerEvent(ctx, container, 'extract-to-dir', { path })
 }
 
-/** What the container has changed of its image's files. */
+/** The container's changes to its image's files. */
 export const changesOf = (ctx: EngineContext, container: Container) => ctx.snapshots.changes(container.id)
 
 /** The size of the writable layer, and of that together with the image, in bytes. */

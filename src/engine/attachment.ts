@@ -10,7 +10,7 @@ import { DetachFilter, parseDetachKeys } from './detach-keys.js'
 export function makeAttachment(options: {
   readonly tty: boolean
   readonly wantsStdin: boolean
-  /** Whether the end of the client's input ends that of the process. */
+  /** Whether EOF from the client closes the process's stdin. */
   readonly closesStdin: boolean
   readonly detachKeys: string
   readonly streams: Promise<AttachedStreams | null>

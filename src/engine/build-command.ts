@@ -22,15 +22,11 @@ import { type ContainerUsers, checkMapped, newUsers } from './users.js'
 const HOSTNAME = 'buildkitsandbox'
 
 /**
- * The directory with the files of commands that are running. Its names are those of run directories that belong to no
- * container.
+ * The directory with the files of running commands. Its entries name the run directories that belong to no container.
  */
 const filesRoot = (options: Pick<EngineOptions, 'execRoot'>): string => join(options.execRoot, 'build')
 
-/**
- * Runs the command to its end. If the signal aborts, the command is killed. When this settles, nothing of the command
- * is left.
- */
+/** Runs the command to completion, and kills it if the signal aborts. Everything is cleaned up when this settles. */
 export async function runBuildCommand(
   ctx: EngineContext,
   command: BuildCommand,
@@ -86,14 +82,14 @@ async function start(ctx: EngineContext, command: BuildCommand, place: Place): P
 }
 
 /**
- * Files on the disk are shown with their own ids. Those that the engine made for this command are in memory, and
- * kernels before 6.3 cannot show these with other ids. So they are given to the mapped users themselves.
+ * Files on disk get an idmapped mount. Those that the engine created for this command are on tmpfs, which cannot be
+ * idmapped before Linux 6.3, so they are chowned to the mapped ids.
  */
 async function mountFor(mount: OciMount, users: ContainerUsers, execRoot: string): Promise<OciMount> {
   if (mount.type === 'overlay')
     throw unimplemented(
       'writableBind',
-      `RUN --mount=type=bind,rw (${mount.destination}) does not go with userns-remap: leave rw out, or copy the files`,
+      `RUN --mount=type=bind,rw (${mount.destination}) is not supported with userns-remap: omit rw, or copy the files`,
     )
   if (mount.type !== 'bind') return mount
   const { destination, type, source } = mount
@@ -154,8 +150,7 @@ async function startAs(
     const record = ctx.networks.findNetwork(network)
     await ctx.networks.join(id, record.id, { aliases: [], reservedAddresses: staticAddresses(ctx, record) })
   }
-  // What is bound from the host has the host's labels, and belongs to other builds too. So it cannot get a label of
-  // this command's own.
+  // Bind sources have the host's labels and are shared with other builds, so they cannot get a private label.
   const labels = labelsFor(ctx, { SecurityOpt: command.mounts.length > 0 ? ['label=disable'] : [] })
   const files = { hosts: join(dir, 'hosts'), hostname: join(dir, 'hostname'), resolvConf: join(dir, 'resolv.conf') }
   await ctx.selinux.relabel(Object.values(files), labels.mount, false)
@@ -165,7 +160,7 @@ async function startAs(
   if (users) checkMapped(users, user)
   const spec = generateSpec({
     id,
-    // Commands of a build do not get the variable of the host's name, as with BuildKit.
+    // As in BuildKit, HOSTNAME is not set for build commands.
     config: { Env: ['HOSTNAME', ...command.env], WorkingDir: command.workingDir },
     host: {
       ...(command.shmBytes ? { ShmSize: command.shmBytes } : {}),
@@ -223,7 +218,7 @@ async function startAs(
   })
 }
 
-/** Ends the commands of a daemon that was killed, since their builds are over. */
+/** Kills build commands left over from a killed daemon. */
 export async function endBuildCommands(ctx: EngineContext): Promise<void> {
   const root = filesRoot(ctx.options)
   const ids = await readdir(root).catch((caught: NodeJS.ErrnoException) => {

@@ -8,7 +8,7 @@ import { hasEnded } from './exec.js'
 import { mergeConfig } from './merge-config.js'
 import type { ContainerConfig } from './types.js'
 
-/** Makes an image from a container's writable layer. With `pause`, a running container is paused meanwhile. */
+/** Creates an image from a container's writable layer. With `pause`, a running container is paused meanwhile. */
 export async function commitContainer(
   ctx: EngineContext,
   container: Container,
@@ -49,7 +49,7 @@ export async function commitContainer(
   })
 }
 
-/** Ignores the error if the container has just ended, since it does not change any more then. */
+/** Ignores the error if the container has just exited: its files no longer change. */
 const unlessGone = (asked: Promise<void>): Promise<void> =>
   asked.catch((caught: unknown) => {
     if (!hasEnded(caught)) throw caught

@@ -11,8 +11,8 @@ import { checkConfig, withDefaults } from './validate.js'
 import { keepAnonymousVolumes, populateVolumes, removeAnonymousVolumes, resolveMounts } from './volumes.js'
 
 /**
- * Replaces the host configuration of a container that does not run. Clients of API versions before 1.24 send it with
- * the start. Volumes without a name are kept if they are still wanted, and removed otherwise.
+ * Replaces the host configuration of a stopped container. Clients before API 1.24 send it with the start request.
+ * Anonymous volumes are reused if they are still specified, and removed otherwise.
  */
 export async function configureContainer(ctx: EngineContext, container: Container, given: HostConfig): Promise<void> {
   await container.locked(async () => {

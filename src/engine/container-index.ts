@@ -9,10 +9,10 @@ import { aliasOf } from './links.js'
 export class ContainerIndex {
   readonly #byId = new Map<string, Container>()
   readonly #names = new Map<string, string>()
-  /** From a container that is being made to the image and the volumes that it relies on. */
+  /** The image and volumes referenced by each container that is being created. */
   readonly #claims = new Map<string, Set<string>>()
 
-  /** @throws conflict `nameInUse`, with docker's sentence */
+  /** @throws conflict `nameInUse`, with Docker's message */
   reserve(name: string, id: string): void {
     const holder = this.#names.get(name)
     if (holder !== undefined && holder !== id)
@@ -28,7 +28,7 @@ export class ContainerIndex {
     if (this.#names.get(name) === id) this.#names.delete(name)
   }
 
-  /** Prevents the removal of this image or volume until the container exists, or was given up. */
+  /** Prevents the removal of this image or volume until the container's creation has succeeded or failed. */
   claim(what: string, id: string): void {
     this.#claims.set(id, (this.#claims.get(id) ?? new Set()).add(what))
   }
@@ -59,8 +59,7 @@ export class ContainerIndex {
   }
 
   /**
-   * Finds a container by its id, its name (a leading slash is allowed), or an unambiguous beginning of its id. @throws
-   * notFound `noSuchContainer`
+   * Finds a container by id, name (a leading slash is allowed) or unique id prefix. @throws notFound `noSuchContainer`
    */
   find(reference: string): Container {
     if (reference === '') throw invalid('noName', 'invalid name or ID supplied: ""')

@@ -10,7 +10,7 @@ import type { PendingAttachment } from './pending-attachment.js'
 import type { ContainerRecord, MountRecord } from './record.js'
 import type { ContainerState } from './types.js'
 
-/** How a run of the process ended. */
+/** How the container's process exited. */
 export interface Ending {
   readonly exitCode: number
   readonly error: string
@@ -20,9 +20,7 @@ export interface Ending {
 export class Container {
   /** Held while the state changes: start, the handling of an exit, pause, connect, rename, remove. */
   readonly lock = new Mutex()
-  /**
-   * Held while the container starts, and while its tree is written to from outside. Both at once would mount it twice.
-   */
+  /** Held while the container starts and while the daemon writes to its rootfs; both at once would mount it twice. */
   readonly tree = new Mutex()
   live: LiveContainer | null = null
   sandbox: Sandbox | null = null
@@ -30,17 +28,17 @@ export class Container {
   /** The wait before the next restart. */
   restartTimer: Timer | null = null
   restartDelayMs = 0
-  /** Somebody called stop or kill, so the next end of the process is wanted. */
-  isStopWanted = false
+  /** Set by stop and kill: the next exit is expected. */
+  isStopRequested = false
   #holds = 0
-  /** Tells clients that the process has ended; null if they were told. */
+  /** Emits the deferred `die` event; null if none is pending. */
   #tellEnd: (() => void) | null = null
   /** The container was removed: its record is off the disk, and must not be written again. */
   isGone = false
   #stateBefore: ContainerState | null = null
   readonly execs = new Map<string, ExecInstance>()
   readonly pendingAttachments = new Set<PendingAttachment>()
-  /** Emitted each time the process has ended and the record says so. */
+  /** Emitted after each exit of the process, once it is recorded. */
   readonly ended = new Emitter<Ending>()
   readonly removed = new Emitter<Ending>()
 
@@ -63,14 +61,14 @@ export class Container {
   }
 
   /**
-   * Called when the process has ended. Until `ended` is emitted, everybody sees the container as it was, since its ports
-   * and names are still in use.
+   * Called when the process has exited. Until `ended` is emitted the previous state is reported, since the container's
+   * ports and names are still in use.
    */
   beginEnd(): void {
     this.#stateBefore = this.#state()
   }
 
-  /** Called when nothing of the process is left that others could wait for. */
+  /** Called when everything that others could wait for has been released. */
   end(ending: Ending): void {
     this.#stateBefore = null
     this.ended.emit(ending)
@@ -80,7 +78,7 @@ export class Container {
     return this.#stateBefore !== null
   }
 
-  /** Calls `tell` after `delay`. It is called earlier if anything else is to be told of the container (`endTold`). */
+  /** Calls `emit` after `delay`, or earlier if another event of the container is due (`flushDieEvent`). */
   tellEndLater(tell: () => void, delay: (fn: () => void) => void): void {
     this.endTold()
     this.#tellEnd = tell
@@ -96,8 +94,8 @@ export class Container {
   }
 
   /**
-   * Runs an operation that a user asked for under the lock. If the container was removed meanwhile, it is refused, so
-   * that no record comes back.
+   * Runs a user's operation under the lock. Rejects if the container was removed meanwhile, so that its record is not
+   * written again.
    */
   locked<T>(critical: () => Promise<T>): Promise<T> {
     return this.lock.run(() => {
@@ -106,10 +104,7 @@ export class Container {
     })
   }
 
-  /**
-   * While `work` runs, an end of the process is only a part of it: there is no auto-remove and no restart by policy,
-   * and nobody else removes the container.
-   */
+  /** While `work` runs, an exit triggers neither auto-remove nor the restart policy, and other removals are refused. */
   async held<T>(work: () => Promise<T>): Promise<T> {
     this.#holds++
     try {

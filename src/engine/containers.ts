@@ -43,10 +43,7 @@ import { updateContainer } from './update.js'
 import { checkName } from './validate.js'
 import { waitFor } from './wait.js'
 
-/**
- * The part of the engine's contract that concerns containers. It finds the container, and leaves the work to other
- * files.
- */
+/** Implements `ContainerService`: looks up the container and delegates the operation. */
 export class Containers implements ContainerService {
   readonly #execs: Execs
 
@@ -349,7 +346,7 @@ export class Containers implements ContainerService {
   }
 }
 
-/** Adds docker's sentence to an error about a container's new name. */
+/** Adds Docker's prefix to an error about a container's new name. */
 function allocated<T>(take: () => T): T {
   try {
     return take()

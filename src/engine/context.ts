@@ -21,13 +21,13 @@ export interface HostMounts {
   }): Promise<void>
   umount(target: string, flags: number): Promise<void>
   /**
-   * Makes a user namespace with these contents of /proc/PID/uid_map and gid_map. Returns a descriptor that the caller
+   * Creates a user namespace with these contents of /proc/PID/uid_map and gid_map. Returns a descriptor that the caller
    * has to close.
    */
   usernsOpen(maps: { readonly uid_map: string; readonly gid_map: string }): Promise<number>
 }
 
-/** What every part of the engine works with. It is made once, in engine.ts. */
+/** The dependencies shared by all parts of the engine. Created once, in engine.ts. */
 export interface EngineContext extends EngineModules {
   readonly options: EngineOptions
   readonly runtime: ContainerRuntime
@@ -41,6 +41,6 @@ export interface EngineContext extends EngineModules {
   readonly accounts: AccountFiles
   readonly mounts: HostMounts
   readonly sweeper: Sweeper
-  /** True once stop() has begun. From then on the ends of containers are recorded, but nothing is restarted. */
+  /** True once stop() has begun. From then on exits are recorded, but nothing is restarted. */
   readonly isStopping: () => boolean
 }

@@ -30,7 +30,7 @@ export interface ExecAttach {
   readonly consoleSize?: readonly [number, number]
 }
 
-/** Everything that is known of a container. The API makes the answers of inspect and ps from it. */
+/** Everything known about a container. The API builds the responses of inspect and ps from it. */
 export interface ContainerView {
   readonly id: string
   /** Without the leading slash. */
@@ -49,7 +49,7 @@ export interface ContainerView {
   readonly restartCount: number
   readonly mounts: readonly MountPoint[]
   readonly networkMode: string
-  /** By network name: the settings that are wanted and, while the container runs, the actual ones. */
+  /** By network name: the desired settings and, while the container runs, the actual ones. */
   readonly endpoints: ReadonlyMap<
     string,
     { readonly settings: EndpointSettings; readonly record: EndpointRecord | null }
@@ -121,7 +121,7 @@ export interface LogEntry extends OutputChunk {
   readonly attributes: Readonly<Record<string, string>>
 }
 
-/** Which lines of a log are wanted. */
+/** Selects lines of a log. */
 export interface LogQuery {
   readonly stdout: boolean
   readonly stderr: boolean
@@ -132,7 +132,7 @@ export interface LogQuery {
   readonly tail: number | null
 }
 
-/** What a client wants of an attachment. */
+/** The options of an attach request. */
 export interface AttachOptions {
   readonly stdin: boolean
   readonly stdout: boolean
@@ -182,21 +182,15 @@ export interface StatsSample {
   readonly networks: readonly import('../overlay/index.js').InterfaceStats[]
 }
 
-/** What a client waits for: that the container does not run, that it ends once more, or that it is removed. */
+/** What a client waits for: the container is not running, exits next, or is removed. */
 export type WaitCondition = 'not-running' | 'next-exit' | 'removed'
 
-/**
- * A stopped container that another engine had, and that continues here. It becomes visible when everything of it is on
- * disk.
- */
+/** A stopped container migrated from another engine. It becomes visible once it is completely on disk. */
 export interface InheritedContainer {
   readonly id: string
   readonly image: Digest
   readonly createdMs: number
-  /**
-   * The mounts as that engine resolved them: they say which volume is where, including those without a name and those
-   * of other containers.
-   */
+  /** The mounts as that engine resolved them, including anonymous volumes and those of `--volumes-from`. */
   readonly mounts: readonly (Pick<MountPoint, 'type' | 'name' | 'source' | 'destination' | 'mode' | 'rw'> & {
     readonly isAnonymous: boolean
   })[]
@@ -211,17 +205,17 @@ export interface InheritedContainer {
 }
 
 /**
- * Containers as their users know them. References are full ids, names, or unambiguous beginnings of ids. Every durable
+ * The container operations of the Engine API. References are full ids, names or unique id prefixes. Every durable
  * change is on disk before its promise resolves. @throws notFound `noSuchContainer` ("No such container: X")
  */
 export interface ContainerService {
   /**
-   * Makes a container. @throws conflict `nameInUse`, with docker's sentence; notFound `noSuchImage` ("No such image:
+   * Creates a container. @throws conflict `nameInUse`, with Docker's message; notFound `noSuchImage` ("No such image:
    * X:tag"), on which clients pull the image
    */
   create(
     body: CreateContainerBody,
-    /** Makes the container without an image, for a builder. */
+    /** `onNothing`: creates the container without an image (FROM scratch), for a builder. */
     options: {
       readonly name: string
       readonly platform?: string
@@ -231,9 +225,7 @@ export interface ContainerService {
       readonly isReplaceable?: boolean
     },
   ): Promise<{ readonly id: string; readonly warnings: readonly string[] }>
-  /**
-   * @throws for everything that an inherited container asks for and this engine cannot do, whatever else exists by now
-   */
+  /** @throws if a migrated container needs anything that this engine does not support, regardless of current state */
   checkInherited(body: CreateContainerBody): void
   /**
    * @throws notModified if it runs already; invalid with fields {exitCode: 126 | 127} and docker's words if the program
@@ -265,9 +257,7 @@ export interface ContainerService {
   ): Promise<{ readonly exitCode: number; readonly error: string }>
   get(reference: string): ContainerView
   list(): readonly ContainerView[]
-  /**
-   * A container that uses the image, preferably a running one. One that is being made counts; null if there is none.
-   */
+  /** A container that uses the image, preferably a running one, including those being created; null if none. */
   userOfImage(id: Digest): { readonly container: string; readonly running: boolean } | null
   size(reference: string): Promise<{ readonly rw: number; readonly rootFs: number }>
   logs(reference: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogEntry>
@@ -329,8 +319,8 @@ export interface PathStat {
 export interface EventService {
   publish(event: Omit<EngineEvent, 'timeMs'>): void
   /**
-   * Delivers kept events since `sinceMs`, and then new ones until `untilMs` or until the signal aborts. At least the
-   * last 256 events are kept.
+   * Delivers buffered events since `sinceMs`, then new ones until `untilMs` or until the signal aborts. At least the
+   * last 256 events are buffered.
    */
   subscribe(options: {
     readonly sinceMs: number | null
@@ -354,7 +344,7 @@ export interface ContainerDefaults {
   readonly network: string
 }
 
-/** Where the engine keeps its things, and how it runs containers. */
+/** The engine's directories and container settings. */
 export interface EngineOptions {
   readonly dataRoot: string
   /** The id of the data root, which run directories name. */
@@ -377,7 +367,7 @@ export interface EngineOptions {
   readonly users?: UserMaps | null
   readonly shutdownTimeoutSeconds: number
   readonly liveRestore: boolean
-  /** The engine stops because the machine does. Containers with a restart policy will come back with it. */
+  /** The engine is stopping because the host shuts down. Containers with a restart policy start again at boot. */
   readonly isMachineEnding?: boolean
   readonly dns: {
     readonly servers: readonly string[]
@@ -397,7 +387,7 @@ export interface EngineModules {
   readonly networks: NetworkService
 }
 
-/** A command of a build. It runs as a container does, but is in no list, and no event mentions it. */
+/** A build command. It runs like a container, but is not listed and emits no events. */
 export interface BuildCommand {
   readonly rootfs: RootfsPlan
   readonly args: readonly string[]
@@ -419,7 +409,7 @@ export interface BuildCommand {
   readonly hostname?: string
 }
 
-/** What confines containers on this host, beside namespaces, capabilities and the system call filter. */
+/** The Linux security modules that confine containers on this host. */
 export interface Confinement {
   readonly modules: readonly ('apparmor' | 'selinux')[]
   /** Why containers that should be confined are not. */
@@ -448,10 +438,10 @@ export interface Engine {
     },
   ): Promise<number>
   /**
-   * Loads the records, adopts running containers, finishes or undoes what a crash has left, starts the networks, and
-   * applies restart policies.
+   * Loads the records, adopts running containers, completes or rolls back operations interrupted by a crash, starts the
+   * networks, and applies restart policies.
    */
   start(): Promise<void>
-  /** Ends all containers in order within the time-out, unless live-restore is on. */
+  /** Stops all containers gracefully within the timeout, unless live-restore is on. */
   stop(): Promise<void>
 }

@@ -35,8 +35,8 @@ const NOTHING: Pick<Image, 'id'> & { config: Pick<ImageConfig, 'os' | 'architect
 }
 
 /**
- * Makes a container: its name, its writable layer, its volumes, and its record last. The record is the commit. Without
- * it, the next start of the daemon removes the rest.
+ * Creates a container: reserves its name, creates its writable layer and volumes, and writes its record last. The
+ * record is the commit point: without it, the next daemon start removes the rest.
  */
 export async function createContainer(
   ctx: EngineContext,
@@ -49,7 +49,7 @@ export async function createContainer(
     throw invalid('noConfig', 'config cannot be empty in order to create a container')
   if (reference === '' && !options.onNothing) {
     if (commandOf(userConfig).length === 0) throw invalid('noCommand', 'no command specified')
-    throw invalid('noImage', 'no image specified: create a container needs the name or id of one')
+    throw invalid('noImage', 'no image specified: an image name or ID is required')
   }
   const name = options.name === '' ? null : checkName(options.name)
   const { inherited } = options
@@ -61,8 +61,7 @@ export async function createContainer(
       ? await ctx.images.unpacked(reference, platform)
       : await ctx.images.get(inherited?.image ?? reference)
   const id = inherited?.id ?? newHexId()
-  if (inherited && ctx.registry.has(id))
-    throw conflict('containerExists', `the container ${id} is there already`, { id })
+  if (inherited && ctx.registry.has(id)) throw conflict('containerExists', `container ${id} already exists`, { id })
   const host = withDefaults(HostConfig ?? {}, ctx.options, ctx.facts.cgroupVersion)
   const config = inherited ? { ...userConfig } : mergeConfig(userConfig, image.config.config)
   if (config.NetworkDisabled) host.NetworkMode = 'none'
@@ -94,7 +93,7 @@ export async function createContainer(
       ctx.snapshots.prepare(id, options.onNothing ? null : image.id, { isSynced: !options.isReplaceable }),
       writeSmallFiles([{ folder: dir, mode: 0o710 }]),
     ])
-    // Both have ended by now. If one were still running, what it makes would not be undone.
+    // Both have settled by now; otherwise the rollback could miss what one of them creates.
     if (prepared.status === 'rejected') throw prepared.reason
     if (made.status === 'rejected') throw made.reason
     const rootfs = prepared.value
@@ -148,8 +147,8 @@ export async function createContainer(
 }
 
 /**
- * Makes the working directory before the first start, since files may be copied into it. If a file is in its place, the
- * user learns it now.
+ * Creates the working directory before the first start, since files may be copied into it. Fails early if a file is in
+ * its place.
  */
 async function makeWorkingDir(ctx: EngineContext, id: string, dir: string): Promise<void> {
   await ctx.snapshots.withMounted(id, async (root) => {
@@ -187,10 +186,7 @@ export function checkJoined(ctx: EngineContext, host: HostConfig): void {
   }
 }
 
-/**
- * Makes an error about a missing container one about a wrong parameter. On "not found" the docker command would pull
- * the image.
- */
+/** Converts a missing container to an invalid parameter, since on "not found" the Docker CLI would pull the image. */
 function named<T>(find: () => T, prefix = ''): T {
   try {
     return find()

@@ -37,10 +37,13 @@ export async function openContainersDir(dataRoot: string): Promise<void> {
   await symlink('docker/containers', name)
 }
 
-/** Makes or renews these files. No container depends on them, so a failure is only logged. */
+/** Creates or updates these files. No container depends on them, so a failure is only logged. */
 export async function keepDockerFiles(ctx: EngineContext, container: Container): Promise<void> {
   await writeDockerFiles(ctx.options.dataRoot, container).catch((caught) =>
-    ctx.logger.warn('monitoring may not find a container', { containerId: container.id, error: String(caught) }),
+    ctx.logger.warn('failed to write container metadata for monitoring tools', {
+      containerId: container.id,
+      error: String(caught),
+    }),
   )
 }
 

@@ -29,7 +29,7 @@ export interface EngineParts {
   readonly seccompVersion: string
 }
 
-/** Makes the engine of its parts. Containers work only after `start`. */
+/** Wires up the engine. Containers work only after `start`. */
 export function assembleEngine(options: EngineOptions, modules: EngineModules, parts: EngineParts): Engine {
   const logger = modules.logger.child({ component: 'engine' })
   const hub = new EventHub(modules.clock)

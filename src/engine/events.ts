@@ -28,7 +28,7 @@ export class EventHub implements EventService {
   publish(event: Omit<EngineEvent, 'timeMs'>): void {
     const wall = this.clock.now()
     const fine = this.#originMs + this.clock.monotonic()
-    // If somebody has set the wall clock since, its whole milliseconds count.
+    // If the wall clock was stepped since, use it, with millisecond resolution.
     const now = Math.abs(fine - wall) < 2 ? fine : wall
     this.#lastMs = Math.max(now, this.#lastMs + 0.001)
     const stamped = { ...event, timeMs: this.#lastMs }
@@ -44,7 +44,7 @@ export class EventHub implements EventService {
   }): AsyncGenerator<EngineEvent> {
     const { sinceMs, untilMs, signal } = options
     const queue = new BoundedQueue<EngineEvent>(READER_LIMIT)
-    // An end without a beginning asks for past events too, as with dockerd.
+    // As in dockerd, `until` without `since` also returns past events.
     const past = sinceMs === null && untilMs === null ? [] : this.#kept.filter((e) => e.timeMs >= (sinceMs ?? 0))
     const off = this.#bell.on((event) => queue.push(event))
     const end = (): void => queue.close()

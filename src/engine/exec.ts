@@ -10,7 +10,7 @@ import { execProcess } from './exec-process.js'
 import { SIGKILL } from './signals.js'
 import { execError } from './start-error.js'
 
-/** For how many ended execs the exit code can still be asked. docker forgets them after some minutes. */
+/** Number of finished execs whose exit code can still be inspected. Docker discards them after some minutes. */
 const KEPT_ENDED_EXECS = 512
 
 /** One `docker exec`. */
@@ -28,7 +28,7 @@ export class ExecInstance {
     readonly config: ExecConfig,
   ) {}
 
-  /** The container's first process has ended. An exec that was not started by then never will be. */
+  /** The container's init process has exited. An exec that was not started by then never will be. */
   containerEnded(): void {
     if (!this.hasBeenStarted) this.isLost = true
   }
@@ -134,7 +134,7 @@ export class Execs {
         })
       )
     } catch (caught) {
-      // What was made so far would otherwise stay, stopped before its first instruction.
+      // Otherwise the created process would remain, stopped before its first instruction.
       void streams?.then(
         (s) => s.close(),
         () => {},
@@ -181,8 +181,8 @@ export class Execs {
 }
 
 /**
- * Whether a call failed because it found no shim or process any more. The container has just ended, and its end is
- * about to be handled.
+ * Whether a call failed because the shim or process is gone: the container has just exited, and the exit is about to be
+ * handled.
  */
 export const hasEnded = (caught: unknown): boolean =>
   caught instanceof ShoalError && (caught.code === 'shimGone' || caught.fields.errno === 'ESRCH')

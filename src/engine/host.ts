@@ -7,7 +7,7 @@ import type { SpecDevice } from './spec/index.js'
 import type { DeviceNumber } from './spec/resources.js'
 import type { DeviceMapping } from './types.js'
 
-/** What this machine and this daemon's place on it allow. */
+/** The features of this host that are available to the daemon. */
 export interface HostFacts {
   readonly cgroupVersion: 1 | 2
   /** Whether the host has a /dev/mqueue to share. */

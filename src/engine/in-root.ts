@@ -6,18 +6,15 @@ import { invalid } from '../common/index.js'
 const MAX_LINKS = 40
 
 /**
- * Finds where `path` lies if `root` is "/". Links are followed inside the root, and never out of it. The part that does
- * not exist is taken as it is. With `followLast` false a link at the very end is kept.
+ * Resolves `path` as if `root` were "/". Symlinks never escape the root. Components that do not exist are taken
+ * literally. With `followLast` false, a final symlink is not followed.
  *
  * @throws invalid `tooManyLinks`, `nameTooLong`.
  */
 export const resolveInRoot = async (root: string, path: string, followLast = true): Promise<string> =>
   join(root, await resolveLinks(path, (inside) => join(root, inside), followLast))
 
-/**
- * The same for a tree that is put together from several places. `placeOf` tells where an absolute path without links
- * lies.
- */
+/** The same for a tree of several mounts. `hostPathOf` maps an absolute, symlink-free path to the host. */
 export async function resolveLinks(
   path: string,
   placeOf: (inside: string) => string,

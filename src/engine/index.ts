@@ -27,10 +27,7 @@ export { PluginService, type PluginView } from './plugins/plugins.js'
 export { removeMount } from './shared-memory.js'
 export * from './types.js'
 
-/**
- * To be raised when the same profile compiles to a program that decides differently. Programs on disk are then made
- * anew.
- */
+/** Increment when the same profile compiles to a filter that behaves differently, to invalidate the on-disk cache. */
 const FILTER_COMPILER = 2
 
 const shimOptions = (
@@ -42,7 +39,7 @@ const shimOptions = (
   dataRoot: { path: o.dataRoot, id: o.dataRootId ?? '' },
 })
 
-/** Makes the service for managed plugins, with the real shim. Their run directories are beside those of containers. */
+/** Creates the service for managed plugins, with the real shim. Their run directories are beside those of containers. */
 export function createPlugins(
   options: {
     readonly dataRoot: string
@@ -76,7 +73,7 @@ export function createPlugins(
   )
 }
 
-/** Makes the engine with the real shim and addon. It has to be started before use. */
+/** Creates the engine with the real shim and addon. It has to be started before use. */
 export function createEngine(options: EngineOptions, modules: EngineModules): Engine {
   const calls = native()
   return assembleEngine(options, modules, {

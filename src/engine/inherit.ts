@@ -7,8 +7,8 @@ import type { ContainerConfig, CreateContainerBody, HostConfig } from './types.j
 import { checkConfig, withDefaults } from './validate.js'
 
 /**
- * The container keeps the mounts that it had, whatever has become of the containers that it took some from. The content
- * of its volumes belongs to the user by now, even if there is none, so the image adds nothing to it.
+ * The container keeps its mounts even if the containers of its `--volumes-from` are gone. Its volumes hold user data by
+ * now, even if empty, so they are not populated from the image.
  */
 export function inheritedMounts(
   config: ContainerConfig,
@@ -40,8 +40,8 @@ export function checkInherited(
   { HostConfig, NetworkingConfig: _, ...config }: CreateContainerBody,
 ): void {
   const host = withDefaults(HostConfig ?? {}, ctx.options, ctx.facts.cgroupVersion)
-  // What the user wrote and what the other engine made of it cannot be told apart here. So only what cannot work is
-  // refused.
+  // The user's settings cannot be distinguished from the other engine's defaults, so only unsupported ones are
+  // rejected.
   checkConfig(config, host, ctx.options, {})
   parseSecurity(host)
 }

@@ -23,8 +23,8 @@ import { releaseParts } from './volume-parts.js'
 import { mountAll, tellMounts, unmountAll } from './volumes.js'
 
 /**
- * Makes everything that a container needs, and runs its process: volumes, networks, filter, document, shim, waiting
- * clients, start. If a step fails, everything before it is undone. The caller holds the lock.
+ * Prepares and starts a container: volumes, networks, seccomp filter, OCI spec, shim, pending attachments, start. If a
+ * step fails, the earlier ones are rolled back. The caller holds the lock.
  */
 export async function launch(ctx: EngineContext, container: Container): Promise<LiveContainer> {
   const { record } = container
@@ -43,8 +43,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     undo.add('volumes', () => unmountAll(ctx, container))
     undo.add('shared memory', () => releaseShm(ctx, container))
     undo.add('networks', () => disconnectNetworks(ctx, container))
-    // None of these needs another. All are waited for, even after one has failed, so that nothing is still under way
-    // when they are undone.
+    // These are independent. Wait for all, even after a failure, so that nothing is in flight during the rollback.
     const [mounts, sandbox, seccomp, user, devices, shm, log, apparmor] = await allSettled([
       mountAll(ctx, container),
       openSandbox(ctx, container, users?.path),
@@ -105,8 +104,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       defaultUlimits: ctx.options.defaultUlimits,
     })
     const runtime = await runtimeProgram(hostConfig.Runtime || ctx.options.defaultRuntime, ctx.options)
-    // Another runtime cannot take a compiled filter. It gets the profile, in which the shim has decided docker's
-    // conditions.
+    // An external runtime cannot take a compiled filter. It gets the profile with Docker's conditions resolved.
     if (runtime && security.seccomp !== 'unconfined') {
       const linux = spec['linux'] as Record<string, unknown>
       linux['seccomp'] = security.seccomp === 'default' ? defaultSeccompProfile(capabilities) : security.seccomp
@@ -152,7 +150,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
   }
 }
 
-/** Who shares a container's network has its host name too, as /etc/hosts says it. */
+/** A container that shares another's network namespace also takes its hostname, to match /etc/hosts. */
 function takeHostname(config: ContainerConfig, owner: Container): void {
   config.Hostname = hostnameOf(owner.id, owner.record.config)
   if (owner.record.config.Domainname) config.Domainname = owner.record.config.Domainname
@@ -198,6 +196,6 @@ export function cgroupPath(ctx: EngineContext, container: Container): string {
   return cgroupBelow(container.record.hostConfig.CgroupParent || ctx.options.cgroupParent, container.id)
 }
 
-/** Makes the directory on which every container's root is mounted, each in its own mount namespace. */
+/** Creates the directory on which every container's root is mounted, each in its own mount namespace. */
 export const prepareRootDir = (execRoot: string): Promise<unknown> =>
   mkdir(join(execRoot, 'rootfs'), { recursive: true, mode: 0o755 })

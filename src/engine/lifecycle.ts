@@ -15,8 +15,8 @@ import { cancelRestart, notModified, stopContainer } from './stop.js'
 import { unmountAll } from './volumes.js'
 
 /**
- * Starts a container because a user asked for it, so restarts are counted anew. @throws notModified if it runs;
- * conflict if it is paused or being removed
+ * Starts a container at a user's request, which resets the restart count. @throws notModified if it runs; conflict if
+ * it is paused or being removed
  */
 export async function startContainer(ctx: EngineContext, container: Container): Promise<void> {
   await container.locked(async () => {
@@ -39,9 +39,9 @@ const run = (ctx: EngineContext, container: Container): Promise<void> =>
 
 async function runTree(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
-  container.isStopWanted = false
+  container.isStopRequested = false
   record.isStartAsked = false
-  container.endTold() // clients have to hear of the last run's end before they hear of this one's networks
+  container.endTold() // the previous run's `die` must precede this run's network events
   let live: LiveContainer
   try {
     live = await launch(ctx, container)
@@ -57,7 +57,7 @@ async function runTree(ctx: EngineContext, container: Container): Promise<void> 
     await ctx.store.putState(record)
     for (const pending of container.pendingAttachments) pending.cancel()
     container.pendingAttachments.clear()
-    // Whoever asked for the start gets the error. Those that wait for the container would only repeat it.
+    // The caller gets the error. Waiters would only repeat it.
     container.ended.emit({ exitCode: record.exitCode, error: '' })
     if (record.hostConfig.AutoRemove && !container.isHeld) void removeLater(ctx, container)
     throw error
@@ -69,14 +69,14 @@ async function runTree(ctx: EngineContext, container: Container): Promise<void> 
   record.error = ''
   record.oomKilled = false
   record.hasBeenStartedBefore = true
-  // Its shim knows that it runs. Only what has to come back after a power failure must be on the disk now.
+  // The shim records that it runs. Only containers that restart after a power failure need an fsync now.
   await (policyOf(record).name === 'no' ? ctx.store.putSoon(record) : ctx.store.putState(record))
   watch(ctx, container, live)
   await connectPending(container, live)
   containerEvent(ctx, container, 'start')
 }
 
-/** From here on the end of the process is noticed. */
+/** Monitors the process for exit and OOM, and starts its health check. */
 export function watch(ctx: EngineContext, container: Container, live: LiveContainer): void {
   container.live = live
   live.onOom(() => {
@@ -90,21 +90,21 @@ export function watch(ctx: EngineContext, container: Container, live: LiveContai
         if (container.live === live && !container.isGone) await handleExit(ctx, container, exit)
       })
       .catch((caught) => {
-        ctx.logger.error('handling the end of a container failed', { containerId: container.id, error: String(caught) })
+        ctx.logger.error('failed to handle container exit', { containerId: container.id, error: String(caught) })
       }),
   )
 }
 
 /**
- * dockerd sends `die` last, some milliseconds after it has answered a stop. Versions of Compose that hear of it before
- * the answer crash.
+ * dockerd emits `die` last, some milliseconds after responding to a stop. Some versions of Compose crash if they
+ * receive it before the response.
  */
 const DIE_DELAY_MS = 10
 
 /**
- * Handles the end of the process. It holds the lock until everything of the process is removed, so that the container
- * can be started again. Clients that wait for the end are told as soon as it is on disk, and ports and names are free.
- * `later`: the caller decides what follows.
+ * Handles the exit of the process. The lock is held until cleanup is complete, so that the container can be started
+ * again. Waiters are notified as soon as the exit is on disk and ports and names are released. `later`: the caller
+ * decides about a restart.
  */
 export async function handleExit(
   ctx: EngineContext,
@@ -130,7 +130,7 @@ export async function handleExit(
           policy: policyOf(record),
           exitCode: exit.exitCode,
           restartCount: record.restartCount,
-          isStopWanted: container.isStopWanted || ctx.isStopping(),
+          isStopRequested: container.isStopRequested || ctx.isStopping(),
           ranMs,
           lastDelayMs: container.restartDelayMs,
         })
@@ -159,7 +159,7 @@ export async function handleExit(
   await shim
 }
 
-/** Runs one step of the clean-up. If it fails, the other steps still have to run, and the end has to be told. */
+/** Runs one cleanup step. A failure is only logged: the other steps must still run, and the exit must be reported. */
 async function attempt(
   ctx: EngineContext,
   container: Container,
@@ -169,7 +169,7 @@ async function attempt(
   try {
     await run()
   } catch (caught) {
-    ctx.logger.error('cleaning up after a container failed', {
+    ctx.logger.error('failed to clean up container', {
       containerId: container.id,
       step,
       error: ShoalError.from(caught).message,
@@ -192,7 +192,7 @@ function restartLater(ctx: EngineContext, container: Container, delayMs: number,
         await runByPolicy(ctx, container)
       })
       .catch((caught) => {
-        ctx.logger.warn('restarting a container failed', { containerId: container.id, error: String(caught) })
+        ctx.logger.warn('failed to restart container', { containerId: container.id, error: String(caught) })
       })
   })
 }
@@ -212,9 +212,8 @@ export async function startWithDaemon(ctx: EngineContext, container: Container, 
 const ANOTHER_IS_NEEDED: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning'])
 
 /**
- * Starts a container that nobody asked to be started. What it needs may be missing only for a while: the network of a
- * cluster until a manager answers, or a container whose namespace it joins. Then it keeps trying. Any other error ends
- * it, as with dockerd.
+ * Starts a container by its restart policy. It retries while a dependency is unavailable: a swarm network until a
+ * manager responds, or a container whose namespace it joins. Any other error is final, as in dockerd.
  */
 async function runByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
@@ -224,7 +223,7 @@ async function runByPolicy(ctx: EngineContext, container: Container): Promise<vo
   } catch (caught) {
     const isWaiting = isKind(caught, 'unavailable') || ANOTHER_IS_NEEDED.has(ShoalError.from(caught).code)
     if (!isWaiting || ctx.isStopping()) throw caught
-    ctx.logger.info('a container waits for what it needs', { containerId: container.id, error: record.error })
+    ctx.logger.info('container is waiting for a dependency', { containerId: container.id, error: record.error })
     record.status = 'restarting'
     await ctx.store.putState(record)
     restartLater(ctx, container, Math.min(Math.max(lastMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS), {
@@ -253,7 +252,7 @@ export async function restartContainer(
   })
 }
 
-/** Ignores that somebody else did it, or that the container ended by itself: it is in the wanted state. */
+/** Ignores that the container is already in the desired state, by another request or by its own exit. */
 const unlessDone = (step: Promise<void>): Promise<void> =>
   step.catch((caught: unknown) => {
     if (!isKind(caught, 'notModified')) throw caught

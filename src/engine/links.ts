@@ -15,7 +15,7 @@ interface Link {
   readonly address: string
 }
 
-/** The container that has the network on which `reference` is reached, if there is one. */
+/** The container that owns the network namespace of `reference`, if any. */
 function linked(ctx: EngineContext, reference: string): Container | null {
   try {
     const other = ctx.registry.find(reference)

@@ -3,9 +3,7 @@ import type { HostConfig } from './types.js'
 
 type Field = keyof HostConfig
 
-/**
- * Each limit that a host may lack: its field, what the host needs for it, and dockerd's sentence if that is missing.
- */
+/** Each limit that a host may lack: its field, the cgroup feature it needs, and dockerd's warning. */
 const LIMITS: readonly (readonly [Field, keyof CgroupSupport, string])[] = [
   [
     'Memory',

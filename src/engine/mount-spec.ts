@@ -3,7 +3,7 @@ import { invalid } from '../common/index.js'
 import type { MountPoint } from './contract.js'
 import type { ContainerConfig, HostConfig, MountSpec } from './types.js'
 
-/** A wanted mount, whichever way it was given. */
+/** A requested mount, in any of the syntaxes. */
 export interface WantedMount {
   readonly type: 'bind' | 'volume' | 'tmpfs'
   /** A path on the host, or the volume's name ("" for an anonymous volume). */
@@ -201,8 +201,8 @@ export function parseVolumesFrom(text: string): { readonly container: string; re
 }
 
 /**
- * All wanted mounts, one for each destination. Two mounts of the user's own for one place are refused. The user's own
- * take precedence over those of other containers, and these over the image's volumes.
+ * All requested mounts, one per destination. Duplicates among the user's mounts are rejected. The user's take
+ * precedence over `--volumes-from`, and those over the image's volumes.
  */
 export function wantedMounts(
   config: ContainerConfig,

@@ -10,7 +10,7 @@ import type { ContainerConfig, EndpointSettings, HostConfig, NetworkingConfig } 
 
 const PREDEFINED = new Set(['bridge', 'host', 'none'])
 
-/** Whether the network has names. Links are resolved there, and not written into /etc/hosts. */
+/** Whether the network has embedded DNS. Links are resolved by it, and not written to /etc/hosts. */
 export const isUserDefined = (networkMode: string): boolean =>
   !PREDEFINED.has(networkMode) && networkMode !== 'default' && sharedWith(networkMode) === null
 
@@ -27,13 +27,13 @@ function networkIfKnown(ctx: EngineContext, reference: string): NetworkRecord | 
   }
 }
 
-/** dockerd's sentence for more than one endpoint at creation, which its API accepts since 1.44. */
+/** dockerd's message for more than one endpoint at creation, which its API accepts since 1.44. */
 export const manyEndpoints = (names: readonly string[]): string =>
   `Container cannot be connected to network endpoints: ${names.join(', ')}`
 
 /**
- * The endpoints that a new container is to have, by network name. A single network may be made later: the start looks
- * for it again, and fails without it.
+ * The endpoints of a new container, by network name. A single network may be created later: the start looks it up
+ * again, and fails without it.
  */
 export function wantedEndpoints(
   ctx: EngineContext,
@@ -186,7 +186,7 @@ function sandboxSpec(ctx: EngineContext, container: Container): SandboxSpec {
   }
 }
 
-/** The user's net.* settings, and docker's defaults, by which a process without rights may ping and use low ports. */
+/** The user's net.* sysctls, and Docker's defaults, which let unprivileged processes ping and bind low ports. */
 const netSysctls = (host: HostConfig): Record<string, string> => ({
   'net.ipv4.ip_unprivileged_port_start': '0',
   'net.ipv4.ping_group_range': '0 2147483647',
@@ -220,7 +220,7 @@ export const openSandbox = (ctx: EngineContext, container: Container, users?: st
 /** Gives the container its interfaces, names and published ports. */
 export async function joinNetworks(ctx: EngineContext, container: Container): Promise<Sandbox> {
   for (const [name, settings] of Object.entries(container.record.endpoints)) {
-    // The network may have been removed and made anew under the same name.
+    // The network may have been removed and recreated under the same name.
     const network = ctx.networks.networks().find((n) => n.id === settings.NetworkID) ?? ctx.networks.findNetwork(name)
     settings.NetworkID = network.id
     await ctx.networks.join(container.id, network.id, joinRequest(ctx, container, network, settings))
@@ -268,8 +268,8 @@ const ofHost = (): Error =>
   invalid('hostNetwork', 'cannot disconnect container from host network - container was created in host network mode')
 
 /**
- * Connects a container to a network: at once if it runs, otherwise with its next start. @throws invalid and conflict,
- * with docker's sentences
+ * Connects a container to a network: at once if it runs, otherwise at its next start. @throws invalid and conflict,
+ * with Docker's messages
  */
 export async function connect(
   ctx: EngineContext,
@@ -309,8 +309,8 @@ export async function connect(
 }
 
 /**
- * Makes the container's networks and its record agree again, after the last daemon was killed while it connected or
- * disconnected one. Networks that are gone stay in the record, as after their removal.
+ * Reconciles the sandbox's endpoints with the record after the daemon was killed during a connect or disconnect.
+ * Removed networks stay in the record, as usual.
  */
 export async function agreeOnNetworks(ctx: EngineContext, container: Container): Promise<void> {
   const { record, sandbox } = container
@@ -321,7 +321,7 @@ export async function agreeOnNetworks(ctx: EngineContext, container: Container):
   for (const id of isOn) {
     if (recorded.some((r) => r.id === id || r.name === names.get(id))) continue
     await ctx.networks.leave(container.id, id).catch((caught: unknown) =>
-      ctx.logger.warn('a container stays on a network that it was being connected to', {
+      ctx.logger.warn('failed to roll back interrupted network connect', {
         containerId: container.id,
         network: names.get(id) ?? id,
         error: String(caught),

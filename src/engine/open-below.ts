@@ -4,17 +4,14 @@ import { join } from 'node:path'
 import { conflict } from '../common/index.js'
 import { resolveInRoot } from './in-root.js'
 
-/**
- * A flag from fcntl.h: opens only the place, neither to read nor to write. It has this value on all architectures that
- * Node.js supports.
- */
+/** From fcntl.h. It has this value on all architectures that Node.js supports. */
 const O_PATH = 0o10000000
 
 /**
- * Opens what `path` names below `root`. Links are followed inside the root only. Others may change the tree meanwhile,
- * but what has been opened stays what it is, whatever its name stands for a moment later. Close it after use.
+ * Opens `path` below `root` with O_PATH, following symlinks inside the root only. The descriptor stays valid whatever
+ * others do to the tree. The caller closes it.
  *
- * @throws conflict `pathChanged` when a link took the place of a directory while it was looked at, and what open(2) says.
+ * @throws conflict `pathChanged` if a symlink replaced a directory during the walk, and the errors of open(2).
  */
 export async function openBelow(root: string, path: string): Promise<FileHandle> {
   const names = (await resolveInRoot(root, path)).slice(root.length).split('/').filter(Boolean)
@@ -33,5 +30,5 @@ export async function openBelow(root: string, path: string): Promise<FileHandle>
   return at
 }
 
-/** A path to the opened place, valid while it is open. Only this process's mount namespace can bind it. */
+/** A path to the descriptor, valid while it is open. It can be bind-mounted only in this process's mount namespace. */
 export const pathOf = (handle: FileHandle): string => `/proc/${process.pid}/fd/${handle.fd}`

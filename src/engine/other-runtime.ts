@@ -48,7 +48,7 @@ function findProgram(path: string): string {
 
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`
 
-/** Makes a script for a runtime with arguments, since the shim puts its own right after the program's name. */
+/** Creates a script for a runtime with arguments, since the shim puts its own right after the program's name. */
 async function wrapper(name: string, command: readonly string[], options: EngineOptions): Promise<string> {
   const dir = join(options.execRoot, 'runtimes')
   await mkdir(dir, { recursive: true, mode: 0o700 })

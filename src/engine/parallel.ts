@@ -1,4 +1,4 @@
-/** How many containers are started or ended at the same time when the daemon starts and stops. */
+/** How many containers are started or stopped concurrently at daemon start and shutdown. */
 const PARALLEL = 16
 
 /** Handles the items in order, this many at a time. */

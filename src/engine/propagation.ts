@@ -36,9 +36,8 @@ const holdsDataRoot = (dataRoot: string, source: string): boolean =>
   isAbove(source, dataRoot) || isAbove(dataRoot, source)
 
 /**
- * How a bind is mounted if the user does not say. What the daemon unmounts below its data root has to disappear from
- * containers that see it as well. Otherwise it would stay in use for as long as they live. @throws invalid
- * `holdsDataRoot`, with docker's sentence
+ * The default propagation of a bind mount. Unmounts below the data root must propagate to containers that mount it, or
+ * they would keep the mounts busy. @throws invalid `holdsDataRoot`, with Docker's message
  */
 export function bindPropagation(dataRoot: string, { source, propagation }: WantedMount): string {
   if (!holdsDataRoot(dataRoot, source)) return propagation || 'rprivate'
@@ -50,9 +49,7 @@ export function bindPropagation(dataRoot: string, { source, propagation }: Wante
   )
 }
 
-/**
- * The default for the data root is used if possible. If the host's own mount passes nothing on, the bind is private.
- */
+/** Uses the data root's default if possible, and rprivate if the host's mount does not propagate. */
 export async function usablePropagation(dataRoot: string, mount: MountRecord): Promise<string> {
   try {
     await checkPropagation(mount)
@@ -63,10 +60,7 @@ export async function usablePropagation(dataRoot: string, mount: MountRecord): P
   }
 }
 
-/**
- * Checks that a bind shares mounts with the host, or takes them over, only where the host's own mount does so.
- * @throws invalid `notShared` with docker's sentence.
- */
+/** Checks that the host's mount supports the requested shared or slave propagation. @throws invalid `notShared` */
 async function checkPropagation(mount: MountRecord): Promise<void> {
   const wantsShared = mount.propagation === 'shared' || mount.propagation === 'rshared'
   const wantsSlave = mount.propagation === 'slave' || mount.propagation === 'rslave'

@@ -101,22 +101,19 @@ export class RecordStore {
     return this.#db.close()
   }
 
-  /** The record is on disk when this resolves. That of a replaceable container is only written, as by `putSoon`. */
+  /** The record is on disk when this resolves. That of a replaceable container is not fsynced, as with `putNoSync`. */
   put(record: ContainerRecord): Promise<void> {
     return this.#db.write([{ key: record.id, value: record }], !record.isReplaceable)
   }
 
-  /**
-   * Writes what has become of the container. It works as `put`, but on a full disk the record is written once there is
-   * room.
-   */
+  /** Writes a state change. Like `put`, but on a full disk the write is retried once there is space. */
   putState(record: ContainerRecord): Promise<void> {
     return this.#db.writeState(record.id, record, !record.isReplaceable)
   }
 
   /**
-   * Works as `putState`, but the record survives only a SIGKILL of the daemon, and perhaps no power failure. It is for
-   * facts that are found out again, or no longer true, after the machine went down.
+   * Like `putState` without fsync: the record survives a SIGKILL of the daemon, but perhaps not a power failure. For
+   * state that is rediscovered, or obsolete, after a reboot.
    */
   putSoon(record: ContainerRecord): Promise<void> {
     return this.#db.writeState(record.id, record, false)

@@ -29,7 +29,7 @@ import { sweepParts } from './volume-parts.js'
  */
 const CONTAINER_STARTS_MS = 5000
 
-/** What the run directories tell. */
+/** The state found in the run directories. */
 interface Found {
   readonly live: ReadonlyMap<string, LiveContainer>
   readonly exits: ReadonlyMap<string, ExitRecord>
@@ -41,9 +41,8 @@ interface Found {
 }
 
 /**
- * Makes records, shims, networks, layers and directories agree again, whenever the last daemon died. The order matters.
- * What still runs has to be known before networks are cleaned up, and all ends have to be recorded before anything is
- * started.
+ * Reconciles records, shims, networks, layers and directories, wherever the last daemon died. The order matters:
+ * running containers must be known before networks are cleaned up, and all exits recorded before anything is started.
  */
 export async function recover(ctx: EngineContext, records: readonly ContainerRecord[]): Promise<void> {
   const { logger } = ctx
@@ -56,9 +55,8 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
     try {
       rootfs = await ctx.snapshots.prepare(record.id, record.image || null)
     } catch (caught) {
-      // The container's layers are lost, by a fault of the disk or because somebody removed them. It can still be seen
-      // and removed.
-      logger.error('the layers of a container are gone', { containerId: record.id, error: String(caught) })
+      // The layers were lost to a disk failure or removed by hand. The container can still be inspected and removed.
+      logger.error('container layers are missing', { containerId: record.id, error: String(caught) })
       if (!live.has(record.id) && record.status !== 'removing') record.status = 'dead'
     }
     const container = new Container(record, rootfs, containerDir(ctx.options.dataRoot, record.id))
@@ -80,7 +78,7 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
     try {
       await recoverOne(ctx, container, live.get(container.id) ?? null, exits.get(container.id) ?? null)
     } catch (caught) {
-      logger.error('recovering a container failed', {
+      logger.error('failed to restore container', {
         containerId: container.id,
         error: ShoalError.from(caught).message,
       })
@@ -89,17 +87,17 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
 
   // Removes mounts of starts that were never finished. Containers that start now wait for it, volume by volume.
   ctx.volumes.settle((id) => live.has(id))
-  // Containers that ended by themselves were restarted by their policy. Those that start with the daemon or the machine
-  // count their restarts anew.
+  // Containers that exited by themselves count as restarted by policy. Those that start with the daemon or the host
+  // reset their restart count.
   await startInOrder(ctx, ({ id, record }) => {
     if (exits.has(id)) return record.restartCount + 1
     return record.isStartAsked ? record.restartCount : 0
   })
-  // These were told to restart, and had not ended yet when the last daemon did. Their restart is done again.
+  // These were being restarted and had not exited yet when the last daemon died. Repeat the restart.
   for (const container of ctx.registry.all())
     if (container.isRunning && container.record.isStartAsked)
       void restartContainer(ctx, container, {}).catch((caught) => {
-        logger.warn('a restart that was cut short failed', { containerId: container.id, error: String(caught) })
+        logger.warn('failed to resume interrupted restart', { containerId: container.id, error: String(caught) })
       })
 }
 
@@ -117,14 +115,14 @@ async function lookAround(ctx: EngineContext, ids: ReadonlySet<string>): Promise
     else if (found && found.startedAtMs > 0) live.set(id, found)
     else {
       // There is no record, or the shim never ran its process. So the start had not been answered.
-      ctx.logger.info('removing an unfinished start', { containerId: id })
+      ctx.logger.info('cleaning up interrupted container start', { containerId: id })
       await ctx.runtime.delete(id)
     }
   })
   if (strangers.size > 0)
-    ctx.logger.warn('containers run here that this data root has no record of, and are left alone', {
+    ctx.logger.warn('ignoring running containers that have no record in this data root', {
       containerIds: [...strangers],
-      remedy: 'start shoald with the data root that they were made in, or end their processes',
+      remedy: 'start shoald with the data root they were created in, or kill their processes',
     })
   return { live, exits, strangers }
 }
@@ -143,7 +141,7 @@ async function startInOrder(ctx: EngineContext, restartCount: (c: Container) => 
       await startWithDaemon(ctx, container, restartCount(container))
     }
     const done = start().catch((caught) => {
-      ctx.logger.error('starting a container with the daemon failed', {
+      ctx.logger.error('failed to start container at daemon startup', {
         containerId: container.id,
         error: ShoalError.from(caught).message,
       })
@@ -158,10 +156,7 @@ async function startInOrder(ctx: EngineContext, restartCount: (c: Container) => 
   enough.abort()
 }
 
-/**
- * Sorts containers so that each comes after those that it needs. If they need each other in a circle, any order will
- * do. Pure.
- */
+/** Topological sort: each container comes after its dependencies. Cycles are ordered arbitrarily. Pure. */
 export function neededFirst<T>(all: readonly T[], needs: (one: T) => readonly T[]): T[] {
   const order: T[] = []
   const seen = new Set<T>()
@@ -201,15 +196,14 @@ async function recoverOne(
   }
   const wasRunning = container.isRunning
   if (exit && !wasRunning && record.finishedAtMs === exit.finishedAtMs) {
-    // The end is recorded already. Only the run directory was not removed any more.
+    // The exit is recorded already; only the run directory is left.
     await ctx.runtime.delete(container.id)
     exit = null
   }
-  // The container's group may have outlived the run directory. If it was ended by cgroup.kill, newer kernels kill every
-  // process that is started in it.
+  // The cgroup may have outlived the run directory. After cgroup.kill, newer kernels kill every process started in it.
   if (!exit && wasRunning) await removeEmptyCgroup(cgroupPath(ctx, container))
   if (exit || wasRunning) {
-    // The container ended while no daemon was watching. Without a trace of a shim, the machine went down while it ran.
+    // The container exited while no daemon was running. Without a trace of a shim, the host went down while it ran.
     record.startedAtMs ||= ctx.clock.now()
     record.hasBeenStartedBefore = true
     await container.lock.run(() =>

@@ -48,7 +48,7 @@ export async function removeContainer(
       await ctx.store.putSoon(record)
       await finishRemoval(ctx, container, options.volumes)
     } catch (caught) {
-      // Half of it may be gone. It can be removed again, and nothing else.
+      // It may be partly removed. The only operation allowed now is another removal.
       if (record.status === 'removing') record.status = 'dead'
       throw caught
     }
@@ -73,7 +73,9 @@ export async function sweepRemoved(
     removed.flatMap(({ id, dir }) => {
       const trees = [dir, ...dockerFiles(options.dataRoot, id)].map((path) => snapshots.removeTree(path))
       return [snapshots.remove(id), ...trees].map((step) =>
-        step.catch((caught) => logger.error('sweeping failed', { containerId: id, error: String(caught) })),
+        step.catch((caught) =>
+          logger.error('failed to remove container files', { containerId: id, error: String(caught) }),
+        ),
       )
     }),
   )
@@ -82,21 +84,21 @@ export async function sweepRemoved(
 /** Removes everything of a container, also what a crash has left half removed. Idempotent. */
 export async function finishRemoval(ctx: EngineContext, container: Container, volumes: boolean): Promise<void> {
   const { record } = container
-  // A restart may have come between its end and this call. That end is not handled any more.
+  // A restart may have happened between the exit and this call. That run's exit is not handled any more.
   const wasLive = container.live !== null
   container.live = null
   container.health?.stop()
   await ctx.runtime.delete(container.id)
   if (ctx.networks.sandbox(container.id)) await ctx.networks.deleteSandbox(container.id)
   if (wasLive) await Promise.all([unmountAll(ctx, container), releaseShm(ctx, container)])
-  container.endTold() // clients have to hear of the end before they hear that something was removed
+  container.endTold() // `die` must precede the `destroy` events
   if (volumes) await removeAnonymousVolumes(ctx, container)
   await dropLinksTo(ctx, container).catch((caught) => {
     if (!isOutOfSpace(caught)) throw caught // a removal has to succeed on a full disk
   })
   await ctx.store.remove(record).catch(async (caught) => {
     if (!isOutOfSpace(caught)) throw caught
-    // Removing the files makes the room that the removal of the record needs.
+    // Removing the files frees the space needed to delete the record.
     await removeDirectory(container.dir)
     await ctx.snapshots.remove(container.id)
     await ctx.store.remove(record)
@@ -116,6 +118,6 @@ export async function finishRemoval(ctx: EngineContext, container: Container, vo
 export function removeLater(ctx: EngineContext, container: Container): Promise<void> {
   return removeContainer(ctx, container, { force: true, volumes: true }).catch((caught) => {
     if (caught instanceof ShoalError && caught.code === 'removing') return // somebody else is removing it
-    ctx.logger.error('removing a container after its end failed', { containerId: container.id, error: String(caught) })
+    ctx.logger.error('failed to auto-remove container', { containerId: container.id, error: String(caught) })
   })
 }

@@ -1,15 +1,12 @@
 import type { ContainerRecord } from './record.js'
 
-/** The first pause between restarts, in ms. */
+/** The initial restart backoff, in ms. */
 export const RESTART_DELAY_MIN_MS = 100
-/** The longest pause between restarts, in ms. */
+/** The maximum restart backoff, in ms. */
 export const RESTART_DELAY_MAX_MS = 60_000
-/** The longest pause, in ms, between attempts to start a container that waits for something else. */
+/** The maximum backoff, in ms, for a container that waits for a dependency. */
 export const WAIT_DELAY_MAX_MS = 5000
-/**
- * After running this long, in ms, a container counts as well again, and its next restart begins with the shortest
- * pause.
- */
+/** The backoff is reset once a container has run this long, in ms. */
 export const RESTART_RESET_AFTER_MS = 10_000
 
 /** A restart policy, as docker names it. */
@@ -38,12 +35,12 @@ export function decideRestart(options: {
   /** How many restarts there were in a row. */
   readonly restartCount: number
   /** A stop, a kill or the end of the daemon caused it, so the container is not restarted now. */
-  readonly isStopWanted: boolean
+  readonly isStopRequested: boolean
   readonly ranMs: number
   readonly lastDelayMs: number
 }): RestartDecision {
   const { policy, exitCode, restartCount } = options
-  if (options.isStopWanted) return { restart: false }
+  if (options.isStopRequested) return { restart: false }
   const wants =
     policy.name === 'always' ||
     policy.name === 'unless-stopped' ||

@@ -30,7 +30,7 @@ export class SeccompFilters {
       .digest('hex')
     const kept = this.#kept.get(key)
     if (kept) {
-      // The filter moves to the end, so that the first one is the one that was unused for the longest time.
+      // Move it to the end, so that the first entry is the least recently used.
       this.#kept.delete(key)
       this.#kept.set(key, kept)
       return kept

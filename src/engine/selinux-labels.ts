@@ -91,7 +91,7 @@ export function sameLabels(process: string): string[] {
   return [`user:${user}`, `role:${role}`, `type:${type}`, ...(level === '' ? [] : [`level:${level}`])]
 }
 
-/** If these directories had other labels, the host might not start any more, or let nobody log in. */
+/** Relabeling these could prevent the host from booting or users from logging in. */
 const OF_THE_HOST =
   /^\/(|bin|boot|dev|etc|etc\/(passwd|pki|shadow)|home|lib|lib64|media|opt|proc|root|run|sbin|srv|sys|tmp|usr|var|var\/(lib|log))$/
 

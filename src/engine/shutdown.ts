@@ -5,8 +5,8 @@ import { forEach } from './parallel.js'
 import { DEFAULT_STOP_TIMEOUT_SECONDS, stopContainer } from './stop.js'
 
 /**
- * Handles containers when the daemon ends. With live-restore they continue without it, otherwise they are stopped.
- * Resolves when their ends are recorded and told. By then `ctx.isStopping()` is true, so that none is started again.
+ * Handles containers at daemon shutdown: they keep running with live-restore, and are stopped otherwise. Resolves when
+ * their exits are recorded and published. `ctx.isStopping()` is true by then, so none is restarted.
  */
 export async function endContainers(ctx: EngineContext): Promise<void> {
   for (const container of ctx.registry.all()) {
@@ -14,12 +14,12 @@ export async function endContainers(ctx: EngineContext): Promise<void> {
     container.health?.stop()
   }
   if (!ctx.options.liveRestore) await stopAll(ctx)
-  // Waits for what the ends have caused: clean-up, and removals of containers with auto-remove.
+  // Wait for exit handling: cleanup and auto-remove.
   await Promise.all(ctx.registry.all().map((c) => c.lock.run(async () => {})))
   for (const container of ctx.registry.all()) container.endTold()
 }
 
-/** Stops all containers at once. Each gets its own stop signal and time-out, within that of the daemon. */
+/** Stops all containers at once. Each gets its own stop signal and timeout, within that of the daemon. */
 async function stopAll(ctx: EngineContext): Promise<void> {
   const all = ctx.registry.all()
   const most = ctx.options.shutdownTimeoutSeconds
@@ -37,7 +37,7 @@ async function stopAll(ctx: EngineContext): Promise<void> {
       } catch (caught) {
         const error = ShoalError.from(caught)
         if (error.kind !== 'notModified')
-          ctx.logger.error('a container could not be stopped', { containerId: container.id, error: error.message })
+          ctx.logger.error('failed to stop container', { containerId: container.id, error: error.message })
       }
       if (ctx.options.isMachineEnding) await markUnfinished(ctx, container)
     },
@@ -45,10 +45,7 @@ async function stopAll(ctx: EngineContext): Promise<void> {
   )
 }
 
-/**
- * A container that is to run until it succeeds was ended only by the machine. It continues with the machine, whatever
- * its exit code says.
- */
+/** An on-failure container that was stopped by the host's shutdown starts again at boot, whatever its exit code. */
 async function markUnfinished(ctx: EngineContext, { lock, record }: Container): Promise<void> {
   await lock.run(async () => {
     if (record.hostConfig.RestartPolicy?.Name !== 'on-failure' || record.status !== 'exited') return

@@ -12,14 +12,14 @@ const KILL_TIMEOUT_MS = 10_000
 /** The error when there is nothing to do. */
 export const notModified = (message: string): ShoalError => new ShoalError('notModified', 'notModified', message)
 
-/** Cancels a restart that the policy has planned. The next pauses begin with the shortest one again. */
+/** Cancels a scheduled restart and resets the backoff. */
 export function cancelRestart(container: Container): void {
   container.restartTimer?.cancel()
   container.restartTimer = null
   container.restartDelayMs = 0
 }
 
-/** Waits for the next end of the process, from the moment of the call. Null if `timeoutMs` has passed. */
+/** Waits for the next exit of the process, from the moment of the call. Null on timeout. */
 function nextEnd(ctx: EngineContext, container: Container, timeoutMs: number | null): Promise<Ending | null> {
   return new Promise((resolve) => {
     const off = container.ended.on((ending) => {
@@ -38,7 +38,7 @@ function nextEnd(ctx: EngineContext, container: Container, timeoutMs: number | n
 }
 
 /**
- * Stops a container. Resolves when the process has ended, by the stop signal, or by SIGKILL after the time-out
+ * Stops a container. Resolves when the process has ended, by the stop signal, or by SIGKILL after the timeout
  * (negative: never).
  *
  * @throws notModified where it does not run; internal `killTimeout` where even SIGKILL does not end it
@@ -57,7 +57,7 @@ export async function stopContainer(
     }
     if (await endRestarts(ctx, container)) return true
     if (!container.isRunning || !container.live) return false
-    container.isStopWanted = true
+    container.isStopRequested = true
     return null
   })
   if (waiting === true) return
@@ -71,7 +71,7 @@ export async function stopContainer(
     if ((await second) === null && container.isRunning)
       throw internal(
         'killTimeout',
-        `cannot stop container ${container.id}: it did not end ${KILL_TIMEOUT_MS} ms after SIGKILL`,
+        `cannot stop container ${container.id}: it did not exit ${KILL_TIMEOUT_MS} ms after SIGKILL`,
         {
           id: container.id,
         },
@@ -109,7 +109,7 @@ async function signalLive(
       container.record.status = 'running'
     }
   } catch (caught) {
-    // The process was just ending, and its end is about to be handled.
+    // The process was just exiting, and its exit is about to be handled.
     const { kind, fields } = ShoalError.from(caught)
     if (kind !== 'unavailable' && fields.errno !== 'ESRCH') throw caught
   }
@@ -129,7 +129,7 @@ export async function killContainer(ctx: EngineContext, container: Container, si
     })
   const isEnd = signal === SIGKILL || signal === parseSignal(record.config.StopSignal || String(SIGTERM))
   if (isEnd) {
-    container.isStopWanted = true
+    container.isStopRequested = true
     record.hasBeenManuallyStopped = true
     await ctx.store.putSoon(record)
     if (record.status === 'restarting' && (await container.locked(() => endRestarts(ctx, container)))) return
@@ -140,6 +140,6 @@ export async function killContainer(ctx: EngineContext, container: Container, si
   if (ended && (await ended) === null && container.isRunning)
     throw internal(
       'killTimeout',
-      `cannot kill container ${container.id}: it did not end ${KILL_TIMEOUT_MS} ms after SIGKILL`,
+      `cannot kill container ${container.id}: it did not exit ${KILL_TIMEOUT_MS} ms after SIGKILL`,
     )
 }

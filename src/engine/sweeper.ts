@@ -1,9 +1,6 @@
 import type { Clock, Timer } from '../common/index.js'
 
-/**
- * Sweeping waits until nothing was added for this long, in ms, so that it does not slow down a series of short
- * containers.
- */
+/** Collection is debounced by this time, in ms, so that it does not slow down a series of short-lived containers. */
 const QUIET_MS = 100
 /** With this many containers waiting, it does not wait any longer. */
 const WAITING_MAX = 64
@@ -15,8 +12,8 @@ export interface Removed {
 }
 
 /**
- * Removes layers and directories of removed containers after the removal was answered. It waits for a quiet moment, and
- * then removes everything together. If a crash prevents that, the next start of the daemon does it.
+ * Deletes layers and directories of removed containers in batches, after the removal has been acknowledged. After a
+ * crash, the next daemon start does it.
  */
 export class Sweeper {
   #waiting: Removed[] = []

@@ -1,8 +1,8 @@
 import type { Logger } from '../common/log.js'
 
 /**
- * Steps that take back what was done, for when a later step fails. They run in reverse order. If one fails, it is
- * logged and the others still run; the next start of the daemon finds what it has left.
+ * Rollback steps, run in reverse order when a later step fails. If one fails, it is logged and the others still run;
+ * the next daemon start cleans up what is left.
  */
 export class UndoList {
   readonly #steps: { readonly name: string; readonly undo: () => Promise<unknown> }[] = []
@@ -21,7 +21,7 @@ export class UndoList {
       try {
         await step.undo()
       } catch (caught) {
-        this.logger.error('undoing a step failed', { ...this.fields, step: step.name, error: String(caught) })
+        this.logger.error('rollback step failed', { ...this.fields, step: step.name, error: String(caught) })
       }
     }
   }

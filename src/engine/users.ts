@@ -17,7 +17,7 @@ export interface ContainerUsers extends UserMaps {
   close(): Promise<void>
 }
 
-/** Options that need the rights of the host's root, with dockerd's sentences. */
+/** Options that need the host's root, with dockerd's messages. */
 const OF_HOST: readonly (readonly [(host: HostConfig) => boolean, string])[] = [
   [
     (h) => h.Privileged === true,
@@ -60,9 +60,9 @@ export async function usersOf(pid: number): Promise<UserMaps | null> {
 }
 
 /**
- * Opens a user namespace for a container: a new one, or that of the containers whose namespaces it joins. The kernel
- * gives rights over a namespace only to the user namespace that made it. Null for the host's. The caller has to close
- * it once the container exists.
+ * Opens a user namespace for a container: a new one, or that of the containers whose namespaces it joins, since
+ * capabilities over a namespace belong to its owning user namespace. Null for the host's. The caller closes it once the
+ * container exists.
  */
 export async function openUsers(ctx: EngineContext, container: Container): Promise<ContainerUsers | null> {
   const { hostConfig } = container.record
@@ -95,7 +95,7 @@ export async function openUsers(ctx: EngineContext, container: Container): Promi
   return newUsers(ctx, users)
 }
 
-/** Makes a new user namespace. */
+/** Creates a new user namespace. */
 export async function newUsers(ctx: EngineContext, users: UserMaps): Promise<ContainerUsers> {
   const namespace = await ctx.mounts.usernsOpen({ uid_map: writeIdMap(users.uids), gid_map: writeIdMap(users.gids) })
   return { ...users, path: `/proc/${process.pid}/fd/${namespace}`, close: () => closeFd(namespace) }
@@ -108,7 +108,7 @@ export function checkMapped(users: UserMaps, { uid, gid, additionalGids }: Resol
   if (!isKnown)
     throw invalid(
       'unmappedUser',
-      `user ${uid}:${gid} is beyond the ids that userns-remap gives to containers: give more in /etc/subuid and /etc/subgid, or use --userns=host`,
+      `user ${uid}:${gid} is outside the ID range of userns-remap: extend it in /etc/subuid and /etc/subgid, or use --userns=host`,
       { uid, gid },
     )
 }

@@ -24,7 +24,7 @@ const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/
 const MAX_CPU_SHARES = 262_144
 const MIN_MEMORY_BYTES = 6 * 1024 * 1024
 
-/** Removes the leading slash. @throws invalid `invalidName`, with docker's sentence */
+/** Removes the leading slash. @throws invalid `invalidName`, with docker's message */
 export function checkName(name: string): string {
   const bare = name.startsWith('/') ? name.slice(1) : name
   if (!NAME.test(bare))
@@ -39,11 +39,11 @@ const goLists = (lists: unknown): string =>
   `[${(Array.isArray(lists) ? lists : []).map((l) => `[${Array.isArray(l) ? l.join(' ') : l}]`).join(' ')}]`
 const RESTART_POLICIES = ['', 'no', 'always', 'unless-stopped', 'on-failure']
 
-/** Docker's sentence for links in the host's network. */
+/** Docker's message for links in the host's network. */
 export const HOST_NETWORK_AND_LINKS =
   "conflicting options: host type networking can't be used with links. This would result in undefined behavior"
 
-/** The number of the host's processors, which does not change while it runs. */
+/** The number of the host's CPUs, which does not change while it runs. */
 const CPUS = cpus().length
 
 const refuse = (message: string, fields: Record<string, unknown> = {}): never => {
@@ -134,7 +134,7 @@ function online(what: 'cpu' | 'node'): string {
   }
 }
 
-/** @throws invalid, with docker's sentences */
+/** @throws invalid, with docker's messages */
 export function checkRestartPolicy(host: HostConfig): void {
   const { Name = '', MaximumRetryCount = 0 } = host.RestartPolicy ?? {}
   if (!RESTART_POLICIES.includes(Name))
@@ -148,7 +148,7 @@ export function checkRestartPolicy(host: HostConfig): void {
 }
 
 /**
- * Checks everything about a new container that can be said without looking at the machine. Returns warnings. @throws
+ * Checks everything about a new container that can be said without looking at the host. Returns warnings. @throws
  * invalid
  */
 export function checkConfig(

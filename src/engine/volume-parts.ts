@@ -11,9 +11,8 @@ const MNT_DETACH = 2
 const partsDir = (ctx: EngineContext): string => join(ctx.options.execRoot, 'parts')
 
 /**
- * Binds a part of a volume to a place where nobody can replace it, until a runtime has bound it from there into its
- * container. By its name in the volume, another container could lead that runtime anywhere. @throws what `openBelow`
- * does
+ * Bind-mounts a volume's subpath to a private staging directory until the runtime has mounted it into the container.
+ * With the plain path, another container could swap in a symlink (TOCTOU). @throws as `openInRoot`
  */
 export async function holdPart(
   ctx: EngineContext,
@@ -34,7 +33,7 @@ export async function holdPart(
   }
 }
 
-/** Releases all parts that were held for a container, if there are any. */
+/** Unmounts the staged subpaths of a container, if any. */
 export async function releaseParts(ctx: EngineContext, containerId: string): Promise<void> {
   const dir = join(partsDir(ctx), containerId)
   for (const name of await namesIn(dir)) {
@@ -49,7 +48,7 @@ export async function releaseParts(ctx: EngineContext, containerId: string): Pro
   await rmdir(dir).catch(ignoreNone)
 }
 
-/** Releases the parts of volumes that a daemon held when it was killed during a start. */
+/** Unmounts subpaths left by a daemon that was killed during a start. */
 export async function sweepParts(ctx: EngineContext): Promise<void> {
   for (const containerId of await namesIn(partsDir(ctx))) await releaseParts(ctx, containerId)
 }

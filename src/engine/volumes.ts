@@ -12,9 +12,7 @@ import type { SpecMount } from './spec/mounts.js'
 import type { UndoList } from './undo.js'
 import { holdPart } from './volume-parts.js'
 
-/**
- * Resolves wanted mounts: volumes are made, and the sources of binds checked. What was made is added to the undo list.
- */
+/** Resolves requested mounts: creates volumes and checks bind sources. What it creates is added to the undo list. */
 export async function resolveMounts(
   ctx: EngineContext,
   containerId: string,
@@ -136,8 +134,8 @@ export async function populateVolumes(
 }
 
 /**
- * Mounts all volumes, and returns what the runtime has to bind. `unmountAll` undoes this. The caller has to call
- * `releaseParts` as soon as the container has its mounts.
+ * Mounts all volumes, and returns what the runtime has to bind. `unmountAll` undoes this. The caller must call
+ * `releaseSubpaths` as soon as the container has its mounts.
  */
 export async function mountAll(ctx: EngineContext, container: Container): Promise<readonly SpecMount[]> {
   const specs: SpecMount[] = []
@@ -181,8 +179,8 @@ export function tellMounts(ctx: EngineContext, container: Container): void {
 }
 
 /**
- * Whether the volume is a directory of ours on the data root. Anything else that a volume may be belongs to the host,
- * like a bind, and a container's root is not root there.
+ * Whether the volume is a plain directory in the data root. Any other belongs to the host, like a bind mount, and is
+ * not idmapped.
  */
 async function isPlain(ctx: EngineContext, name: string): Promise<boolean> {
   const { driver, options } = await ctx.volumes.get(name)
@@ -216,10 +214,7 @@ async function makeBindSource(mount: MountRecord): Promise<void> {
   }
 }
 
-/**
- * Unmounts the container's volumes. The events follow `before`, since clients have to hear of the container's networks
- * first.
- */
+/** Unmounts the container's volumes. The events wait for `before`, since network events must come first. */
 export async function unmountAll(ctx: EngineContext, container: Container, before?: Promise<void>): Promise<void> {
   for (const mount of container.record.mounts) {
     if (mount.type !== 'volume') continue
@@ -235,9 +230,7 @@ export async function unmountAll(ctx: EngineContext, container: Container, befor
   }
 }
 
-/**
- * To be called when the container has its record. From then on its volumes without a name are as lasting as all others.
- */
+/** Called once the container's record is written. From then on its anonymous volumes persist like any other. */
 export const keepAnonymousVolumes = async (ctx: EngineContext, mounts: readonly MountRecord[]): Promise<void> =>
   void (await Promise.all(mounts.filter((m) => m.isAnonymous).map((m) => ctx.volumes.keep(m.name))))
 
@@ -264,7 +257,7 @@ export async function removeAnonymousVolumes(
       })
     } catch (caught) {
       // The container is removed all the same. `volume prune` removes the volume later.
-      ctx.logger.warn('an anonymous volume could not be removed', { volume: mount.name, error: String(caught) })
+      ctx.logger.warn('failed to remove anonymous volume', { volume: mount.name, error: String(caught) })
     }
   }
 }

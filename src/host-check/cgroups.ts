@@ -87,7 +87,7 @@ function support1(look: Look): CgroupSupport {
   }
 }
 
-/** Names missing limits in dockerd's sentences, which people search for. */
+/** Lists unsupported limits with dockerd's messages, which people search for. */
 export function missingLimits(s: CgroupSupport): string[] {
   const wanted: readonly (readonly [boolean, string])[] = [
     [s.memory, 'memory limit'],

@@ -54,7 +54,7 @@ export async function checkHost(o: CheckOptions, look: Look = lookAt()): Promise
   }
   const all = await Promise.all(
     Object.entries(rules).map(([name, rule]) =>
-      rule().catch((e: unknown) => [findings(name).warning(`could not be looked at: ${(e as Error).message}`)]),
+      rule().catch((e: unknown) => [findings(name).warning(`check failed: ${(e as Error).message}`)]),
     ),
   )
   return all.flat()

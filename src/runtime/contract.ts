@@ -96,7 +96,7 @@ export interface ProgressMessage {
 /** Gets the messages about progress. */
 export type OnProgress = (message: ProgressMessage) => void
 
-/** Who asks a registry: the decoded header X-Registry-Auth, and the client's name. */
+/** The credentials for a registry: the decoded X-Registry-Auth header, and the client's name. */
 export interface RegistryAuth {
   /** The client's own User-Agent, which is passed on to the registry. */
   readonly userAgent?: string
@@ -177,7 +177,7 @@ export interface ImageService {
     options: { readonly limit: number; readonly auth?: RegistryAuth | undefined },
   ): Promise<readonly SearchResult[]>
   /**
-   * Makes an image with one layer from a tar, in any compression that libarchive reads. `changes`: instructions of a
+   * Creates an image with one layer from a tar, in any compression that libarchive reads. `changes`: instructions of a
    * Dockerfile (CMD ENV EXPOSE ...).
    */
   import(
@@ -232,7 +232,7 @@ export interface ImageService {
       readonly inUse: (id: Digest) => { readonly container: string; readonly running: boolean } | null
     },
   ): Promise<readonly ImageDeletion[]>
-  /** Makes an image of a container's writable layer and the image below it. */
+  /** Creates an image of a container's writable layer and the image below it. */
   commit(options: {
     readonly container: string
     readonly image: Digest
@@ -245,7 +245,7 @@ export interface ImageService {
     readonly author?: string
   }): Promise<Image>
   /**
-   * Makes an image for a builder: the first `layers` layers of the base (by default all of them), and a writable layer
+   * Creates an image for a builder: the first `layers` layers of the base (by default all of them), and a writable layer
    * on top. It gets no name.
    */
   derive(options: {
@@ -284,8 +284,8 @@ export interface RootfsPlan {
   readonly upper: string
   readonly work: string
   /**
-   * Whether nothing waits for the disk: neither fsync nor the end of the mount, which else writes everything first. The
-   * upper directory cannot be mounted as such again.
+   * Mounts the overlay `volatile`: neither fsync nor unmount flushes. The upper directory cannot be mounted as such
+   * again.
    */
   readonly isVolatile?: boolean
 }
@@ -296,7 +296,7 @@ export type ChangeKind = 0 | 1 | 2 // modified, added, deleted, as the Engine AP
 /** Writable layers of containers over an image's snapshots. */
 export interface SnapshotService {
   /**
-   * Makes a writable layer. Idempotent for each key. Without an image the tree is empty. A bare one lacks the mount
+   * Creates a writable layer. Idempotent for each key. Without an image the tree is empty. A bare one lacks the mount
    * points that containers need. One that is not synced may be lost in a power failure, with everything in it.
    */
   prepare(
@@ -347,7 +347,7 @@ export interface VolumeRecord {
   readonly status?: Readonly<Record<string, unknown>>
 }
 
-/** A volume that another engine had. It becomes visible when its data are complete and on disk. */
+/** A volume migrated from another engine. It becomes visible when its data is complete and on disk. */
 export interface InheritedVolume {
   readonly createdMs: number
   readonly isAnonymous: boolean
@@ -363,7 +363,7 @@ export interface InheritedVolume {
 export interface VolumeService {
   start(): Promise<void>
   /**
-   * Makes a volume, or returns the existing one if name and driver agree. An empty name gives an anonymous volume with
+   * Creates a volume, or returns the existing one if name and driver agree. An empty name gives an anonymous volume with
    * 64 hexadecimal digits. If a plugin has lost its volume, it is made again, unless `isHeld` says that a container
    * relies on it. @throws conflict if the driver differs, or if an `inherited` volume's name exists; notFound
    * `noVolumeDriver` if there is no such plugin
@@ -380,14 +380,14 @@ export interface VolumeService {
   }): Promise<VolumeRecord>
   /** The container that an unclaimed volume was made for has its record now. */
   keep(name: string): Promise<void>
-  /** After a restart, removes volumes that the last daemon made for containers that never came to exist. */
+  /** After a restart, removes volumes that the last daemon created for containers whose creation never finished. */
   sweep(isUsed: (name: string) => boolean): Promise<void>
-  /** Calls the listener with each new volume before its creation is answered. Returns a function that ends this. */
+  /** Calls the listener for each new volume before `create` resolves. Returns a function that unsubscribes. */
   onMade(listener: (volume: VolumeRecord) => void): () => void
   /** Asks plugins too, also about volumes that were not made here. */
   get(name: string): Promise<VolumeRecord>
   has(name: string): Promise<boolean>
-  /** Includes everything that plugins list. `onWarning`: hears of plugins that do not answer. */
+  /** Includes everything that plugins list. `onWarning` is called for plugins that do not respond. */
   list(onWarning?: (text: string) => void): Promise<readonly VolumeRecord[]>
   /**
    * Removes a volume, and returns it. `force`: returns null if there was none, and removes the record even if the
@@ -398,7 +398,7 @@ export interface VolumeService {
     options: { readonly force: boolean; readonly users?: (name: string) => readonly string[] },
   ): Promise<VolumeRecord | null>
   /**
-   * Makes a volume usable for a container (mounts nfs, tmpfs and binds, or asks the plugin). Idempotent. Returns the
+   * Creates a volume usable for a container (mounts nfs, tmpfs and binds, or asks the plugin). Idempotent. Returns the
    * path to bind.
    */
   mount(name: string, containerId: string): Promise<string>
@@ -489,7 +489,7 @@ export interface LaunchSpec {
   readonly initPath: string | null
   readonly runtime: string | null
   /**
-   * How the shim ends the container when the machine goes down without a daemon. By default it is SIGTERM and 10 s;
+   * How the shim ends the container when the host goes down without a daemon. By default it is SIGTERM and 10 s;
    * negative means without a limit.
    */
   readonly stop?: { readonly signal: number; readonly timeoutSeconds?: number | null }

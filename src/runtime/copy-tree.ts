@@ -53,7 +53,7 @@ async function run(program: string, args: readonly string[], what: string, o: Co
     })
     o.signal?.throwIfAborted()
     if (status === 0) return
-    const reason = said.trim().split('\n')[0] || `${program} ended with ${status}`
+    const reason = said.trim().split('\n')[0] || `${program} exited with ${status}`
     throw (isOutOfSpace(new Error(said)) ? unavailable : internal)('copyFailed', `${what}: ${reason}`)
   } finally {
     timer?.cancel()

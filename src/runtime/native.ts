@@ -52,8 +52,10 @@ export interface NativeRuntime {
    * its program file.
    */
   spawnShim(request: SpawnShimRequest): SpawnedShim
-  /** Resolves when the process is gone, and reaps it when it is a child. startTicks (field 22 of /proc/PID/stat) tells it apart
-   *  from a later process with the same number; 0 does not ask. Node stays up for it, unless it is only to `watch`. */
+  /**
+   * Resolves when the process has exited, and reaps it if it is a child. startTicks (field 22 of /proc/PID/stat) guards
+   * against PID reuse; 0 skips the check. Keeps the event loop alive unless `watch` is set.
+   */
   pidfdWait(pid: number, startTicks: number, watch?: boolean): Promise<void>
   /**
    * Compiles an OCI linux.seccomp, or a profile in Docker's form, to a BPF program. `caps`: decides the conditions of
@@ -73,12 +75,14 @@ export interface NativeRuntime {
   mount(request: MountRequest): Promise<void>
   /** `flags`: the MNT_* and UMOUNT_* of umount2(2). */
   umount(target: string, flags: number): Promise<void>
-  /** Makes a user namespace with these mappings. The caller has to close the descriptor. */
+  /** Creates a user namespace with these mappings. The caller has to close the descriptor. */
   usernsOpen(maps: { readonly uid_map: string; readonly gid_map: string }): Promise<number>
-  /** Asks systemd for the service below which this machine's containers may have their groups, with `command` as its process, and
-   *  gives the path of its group. Made where it is not there yet. Waits. */
+  /**
+   * Asks systemd for the delegated service that holds the containers' cgroups, creating it with `command` as its
+   * process if needed. Returns its cgroup path. This call blocks.
+   */
   delegateGroup(command: readonly string[]): string
-  /** What systemd says of the machine: "running", "stopping", ... This call blocks. */
+  /** What systemd says of the host: "running", "stopping", ... This call blocks. */
   machineState(): string
   /** Sends a state to a service manager's socket (sd_notify(3)). False if it could not be sent. */
   notify(address: string, text: string): boolean

@@ -139,7 +139,7 @@ const byMachine: Record<string, string> = {
   riscv64: 'riscv_flush_icache',
 }
 
-/** The machine's own architecture, followed by those whose programs it also runs. */
+/** The host's own architecture, followed by those whose programs it also runs. */
 const architectures: Record<string, string[]> = {
   x64: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86', 'SCMP_ARCH_X32'],
   arm64: ['SCMP_ARCH_AARCH64', 'SCMP_ARCH_ARM'],
@@ -150,15 +150,14 @@ const architectures: Record<string, string[]> = {
   loong64: ['SCMP_ARCH_LOONGARCH64'],
 }
 
-/** Address families that stay closed: AF_ALG (kernel crypto, a row of holes in the past) and AF_VSOCK (a way to the hypervisor that
- *  network namespaces do not close). The filter can only compare, so what lies below, between and above them is opened. */
+/**
+ * Blocked address families: AF_ALG (kernel crypto, with a history of vulnerabilities) and AF_VSOCK (reaches the
+ * hypervisor regardless of network namespaces). The filter can only compare, so the ranges around them are allowed.
+ */
 const AF_ALG = 38
 const AF_VSOCK = 40
 
-/**
- * Execution domains that change nothing dangerous: PER_LINUX, PER_LINUX32, both with UNAME26, and the question for the
- * present one.
- */
+/** Safe execution domains: PER_LINUX, PER_LINUX32, both with UNAME26, and the query for the current one. */
 const personalities = [0x0, 0x8, 0x20000, 0x20008, 0xffffffff]
 
 /** The CLONE_NEW* flags (all except time). Containers may make processes and threads by clone, but no namespaces. */
@@ -174,7 +173,7 @@ function allow(names: string[], args?: SeccompArg[]): SeccompRule {
 
 /**
  * The profile for a container with these capabilities ("CAP_SYS_ADMIN" or "SYS_ADMIN", any case).
- * `machine` is a value of process.arch; this machine's by default.
+ * `machine` is a value of process.arch; this host's by default.
  */
 export function defaultSeccompProfile(caps: readonly string[], machine: string = nodeArch): OciSeccomp {
   const has = new Set(caps.map((c) => c.toUpperCase().replace(/^CAP_/, '')))

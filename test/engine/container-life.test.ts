@@ -63,7 +63,7 @@ run('names are unique, ids may be cut short, and a removed one is unknown', asyn
   })
 })
 
-run('auto-remove takes the container and its anonymous volume, and the waiter for removal is told', async (t) => {
+run('auto-remove takes the container and its anonymous volume, and the waiter for removal is notified', async (t) => {
   const { id } = await lab.call(
     'create',
     sh('exit 4', { Volumes: { '/data': {} }, HostConfig: { AutoRemove: true } }),
@@ -92,7 +92,7 @@ run('a restart policy starts again until its count is used up', async (t) => {
   await lab.call('waited', w)
 })
 
-run('the end of a run is told though the policy starts it again, and a kill in between is the last', async (t) => {
+run('an exit is reported though the policy starts it again, and a kill in between is the last', async (t) => {
   const { id } = await lab.call('create', sh('exit 3', { HostConfig: { RestartPolicy: { Name: 'always' } } }), {
     name: '',
   })

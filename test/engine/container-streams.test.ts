@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { until } from '../support/until.js'
 import { lab, nothingIsLeft, rm, run, runToEnd, sh, started } from './support/containers.js'
 
-run('a client that attached before the start gets every byte, and the exit code is told', async (t) => {
+run('a client that attached before the start gets every byte, and the exit code is reported', async (t) => {
   t.deepEqual(await runToEnd(sh('echo out; echo err >&2; exit 7')), { stdout: 'out\n', stderr: 'err\n', exitCode: 7 })
 })
 

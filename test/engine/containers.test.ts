@@ -1,7 +1,7 @@
 // What a container's process is given, on the real shim, layers and networks.
 import { lab, nothingIsLeft, rm, run, runToEnd, sh, started, trapping } from './support/containers.js'
 
-run('what cannot be run is told in docker words with 127 and 126, and leaves nothing running', async (t) => {
+run('what cannot be run is reported in docker words with 127 and 126, and leaves nothing running', async (t) => {
   const refusal = async (cmd: string[]) => {
     const { id } = await lab.call('create', { Image: 'busybox:test', Cmd: cmd }, { name: '' })
     const error = await t.throwsAsync(lab.call('start', id))

@@ -205,7 +205,7 @@ run('a shim that is killed takes its container with it: the end is recorded and 
   const waiting = await lab.call('waitBegin', id, 'next-exit')
   process.kill(shimOf(), 'SIGKILL')
   t.like(await lab.call('waited', waiting), { exitCode: 137 })
-  t.regex((await lab.call('get', id)).state.error, /shim ended without leaving an exit record/)
+  t.regex((await lab.call('get', id)).state.error, /shim exited without leaving an exit record/)
   t.false(alive(pid))
   await until('nothing is left', () => lab.leftovers().length === 0)
   // The same while no daemon is there.

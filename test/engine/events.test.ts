@@ -12,7 +12,7 @@ const publish = (hub: EventHub, n: number): void => {
     hub.publish({ type: 'volume', action: 'create', actorId: `v${i}`, attributes: {}, scope: 'local' })
 }
 
-test('what is kept is told first, then what comes, in order and each later than the one before', async (t) => {
+test('buffered events come first, then what comes, in order and each later than the one before', async (t) => {
   const hub = new EventHub(systemClock)
   publish(hub, 5)
   const stop = new AbortController()
@@ -35,7 +35,7 @@ test('what is kept is told first, then what comes, in order and each later than 
   for (const [i, e] of seen.entries()) if (i > 0) t.true(e.timeMs > seen[i - 1]!.timeMs)
 })
 
-test('without "since" nothing of the past is told; with "until" in the past the stream ends at once', async (t) => {
+test('without "since" nothing of the past is reported; with "until" in the past the stream ends at once', async (t) => {
   const hub = new EventHub(systemClock)
   publish(hub, 3)
   const never = new AbortController().signal

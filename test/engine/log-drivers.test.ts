@@ -1,4 +1,4 @@
-// Options of log drivers, tags, and what the shim is told of them.
+// Options of log drivers, tags, and how the shim is configured.
 import test from 'ava'
 import type { Container } from '../../src/engine/container.js'
 import { checkLogDriver, shimLog } from '../../src/engine/logs/drivers.js'
@@ -65,7 +65,7 @@ test('options of log servers are taken as dockerd has them', (t) => {
   for (const [driver, options, message] of bad) t.throws(() => checkLogDriver(driver, options), { message })
 })
 
-test('the shim is told where lines go, with the fields that dockerd sends', async (t) => {
+test('the shim gets the log destination, with the fields that dockerd sends', async (t) => {
   const gelf = await shimLog(
     container('gelf', { 'gelf-address': 'udp://127.0.0.1:12201', labels: 'com.docker.swarm.service.name' }),
     '/n',

@@ -193,7 +193,7 @@ test('a file that max-file takes away while it is read is read out; what went un
   log.end()
   t.deepEqual(await reader.rest(), ['2', '5', '6', '7'])
   t.is(log.warnings.length, 1)
-  t.regex(log.warnings[0]!, /lines that were removed unread are skipped/)
+  t.regex(log.warnings[0]!, /skipping deleted lines/)
 })
 
 test('with one file, the one that was replaced is read out before the new one', async (t) => {
@@ -395,5 +395,5 @@ test('a compressed file that is damaged is read as far as it goes, and the rest 
   truncateSync(`${log.path}.1.gz`, 60)
   t.deepEqual(await log.read(ALL).rest(), ['2'])
   t.deepEqual(await log.read({ ...ALL, tail: 5 }).rest(), ['2'])
-  t.regex(log.warnings[0]!, /a compressed file of a log is damaged/)
+  t.regex(log.warnings[0]!, /compressed log file is corrupt/)
 })

@@ -77,7 +77,7 @@ test('restarts back off from 100 ms to a minute, and begin anew after ten good s
       policy: { name: 'always', maximumRetryCount: 0 },
       exitCode: 1,
       restartCount: 0,
-      isStopWanted: false,
+      isStopRequested: false,
       ranMs: 5,
       lastDelayMs: 0,
       ...o,
@@ -86,7 +86,7 @@ test('restarts back off from 100 ms to a minute, and begin anew after ten good s
   t.deepEqual(ask({ lastDelayMs: 100 }), { restart: true, delayMs: 200 })
   t.deepEqual(ask({ lastDelayMs: 51_200 }), { restart: true, delayMs: 60_000 })
   t.deepEqual(ask({ lastDelayMs: 51_200, ranMs: 10_000 }), { restart: true, delayMs: 100 })
-  t.deepEqual(ask({ isStopWanted: true }), { restart: false })
+  t.deepEqual(ask({ isStopRequested: true }), { restart: false })
   const onFailure = { name: 'on-failure', maximumRetryCount: 2 }
   t.deepEqual(ask({ policy: onFailure, exitCode: 0 }), { restart: false })
   t.true(ask({ policy: onFailure, restartCount: 1 }).restart)
@@ -161,7 +161,7 @@ test('ports: bindings, ranges, and all exposed ones not bound', (t) => {
   t.throws(() => publications({}, { PortBindings: { '99999/tcp': [] } }))
 })
 
-test('binds are told from volumes, and one place has one mount', (t) => {
+test('binds are distinguished from volumes, and one place has one mount', (t) => {
   t.like(parseBind('/src:/dst:ro,rslave', ''), { type: 'bind', rw: false, propagation: 'rslave', createSource: true })
   t.like(parseBind('name:/dst:nocopy', ''), { type: 'volume', source: 'name', copy: false, mode: 'nocopy' })
   t.like(parseBind('/data', ''), { type: 'volume', source: '', destination: '/data' })
@@ -344,7 +344,7 @@ test('mistakes in a configuration are refused with docker sentences', (t) => {
   for (const bad of ['a', '-ab', 'a/b', '']) t.throws(() => checkName(bad), { code: 'invalidName' } as never, bad)
 })
 
-test('links are told apart from how inspect shows them, and older clients have other defaults', (t) => {
+test('links are distinguished from how inspect shows them, and older clients have other defaults', (t) => {
   for (const link of ['db:sql', '/db:/app/sql', 'db:/sql']) t.is(plainLink(link), 'db:sql')
   const ipc = (version: string) => createBodyOf({ HostConfig: {} }, version).HostConfig?.IpcMode
   t.is(ipc('1.39'), 'shareable')
@@ -402,7 +402,7 @@ test('a process table is cut down to the container, the command kept whole', (t)
   t.throws(() => parseProcessTable('A B\n1 2\n', new Set()), { message: "Couldn't find PID field in ps output" })
 })
 
-test('a path is resolved inside the root, and what cannot be resolved is told without where the root is', async (t) => {
+test('a path is resolved inside the root, and what cannot be resolved is reported without where the root is', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'shoal-root-'))
   t.teardown(() => rmSync(root, { recursive: true }))
   symlinkSync('../../../etc', join(root, 'out'))

@@ -60,18 +60,18 @@ test('without a parser containers run unconfined, which is said once and is over
   await apparmor.start()
   t.is(await apparmor.profileFor('', false), 'unconfined')
   t.deepEqual(warnings, [
-    'containers run without an AppArmor profile: apparmor_parser is not there; install the package apparmor',
+    'containers run without an AppArmor profile: apparmor_parser not found; install the package apparmor',
   ])
   t.is(apparmor.trouble, warnings[0])
   fault.error = new Error('syntax error\nat line 3\n')
   t.is(await apparmor.profileFor('', false), 'unconfined')
-  t.regex(warnings[1]!, /apparmor_parser says: syntax error; at line 3$/)
+  t.regex(warnings[1]!, /apparmor_parser failed: syntax error; at line 3$/)
   fault.error = null
   t.is(await apparmor.profileFor('', false), 'shoal-default')
   t.is(apparmor.trouble, '')
 })
 
-test('where the host has no AppArmor no profile is named, and a user who asked for one is told', async (t) => {
+test('where the host has no AppArmor no profile is named, and a user who asked for one is warned', async (t) => {
   const { apparmor, texts, profiles } = host(t)
   rmSync(profiles)
   await apparmor.start()

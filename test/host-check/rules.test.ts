@@ -74,7 +74,7 @@ test('kernel: its modules, its configuration, its age', (t) => {
   says(
     t,
     judge({ '/proc/sys/kernel/osrelease': RELEASE, '/proc/modules': 'ext4 1 0 - Live 0x0\n' }),
-    /^warning: kernel: the modules of the running kernel 6\.12\.1-amd64 are gone, .*restart the host/,
+    /^warning: kernel: the modules of the running kernel 6\.12\.1-amd64 are missing, .*restart the host/,
   )
   says(t, judge({ '/proc/sys/kernel/osrelease': RELEASE }))
 })
@@ -143,7 +143,7 @@ test('disk: room, inodes, and file systems that carry no layers', (t) => {
   says(t, judge({ freeInodes: 20_000 }), /^warning: disk: 20000 inodes/)
   says(t, judge({ freeInodes: 3 }), /^fault: /)
   for (const fileSystem of ['nfs4', 'fuse.sshfs', 'overlay', 'vfat', 'cifs'])
-    says(t, judge({ fileSystem }), /^fault: disk: .* cannot carry containers' layers; .*--data-root/)
+    says(t, judge({ fileSystem }), /^fault: disk: .* cannot store container layers; .*--data-root/)
   says(t, judge({ fileSystem: 'xfs', hasEntryTypes: false }), /^fault: .*ftype=0.*mkfs\.xfs/)
   says(t, judge({ mountOptions: ['ro'] }), /^fault: .*read-only/)
   says(t, judge({ mountPoint: '/var', mountOptions: ['rw', 'noexec'] }), /^warning: .*mount -o remount,exec \/var$/m)
@@ -163,21 +163,21 @@ test('the mount of a path is the last one on the longest way to it', (t) => {
   t.is(mountOf(info, '/srv').fileSystem, 'ext4')
 })
 
-test('firewall: those that the daemon opens for its containers are no fault, unless it is told not to', (t) => {
+test('firewall: those that the daemon opens for its containers are no fault, unless that is disabled', (t) => {
   const facts = {
     ...{ isManaged: true, setsForwarding: true, isForwarding: false, drops: true, hasBusctl: true },
     bridge: 'shoal0',
     firewalls: ['ufw', 'firewalld'] as const,
   }
   says(t, judgeFirewall(facts))
-  t.regex(findingLines(judgeFirewall(facts), true), /ok: firewall: ufw and firewalld: the daemon keeps/)
+  t.regex(findingLines(judgeFirewall(facts), true), /ok: firewall: ufw and firewalld: the daemon adds rules/)
   says(
     t,
     judgeFirewall({ ...facts, isManaged: false }),
     /drops by default and "iptables" is false.*iptables -I FORWARD -i shoal0 -j ACCEPT; iptables -I FORWARD -o shoal0 /,
   )
   says(t, judgeFirewall({ ...facts, setsForwarding: false }), /net\.ipv4\.ip_forward=1/)
-  says(t, judgeFirewall({ ...facts, hasBusctl: false }), /firewalld runs and busctl/)
+  says(t, judgeFirewall({ ...facts, hasBusctl: false }), /firewalld is running, but busctl/)
 })
 
 test('name servers: none is a warning, those on the loopback are asked by the daemon', (t) => {
@@ -206,7 +206,7 @@ test('clock: before this program was made, apart from the managers, or kept by n
     /^warning: .*manager at 10\.0\.0\.1:2377 2026-07-01T00:05:00Z/,
   )
   says(t, at('2036-07-01', '2026-07-01'), /^fault: /)
-  says(t, at('2026-07-01', null, false), /^warning: .*nothing keeps it right/)
+  says(t, at('2026-07-01', null, false), /^warning: .*is not synchronized/)
 })
 
 test('ports: who has them, unless it is the daemon, systemd for it, or the kernel', (t) => {
@@ -255,7 +255,7 @@ test('a rule that fails is a warning, and the others go on', async (t) => {
     },
     broken,
   )
-  t.regex(lines(all), /^warning: clock: could not be looked at: no way$/m)
+  t.regex(lines(all), /^warning: clock: check failed: no way$/m)
   t.deepEqual(
     [...new Set(all.map((f) => f.check))],
     ['kernel', 'cgroups', 'disk', 'firewall', 'name servers', 'clock', 'ports', 'apparmor', 'other engines'],

@@ -139,7 +139,7 @@ for (const path of DOCKERS)
       /Upgraded plugin shelf/,
     )
     await run(['plugin', 'set', 'shelf', 'EXIT=1'])
-    t.true(...(await refused(['plugin', 'enable', 'shelf'], /ended with status 3 before it answered/)))
+    t.true(...(await refused(['plugin', 'enable', 'shelf'], /exited with status 3 before listening/)))
     t.is(await run(['plugin', 'inspect', '-f', '{{.Enabled}}', 'shelf']), 'false')
     await run(['plugin', 'set', 'shelf', 'EXIT='])
     await run(['plugin', 'enable', '--timeout', '20', 'shelf'])

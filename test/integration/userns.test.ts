@@ -72,7 +72,7 @@ test.serial('what needs the rights of the host is refused without --userns=host,
     /cannot share the host's network namespace when user namespaces are enabled/,
   )
   t.regex(await refusal('--pid', 'host'), /cannot share the host PID namespace when user namespaces are enabled/)
-  t.regex(await refusal('-u', '70000'), /user 70000:0 is beyond the ids that userns-remap gives/)
+  t.regex(await refusal('-u', '70000'), /user 70000:0 is outside the ID range of userns-remap/)
   const map = 'cat /proc/self/uid_map'
   t.regex(await sh(map, '--userns=host', '--privileged', '--network=host', '--pid=host'), /^\s*0 +0 +4294967295$/)
   t.regex(await sh(map), new RegExp(`^\\s*0 +${ROOT} +65536$`))

@@ -157,10 +157,7 @@ test.serial('what a plugin refuses, garbles or lacks is told in one line, and no
     ['volume', 'create', '-d', 'shelf', '-o', 'fail=Create', 'x'],
     /create x: VolumeDriver.Create: asked to fail Create/,
   )
-  await refused(
-    ['volume', 'create', '-d', 'shelf', '-o', 'garble=Create', 'x'],
-    /plugin "shelf" answers with what is no JSON/,
-  )
+  await refused(['volume', 'create', '-d', 'shelf', '-o', 'garble=Create', 'x'], /plugin "shelf" returned invalid JSON/)
   t.is(await ok(h, 'volume', 'ls', '-q'), '')
   t.is(existsSync(join(h.dataRoot, 'volumes/x')), false)
   await ok(h, 'volume', 'create', '-d', 'shelf', '-o', 'fail=Mount', 'stuck')
@@ -222,6 +219,6 @@ test.serial('a plugin is found by its spec file', async (t) => {
   writeFileSync(join(h.execRoot, 'plugins/far.spec'), 'ftp://nonsense\n')
   t.regex(
     (await docker(h, ['volume', 'create', '-d', 'far', 'x'])).stderr,
-    /"ftp:\/\/nonsense" is no address of a plugin/,
+    /"ftp:\/\/nonsense" is not a valid plugin address/,
   )
 })

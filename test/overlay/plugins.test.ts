@@ -319,7 +319,7 @@ run('a plugin that is dead or hangs is in nobody else’s way, and gets back lat
   t.is(Object.keys(plugin.state.endpoints).length, 1, 'the plugin could not be told')
   await h.kill()
   await h.start()
-  t.regex((await t.throwsAsync(h.service.removeNetwork(n.id)))!.message, /plugin "plug" does not answer/)
+  t.regex((await t.throwsAsync(h.service.removeNetwork(n.id)))!.message, /plugin "plug" is not responding/)
   plugin.wish(null)
   await plugin.start()
   await plugin.until(() => owed(h).length === 1)

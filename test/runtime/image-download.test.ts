@@ -5,7 +5,7 @@ import test from 'ava'
 import type { ShoalError } from '../../src/common/index.js'
 import { download } from '../../src/runtime/image/import-url.js'
 
-test('a file is read from its URL, through redirects and without a scheme; what is not there is told as such', async (t) => {
+test('a file is read from its URL, through redirects and without a scheme; what is not there is reported as such', async (t) => {
   const server = createServer((request, response) => {
     if (request.url === '/moved') response.writeHead(302, { location: '/file' }).end()
     else if (request.url === '/file') response.end('content')

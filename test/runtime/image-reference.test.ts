@@ -145,7 +145,7 @@ test('manifests that lie about their form are refused', (t) => {
     { schemaVersion: 2, mediaType: MEDIA.dockerList, config, layers: [config] },
   ])
     t.notRegex(t.throws(() => parse(doc), { instanceOf: ShoalError }).message, /undefined|NaN/)
-  t.throws(() => parseManifest(Buffer.from('{'), 'x'), { instanceOf: ShoalError, message: /no JSON/ })
+  t.throws(() => parseManifest(Buffer.from('{'), 'x'), { instanceOf: ShoalError, message: /not valid JSON/ })
 })
 
 test('loopback and listed registries may do without TLS', (t) => {

@@ -193,14 +193,14 @@ test('hostile archives are refused and leave nothing', async (t) => {
     ['empty', [], /holds no image/],
     ['no json', [{ name: 'manifest.json', data: '{' }], /no JSON/],
     ['no list', [{ name: 'manifest.json', data: '{}' }], /no list/],
-    ['wrong types', [manifest({ Config: 1, Layers: [] })], /others than strings/],
-    ['config outside', [manifest({ Config: '../../../../etc/passwd', Layers: [] })], /not in it|no file of its own/],
+    ['wrong types', [manifest({ Config: 1, Layers: [] })], /non-string values/],
+    ['config outside', [manifest({ Config: '../../../../etc/passwd', Layers: [] })], /not in it|not a regular file/],
     [
       'config by link',
       [{ name: 'c', type: 'symlink', link: '/etc/passwd' }, manifest({ Config: 'c', Layers: [] })],
-      /not in it|no file of its own/,
+      /not in it|not a regular file/,
     ],
-    ['fifo', [{ name: 'c', type: 'fifo' }, manifest({ Config: 'c', Layers: [] })], /no file of its own/],
+    ['fifo', [{ name: 'c', type: 'fifo' }, manifest({ Config: 'c', Layers: [] })], /not a regular file/],
     [
       'layer by link',
       [
@@ -208,7 +208,7 @@ test('hostile archives are refused and leave nothing', async (t) => {
         { name: 'l', type: 'symlink', link: '/etc/shadow' },
         manifest({ Config: 'c', Layers: ['l'] }),
       ],
-      /not in it|no file of its own/,
+      /not in it|not a regular file/,
     ],
     [
       'layer count',

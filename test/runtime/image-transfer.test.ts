@@ -191,7 +191,7 @@ test('lying digests are refused: manifest, config, layer, and a layer that unpac
   t.deepEqual(await b.images.list(), [])
 })
 
-test("a registry's passing trouble is waited out, a lasting one is told", async (t) => {
+test("a registry's transient errors are retried, a persistent one is reported", async (t) => {
   const registry = await startRegistry(t)
   const { id } = await pushNoise(t, registry, 1000)
   let failures = 3
@@ -240,7 +240,7 @@ test("refusals have docker's sentences", async (t) => {
   await t.throwsAsync(host.images.get('a'.repeat(64)), { message: `No such image: sha256:${'a'.repeat(64)}` })
 })
 
-test('basic credentials are used where asked for, and missing or wrong ones are told', async (t) => {
+test('basic credentials are used where asked for, and missing or wrong ones are reported', async (t) => {
   const registry = await startRegistry(t)
   const { id } = await pushNoise(t, registry, 1000)
   const expected = `Basic ${Buffer.from('me:secret:with:colons').toString('base64')}`
@@ -332,7 +332,7 @@ test("the certificate in a registry's directory is shown to it", async (t) => {
   t.is(await login(), '')
 })
 
-test("a token service's refusals are told as dockerd tells them", async (t) => {
+test("a token service's refusals are reported as dockerd does", async (t) => {
   const registry = await startRegistry(t)
   const answers: readonly (readonly [number, string, RegExp])[] = [
     [401, '{"error":"unauthorized"}', /^unauthorized: authentication required$/],

@@ -60,7 +60,7 @@ test('a batch that nobody asked for anything starts no process, and its end wait
   t.deepEqual(readdirSync(dir), [])
 })
 
-test('when the process dies, or cannot be started, all who wait are told', async (t) => {
+test('when the process dies, or cannot be started, pending commands are rejected', async (t) => {
   const batch = newBatch(t)
   // The program ends at a request that it cannot read.
   const asked = [batch.run('remove', ['--root', '/nonexistent']), batch.run(''.padEnd(5 << 20, 'x'), [])]

@@ -494,7 +494,7 @@ test('a copy of a tree keeps what it has, or gives it to one owner; contents alo
   t.false(existsSync(join(dir, 'x')))
 })
 
-test('a tar is told from other files, compressed or not', async (t) => {
+test('a tar is distinguished from other files, compressed or not', async (t) => {
   const dir = temporaryDirectory(t)
   const files: Record<string, [Buffer, boolean]> = {
     plain: [tarOf([{ name: 'a', data: 'x' }]), true],

@@ -24,7 +24,7 @@ async function serve(t: ExecutionContext, socket: string, listener: RequestListe
 const failure = async (t: ExecutionContext, p: Promise<unknown>): Promise<ShoalError> =>
   (await t.throwsAsync(p, { instanceOf: ShoalError }))!
 
-test('a call is a POST of JSON; what the plugin says is passed on, and what it garbles is told as such', async (t) => {
+test('a call is a POST of JSON; what the plugin says is passed on, and what it garbles is reported as such', async (t) => {
   const socket = join(temporaryDirectory(t), 's')
   await serve(t, socket, (req, res) => {
     let body = ''
@@ -70,7 +70,7 @@ test('a plugin that does not answer is given up after its time', async (t) => {
   const client = new PluginClient('slow', { socket }, systemClock)
   const e = await failure(t, client.call('A.Hang', {}, { timeoutMs: 100, retry: true }))
   t.like(e, { kind: 'unavailable', code: 'pluginTimeout' })
-  t.regex(e.message, /plugin "slow" has not answered A\.Hang in time/)
+  t.regex(e.message, /plugin "slow" timed out on A\.Hang/)
 })
 
 test('where nobody listens it is tried again with growing waits, if that was asked for', async (t) => {
@@ -87,7 +87,7 @@ test('where nobody listens it is tried again with growing waits, if that was ask
   const client = new PluginClient('late', { socket }, clock)
   t.regex(
     (await failure(t, client.call('A.B', {}, { timeoutMs: 60_000 }))).message,
-    /plugin "late" does not answer at unix:\/\//,
+    /plugin "late" is not responding at unix:\/\//,
   )
   t.deepEqual(waits, [])
   await failure(t, client.call('A.B', {}, { timeoutMs: 60_000, retry: true }))
@@ -136,7 +136,7 @@ test('plugins are found by socket and spec file, activated once, and only for wh
   await new Promise((resolve) => direct.close(resolve))
   t.deepEqual((await plugins.list('NetworkDriver')).names, ['nested'])
   writeFileSync(join(root, 'etc/bad.spec'), 'ftp://x')
-  t.regex((await plugins.list('VolumeDriver')).warnings.join(), /"ftp:\/\/x" is no address of a plugin/)
+  t.regex((await plugins.list('VolumeDriver')).warnings.join(), /"ftp:\/\/x" is not a valid plugin address/)
   t.deepEqual(parseAddress('tcp://[::1]:5', 'x'), { host: '::1', port: 5, tls: null })
 })
 

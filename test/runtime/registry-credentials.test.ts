@@ -69,7 +69,7 @@ test('a registry with TLS gets no password sent in clear', async (t) => {
   const transport = new Transport(`https://${await open(t, tls)}`, LOGIN, options)
   t.teardown(() => transport.close())
   await t.throwsAsync(transport.send({ method: 'GET', path: '/v2/', expect: [200], scope: '' }), {
-    message: /wants its password sent in clear, to http:\/\/tokens\.test: its token service needs https/,
+    message: /requests the password in cleartext at http:\/\/tokens\.test: its token service needs https/,
   })
 })
 

@@ -53,7 +53,7 @@ test('a manifest is what it says, or what it names, where a web server calls it 
   t.is(of({ ...oci, mediaType: MEDIA.dockerManifest }, 'text/plain'), MEDIA.dockerManifest)
   // Two engines would run two images of one digest (CVE-2021-41190).
   t.throws(() => of({ ...oci, manifests: [] }, MEDIA.ociIndex), { message: /is both an image and an index/ })
-  t.throws(() => of({ manifests: [], mediaType: MEDIA.ociManifest }, ''), { message: /calls itself .* and is none/ })
+  t.throws(() => of({ manifests: [], mediaType: MEDIA.ociManifest }, ''), { message: /does not match its media type/ })
 })
 
 test('what is limited by the hour is pulls: the manifest of a push is sent again', (t) => {
@@ -78,7 +78,7 @@ test('a token service of the registry that calls itself http:// is asked by http
   authorizer.expect(realm('harbor.example'))
   t.is(await authorizer.header('repository:a:pull'), 'Bearer t')
   authorizer.expect(realm('other.example'))
-  await t.throwsAsync(authorizer.header('repository:b:pull'), { message: /wants its password sent in clear/ })
+  await t.throwsAsync(authorizer.header('repository:b:pull'), { message: /requests the password in cleartext/ })
   t.deepEqual(asked, ['https://harbor.example/service/token'])
 })
 

@@ -74,7 +74,7 @@ test('registries with and without TLS are reached through the proxy, by names th
   }
 })
 
-test('a proxy that is away, or refuses, is told apart from the registry', async (t) => {
+test('a proxy that is away, or refuses, is distinguished from the registry', async (t) => {
   const host = await newHost(t, { proxies: { http: '', https: '127.0.0.1:1', none: '' } })
   await t.throwsAsync(host.images.pull('corp.invalid/x', {}), {
     message: 'Get "https://corp.invalid/v2/": proxyconnect tcp: dial tcp 127.0.0.1:1: connect: connection refused',

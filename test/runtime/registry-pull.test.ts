@@ -133,7 +133,7 @@ test('an image for one platform is taken whatever was asked for, with a warning'
   )
 })
 
-test('what is no image is told as such, and left out where all tags are pulled', async (t) => {
+test('what is no image is reported as such, and left out where all tags are pulled', async (t) => {
   const r = await registryWith(t)
   artifact(r, 'x', 'chart')
   artifact(r, 'x', `sha256-${'a'.repeat(64)}.sig`)

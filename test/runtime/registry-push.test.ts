@@ -46,7 +46,7 @@ test('a proxy that takes no large bodies gets pieces', async (t) => {
   t.is(ranges.length, 4)
 })
 
-test('where neither the whole nor pieces are taken the first refusal is told', async (t) => {
+test('where neither the whole nor pieces are taken the first refusal is reported', async (t) => {
   await t.throwsAsync(push(t, { bodyBytesMax: 2 * MIB, pieces: 'refused' }), { message: /413/ })
 })
 

@@ -64,7 +64,7 @@ is "with a parser that does not work containers run" "$(label)" unconfined
 umount "$parser"; mv "$parser" "$parser.away"
 is "without a parser too" "$(label)" unconfined
 has "docker info says why" "$(docker info -f '{{.Warnings}}')" "install the package apparmor"
-is "it is logged once" "$(journalctl -u shoald -o cat | grep -c 'apparmor_parser is not there')" 1
+is "it is logged once" "$(journalctl -u shoald -o cat | grep -c 'apparmor_parser not found')" 1
 mv "$parser.away" "$parser"
 is "and is over when the parser is there" "$(label)" "shoal-default (enforce)"
 has "docker info" "$(docker info -f '{{.Warnings}}{{.SecurityOptions}}')" "name=apparmor"

@@ -22,8 +22,8 @@ const optionsOf = (driver: string): readonly string[] =>
   isForwarded(driver) ? [...REMOTE, ...FORWARDING[driver]!.options] : FILES
 
 /**
- * Checks a driver and its options. What depends on this host (a socket, a name) is checked when the container starts.
- * @throws invalid, with docker's sentences
+ * Validates a driver and its options. Host-dependent checks (sockets, DNS) happen at container start. @throws invalid,
+ * with Docker's messages
  */
 export function checkLogDriver(driver: string, options: Options): void {
   if (!LOG_DRIVERS.includes(driver)) refuse(`logger: no log driver named '${driver}' is registered`, { driver })

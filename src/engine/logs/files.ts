@@ -7,10 +7,7 @@ const BLOCK_BYTES = 64 * 1024
 /** How inexact the times of files are, in ms: they are those of the kernel's last tick. */
 const CLOCK_TICK_MS = 1000
 
-/**
- * Tells a file from others of its log, even after it was compressed. An inode's number alone is not enough, since it is
- * used again.
- */
+/** Identifies a log file, even after compression. The inode number alone is not enough, since it is reused. */
 interface Identity {
   readonly ino: bigint
   readonly size: bigint
@@ -25,7 +22,7 @@ interface Identity {
 export abstract class LogFile {
   /** Where reading continues, in bytes of lines from the start. */
   at = 0
-  /** What is damaged in the file. Reading ends at that place. */
+  /** Describes corruption in the file. Reading stops there. */
   damage: string | null = null
 
   constructor(
@@ -205,13 +202,13 @@ async function sourceOf(handle: FileHandle): Promise<Identity | null> {
   return { ino: ino!, size: size!, mtimeNs: mtimeNs! }
 }
 
-/** How often a log is looked through if it rotates faster than that. */
+/** Maximum number of scans of a log that keeps rotating during them. */
 const LOOKS_MAX = 20
 
 /**
- * The files of a log that are newer than `than` (all of them without one), the oldest first. `isFound`: `than` itself
- * is still among them. The writer may rotate at the same time. So a look is repeated if a new file has replaced the
- * current one meanwhile. A file that an earlier look saw and the last one does not was removed, as the oldest.
+ * The files of a log that are newer than `than` (all if null), oldest first. `isFound`: `than` itself still exists. The
+ * writer may rotate concurrently, so the scan is repeated if the current file was replaced meanwhile. A file seen only
+ * by an earlier scan was removed as the oldest.
  */
 export async function openNewer(
   path: string,
@@ -235,10 +232,9 @@ export async function openNewer(
 }
 
 /**
- * Looks from `path` upwards through all numbers, at each number for the plain file first, then for the compressed one.
- * Files only move on in that order, the oldest first. So this finds each file that stays, some of them twice, and finds
- * `than` before any older one. A number without a file is a rotation seen half-way, not the end. Only a file that was
- * begun meanwhile can be in the wrong place; then the result is not `isSteady`.
+ * Scans from `path` upwards through all suffixes, the plain file before the compressed one. Rotation moves files in
+ * that order, oldest first, so this finds each remaining file (some twice), and `than` before any older one. A gap is a
+ * rotation in progress, not the end. Only a file created meanwhile can be out of order; then `isStable` is false.
  */
 async function lookThrough(
   path: string,

@@ -64,7 +64,7 @@ export const fluentd: Forwarding = {
   },
 }
 
-/** Reads the driver's options. A container never waits for the server, so time-outs have no effect. @throws invalid */
+/** Reads the driver's options. A container never waits for the server, so timeouts have no effect. @throws invalid */
 function settings(options: Options, bufferBytes: number) {
   for (const name of ['fluentd-read-timeout', 'fluentd-write-timeout']) milliseconds(name, options, 0)
   const limit = options['fluentd-buffer-limit']

@@ -11,7 +11,7 @@ export const journald: Forwarding = {
   async forward(container, options, { tag, bufferBytes }) {
     if (!existsSync(JOURNAL_SOCKET))
       refuse(
-        `failed to initialize logging driver: journald is not enabled on this host: ${JOURNAL_SOCKET} is not there`,
+        `failed to initialize logging driver: journald is not enabled on this host: ${JOURNAL_SOCKET} does not exist`,
       )
     return {
       driver: 'journald',

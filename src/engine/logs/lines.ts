@@ -1,6 +1,6 @@
 const NEWLINE = 10
 
-/** Whether a line is wanted. It is given without its end. */
+/** Selects lines. The line has no trailing newline. */
 export type LineTest = (line: Buffer) => boolean
 
 /** Where the last matching lines of one file begin. `missing`: how many of the wanted lines are in older files. */
@@ -9,7 +9,7 @@ export interface TailStart {
   readonly missing: number
 }
 
-/** Cuts appended bytes into lines. An unfinished rest waits for more. */
+/** Splits a byte stream into lines, and buffers a partial line. */
 export class LineCutter {
   #rest: Buffer = Buffer.alloc(0);
 

@@ -11,10 +11,7 @@ export type Options = Readonly<Record<string, string>>
 export interface Forwarding {
   /** The driver's own options, beside those that all drivers have. */
   readonly options: readonly string[]
-  /**
-   * Checks the options. What depends on this host is checked when the container starts. @throws invalid, with docker's
-   * sentences
-   */
+  /** Validates the options. Host-dependent checks happen at container start. @throws invalid, with Docker's messages */
   check(options: Options): void
   forward(container: Container, options: Options, more: ForwardContext): Promise<ShimForward>
 }
@@ -48,7 +45,7 @@ export function parseFlag(name: string, options: Options): boolean | null {
   return /^(1|t|true)$/i.test(text)
 }
 
-/** Reads a whole number within limits; `fallback` if the option is not given. */
+/** Parses an integer within limits; `fallback` if the option is not given. */
 export function parseWhole(
   name: string,
   options: Options,
@@ -82,7 +79,7 @@ export async function resolved(name: string): Promise<string> {
     throw new ShoalError(
       'unavailable',
       'noAddress',
-      `failed to initialize logging driver: the log server's name "${name}" has no address`,
+      `failed to initialize logging driver: cannot resolve log server "${name}"`,
       { name },
       { cause },
     )

@@ -19,12 +19,11 @@ export interface LogPlace {
 }
 
 /**
- * Reads a container's log, the oldest line first, and with `follow` also new lines, through any number of rotations.
- * New lines are noticed by inotify. Ends with the process, at `untilMs`, or on abort.
+ * Reads a container's log, oldest line first, and with `follow` also new lines (by inotify), across rotations. Ends
+ * when the process exits, at `untilMs`, or on abort.
  *
- * Files are held open from when they are seen to when they are read out, so that neither a new name nor a removal takes
- * them away from the reader. What comes after the last one is looked for before that one is read: once there is a newer
- * file, nothing is written to the older any more, and its end is its end.
+ * Files stay open from discovery until EOF, so that a rename or unlink does not affect the reader. Newer files are
+ * opened before the last one is read: once a newer file exists, the older one no longer grows and its EOF is final.
  */
 export async function* readLog(
   { path, maxFiles }: LogPlace,
@@ -52,7 +51,7 @@ export async function* readLog(
           return entry !== null && !isPast(entry)
         }
 
-  // Set up before the first look, so that nothing that is written afterwards is missed.
+  // Watch before the first scan, so that no later write is missed.
   const bell = query.follow
     ? new Bell(path, writer, signal, query.untilMs === null ? null : { clock, ms: query.untilMs })
     : null
@@ -74,7 +73,7 @@ export async function* readLog(
         const newer = await openNewer(path, maxFiles, last)
         files.push(...newer.files)
         if (last && !newer.isFound && newer.files.length > 0)
-          logger.warn('a reader of a log fell behind its rotation: lines that were removed unread are skipped', {
+          logger.warn('log reader fell behind rotation; skipping deleted lines', {
             path,
           })
       }
@@ -89,7 +88,7 @@ export async function* readLog(
           yield entry
         }
         if (file.damage !== null)
-          logger.warn('a compressed file of a log is damaged: it is read as far as it goes', {
+          logger.warn('compressed log file is corrupt; skipping the rest of it', {
             path,
             error: file.damage,
           })
@@ -113,7 +112,7 @@ export async function* readLog(
 /** Whether a crash has cut the line short: a complete one is `{…}`. */
 const isWhole = (line: Buffer): boolean => line[0] === 0x7b && line[line.length - 1] === 0x7d
 
-/** Rings when the log's directory changes, when the process ends, or when the reader is told to stop. */
+/** Wakes the reader when the log directory changes, the process exits, or the signal aborts. */
 class Bell {
   readonly #watcher: FSWatcher
   readonly #off: () => void

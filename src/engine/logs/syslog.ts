@@ -70,8 +70,8 @@ export const syslog: Forwarding = {
 }
 
 /**
- * As with dockerd, the host's authorities count as well as this one. The mere presence of the option that turns
- * verification off does so, whatever its value is.
+ * As in dockerd, the system CAs are trusted in addition to this one, and the skip-verify option takes effect whatever
+ * its value.
  */
 function tlsArguments(options: Options): string[] {
   const args = (['ca', 'cert', 'key'] as const).flatMap((name) => {

@@ -2,7 +2,7 @@ import { compile, ROW } from '../../common/go-template.js'
 import { invalid } from '../../common/index.js'
 import type { Container } from '../container.js'
 
-/** What tags can say of a container. */
+/** The container fields available to tag templates. */
 type Described = Pick<
   Container['record'],
   'id' | 'name' | 'image' | 'imageReference' | 'path' | 'args' | 'createdMs'

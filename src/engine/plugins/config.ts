@@ -66,7 +66,7 @@ export interface PluginSettings {
   readonly Devices: readonly PluginDevice[]
 }
 
-/** A right that the user has to grant before a plugin is installed. */
+/** A privilege that the user must grant before a plugin is installed. */
 export interface PluginPrivilege {
   readonly Name: string
   readonly Description: string
@@ -92,9 +92,9 @@ export function parsePluginConfig(bytes: Uint8Array): PluginConfig {
   try {
     doc = JSON.parse(Buffer.from(bytes).toString('utf8'))
   } catch (e) {
-    throw invalid('badPluginConfig', `the plugin's config.json is no JSON: ${(e as Error).message}`)
+    throw invalid('badPluginConfig', `the plugin's config.json is not valid JSON: ${(e as Error).message}`)
   }
-  if (!isFields(doc)) throw invalid('badPluginConfig', "the plugin's config.json is no JSON object")
+  if (!isFields(doc)) throw invalid('badPluginConfig', "the plugin's config.json is not a JSON object")
   const mistakes: string[] = []
   const text = (from: Fields, name: string): string => {
     const v = pick(from, name) ?? ''
@@ -175,8 +175,7 @@ export function parsePluginConfig(bytes: Uint8Array): PluginConfig {
 }
 
 /**
- * Checks whether a plugin can run here. It may be installed all the same, since dockerd looks only when it is enabled.
- * @throws invalid
+ * Checks whether a plugin can run here. It may be installed regardless: dockerd only checks on enable. @throws invalid
  */
 export function checkRunnable(config: PluginConfig): void {
   const mistakes: string[] = []
@@ -199,7 +198,7 @@ export function checkRunnable(config: PluginConfig): void {
 
 function refuse(mistakes: readonly string[]): void {
   if (mistakes.length > 0)
-    throw invalid('badPluginConfig', `the plugin's config.json has mistakes: ${mistakes.join('; ')}`, { mistakes })
+    throw invalid('badPluginConfig', `the plugin's config.json is invalid: ${mistakes.join('; ')}`, { mistakes })
 }
 
 /** The settings of a plugin that nobody has changed. */
@@ -210,7 +209,7 @@ export const defaultSettings = (config: PluginConfig): PluginSettings => ({
   Devices: config.Linux.Devices ?? [],
 })
 
-/** The rights that the user is asked to grant, in docker's words. */
+/** The privileges that the user is asked to grant, in Docker's words. */
 export function privilegesOf(config: PluginConfig): PluginPrivilege[] {
   const all: PluginPrivilege[] = []
   const add = (Name: string, Description: string, Value: readonly string[]): void => {
@@ -228,7 +227,7 @@ export function privilegesOf(config: PluginConfig): PluginPrivilege[] {
   return all
 }
 
-/** The granted rights have to be exactly those that are asked for. @throws */
+/** The granted privileges must equal the required ones. @throws */
 export function checkPrivileges(wanted: readonly PluginPrivilege[], granted: readonly PluginPrivilege[]): void {
   const keys = (list: readonly PluginPrivilege[]): string =>
     JSON.stringify(list.map((p) => [p.Name, [...(p.Value ?? [])].sort()]).sort())
@@ -255,7 +254,7 @@ export function applySettings(
     const [, name, field, value] = m as unknown as [string, string, string | undefined, string]
     const allow = (settable: readonly string[] | null, only: string): void => {
       if ((field ?? only) !== only)
-        throw invalid('badSetting', `"${name}.${field}" is no field that can be set; use ${name}.${only}`)
+        throw invalid('badSetting', `"${name}.${field}" is not a settable field; use ${name}.${only}`)
       if (!settable?.includes(only))
         throw invalid('notSettable', `"${name}" is not settable: the plugin does not allow it`)
     }

@@ -139,13 +139,13 @@ export class PluginService {
   }
 
   /**
-   * The rights that a plugin asks for. If the registry does not give its configuration, the list is empty, as with
-   * dockerd. The pull that follows tells why, and refuses a plugin that asks for more than was granted.
+   * The privileges that a plugin requires. If its configuration cannot be fetched, the list is empty, as in dockerd.
+   * The following pull reports the cause, and rejects a plugin that requires more than was granted.
    */
   async privileges(remote: string, options: TransferOptions): Promise<PluginPrivilege[]> {
     const config = await this.deps.distribution.config(remote, options).catch((e: unknown) => {
       if (!(e instanceof ShoalError) || e.kind === 'invalid') throw e
-      this.deps.logger.warn('a registry does not tell what a plugin asks for', { remote, reason: e.message })
+      this.deps.logger.warn('failed to fetch plugin privileges', { remote, reason: e.message })
       return null
     })
     return config === null ? [] : privilegesOf(parsePluginConfig(config))
@@ -338,7 +338,7 @@ export class PluginService {
     return { id, name, config, settings, dir: this.#store.dir(id), rootfs: join(this.#store.treeDir(record), 'rootfs') }
   }
 
-  /** The plugin runs: others can find it now, and its end is noticed. */
+  /** Registers a running plugin and monitors it for exit. */
   #joined(e: Entry, live: LiveContainer): void {
     const p = this.#toRun(e.record)
     e.live = live
@@ -353,7 +353,7 @@ export class PluginService {
       .then(async (exit) => {
         if (e.live !== live || this.#isStopping) return
         e.live = null
-        this.deps.logger.warn('a plugin ended by itself and is started again', {
+        this.deps.logger.warn('plugin exited unexpectedly; restarting', {
           plugin: p.name,
           exitCode: exit.exitCode,
         })
@@ -363,7 +363,7 @@ export class PluginService {
         await this.#later(e, delay)
       })
       .catch((caught: unknown) =>
-        this.deps.logger.error('a plugin could not be started again', { plugin: p.name, error: String(caught) }),
+        this.deps.logger.error('failed to restart plugin', { plugin: p.name, error: String(caught) }),
       )
   }
 
@@ -374,7 +374,7 @@ export class PluginService {
     if (!stop.signal.aborted && !this.#isStopping) await this.#relaunch(e, delayMs)
   }
 
-  /** Starts a plugin again until it runs or is disabled, with growing pauses. Never throws. */
+  /** Restarts a plugin with exponential backoff until it runs or is disabled. Never throws. */
   async #relaunch(e: Entry, lastDelayMs: number, timeoutMs = ENABLE_MS): Promise<void> {
     try {
       await e.lock.run(async () => {
@@ -382,7 +382,7 @@ export class PluginService {
         this.#joined(e, await this.deps.processes.launch(this.#toRun(e.record), timeoutMs))
       })
     } catch (caught) {
-      this.deps.logger.error('an enabled plugin does not start', {
+      this.deps.logger.error('failed to start enabled plugin', {
         plugin: e.record.name,
         error: ShoalError.from(caught).message,
       })

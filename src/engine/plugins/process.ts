@@ -54,7 +54,7 @@ export interface PluginToRun {
   readonly settings: PluginSettings
 }
 
-/** Runs plugins as containers: their documents, the directories that host and plugin share, start and stop. */
+/** Runs plugins as containers: OCI spec, directories shared with the host, start and stop. */
 export class PluginProcesses {
   constructor(
     private readonly options: PluginProcessOptions,
@@ -75,8 +75,7 @@ export class PluginProcesses {
   }
 
   /**
-   * The place on the host of a path that the plugin has answered with. Links are followed as the plugin sees them, and
-   * never out of its tree.
+   * Maps a path returned by the plugin to the host. Symlinks resolve as inside the plugin, and never escape its rootfs.
    */
   hostPath(p: PluginToRun, path: string): Promise<string> {
     const inside = p.config.PropagatedMount.replace(/\/+$/, '')
@@ -141,7 +140,7 @@ export class PluginProcesses {
       ),
     ])
     late.abort()
-    if (!isGone) this.deps.logger.warn('a plugin does not end by SIGTERM and is killed', { plugin: p.name })
+    if (!isGone) this.deps.logger.warn('plugin did not exit after SIGTERM; killing it', { plugin: p.name })
     await this.remove(p)
   }
 
@@ -157,7 +156,7 @@ export class PluginProcesses {
     })
   }
 
-  /** Makes a mount that passes on what is mounted below it, so that the host sees what the plugin mounts. */
+  /** Creates an rshared mount, so that the plugin's mounts propagate to the host. */
   async #openPropagated(p: PluginToRun): Promise<void> {
     if (p.config.PropagatedMount === '') return
     const path = this.propagated(p)
@@ -175,7 +174,7 @@ export class PluginProcesses {
     checkRunnable(config)
     for (const type of config.Interface.Types)
       if (UNSERVED.test(type))
-        throw unimplemented('pluginType', `plugin ${p.name} implements ${type}, which this engine has no use for`, {
+        throw unimplemented('pluginType', `plugin ${p.name} implements ${type}, which is not supported`, {
           type,
         })
     const devices = config.Linux.AllowAllDevices
@@ -263,12 +262,12 @@ export class PluginProcesses {
       if (ended)
         throw internal(
           'pluginEnded',
-          `plugin ${p.name} ended with status ${(ended as { exitCode: number }).exitCode} before it answered on its socket; ${said}`,
+          `plugin ${p.name} exited with status ${(ended as { exitCode: number }).exitCode} before listening on its socket; ${said}`,
         )
       if (this.deps.clock.monotonic() > deadline)
         throw internal(
           'pluginSilent',
-          `plugin ${p.name} does not answer on ${p.config.Interface.Socket} within ${Math.round(timeoutMs / 1000)} s; ${said}`,
+          `plugin ${p.name} did not listen on ${p.config.Interface.Socket} within ${Math.round(timeoutMs / 1000)} s; ${said}`,
         )
       await this.deps.clock.sleep(SOCKET_LOOK_MS)
     }

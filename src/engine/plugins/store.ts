@@ -66,8 +66,8 @@ export class PluginStore {
         records.push(record)
       } catch (caught) {
         if ((caught as ShoalError).code === 'newerFormat') throw caught
-        // Somebody has put it there, or the disk is bad. It is never removed without being asked.
-        this.logger.error('a directory among the plugins is no plugin', { dir, reason: (caught as Error).message })
+        // A foreign directory or disk corruption. Never removed automatically.
+        this.logger.error('ignoring invalid plugin directory', { dir, reason: (caught as Error).message })
       }
     }
     return records

@@ -66,7 +66,7 @@ export const DEFAULT_CAPABILITIES: readonly string[] = [
 const ALL = 'ALL'
 
 /**
- * Makes "CAP_NET_ADMIN" of "net_admin", and "ALL" of "all". @throws invalid `unknownCapability`, with docker's sentence
+ * Makes "CAP_NET_ADMIN" of "net_admin", and "ALL" of "all". @throws invalid `unknownCapability`, with docker's message
  */
 export function normalizeCapability(name: string, field: 'CapAdd' | 'CapDrop'): string {
   const upper = name.toUpperCase()

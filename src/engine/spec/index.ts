@@ -29,7 +29,7 @@ export interface SpecDevice extends DeviceNumber {
 /** A namespace is the container's own, the host's, or an existing one by its path. */
 export type NamespaceSource = 'private' | 'host' | { readonly path: string }
 
-/** Everything that the document depends on. It was looked up before, so `generateSpec` is pure. */
+/** All inputs of the spec. They are resolved beforehand, so `generateSpec` is pure. */
 export interface SpecInput {
   readonly id: string
   readonly config: ContainerConfig
@@ -66,7 +66,7 @@ export interface SpecInput {
   readonly defaultUlimits: readonly { readonly Name: string; readonly Soft: number; readonly Hard: number }[]
 }
 
-/** Makes the OCI runtime document (1.2) of a container, with the content that docker gives it for the same request. */
+/** Generates a container's OCI runtime spec (1.2), with the same content as Docker's for the same request. */
 export function generateSpec(input: SpecInput): OciSpec {
   const { config, host } = input
   const privileged = host.Privileged === true
@@ -138,7 +138,7 @@ export function generateSpec(input: SpecInput): OciSpec {
   }
 }
 
-/** Makes the `process` object of a container's first process, or of an exec's. */
+/** Creates the `process` object of a container's first process, or of an exec's. */
 export function processDocument(options: {
   readonly tty: boolean
   readonly user: ResolvedUser

@@ -52,7 +52,7 @@ export function parseBlkio(bytes: string, ops: string): BlkioCounter[] {
 /** The length of a clock tick in /proc and cpuacct.stat. USER_HZ is 100 on every present Linux (sysconf(3)). */
 const NS_PER_TICK = 1e7
 
-/** Reads /proc/stat (proc(5)): the host's processor time in ns, and how many processors are online. */
+/** Parses /proc/stat (proc(5)): the host's CPU time in ns, and the number of online CPUs. */
 export function parseProcStat(text: string): { readonly systemNs: number; readonly onlineCpus: number } {
   let systemNs = 0
   let onlineCpus = 0

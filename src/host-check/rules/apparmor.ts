@@ -1,19 +1,16 @@
 import { type Finding, findings } from '../finding.js'
 import type { Look } from '../look.js'
 
-/** What the rule looks at. */
 export interface AppArmorFacts {
   readonly isEnabled: boolean
   readonly hasParser: boolean
 }
 
-/** Reads what the rule looks at. */
 export const readAppArmor = async (look: Look): Promise<AppArmorFacts> => ({
   isEnabled: look.text('/sys/module/apparmor/parameters/enabled')?.trim() === 'Y',
   hasParser: (await look.run('apparmor_parser', '--version')) !== null,
 })
 
-/** Judges it; pure. */
 export function judgeAppArmor({ isEnabled, hasParser }: AppArmorFacts): Finding[] {
   const { ok, warning } = findings('apparmor')
   if (!isEnabled) return [ok('not enabled on this host')]
@@ -21,7 +18,7 @@ export function judgeAppArmor({ isEnabled, hasParser }: AppArmorFacts): Finding[
     ? [ok('containers run under the profile shoal-default')]
     : [
         warning(
-          'AppArmor is on, but apparmor_parser is not there: containers run without a profile; install the package apparmor',
+          'AppArmor is enabled, but apparmor_parser was not found: containers run without a profile; install the package apparmor',
         ),
       ]
 }

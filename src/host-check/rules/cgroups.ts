@@ -2,7 +2,6 @@ import { type CgroupSupport, cgroupSupport } from '../cgroups.js'
 import { type Finding, findings } from '../finding.js'
 import type { Look } from '../look.js'
 
-/** What the rule looks at. */
 export interface CgroupFacts {
   /** Whether control groups are mounted, in either version. */
   readonly isMounted: boolean
@@ -14,7 +13,6 @@ export interface CgroupFacts {
 /** The daemon creates this unit (native/runtime/delegate.c). shoald.service has no containers, and needs no delegation. */
 const UNIT = 'shoal-containers.service'
 
-/** Reads what the rule looks at. */
 export async function readCgroups(look: Look): Promise<CgroupFacts> {
   const unit = (await look.run('systemctl', 'show', UNIT, '--property=LoadState,Delegate')) ?? ''
   return {
@@ -24,7 +22,6 @@ export async function readCgroups(look: Look): Promise<CgroupFacts> {
   }
 }
 
-/** Judges it; pure. */
 export function judgeCgroups({ isMounted, support, isDelegated }: CgroupFacts): Finding[] {
   const { ok, warning, fault } = findings('cgroups')
   if (!isMounted)

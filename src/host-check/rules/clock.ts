@@ -2,7 +2,6 @@ import { CLOCK_REMEDY, timeText } from '../../common/index.js'
 import { type Finding, findings } from '../finding.js'
 import type { Look } from '../look.js'
 
-/** What the rule looks at. */
 export interface ClockFacts {
   readonly nowMs: number
   /** When this program was built. The time cannot be earlier than that. */
@@ -24,12 +23,11 @@ export async function isSynchronised(look: Look): Promise<boolean | null> {
   return answer === 'yes' ? true : answer === 'no' ? false : null
 }
 
-/** Judges the clock; pure. */
 export function judgeClock({ nowMs, builtMs, isSynchronised, manager }: ClockFacts): Finding[] {
   const { ok, warning, fault } = findings('clock')
   const says = `this host's clock says ${timeText(nowMs)}`
   if (nowMs < builtMs)
-    return [fault(`${says}, which is before this program was made (${timeText(builtMs)}); ${CLOCK_REMEDY}`)]
+    return [fault(`${says}, which is before this program was built (${timeText(builtMs)}); ${CLOCK_REMEDY}`)]
   if (manager) {
     const apartMs = Math.abs(manager.nowMs - nowMs)
     if (apartMs > WARNING_MS)
@@ -39,6 +37,6 @@ export function judgeClock({ nowMs, builtMs, isSynchronised, manager }: ClockFac
         ),
       ]
   }
-  if (isSynchronised === false) return [warning(`${says}, and nothing keeps it right; ${CLOCK_REMEDY}`)]
+  if (isSynchronised === false) return [warning(`${says}, and is not synchronized; ${CLOCK_REMEDY}`)]
   return [ok(says)]
 }

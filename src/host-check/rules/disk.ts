@@ -4,7 +4,6 @@ import { dirname } from 'node:path'
 import { type Finding, findings } from '../finding.js'
 import type { Look } from '../look.js'
 
-/** What the rule looks at. */
 export interface DiskFacts {
   /** The data root, or the nearest existing directory above it. */
   readonly path: string
@@ -14,7 +13,7 @@ export interface DiskFacts {
   readonly fileSystem: string
   readonly mountPoint: string
   readonly mountOptions: readonly string[]
-  /** Whether directories tell the type of their entries. Only old XFS file systems do not. */
+  /** Whether the file system supports d_type. Only old XFS file systems do not. */
   readonly hasEntryTypes: boolean
 }
 
@@ -29,7 +28,6 @@ const NO_BYTES = GIB / 8
 const FEW_INODES = 100_000
 const NO_INODES = 5000
 
-/** Reads what the rule looks at. */
 export async function readDisk(look: Look, dataRoot: string): Promise<DiskFacts> {
   const { path, space } = await nearest(dataRoot)
   const mount = mountOf(look.text('/proc/self/mountinfo') ?? '', path)
@@ -69,28 +67,25 @@ export function mountOf(
   return found
 }
 
-/** Judges it; pure. */
 export function judgeDisk(f: DiskFacts): Finding[] {
   const { ok, warning, fault } = findings('disk')
   const all: Finding[] = []
-  const elsewhere = 'choose another place with --data-root'
+  const elsewhere = 'choose another directory with --data-root'
   const size = `${(f.freeBytes / GIB).toFixed(1)} GiB`
   if (WITHOUT_OVERLAYS.test(f.fileSystem))
     all.push(
       fault(
-        `${f.path} is on ${f.fileSystem}, which cannot carry containers' layers; ${elsewhere}, on ext4, XFS or btrfs`,
+        `${f.path} is on ${f.fileSystem}, which cannot store container layers; ${elsewhere}, on ext4, XFS or btrfs`,
       ),
     )
   if (!f.hasEntryTypes)
     all.push(
       fault(
-        `the XFS file system at ${f.mountPoint} was made without d_type (ftype=0), which containers' layers need; make it anew with mkfs.xfs, or ${elsewhere}`,
+        `the XFS file system at ${f.mountPoint} was made without d_type (ftype=0), which containers' layers need; recreate it with mkfs.xfs, or ${elsewhere}`,
       ),
     )
   if (f.mountOptions.includes('ro'))
-    all.push(
-      fault(`${f.mountPoint} is mounted read-only; mount it for writing (dmesg tells whether an error made it so)`),
-    )
+    all.push(fault(`${f.mountPoint} is mounted read-only; remount it read-write (check dmesg for file system errors)`))
   // Layers are mounted again without these options, but volumes keep them.
   if (f.mountOptions.includes('noexec'))
     all.push(

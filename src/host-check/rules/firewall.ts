@@ -1,9 +1,8 @@
 import { type Finding, findings } from '../finding.js'
 import type { Look } from '../look.js'
 
-/** What the rule looks at. */
 export interface FirewallFacts {
-  /** The setting `iptables`: whether the daemon opens ways for its containers, also through other firewalls. */
+  /** The setting `iptables`: whether the daemon adds accept rules for its containers, also to other firewalls. */
   readonly isManaged: boolean
   /** The setting `ip-forward`. */
   readonly setsForwarding: boolean
@@ -17,7 +16,6 @@ export interface FirewallFacts {
   readonly bridge: string
 }
 
-/** Reads what the rule looks at. */
 export async function readFirewall(
   look: Look,
   settings: Pick<FirewallFacts, 'isManaged' | 'setsForwarding' | 'bridge'>,
@@ -40,26 +38,25 @@ export async function readFirewall(
 const openFor = (bridge: string): string =>
   ['-i', '-o'].map((way) => `iptables -I FORWARD ${way} ${bridge} -j ACCEPT`).join('; ')
 
-/** Judges it; pure. */
 export function judgeFirewall(f: FirewallFacts): Finding[] {
   const { ok, warning } = findings('firewall')
   const all: Finding[] = []
   if (!f.setsForwarding && !f.isForwarding)
     all.push(
       warning(
-        'IPv4 forwarding is off and "ip-forward" is false: containers reach nothing outside; set net.ipv4.ip_forward=1 with sysctl, or take the setting away',
+        'IPv4 forwarding is off and "ip-forward" is false: containers have no outbound connectivity; set net.ipv4.ip_forward=1 with sysctl, or remove the setting',
       ),
     )
   if (!f.isManaged && f.drops)
     all.push(
       warning(
-        `the FORWARD chain drops by default and "iptables" is false: containers reach nothing outside; accept their traffic (${openFor(f.bridge)}), or take the setting away`,
+        `the FORWARD chain drops by default and "iptables" is false: containers have no outbound connectivity; accept their traffic (${openFor(f.bridge)}), or remove the setting`,
       ),
     )
   if (f.isManaged && f.firewalls.includes('firewalld') && !f.hasBusctl)
     all.push(
       warning(
-        'firewalld runs and busctl, by which it is told of containers, is not there; install systemd with its tools',
+        'firewalld is running, but busctl, which is needed to configure it, was not found; install systemd with its tools',
       ),
     )
   const others = [...f.firewalls, ...(f.drops && f.firewalls.length === 0 ? ['a FORWARD chain that drops'] : [])]
@@ -68,8 +65,8 @@ export function judgeFirewall(f: FirewallFacts): Finding[] {
     : [
         ok(
           others.length === 0
-            ? 'nothing is in the way'
-            : `${others.join(' and ')}: the daemon keeps containers' ways open`,
+            ? 'no firewall blocks container traffic'
+            : `${others.join(' and ')}: the daemon adds rules that accept container traffic`,
         ),
       ]
 }

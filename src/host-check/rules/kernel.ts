@@ -4,7 +4,6 @@ import type { Look } from '../look.js'
 /** "present": built in, loaded, or available as a module. "unknown": the host does not tell. */
 export type Presence = 'present' | 'absent' | 'noModule' | 'unknown'
 
-/** What the rule looks at. */
 export interface KernelFacts {
   readonly release: string
   /** Whether the running kernel's modules are on the disk, or it has none. */
@@ -26,8 +25,8 @@ const FEATURES: readonly Feature[] = [
   { option: 'VETH', module: 'veth', use: 'container networks' },
   { option: 'BRIDGE', module: 'bridge', use: 'container networks' },
   { option: 'NF_TABLES', module: 'nf_tables', use: 'container networks and published ports' },
-  { option: 'NFT_NAT', module: 'nft_chain_nat', use: 'ways out of containers and published ports' },
-  { option: 'NFT_CT', module: 'nft_ct', use: 'ways out of containers and published ports' },
+  { option: 'NFT_NAT', module: 'nft_chain_nat', use: 'outbound NAT and published ports' },
+  { option: 'NFT_CT', module: 'nft_ct', use: 'outbound NAT and published ports' },
   { option: 'SECCOMP_FILTER', use: 'the system call filter of containers' },
   { option: 'CGROUPS', use: 'containers' },
   { option: 'PID_NS', use: 'containers' },
@@ -41,7 +40,6 @@ const FEATURES: readonly Feature[] = [
 
 const OLDEST: readonly [number, number] = [5, 10]
 
-/** Reads what the rule looks at. */
 export function readKernel(look: Look): KernelFacts {
   const release = (look.text('/proc/sys/kernel/osrelease') ?? '').trim()
   const dir = `/lib/modules/${release}`
@@ -68,7 +66,6 @@ export function readKernel(look: Look): KernelFacts {
   }
 }
 
-/** Judges it; pure. */
 export function judgeKernel({ release, hasModules, features }: KernelFacts): Finding[] {
   const { ok, warning, fault } = findings('kernel')
   const [major = 0, minor = 0] = release.split('.').map(Number)
@@ -89,7 +86,7 @@ export function judgeKernel({ release, hasModules, features }: KernelFacts): Fin
   if (!hasModules && Object.values(features).includes('unknown'))
     return [
       warning(
-        `the modules of the running kernel ${release} are gone, as after an upgrade: what is not loaded yet cannot be; restart the host`,
+        `the modules of the running kernel ${release} are missing, as after an upgrade: no further modules can be loaded; restart the host`,
       ),
       ...missing,
     ]

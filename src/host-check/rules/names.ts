@@ -1,7 +1,6 @@
 import { type Finding, findings } from '../finding.js'
 import type { Look } from '../look.js'
 
-/** What the rule looks at. */
 export interface NameServerFacts {
   /** The servers in the daemon's configuration. They are used before the host's. */
   readonly configured: readonly string[]
@@ -9,23 +8,21 @@ export interface NameServerFacts {
   readonly host: readonly string[] | null
 }
 
-/** Reads what the rule looks at. */
 export function readNameServers(look: Look, configured: readonly string[]): NameServerFacts {
   const servers = (text: string): string[] => [...text.matchAll(/^[ \t]*nameserver[ \t]+(\S+)/gm)].map((m) => m[1]!)
   const text = look.text('/etc/resolv.conf')
   return { configured, host: text === null ? null : servers(text) }
 }
 
-/** Judges it; pure. */
 export function judgeNameServers({ configured, host }: NameServerFacts): Finding[] {
   const { ok, warning } = findings('name servers')
-  if (configured.length > 0) return [ok(`containers ask ${configured.join(', ')}`)]
+  if (configured.length > 0) return [ok(`containers use ${configured.join(', ')}`)]
   if (!host || host.length === 0)
     return [
       warning(
-        `/etc/resolv.conf ${host ? 'names no server' : 'is missing'}: containers find no names outside; add a nameserver line, or "dns" in /etc/shoal/daemon.json`,
+        `/etc/resolv.conf ${host ? 'names no server' : 'is missing'}: containers cannot resolve external names; add a nameserver line, or "dns" in /etc/shoal/daemon.json`,
       ),
     ]
-  // The daemon's own name server forwards questions to these.
-  return [ok(`containers ask ${host.join(', ')}`)]
+  // The embedded DNS server forwards queries to these.
+  return [ok(`containers use ${host.join(', ')}`)]
 }

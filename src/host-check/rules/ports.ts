@@ -18,7 +18,6 @@ export interface TakenPort extends WantedPort {
   readonly by: string
 }
 
-/** The kernel's number for TCP_LISTEN. */
 const LISTENS = '0A'
 
 /** The wanted ports that other programs have. The daemon's own sockets do not count. */
@@ -53,7 +52,6 @@ function ownerOf(look: Look, inode: string): string | null {
   return ''
 }
 
-/** Judges the ports that are taken; pure. */
 export function judgePorts(taken: readonly TakenPort[]): Finding[] {
   const { ok, warning, fault } = findings('ports')
   if (taken.length === 0) return [ok('those that the daemon needs are free, or its own')]

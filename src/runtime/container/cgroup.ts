@@ -39,7 +39,7 @@ async function readCgroupMounts(): Promise<readonly CgroupMount[]> {
   return mounts
 }
 
-/** Whether systemd runs this machine and uses cgroup v2 for its controllers. */
+/** Whether systemd runs this host and uses cgroup v2 for its controllers. */
 const isSystemd = (): boolean => existsSync('/run/systemd/private') && existsSync('/sys/fs/cgroup/cgroup.controllers')
 
 /**
@@ -80,7 +80,7 @@ const isGone = (caught: unknown): boolean => ['ENOENT', 'ENODEV'].includes((caug
  */
 export async function destroyCgroup(clock: Clock, path: string, timeoutMs: number): Promise<void> {
   const deadline = clock.monotonic() + timeoutMs
-  // After a normal end, the shim has removed the group everywhere, and this takes one look for each hierarchy.
+  // After a normal exit the shim has removed the cgroup everywhere, so this costs one stat per hierarchy.
   const groups = (await cgroupMounts())
     .map((mount) => ({ dir: join(mount.path, path), isSystemds: isScope(mount, path) }))
     .filter(({ dir }) => existsSync(dir))

@@ -20,7 +20,7 @@ const ERRNO_NAMES: ReadonlyMap<number, string> = new Map(
   Object.entries(constants.errno).map(([name, number]) => [number, name]),
 )
 
-/** Makes an error of the kind `internal`. The engine, which knows what was wanted, changes the kind for the user. */
+/** Creates an error of the kind `internal`. The engine, which knows what was wanted, changes the kind for the user. */
 export function nativeError(what: string, failure: NativeFailure): ShoalError {
   const { stage = '', syscall = '', path = '', message = '' } = failure
   const errno = typeof failure.errno === 'number' ? (ERRNO_NAMES.get(failure.errno) ?? '') : (failure.errno ?? '')
@@ -34,7 +34,7 @@ export function nativeError(what: string, failure: NativeFailure): ShoalError {
   })
 }
 
-/** Something that the shim tells without being asked. */
+/** An unsolicited message from the shim. */
 export interface ShimEvent {
   readonly event: string
   readonly [field: string]: unknown
@@ -81,7 +81,7 @@ export class ShimConnection {
         resolve()
       })
     })
-    socket.on('error', () => {}) // 'close' follows and tells everybody
+    socket.on('error', () => {}) // 'close' follows and rejects pending requests
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
   }
 
@@ -102,7 +102,7 @@ export class ShimConnection {
     } catch (cause) {
       throw unavailable(
         'shimUnreachable',
-        `container ${containerId}: its shim does not answer on ${path}: ${(cause as Error).message}`,
+        `container ${containerId}: failed to connect to shim at ${path}: ${(cause as Error).message}`,
         { id: containerId },
         { cause },
       )
@@ -130,7 +130,7 @@ export class ShimConnection {
         reject(
           unavailable(
             'shimTimeout',
-            `container ${this.containerId}: its shim did not answer ${op} in ${timeoutMs} ms`,
+            `container ${this.containerId}: shim request ${op} timed out after ${timeoutMs} ms`,
             {
               op,
             },
@@ -198,7 +198,7 @@ export class ShimConnection {
         else throw new FrameError('the shim sent an input frame')
       }
     } catch (caught) {
-      // A shim that sends nonsense is of no use. Closing the connection tells everybody who waits.
+      // Protocol error. Closing the connection rejects all pending requests.
       if (!(caught instanceof FrameError) && !(caught instanceof SyntaxError)) throw caught
       this.socket.destroy()
     }
@@ -228,7 +228,7 @@ export class ShimConnection {
   }
 
   #gone(op: string): ShoalError {
-    return unavailable('shimGone', `container ${this.containerId}: its shim is gone, so ${op} cannot be done`, {
+    return unavailable('shimGone', `container ${this.containerId}: ${op} failed: shim connection closed`, {
       id: this.containerId,
       op,
     })

@@ -3,13 +3,13 @@ import { isAlive, sendSignal } from './processes.js'
 import { listRunDirs, RunDir } from './run-dir.js'
 
 const SIGTERM = 15
-/** How long containers may take, in ms, if they were given more time to stop than the removal of a package can wait. */
+/** Upper bound, in ms, for containers whose stop timeout is longer than a package removal can wait. */
 const SHIMS_TIMEOUT_MS = 90_000
 const LOOK_MS = 20
 
 /**
- * Has the shims below `root` end their containers. All do so at once, each by its stop signal and in its own time.
- * Resolves with their number when all have ended. It is for containers that no daemon can stop.
+ * Makes the shims below `root` stop their containers, in parallel, each with its own stop signal and timeout. Resolves
+ * with their number when all have exited. For use without a daemon.
  */
 export async function endShims(root: string, clock: Clock): Promise<number> {
   const states = await Promise.all((await listRunDirs(root)).map((id) => new RunDir(root, id).state()))

@@ -17,7 +17,7 @@ export const HEADER_BYTES = 5
 
 const KNOWN: Readonly<Record<number, FrameType>> = { 74: 'J', 105: 'i', 111: 'o', 101: 'e' }
 
-/** Makes the header of a frame. */
+/** Creates the header of a frame. */
 export function frameHeader(type: FrameType, payloadBytes: number): Buffer {
   const header = Buffer.allocUnsafe(HEADER_BYTES)
   header.writeUInt32BE(payloadBytes, 0)
@@ -25,11 +25,11 @@ export function frameHeader(type: FrameType, payloadBytes: number): Buffer {
   return header
 }
 
-/** Makes a whole frame. */
+/** Creates a whole frame. */
 export const encodeFrame = (type: FrameType, payload: Uint8Array): Buffer =>
   Buffer.concat([frameHeader(type, payload.length), payload])
 
-/** Makes a frame with a JSON message. */
+/** Creates a frame with a JSON message. */
 export const encodeJson = (message: object): Buffer => encodeFrame('J', Buffer.from(JSON.stringify(message)))
 
 /** The bytes do not form frames, with the reason. The connection cannot be used any more. */

@@ -123,7 +123,7 @@ class ShimRuntime implements ContainerRuntime {
       } catch (caught) {
         // The container was just ending. If it lives on and still refuses the connection, it cannot be used.
         if (!(caught instanceof ShoalError)) throw caught
-        this.modules.logger.warn('a shim does not answer and is ended', { containerId: id, error: caught.message })
+        this.modules.logger.warn('shim is not responding; killing it', { containerId: id, error: caught.message })
         await this.#endShim(state.shimPid, state.shimStartTicks)
       }
     }
@@ -182,7 +182,7 @@ class ShimRuntime implements ContainerRuntime {
         connection.close()
       }
     } catch (caught) {
-      this.modules.logger.debug('a shim did not take the order to delete', {
+      this.modules.logger.debug('shim delete request failed', {
         containerId: dir.id,
         error: String(caught),
       })
@@ -222,7 +222,7 @@ class ShimRuntime implements ContainerRuntime {
   async #untilCreated(id: string, status: StatusPipe, dir: RunDir): Promise<number> {
     const timer = this.modules.clock.after(CREATE_TIMEOUT_MS, () =>
       status.fail(
-        unavailable('shimTimeout', `create container ${id}: no answer of its shim in ${CREATE_TIMEOUT_MS} ms`),
+        unavailable('shimTimeout', `create container ${id}: shim did not respond within ${CREATE_TIMEOUT_MS} ms`),
       ),
     )
     try {
@@ -235,7 +235,7 @@ class ShimRuntime implements ContainerRuntime {
       status.close()
     }
     const said = await dir.readLog()
-    throw internal('shimDied', `create container ${id}: its shim ended without an answer${said ? `: ${said}` : ''}`, {
+    throw internal('shimDied', `create container ${id}: shim exited without a response${said ? `: ${said}` : ''}`, {
       id,
     })
   }
@@ -267,7 +267,7 @@ class StatusPipe implements AsyncIterable<StatusLine> {
     let text = ''
     for await (const chunk of this.#socket) {
       text += (chunk as Buffer).toString('utf8')
-      if (text.length > MAX_STATUS_LINE_BYTES) throw internal('shimStatus', 'a shim wrote a status line without end')
+      if (text.length > MAX_STATUS_LINE_BYTES) throw internal('shimStatus', 'shim status line is too long')
       for (let end = text.indexOf('\n'); end >= 0; end = text.indexOf('\n')) {
         yield JSON.parse(text.slice(0, end)) as StatusLine
         text = text.slice(end + 1)

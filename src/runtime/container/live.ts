@@ -31,8 +31,8 @@ interface Identity {
 
 /**
  * A running container, controlled through its shim. One connection serves requests and events, and each attached client
- * has its own. The exit event tells the container's end. If the connection breaks, exit.json does, once the shim's
- * process is gone: the shim writes that file before it tells anybody, so no exit is ever lost.
+ * has its own. The exit is reported by an event or, if the connection breaks, by exit.json once the shim is gone: the
+ * shim writes that file before it sends the event, so no exit is lost.
  */
 export class ShimContainer implements LiveContainer {
   readonly id: string
@@ -201,7 +201,7 @@ export class ShimContainer implements LiveContainer {
     return this.#oom.on(listener)
   }
 
-  /** Tells the shim to kill everything and to end. Resolves when it has accepted that, or is gone. */
+  /** Asks the shim to kill everything and exit. Resolves when it has accepted that, or is gone. */
   async requestDelete(): Promise<void> {
     try {
       await this.connection.request('delete', { force: true }, REQUEST_TIMEOUT_MS)
@@ -257,7 +257,7 @@ export class ShimContainer implements LiveContainer {
         await clock.sleep(RECONNECT_DELAY_MS)
       }
     }
-    // The shim lives but cannot be reached. Its process still shows its end.
+    // The shim is alive but unreachable. Wait for its process to exit.
     await this.shimGone
     this.#end((await this.dir.exit()) ?? (await this.#orphanRecord()))
   }
@@ -302,13 +302,13 @@ export class ShimContainer implements LiveContainer {
 }
 
 /**
- * The record for a shim that died without one, because it was killed or the machine went down. The container then
+ * The record for a shim that died without one, because it was killed or the host went down. The container then
  * counts as killed by signal 9.
  */
 export const lostShimRecord = (finishedAtMs: number): ExitRecord => ({
   exitCode: 137,
   signal: 9,
   oomKilled: false,
-  error: 'the shim ended without leaving an exit record',
+  error: 'the shim exited without leaving an exit record',
   finishedAtMs,
 })

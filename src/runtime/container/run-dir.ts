@@ -40,9 +40,8 @@ export class RunDir {
   }
 
   /**
-   * Makes the directory with its documents. Nothing is flushed, since no container survives a power failure anyway.
-   * Nothing is awaited either: four small files, usually on a tmpfs, take less time than one turn through the thread
-   * pool.
+   * Creates the directory and its files. No fsync, since no container survives a power failure. Synchronous: four small
+   * files, usually on tmpfs, take less time than a round trip through the thread pool.
    */
   write(launch: LaunchSpec, dataRoot: DataRootName | null): void {
     try {

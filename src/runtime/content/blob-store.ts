@@ -16,7 +16,7 @@ export const isDigest = (text: string): text is Digest => DIGEST.test(text)
 /** The digest without its prefix. @throws invalid if it is none */
 export const hexOf = (digest: Digest): string => {
   if (!isDigest(digest))
-    throw invalid('badDigest', `"${digest}" is no digest: expected sha256: and 64 hexadecimal digits`)
+    throw invalid('badDigest', `"${digest}" is not a valid digest: expected sha256: and 64 hexadecimal digits`)
   return digest.slice(7)
 }
 
@@ -173,7 +173,7 @@ export class BlobStore {
   }
 
   async #corrupt(digest: Digest): Promise<Error> {
-    this.modules.logger.error('a blob on disk is damaged and was removed', { digest })
+    this.modules.logger.error('removed corrupt blob', { digest })
     await this.remove(digest)
     return internal(
       'blobCorrupt',

@@ -10,7 +10,7 @@ export interface LayerRecord {
   /** The cached layer in whose directory the files are. */
   readonly cached?: string
   /**
-   * The layer was unpacked in this boot of the machine, and not flushed since. After a power failure it is unpacked
+   * The layer was unpacked in this boot of the host, and not flushed since. After a power failure it is unpacked
    * again from its blob.
    */
   readonly boot?: string
@@ -32,7 +32,7 @@ export interface CachedLayerRecord {
     readonly hasHoles: boolean
   } | null
   /**
-   * The layer was written in this boot of the machine and not flushed since, so a power failure may damage it. Null if
+   * The layer was written in this boot of the host and not flushed since, so a power failure may damage it. Null if
    * it is on the disk.
    */
   readonly boot: string | null
@@ -67,8 +67,8 @@ export interface ReferenceRecord {
   /** What the registry has under the name, which may be an index; null for names that were given here. */
   readonly manifest: Descriptor | null
   /**
-   * Everything that `manifest` leads to, if it was built here for several platforms. A push sends all of it. Absent if
-   * there is only the image.
+   * All blobs that `manifest` references, if it was built here for several platforms. A push sends all of them. Absent
+   * for a single image.
    */
   readonly parts?: readonly Digest[]
 }

@@ -1,15 +1,11 @@
 import type { Limiter } from '../../common/index.js'
 import type { Descriptor } from '../contract.js'
 
-/**
- * Smaller blobs are read, sent and unpacked in one piece, in bytes. What takes time is to ask for them, not to send
- * their bytes.
- */
+/** Blobs below this size, in bytes, are read, sent and unpacked in one piece: request latency dominates their cost. */
 export const SMALL_BLOB_BYTES = 1024 * 1024
 
 /**
- * What a blob takes of the places for transfers. Four small layers take the place of a large one. If only one transfer
- * is permitted, there is only one.
+ * A blob's share of a transfer slot: four small layers count as one large one, unless the limit is a single transfer.
  */
 export const placeFor = ({ size }: Descriptor, places: Limiter): number =>
   size < SMALL_BLOB_BYTES && places.limit > 1 ? 1 / 4 : 1

@@ -55,7 +55,7 @@ function networkError(caught: unknown, d: Descriptor): ShoalError {
   return new ShoalError(
     'unavailable',
     'registryBroken',
-    `the connection broke while ${d.digest} came: ${caught instanceof Error ? caught.message : String(caught)}`,
+    `connection lost while downloading ${d.digest}: ${caught instanceof Error ? caught.message : String(caught)}`,
     { digest: d.digest },
     { cause: caught },
   )

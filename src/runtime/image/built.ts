@@ -137,8 +137,8 @@ async function describe(store: ImageStore, lease: Lease, layer: TreeLayer): Prom
 }
 
 /**
- * Packs a layer without a blob, or finds the result of an earlier push. The database remembers it as a twin of the
- * plain tar that the image names. The lease protects it.
+ * Packs a layer without a blob, or finds the result of an earlier push. It is recorded as an alias of the uncompressed
+ * tar that the image references. The lease protects it.
  */
 export async function packOnDemand(store: ImageStore, lease: Lease, chainId: Digest): Promise<Descriptor> {
   const record = store.db.layers.get(chainId)

@@ -12,14 +12,14 @@ export function parseConfig(raw: Uint8Array): ImageConfig {
   try {
     doc = JSON.parse(Buffer.from(raw).toString('utf8'))
   } catch (cause) {
-    throw invalid('badConfig', "the image's config is no JSON", {}, { cause })
+    throw invalid('badConfig', "the image's config is not valid JSON", {}, { cause })
   }
   const config = doc as ImageConfig
   if (typeof doc !== 'object' || doc === null || typeof config.rootfs !== 'object' || config.rootfs === null)
     throw invalid('badConfig', "the image's config has no rootfs; it may be an artifact that is not an image")
   const ids = config.rootfs.diff_ids ?? []
   if (!Array.isArray(ids) || !ids.every((d) => typeof d === 'string' && isDigest(d)))
-    throw invalid('badConfig', "the image's config has diff_ids that are no sha256 digests")
+    throw invalid('badConfig', "the image's config has diff_ids that are not sha256 digests")
   if (typeof config.os !== 'string' || typeof config.architecture !== 'string')
     throw invalid('badConfig', "the image's config names no os or architecture")
   // Some builders write null there for an image without layers.

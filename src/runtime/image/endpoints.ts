@@ -17,7 +17,7 @@ export function openTransport(store: ImageStore, endpoint: string, auth: Registr
   return new Transport(endpoint, auth, { insecureRegistries, certsDirs, idleTimeoutMs, proxies, now })
 }
 
-/** Words the refusal of a pull as docker does. Tools depend on these sentences. */
+/** Converts a failed pull to Docker's error messages, which tools depend on. */
 export function pullError(e: unknown, ref: Reference): unknown {
   const faults = faultsOf(e)
   const status = statusOf(e)
@@ -73,7 +73,7 @@ export async function onEndpoints<T>(
       const next =
         isMirror && !signal?.aborted && (statusOf(e) !== null || (e instanceof ShoalError && e.kind === 'unavailable'))
       if (!next) throw pullError(e, ref)
-      store.modules.logger.warn('a registry mirror did not serve a pull', {
+      store.modules.logger.warn('failed to pull from registry mirror', {
         mirror: endpoint,
         reason: e instanceof Error ? e.message : String(e),
       })

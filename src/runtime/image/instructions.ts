@@ -27,7 +27,7 @@ function jsonForm(rest: string): string[] | null {
  */
 function variable(line: string, text: string, at: number, env: readonly string[]): { value: string; end: number } {
   const m = /^\$(?:(\d|[A-Za-z_]\w*)|\{(\w+)(?::([-+])([^}]*))?\})/.exec(text.slice(at))
-  if (!m && text[at + 1] === '{') throw bad(line, `"${text.slice(at)}" is no substitution of a variable`)
+  if (!m && text[at + 1] === '{') throw bad(line, `"${text.slice(at)}" is not a valid variable substitution`)
   if (!m) return { value: '$', end: at }
   const [whole, plain, braced, operator, word = ''] = m
   const name = plain ?? braced!
@@ -78,7 +78,7 @@ function pairs(line: string, rest: string, env: readonly string[]): [string, str
   if (first && !first[1]!.includes('=') && !/^["']/.test(rest)) return [[first[1]!, whole(line, first[2]!, env)]]
   return words(line, rest, env).map((w) => {
     const at = w.indexOf('=')
-    if (at <= 0) throw bad(line, `"${w}" is no NAME=VALUE`)
+    if (at <= 0) throw bad(line, `"${w}" is not NAME=VALUE`)
     return [w.slice(0, at), w.slice(at + 1)]
   })
 }

@@ -37,11 +37,10 @@ const fileSize = (path: string): Promise<number> =>
   )
 
 /**
- * Fetches a layer. It is hashed, stored and unpacked in one pass while it arrives. The bytes of a broken attempt stay
- * on the disk and are not requested again; if they turn out to be damaged, they are deleted and the download starts
- * over once.
+ * Fetches a layer, and hashes, stores and unpacks it in one pass. A partial download stays on disk and is resumed; if
+ * it turns out to be corrupt, it is deleted and the download starts over once.
  *
- * The layer waits for a place among the downloads, and gives it back after the last byte.
+ * The layer waits for a download slot, and releases it after the last byte.
  */
 export async function fetchLayer(
   store: ImageStore,
@@ -85,7 +84,7 @@ async function downloadLarge(
     if (!damaged) throw e
     await rm(store.blobs.partialPath(d.digest), { force: true })
     if (kept === 0 || o.signal?.aborted) throw e
-    store.modules.logger.warn('the kept part of a download was damaged; starting over', { digest: d.digest })
+    store.modules.logger.warn('partial download is corrupt; starting over', { digest: d.digest })
     return download(store, repository, d, o, 0)
   }
 }

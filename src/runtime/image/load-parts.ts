@@ -32,8 +32,8 @@ async function take(store: ImageStore, path: string, digest: Digest): Promise<bo
 }
 
 /**
- * Makes names stand for all platforms of an image. The host's own platform must have been loaded under these names
- * already. Nothing happens if the layout does not have all parts.
+ * Points names at a multi-platform index. The host's platform must have been loaded under these names already. Does
+ * nothing if the layout lacks a referenced blob.
  */
 export async function loadParts(
   store: ImageStore,

@@ -53,7 +53,7 @@ class Archive {
       throw e
     }
     if (!real.startsWith(this.root + sep) || !(await lstat(real)).isFile())
-      throw invalid('badArchive', `${name} in the image archive is no file of its own`, { name })
+      throw invalid('badArchive', `${name} in the image archive is not a regular file inside the archive`, { name })
     return real
   }
 
@@ -77,7 +77,7 @@ class Archive {
       return JSON.parse((await this.document(name)).toString('utf8'))
     } catch (cause) {
       if (cause instanceof SyntaxError)
-        throw invalid('badArchive', `${name} in the image archive is no JSON`, { name }, { cause })
+        throw invalid('badArchive', `${name} in the image archive is not valid JSON`, { name }, { cause })
       throw cause
     }
   }
@@ -184,7 +184,7 @@ async function verified(archive: Archive, d: Descriptor): Promise<Buffer> {
 async function loadLayout(store: ImageStore, archive: Archive, o: LoadOptions): Promise<string[]> {
   const raw = await archive.document('index.json')
   const index = parseManifest(raw, '')
-  if (!isIndex(index)) throw invalid('badArchive', 'index.json of the image archive is no index')
+  if (!isIndex(index)) throw invalid('badArchive', 'index.json of the image archive is not an image index')
   const legacy = await legacyNames(archive)
   // The index may list an image several times, once for each name.
   const images = new Map<Digest, { descriptor: Descriptor; names: Reference[]; top: Descriptor; id: Digest }>()
@@ -340,7 +340,7 @@ interface DockerManifest {
 
 function dockerManifests(doc: unknown): DockerManifest[] {
   const isText = (x: unknown): x is string => typeof x === 'string'
-  if (!Array.isArray(doc)) throw invalid('badArchive', 'manifest.json of the image archive is no list')
+  if (!Array.isArray(doc)) throw invalid('badArchive', 'manifest.json of the image archive is not an array')
   for (const m of doc as Partial<DockerManifest>[])
     if (
       typeof m !== 'object' ||
@@ -351,7 +351,7 @@ function dockerManifests(doc: unknown): DockerManifest[] {
       !(m.Parent === undefined || isText(m.Parent)) ||
       !(m.RepoTags === undefined || m.RepoTags === null || (Array.isArray(m.RepoTags) && m.RepoTags.every(isText)))
     )
-      throw invalid('badArchive', 'an entry of manifest.json lacks Config or Layers, or has others than strings there')
+      throw invalid('badArchive', 'an entry of manifest.json lacks Config or Layers, or has non-string values')
   return doc as DockerManifest[]
 }
 

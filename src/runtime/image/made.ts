@@ -193,7 +193,7 @@ export interface DeriveOptions {
    */
   readonly upper: string | null
   readonly parent: Digest | null
-  /** Makes the configuration. `diffId` belongs to the new layer; it is null if there is none. */
+  /** Creates the configuration. `diffId` belongs to the new layer; it is null if there is none. */
   readonly config: (base: ImageConfig | null, diffId: Digest | null) => ImageConfig
   readonly names?: readonly Reference[]
   /** Whether the image is part of one that came from elsewhere. Builds then do not use it as a cache by themselves. */

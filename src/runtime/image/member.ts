@@ -45,9 +45,7 @@ export async function findMember(store: ImageStore, text: string, platform: Imag
 export const hasMember = async (store: ImageStore, text: string, platform: ImagePlatform): Promise<boolean> =>
   (await findMember(store, text, platform)) !== null
 
-/**
- * @throws notFound `noSuchImage` if the image is for another platform, with the sentence that tells clients to pull it
- */
+/** @throws notFound `noSuchImage` if the image is for another platform, with the message that makes clients pull it */
 function checkPlatform(text: string, config: ImagePlatform, platform: ImagePlatform): void {
   if (!runsOn(config, platform))
     throw notFound('noSuchImage', `No such image: ${text}: ${otherPlatform(text, config, platform)}`, {

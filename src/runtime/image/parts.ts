@@ -1,5 +1,4 @@
-// These functions handle everything that one top document leads to: an image for several platforms, one with
-// attestations, or a build cache.
+// The graph of blobs below a root manifest or index: a multi-platform image, one with attestations, or a build cache.
 import { link, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { digestOf } from '../content/blob-store.js'
@@ -25,7 +24,7 @@ const TYPES: Readonly<Record<Compression, string>> = {
 export const compressionOf = ({ mediaType }: Pick<Descriptor, 'mediaType'>): Compression =>
   /[+.]zstd$/.test(mediaType) ? 'zstd' : /[+.]gzip$/.test(mediaType) ? 'gzip' : 'uncompressed'
 
-/** Whether a descriptor stands for a document that lists others. */
+/** Whether a descriptor references other blobs. */
 export const leadsOn = ({ mediaType }: Pick<Descriptor, 'mediaType'>): boolean =>
   isIndexType(mediaType) || mediaType === MEDIA.ociManifest || mediaType === MEDIA.dockerManifest
 
@@ -68,7 +67,7 @@ function ignoreThere(caught: NodeJS.ErrnoException): void {
   if (caught.code !== 'EEXIST') throw caught
 }
 
-/** Finds a blob that was kept beside its layer, and links it into the store. */
+/** Finds a blob cached beside its layer, and links it into the store. */
 async function findKept(
   store: ImageStore,
   lease: Lease,
@@ -109,10 +108,7 @@ export async function writePart(
   return { mediaType, digest, size: data.length }
 }
 
-/**
- * Everything that a document leads to, each part once. Parts come before the documents that list them, so the top
- * document is the last.
- */
+/** All descriptors reachable from `top`, each once, in post-order: `top` is the last. */
 export async function partsOf(store: Pick<ImageStore, 'blobs'>, top: Descriptor): Promise<readonly Descriptor[]> {
   const found = new Map<Digest, Descriptor>()
   const visit = async (d: Descriptor): Promise<void> => {
@@ -127,7 +123,7 @@ export async function partsOf(store: Pick<ImageStore, 'blobs'>, top: Descriptor)
   return [...found.values()]
 }
 
-/** Names an image on this host. The names stand for everything that `top` leads to. */
+/** Tags an image. The names refer to `top` and everything that it references. */
 export async function nameParts(
   store: ImageStore,
   o: { readonly image: Digest; readonly names: readonly string[]; readonly top: Descriptor },

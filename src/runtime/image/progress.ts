@@ -42,7 +42,7 @@ export class LayerProgress {
     this.emit({ status, progressDetail: {}, id: this.id })
   }
 
-  /** Sends no message about progress for the first moment, since a small layer may be done by then. */
+  /** Suppresses progress messages for the first interval, since a small layer may be done by then. */
   tellLater(): void {
     this.#lastMs = this.clock.monotonic()
     this.#isQuiet = true

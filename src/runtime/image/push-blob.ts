@@ -35,7 +35,7 @@ interface PushedLayer {
   /** Whether the blob is a plain tar, which is packed before it is sent. Default: false. */
   readonly isPlain?: boolean
   /** Other digests under which a registry may have the same layer. */
-  readonly twins: readonly Digest[]
+  readonly aliases: readonly Digest[]
   /** Packs the layer if its blob does not exist. */
   readonly pack: () => Promise<Descriptor>
   readonly progress: LayerProgress
@@ -48,16 +48,16 @@ export async function pushBlob(
   store: ImageStore,
   repository: Repository,
   ref: Reference,
-  { blob, isPlain = false, twins, pack, progress, isMissing = false }: PushedLayer,
+  { blob, isPlain = false, aliases, pack, progress, isMissing = false }: PushedLayer,
   signal: AbortSignal,
 ): Promise<Descriptor> {
-  /** Asks whether the registry has a digest. A twin only counts if its size is known, which the manifest needs. */
+  /** Checks whether the registry has a digest. An alias only counts if its size is known, which the manifest needs. */
   const find = async (digest: Digest): Promise<Descriptor | null> => {
     const size = await repository.blobSize(digest, signal)
     if (digest === blob.digest) return size === null ? null : blob
     return size ? { mediaType: MEDIA.dockerLayer, digest, size } : null
   }
-  const digests = [blob.digest, ...twins]
+  const digests = [blob.digest, ...aliases]
   for (const digest of isMissing ? [] : digests) {
     const found = await find(digest)
     if (!found) continue

@@ -12,8 +12,8 @@ import { type PushOptions, pushBlob, pushError } from './push-blob.js'
 import type { ImageStore } from './store.js'
 
 /**
- * Sends a document under the name `ref`, after everything that it leads to. `fetch` gets parts that are neither on this
- * disk nor in the registry.
+ * Pushes a manifest or index as `ref`, after all blobs that it references. `fetch` gets blobs that are neither on disk
+ * nor in the registry.
  */
 export async function pushParts(
   store: ImageStore,
@@ -35,7 +35,7 @@ export async function pushParts(
         return blob
       }
       const send = (): Promise<Descriptor> =>
-        pushBlob(store, repository, ref, { blob, twins: [], pack, progress }, signal)
+        pushBlob(store, repository, ref, { blob, aliases: [], pack, progress }, signal)
       const alone = (): Promise<Descriptor> => store.transfers.run(`${repositoryOf(ref)} ${blob.digest}`, send)
       return store.uploads.run(alone, signal, placeFor(blob, store.uploads))
     })
@@ -73,7 +73,7 @@ export async function noteParts(
   await store.emit('push', `${familiarName(ref)}:${ref.tag}`, familiarName(ref), store.labelsOf(r.image))
 }
 
-/** Sends a document that belongs to no image on this host, such as a build cache. */
+/** Pushes a manifest that belongs to no image on this host, such as a build cache. */
 export async function pushDocument(
   store: ImageStore,
   reference: string,

@@ -64,7 +64,7 @@ export async function pushImage(store: ImageStore, reference: string, options: P
   }
 }
 
-/** From so many small layers on, one question about the repository is cheaper than one about each layer. */
+/** From this many small layers on, one request for the repository is cheaper than a HEAD for each layer. */
 const MANY_SMALL = 10
 
 /**
@@ -95,7 +95,7 @@ async function pushOne(
       blob,
       isPlain,
       pack,
-      twins: twinsOf(store, diffId),
+      aliases: twinsOf(store, diffId),
       progress: new LayerProgress(shown, store.modules.clock, emit),
     }
   })

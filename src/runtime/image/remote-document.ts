@@ -9,7 +9,7 @@ import type { ImageStore } from './store.js'
 
 type Options = Pick<PullOptions, 'auth' | 'signal'>
 
-/** Gets the document that a registry has under a name or digest: an image, an index or a build cache. */
+/** Fetches the manifest under a name or digest: an image, an index or a build cache. */
 export async function fetchDocument(store: ImageStore, reference: string, o: Options): Promise<FetchedManifest> {
   const ref = withDefaultTag(parseReference(reference))
   const signal = store.untilStop(o.signal)
@@ -17,8 +17,7 @@ export async function fetchDocument(store: ImageStore, reference: string, o: Opt
 }
 
 /**
- * Gets one blob that such a document lists: the bytes of a small file, or the unpacked files of a layer. The caller
- * must protect it by a lease.
+ * Fetches one blob of such a manifest: the bytes of a small file, or an unpacked layer. The caller holds a lease on it.
  */
 export async function fetchPart<K extends 'data' | 'files'>(
   store: ImageStore,

@@ -184,7 +184,7 @@ export class ImageShare {
     }
     transfers
       .run(digest, pack)
-      .catch((e: Error) => this.store.modules.logger.error('a layer was not packed for others', { error: e.message }))
+      .catch((e: Error) => this.store.modules.logger.error('failed to pack layer for peers', { error: e.message }))
   }
 }
 

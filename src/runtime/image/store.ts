@@ -170,7 +170,7 @@ export class ImageStore {
     const gone = new Set<Digest>()
     for (const layer of this.db.layers.values())
       if (!(await this.layers.has(layer.chainId))) {
-        log.error('a layer of the database is not on disk', { chainId: layer.chainId })
+        log.error('layer is in the database but missing on disk', { chainId: layer.chainId })
         gone.add(layer.chainId)
         changes.push({ delete: 'layer', key: layer.chainId })
       }
@@ -180,7 +180,7 @@ export class ImageStore {
         () => false,
       )
       if (readable && !image.layers.some((l) => gone.has(l))) continue
-      log.error('an image is not complete on disk and was dropped; pull it again', { image: image.id })
+      log.error('removed image that is incomplete on disk; pull it again', { image: image.id })
       changes.push({ delete: 'image', key: image.id })
       for (const r of this.db.references.values())
         if (r.image === image.id) changes.push({ delete: 'reference', key: r.name })
@@ -215,7 +215,7 @@ export class ImageStore {
         blobs.add(key)
       }
     const diffIds = new Set([...layers].map((l) => this.db.layers.get(l)?.diffId))
-    // For a twin that only a registry has, just the digest is known. There is no file, but its sources are kept.
+    // For an alias that only a registry has, just the digest is known. There is no file, but its sources are kept.
     for (const { diffId, digests } of this.db.twins.values())
       if (diffIds.has(diffId)) for (const d of digests) blobs.add(d)
       else changes.push({ delete: 'twin', key: diffId })

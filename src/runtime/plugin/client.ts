@@ -67,7 +67,7 @@ export class PluginClient {
     this.#implements ??= this.call('Plugin.Activate', {}, options)
       .then((answer) => {
         const list = answer.Implements
-        if (!Array.isArray(list)) throw this.#bad('Plugin.Activate', 'names nothing that it implements')
+        if (!Array.isArray(list)) throw this.#bad('Plugin.Activate', 'returned no Implements list')
         return list.map(String)
       })
       .catch((caught: unknown) => {
@@ -97,7 +97,7 @@ export class PluginClient {
         throw new ShoalError(
           'unavailable',
           'pluginUnreachable',
-          `plugin "${this.name}" does not answer at ${addressText(this.address)} (${method}: ${(caught as Error).message}); see whether it runs`,
+          `plugin "${this.name}" is not responding at ${addressText(this.address)} (${method}: ${(caught as Error).message}); check that it is running`,
           { plugin: this.name, method },
           { cause: caught },
         )
@@ -134,12 +134,13 @@ export class PluginClient {
         let size = 0
         res.on('data', (b: Buffer) => {
           size += b.length
-          if (size > ANSWER_BYTES_MAX)
-            req.destroy(this.#bad(method, `answers with more than ${ANSWER_BYTES_MAX} bytes`))
+          if (size > ANSWER_BYTES_MAX) req.destroy(this.#bad(method, `returned more than ${ANSWER_BYTES_MAX} bytes`))
           else parts.push(b)
         })
         // Once an answer has begun, nothing is tried again, since the plugin may have done it.
-        res.once('error', (e) => reject(e instanceof ShoalError ? e : this.#bad(method, `breaks off: ${e.message}`)))
+        res.once('error', (e) =>
+          reject(e instanceof ShoalError ? e : this.#bad(method, `aborted its response: ${e.message}`)),
+        )
         res.once('end', () => {
           try {
             resolve(this.#answer(method, res.statusCode ?? 0, Buffer.concat(parts).toString('utf8')))
@@ -150,7 +151,7 @@ export class PluginClient {
       })
       const timer = this.clock.after(Math.max(0, deadline - this.clock.monotonic()), () =>
         req.destroy(
-          new ShoalError('unavailable', 'pluginTimeout', `plugin "${this.name}" has not answered ${method} in time`, {
+          new ShoalError('unavailable', 'pluginTimeout', `plugin "${this.name}" timed out on ${method}`, {
             plugin: this.name,
             method,
           }),
@@ -167,7 +168,7 @@ export class PluginClient {
     try {
       answer = firstDocument(text || '{}')
     } catch {
-      if (status === 200) throw this.#bad(method, `answers with what is no JSON: ${text.slice(0, 200)}`)
+      if (status === 200) throw this.#bad(method, `returned invalid JSON: ${text.slice(0, 200)}`)
     }
     const fields = answer !== null && typeof answer === 'object' ? (answer as Record<string, unknown>) : {}
     const said = typeof fields.Err === 'string' ? fields.Err : ''

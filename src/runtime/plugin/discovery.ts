@@ -45,7 +45,7 @@ export function parseAddress(text: string, where: string): PluginAddress {
   if (!tcp)
     throw invalid(
       'badPluginAddress',
-      `${where}: "${text}" is no address of a plugin; use unix:///PATH or tcp://HOST:PORT`,
+      `${where}: "${text}" is not a valid plugin address; use unix:///PATH or tcp://HOST:PORT`,
       { address: text },
     )
   return {
@@ -64,7 +64,7 @@ async function parseSpecFile(path: string, text: string): Promise<PluginAddress>
   try {
     doc = JSON.parse(text)
   } catch (e) {
-    throw invalid('badPluginSpec', `${path} is no JSON: ${(e as Error).message}`)
+    throw invalid('badPluginSpec', `${path} is not valid JSON: ${(e as Error).message}`)
   }
   const address = parseAddress(doc.Addr ?? '', path)
   const tls = doc.TLSConfig

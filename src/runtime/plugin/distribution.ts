@@ -197,7 +197,7 @@ async function pluginManifest(
 ): Promise<{ readonly data: Uint8Array; readonly manifest: Manifest }> {
   const { data, manifest } = await repository.manifest(tag, signal)
   if (isIndex(manifest) || manifest.config.mediaType !== PLUGIN_CONFIG_TYPE)
-    throw invalid('notAPlugin', `target is image: ${reference} is no plugin; get it with docker pull`, { reference })
+    throw invalid('notAPlugin', `target is image: ${reference} is not a plugin; get it with docker pull`, { reference })
   if (manifest.layers.length !== 1)
     throw invalid(
       'pluginLayers',

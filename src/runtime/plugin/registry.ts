@@ -85,7 +85,7 @@ export class Plugins {
     return { name, client, hostPath: async (path) => path }
   }
 
-  /** The names of all plugins that implement `subsystem`, and why others cannot tell. */
+  /** The names of all plugins that implement `subsystem`, and warnings for those that could not be queried. */
   async list(subsystem: string): Promise<{ readonly names: readonly string[]; readonly warnings: readonly string[] }> {
     const names = [...this.#managed.values()].filter((p) => p.implements.includes(subsystem)).map((p) => p.name)
     const warnings: string[] = []

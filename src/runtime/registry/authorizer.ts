@@ -196,7 +196,7 @@ export class Authorizer {
       throw new ShoalError(
         'unavailable',
         'badChallenge',
-        `the registry ${host} asks for a token from "${p.realm}", which is no URL`,
+        `the registry ${host} asks for a token from "${p.realm}", which is not a URL`,
         {},
         { cause },
       )
@@ -207,7 +207,7 @@ export class Authorizer {
       throw new ShoalError(
         'unavailable',
         'badChallenge',
-        `the registry ${host} wants its password sent in clear, to ${realm.origin}: its token service needs https`,
+        `the registry ${host} requests the password in cleartext at ${realm.origin}: its token service needs https`,
       )
     }
     return realm
@@ -222,7 +222,7 @@ function parseToken(text: string, realm: URL): { token: string; refreshToken: st
     throw new ShoalError(
       'unavailable',
       'badToken',
-      `unable to decode token response: the answer of ${realm.host} is no JSON`,
+      `unable to decode token response: invalid JSON from ${realm.host}`,
       {},
       { cause },
     )

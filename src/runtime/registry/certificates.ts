@@ -8,7 +8,7 @@ const read = (path: string): string => readFileSync(path, 'utf8')
 
 /**
  * The certificates for TLS with `host`, found as dockerd does. In the directory with the registry's name, *.crt are
- * authorities in addition to the system's, and *.cert with its *.key is sent to the registry. The first of `dirs` that
+ * CAs in addition to the system's, and *.cert with its *.key is sent to the registry. The first of `dirs` that
  * has such a directory is used.
  *
  * @throws invalid `missingKey`

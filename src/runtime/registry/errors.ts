@@ -44,7 +44,7 @@ const KIND_BY_STATUS: Readonly<Record<number, ErrorKind>> = {
 /** A status with its name, such as "404 Not Found". */
 export const statusText = (status: number): string => `${status} ${STATUS_CODES[status] ?? ''}`.trimEnd()
 
-/** Docker's sentence for a response from which no errors can be read. */
+/** Docker's message for a response from which no errors can be parsed. */
 function unreadable(status: number, body: string): string {
   if (status < 400 || status >= 500) return `received unexpected HTTP status: ${statusText(status)}`
   let reason = 'no error details found in HTTP response body'

@@ -64,9 +64,9 @@ export function parseManifest(data: Uint8Array, mediaType: string): Manifest | M
   try {
     doc = JSON.parse(Buffer.from(data).toString('utf8'))
   } catch (cause) {
-    throw invalid('badManifest', 'the manifest is no JSON', { mediaType }, { cause })
+    throw invalid('badManifest', 'the manifest is not valid JSON', { mediaType }, { cause })
   }
-  if (!isRecord(doc)) throw invalid('badManifest', 'the manifest is no JSON object', { mediaType })
+  if (!isRecord(doc)) throw invalid('badManifest', 'the manifest is not a JSON object', { mediaType })
   if (doc.schemaVersion === undefined)
     throw invalid('badManifest', 'the manifest has no schemaVersion; this engine takes version 2', { mediaType })
   if (doc.schemaVersion !== 2)
@@ -80,7 +80,7 @@ export function parseManifest(data: Uint8Array, mediaType: string): Manifest | M
     throw invalid('badManifest', 'the manifest is both an image and an index of images', { mediaType })
   if (typeof doc.mediaType === 'string' && KNOWN_TYPES.has(doc.mediaType))
     if (isIndexType(doc.mediaType) !== Array.isArray(doc.manifests))
-      throw invalid('badManifest', `the manifest calls itself ${doc.mediaType} and is none`, { mediaType })
+      throw invalid('badManifest', `the manifest does not match its media type ${doc.mediaType}`, { mediaType })
   if (Array.isArray(doc.manifests)) {
     doc.manifests.forEach((m, i) => {
       checkDescriptor(m, `entry ${i}`)
@@ -118,7 +118,7 @@ export function checkIsImage({ config, layers }: Manifest, reference: string): v
   const kind = odd.mediaType.includes('plugin') ? 'plugin' : 'unknown'
   throw invalid(
     'notAnImage',
-    `Encountered remote ${JSON.stringify(odd.mediaType)}(${kind}) when fetching: ${reference} is no container image`,
+    `Encountered remote ${JSON.stringify(odd.mediaType)}(${kind}) when fetching: ${reference} is not a container image`,
     { reference, mediaType: odd.mediaType },
   )
 }

@@ -12,7 +12,7 @@ const AMD64_LEVELS: readonly (readonly string[])[] = [
   ['avx512f', 'avx512bw', 'avx512cd', 'avx512dq', 'avx512vl'],
 ]
 
-/** The variant of a processor from /proc/cpuinfo; "" for the lowest level or an architecture without variants. */
+/** The CPU variant from /proc/cpuinfo; "" for the lowest level or an architecture without variants. */
 export function variantOf(architecture: string, cpuInfo: string): string {
   if (architecture === 'arm') {
     const level = Number(/^CPU architecture\s*:\s*(\d+)/m.exec(cpuInfo)?.[1] ?? 7)
@@ -80,7 +80,7 @@ function runnableOn(platform: ImagePlatform): string[] {
 export const runsOn = (have: ImagePlatform, want: ImagePlatform): boolean =>
   have.os === want.os && runnableOn(want).includes(kindOf(have))
 
-/** dockerd's sentence for an image that only exists for other platforms. */
+/** dockerd's message for an image that only exists for other platforms. */
 export const otherPlatform = (reference: string, have: ImagePlatform, wanted: ImagePlatform): string =>
   `image with reference ${reference} was found but its platform (${platformString(have)}) does not match the specified platform (${platformString(wanted)})`
 

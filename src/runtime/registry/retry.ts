@@ -43,10 +43,7 @@ export interface RetryPolicy {
   readonly pause: (attempt: number, signal: AbortSignal | undefined, failure: unknown) => Promise<void>
 }
 
-/**
- * Pauses that double each time. A random part keeps many hosts from coming back at the same time. If the registry
- * demands a longer pause, it gets that.
- */
+/** Exponential backoff with jitter, so that hosts do not retry in lockstep. A longer Retry-After takes precedence. */
 export const growingPauses = (attemptsMax: number, m: { readonly clock: Clock; readonly rng: Rng }): RetryPolicy => ({
   attemptsMax,
   pause: (attempt, signal, failure) => {

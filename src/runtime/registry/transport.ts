@@ -89,7 +89,7 @@ export async function readBody(body: AsyncIterable<Uint8Array>, limit: number): 
   for await (const chunk of body) {
     size += chunk.length
     if (size > limit)
-      throw new ShoalError('invalid', 'bodyTooLarge', `the registry's answer is longer than ${limit} bytes`)
+      throw new ShoalError('invalid', 'bodyTooLarge', `the registry's response is longer than ${limit} bytes`)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks)
@@ -237,7 +237,7 @@ export class Transport {
   async #discover(signal?: AbortSignal): Promise<string> {
     const host = this.host === 'docker.io' ? 'registry-1.docker.io' : this.host
     if (!URL.canParse(`https://${host}`))
-      throw invalid('badReference', `${host} is no address of a registry: its port must be at most 65535`)
+      throw invalid('badReference', `${host} is not a valid registry address: its port must be at most 65535`)
     const listed = this.options.insecureRegistries
     // If connections go through a proxy, external names may not be resolvable here, and trying it takes long.
     const isNear = host === this.host && proxyFor(new URL(`https://${host}`), this.#proxies) === null
@@ -373,7 +373,7 @@ async function connectedSocket(url: URL, request: string, signal: AbortSignal | 
   // The socket is paused so that it does not read bytes that are meant for another program.
   const socket = connect({ host, port: Number(url.port || 80) }).pause()
   socket.on('error', () => {})
-  socket.setTimeout(CONNECT_TIMEOUT_MS, () => socket.destroy(new Error('no connection in time')))
+  socket.setTimeout(CONNECT_TIMEOUT_MS, () => socket.destroy(new Error('connection timed out')))
   try {
     await once(socket, 'connect', signal && { signal })
     socket.setTimeout(0)

@@ -129,7 +129,7 @@ export class Upload {
       throw new ShoalError(
         'unavailable',
         'registryBroken',
-        `the registry ${this.repository.transport.host} named no place for an upload`,
+        `the registry ${this.repository.transport.host} returned no upload location`,
       )
     return { url: this.repository.transport.place(location, r.url), offset: 0 }
   }
@@ -161,7 +161,7 @@ export class Upload {
       throw new ShoalError(
         'unavailable',
         'registryBroken',
-        'the registry took a piece of a layer and does not have it',
+        'the registry accepted a layer chunk but did not store it',
         {
           offset: place.offset,
           has,

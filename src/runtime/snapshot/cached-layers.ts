@@ -18,7 +18,7 @@ const MEASURED_MAX = 400
 /**
  * Directories that a builder keeps: cache/<id>/diff. Each is written first and recorded afterwards. So what a crash
  * leaves without a record is incomplete, and removed at the next start. Layers are not flushed one by one: until
- * somebody flushes, records say in which boot of the machine they are safe. The files of a layer that an image uses too
+ * somebody flushes, records say in which boot of the host they are safe. The files of a layer that an image uses too
  * stay when its record is removed.
  */
 export class CachedLayers {
@@ -101,8 +101,8 @@ export class CachedLayers {
   }
 
   /**
-   * Measures how much disk space the layers take. `isAnew`: includes those that were measured before, since other
-   * layers may share their files now.
+   * Measures the layers' disk usage. `remeasure`: includes those measured before, since other layers may share their
+   * files now.
    */
   async measure(ids: readonly string[], isAnew = false): Promise<void> {
     const wanted = ids.filter((id) => isAnew || this.all.get(id)?.sizeBytes === null)

@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline'
 import { internal } from '../../common/index.js'
 import type { LayerProcess, LayerTool } from './layer-tool.js'
 
-/** Makes a merged tree that is mounted nowhere. It exists until the process is told to `finish`. */
+/** Creates a detached overlay mount. It exists until `finish` is called on the process. */
 export async function holdTree(
   tool: LayerTool,
   args: readonly string[],
@@ -21,7 +21,7 @@ async function firstLine(process: LayerProcess): Promise<string> {
     return await Promise.race([
       new Promise<string>((resolve) => lines.once('line', resolve)),
       process.done.then(() => {
-        throw internal('layerTool', 'shoal-layer ended without an answer')
+        throw internal('layerTool', 'shoal-layer exited without a response')
       }),
     ])
   } finally {

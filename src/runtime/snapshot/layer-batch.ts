@@ -12,13 +12,12 @@ interface Asked {
   readonly reject: (reason: unknown) => void
 }
 
-/** The header of a command: three numbers of 32 bits, in this machine's order of bytes (native/layer/batch.c). */
+/** The header of a command: three numbers of 32 bits, in this host's order of bytes (native/layer/batch.c). */
 const HEAD_BYTES = 12
 
 /**
- * One shoal-layer for many short commands. To start a process, Node.js copies the tables of its own memory, and the
- * event loop waits. For small layers that took longer than everything else together. The process lives from the first
- * command to `end`.
+ * One shoal-layer process for many short commands. Each fork copies Node.js's page tables and blocks the event loop,
+ * which for small layers took longer than everything else together. The process lives from the first command to `end`.
  */
 export class LayerBatch {
   #process: LayerProcess | null = null
@@ -53,7 +52,7 @@ export class LayerBatch {
 
   /** Resolves when no command is under way. */
   async end(): Promise<void> {
-    // Those who gave a command were told how it failed.
+    // Failures were already reported to each command's caller.
     await this.#process?.finish().catch(() => {})
   }
 
@@ -64,7 +63,7 @@ export class LayerBatch {
       for (const { reject } of this.#asked.values()) reject(reason)
       this.#asked.clear()
     }
-    process.done.then(() => drop(new Error('the layer tool ended before its answers')), drop)
+    process.done.then(() => drop(new Error('the layer tool exited with commands pending')), drop)
     return process
   }
 

@@ -31,10 +31,7 @@ export interface Owner {
   readonly gid: number
 }
 
-/**
- * A connection on which the blob's bytes arrive, from the first one that the kept part lacks. The head of the answer
- * was not read yet.
- */
+/** A connection with an unread HTTP response that carries the blob's bytes after the partial download. */
 export interface ComingAnswer {
   readonly connection: Socket
   /** The size of the whole blob, in bytes. */
@@ -223,7 +220,8 @@ export class LayerProcess {
   }
 }
 
-const endedEarly = (): ShoalError => new ShoalError('internal', 'layerTool', 'the layer tool ended before its input')
+const endedEarly = (): ShoalError =>
+  new ShoalError('internal', 'layerTool', 'the layer tool exited before reading its input')
 
 /** Reads the result from the end of a process's standard error. */
 export function readOutcome(

@@ -215,7 +215,7 @@ class Snapshots implements SnapshotService {
 }
 
 /**
- * Makes the service, which uses the store of the image service. So `images` has to be started first and stopped last.
+ * Creates the service, which uses the store of the image service. So `images` has to be started first and stopped last.
  */
 export const createSnapshotService = (modules: { readonly images: { readonly store: ImageStore } }): SnapshotService =>
   new Snapshots(modules.images.store)

@@ -20,9 +20,8 @@ interface Modules {
 }
 
 /**
- * Unpacked layers that are not on the disk yet, while their blobs are. So nobody has to wait for twice the bytes at the
- * end of a pull, nor for what other programs write. Their records say in which boot of the machine they are safe. In a
- * later one they are unpacked again.
+ * Unpacked layers that are not fsynced yet, while their blobs are. A pull thus waits neither for twice the bytes nor
+ * for other programs' writes. Their records carry the boot id; after a reboot they are unpacked again.
  */
 export class UnflushedLayers {
   readonly #boot = bootId()
@@ -47,7 +46,7 @@ export class UnflushedLayers {
       await this.deps.layers.sync()
       await this.deps.exclusive(() => this.deps.db.commit(this.#flushed(before), false))
     } catch (error) {
-      this.deps.logger.warn('layers are not flushed yet', { error: String(error) })
+      this.deps.logger.warn('failed to flush layers', { error: String(error) })
     }
   }
 
@@ -87,7 +86,7 @@ export class UnflushedLayers {
 
   async #unpack({ chainId, diffId }: LayerRecord, image: ImageRecord, index: number, batch: LayerBatch): Promise<void> {
     const { layers, logger } = this.deps
-    logger.warn('the machine went down before a layer was on the disk: unpacking it again', { chainId })
+    logger.warn('layer was not flushed before the host went down; unpacking it again', { chainId })
     try {
       const { directory, result } = await unpackBlob(this.deps, image.blobs[index]!, { batch })
       await layers.remove(chainId)
@@ -95,7 +94,7 @@ export class UnflushedLayers {
       else await layers.discard(directory)
     } catch (error) {
       if (isOutOfSpace(error)) throw error
-      logger.error('a layer cannot be unpacked again', { chainId, error: String(error) })
+      logger.error('failed to unpack layer again', { chainId, error: String(error) })
       await layers.remove(chainId)
     }
   }

@@ -77,7 +77,7 @@ export class PluginDriver {
     if (typeof path !== 'string' || !isAbsolute(path))
       throw internal(
         'pluginBroken',
-        `plugin "${this.name}" mounted volume ${name} on "${String(path ?? '')}", which is no absolute path`,
+        `plugin "${this.name}" mounted volume ${name} on "${String(path ?? '')}", which is not an absolute path`,
         { driver: this.name, name },
       )
     return hostPath(path)
@@ -87,7 +87,7 @@ export class PluginDriver {
     await this.#call('Unmount', { Name: name, ID: id }, SHORT_MS)
   }
 
-  /** Null if the plugin does not know the volume. `isLook`: a plugin that does not answer soon is not waited for. */
+  /** Null if the plugin does not know the volume. `failFast`: uses a short timeout and no retries. */
   async get(name: string, isLook = false): Promise<PluginVolume | null> {
     try {
       const { answer, hostPath } = await this.#call('Get', { Name: name }, isLook ? LIST_MS : SHORT_MS, !isLook)

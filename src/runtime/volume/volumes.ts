@@ -40,7 +40,7 @@ export interface VolumeModules extends RuntimeModules {
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/
 const OPTION_NAMES = new Set(['type', 'o', 'device'])
 
-/** @throws invalid, with docker's sentences */
+/** @throws invalid, with docker's messages */
 export function checkVolumeOptions(options: Readonly<Record<string, string>>): void {
   const names = Object.keys(options)
   if (names.length === 0) return
@@ -114,8 +114,8 @@ class Volumes implements VolumeService {
       this.#users.set(name, new Map(Object.entries(JSON.parse(users) as Record<string, string>)))
       if (found.anonymous && (await readdir(join(this.#root, entry))).includes(UNCLAIMED)) this.#unclaimed.add(name)
     } catch (e) {
-      // Somebody has put it there, or its record is damaged. It is never removed without being asked.
-      this.modules.logger.error('a directory among the volumes is no volume', {
+      // A foreign directory or a corrupt record. Never removed automatically.
+      this.modules.logger.error('ignoring invalid volume directory', {
         name: entry,
         reason: e instanceof Error ? e.message : String(e),
       })
@@ -174,7 +174,7 @@ class Volumes implements VolumeService {
     return this.#locks.run(name, async () => {
       const there = await this.#usable(name, spec.driver ? driver : null, spec.isHeld)
       if (there && spec.inherited)
-        throw conflict('volumeExists', `create ${name}: a volume of this name is there already`, { name })
+        throw conflict('volumeExists', `create ${name}: a volume with this name already exists`, { name })
       if (there) return there
       const record: VolumeRecord = {
         name,
@@ -222,7 +222,7 @@ class Volumes implements VolumeService {
         if (isUsed(name)) await this.keep(name)
         else await this.remove(name, { force: true })
       } catch (caught) {
-        this.modules.logger.error('a volume that no container came to have stays', {
+        this.modules.logger.error('failed to remove orphaned volume', {
           name,
           reason: (caught as Error).message,
         })
@@ -364,7 +364,7 @@ class Volumes implements VolumeService {
           await this.#driver(record.driver).remove(name)
         } catch (caught) {
           if (!options.force) throw named(`remove ${name}`, caught)
-          this.modules.logger.warn('a volume is forgotten though its plugin did not remove it', {
+          this.modules.logger.warn('plugin failed to remove volume; deleting its record anyway', {
             name,
             driver: record.driver,
             reason: (caught as Error).message,
@@ -496,7 +496,7 @@ class Volumes implements VolumeService {
         await this.#driver(record.driver).unmount(name, containerId)
       } catch (caught) {
         // The container has ended. The rest is left to the plugin.
-        this.modules.logger.warn('a plugin did not unmount a volume', {
+        this.modules.logger.warn('plugin failed to unmount volume', {
           name,
           driver: record.driver,
           containerId,
@@ -510,7 +510,7 @@ class Volumes implements VolumeService {
     for (const [name, users] of this.#users)
       for (const id of [...users.keys()].filter((u) => !isLive(u)))
         void this.unmount(name, id).catch((caught: unknown) =>
-          this.modules.logger.error('a mount that a crash left stays', {
+          this.modules.logger.error('failed to unmount stale volume mount', {
             name,
             containerId: id,
             reason: (caught as Error).message,
@@ -575,6 +575,6 @@ async function resolveAddress(o: string): Promise<string> {
   }
 }
 
-/** Makes the service for volumes. */
+/** Creates the service for volumes. */
 export const createVolumeService = (options: VolumeOptions, modules: VolumeModules): VolumeService =>
   new Volumes(options, modules)
