@@ -86,27 +86,26 @@ const declared = (parent: Command, text: string, argument: string): Command =>
     .option('--no-stream', 'disable streaming stats and only pull the first result')
 
 export function registerNodeStats(parent: Command, cli: Cli): void {
-  declared(parent, 'Show what nodes have and use, live', '[node...]').action((node: string[], f: Flags) =>
-    watch(cli, { node }, f, (samples) => {
-      const rows = samples.map(nodeRow)
-      const shown = Object.keys(NODE_COLUMNS).filter((c) => c !== 'Error' || rows.some((r) => r.Error !== ''))
-      printList(cli, rows, { columns: NODE_COLUMNS, shown, id: 'ID' }, { format: f.format })
-    }),
+  declared(parent, 'Display a live stream of node resource usage statistics', '[node...]').action(
+    (node: string[], f: Flags) =>
+      watch(cli, { node }, f, (samples) => {
+        const rows = samples.map(nodeRow)
+        const shown = Object.keys(NODE_COLUMNS).filter((c) => c !== 'Error' || rows.some((r) => r.Error !== ''))
+        printList(cli, rows, { columns: NODE_COLUMNS, shown, id: 'ID' }, { format: f.format })
+      }),
   )
 }
 
 export function registerServiceStats(parent: Command, cli: Cli): void {
-  declared(parent, 'Show what the tasks of a service, or of all, use, live', '[service]').action(
-    (service: string | undefined, f: Flags) =>
-      watch(cli, { service }, f, (samples) => {
-        const rows = samples.flatMap(taskRows).sort((a, b) => a.Name!.localeCompare(b.Name!, 'en', { numeric: true }))
-        printList(
-          cli,
-          rows,
-          { columns: TASK_COLUMNS, shown: Object.keys(TASK_COLUMNS), id: 'ID' },
-          { format: f.format },
-        )
-      }),
+  declared(
+    parent,
+    'Display a live stream of task resource usage statistics, for one service or all',
+    '[service]',
+  ).action((service: string | undefined, f: Flags) =>
+    watch(cli, { service }, f, (samples) => {
+      const rows = samples.flatMap(taskRows).sort((a, b) => a.Name!.localeCompare(b.Name!, 'en', { numeric: true }))
+      printList(cli, rows, { columns: TASK_COLUMNS, shown: Object.keys(TASK_COLUMNS), id: 'ID' }, { format: f.format })
+    }),
   )
 }
 

@@ -6,7 +6,7 @@ import { formatList, LABELS, type ListFormat, type Row } from './format/table.js
 import { compile } from './format/template.js'
 import { parseDuration, parseSize } from './format/units.js'
 
-/** What every command gets: the engine, which is only called when needed, and where its output goes. */
+/** The context of every command: a lazily created API client, and the output streams. */
 export interface Cli {
   api(): Promise<Api>
   out(text: string): void
@@ -27,7 +27,7 @@ export class Exit extends Error {
 /** Collects the values of a flag that can be given several times. */
 export const collect = (v: string, all: string[] = []): string[] => [...all, v]
 
-/** The same for values that `parse` reads. What it throws is reported as a mistake in the flag. */
+/** The same for values that `parse` reads. What it throws is reported as an invalid flag value. */
 export const collectAs =
   <T>(parse: (text: string) => T) =>
   (text: string, all: T[] = []): T[] => {

@@ -37,17 +37,17 @@ const container = async (): Promise<Register> => {
   }
 }
 
-/** The commands of the first level. Their verbs are only loaded when one is used. */
+/** The top-level commands. Their subcommands are loaded on demand. */
 export interface CommandTables {
   readonly NOUNS: Readonly<Record<string, Entry>>
   readonly WORDS: Readonly<Record<string, Entry>>
 }
 
-/** Commands that have verbs of their own. */
+/** Management commands, which have subcommands. */
 export const NOUNS: Readonly<Record<string, Entry>> = {
   builder: { text: 'Manage builds', load: async () => (await import('./image/build.js')).registerBuilder },
   buildx: {
-    text: 'Build, as docker buildx is called by scripts',
+    text: 'Manage builds (docker buildx compatible)',
     load: async () => (await import('./build/buildx.js')).registerBuildx,
   },
   compose: {
@@ -59,7 +59,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   config: { text: 'Manage Swarm configs', load: async () => (await import('./secret/index.js')).registerConfig },
   image: { text: 'Manage images', load: async () => (await import('./image/index.js')).registerImage },
   lab: {
-    text: 'Many hosts on one machine, to try a cluster',
+    text: 'Run a test cluster of simulated hosts on this host',
     load: async () => (await import('./lab/index.js')).registerLab,
   },
   manifest: {
@@ -67,7 +67,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./manifest/index.js')).registerManifest,
   },
   migrate: {
-    text: 'Take over from another engine',
+    text: 'Migrate from another container engine',
     load: async () => (await import('./migrate/index.js')).registerMigrate,
   },
   network: { text: 'Manage networks', load: async () => (await import('./network/index.js')).registerNetwork },
@@ -91,7 +91,7 @@ const files = async (): Promise<Register> => (await import('./container/files.js
 const build = async (): Promise<Register> => (await import('./image/build.js')).registerBuild
 const transfer = async (): Promise<Register> => (await import('./image/transfer.js')).registerTransfer
 
-/** Commands of the first level that are no nouns. Short forms of a noun's verb repeat its description. */
+/** The other top-level commands. Shortcuts for subcommands repeat their description. */
 export const WORDS: Readonly<Record<string, Entry>> = {
   run: { text: 'Create and run a new container from an image', load: run },
   exec: { text: 'Execute a command in a running container', load: session },
@@ -159,7 +159,7 @@ export const WORDS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./container/stats.js')).registerStats,
   },
   status: {
-    text: 'Show nodes, services, and what is wrong with them',
+    text: 'Show the status and problems of nodes and services',
     load: async () => (await import('./system/status.js')).registerStatus,
   },
   stop: { text: 'Stop one or more running containers', load: lifecycle },

@@ -31,7 +31,7 @@ function ask(helper: string, action: 'get' | 'store' | 'erase' | 'list', input: 
   if (run.error) {
     const isMissing = (run.error as NodeJS.ErrnoException).code === 'ENOENT'
     throw new Error(
-      `credential helper ${program}: ${isMissing ? 'not found in PATH; install it, or take it out of config.json' : run.error.message}`,
+      `credential helper ${program}: ${isMissing ? 'not found in PATH; install it, or remove it from config.json' : run.error.message}`,
     )
   }
   const said = run.stdout.trim()
@@ -86,7 +86,7 @@ function authsOfEnvironment(): Auths {
   try {
     return (JSON.parse(text) as ConfigFile).auths ?? {}
   } catch (e) {
-    throw new Error(`DOCKER_AUTH_CONFIG is no JSON: ${(e as Error).message}`)
+    throw new Error(`DOCKER_AUTH_CONFIG is not valid JSON: ${(e as Error).message}`)
   }
 }
 

@@ -1,8 +1,6 @@
 import { Command as Base, InvalidArgumentError, type Option } from 'commander'
 
-/**
- * A mistake in the command line, with docker's message. `status` is the command's own for flags, and 1 for arguments.
- */
+/** A usage error, with docker's message. `status` is the command's own for flags, and 1 for arguments. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
   constructor(

@@ -4,29 +4,29 @@ import path = require('node:path')
 import url = require('node:url')
 import vm = require('node:vm')
 
-/** The command itself; packages bring the daemon and the lab as such files too. */
+/** The CLI bundle. Packages ship the daemon and the lab as bundles too. */
 const BUNDLE = path.join(__dirname, '../../cli/shoal.cjs')
 
-/** Words that are called all the time. V8 reads all that a file of code holds, so these have files with no more than they need. */
+/** Frequent commands. V8 deserializes a whole code cache, so these have smaller caches of their own. */
 const OWN_CODE: readonly string[] = ['compose', 'ps']
 
-/** Where the code of a bundle is kept, for the command's first word. */
+/** The V8 code cache of a bundle, for the command's first argument. */
 const codeFile = (bundle: string, word = ''): string =>
   OWN_CODE.includes(word) ? `${bundle}.${word}.code` : `${bundle}.code`
 
 /**
- * A bundle as a function. What V8 made of it at build time is taken from a file beside it, which is a third of the command's
- * own time; another V8, or other flags, refuse that file, and the source is compiled.
+ * Compiles a bundle as a function, with the code cache from build time, which saves a third of the command's run time.
+ * Another V8 version or other flags reject the cache, and the source is compiled.
  */
 function compile(bundle = BUNDLE, word = ''): vm.Script {
   let cachedData: Buffer | undefined
   try {
     cachedData = fs.readFileSync(codeFile(bundle, word))
   } catch {
-    // Not there: only slower.
+    // Without the cache, startup is only slower.
   }
   const bytes = fs.readFileSync(bundle)
-  // Twice as fast as UTF-8, where both are the same.
+  // For ASCII, decoding as Latin-1 is twice as fast as UTF-8.
   const source = buffer.isAscii(bytes) ? bytes.toString('latin1') : bytes.toString()
   return new vm.Script(`(function (require, module, exports, __filename, __dirname, __url) {${source}\n})`, {
     filename: bundle,
@@ -34,7 +34,7 @@ function compile(bundle = BUNDLE, word = ''): vm.Script {
   })
 }
 
-/** Runs it and returns what it exports. Relative paths in it are those of its module in build/src/ROOM. */
+/** Runs a bundle and returns its exports. Its relative paths are those of its module in build/src/PACKAGE. */
 function run(script: vm.Script, bundle = BUNDLE): unknown {
   const own = { exports: {} }
   script.runInThisContext()(require, own, own.exports, bundle, path.dirname(bundle), url.pathToFileURL(bundle).href)

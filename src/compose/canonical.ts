@@ -109,7 +109,7 @@ const envFiles: Rewrite = (v, at) => {
 const text =
   (parse: (text: string, at: At) => Mapping): Rewrite =>
   (v, at) =>
-    typeof v === 'string' ? parse(v, at) : isMapping(v) ? v : wrong(at, v, 'a text or a mapping')
+    typeof v === 'string' ? parse(v, at) : isMapping(v) ? v : wrong(at, v, 'a string or a mapping')
 
 const SHORT_FORMS: Record<string, Rewrite> = {
   'services.*.build': (v, at) =>

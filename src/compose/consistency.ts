@@ -15,9 +15,9 @@ export function locate(model: Mapping, path: readonly Key[]): At {
 }
 
 /**
- * Checks that references lead to something that exists, and that no two settings contradict each other.
+ * Checks that all references exist and that no settings conflict.
  *
- * @throws invalid `composeFile` with the place of the mistake
+ * @throws invalid `composeFile` with the location of the error
  */
 export function checkProject(project: Project, model: Mapping, hasContainerNames: boolean): void {
   for (const [name, s] of Object.entries(project.services)) {
@@ -44,7 +44,7 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
     if (!(name in project[section]))
       fail(
         path,
-        `there is no ${section.slice(0, -1)} ${JSON.stringify(name)}: add it to ${section}: at the top of the file`,
+        `undefined ${section.slice(0, -1)} ${JSON.stringify(name)}: add it to ${section}: at the top of the file`,
       )
   }
   for (const n of Object.keys(s.networks ?? {})) known('networks', n, ['networks', n])
@@ -61,29 +61,29 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
     if (d in project.disabled)
       fail(
         path,
-        `the service ${d} is in the profile ${project.disabled[d]!.profiles!.join(', ')}, which is not chosen: use --profile, or required: false`,
+        `the service ${d} is in the profile ${project.disabled[d]!.profiles!.join(', ')}, which is not enabled: use --profile, or required: false`,
       )
-    fail(path, `there is no service ${JSON.stringify(d)}`)
+    fail(path, `undefined service ${JSON.stringify(d)}`)
   }
 }
 
 function checkAgreement(s: Service, fail: Fail): void {
   if (!s.image && !s.build) fail([], 'a service needs an image or a build')
   if (s.build?.dockerfile && s.build.dockerfile_inline)
-    fail(['build'], 'dockerfile and dockerfile_inline exclude each other')
+    fail(['build'], 'dockerfile and dockerfile_inline are mutually exclusive')
   if (s.build?.platforms?.length && s.platform && !s.build.platforms.includes(s.platform))
     fail(['build', 'platforms'], `the service's platform ${s.platform} must be among them`)
   if (s.network_mode && Object.keys(s.networks ?? {}).length > 0)
-    fail(['network_mode'], 'network_mode and networks exclude each other')
+    fail(['network_mode'], 'network_mode and networks are mutually exclusive')
   const replicas = s.deploy?.replicas
   if (s.scale !== undefined && replicas !== undefined && s.scale !== replicas)
-    fail(['scale'], `deploy.replicas says ${replicas}: keep one of both`)
+    fail(['scale'], `conflicts with deploy.replicas (${replicas}): set only one of them`)
   if (s.container_name && (s.scale ?? replicas ?? 1) > 1)
-    fail(['container_name'], 'several containers cannot have one name: take it away, or scale to 1')
+    fail(['container_name'], 'container names must be unique: remove container_name, or scale to 1')
   const { limits, reservations } = s.deploy?.resources ?? {}
   const agree = (key: keyof Service, own: number | undefined, other: number | undefined, there: string): void => {
     if (own && other !== undefined && own !== other)
-      fail([key], `deploy.resources.${there} says something else: keep one of both`)
+      fail([key], `conflicts with deploy.resources.${there}: set only one of them`)
   }
   if (limits) {
     agree('cpus', s.cpus, limits.cpus ?? 0, 'limits.cpus')
@@ -102,7 +102,7 @@ function checkCircles(project: Project, model: Mapping): void {
     if (way.includes(name)) {
       const circle = [...way.slice(way.indexOf(name)), name]
       locate(model, ['services', way.at(-1)!, 'depends_on', name]).fail(
-        `services depend on each other in a circle: ${circle.join(' -> ')}`,
+        `dependency cycle detected: ${circle.join(' -> ')}`,
       )
     }
     if (done.has(name)) return

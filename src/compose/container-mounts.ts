@@ -67,7 +67,7 @@ export function mounts(p: Project, service: Service, r: ContainerRequest): objec
   }
   for (const { file, use, path, kind } of files(p, service)) {
     if (file.external)
-      throw composeError(`the external ${kind} ${use.source} is the swarm's: a container of this host cannot have it`)
+      throw composeError(`the external ${kind} ${use.source} is a swarm object: containers cannot use it`)
     if (file.driver || file.template_driver) throw composeError(`the ${kind} ${use.source}: drivers are not supported`)
     if (file.file && !all.has(path)) all.set(path, { Type: 'bind', Source: file.file, Target: path, ReadOnly: true })
   }

@@ -51,7 +51,7 @@ export function findProject(
     if (envFiles.length === 0 && isTrue(environment.COMPOSE_DISABLE_ENV_FILE)) return
     for (const path of envFiles.length > 0 ? envFiles.map(here) : [posix.join(directory, '.env')]) {
       const bytes = disk.read(path)
-      if (!bytes && envFiles.length > 0) throw composeError(`there is no file ${path} (--env-file)`)
+      if (!bytes && envFiles.length > 0) throw composeError(`no such file: ${path} (--env-file)`)
       if (bytes) for (const [k, v] of parseEnvFile(bytes, path, lookup)) own.set(k, v)
     }
   }

@@ -30,7 +30,7 @@ export interface Document {
 /**
  * Reads a file, which may have several documents. Anchors and merge keys are resolved.
  *
- * @throws invalid `composeFile` with the place of the mistake, also for files beyond the limits
+ * @throws invalid `composeFile` with the location of the error, also for files beyond the limits
  */
 export function readDocuments(bytes: Uint8Array, file: string, warn: (text: string) => void): Document[] {
   const text = decode(bytes, file).replaceAll(/\r\n?/g, '\n')
@@ -101,10 +101,10 @@ function oddity(text: string): { readonly offset: number; readonly why: string }
   if (space)
     return {
       offset: space.index + space[0].length - 1,
-      why: 'a no-break space (U+00A0) stands here: YAML wants a plain one',
+      why: 'found a no-break space (U+00A0): YAML requires a plain space',
     }
   const fence = /^\s*```/.exec(text)
-  return fence && { offset: fence[0].length - 3, why: 'the lines ``` are Markdown, not YAML: take them away' }
+  return fence && { offset: fence[0].length - 3, why: 'the lines ``` are Markdown, not YAML: remove them' }
 }
 
 function explain(code: string, message: string, text: string, offset: number): string {
@@ -148,7 +148,7 @@ class Reader {
   #findTargets(node: unknown): void {
     if (isAlias(node)) {
       const target = this.#anchors.get(node.source)
-      if (!target) this.#fail(node, [], `there is no anchor &${node.source} above`)
+      if (!target) this.#fail(node, [], `undefined anchor &${node.source}`)
       this.#targets.set(node, target)
       return
     }
@@ -187,7 +187,7 @@ class Reader {
     if (typeof value === 'number' && scalarText(value) !== text && wantsText(path)) {
       const at = this.#at(node)
       this.warn(
-        `${placeText(at)}: ${path.join('.')}: YAML reads ${text} as the number ${scalarText(value)}: write "${text}" if the text is meant`,
+        `${placeText(at)}: ${path.join('.')}: YAML reads ${text} as the number ${scalarText(value)}: write "${text}" for a string`,
       )
     }
     return value
@@ -213,7 +213,7 @@ class Reader {
       const read = this.#value(value as Node | null, isMerge ? path : [...path, name])
       if (read === undefined) continue
       if (!isMerge) {
-        if (name in out) this.#fail(key as Node, path, `the key ${JSON.stringify(name)} is there twice`)
+        if (name in out) this.#fail(key as Node, path, `duplicate key ${JSON.stringify(name)}`)
         out[name] = read
         setPlace(out, name, this.#at(key as Node))
         continue
@@ -236,7 +236,7 @@ class Reader {
 
   #key(key: Node, path: readonly string[]): string {
     const target = isAlias(key) ? this.#targets.get(key) : key
-    if (!isScalar(target)) this.#fail(key, path, 'a key must be a word, not a list or a mapping')
+    if (!isScalar(target)) this.#fail(key, path, 'a key must be a scalar, not a list or a mapping')
     const text = String(target.value ?? '')
     if (text === '__proto__') this.#fail(key, path, '"__proto__" cannot be a name here')
     return text

@@ -95,7 +95,7 @@ export class Loader {
       if (value === null) continue
       if (!isMapping(value))
         throw composeError(
-          `${placeText(place)}: the file must be a mapping with services, not ${Array.isArray(value) ? 'a list' : 'a text'}`,
+          `${placeText(place)}: the file must be a mapping with services, not ${Array.isArray(value) ? 'a list' : 'a scalar'}`,
           place,
         )
       this.#interpolate(value, scope.lookup, At.top)
@@ -103,7 +103,7 @@ export class Loader {
       forget(model, forgotten)
       this.#include(value, file, scope)
       if ('version' in value) {
-        this.#warn(`${file}: the attribute \`version\` is obsolete: it is ignored and can go`)
+        this.#warn(`${file}: the attribute \`version\` is obsolete: it is ignored and can be removed`)
         delete value.version
       }
       model = mergeFiles(model, value, At.top)
@@ -153,7 +153,7 @@ export class Loader {
     const base = isMapping(by) ? by.service : by
     if (typeof base !== 'string') return at.fail('must name a service')
     const id = `${from.file}: ${name}`
-    if (from.chain.includes(id)) at.fail(`services extend each other in a circle: ${[...from.chain, id].join(' -> ')}`)
+    if (from.chain.includes(id)) at.fail(`circular extends: ${[...from.chain, id].join(' -> ')}`)
     const chain = [...from.chain, id]
     let next = { ...from, chain }
     let among = services
@@ -169,7 +169,7 @@ export class Loader {
       next = { file: path, scope, chain, forgotten: [...from.forgotten, read.forgotten] }
     }
     if (!(base in among))
-      at.fail(`there is no service ${JSON.stringify(base)}${among === services ? '' : ` in ${next.file}`}`)
+      at.fail(`undefined service ${JSON.stringify(base)}${among === services ? '' : ` in ${next.file}`}`)
     const found = this.#extended(among, base, where, next)
     if (!isMapping(found)) {
       delete service.extends
@@ -188,7 +188,7 @@ export class Loader {
    * are needed are extended.
    */
   #baseFile(path: string, scope: Scope, at: At): { model: Mapping; forgotten: Forgotten } {
-    if (!this.files.read(path)) at.fail(`there is no file ${path}`)
+    if (!this.files.read(path)) at.fail(`no such file: ${path}`)
     const model = mapping()
     let forgotten: Forgotten = []
     for (const document of this.#copies(path)) {
@@ -221,8 +221,8 @@ export class Loader {
       const [first, ...overrides] = paths(one.path)
       if (!first) throw here.error('path must be given')
       const chain = [...scope.chain, file]
-      if (chain.includes(first)) here.fail(`files include each other in a circle: ${[...chain, first].join(' -> ')}`)
-      for (const p of [first, ...overrides]) if (!this.files.read(p)) here.fail(`there is no file ${p}`)
+      if (chain.includes(first)) here.fail(`include cycle detected: ${[...chain, first].join(' -> ')}`)
+      for (const p of [first, ...overrides]) if (!this.files.read(p)) here.fail(`no such file: ${p}`)
       const directory = paths(one.project_directory)[0] ?? posix.dirname(first)
       const lookup = this.#includedVariables(paths(one.env_file), directory, scope.lookup, here)
       const imported = this.model([first, ...overrides], { directory, lookup, chain })
@@ -236,7 +236,7 @@ export class Loader {
     const own = new Map<string, string>()
     for (const path of given.length > 0 ? given : [posix.join(directory, '.env')]) {
       const bytes = this.files.read(path)
-      if (!bytes && given.length > 0) at.fail(`there is no file ${path}`)
+      if (!bytes && given.length > 0) at.fail(`no such file: ${path}`)
       if (bytes) for (const [k, v] of parseEnvFile(bytes, path, (n) => outer(n) ?? own.get(n))) own.set(k, v)
     }
     return (name) => outer(name) ?? own.get(name)
@@ -249,7 +249,7 @@ function adopt(model: Mapping, imported: Mapping, section: string, at: At): void
   const to = isMapping(model[section]) ? model[section] : mapping()
   for (const [name, v] of Object.entries(from)) {
     if (name in to && !same(to[name]!, v))
-      at.fail(`${section}.${name} is here and in the included project, and differs`)
+      at.fail(`${section}.${name} conflicts with its definition in the included project`)
     put(to, name, from, v)
   }
   model[section] = to

@@ -111,11 +111,11 @@ function merged(base: Tree, over: Tree, at: At, inner: Rules<Merge> | undefined)
   if (inner?.rule) return inner.rule(base, over, at, inner)
   if (over === null) return base
   if (isMapping(base)) {
-    if (!isMapping(over)) at.fail('an earlier file has a mapping here: this cannot be laid over it')
+    if (!isMapping(over)) at.fail('cannot be merged with the mapping in an earlier file')
     return mappings(base, over, at, inner)
   }
   if (Array.isArray(base)) {
-    if (!Array.isArray(over)) at.fail('an earlier file has a list here: this cannot be laid over it')
+    if (!Array.isArray(over)) at.fail('cannot be merged with the list in an earlier file')
     return joined(base, over)
   }
   return over

@@ -21,8 +21,7 @@ const refused = {
   provider: 'services run by a provider are not supported: give the service an image or a build',
   models: 'models are not supported: run the model as a service of its own',
   use_api_socket: 'mount the socket instead: volumes: [/var/run/docker.sock:/var/run/docker.sock]',
-  pre_start:
-    'hooks before the start are not supported: use a service that others wait for (service_completed_successfully)',
+  pre_start: 'pre_start hooks are not supported: use a service that others wait for (service_completed_successfully)',
 }
 
 /** A service. The keys must stay in the order of docker's own type, because the hash depends on it. */

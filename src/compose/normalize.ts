@@ -116,13 +116,13 @@ export function checkResources(model: Mapping, top: At): void {
     const at = top.down(model, section).down(model[section] as Mapping, key)
     const isExternal = v.external === true || v.external === 'true'
     const given = sources.filter((s) => s in v)
-    if (given.length > 1) at.fail(`${given.join(' and ')} exclude each other`)
+    if (given.length > 1) at.fail(`${given.join(' and ')} are mutually exclusive`)
     if (sources.length > 0 && given.length === 0 && !('external' in v) && !('driver' in v))
       at.fail(`one of ${sources.join(', ')} must be given, or external: true`)
     if (sources.length > 0 || !isExternal) return
     const other = Object.keys(v).find((k) => k !== 'name' && k !== 'external' && !k.startsWith('x-'))
     if (other)
-      at.down(v, other).fail(`an external ${section.slice(0, -1)} is used as it is: take ${other} or external away`)
+      at.down(v, other).fail(`an external ${section.slice(0, -1)} cannot be configured: remove ${other} or external`)
   }
   for (const [k, v] of each(model.volumes)) check('volumes', k, v, [])
   for (const [k, v] of each(model.configs)) check('configs', k, v, ['file', 'environment', 'content'])

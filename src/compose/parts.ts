@@ -19,7 +19,8 @@ import {
   whole,
 } from './values.js'
 
-// The parts of a service. The keys must stay in the order of docker's own types, because the hash depends on it.
+// The schemas of a service's fields. The keys must stay in the order of docker's own types, because the hash depends on
+// it.
 
 /** A shape that also accepts null, and keeps it. */
 export const nullable = <T>(of: Shape<T>): Shape<T | null> => ({
@@ -63,7 +64,7 @@ export const deviceRequests = list(
     { capabilities: list(text), driver: text, count: gpuCount, device_ids: list(text), options: texts },
     {
       check: (v, at) => {
-        if ('count' in v && 'device_ids' in v) at.fail('count and device_ids exclude each other')
+        if ('count' in v && 'device_ids' in v) at.fail('count and device_ids are mutually exclusive')
       },
     },
   ),
@@ -102,9 +103,9 @@ export const build = struct(
   },
   {
     refused: {
-      provenance: 'attestations are not made by this command: take the key away',
-      sbom: 'attestations are not made by this command: take the key away',
-      no_cache_filter: 'stages cannot be left out of the cache one by one: use no_cache',
+      provenance: 'attestations are not supported by this command: remove the key',
+      sbom: 'attestations are not supported by this command: remove the key',
+      no_cache_filter: 'disabling the cache for single stages is not supported: use no_cache',
     },
   },
 )

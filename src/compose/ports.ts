@@ -5,7 +5,7 @@ function range(text: string, what: string, at: At): [number, number] {
   const m = /^(\d+)(?:-(\d+))?$/.exec(text)
   const [first, last] = [Number(m?.[1]), Number(m?.[2] ?? m?.[1])]
   if (!m || last < first || last > 65535)
-    at.fail(`${JSON.stringify(text)} is no ${what}: a port is a number up to 65535, a range is 8000-8010`)
+    at.fail(`${JSON.stringify(text)} is not a valid ${what}: a port is a number up to 65535, a range is 8000-8010`)
   return [first, last]
 }
 
@@ -13,15 +13,15 @@ function range(text: string, what: string, at: At): [number, number] {
 export function parsePort(text: string, at: At): Mapping[] {
   const [spec = '', protocol = 'tcp', ...more] = text.split('/')
   if (more.length > 0 || !['tcp', 'udp', 'sctp'].includes(protocol.toLowerCase()))
-    at.fail(`${JSON.stringify(text)}: the protocol is tcp, udp or sctp`)
+    at.fail(`${JSON.stringify(text)}: the protocol must be tcp, udp or sctp`)
   const parts = spec.split(':')
   const target = parts.pop()!
   const published = parts.pop() ?? ''
   const ip = parts.join(':').replace(/^\[(.*)\]$/, '$1')
   if (ip !== '' && isIP(ip) === 0)
-    at.fail(`${JSON.stringify(text)}: ${JSON.stringify(ip)} is no IP address of this host`)
-  const [first, last] = range(target, 'port of the container', at)
-  const [from, to] = published === '' ? [0, 0] : range(published, 'port of the host', at)
+    at.fail(`${JSON.stringify(text)}: ${JSON.stringify(ip)} is not a valid host IP address`)
+  const [first, last] = range(target, 'container port', at)
+  const [from, to] = published === '' ? [0, 0] : range(published, 'host port', at)
   const isPool = first === last && from !== to
   if (published !== '' && !isPool && last - first !== to - from)
     at.fail(`${JSON.stringify(text)}: the ranges ${published} and ${target} have different lengths`)

@@ -27,7 +27,7 @@ export interface Project {
   readonly platform: string | undefined
   /** The character between the parts of names. That of docker-compose 1 was "_". */
   readonly separator: '-' | '_'
-  /** Adds the place in the files to a message about the value at `path`. */
+  /** Adds the source location to a message about the value at `path`. */
   readonly say: (path: readonly Key[], what: string) => string
 }
 
@@ -87,7 +87,7 @@ function nameOf(loader: Loader, o: ProjectOptions): string {
   if (o.name !== null && o.name !== '') {
     if (!o.isStack && projectName(o.name) !== o.name)
       throw composeError(
-        `invalid project name ${JSON.stringify(o.name)}: it has lower-case letters, digits, - and _ only, and begins with a letter or digit`,
+        `invalid project name ${JSON.stringify(o.name)}: must contain only lower-case letters, digits, - and _, and begin with a letter or digit`,
       )
     return o.name
   }
@@ -99,7 +99,7 @@ function nameOf(loader: Loader, o: ProjectOptions): string {
   const directory = projectName(o.directory.split('/').at(-1) ?? '')
   if (name || directory) return name || directory
   throw composeError(
-    `the directory's name ${o.directory} gives no project name: use --project-name, or name: in the file`,
+    `cannot derive a project name from the directory ${o.directory}: use --project-name, or name: in the file`,
   )
 }
 
@@ -111,9 +111,7 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
     else if (key === 'models')
       At.top.down(model, key).fail('models are not supported: run the model as a service of its own')
     else if (!known.has(key))
-      At.top
-        .down(model, key)
-        .fail(`there is no such key at the top: ${[...known].sort().join(', ')} and include are known`)
+      At.top.down(model, key).fail(`unknown top-level key: use ${[...known].sort().join(', ')} or include`)
   }
   const section = <T>(
     key: keyof typeof SECTIONS,
@@ -124,7 +122,7 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
     const at = At.top.down(model, key)
     if (isMapping(v))
       for (const k of Object.keys(v))
-        if (!/^[a-zA-Z0-9._-]+$/.test(k)) at.down(v, k).fail('a name has letters, digits, . - and _ only')
+        if (!/^[a-zA-Z0-9._-]+$/.test(k)) at.down(v, k).fail('a name may contain only letters, digits, . - and _')
     return shape.read(v, at)
   }
   const all = Object.entries(section('services', SECTIONS.services))
@@ -187,14 +185,14 @@ function withFiles(s: Service, files: Files, lookup: Lookup, at: { readonly env:
   const environment = new Map<string, string | null>()
   for (const { path = '', required = true, format } of s.env_file ?? []) {
     const bytes = files.read(path)
-    if (!bytes && required) at.env.fail(`there is no file ${path} (required: false makes it optional)`)
+    if (!bytes && required) at.env.fail(`no such file: ${path} (required: false makes it optional)`)
     const find: Lookup = (n) => environment.get(n) ?? lookup(n)
     const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
     if (bytes) for (const [k, v] of parse(bytes, path, find)) environment.set(k, v)
   }
   const labels = new Map<string, string>()
   for (const path of s.label_file ?? []) {
-    const bytes = files.read(path) ?? at.label.fail(`there is no file ${path}`)
+    const bytes = files.read(path) ?? at.label.fail(`no such file: ${path}`)
     for (const [k, v] of parseEnvFile(bytes, path, (n) => labels.get(n))) labels.set(k, v)
   }
   const over = <T>(base: ReadonlyMap<string, T>, own: Readonly<Record<string, T>> = {}): Record<string, T> => ({

@@ -31,11 +31,11 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
       if (changes.length > 0) warnings.push(p.say([`${what}s`, key], text))
       return
     }
-    const whose = owner ? `belongs to the project ${owner}` : 'was not made by compose'
+    const whose = owner ? `belongs to the project ${owner}` : 'was not created by compose'
     warnings.push(
       p.say(
         [`${what}s`, key],
-        `the ${what} ${name} ${whose}: it is used as it is; external: true says that this is meant`,
+        `the ${what} ${name} ${whose}: it is used as it is; set external: true to use an existing ${what}`,
       ),
     )
   }
@@ -55,9 +55,7 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
     const found = existing.volumes.find((e) => e.Name === v.name)
     // The engine would create the volume, but nobody asked for that.
     if (v.external && !found)
-      throw composeError(
-        p.say(['volumes', key], `there is no external volume ${v.name}: make it, or take external away`),
-      )
+      throw composeError(p.say(['volumes', key], `external volume ${v.name} not found: create it, or remove external`))
     if (v.external) continue
     if (found) {
       warnAbout('volume', key, found, volumeChanges(v, found))

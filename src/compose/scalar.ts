@@ -17,8 +17,8 @@ const DECIMAL = /^[-+]?(\.\d+|\d+(\.\d*)?)([eE][-+]?\d+)?$/
 const WHOLE = /^([-+]?)(0[xX][\da-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|[1-9]\d*|0)$/
 
 /**
- * The value of a word without quotes, as docker's reader for YAML takes it: 010 and 0o10 are 8, 1_000 is 1000, 3.10 is
- * 3.1. `yes`, `no`, `on`, `off`, 22:22 and dates stay texts.
+ * The value of a plain scalar, as docker's YAML parser reads it: 010 and 0o10 are 8, 1_000 is 1000, 3.10 is 3.1. `yes`,
+ * `no`, `on`, `off`, 22:22 and dates stay strings.
  */
 export function plainScalar(text: string): Scalar {
   const word = Object.hasOwn(WORDS, text) ? WORDS[text] : undefined

@@ -16,12 +16,12 @@ export interface Shape<T> {
   readonly initial?: T
 }
 
-/** A shape for values of any kind. */
+/** A schema for values of any type. */
 // biome-ignore lint/suspicious/noExplicitAny: a table of shapes of any kind; TypeOf keeps the kinds.
 export type AnyShape = Shape<any>
-/** The type of the values that a shape reads. */
+/** The type of the values that a schema reads. */
 export type TypeOf<S> = S extends Shape<infer T> ? T : never
-/** The shapes of a mapping's values, by their keys. */
+/** The schemas of a mapping's values, by their keys. */
 export type Fields = Readonly<Record<string, AnyShape>>
 /** The type of a mapping with these fields. */
 export type Struct<F extends Fields> = { [K in keyof F]?: TypeOf<F[K]> } & {
@@ -81,7 +81,7 @@ const nearest = (word: string, known: readonly string[]): string | undefined => 
   return best && best[0] <= Math.max(1, Math.floor(word.length / 4)) ? best[1] : undefined
 }
 
-/** Options for the shape of a mapping. */
+/** Options for the schema of a mapping. */
 export interface StructOptions {
   /** The key in JSON, if it differs from the one in the file. */
   readonly jsonKey?: (key: string) => string
@@ -112,7 +112,7 @@ export function struct<F extends Fields>(fields: F, options: StructOptions = {})
         else if (options.refused?.[key]) here.fail(options.refused[key])
         else {
           const meant = nearest(key, known)
-          here.fail(`there is no such key${meant ? `: do you mean ${meant}?` : ''}`)
+          here.fail(`unknown key${meant ? `: did you mean ${meant}?` : ''}`)
         }
       }
       for (const [key, f] of all) if (f.initial !== undefined && out[key] === undefined) out[key] = f.initial
@@ -153,7 +153,7 @@ export const kind = (v: Tree): string =>
         ? 'a mapping'
         : `the ${typeof v} ${typeof v === 'string' ? quoted(v) : v}`
 
-/** A list whose entries all have the same shape. */
+/** A list whose entries all have the same schema. */
 export const list = <T>(of: Shape<T>): Shape<readonly T[]> => ({
   read: (v, at) =>
     Array.isArray(v) ? v.map((e, i) => of.read(e, at.down(v, i))) : at.fail(`must be a list, not ${kind(v)}`),

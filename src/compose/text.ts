@@ -25,11 +25,11 @@ export function decode(bytes: Uint8Array, file: string): string {
   } catch {
     if (encoding !== 'utf-8') throw composeError(`${file}: the file is not ${encoding.toUpperCase()} text`)
     const place = { file, ...firstOddity(bytes) }
-    throw composeError(`${placeText(place)}: what stands here is not UTF-8 text: save the file as UTF-8`, place)
+    throw composeError(`${placeText(place)}: invalid UTF-8: save the file as UTF-8`, place)
   }
 }
 
-/** The first place that is not UTF-8. Files in an old encoding of Windows have it at their first ü or é. */
+/** The position of the first invalid UTF-8 sequence. In a Windows code page, that is the first ü or é. */
 function firstOddity(bytes: Uint8Array): { line: number; column: number } {
   let [good, bad] = [0, bytes.length + 1]
   const read = (end: number, fatal: boolean): string =>

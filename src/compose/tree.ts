@@ -11,7 +11,7 @@ export interface Mapping {
 /** A key of a mapping, or a position in a list. */
 export type Key = string | number
 
-/** A place in a file. Lines and columns count from 1. */
+/** A source location. Lines and columns count from 1. */
 export interface Place {
   readonly file: string
   readonly line: number
@@ -133,7 +133,7 @@ export function changeEach(value: Tree, at: At, change: (inner: Tree, at: At, ke
   else if (isMapping(value)) for (const [k, v] of Object.entries(value)) value[k] = change(v, at.down(value, k), k)
 }
 
-/** An error for a mistake in a file. Its fields have the place and path. */
+/** An error for an invalid file. Its fields have the location and path. */
 export const composeError = (message: string, place?: Place, path?: string): Error =>
   invalid('composeFile', message, { ...place, path })
 

@@ -6,7 +6,7 @@ import { type At, changeEach, isMapping, type Mapping, push, type Tree } from '.
 type Identity = (entry: Tree, at: At) => string | null
 
 const variable: Identity = (v, at) =>
-  typeof v === 'string' ? v.split('=')[0]! : isMapping(v) || Array.isArray(v) ? at.fail('must be a text') : String(v)
+  typeof v === 'string' ? v.split('=')[0]! : isMapping(v) || Array.isArray(v) ? at.fail('must be a string') : String(v)
 
 const mountPoint: Identity = (v, at) => {
   if (isMapping(v)) return typeof v.target === 'string' ? v.target : at.fail('a mount needs a target')

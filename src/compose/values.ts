@@ -22,15 +22,15 @@ export const always = <T>(shape: Shape<T>, initial: T): Shape<T> => ({
   absent: shape.json(initial),
 })
 
-/** A text. Numbers must be written in quotes. */
+/** A string. Numbers must be quoted. */
 export const text = scalar(
   (v, at) =>
     typeof v === 'string'
       ? v
-      : at.fail(`must be a text, not ${kind(v)}${isMapping(v) || Array.isArray(v) ? '' : ': write it in quotes'}`),
+      : at.fail(`must be a string, not ${kind(v)}${isMapping(v) || Array.isArray(v) ? '' : ': write it in quotes'}`),
   '',
 )
-/** A text or a number, which becomes a text. */
+/** A string, or a number that is converted to one. */
 export const textOrNumber = scalar((v, at) => (typeof v === 'number' ? numberText(v) : text.read(v, at)), '')
 
 /** One of a few words. */
@@ -52,7 +52,7 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
   no: false,
   off: false,
 }
-/** A truth value. The words of older YAML, such as yes and off, are accepted. */
+/** A boolean. YAML 1.1 values such as yes and off are accepted. */
 export const flag = scalar((v, at): boolean => {
   const read = typeof v === 'string' ? BOOLEANS[v.toLowerCase()] : v
   return typeof read === 'boolean' ? read : at.fail(`must be true or false, not ${kind(v)}`)
@@ -116,7 +116,7 @@ function pairs<T>(nothing: T, alone: T): Shape<Readonly<Record<string, string | 
       const out: Record<string, string | T> = {}
       if (isMapping(v))
         for (const [k, e] of Object.entries(v)) {
-          if (Array.isArray(e) || isMapping(e)) return at.down(v, k).fail(`must be a text, not ${kind(e)}`)
+          if (Array.isArray(e) || isMapping(e)) return at.down(v, k).fail(`must be a string, not ${kind(e)}`)
           out[k] = e === null ? nothing : scalarText(e)
         }
       else if (Array.isArray(v))
@@ -125,7 +125,7 @@ function pairs<T>(nothing: T, alone: T): Shape<Readonly<Record<string, string | 
           const pair = scalarText(e)
           const equals = pair.indexOf('=')
           const key = equals < 0 ? pair : pair.slice(0, equals)
-          if (key === '' || /\s$/.test(key)) at.down(v, i).fail(`${JSON.stringify(pair)}: a space stands before =`)
+          if (key === '' || /\s$/.test(key)) at.down(v, i).fail(`${JSON.stringify(pair)}: unexpected space before =`)
           out[key] = equals < 0 ? alone : pair.slice(equals + 1)
         }
       else at.fail(`must be a mapping or a list of KEY=VALUE, not ${kind(v)}`)
@@ -141,7 +141,7 @@ function pairs<T>(nothing: T, alone: T): Shape<Readonly<Record<string, string | 
   }
 }
 
-/** Texts by their names, such as labels and options. */
+/** A map of strings, such as labels and options. */
 export const texts = pairs<string>('', '')
 /**
  * Environment variables. For null the value is taken from the environment of the command; without one there, the
@@ -153,11 +153,8 @@ export const environment = pairs<string | null>(null, null)
 export const command: Shape<readonly string[]> = {
   read: (v, at) => {
     if (typeof v === 'string')
-      return (
-        shellWords(v) ??
-        at.fail(`${JSON.stringify(v)} has a quote or bracket without its end: a list of words avoids that`)
-      )
-    if (!Array.isArray(v)) return at.fail(`must be a text or a list, not ${kind(v)}`)
+      return shellWords(v) ?? at.fail(`${JSON.stringify(v)} has an unclosed quote or bracket: use the list form`)
+    if (!Array.isArray(v)) return at.fail(`must be a string or a list, not ${kind(v)}`)
     return v.map((w, i) => text.read(w, at.down(v, i)))
   },
   json: (v) => `[${v.map(jsonText).join(',')}]`,
@@ -166,7 +163,7 @@ export const command: Shape<readonly string[]> = {
   absent: 'null',
 }
 
-/** A text or a list of texts. */
+/** A string or a list of strings. */
 export const someTexts: Shape<readonly string[]> = {
   ...command,
   read: (v, at) => (typeof v === 'string' ? [v] : command.read(v, at)),
@@ -179,7 +176,7 @@ export const hosts: Shape<readonly string[]> = {
   read: (v, at) => {
     const out: string[] = []
     const add = (name: string, address: string, here: At): void => {
-      if (name === '' || /[:=]/.test(name)) here.fail(`${JSON.stringify(name)} is no host name`)
+      if (name === '' || /[:=]/.test(name)) here.fail(`${JSON.stringify(name)} is not a valid hostname`)
       for (const one of address.split(',')) out.push(`${name}=${one.replace(/^\[(.+)\]$/, '$1')}`)
     }
     if (isMapping(v))

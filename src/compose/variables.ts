@@ -1,7 +1,7 @@
 /** Finds the value of a variable; undefined if it is not set. */
 export type Lookup = (name: string) => string | undefined
 
-/** A mistake in a text with variables. */
+/** An interpolation error. */
 export class TemplateError extends Error {
   override readonly name = 'TemplateError'
 }
@@ -39,7 +39,7 @@ export function substitute(text: string, lookup: Lookup, unset: (name: string) =
     }
     const end = closingBrace(text, dollar + 1)
     if (name === '' || end < 0)
-      throw new TemplateError(`invalid variable in ${JSON.stringify(text)}: write $$ for a $ that is meant as it is`)
+      throw new TemplateError(`invalid variable in ${JSON.stringify(text)}: write $$ for a literal $`)
     out += braced(name, text.slice(dollar + 2 + name.length, end), lookup, unset, text)
     at = end + 1
   }
@@ -71,7 +71,7 @@ function braced(name: string, rest: string, lookup: Lookup, unset: (name: string
   const modifier = /^:?[-+?]/.exec(rest)?.[0]
   if (!modifier)
     throw new TemplateError(
-      `invalid variable \${${name}${rest}} in ${JSON.stringify(whole)}: after the name come :- - :+ + :? or ?, and $$ is a $ that is meant as it is`,
+      `invalid variable \${${name}${rest}} in ${JSON.stringify(whole)}: expected :- - :+ + :? or ? after the name; write $$ for a literal $`,
     )
   const text = substitute(rest.slice(modifier.length), lookup, unset)
   const value = lookup(name)

@@ -34,7 +34,7 @@ export interface WatchWork {
   readonly execs: readonly Hook[]
 }
 
-/** Files that editors only create for a moment, and those that they keep for themselves. */
+/** Temporary and metadata files of editors and tools. */
 const PASSING = [
   ...['**/*~', '**/.*.sw?', '**/4913', '**/.#*', '**/#*#', '**/*___jb_???___', '**/.goutputstream-*'],
   ...['**/.idea', '**/.DS_Store', '**/._*', '**/.git'],

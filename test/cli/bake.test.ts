@@ -153,27 +153,27 @@ test('the same in JSON, whose texts are templates', (t) => {
 
 test('an error names the line and what helps', (t) => {
   const cases: [string, RegExp][] = [
-    ['target "a" {\n  tags = ["${NONE}"]\n}', /2 \| >>>[\s\S]*docker-bake.hcl:2,\d+: there is no variable "NONE"/],
-    ['target "a" {\n  tag = "x"\n}', /:2,\d+: a target has no "tag"/],
+    ['target "a" {\n  tags = ["${NONE}"]\n}', /2 \| >>>[\s\S]*docker-bake.hcl:2,\d+: unknown variable "NONE"/],
+    ['target "a" {\n  tag = "x"\n}', /:2,\d+: unknown target attribute "tag"/],
     ['target "a" {\n  tags = "x"\n}', /:2,\d+: tags: a list is needed, not the string "x"/],
     ['target "a b" {}', /invalid name "a b"/],
     ['target "a" { tags = [ }', /expected an expression/],
-    ['target "a" {\n', /a block has no end/],
-    ['x = "abc\n"', /ends on its line/],
-    ['x = <<TEXT\nabc', /no line has TEXT alone/],
+    ['target "a" {\n', /unclosed block/],
+    ['x = "abc\n"', /cannot span lines/],
+    ['x = <<TEXT\nabc', /no line contains only TEXT/],
     [`x = ${'('.repeat(5000)}`, /nested more than/],
-    ['variable "a" { default = b }\nvariable "b" { default = a }', /needs itself/],
-    ['function "f" {\n params = [x]\n result = f(x)\n}\ntarget "a" { tags = [f("x")] }', /without end/],
-    ['variable "A" { type = odd }', /no such type/],
-    ['target "a" { policy = [] }', /policies are not checked here/],
-    ['targets "a" {}', /there is no block "targets"/],
+    ['variable "a" { default = b }\nvariable "b" { default = a }', /refers to itself/],
+    ['function "f" {\n params = [x]\n result = f(x)\n}\ntarget "a" { tags = [f("x")] }', /call depth exceeded/],
+    ['variable "A" { type = odd }', /unknown type/],
+    ['target "a" { policy = [] }', /policies are not supported/],
+    ['targets "a" {}', /unsupported block type "targets"/],
   ]
   for (const [text, says] of cases) t.throws(() => definition({}, text), { message: says }, text.slice(0, 80))
   t.throws(() => definition({ TAG: '' }), { message: /invalid value of TAG: TAG is empty/ })
   t.throws(() => select(definition(), ['none'], []), { message: 'failed to find target none' })
   t.throws(() => select(definition(), ['app'], ['app.odd=1']), { message: 'unknown key: odd' })
   const loop = 'target "a" { contexts = { b = "target:b" } }\ntarget "b" { contexts = { a = "target:a" } }'
-  t.throws(() => select(definition({}, loop), ['a'], []), { message: /in a circle: a -> b -> a/ })
+  t.throws(() => select(definition({}, loop), ['a'], []), { message: /cycle: a -> b -> a/ })
 })
 
 test('whatever happens to a file, it is read or refused with a message', (t) => {

@@ -44,7 +44,7 @@ test('only what a build reads is sent, with what links on the way lead to', asyn
   t.regex(stderr, /^#\d+ DONE \d+\.\ds$/m)
 })
 
-test('an image has its names, and files tell its id', async (t) => {
+test('an image has its names, and files contain its id', async (t) => {
   const { run, dir } = await client(t, { Dockerfile: lines(`FROM ${BASE}`, 'RUN hello') })
   const args = ['build', '-q', '-t', 'app', '--iidfile', 'id', '--metadata-file', 'all.json', '.']
   const { status, stdout, stderr } = await run(args)
@@ -120,11 +120,11 @@ test('bad input is refused with its value', async (t) => {
   const refusals: [string[], RegExp][] = [
     [['--secret', 'src=x', '.'], /invalid secret "src=x": it needs an id/],
     [['--secret', 'id=a,src=none', '.'], /none: no such file/],
-    [['--ssh', 'a=Dockerfile', '.'], /Dockerfile is no agent's socket/],
-    [['--build-context', 'x=none', '.'], /"none" is no folder/],
+    [['--ssh', 'a=Dockerfile', '.'], /Dockerfile is not an SSH agent socket/],
+    [['--build-context', 'x=none', '.'], /"none" is not a directory/],
     [['--output', 'type=local', '.'], /dest is required/],
     [['--cache-to', 'type=local', '.'], /dest is required for local cache/],
-    [['--build-context', 'x=oci-layout://none', '.'], /no image in that folder/],
+    [['--build-context', 'x=oci-layout://none', '.'], /no image in that directory/],
     [['--annotation', 'x', '.'], /invalid annotation "x"/],
     [['--progress=odd', '.'], /invalid progress mode odd/],
     [['--call=odd', '.'], /invalid call "odd"/],

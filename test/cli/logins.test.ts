@@ -94,7 +94,7 @@ test('a login is taken from the helper of its registry, an identity token as suc
   const { err } = await h.run(['pull', '-q', 'other.example/x'])
   t.is(
     err,
-    'WARNING: credential helper docker-credential-missing: not found in PATH; install it, or take it out of config.json\n',
+    'WARNING: credential helper docker-credential-missing: not found in PATH; install it, or remove it from config.json\n',
   )
   t.is(h.helper(), 'get private.example\nget acr.example\nget https://index.docker.io/v1/')
 })

@@ -85,7 +85,7 @@ test.serial('lists are created, annotated, pushed and read back', async (t) => {
   t.regex(await ok(h, 'pull', `${repo}/list0:1`), /Status: /)
 })
 
-test.serial('what is wrong is told in one line', async (t) => {
+test.serial('errors are reported in one line', async (t) => {
   const rows: [string[], RegExp][] = [
     [['inspect', '--insecure', `${repo}/one:none`], /manifest unknown|no such manifest/i],
     [['inspect', `${repo}/one:1`], /cannot reach the registry/],

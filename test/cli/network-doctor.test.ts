@@ -10,7 +10,7 @@ const f = (Node: string, Peer: string, Kind = 'unreachable', Network = '') => ({
   Remedy: 'remedy',
 })
 
-test('a fault is one line, also when both nodes tell of it', (t) => {
+test('a fault is one line, also when both nodes report it', (t) => {
   t.deepEqual(faultLines([f('w1', 'w2'), f('w2', 'w1'), f('w1', 'w3'), f('w2', '', 'device', 'app')]), [
     'w1 <-> w2: unreachable cause; remedy',
     'w1 -> w3: unreachable cause; remedy',

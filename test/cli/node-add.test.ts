@@ -61,7 +61,7 @@ test('a host without Shoal is given it, joins, and is waited for', async (t) => 
 
   const bare = await add('root@w7')
   t.is(bare.status, 1)
-  t.regex(bare.stderr, /root@w7: has no Shoal: give its package with --package FILE/)
+  t.regex(bare.stderr, /root@w7: Shoal is not installed: specify a package with --package FILE/)
   const done = await add('--package', join(dir, 'shoal.tar.gz'), '--role', 'manager', 'root@w7')
   t.is(done.status, 0, done.stderr)
   t.regex(done.stdout, /root@w7: w7 is a manager of this swarm \(new-node\)\n$/)

@@ -98,7 +98,7 @@ test('flags stand anywhere, unless the command ends them at its first argument',
   })
 })
 
-test('wrong flags are told in docker’s words with status 125', (t) => {
+test('wrong flags are reported in docker’s words with status 125', (t) => {
   const told = (...argv: string[]): string => {
     const e = refusal(() => read(...argv))
     t.is(e.status, 125)
@@ -115,7 +115,7 @@ test('wrong flags are told in docker’s words with status 125', (t) => {
   t.is(told('-n', 'x'), 'invalid argument "x" for "-n, --number" flag: strconv.ParseInt: parsing "x": invalid syntax')
 })
 
-test('too few and too many arguments are told with status 1', (t) => {
+test('too few and too many arguments are reported with status 1', (t) => {
   const check = (declare: (c: Command) => unknown, given: number): string => {
     const c = new Command('shoal').command('verb')
     declare(c)
@@ -490,7 +490,7 @@ test('a service takes from its flags what docker run takes, a schedule and GPUs;
   t.deepEqual(spec.Schedule, { Cron: '0 3 * * *', TimeZone: 'Europe/Berlin', CatchUp: 3600e9 })
   const resource = (Kind: string, Value: number) => ({ DiscreteResourceSpec: { Kind, Value } })
   t.deepEqual(Resources!.Reservations!.GenericResources, [resource('fpga', 1), resource('gpu', 2)])
-  t.throws(() => made('--overlap', 'wait'), { message: /go with --schedule/ })
+  t.throws(() => made('--overlap', 'wait'), { message: /require --schedule/ })
 
   const u = updateFlags(new Command('shoal').command('update'))
   readFlags(u, ['--privileged=false', '--device-rm', '/dev/kvm', '--schedule', '', '--gpus', '0'])

@@ -50,7 +50,7 @@ test('what is wrong: lost nodes and managers, services with too few tasks, updat
     [
       'swarm : Running Swarm in a two-manager configuration.',
       'node m2: is down',
-      'node m2: the other managers do not reach it at 10.0.0.2:2377',
+      'node m2: the other managers cannot reach it at 10.0.0.2:2377',
       'service web: 1 of 3 tasks run: no suitable node',
       'service api: update paused due to failure of task x',
     ],
@@ -58,7 +58,7 @@ test('what is wrong: lost nodes and managers, services with too few tasks, updat
   const text = statusText({ Nodes: nodes, Services: services, Tasks: tasks, Wrong: wrong, summary: 'S' })
   t.regex(text, /^S\n\nNODE +STATUS +AVAILABILITY +MANAGER +TASKS\nm2 +down/)
   t.regex(text, /\noff +0\/5 +stopped\n/)
-  t.regex(text, /\nWrong:\n {2}swarm: Running/)
+  t.regex(text, /\nProblems:\n {2}swarm: Running/)
 })
 
 test('tasks that begin anew again and again are shown with the reason of those before them', (t) => {
@@ -107,7 +107,7 @@ test('a large swarm stays one screen, what is wrong first', (t) => {
   t.regex(text, /STATE\ns222 /)
   t.regex(text, /and 288 more: shoal status --all/)
   t.regex(statusText({ Nodes: nodes, Services: services, Tasks: [], Wrong, summary: 'S' }, true), /\ns99 /)
-  t.regex(statusText({ Nodes: [], Services: [], Tasks: [], Wrong: [], summary: 'S' }), /Nothing is wrong\.\n$/)
+  t.regex(statusText({ Nodes: [], Services: [], Tasks: [], Wrong: [], summary: 'S' }), /No problems found\.\n$/)
 })
 
 test('an explanation is a line a task, and below it the nodes with each filter', (t) => {
@@ -127,7 +127,7 @@ test('an explanation is a line a task, and below it the nodes with each filter',
     explanation(verdict),
     `web: update in progress
 web.2 (pending): no suitable node
-  w1: does not fit; 1 other task of web, 7 in all
+  w1: does not fit; 1 other task of web, 7 in total
     yes ready      ready, active
     NO  resources  4 CPUs wanted, 1.5 of 8 free
 `,
@@ -148,10 +148,10 @@ test('a recovery says which managers are lost, and where there is nothing to rec
   t.deepEqual(others, ['10.0.0.2:2377', '10.0.0.3:2377'])
   t.regex(
     question(info(), others),
-    /^The swarm does not have a leader\.[\s\S]*are dropped: 10\.0\.0\.2:2377, 10\.0\.0\.3:2377\./,
+    /^The swarm does not have a leader\.[\s\S]*will be removed: 10\.0\.0\.2:2377, 10\.0\.0\.3:2377\./,
   )
   t.throws(() => mayRecover(info({ Error: '' })), { message: /nothing to recover/ })
-  t.throws(() => mayRecover(info({ LocalNodeState: 'inactive' })), { message: /in no swarm.*swarm restore/ })
+  t.throws(() => mayRecover(info({ LocalNodeState: 'inactive' })), { message: /not part of a swarm.*swarm restore/ })
   t.throws(() => mayRecover(info({ LocalNodeState: 'locked' })), { message: /swarm unlock/ })
-  t.throws(() => mayRecover(info({ ControlAvailable: false })), { message: /no manager.*10\.0\.0\.2:2377/ })
+  t.throws(() => mayRecover(info({ ControlAvailable: false })), { message: /not a manager.*10\.0\.0\.2:2377/ })
 })

@@ -76,7 +76,7 @@ const LOOKS: readonly (readonly string[])[] = [
   ['up', '--none'],
 ]
 /** What one of them does, and the other takes back. */
-const TURNS: readonly (readonly [does: string, undoes: string])[] = [
+const ACTION_PAIRS: readonly (readonly [does: string, undoes: string])[] = [
   ['pause', 'unpause'],
   ['stop web', 'start web'],
   ['kill cache', 'restart cache'],
@@ -142,7 +142,7 @@ onHost('five services go through all commands, by docker compose and shoal compo
     Object.entries(await h.ids())
       .map(([name, state]) => `${name} ${state.split(' ')[1]}`)
       .sort()
-  for (const [act, undo] of TURNS) {
+  for (const [act, undo] of ACTION_PAIRS) {
     const seen: string[][] = []
     for (const client of clients) {
       await h.does(t, client, act)
@@ -227,7 +227,7 @@ onHost('hooks are heard: their output is shown, and the last line of one that fa
   h.write('compose.yaml', project('echo first; echo no room >&2; exit 4'))
   const failed = await h.run('shoal', ['up', '-d'])
   t.is(failed.status, 1)
-  t.regex(failed.err, /ended with status 4: no room$/m)
+  t.regex(failed.err, /exited with status 4: no room$/m)
   await shoal(t, 'down -t 0')
 })
 

@@ -51,7 +51,7 @@ test('--dry-run shows the plan and does nothing; verbs without a plan refuse it'
   engine.changes()
   const refused = await compose('--dry-run', 'stop')
   t.is(refused.status, 1)
-  t.regex(refused.stderr, /^stop cannot be shown without being done/)
+  t.regex(refused.stderr, /^stop does not support --dry-run/)
   t.deepEqual(kinds(engine), [])
 })
 
@@ -175,7 +175,7 @@ test('an external volume that is missing is not made', async (t) => {
   )
   const { status, stderr } = await compose('up', '-d')
   t.is(status, 1)
-  t.regex(stderr, /compose\.yaml:2:11: volumes\.data: there is no external volume data: /)
+  t.regex(stderr, /compose\.yaml:2:11: volumes\.data: external volume data not found: /)
   t.deepEqual(kinds(engine), [])
 })
 
@@ -183,5 +183,5 @@ test("a mistake in the file ends the command with its place, and with docker com
   const { compose } = await project(t, 'services:\n  a:\n    image: a\n    port: [80]\n')
   const { status, stderr } = await compose('config')
   t.is(status, 15)
-  t.regex(stderr, /compose\.yaml:4:5: services\.a\.port: there is no such key: do you mean ports\?\n$/)
+  t.regex(stderr, /compose\.yaml:4:5: services\.a\.port: unknown key: did you mean ports\?\n$/)
 })

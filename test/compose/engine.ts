@@ -1,4 +1,5 @@
-// A small engine on a unix socket that keeps what it is told and runs nothing: enough for `docker compose` and `shoal compose`.
+// A mock daemon on a unix socket that records requests and runs nothing: enough for `docker compose` and `shoal
+// compose`.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MockServer, readRequest } from './mock-server.js'
 
@@ -43,7 +44,7 @@ export class MockEngine extends MockServer {
     return [...this.containers.values()].find((c) => c.Id.startsWith(name) || c.Name === name.replace(/^\//, ''))
   }
 
-  #tell(type: string, action: string, id: string, attributes: object): void {
+  #emit(type: string, action: string, id: string, attributes: object): void {
     const now = Date.now()
     const event = {
       Type: type,
@@ -200,7 +201,7 @@ export class MockEngine extends MockServer {
     const done = (): void => void r.answer.writeHead(204).end()
     if (method === 'DELETE') {
       this.containers.delete(c.Id)
-      this.#tell('container', 'destroy', c.Id, labels)
+      this.#emit('container', 'destroy', c.Id, labels)
       return done()
     }
     if (method === 'PUT') return void r.answer.writeHead(200).end()
@@ -218,12 +219,12 @@ export class MockEngine extends MockServer {
         })
       case 'start':
         c.State = 'running'
-        this.#tell('container', 'start', c.Id, labels)
+        this.#emit('container', 'start', c.Id, labels)
         return done()
       case 'stop':
       case 'kill':
         c.State = 'exited'
-        this.#tell('container', 'die', c.Id, { ...labels, exitCode: '0' })
+        this.#emit('container', 'die', c.Id, { ...labels, exitCode: '0' })
         return done()
       case 'rename':
         c.Name = r.url.searchParams.get('name') ?? c.Name

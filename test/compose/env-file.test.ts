@@ -34,7 +34,7 @@ test('quotes, comments, variables and lines that go on', (t) => {
   })
 })
 
-test('a quote that is not closed is told with its line', (t) => {
+test('a quote that is not closed is reported with its line', (t) => {
   const error = t.throws(() => parseEnvFile(bytes('A=1\n\nB="x\nC=2\n'), 'a.env', () => undefined))
   t.is(error.message, 'a.env:3: the quote of B is not closed')
 })

@@ -1,4 +1,4 @@
-// Files as people save them, and mistakes: each is told with file, line, column and path in the document.
+// Files as people save them, and mistakes: each is reported with file, line, column and path in the document.
 import test, { type ExecutionContext } from 'ava'
 import { projectYaml } from '../../src/compose/index.js'
 import { projectOf } from './support.js'
@@ -37,31 +37,26 @@ test(
   'an unknown key',
   refuses,
   service('port: [80]'),
-  '/p/compose.yaml:4:5: services.web.port: there is no such key: do you mean ports?',
+  '/p/compose.yaml:4:5: services.web.port: unknown key: did you mean ports?',
 )
-test(
-  'an unknown key at the top',
-  refuses,
-  'service: {}\n',
-  '/p/compose.yaml:1:1: service: there is no such key at the top',
-)
+test('an unknown key at the top', refuses, 'service: {}\n', '/p/compose.yaml:1:1: service: unknown top-level key')
 test(
   'a wrong type',
   refuses,
   service('hostname: 5'),
-  '/p/compose.yaml:4:5: services.web.hostname: must be a text, not the number 5',
+  '/p/compose.yaml:4:5: services.web.hostname: must be a string, not the number 5',
 )
 test(
   'a wrong type in a list',
   refuses,
   service('cap_add:\n  - A\n  - {b: c}'),
-  '/p/compose.yaml:6:9: services.web.cap_add[1]: must be a text',
+  '/p/compose.yaml:6:9: services.web.cap_add[1]: must be a string',
 )
 test(
   'a port that is none',
   refuses,
   service('ports:\n  - 80:80\n  - 80:http'),
-  '/p/compose.yaml:6:9: services.web.ports[1]: "http" is no port of the container',
+  '/p/compose.yaml:6:9: services.web.ports[1]: "http" is not a valid container port',
 )
 test(
   'ranges of different length',
@@ -86,7 +81,7 @@ test(
   'a space that is none',
   refuses,
   'name:\u00a0shop\nservices:\n  web: {image: a}\n',
-  '/p/compose.yaml:1:6: a no-break space (U+00A0) stands here',
+  '/p/compose.yaml:1:6: found a no-break space (U+00A0)',
 )
 test(
   'a space that is none after the only key',
@@ -95,7 +90,7 @@ test(
   '/p/compose.yaml:2:3: services.web: must be a mapping, not the string "image:\u00a0a" (with a no-break space, U+00A0',
 )
 test('lines of Markdown', refuses, '```yaml\nservices:\n  web: {image: a}\n```\n', '/p/compose.yaml:1:1: the lines ```')
-test('a key twice', refuses, service('image: b'), '/p/compose.yaml:4:5: services.web: the key "image" is there twice')
+test('a key twice', refuses, service('image: b'), '/p/compose.yaml:4:5: services.web: duplicate key "image"')
 test(
   'no image',
   refuses,
@@ -106,19 +101,19 @@ test(
   'an unknown network',
   refuses,
   service('networks: [back]'),
-  '/p/compose.yaml:4:16: services.web.networks.back: there is no network "back"',
+  '/p/compose.yaml:4:16: services.web.networks.back: undefined network "back"',
 )
 test(
   'an unknown volume',
   refuses,
   service('volumes:\n  - data:/d'),
-  '/p/compose.yaml:5:9: services.web.volumes[0]: there is no volume "data"',
+  '/p/compose.yaml:5:9: services.web.volumes[0]: undefined volume "data"',
 )
 test(
   'an unknown dependency',
   refuses,
   service('depends_on: [db]'),
-  '/p/compose.yaml:4:18: services.web.depends_on.db: there is no service "db"',
+  '/p/compose.yaml:4:18: services.web.depends_on.db: undefined service "db"',
 )
 test(
   'a missing variable',
@@ -136,28 +131,23 @@ test(
   'a missing env_file',
   refuses,
   service('env_file: none.env'),
-  '/p/compose.yaml:4:5: services.web.env_file: there is no file /p/none.env',
+  '/p/compose.yaml:4:5: services.web.env_file: no such file: /p/none.env',
 )
 test(
   'a missing label_file',
   refuses,
   service('label_file: none.labels'),
-  '/p/compose.yaml:4:5: services.web.label_file: there is no file /p/none.labels',
+  '/p/compose.yaml:4:5: services.web.label_file: no such file: /p/none.labels',
 )
 test('a bad line in an env_file', refuses, service('env_file: a.env'), '/p/a.env:2: "b c=1" is not KEY=VALUE', {
   'a.env': 'a=1\nb c=1\n',
 })
-test(
-  'an alias without anchor',
-  refuses,
-  service('environment: *none'),
-  '/p/compose.yaml:4:18: there is no anchor &none above',
-)
+test('an alias without anchor', refuses, service('environment: *none'), '/p/compose.yaml:4:18: undefined anchor &none')
 test(
   'network_mode beside networks',
   refuses,
   service('network_mode: host\nnetworks: [default]'),
-  '/p/compose.yaml:4:5: services.web.network_mode: network_mode and networks exclude each other',
+  '/p/compose.yaml:4:5: services.web.network_mode: network_mode and networks are mutually exclusive',
 )
 test('models', refuses, service('models: [llm]'), '/p/compose.yaml:4:5: services.web.models: models are not supported')
 test(
@@ -176,53 +166,48 @@ test(
   'one name for two containers',
   refuses,
   service('container_name: x\nscale: 2'),
-  '/p/compose.yaml:4:5: services.web.container_name: several containers cannot have one name',
+  '/p/compose.yaml:4:5: services.web.container_name: container names must be unique',
 )
 test('an empty file', refuses, '# nothing\n', '/p/compose.yaml: the file is empty')
 test('a list', refuses, '- a\n', '/p/compose.yaml:1:1: the file must be a mapping with services')
-test(
-  'bytes that are no text',
-  refuses,
-  new Uint8Array([0x73, 0xff, 0xfe, 0x41]),
-  '/p/compose.yaml:1:2: what stands here is not UTF-8 text',
-)
+test('bytes that are no text', refuses, new Uint8Array([0x73, 0xff, 0xfe, 0x41]), '/p/compose.yaml:1:2: invalid UTF-8')
 test(
   'a file in an old encoding of Windows',
   refuses,
   Buffer.from(service('hostname: caf\u00e9 # \u00fc'), 'latin1'),
-  '/p/compose.yaml:4:18: what stands here is not UTF-8 text: save the file as UTF-8',
+  '/p/compose.yaml:4:18: invalid UTF-8: save the file as UTF-8',
 )
 test(
-  'services that depend on each other in a circle',
+  'services that depend on each other in a cycle',
   refuses,
   'services:\n  a: {image: a, depends_on: [b]}\n  b: {image: b, depends_on: [c]}\n  c: {image: c, depends_on: [a]}\n',
-  '/p/compose.yaml:4:30: services.c.depends_on.a: services depend on each other in a circle: a -> b -> c -> a',
+  '/p/compose.yaml:4:30: services.c.depends_on.a: dependency cycle detected: a -> b -> c -> a',
 )
 test(
-  'services that extend each other in a circle',
+  'services that extend each other in a cycle',
   refuses,
   'services:\n  a: {extends: b}\n  b: {extends: a}\n',
-  '/p/compose.yaml:2:7: services.a.extends: services extend each other in a circle',
+  '/p/compose.yaml:2:7: services.a.extends: circular extends',
 )
 test(
-  'files that extend each other in a circle',
+  'files that extend each other in a cycle',
   refuses,
   'services: {a: {extends: {file: b.yaml, service: b}}}\n',
-  '/p/compose.yaml:1:16: services.a.extends: services extend each other in a circle',
+  '/p/compose.yaml:1:16: services.a.extends: circular extends',
   { 'b.yaml': 'services: {b: {extends: {file: compose.yaml, service: a}}}\n' },
 )
 test(
-  'files that include each other in a circle',
+  'files that include each other in a cycle',
   refuses,
   'include: [b.yaml]\n',
-  '/p/b.yaml:1:11: include[0]: files include each other in a circle: ',
+  '/p/b.yaml:1:11: include[0]: include cycle detected: ',
   {
     'b.yaml': 'include: [compose.yaml]\n',
   },
 )
 test('an anchor inside itself', refuses, 'x: &a [*a]\n', '/p/compose.yaml:1:7: x.0: the anchor contains itself')
 
-test('texts that YAML takes for something else are told with their place', (t) => {
+test('texts that YAML takes for something else are reported with their place', (t) => {
   const warnings: string[] = []
   const p = projectOf(
     service('environment:\n  PYTHON: 3.10\n  TIME: 22:22\n  ANSWER: no\n  SAFE: "3.10"'),
@@ -231,7 +216,7 @@ test('texts that YAML takes for something else are told with their place', (t) =
   )
   t.deepEqual({ ...p.services.web!.environment }, { PYTHON: '3.1', TIME: '22:22', ANSWER: 'no', SAFE: '3.10' })
   t.deepEqual(warnings, [
-    '/p/compose.yaml:5:15: services.web.environment.PYTHON: YAML reads 3.10 as the number 3.1: write "3.10" if the text is meant',
+    '/p/compose.yaml:5:15: services.web.environment.PYTHON: YAML reads 3.10 as the number 3.1: write "3.10" for a string',
   ])
 })
 

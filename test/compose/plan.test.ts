@@ -173,7 +173,7 @@ test('who shares a namespace is made anew with its owner', (t) => {
   t.true(plan.steps.find((s) => s.id === 'create p-b-1')!.after.includes('create p-a-1'))
 })
 
-test('containers of services that are gone are told, or removed', (t) => {
+test('containers of services that are gone are reported, or removed', (t) => {
   const p = projectOf('services: {a: {image: a}}')
   const gone = {
     ...container(p, 'a', 1),
@@ -202,7 +202,7 @@ test('networks are made before volumes: by them what was cut short is found', (t
   t.deepEqual(plan.steps.find((s) => s.id === 'volume data')!.after, ['network default'])
 })
 
-test("another project's volume is told", (t) => {
+test("another project's volume is reported", (t) => {
   const p = projectOf('services: {a: {image: a, volumes: ["data:/d"]}}\nvolumes: {data: {name: shared}}')
   const volumes = [{ Name: 'shared', Labels: { [LABEL.project]: 'other' } }]
   t.regex(

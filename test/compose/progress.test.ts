@@ -4,9 +4,9 @@ import { frame, type Shown } from '../../src/cli/compose/progress.js'
 import { hasColour } from '../../src/cli/compose/terminal.js'
 
 const ALL: readonly Shown[] = [
-  { thing: 'Network shop_default', state: 'Created', since: 0, end: 100 },
-  { thing: 'Container shop-a-service-with-a-long-name-1', state: 'Starting', since: 100, end: 400 },
-  { thing: 'Container shop-web-1', state: 'Error', since: 100, end: 400 },
+  { resource: 'Network shop_default', state: 'Created', since: 0, end: 100 },
+  { resource: 'Container shop-a-service-with-a-long-name-1', state: 'Starting', since: 100, end: 400 },
+  { resource: 'Container shop-web-1', state: 'Error', since: 100, end: 400 },
 ]
 // biome-ignore lint/suspicious/noControlCharactersInRegex: this is what colours are made of.
 const plain = (line: string): string => line.replaceAll(/\u001b\[\d+m/g, '')

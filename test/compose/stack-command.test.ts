@@ -100,7 +100,7 @@ test('a service that fails ends the deploy with its error, and takes the whole s
   )
   const back = await deploy('--rollback-on-failure')
   t.is(back.status, 1)
-  t.regex(back.stderr, /^the deploy failed, and was undone: service s_web: task: non-zero exit \(3\)$/m)
+  t.regex(back.stderr, /^the deploy failed and was rolled back: service s_web: task: non-zero exit \(3\)$/m)
   t.is(JSON.stringify([...swarm.services.values()].map((s) => s.Spec)), before)
   t.deepEqual([...swarm.networks.keys()], ['s_default'])
   log()

@@ -67,7 +67,7 @@ test('values that no service can have are refused with their place in the file',
     ['gpus: [{device_ids: ["0"]}]', /give their number/],
     ['deploy: {resources: {reservations: {devices: [{capabilities: [tpu], count: 1}]}}}', /only GPUs/],
     ['pid: "container:x"', /services\.a\.pid: "container:x" is not supported .* use host, private$/],
-    ['volumes: [{type: bind, source: /a, target: /b, bind: {recursive: sometimes}}]', /"sometimes" is not known/],
+    ['volumes: [{type: bind, source: /a, target: /b, bind: {recursive: sometimes}}]', /"sometimes" is not valid/],
   ]
   for (const [keys, message] of cases) t.throws(() => project(keys), { message }, keys)
 })

@@ -48,7 +48,7 @@ const service = (spec: Service['Spec'], more: Partial<Service> = {}): Service =>
 })
 const FILE = 'services:\n  web: {image: a, environment: {KEY: secret}, deploy: {replicas: 2}}\n'
 
-test('a plan tells what changes, and shows no value of a variable', (t) => {
+test('a plan lists what changes, and shows no value of a variable', (t) => {
   const before = planStack(stackOf(FILE), none, find)
   t.deepEqual(before.networks, ['default'])
   t.deepEqual(
@@ -121,7 +121,7 @@ test('a service is judged by its newest tasks', (t) => {
   t.is(is([task(1, 'running'), task(2, 'running')], back, false), 'running', 'that was an earlier deploy')
 })
 
-test('what a swarm has not is told as docker tells it, and refused where it would change the service', (t) => {
+test('unsupported keys are reported as by docker, and refused where it would change the service', (t) => {
   const warnings: string[] = []
   stackOf('services: {a: {image: a, network_mode: host, privileged: true, container_name: x}}', {}, warnings)
   t.deepEqual(warnings, [

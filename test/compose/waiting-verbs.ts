@@ -10,7 +10,7 @@ export async function waitingVerbs(t: ExecutionContext, h: Turns): Promise<void>
   await h.does(t, 'shoal', 'up -d db cache api web')
   for (const client of h.clients) {
     const other = h.other(client)
-    /** Does something again and again, since no client tells when it has begun to listen. */
+    /** Repeats an action, since no client reports when it has started to listen. */
     const again = async (isSeen: () => boolean, act: string): Promise<void> => {
       while (!isSeen()) await h.does(t, other, act)
     }

@@ -65,7 +65,7 @@ test('directories that nobody looks into are not watched', (t) => {
   t.true(one.isClosed('/p/web/src/.git'))
 })
 
-test('mistakes are told with their place, and what is mounted is not copied', (t) => {
+test('errors are reported with their location, and what is mounted is not copied', (t) => {
   const warnings: string[] = []
   const of = (service: string) =>
     watchRules(

@@ -56,7 +56,7 @@ test.serial('diagnostics name a crash loop, an OOM kill, a failed health check a
       return true
     })
   await shows(
-    /service loop: .* on w1: .*exit \(3\); .*2 restart attempts are used up\n {4}\| bad \\x1b\[2J\n/,
+    /service loop: .* on w1: .*exit \(3\); .*the limit of 2 restart attempts is reached\n {4}\| bad \\x1b\[2J\n/,
     'status',
   )
   await shows(/\n {4}\| bad \\x1b\[2J\n/, 'service', 'explain', 'loop')

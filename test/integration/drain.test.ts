@@ -17,7 +17,7 @@ test.serial('no request is lost while a node is drained start-first and the serv
     const end = await load(l, m1, image)
     const drained = await drainAway(m1)
     t.is(drained.status, 0, drained.stderr)
-    t.regex(drained.stdout, /1 task left on it[\s\S]*no task is left on it\n$/)
+    t.regex(drained.stdout, /1 task remaining on the node[\s\S]*node drained: no tasks remain\n$/)
     const [second] = await running(m1, 'web', 1, 60)
     t.not(second!.NodeID, first!.NodeID)
     const restarted = await shoal(m1, 'service', 'restart', 'web')

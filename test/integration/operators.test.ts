@@ -85,7 +85,7 @@ test.serial('operators change secrets, run jobs by the clock, and look after all
     t.is(await ok(m1, 'service', 'ps', '-q', 'job'), '')
     await done('service', 'restart', '-d', 'job')
     await until('the run is complete', 60, async () =>
-      /by hand .* complete\n/.test(await done('service', 'runs', 'job')),
+      /manual .* complete\n/.test(await done('service', 'runs', 'job')),
     )
 
     const pruned = await done('system', 'prune', '--all-nodes', '--force')

@@ -23,7 +23,7 @@ test.serial('a swarm that lost two of three managers is recovered by one command
 
     const recovered = await shoal(m1, 'swarm', 'recover', '-f')
     t.is(recovered.status, 0, recovered.stderr)
-    t.regex(recovered.stdout, /The swarm works again, with m1 as its only manager/)
+    t.regex(recovered.stdout, /The swarm is recovered, with m1 as its only manager/)
     t.is((await running(m1, 'web', 1, 60))[0]!.ID, task!.ID, 'its task ran on')
     for (const h of [m2, m3]) {
       await l.start(h)

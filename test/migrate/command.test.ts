@@ -40,10 +40,10 @@ test('a disk that is too small is told before it begins, and so is a daemon else
   t.is(small.status, 1)
   t.regex(
     small.stderr,
-    /^[\d.]+kB to copy, 0B free on \/proc: make room there, or take over less .*; nothing was done\n$/,
+    /^[\d.]+kB to copy, 0B free on \/proc: free disk space, or select fewer objects .*; nothing was changed\n$/,
   )
   t.deepEqual([...new Set(asked.filter((a) => a.startsWith('POST')))], ['POST /shoal/containers/check'])
   const elsewhere = await run('-H', 'tcp://127.0.0.1:1', 'migrate', 'docker', '--from', root)
   t.is(elsewhere.status, 1)
-  t.regex(elsewhere.stderr, /copies within one host, and tcp:\/\/127.0.0.1:1 may be another: run it there/)
+  t.regex(elsewhere.stderr, /needs a local daemon, and tcp:\/\/127.0.0.1:1 may be remote: run it on that host/)
 })

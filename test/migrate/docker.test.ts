@@ -103,19 +103,19 @@ async function checkSame(t: ExecutionContext, host: string, root: string, upperO
   }
 }
 
-const LINES = /^(taken over|started) +(\w+) +(\S+)/gm
+const LINES = /^(migrated|started) +(\w+) +(\S+)/gm
 
 run("dockerd's own image store: everything is taken over once, whole, and runs", async (t) => {
   const root = dataRoot(t, 'layers')
   const before = digestOf(root)
   const dry = migrate('m1', root, '--dry-run', '--format', '{{.Kind}} {{.Action}}')
   t.is(dry.status, 0, dry.stderr)
-  t.is(dry.stdout.split('\n').filter((l) => l.endsWith(' take over')).length, 2 + 2 + 9 + 7)
+  t.is(dry.stdout.split('\n').filter((l) => l.endsWith(' migrate')).length, 2 + 2 + 9 + 7)
   t.deepEqual(await ask('m1', '/containers/json?all=1'), [], 'a dry run does nothing')
 
   const done = migrate('m1', root)
   t.deepEqual([done.status, done.stderr], [0, ''], done.stdout)
-  t.regex(done.stdout, /\n20 taken over, 0 here already, 0 left, 0 failed\./)
+  t.regex(done.stdout, /\n20 migrated, 0 already present, 0 skipped, 0 failed\./)
   await checkSame(t, 'm1', root, (id) => {
     const mount = readFileSync(join(root, 'image/overlay2/layerdb/mounts', id, 'mount-id'), 'utf8')
     return join(root, 'overlay2', mount, 'diff')
@@ -142,7 +142,7 @@ run("dockerd's own image store: everything is taken over once, whole, and runs",
     ['started container web', 'started container old', 'started container linked'],
     'nothing is done twice; what has to run for another one runs first',
   )
-  t.regex(again.stdout, /\n0 taken over, 20 here already, 0 left, 0 failed\./)
+  t.regex(again.stdout, /\n0 migrated, 20 already present, 0 skipped, 0 failed\./)
   const docker = (...args: string[]) =>
     spawnSync(SHOAL, ['-H', `unix://${lab.host('m1').socket}`, ...args], { encoding: 'utf8' })
   await until('the container has written', () => docker('logs', 'web').stdout.includes('seed'), 30_000)
@@ -200,7 +200,7 @@ run("containerd's image store: the same, with the very blobs of the registry", a
       )
   }
   t.is((await ask<ImageJson>('m2', '/images/base:1/json')).Id, made.Parent)
-  t.regex(migrate('m2', root).stdout, /\n0 taken over, 20 here already, 0 left, 0 failed\./)
+  t.regex(migrate('m2', root).stdout, /\n0 migrated, 20 already present, 0 skipped, 0 failed\./)
   t.is(digestOf(root), before)
 })
 
@@ -231,7 +231,7 @@ run('damaged records leave their object, and what needs it, with the reason', as
   const done = migrate('m3', root)
   t.is(done.status, 1)
   const left = (name: string): string =>
-    new RegExp(`^left .* ${name}: (.*)$`, 'm').exec(done.stderr)?.[1] ?? done.stderr
+    new RegExp(`^skipped .* ${name}: (.*)$`, 'm').exec(done.stderr)?.[1] ?? done.stderr
   t.regex(
     left('localhost:5000/team/made:1|made:latest|localhost:5000/team/made@\\S+'),
     /lacks .*tar-split.json.gz: pull or load the image again/,
@@ -242,7 +242,7 @@ run('damaged records leave their object, and what needs it, with the reason', as
   t.regex(left(failed.slice(0, 12)), /config.v2.json is no JSON/)
   t.regex(left('fresh'), /gelf/)
   t.is(left('heir'), 'its writable layer is gone')
-  t.regex(done.stdout, /taken over {2}container {2}linked/)
+  t.regex(done.stdout, /migrated {4}container {2}linked/)
   const names = (await ask<{ Names: string[] }[]>('m3', '/containers/json?all=1')).flatMap((c) => c.Names)
   t.deepEqual(names.filter((n) => n.lastIndexOf('/') === 0).sort(), ['/linked', '/old'])
 
@@ -263,7 +263,7 @@ run('damaged records leave their object, and what needs it, with the reason', as
   const renamed = migrate('m3', foreign, '--rename', 'old')
   t.is(renamed.status, 0, renamed.stderr)
   t.regex(renamed.stdout, /container {2}old: as old-docker/)
-  t.regex(migrate('m3', foreign, '--rename', 'old').stdout, /\n0 taken over, 3 here already/)
+  t.regex(migrate('m3', foreign, '--rename', 'old').stdout, /\n0 migrated, 3 already present/)
 })
 
 run('without its databases the data of docker can still be had', async (t) => {
@@ -271,14 +271,14 @@ run('without its databases the data of docker can still be had', async (t) => {
   for (const db of ['volumes/metadata.db', 'network/files/local-kv.db']) writeFileSync(join(root, db), 'torn')
   renameSync(join(root, 'image/overlay2'), join(root, 'image/btrfs'))
   const done = migrate('m3', root, '--dry-run', '--format', '{{.Kind}} {{.Name}} {{.Action}} {{.Note}}')
-  t.regex(done.stdout, /^volume data take over without its labels$/m)
-  t.regex(done.stdout, /^volume labels, and volumes of plugins left .*metadata.db is no bolt database or is damaged/m)
-  t.regex(done.stdout, /^network all left .*local-kv.db is no bolt database/m)
+  t.regex(done.stdout, /^volume data migrate without its labels$/m)
+  t.regex(done.stdout, /^volume labels, and volumes of plugins skip .*metadata.db is no bolt database or is damaged/m)
+  t.regex(done.stdout, /^network all skip .*local-kv.db is no bolt database/m)
   t.regex(
     done.stdout,
-    /^image all left dockerd keeps its images with the storage driver "btrfs".*use docker save and docker load$/m,
+    /^image all skip dockerd keeps its images with the storage driver "btrfs".*use docker save and docker load$/m,
   )
-  t.regex(done.stdout, /^container web left its image is left: dockerd keeps/m)
+  t.regex(done.stdout, /^container web skip its image is left: dockerd keeps/m)
 })
 
 run('while dockerd runs only the plan is shown', async (t) => {

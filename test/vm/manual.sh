@@ -48,7 +48,7 @@ join)
 service)
   soon 120 'm1 Ready Active [LR]ea.* m2 Ready Active [LR]ea.* m3 Ready Active [LR]ea' shoal node ls
   sees . shoal service create --detach --name web --replicas 3 --publish 8080:80 nginx
-  soon 300 'web 3/3 Nothing is wrong' shoal status
+  soon 300 'web 3/3 No problems found' shoal status
   soon 30 200 curl -s -o /dev/null -w '%{http_code}\n' http://192.0.2.12:8080/ ;;
 update)
   sees web shoal service update --detach --image nginx:1.29 --update-order start-first --update-parallelism 2 --rollback-parallelism 0 web
@@ -66,7 +66,7 @@ restore)
   for old in $(shoal node ls --format '{{.ID}} {{.Status}}' | awk '$2=="Down" {print $1}'); do
     sees "$old" shoal node rm --force "$old"
   done
-  soon 300 'web 3/3 .*Nothing is wrong' shoal status
+  soon 300 'web 3/3 .*No problems found' shoal status
   is "$here: the service answers" "$(eventually 30 curl -sf http://192.0.2.11:8080/ | grep -c swims)" 1 ;;
 *) echo "manual.sh: no part '$part'" >&2; exit 2 ;;
 esac

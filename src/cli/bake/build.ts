@@ -14,7 +14,7 @@ import type { BakeFlags } from './index.js'
 import { type Invocation, invocationOf } from './invocation.js'
 import type { Target } from './target.js'
 
-/** A target that others build on. Its result is passed to them when it is planned, and kept until they are done. */
+/** A target that others build on. Its result is passed to them once solved, and held until they are done. */
 interface Linked {
   readonly planned: Promise<Result>
   readonly plan: (result: Result) => void

@@ -64,11 +64,11 @@ function targetOf(p: Project, name: string, s: Service): Target {
   return merged(fields(all, name), fields(extra, name))
 }
 
-/** The fields of `x-bake`. Lists may be written as one text with blanks. */
+/** The fields of `x-bake`. Lists may be written as one space-separated string. */
 function fields(all: Readonly<Record<string, Value | undefined>>, service: string): Target {
   const out: Record<string, unknown> = {}
   for (const [name, v] of Object.entries(all)) {
-    if (!isField(name)) throw new Exit(1, `services.${service}.build.x-bake: a target has no "${name}"`)
+    if (!isField(name)) throw new Exit(1, `services.${service}.build.x-bake: unknown target attribute "${name}"`)
     if (v === null || v === undefined || (typeof v === 'object' && Object.keys(v).length === 0)) continue
     const isMany = ['tags', 'platforms', 'no-cache-filter'].includes(name)
     try {

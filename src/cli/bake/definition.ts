@@ -20,7 +20,7 @@ export interface Definition {
   readonly variables: Variables
 }
 
-/** A target that a block made. With a matrix, a block makes several. */
+/** A target defined by a block. With a matrix, a block defines several. */
 interface Made {
   readonly block: Block
   readonly name: string
@@ -32,10 +32,7 @@ const BLOCKS = ['target', 'group', 'variable', 'function']
 
 function checkName(name: string, block: Block): string {
   if (!NAME.test(name))
-    throw errorAt(
-      block.place,
-      `invalid name "${name}": it has letters, digits, "_" and "-" alone; sanitize() makes one`,
-    )
+    throw errorAt(block.place, `invalid name "${name}": only letters, digits, "_" and "-" are allowed; use sanitize()`)
   return name
 }
 
@@ -66,7 +63,7 @@ class Reader implements Scope {
     for (const body of this.#bodies)
       for (const block of body.blocks) {
         if (!BLOCKS.includes(block.type))
-          throw errorAt(block.place, `there is no block "${block.type}" in bake files: use ${BLOCKS.join(', ')}`)
+          throw errorAt(block.place, `unsupported block type "${block.type}": use ${BLOCKS.join(', ')}`)
         if (block.labels.length !== 1) throw errorAt(block.place, `"${block.type}" needs one name`)
         if (block.type === 'function') this.#declare(block)
       }
@@ -94,8 +91,8 @@ class Reader implements Scope {
     const names = params.kind === 'list' ? params.items.map(nameOf) : [nameOf(params)]
     this.#functions.set(name, (...args) => {
       if (args.length < names.length || (!rest && args.length > names.length))
-        throw new ValueError(`it takes ${names.length} arguments, not ${args.length}`)
-      if (this.#busy.size > CALLS_MAX) throw new ValueError('functions call each other without end')
+        throw new ValueError(`expected ${names.length} arguments, got ${args.length}`)
+      if (this.#busy.size > CALLS_MAX) throw new ValueError('maximum function call depth exceeded')
       const call = `call ${this.#busy.size}`
       this.#busy.add(call)
       const given = Object.fromEntries(names.map((n, i) => [n, args[i]!]))
@@ -117,10 +114,10 @@ class Reader implements Scope {
       return
     }
     const axes = evaluate(matrix, this)
-    if (!isMap(axes)) throw errorAt(matrix.place, 'a matrix is a map of lists')
+    if (!isMap(axes)) throw errorAt(matrix.place, 'matrix must be a map of lists')
     let choices: Record<string, Value>[] = [{}]
     for (const [axis, values] of Object.entries(axes)) {
-      if (!isList(values)) throw errorAt(matrix.place, `"${axis}" of the matrix is to be a list`)
+      if (!isList(values)) throw errorAt(matrix.place, `matrix value "${axis}" must be a list`)
       choices = values.flatMap((v) => choices.map((c) => ({ ...c, [axis]: v })))
     }
     const names = choices.map((choice) => {
@@ -130,10 +127,7 @@ class Reader implements Scope {
       return made
     })
     if (new Set(names).size < names.length)
-      throw errorAt(
-        block.place,
-        `two targets of the matrix have one name: give each its own with name = "${label}-\${...}"`,
-      )
+      throw errorAt(block.place, `duplicate target name in matrix: set a unique name = "${label}-\${...}"`)
     if (names.length !== 1 || names[0] !== label) this.#renamed.set(label, names)
   }
 
@@ -161,7 +155,7 @@ class Reader implements Scope {
   #field(name: string, field: FieldName): Value | undefined {
     const key = `${name}.${field}`
     if (this.#values.has(key)) return this.#values.get(key)
-    if (this.#busy.has(key)) throw new ValueError(`target.${key} needs itself`)
+    if (this.#busy.has(key)) throw new ValueError(`target.${key} refers to itself`)
     this.#busy.add(key)
     let all: Target = {}
     for (const { block, scope } of this.#made.get(name)!) {
@@ -186,7 +180,7 @@ class Reader implements Scope {
         if (field !== 'matrix' && field !== 'name' && !isField(field))
           throw errorAt(
             place,
-            UNSUPPORTED[field] ? `${field}: ${UNSUPPORTED[field]}: leave it out` : `a target has no "${field}"`,
+            UNSUPPORTED[field] ? `${field}: ${UNSUPPORTED[field]}: remove it` : `unknown target attribute "${field}"`,
           )
         return field
       }),
@@ -198,10 +192,10 @@ class Reader implements Scope {
   #group(block: Block): Group {
     const { targets, description, ...others } = Object.fromEntries(block.attributes) as Record<string, Expression>
     const other = Object.keys(others)[0]
-    if (other) throw errorAt(others[other]!.place, `a group has no "${other}"`)
+    if (other) throw errorAt(others[other]!.place, `unknown group attribute "${other}"`)
     if (!targets) throw errorAt(block.place, 'a group needs targets')
     const names = evaluate(targets, this)
-    if (!isList(names)) throw errorAt(targets.place, 'targets is a list of names')
+    if (!isList(names)) throw errorAt(targets.place, 'targets must be a list of names')
     return { targets: toTexts(names), ...(description && { description: toText(evaluate(description, this)) }) }
   }
 }
@@ -213,7 +207,7 @@ function nameOf(e: Expression): string {
   const word = e.kind === 'template' && e.parts.length === 1 ? e.parts[0]! : e
   if (word.kind === 'name') return word.name
   if (word.kind === 'literal' && typeof word.value === 'string') return word.value
-  throw errorAt(e.place, 'a parameter is a name')
+  throw errorAt(e.place, 'a parameter must be a name')
 }
 
 /** Reads the definition. @throws Exit with the place in a file */

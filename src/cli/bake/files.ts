@@ -28,7 +28,7 @@ function read(name: string): SourceFile {
     throw new Exit(1, `failed to read the bake file: ${(e as Error).message}`)
   }
   if (bytes.length > FILE_BYTES_MAX)
-    throw new Exit(1, `${name} has ${bytes.length} bytes: a bake file has ${FILE_BYTES_MAX} at most`)
+    throw new Exit(1, `${name} is too large: ${bytes.length} bytes, the limit is ${FILE_BYTES_MAX}`)
   return { name: name === '-' ? 'stdin' : name, text: fileText(bytes).replaceAll('\r\n', '\n') }
 }
 
@@ -57,10 +57,7 @@ function givenVariables(all: readonly string[], environment: ReadOptions['enviro
 export function readFiles(o: ReadOptions): Definition {
   const names = o.files.length > 0 ? o.files : [...COMPOSE_NAMES, ...BAKE_NAMES].filter((name) => existsSync(name))
   if (names.length === 0)
-    throw new Exit(
-      1,
-      `couldn't find a bake definition: there is none of ${[...COMPOSE_NAMES, ...BAKE_NAMES].join(', ')} here`,
-    )
+    throw new Exit(1, `couldn't find a bake definition: looked for ${[...COMPOSE_NAMES, ...BAKE_NAMES].join(', ')}`)
   const bodies: Body[] = []
   const projects: string[] = []
   for (const name of names) {

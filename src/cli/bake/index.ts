@@ -36,7 +36,7 @@ export function registerBake(parent: Command, cli: Cli): void {
     .description('Build from a file')
     .argument('[target...]')
     .option('--allow <entitlement>', 'allow build to access specified resources', collect)
-    .option('--builder <builder>', 'for scripts of docker buildx: there is one builder, that of the engine')
+    .option('--builder <builder>', 'ignored: the daemon has one builder (for docker buildx compatibility)')
     .option('--call <method>', 'set method for evaluating build (check, outline, targets)')
     .option('--check', 'shorthand for --call=check')
     .option('-f, --file <file>', 'build definition file', collect)
@@ -80,7 +80,7 @@ async function bake(cli: Cli, names: readonly string[], f: BakeFlags): Promise<v
 function listed({ targets, groups, variables }: Definition, text: string): string {
   const [, type = ''] = /(?:^|type=)(targets|variables)(?:,|$)/.exec(text) ?? []
   if (!type)
-    throw new Exit(1, `invalid --list ${text}: use targets or variables, and type=targets,format=json for programs`)
+    throw new Exit(1, `invalid --list ${text}: use targets or variables, and type=targets,format=json for JSON output`)
   const isJson = text.includes('format=json')
   if (type === 'variables') {
     const all = variables.shown()

@@ -24,7 +24,7 @@ const LOCAL = /^cwd:\/\//
 export function invocationOf(name: string, t: Target, common: Partial<BuildFlags>): Invocation {
   const path = (t.context ?? '.').replace(LOCAL, '') || '.'
   if (path === '-' || t.dockerfile === '-')
-    throw new Exit(1, `target ${name}: standard input is for the bake file here`)
+    throw new Exit(1, `target ${name}: standard input is reserved for the bake file`)
   const contexts = Object.entries(t.contexts ?? {}).filter(([, value]) => value !== '')
   const links = contexts.filter(([, value]) => value.startsWith(LINK))
   const own = contexts.filter(([, value]) => !value.startsWith(LINK))

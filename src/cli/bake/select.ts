@@ -47,7 +47,7 @@ function overridden(target: Target, overrides: readonly Override[]): Target {
     const { kind } = FIELDS[field]
     const old = out[field]
     if (kind === 'map') {
-      if (!name) throw new Exit(1, `${what}: name what is set: ${key}.NAME=VALUE`)
+      if (!name) throw new Exit(1, `${what}: a key is required: ${key}.NAME=VALUE`)
       out[field] = { ...(old as object | undefined), [name]: value }
     } else if (field === 'secret' && name) out[field] = secretFrom(old as string[] | undefined, name, value)
     else if (kind === 'text' || kind === 'flag') out[field] = checked(what, () => fieldValue(field, value))
@@ -78,7 +78,7 @@ export function select(d: Definition, names: readonly string[], sets: readonly s
     const own = d.targets.get(name)
     if (!own)
       throw new Exit(1, `failed to find target ${name}${way.length > 0 ? `, which ${way.at(-1)} inherits from` : ''}`)
-    if (way.includes(name)) throw new Exit(1, `targets inherit in a circle: ${[...way, name].join(' -> ')}`)
+    if (way.includes(name)) throw new Exit(1, `target inheritance cycle: ${[...way, name].join(' -> ')}`)
     const above = (own.inherits ?? []).map((parent) => resolve(parent, [...way, name]))
     const all = [...above, own].reduce(merged, {})
     const target = overridden(
@@ -91,7 +91,7 @@ export function select(d: Definition, names: readonly string[], sets: readonly s
   const wanted = [...new Set(names.flatMap((name) => matching(d, name)).flatMap((name) => members(d, name, [])))]
   const targets = new Map<string, Target>()
   const take = (name: string, way: readonly string[]): void => {
-    if (way.includes(name)) throw new Exit(1, `targets build on each other in a circle: ${[...way, name].join(' -> ')}`)
+    if (way.includes(name)) throw new Exit(1, `target dependency cycle: ${[...way, name].join(' -> ')}`)
     const { inherits: _, ...target } = resolve(name, [])
     targets.set(name, { ...target, context: target.context || '.', dockerfile: target.dockerfile || 'Dockerfile' })
     for (const context of Object.values(target.contexts ?? {}))

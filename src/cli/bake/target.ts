@@ -62,8 +62,8 @@ export const isField = (name: string): name is FieldName => Object.hasOwn(FIELDS
 
 /** Fields that are refused, with the reason. Otherwise they would be ignored without a message. */
 export const UNSUPPORTED: Readonly<Record<string, string>> = {
-  policy: 'policies are not checked here',
-  resources: 'commands of a build have no limits of their own here',
+  policy: 'policies are not supported',
+  resources: 'resource limits for build steps are not supported',
 }
 
 const quoted = (text: string): string => (/[",]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)

@@ -50,7 +50,7 @@ export class Variables {
     const declared = this.#declared.get(name)
     const other = this.#names.get(name)
     if (!declared && !other) return undefined
-    if (this.#busy.has(name)) throw new ValueError(`the variable ${name} needs itself`)
+    if (this.#busy.has(name)) throw new ValueError(`the variable ${name} refers to itself`)
     this.#busy.add(name)
     const value = declared ? this.#read(name, declared) : evaluate(other!, this.o.scope)
     this.#busy.delete(name)
@@ -88,7 +88,7 @@ export class Variables {
           throw errorAt(place, 'a variable may have validation { condition = ... }')
         if (toFlag(evaluate(condition, this.o.scope))) continue
         const message = attributes.get('error_message')
-        const told = message ? toText(evaluate(message, this.o.scope)) : 'the value does not fit'
+        const told = message ? toText(evaluate(message, this.o.scope)) : 'validation failed'
         throw errorAt(condition.place, `invalid value of ${name}: ${told}`)
       }
     }
@@ -121,6 +121,6 @@ function alike(text: string, otherwise: Value): Value {
   if (typeof otherwise === 'number') return toNumber(text)
   if (typeof otherwise === 'boolean') return toFlag(text)
   if (otherwise !== null && typeof otherwise === 'object')
-    throw new ValueError('a list or map is set from outside only where the variable has a type, such as list(string)')
+    throw new ValueError('overriding a list or map requires a variable type, such as list(string)')
   return text
 }

@@ -1,5 +1,5 @@
-// Folders of this machine that are OCI image layouts. They hold caches (`type=local`), named contexts (oci-layout://)
-// and images (`tar=false`).
+// Local OCI image layout directories. They hold caches (`type=local`), named contexts (oci-layout://) and images
+// (`tar=false`).
 import { createHash, randomUUID } from 'node:crypto'
 import {
   createReadStream,
@@ -30,7 +30,7 @@ interface Described {
 
 const blobPath = (root: string, digest: string): string => {
   const hex = DIGEST.exec(digest)?.[1]
-  if (!hex) throw invalid('badDigest', `"${digest}" is no sha256 digest`)
+  if (!hex) throw invalid('badDigest', `"${digest}" is not a sha256 digest`)
   return join(root, 'blobs/sha256', hex)
 }
 
@@ -103,7 +103,7 @@ export async function writeBlob(incoming: IncomingCall, root: string): Promise<v
       await finished(file)
       const digest = `sha256:${hash.digest('hex')}`
       if (expected && expected !== digest)
-        throw invalid('badDigest', `${expected} was sent, and what came is ${digest}`)
+        throw invalid('badDigest', `digest mismatch: expected ${expected}, got ${digest}`)
       renameSync(partial, blobPath(root, digest))
       return call.send(WriteBlobResponse.create({ action, offset, digest }))
     }

@@ -65,7 +65,7 @@ const imageId = (response: Readonly<Record<string, string>>): string =>
 function finish(cli: Cli, f: BuildFlags, told: Readonly<Record<string, string>>): void {
   const id = imageId(told)
   if (f.quiet && id) cli.out(`${id}\n`)
-  if (f.iidfile && id === '') throw new Exit(1, 'the result is no image. Cannot write its ID to a file')
+  if (f.iidfile && id === '') throw new Exit(1, 'failed to write the image ID file: the build result is not an image')
   if (f.iidfile) writeFileSync(f.iidfile, id, { mode: 0o666 })
   if (f.metadataFile) writeFileSync(f.metadataFile, `${JSON.stringify(metadataOf(told), null, 2)}\n`, { mode: 0o666 })
 }
@@ -84,10 +84,7 @@ export const metadataOf = (told: Readonly<Record<string, string>>): Record<strin
     }),
   )
 
-/**
- * Does what remains when the engine is done: pushes images, and writes the indexes of folders to which the engine wrote
- * blobs.
- */
+/** Runs after the solve: pushes images, and writes the indexes of the OCI layouts that the daemon wrote blobs to. */
 export async function finishOutputs(
   cli: Cli,
   api: Api,

@@ -36,7 +36,7 @@ export function upgraded(
       reject(
         new Exit(
           1,
-          `the engine at ${host} takes no builds over ${path} (status ${response.statusCode}): set DOCKER_BUILDKIT=0 for the classic builder`,
+          `the daemon at ${host} does not accept builds over ${path} (status ${response.statusCode}): set DOCKER_BUILDKIT=0 for the classic builder`,
         ),
       )
     })

@@ -12,8 +12,8 @@ export function registerDiskUsage(parent: Command, cli: Cli): void {
     .command('du')
     .description('Disk usage')
     .option('--filter <filter>', 'provide filter values (e.g. "type=regular")', filterFlag)
-    .option('--format <format>', "'json', or the table")
-    .option('--verbose', 'all that is known of each record')
+    .option('--format <format>', "format output: 'json' (default: table)")
+    .option('--verbose', 'show all details of each record')
     .action(async (f: { filter?: string[]; format?: string; verbose?: boolean }) => {
       const engine = await BuildEngine.open((await cli.api()).target)
       try {

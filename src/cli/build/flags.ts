@@ -61,7 +61,7 @@ export const buildFlags = (c: Command): Command =>
     .option('--attest <attestation>', 'attestation parameters (type=sbom,generator=image)', collect)
     .option('--build-arg <name=value>', 'set build-time variables', collect)
     .option('--build-context <name=value>', 'additional build contexts (name=path)', collect)
-    .option('--builder <builder>', 'for scripts of docker buildx: there is one builder, that of the engine')
+    .option('--builder <builder>', 'ignored: the daemon has one builder (for docker buildx compatibility)')
     .option(
       '--cache-from <image>',
       'images to consider as cache sources (IMAGE, type=registry,ref=IMAGE, type=local,src=DIR)',

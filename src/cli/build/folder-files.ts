@@ -6,7 +6,9 @@ import type { SentFiles } from '../../buildkit/wire/send-files.js'
 import { hasWildcards, ignoreMatcher } from '../../common/path-patterns.js'
 import { followLinks } from './follow-links.js'
 
-/** Which files of a folder an engine wants: patterns as in .dockerignore, and paths whose links are followed. */
+/**
+ * The files that the daemon requests from a directory: .dockerignore patterns, and paths whose symlinks are followed.
+ */
 export interface Selection {
   readonly include: readonly string[]
   readonly exclude: readonly string[]
@@ -21,7 +23,7 @@ const lettersOf = (path: string): string =>
 
 interface Chooser {
   isWanted(path: string): boolean
-  /** Whether something below this folder may be wanted, even if the folder itself is not. */
+  /** Whether a path below this directory may match, even if the directory itself does not. */
   isEntered(path: string): boolean
 }
 
@@ -42,14 +44,14 @@ function chooser(root: string, { include, exclude, follow }: Selection): Chooser
 }
 
 /**
- * The files of a folder, in the form that engines take. Everything belongs to root, and folders above a wanted file are
+ * Walks a directory for BuildKit's file sync. All entries are owned by root, and the parents of a matching file are
  * included.
  */
 export function folderFiles(root: string, selection: Selection): SentFiles {
   const { isWanted, isEntered } = chooser(root, selection)
   const originals = new Map<string, string>()
   function* entries(folder: string, above: readonly FileStat[]): Generator<FileStat> {
-    // Folders above that were not sent yet. They are removed when they are sent.
+    // Parent directories that have not been sent yet.
     const waiting = [...above]
     const names = readdirSync(folder === '' ? root : rawPath(root, folder), { encoding: 'latin1' })
     for (const name of names.sort()) {

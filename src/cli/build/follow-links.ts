@@ -2,7 +2,7 @@ import { lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { hasWildcards, matchesPattern } from '../../common/path-patterns.js'
 
-/** With more links than this, a path leads in a circle. */
+/** A path with more symlinks than this is a loop. */
 const LINKS_MAX = 255
 
 const linkAt = (root: string, path: string): string | null => {
@@ -10,18 +10,18 @@ const linkAt = (root: string, path: string): string | null => {
   return found?.isSymbolicLink() ? readlinkSync(join(root, path)) : null
 }
 
-/** The names in a folder that match a pattern. */
+/** The names in a directory that match a pattern. */
 function fitting(root: string, folder: string, pattern: string): string[] {
   try {
     return readdirSync(join(root, folder)).filter((name) => matchesPattern(pattern, name))
   } catch {
-    return [] // without a folder nothing matches
+    return [] // a missing directory matches nothing
   }
 }
 
 /**
- * The given paths, together with the targets of all links on them, so that whoever asks for a path gets what it leads
- * to. All are below `root`: links that lead out of it begin at `root` again.
+ * The given paths and the targets of all symlinks in them. All are below `root`: a symlink that escapes it is resolved
+ * relative to `root`.
  */
 export function followLinks(root: string, paths: readonly string[]): string[] {
   const found = new Set<string>()

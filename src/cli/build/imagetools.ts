@@ -136,7 +136,7 @@ async function create(
  */
 async function bring({ registry, name, content, bytes, top }: Found, to: Name): Promise<void> {
   if (name.domain !== to.domain)
-    throw new Exit(1, `${name.full} is in another registry than ${to.full}: push it there first`)
+    throw new Exit(1, `${name.full} is in a different registry from ${to.full}: push it there first`)
   if (name.path === to.path) return
   const all = content.manifests
     ? await Promise.all(content.manifests.map(async (d) => ({ d, ...(await registry.manifest(name.path, d.digest)) })))
@@ -154,7 +154,7 @@ export function registerImageTools(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Show details of an image in the registry')
     .argument('<name>')
-    .option('--builder <builder>', 'of no effect: registries are asked by this command')
+    .option('--builder <builder>', 'ignored: the client contacts registries directly')
     .option('--format <template>', 'format the output using the given Go template')
     .option('--raw', 'show original, unformatted JSON manifest')
     .action((name: string, f: { format?: string; raw?: boolean }) => inspect(cli, name, f))
@@ -163,9 +163,9 @@ export function registerImageTools(parent: Command, cli: Cli): void {
     .description('Create a new image based on source images')
     .argument('[source...]')
     .option('--append', 'append to existing manifest')
-    .option('--builder <builder>', 'of no effect: registries are asked by this command')
+    .option('--builder <builder>', 'ignored: the client contacts registries directly')
     .option('--dry-run', 'show final image instead of pushing')
-    .option('--progress <type>', 'of no effect')
+    .option('--progress <type>', 'ignored')
     .option('-t, --tag <name>', 'set reference for new image', collect)
     .action((sources: string[], f: { append?: boolean; dryRun?: boolean; tag?: string[] }) => create(cli, sources, f))
 }

@@ -16,7 +16,7 @@ export interface BuildInput {
 /** The name under which an engine asks for a tar from standard input. */
 const UPLOAD = 'stdin'
 
-/** Opens a build's input. `path` is a folder, an address, or - for a tar or a build file on standard input. */
+/** Opens a build's input. `path` is a directory, a URL, or - for a tar or a Dockerfile on standard input. */
 export async function openInput(path: string, file: string, stdin: Readable): Promise<BuildInput> {
   const none = { uploads: new Map<string, Readable>(), close: () => {} }
   if (path === '-') {
@@ -24,8 +24,7 @@ export async function openInput(path: string, file: string, stdin: Readable): Pr
     return fromInput(stdin, file)
   }
   if (isRemote(path)) {
-    if (file === '-')
-      throw new Exit(1, 'the Dockerfile of a remote context cannot come from standard input: name one in it')
+    if (file === '-') throw new Exit(1, 'cannot read the Dockerfile of a remote context from stdin: specify its path')
     return { ...none, attributes: { context: path, ...(file ? { filename: file } : {}) }, folders: new Map() }
   }
   if (!existsSync(path)) throw new Exit(1, `unable to prepare context: path ${JSON.stringify(path)} not found`)
@@ -46,7 +45,7 @@ export async function openInput(path: string, file: string, stdin: Readable): Pr
 
 const pair = (name: string, folder: string): [string, string][] => [[name, folder]]
 
-/** Writes a build file that came on standard input to a temporary folder. */
+/** Writes a Dockerfile from standard input to a temporary directory. */
 function writtenFile(text: Buffer): Pick<BuildInput, 'attributes' | 'folders' | 'close'> {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-build-'))
   writeFileSync(join(folder, 'Dockerfile'), text)
@@ -105,7 +104,7 @@ async function fromInput(stdin: Readable, file: string): Promise<BuildInput> {
   }
 }
 
-/** The folder of a build file and its name there. For a link to another folder it is the target's. */
+/** The directory and base name of a Dockerfile, after following a symlink. */
 function placeOfFile(file: string): { readonly folder: string; readonly name: string } {
   const path = resolve(file)
   const place = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? realpathSync(path) : path

@@ -16,13 +16,13 @@ export interface Output {
   readonly isPushed: boolean
   /** Receives what the engine sends; null if it sends nothing. */
   readonly take: ((call: IncomingCall) => Promise<void>) | null
-  /** The folder to which the image is written as a layout. */
+  /** The directory to which the image is written as an OCI layout. */
   readonly layout?: string
   /** The file to which an archive is written; "-" is standard output. */
   readonly file?: string
 }
 
-/** Exporters that write one file. The others write to a folder or to the engine. */
+/** Exporters that write one file. The others write to a directory or to the daemon's image store. */
 const ARCHIVES = new Set(['tar', 'oci', 'docker'])
 
 /** Parses an --output. @param text "DIR", "-", or fields such as "type=local,dest=DIR" */
@@ -47,7 +47,7 @@ export function readOutput(text: string): Output {
   }
   if (ARCHIVES.has(type)) {
     if (attributes.tar === 'false' && type !== 'tar') {
-      if (!dest || dest === '-') throw new Exit(1, `dest is required for ${type} output: the folder that it goes to`)
+      if (!dest || dest === '-') throw new Exit(1, `dest is required for ${type} output: specify a directory`)
       return { type, attributes, isPushed: false, take: null, layout: dest }
     }
     if (!dest) throw new Exit(1, `dest is required for ${type} output`)

@@ -9,7 +9,7 @@ const REQUESTS: Readonly<Record<string, string>> = {
   'subrequests.describe': 'frontend.subrequests.describe',
 }
 
-/** Asks the frontend about the build file and prints the answer. @param call "check" or "outline,format=json" */
+/** Sends a subrequest to the frontend and prints the result. @param call "check" or "outline,format=json" */
 export async function answer(
   cli: Cli,
   call: string,
@@ -20,12 +20,12 @@ export async function answer(
   if (!requestId)
     throw new Exit(
       1,
-      `invalid call "${name}": use build, ${Object.keys(REQUESTS).join(', ')}, with ,format=json for programs`,
+      `invalid call "${name}": use build, ${Object.keys(REQUESTS).join(', ')}, with ,format=json for JSON output`,
     )
   const format = options.find((o) => o.startsWith('format='))?.slice('format='.length) ?? 'text'
   const said = await ask(requestId)
   const document = said[format === 'json' ? 'result.json' : 'result.txt'] ?? said['result.json']
-  if (!document) throw new Exit(1, `the engine has no answer to ${requestId}`)
+  if (!document) throw new Exit(1, `the daemon returned no result for ${requestId}`)
   const text = Buffer.from(document).toString('utf8')
   cli.out(text.endsWith('\n') ? text : `${text}\n`)
   const status = Number(Buffer.from(said['result.statuscode'] ?? []).toString() || 0)

@@ -15,7 +15,7 @@ import { type BuildInput, openInput } from './input.js'
 import { type Output, readOutput } from './outputs.js'
 import type { Offered } from './services.js'
 
-/** A build to ask the engine for: the options by the names that frontends use, and what the client offers for it. */
+/** A solve request: the frontend attributes, and the resources that the client's session provides. */
 export interface BuildRequest {
   readonly attributes: Readonly<Record<string, string>>
   readonly offered: Offered
@@ -24,7 +24,7 @@ export interface BuildRequest {
   readonly entitlements: readonly string[]
   /** Results of other builds that this one uses, by name. */
   readonly inputs: Readonly<Record<string, Definition>>
-  /** The same for the same folder on the same machine. The engine keeps copies of files under this key. */
+  /** Stable for one directory on one host. The daemon caches transferred files under this key. */
   readonly sharedKey: string
   /** Removes the temporary files. */
   readonly close: () => void
@@ -120,7 +120,7 @@ async function hostField(text: string, place: RequestPlace): Promise<string> {
   if (!name || !address) throw new Exit(1, `bad format for add-host: "${text}": use NAME:ADDRESS`)
   if (address !== 'host-gateway') return `${name}=${address}`
   const gateway = await place.hostGateway()
-  if (!gateway) throw new Exit(1, 'the engine has no address for host-gateway: give one in place of it')
+  if (!gateway) throw new Exit(1, 'failed to resolve host-gateway: specify an IP address instead')
   return `${name}=${gateway}`
 }
 
@@ -165,7 +165,7 @@ function namedContexts(all: readonly string[] = []) {
     const [name, value] = [text.slice(0, at), text.slice(at + 1)]
     if (value.startsWith(LAYOUT)) {
       const { root, digest } = placeInLayout(value.slice(LAYOUT.length))
-      // The folder's path cannot be the store's name, as that becomes part of a reference, which has no capitals.
+      // The directory's path cannot be the store's name, which becomes part of a reference and must be lower-case.
       const store = `layout${layouts.length}`
       layouts.push([`oci:${store}`, root])
       attributes[`context:${name}`] = `${LAYOUT}${store}@${digest}`
@@ -176,7 +176,10 @@ function namedContexts(all: readonly string[] = []) {
       continue
     }
     if (!existsSync(value) || !statSync(value).isDirectory())
-      throw new Exit(1, `failed to get build context path: "${value}" is no folder, image (docker-image://) or address`)
+      throw new Exit(
+        1,
+        `failed to get build context path: "${value}" is not a directory, image (docker-image://) or URL`,
+      )
     attributes[`context:${name}`] = `local:${name}`
     folders.set(name, realpathSync(value))
   }
@@ -190,11 +193,11 @@ function placeInLayout(text: string): { readonly root: string; readonly digest: 
   const [, path = '', tag = '', given = ''] = /^(.+?)(?::([\w][\w.-]*))?(?:@(sha256:[0-9a-f]{64}))?$/.exec(text) ?? []
   const digest = given || digestIn(path, tag)
   if (digest === '')
-    throw new Exit(1, `${LAYOUT}${text}: there is no image${tag ? ` with the tag ${tag}` : ''} in that folder`)
+    throw new Exit(1, `${LAYOUT}${text}: no image${tag ? ` with the tag ${tag}` : ''} in that directory`)
   return { root: resolve(path), digest }
 }
 
-/** The folders of `type=local`, by the names under which engines ask for them. */
+/** The directories of `type=local` caches, by their content store ids. */
 const cacheLayouts = (all: readonly CacheOption[], key: 'src' | 'dest'): [string, string][] =>
   all.flatMap(({ type, attributes }): [string, string][] => {
     const folder = attributes[key]
@@ -231,13 +234,13 @@ function readSecret(text: string): [string, () => Uint8Array] {
     env ?? (type === 'env' ? (file ?? id) : file === undefined && process.env[id] !== undefined ? id : '')
   if (variable && type !== 'file') {
     const value = process.env[variable]
-    if (value === undefined) throw new Exit(1, `secret ${id}: the environment has no ${variable}`)
+    if (value === undefined) throw new Exit(1, `secret ${id}: environment variable ${variable} is not set`)
     return [id, () => Buffer.from(value)]
   }
   const path = resolve(file ?? id)
   const stat = statSync(path, { throwIfNoEntry: false })
   if (!stat) throw new Exit(1, `failed to stat ${path}: no such file or directory`)
-  if (stat.isDirectory()) throw new Exit(1, `secret ${id}: ${path} is a folder, not a file`)
+  if (stat.isDirectory()) throw new Exit(1, `secret ${id}: ${path} is a directory, not a file`)
   return [id, () => readFileSync(path)]
 }
 
@@ -246,11 +249,11 @@ function readAgent(text: string): [string, string] {
   if (path === '')
     throw new Exit(1, `invalid empty ssh agent socket for "${id}": make sure SSH_AUTH_SOCK is set (ssh-agent, ssh-add)`)
   if (!statSync(path, { throwIfNoEntry: false })?.isSocket())
-    throw new Exit(1, `--ssh ${text}: ${path} is no agent's socket: add keys to an agent (ssh-add), and name that`)
+    throw new Exit(1, `--ssh ${text}: ${path} is not an SSH agent socket: add keys with ssh-add, use its socket`)
   return [id || 'default', path]
 }
 
-/** The option for a cache. A folder that has no cache yet is left out; the first build creates it. */
+/** Parses a cache option. A directory without a cache is skipped; the first build creates it. */
 function cacheOption(flag: 'cache-from' | 'cache-to', text: string): CacheOption[] {
   if (!text.includes('=')) return [{ type: 'registry', attributes: { ref: text } }]
   const { type, ...attributes } = namedFields(flag, text)

@@ -9,17 +9,17 @@ import { readBlob, writeBlob } from './blob-folder.js'
 import { folderFiles } from './folder-files.js'
 import type { Output } from './outputs.js'
 
-/** What a build may ask its client for. */
+/** The resources that a session provides to a build. */
 export interface Offered {
-  /** Folders of this machine, by the names that the engine uses. */
+  /** Local directories, by the names that the daemon requests. */
   readonly folders: ReadonlyMap<string, string>
   readonly secrets: ReadonlyMap<string, () => Uint8Array>
   /** The sockets of SSH agents, by id. */
   readonly agents: ReadonlyMap<string, string>
-  /** What came on standard input, by the path in its address. */
+  /** Data from standard input, by URL path. */
   readonly uploads: ReadonlyMap<string, Readable>
   readonly outputs: readonly Output[]
-  /** Folders that are image layouts, by the names that the engine uses. */
+  /** OCI layout directories, by content store id. */
   readonly layouts: ReadonlyMap<string, string>
 }
 
@@ -86,7 +86,7 @@ export function clientServices(o: Offered): CallHandlers {
     offer(Upload.Pull.path, async (call) => {
       const path = call.headers('urlpath')[0] ?? ''
       const body = o.uploads.get(path)
-      if (!body) throw notFound('noUpload', `there is nothing at ${path}`)
+      if (!body) throw notFound('noUpload', `upload ${path} not found`)
       const out = call.as(Upload.Pull)
       for await (const data of body) await out.send(Bytes.create({ data: data as Buffer }))
     })
@@ -94,7 +94,7 @@ export function clientServices(o: Offered): CallHandlers {
     const layout = (call: IncomingCall): string => {
       const name = call.headers('buildkit-attachable-store-id')[0] ?? ''
       const root = o.layouts.get(name)
-      if (root === undefined) throw notFound('noLayout', `there is no folder of blobs "${name}"`)
+      if (root === undefined) throw notFound('noLayout', `content store "${name}" not found`)
       return root
     }
     offer(Content.Read.path, (call) => readBlob(call, layout(call)))
@@ -104,7 +104,7 @@ export function clientServices(o: Offered): CallHandlers {
     offer(FileSend.DiffCopy.path, async (call) => {
       const index = Number(call.headers('buildkit-attachable-exporter-id')[0] ?? 0)
       const output = o.outputs[index]
-      if (!output?.take) throw notFound('noOutput', `there is no place for output ${index}`)
+      if (!output?.take) throw notFound('noOutput', `no destination for output ${index}`)
       await output.take(call)
     })
   return handlers

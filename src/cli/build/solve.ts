@@ -10,7 +10,7 @@ import { errorLines } from './source-lines.js'
 const FRONTEND = 'dockerfile.v0'
 const never = new AbortController().signal
 
-/** Runs a build and shows its steps. Resolves with the answers of its exporters. */
+/** Runs a build and shows its steps. Resolves with the exporter response. */
 export async function solve(
   engine: BuildEngine,
   request: BuildRequest,
@@ -43,10 +43,7 @@ function placesOf({ offered: { outputs }, cacheFrom, cacheTo, entitlements }: Bu
   }
 }
 
-/**
- * Runs a build on which others are based. `use` gets the result when it is planned, and the engine keeps the result
- * until `use` resolves.
- */
+/** Runs a build that others depend on. `use` gets the solve result, which the daemon holds until `use` resolves. */
 export async function solveForOthers(
   engine: BuildEngine,
   request: BuildRequest,
@@ -76,7 +73,7 @@ export async function solveForOthers(
   return answer.exporterResponse
 }
 
-/** Asks a frontend about the build file, without building it. */
+/** Sends a subrequest to the frontend, without building. */
 export async function question(
   engine: BuildEngine,
   request: BuildRequest,
@@ -143,7 +140,7 @@ async function readStatus(engine: BuildEngine, ref: string, progress: ShownProgr
 function explained(caught: unknown, { steps }: ShownProgress): Error {
   if (!(caught instanceof ShoalError)) return caught as Error
   if (caught.code === 'clientGone')
-    return new Exit(1, 'ERROR: failed to build: the engine has gone: build again when it is back, from where it was')
+    return new Exit(1, 'ERROR: failed to build: lost connection to the daemon: build again to resume')
   const details = (caught.fields.details ?? []) as readonly RpcDetail[]
   return new Exit(
     Number(caught.fields.exitCode ?? 1),

@@ -22,8 +22,8 @@ const LEADS_OUT = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
 const nameOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
 /**
- * Writes a build's files into a folder of the user. The user need not be root, so owners are not set and devices are
- * left out. Existing files stay, unless a new one has the same name.
+ * Receives a build's files into a local directory. The user need not be root, so owners are not set and devices are
+ * skipped. Existing files stay, unless a new one has the same name.
  */
 export async function takeFolder(call: Exchange<Packet, Packet>, root: string): Promise<void> {
   mkdirSync(root, { recursive: true })
@@ -35,7 +35,7 @@ export async function takeFolder(call: Exchange<Packet, Packet>, root: string): 
   let isListed = false
   const take = (stat: FileStat): void => {
     const name = nameOf(stat.path)
-    if (LEADS_OUT.test(name)) throw new Exit(1, `the engine sent a file that leads out of the output: ${name}`)
+    if (LEADS_OUT.test(name)) throw new Exit(1, `the daemon sent a path outside the output directory: ${name}`)
     const path = rawPath(root, name)
     const kind = kindOf(stat.mode)
     const there = lstatSync(path, { throwIfNoEntry: false })
@@ -49,7 +49,8 @@ export async function takeFolder(call: Exchange<Packet, Packet>, root: string): 
       symlinkSync(Buffer.from(stat.link), path)
       setTime(path, stat)
     } else if (kind === 'file' && stat.link.length > 0) {
-      if (LEADS_OUT.test(nameOf(stat.link))) throw new Exit(1, `the engine sent a hard link that leads out: ${name}`)
+      if (LEADS_OUT.test(nameOf(stat.link)))
+        throw new Exit(1, `the daemon sent a hard link to a path outside the output directory: ${name}`)
       links.push(stat)
     } else if (kind === 'file') {
       files[files.length - 1] = stat
@@ -59,7 +60,7 @@ export async function takeFolder(call: Exchange<Packet, Packet>, root: string): 
   }
   const write = async (id: number, data: Uint8Array): Promise<void> => {
     const stat = files[id]
-    if (!stat) throw new Exit(1, `the engine sent contents of file ${id}, which were not asked for`)
+    if (!stat) throw new Exit(1, `the daemon sent data for file ${id}, which was not requested`)
     const path = rawPath(root, nameOf(stat.path))
     const file = open.get(id) ?? openSync(path, 'wx', 0o600)
     open.set(id, file)
@@ -83,7 +84,7 @@ export async function takeFolder(call: Exchange<Packet, Packet>, root: string): 
     if (!isListed || waiting > 0) continue
     isListed = false
     for (const link of links) linkSync(rawPath(root, nameOf(link.link)), rawPath(root, nameOf(link.path)))
-    // Folders get their times last, the inner ones first, since writing into a folder changes its time.
+    // Set directory times last, the deepest first, since writing into a directory changes its mtime.
     for (const stat of folders.reverse()) {
       const path = rawPath(root, nameOf(stat.path))
       await chmod(path, permissionsOf(stat.mode))

@@ -33,8 +33,8 @@ function stepRows(step: BuildStep, columns: number, nowMs: number): string[] {
 }
 
 /**
- * The whole list as it is now, no higher than the terminal. If there is too little room, finished steps are left out,
- * the oldest first; the first line still counts them.
+ * Renders the step list within the terminal's height. Finished steps are dropped first, starting with the oldest; the
+ * first line still counts them.
  */
 export function drawSteps(
   steps: BuildSteps,

@@ -15,7 +15,7 @@ export function registerCompletion(parent: Command, cli: Cli): void {
     .takes('bash|zsh|fish')
     .action((shell: string) => {
       const script = SCRIPTS[shell]
-      if (script === undefined) throw new Exit(1, `unknown shell "${shell}": bash, zsh and fish are known`)
+      if (script === undefined) throw new Exit(1, `unknown shell "${shell}": use bash, zsh or fish`)
       cli.out(script)
     })
 }

@@ -3,8 +3,8 @@
 
 const BASH = `# bash completion for shoal: source this, or put it as shoal into /usr/share/bash-completion/completions
 _shoal() {
-    # bash takes words apart at : and =, which are part of image names and flags: the line itself is read, and of each
-    # answer only what follows the last such place is handed back.
+    # bash splits words at : and =, which occur in image names and flags. Parse the line itself, and return only
+    # the part of each candidate after the last such character.
     local line=\${COMP_LINE:0:COMP_POINT} current=\${COMP_WORDS[COMP_CWORD]}
     local -a words found
     read -ra words <<<"$line"
@@ -21,7 +21,7 @@ complete -o default -F _shoal shoal
 `
 
 const ZSH = `#compdef shoal
-# zsh completion for shoal: source this, or put it as _shoal into a folder of $fpath
+# zsh completion for shoal: source this, or put it as _shoal into a directory of $fpath
 _shoal() {
     local -a found rows open
     local line

@@ -27,10 +27,10 @@ export interface AttachFlags {
 }
 
 /**
- * Carries out an `up` that stays: it shows the output of the containers until they end. Ctrl-C stops them, dependents
- * first, and a second Ctrl-C kills them.
+ * Runs `up` in the foreground: shows the output of the containers until they exit. Ctrl-C stops them, dependents first,
+ * and a second Ctrl-C kills them.
  *
- * @throws Exit 130 after Ctrl-C, or with the exit code that the flags ask for
+ * @throws Exit 130 after Ctrl-C, or with the exit code that the flags select
  */
 export async function attached(
   context: Context,
@@ -96,7 +96,7 @@ export async function attached(
   const silence = new Promise<void>((resolve) => {
     tellSilence = resolve
   })
-  /** The ids of containers that were told to start, and whose start event has not arrived yet. */
+  /** The ids of containers that are being started and whose start event has not arrived yet. */
   const starting = new Set<string>()
   /**
    * The containers of the selected services that are running. Those that are about to start are included, as the engine
@@ -200,7 +200,7 @@ export async function attached(
   }
   process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
   const lost = states.lost().then(() => {
-    throw new Exit(1, `The connection to ${api.host} was lost. Containers go on if they can.`)
+    throw new Exit(1, `Lost connection to ${api.host}. Containers may still be running.`)
   })
   lost.catch(() => {}) // the last race below reports it
   try {

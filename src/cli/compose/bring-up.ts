@@ -63,8 +63,8 @@ export const createFlags = (c: Command): Command =>
     .option('--no-recreate', "if containers already exist, don't recreate them")
     .option('--remove-orphans', 'remove containers for services not defined in the Compose file')
     .option('--scale <service=number>', 'scale SERVICE to NUM instances', collect)
-    .option('--dry-run', 'show what would be done, and do nothing')
-    .option('-y, --yes', 'for scripts: nothing is asked anyway')
+    .option('--dry-run', 'show the planned changes without applying them')
+    .option('-y, --yes', 'ignored: this command never prompts')
 
 /** Refuses flags that contradict each other. */
 function check(f: CreateFlags): void {
@@ -87,12 +87,12 @@ function wanted(p: Project, all: readonly string[] = []): Project {
   )
   for (const one of all) {
     const m = /^(.+)=(\d+)$/.exec(one)
-    if (!m) throw new Exit(1, `invalid --scale option ${JSON.stringify(one)}: it is SERVICE=NUMBER`)
+    if (!m) throw new Exit(1, `invalid --scale option ${JSON.stringify(one)}: expected SERVICE=NUMBER`)
     const [, name, n] = m as unknown as [string, string, string]
     const s = services[name]
     if (!s) throw new Exit(1, `no such service: ${name}`)
     if (Number(n) > 1 && s.container_name)
-      throw new Exit(1, `service ${name} has the container name ${s.container_name}: several containers cannot have it`)
+      throw new Exit(1, `service ${name} has the container name ${s.container_name}: it cannot be scaled`)
     services[name] = { ...s, scale: Number(n) }
   }
   return { ...p, services }
@@ -119,7 +119,7 @@ export interface Up {
 /** Shows the containers that are running already and need no change. */
 function tellRunning(plan: Plan, progress: Progress): void {
   const running = plan.kept.filter((c) => c.State === 'running')
-  progress.tellAll(
+  progress.reportAll(
     running.map((c) => `Container ${containerName(c)}`),
     'Running',
   )
@@ -139,12 +139,12 @@ export async function bringUp(
   check(f)
   const project = wanted(context.project(services, f.deps), f.scale)
   const looking = look(api, project)
-  // The plan needs the hashes. They are calculated while the engine answers.
+  // The plan needs the config hashes. Calculate them while the requests are in flight.
   looking.catch(() => {}) // the `await` below reports it
   await new Promise((sent) => setImmediate(sent))
   for (const s of Object.values(project.services)) configHash(s)
   const { images, ...existing } = await looking
-  // The host's docker compose is asked while images are pulled. The `await` below reports an error.
+  // Query the version of the host's docker compose while images are pulled. The `await` below reports an error.
   const stock = existing.containers.length === 0 ? stockVersion(project) : undefined
   stock?.catch(() => {})
   const isDry = f.dryRun || context.flags().dryRun

@@ -78,7 +78,7 @@ export function registerConfig(parent: Command, context: Context): void {
 
 async function shown(context: Context, services: readonly string[], f: ConfigFlags): Promise<string> {
   if (f.format !== 'yaml' && f.format !== 'json')
-    throw new Exit(1, `unsupported format ${JSON.stringify(f.format)}: it is yaml or json`)
+    throw new Exit(1, `unsupported format ${JSON.stringify(f.format)}: use yaml or json`)
   const whole = context.whole({
     interpolates: f.interpolate && !f.variables,
     normalizes: f.normalize,
@@ -115,7 +115,7 @@ async function pinned(context: Context, p: Project): Promise<Project> {
       '@',
     )[1]
     if (!s.image || s.image.includes('@')) return [name, s]
-    if (!digest) throw new Exit(1, `the image ${s.image} is not here, or has no digest: pull it first`)
+    if (!digest) throw new Exit(1, `the image ${s.image} is not available locally, or has no digest: pull it first`)
     return [name, { ...s, image: `${s.image}@${digest}` }]
   })
   return { ...p, services: Object.fromEntries(services) }

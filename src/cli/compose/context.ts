@@ -36,7 +36,7 @@ const NO_FILE = 14
 const MISTAKE = 15
 export const WRONG_FLAG = 16
 
-/** Calls `read`. A mistake in the project's files becomes an Exit with the status for it. */
+/** Calls `read`. An error in the project's files becomes an Exit with the matching status. */
 function reading<T>(read: () => T): T {
   try {
     return read()

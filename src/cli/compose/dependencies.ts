@@ -27,9 +27,9 @@ export function conditions({
   const become = (dependency: string, condition: Condition): Promise<unknown> =>
     Promise.all(
       containers(dependency).map(async ([name, id]) => {
-        progress.tell(`Container ${name}`, 'Waiting')
+        progress.report(`Container ${name}`, 'Waiting')
         await states.until(id, condition)
-        progress.tell(`Container ${name}`, condition === 'service_healthy' ? 'Healthy' : 'Exited')
+        progress.report(`Container ${name}`, condition === 'service_healthy' ? 'Healthy' : 'Exited')
       }),
     )
   return async (service) => {

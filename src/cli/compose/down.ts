@@ -46,14 +46,14 @@ export function registerDown(parent: Command, context: Context): void {
       '--rmi <which>',
       'remove images used by services. "local" remove only images that don\'t have a custom tag ("local"|"all")',
     )
-    .option('--dry-run', 'show what would be done, and do nothing')
+    .option('--dry-run', 'show the planned changes without applying them')
     .action((services: string[], f: DownFlags) => down(context, services, f))
 }
 
 export async function down(context: Context, services: readonly string[], flags: DownFlags): Promise<void> {
   const f = { ...flags, removeOrphans: flags.removeOrphans ?? isSet('COMPOSE_REMOVE_ORPHANS') }
   if (f.rmi !== undefined && f.rmi !== 'local' && f.rmi !== 'all')
-    throw new Exit(1, `invalid value for --rmi: ${JSON.stringify(f.rmi)}: it is local or all`)
+    throw new Exit(1, `invalid value for --rmi: ${JSON.stringify(f.rmi)}: use local or all`)
   const { name, project } = context.known()
   for (const s of services)
     if (project && !(s in project.services) && !(s in project.disabled)) throw new Exit(1, `no such service: ${s}`)
@@ -84,15 +84,15 @@ export async function down(context: Context, services: readonly string[], flags:
     return context.cli.err(`Warning: No resource found to remove for project "${name}".\n`)
   const progress = new Progress(context.cli, style(context))
   const removeResource = async (thing: string, path: string, query: Record<string, boolean> = {}): Promise<void> => {
-    progress.tell(thing, 'Removing')
+    progress.report(thing, 'Removing')
     try {
       await api.delete(path, query)
-      progress.tell(thing, 'Removed')
+      progress.report(thing, 'Removed')
     } catch (e) {
       const { status } = e as { status?: number }
-      if (status === 404) return progress.tell(thing, 'Removed')
-      if (status === 409 || status === 403) return progress.tell(thing, 'Resource is still in use')
-      progress.tell(thing, 'Error')
+      if (status === 404) return progress.report(thing, 'Removed')
+      if (status === 409 || status === 403) return progress.report(thing, 'Resource is still in use')
+      progress.report(thing, 'Error')
       throw e
     }
   }
@@ -101,11 +101,11 @@ export async function down(context: Context, services: readonly string[], flags:
     const removals: Promise<void>[] = []
     await inOrderOf('dependents', project, containers, async (c) => {
       const thing = `Container ${containerName(c)}`
-      progress.tell(thing, 'Stopping')
+      progress.report(thing, 'Stopping')
       const hooks = c.State === 'running' ? project?.services[c.Labels[LABEL.service]!]?.pre_stop : []
       await runHooks(api, hooks, c.Id).catch((e: Error) => context.warn(e.message))
       await stop(api, c, f.timeout)
-      const removal = remove(api, c, f.volumes ?? false).then(() => progress.tell(thing, 'Removed'))
+      const removal = remove(api, c, f.volumes ?? false).then(() => progress.report(thing, 'Removed'))
       removal.catch(() => {}) // `Promise.all` below reports it
       removals.push(removal)
     })

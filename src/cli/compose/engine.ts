@@ -41,7 +41,7 @@ export async function findImages(api: Api, p: Project): Promise<Map<string, Imag
   return new Map(names.flatMap((n, i) => (found[i] ? [[n, found[i]]] : [])))
 }
 
-/** Gets everything that a plan depends on, with all requests at the same time. */
+/** Fetches the existing containers, networks, volumes and images that a plan needs, concurrently. */
 export async function look(
   api: Api,
   p: Project,
@@ -90,7 +90,7 @@ export async function createVolume(api: Api, v: Volume): Promise<void> {
   })
 }
 
-/** Copies secrets and configs that are no files on this host into a container. Call it before the container starts. */
+/** Copies secrets and configs that are not host files into a container. Call it before the container starts. */
 export async function inject(api: Api, id: string, files: readonly InjectedFile[]): Promise<void> {
   if (files.length === 0) return
   const { pack } = await import('tar-stream')

@@ -62,7 +62,7 @@ export async function followLogs(
   try {
     await states.open()
     const lost = states.lost().then(() => {
-      throw new Exit(1, `The connection to ${api.host} was lost. Containers go on if they can.`)
+      throw new Exit(1, `Lost connection to ${api.host}. Containers may still be running.`)
     })
     lost.catch(() => {}) // the race below reports it
     const { containers } = await context.chosen(services)

@@ -57,6 +57,6 @@ async function runHook(api: Api, hook: Hook, id: string, to: HookOutput | undefi
   if (ExitCode !== 0)
     throw new Exit(
       1,
-      `the hook ${JSON.stringify(hook.command)} ended with status ${ExitCode}${said === '' ? '' : `: ${said}`}`,
+      `the hook ${JSON.stringify(hook.command)} exited with status ${ExitCode}${said === '' ? '' : `: ${said}`}`,
     )
 }

@@ -59,7 +59,7 @@ export async function provideImages(
     if (!s.image || builds.has(image) || (isHere && policy !== 'always')) continue
     if (policy !== 'never') pulls.set(image, s)
     else if (!isHere && !builders.has(image))
-      throw new Exit(1, `the image ${image} of service "${name}" is not here, and pull_policy is never`)
+      throw new Exit(1, `the image ${image} of service "${name}" is not available locally, and pull_policy is never`)
   }
   const changed = new Set<string>()
   await Promise.all(
@@ -69,7 +69,7 @@ export async function provideImages(
         changed.add(image)
       } catch (e) {
         if (!builders.has(image)) throw e
-        shown.tell(`Image ${image}`, 'Skipped')
+        shown.report(`Image ${image}`, 'Skipped')
       }
     }),
   )
@@ -115,20 +115,20 @@ export async function pullImage(
   platform: string | undefined,
   progress: Progress,
 ): Promise<void> {
-  progress.tell(`Image ${image}`, 'Pulling')
+  progress.report(`Image ${image}`, 'Pulling')
   const stream = await api.stream('POST', '/images/create', {
     query: { fromImage: image, tag: /[:@][^/]*$/.test(image) ? '' : 'latest', platform },
     headers: registryAuthHeader(image),
   })
   await transfer(stream, image, progress)
-  progress.tell(`Image ${image}`, 'Pulled')
+  progress.report(`Image ${image}`, 'Pulled')
 }
 
 /** Waits until a pull or push ends. @throws Exit if it fails */
 export async function transfer(stream: AsyncIterable<Buffer>, image: string, progress: Progress): Promise<void> {
   for await (const m of jsonObjects(stream)) {
     if (typeof m.error !== 'string') continue
-    progress.tell(`Image ${image}`, 'Error')
+    progress.report(`Image ${image}`, 'Error')
     throw new Exit(1, `${image}: ${m.error}`)
   }
 }
@@ -146,11 +146,11 @@ function secretFlag(p: Project, use: FileReference): string {
   return `id=${use.target || use.source},${environment ? `env=${environment}` : `src=${file}`}`
 }
 
-/** Sorts services so that each comes after those whose images it builds on. @throws Exit if they form a circle */
+/** Sorts services so that each comes after those whose images it builds on. @throws Exit on a cycle */
 export function inBuildOrder(p: Project, names: readonly string[]): string[] {
   const out: string[] = []
   const add = (name: string, way: readonly string[]): void => {
-    if (way.includes(name)) throw new Exit(1, `builds use each other in a circle: ${[...way, name].join(' -> ')}`)
+    if (way.includes(name)) throw new Exit(1, `build dependency cycle: ${[...way, name].join(' -> ')}`)
     const contexts = Object.values(p.services[name]?.build?.additional_contexts ?? {})
     for (const c of contexts) if (c.startsWith(SERVICE)) add(c.slice(SERVICE.length), [...way, name])
     if (names.includes(name) && !out.includes(name)) out.push(name)
@@ -232,11 +232,11 @@ export async function buildService(
     ...more,
     b.context!,
   ]
-  progress?.tell(`Service ${name}`, 'Building')
+  progress?.report(`Service ${name}`, 'Building')
   try {
     await callVerb(cli, registerBuild, words)
   } finally {
     if (directory) rmSync(directory, { recursive: true, force: true })
   }
-  progress?.tell(`Service ${name}`, 'Built')
+  progress?.report(`Service ${name}`, 'Built')
 }

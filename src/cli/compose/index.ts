@@ -34,7 +34,7 @@ const projectFlags = (c: Command): Command =>
     .option('--env-file <file>', 'specify an alternate environment file', collect)
     .option('--profile <name>', 'specify a profile to enable', collect)
     .option('--compatibility', 'name containers and images as docker-compose 1 did: project_web_1')
-    .option('--dry-run', 'show what would be done, and do nothing')
+    .option('--dry-run', 'show the planned changes without applying them')
     .option(
       '--progress <type>',
       'set type of progress output (auto, tty, plain, quiet)',
@@ -45,7 +45,7 @@ const projectFlags = (c: Command): Command =>
       'control when to print ANSI control characters ("never"|"always"|"auto")',
       process.env.COMPOSE_ANSI || 'auto',
     )
-    .option('--parallel <number>', 'control max parallelism; all that can be is done at once', '-1')
+    .option('--parallel <number>', 'control max parallelism (ignored: always unlimited)', '-1')
 
 /** Finds the verb among the words after `compose`; null if there is none. */
 function verbOf(words: readonly string[]): string | null {
@@ -77,13 +77,13 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
           if (parent.opts().dryRun)
             throw new Exit(
               1,
-              `${command.name()} cannot be shown without being done: --dry-run is for up, create, scale and down`,
+              `${command.name()} does not support --dry-run: it is available for up, create, scale and down`,
             )
         })
   }
 }
 
-/** Verbs that change something and cannot show it beforehand, which is why they refuse --dry-run. */
+/** Subcommands that make changes without a plan, and so reject --dry-run. */
 const CHANGING = [
   'attach',
   'build',

@@ -37,9 +37,9 @@ export function registerLifecycle(parent: Command, context: Context): void {
       if (wanted.length === 0 && call === 'kill') return context.cli.err('no container to kill\n')
       await Promise.all(
         wanted.map(async (c) => {
-          progress.tell(`Container ${containerName(c)}`, words[0])
+          progress.report(`Container ${containerName(c)}`, words[0])
           await api.post(`/containers/${c.Id}/${call}`, { query })
-          progress.tell(`Container ${containerName(c)}`, words[1])
+          progress.report(`Container ${containerName(c)}`, words[1])
         }),
       )
     })
@@ -54,7 +54,7 @@ export function registerLifecycle(parent: Command, context: Context): void {
     withProgress(async (progress) => {
       const chosen = await context.chosen(services)
       if (chosen.containers.length === 0)
-        throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up makes them`)
+        throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
       await startAll(context, chosen, progress)
     }),
   )
@@ -65,9 +65,9 @@ export function registerLifecycle(parent: Command, context: Context): void {
         const asked = f.deps ? withDependents(context.known().project, services, (d) => d.restart ?? false) : services
         const { project, containers } = await context.chosen(asked)
         await inOrderOf('dependencies', boundToRestart(project), containers, async (c) => {
-          progress.tell(`Container ${containerName(c)}`, 'Restarting')
+          progress.report(`Container ${containerName(c)}`, 'Restarting')
           await api.post(`/containers/${c.Id}/restart`, { query: { t: f.timeout } })
-          progress.tell(`Container ${containerName(c)}`, 'Started')
+          progress.report(`Container ${containerName(c)}`, 'Started')
         })
       }),
     )
@@ -99,10 +99,10 @@ export function registerLifecycle(parent: Command, context: Context): void {
         await confirm(context.cli, f.force, `Going to remove ${wanted.map(containerName).join(', ')}`)
         await Promise.all(
           wanted.map(async (c) => {
-            progress.tell(`Container ${containerName(c)}`, 'Removing')
+            progress.report(`Container ${containerName(c)}`, 'Removing')
             await api.delete(`/containers/${c.Id}`, { v: f.volumes ?? false, force: f.stop ?? false })
             if (f.volumes) await removeUnnamed(api, c)
-            progress.tell(`Container ${containerName(c)}`, 'Removed')
+            progress.report(`Container ${containerName(c)}`, 'Removed')
           }),
         )
       } finally {
@@ -165,9 +165,9 @@ async function startAll(context: Context, { name, project, containers }: Chosen,
       of(service)
         .filter((c) => c.State !== 'running')
         .map(async (c) => {
-          progress.tell(`Container ${containerName(c)}`, 'Starting')
+          progress.report(`Container ${containerName(c)}`, 'Starting')
           await api.post(`/containers/${c.Id}/start`)
-          progress.tell(`Container ${containerName(c)}`, 'Started')
+          progress.report(`Container ${containerName(c)}`, 'Started')
         }),
     )
   }

@@ -8,7 +8,7 @@ const FAILED = /^Error/
 
 /** A network, volume, image or container with its state. Times are in milliseconds. */
 export interface Shown {
-  readonly thing: string
+  readonly resource: string
   readonly state: string
   readonly since: number
   readonly end: number
@@ -21,11 +21,11 @@ export interface Screen {
   readonly hasColour: boolean
 }
 
-/** On a terminal with fewer columns than this, names get the room of the seconds. */
+/** On a terminal with fewer columns than this, the elapsed time is omitted. */
 const NARROW = 40
 
-const cut = (text: string, room: number): string =>
-  text.length > room ? `${text.slice(0, Math.max(room - 1, 0))}…` : text
+const cut = (text: string, length: number): string =>
+  text.length > length ? `${text.slice(0, Math.max(length - 1, 0))}…` : text
 
 /** The lines of the live view at a given time. They fit on the screen in both directions. */
 export function frame(all: readonly Shown[], { columns, rows, hasColour: colours }: Screen, now: number): string[] {
@@ -41,7 +41,7 @@ export function frame(all: readonly Shown[], { columns, rows, hasColour: colours
     const [mark, colour] = FAILED.test(r.state) ? ['✘', 31] : isDone ? ['✔', 32] : ['⠿', 33]
     const time = width < NARROW ? '' : seconds((isDone ? r.end : now) - r.since)
     const room = time ? width - time.length - 1 : width
-    const text = ` ${mark} ${cut(r.thing, room - r.state.length - 5)}  ${r.state}`.slice(0, room)
+    const text = ` ${mark} ${cut(r.resource, room - r.state.length - 5)}  ${r.state}`.slice(0, room)
     const coloured = colours ? `\u001b[${colour}m${text}\u001b[0m` : text
     return time ? `${coloured}${' '.repeat(room - text.length + 1)}${time}` : coloured
   })
@@ -66,20 +66,20 @@ export class Progress {
     this.#hasRows = style === 'live'
   }
 
-  /** Shows a new state. `thing` is a kind and a name: "Container web-1". */
-  tell(thing: string, state: string): void {
-    this.tellAll([thing], state)
+  /** Shows a new state. `resource` is a kind and a name: "Container web-1". */
+  report(resource: string, state: string): void {
+    this.reportAll([resource], state)
   }
 
-  tellAll(things: readonly string[], state: string): void {
+  reportAll(things: readonly string[], state: string): void {
     if (this.style === 'quiet' || this.#isMute || things.length === 0) return
     if (!this.#hasRows) {
-      this.cli.err(things.map((thing) => ` ${thing}  ${state}\n`).join(''))
+      this.cli.err(things.map((resource) => ` ${resource}  ${state}\n`).join(''))
       return
     }
     const now = performance.now()
-    for (const thing of things)
-      this.#rows.set(thing, { thing, state, since: this.#rows.get(thing)?.since ?? now, end: now })
+    for (const resource of things)
+      this.#rows.set(resource, { resource, state, since: this.#rows.get(resource)?.since ?? now, end: now })
     // Changes within a short time are drawn together.
     this.#timer ??= setTimeout(() => this.#draw(), 40)
   }

@@ -89,14 +89,14 @@ async function perform(
 ): Promise<void> {
   const { api, progress, timeout, project } = run
   const tell = async (thing: string, before: string, after: string, work: () => Promise<unknown>): Promise<void> => {
-    progress.tell(thing, before)
+    progress.report(thing, before)
     try {
       await work()
     } catch (e) {
-      progress.tell(thing, 'Error')
+      progress.report(thing, 'Error')
       throw 'service' in s ? placed(project, s.service, e) : e
     }
-    progress.tell(thing, after)
+    progress.report(thing, after)
   }
   switch (s.do) {
     case 'createNetwork':
@@ -134,10 +134,7 @@ async function perform(
   }
 }
 
-/**
- * Adds the place in the project's files to an error of the engine. This is the place of the service or, if a port is
- * taken, of the port.
- */
+/** Adds the source location to a daemon error: that of the service or, if a port is in use, of the port. */
 function placed(p: Project, service: string, e: unknown): unknown {
   if (!(e instanceof ApiError) || e.status < 400) return e
   const ports = p.services[service]!.ports ?? []

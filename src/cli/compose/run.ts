@@ -67,7 +67,7 @@ export function registerRun(parent: Command, context: Context): void {
     .option('-p, --publish <list>', "publish a container's port(s) to the host", collect)
     .option('--pull <policy>', 'pull image before running ("always"|"missing"|"never")', 'policy')
     .option('--quiet-pull', 'pull without printing progress information')
-    .option('-q, --quiet', "don't tell what is done before the command runs")
+    .option('-q, --quiet', 'suppress progress output')
     .option('--remove-orphans', 'remove containers for services not defined in the Compose file')
     .option('--rm', 'automatically remove the container when it exits')
     .option('-P, --service-ports', "run command with all service's ports enabled and mapped to the host")

@@ -108,7 +108,7 @@ export function registerSession(parent: Command, context: Context): void {
     .option('--no-trunc', 'do not truncate output')
     .action(async (services: string[], f: { all?: boolean; format: string; stream: boolean; trunc: boolean }) => {
       const { containers } = await context.chosen(services, { all: f.all ?? false, orphans: true })
-      if (containers.length === 0) return cli.err('no container runs\n')
+      if (containers.length === 0) return cli.err('no running containers\n')
       const { registerStats } = await import('../container/stats.js')
       const words = [
         ...(f.format ? ['--format', f.format] : []),

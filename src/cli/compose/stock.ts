@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { type Project, SHORT_HASH_VERSION } from '../../compose/index.js'
 import { configDir, readConfig } from '../config-file.js'
 
-/** Where docker looks for its plugins, after the user's own folders. */
+/** Where docker looks for its plugins, after the user's own directories. */
 const FOLDERS = ['/usr/local/lib', '/usr/local/libexec', '/usr/lib', '/usr/libexec'].map(
   (f) => `${f}/docker/cli-plugins`,
 )
@@ -26,6 +26,6 @@ export async function stockVersion(p: Project): Promise<string | undefined> {
     execFile(path, ['docker-cli-plugin-metadata'], { timeout: ANSWER_MS }, (_, out) => resolve(out)),
   )
   const version = /"Version":\s*"v?([^"]*)"/.exec(text)?.[1]
-  // Distributions make builds without a number, and they make them of new versions.
+  // Distribution builds may have no version number; those are recent versions.
   return version === undefined || /^\d/.test(version) ? version : SHORT_HASH_VERSION
 }

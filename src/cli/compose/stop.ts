@@ -41,7 +41,7 @@ export async function inOrderOf(
     const known = done.get(name)
     if (known) return known
     const work = async (): Promise<void> => {
-      // Files cannot contain a circle, but labels can if somebody changed them.
+      // Files cannot contain a dependency cycle, but edited labels can.
       const others = [...(after.get(name) ?? [])].filter((s) => !way.includes(s))
       await Promise.all(others.map((s) => service(s, [...way, name])))
       await Promise.all(containers.filter((c) => c.Labels[LABEL.service] === name).map(act))
@@ -63,12 +63,12 @@ export async function stopAll(
   await inOrderOf('dependents', project, containers, async (c) => {
     const thing = `Container ${containerName(c)}`
     if (!UP.includes(c.State)) return
-    o.progress.tell(thing, 'Stopping')
+    o.progress.report(thing, 'Stopping')
     // The container is stopped even if its hook fails.
     await runHooks(api, project?.services[c.Labels[LABEL.service]!]?.pre_stop, c.Id).catch((e: Error) =>
       o.progress.cli.err(`WARNING: ${containerName(c)}: ${e.message}\n`),
     )
     await api.post(`/containers/${c.Id}/stop`, { query: { t: o.timeout } })
-    o.progress.tell(thing, 'Stopped')
+    o.progress.report(thing, 'Stopped')
   })
 }

@@ -86,7 +86,7 @@ export function registerTransfer(parent: Command, context: Context): void {
     .option('--pull', 'always attempt to pull a newer version of the image')
     .option('--push', 'push service images')
     .option('--ssh <key>', 'SSH keys for the builds of all services (default, or ID=PATH)', collect)
-    .option('--builder <builder>', 'for scripts of docker buildx: there is one builder, that of the engine')
+    .option('--builder <builder>', 'ignored: the daemon has one builder (for docker buildx compatibility)')
     .option('-q, --quiet', "don't print anything to STDOUT")
     .option('--with-dependencies', 'also build dependencies (transitively)')
     .action(async (services: string[], f: BuildFlags) => {
@@ -123,14 +123,14 @@ async function push(
     const colon = image.lastIndexOf(':')
     const hasTag = colon > image.lastIndexOf('/')
     const repository = hasTag ? image.slice(0, colon) : image
-    progress.tell(`Image ${image}`, 'Pushing')
+    progress.report(`Image ${image}`, 'Pushing')
     try {
       const stream = await api.stream('POST', `/images/${repository}/push`, {
         query: { tag: hasTag ? image.slice(colon + 1) : 'latest' },
         headers: registryAuthHeader(repository),
       })
       await transfer(stream, image, progress)
-      progress.tell(`Image ${image}`, 'Pushed')
+      progress.report(`Image ${image}`, 'Pushed')
     } catch (e) {
       if (!f.ignorePushFailures) throw e
       context.warn((e as Error).message)

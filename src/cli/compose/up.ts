@@ -82,9 +82,9 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
     const signal = f.waitTimeout ? AbortSignal.timeout(f.waitTimeout * 1000) : undefined
     await Promise.all(
       [...ids].map(async ([name, id]) => {
-        progress.tell(`Container ${name}`, 'Waiting')
+        progress.report(`Container ${name}`, 'Waiting')
         await states.until(id, (service) => conditionOf(project, service), signal)
-        progress.tell(`Container ${name}`, 'Healthy')
+        progress.report(`Container ${name}`, 'Healthy')
       }),
     )
   } finally {

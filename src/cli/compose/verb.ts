@@ -3,7 +3,7 @@ import { Command, readFlags } from '../flags.js'
 
 type Register = (parent: Command, cli: Cli) => void
 
-/** Runs another command of `shoal` with these words, so that each thing is only implemented once. */
+/** Runs another `shoal` subcommand in this process, with these arguments. */
 export async function callVerb(cli: Cli, register: Register, words: readonly string[]): Promise<void> {
   const program = new Command('shoal').enablePositionalOptions().exitOverride() as Command
   register(program, cli)

@@ -10,10 +10,7 @@ import { runHooks } from './hooks.js'
 import { Progress } from './progress.js'
 import { sync } from './sync.js'
 
-/**
- * How long files must be unchanged before they are handled, in milliseconds, so that those saved together are handled
- * together.
- */
+/** Debounce interval in milliseconds, so that files saved together are handled together. */
 const QUIET_MS = 100
 
 interface WatchFlags {

@@ -71,7 +71,7 @@ function inContainer(path: string): string {
 }
 
 async function statPath(api: Api, container: string, path: string): Promise<PathStat> {
-  // The answer to HEAD has no body, so the message of an error is asked for with GET.
+  // A HEAD response has no body, so the error message is fetched with GET.
   try {
     const headers = await api.head(archive(container), { path })
     return JSON.parse(Buffer.from(headers['x-docker-container-path-stat'] ?? '', 'base64').toString('utf8')) as PathStat

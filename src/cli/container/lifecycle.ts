@@ -29,7 +29,7 @@ export function registerLifecycle(parent: Command, cli: Cli): void {
   })
   const timeFlags = (c: Command): Command =>
     c
-      .option('-t, --timeout <seconds>', 'before it is killed', whole)
+      .option('-t, --timeout <seconds>', 'seconds to wait before killing the container', whole)
       .addOption(new Option('--time <seconds>').argParser(whole).hideHelp())
       .option('-s, --signal <signal>', 'signal to send')
   timeFlags(act('stop', 'Stop running containers', (id) => `/containers/${id}/stop`, timed))
@@ -61,8 +61,8 @@ export function registerLifecycle(parent: Command, cli: Cli): void {
     .alias('remove')
     .description('Remove containers')
     .argument('<container...>')
-    .option('-f, --force', 'kill what runs')
-    .option('-v, --volumes', 'with their anonymous volumes')
+    .option('-f, --force', 'force the removal of a running container (uses SIGKILL)')
+    .option('-v, --volumes', 'remove anonymous volumes associated with the container')
     .option('-l, --link', 'remove the link')
     .action(async (ids: string[], f: { force?: boolean; volumes?: boolean; link?: boolean }) => {
       const api = await cli.api()
@@ -104,8 +104,8 @@ export function registerLifecycle(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Display detailed information on containers')
     .argument('<container...>')
-    .option('-f, --format <format>', 'Go template')
-    .option('-s, --size', 'total file sizes')
+    .option('-f, --format <format>', 'format output using a custom template')
+    .option('-s, --size', 'display total file sizes')
     .action(async (ids: string[], f: { format?: string; size?: boolean }) => {
       const api = await cli.api()
       await inspectAll(

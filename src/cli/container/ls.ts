@@ -82,11 +82,11 @@ export function portsText(ports: Summary['Ports']): string {
 
 export function registerLs(parent: Command, cli: Cli, name: string, aliases: readonly string[]): void {
   listFlags(parent.command(name).aliases(aliases).description('List containers'))
-    .option('-a, --all', 'all containers, not only running ones')
-    .option('-n, --last <n>', 'the last N created', whole)
-    .option('-l, --latest', 'the last created')
-    .option('--no-trunc', 'whole ids and commands')
-    .option('-s, --size', 'total file sizes')
+    .option('-a, --all', 'show all containers (default shows just running)')
+    .option('-n, --last <n>', 'show the n last created containers', whole)
+    .option('-l, --latest', 'show the latest created container')
+    .option('--no-trunc', "don't truncate output")
+    .option('-s, --size', 'display total file sizes')
     .action(
       async (f: ListFlags & { all?: boolean; last?: number; latest?: boolean; size?: boolean; trunc: boolean }) => {
         const api = await cli.api()

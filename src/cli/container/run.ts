@@ -96,7 +96,7 @@ export function registerRun(parent: Command, cli: Cli): void {
         process.exitCode = await run(cli, image, command, f)
       } catch (e) {
         const { message } = e as Error
-        // Mistakes in the command line are reported as they are.
+        // Usage errors are reported unchanged.
         if (e instanceof Exit && e.status === 1) throw e
         throw runFailure(message, e instanceof Exit ? e.status : startStatus(message))
       }

@@ -31,7 +31,7 @@ export async function exitStatus(api: Api, id: string, condition: string): Promi
   return async () => {
     let text = ''
     for await (const b of stream) text += String(b)
-    if (text === '') throw new Exit(125, 'the connection to the daemon ended before the container did')
+    if (text === '') throw new Exit(125, 'the connection to the daemon closed before the container exited')
     const { StatusCode, Error: error } = JSON.parse(text) as { StatusCode: number; Error?: { Message: string } | null }
     if (error?.Message) throw new Exit(125, error.Message)
     return StatusCode

@@ -32,7 +32,7 @@ function memoryUsed(m: StatsJson['memory_stats']): number {
   return cache < usage ? usage - cache : usage
 }
 
-/** A table row from one sample. `asked` is the reference that the user gave. */
+/** A table row from one sample. `requested` is the reference that the user gave. */
 export function statsRow(s: StatsJson, asked: string, trunc: boolean): Record<string, string> {
   const cpu = s.cpu_stats.cpu_usage.total_usage - s.precpu_stats.cpu_usage.total_usage
   const system = (s.cpu_stats.system_cpu_usage ?? 0) - (s.precpu_stats.system_cpu_usage ?? 0)

@@ -10,7 +10,7 @@ export interface ContextMeta {
   Endpoints: { docker?: { Host?: string; SkipTLSVerify?: boolean } }
 }
 
-/** The two folders of a context. They are named by the digest of its name. */
+/** The two directories of a context, named by the digest of its name. */
 export function contextDirs(name: string): { meta: string; tls: string } {
   const id = createHash('sha256').update(name).digest('hex')
   return { meta: join(configDir(), 'contexts/meta', id), tls: join(configDir(), 'contexts/tls', id) }

@@ -1,7 +1,7 @@
 import { printable, truncated } from '../../common/printable.js'
 import { align, type ListFormat, NOTE, type Row } from './table.js'
 
-/** How a table gives way on a terminal that is too narrow for it. Other columns are never changed. */
+/** How a table shrinks on a narrow terminal. Other columns are never changed. */
 export interface Narrowing {
   /** Columns that may be left out, the least useful first. */
   readonly optional: readonly string[]

@@ -45,8 +45,7 @@ export async function openContext(
     return fromInput(o.stdin, o.file)
   }
   if (isRemote(path)) {
-    if (o.file === '-')
-      throw new Exit(1, 'the Dockerfile of a remote context cannot come from standard input: name one in it')
+    if (o.file === '-') throw new Exit(1, 'cannot read the Dockerfile of a remote context from stdin: specify its path')
     return { body: null, remote: path, dockerfile: o.file, count: { bytes: 0 } }
   }
   return fromDirectory(path, o)

@@ -28,11 +28,11 @@ async function build(cli: Cli, path: string, f: BuildFlags): Promise<void> {
         ? 'DOCKER_BUILDKIT is off'
         : (await api.head('/_ping'))['builder-version'] === '2'
           ? ''
-          : 'this engine has no other'
+          : 'the daemon does not support BuildKit'
   if (why === '') return (await import('../build/build.js')).buildWithBuildKit(cli, api, path, f)
   const modern = onlyBuildKit(f)
   if (modern.length > 0)
-    throw new Exit(1, `${modern.join(', ')}: the classic builder, which builds since ${why}, has no such flag`)
+    throw new Exit(1, `${modern.join(', ')}: not supported by the classic builder, which is used because ${why}`)
   return buildClassic(cli, api, path, f)
 }
 

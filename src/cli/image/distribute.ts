@@ -10,13 +10,13 @@ const names = (value: string, all: string[] = []): string[] => [
 export function registerDistribute(parent: Command, cli: Cli): void {
   parent
     .command('distribute')
-    .description('Bring an image that a node has to other nodes of the swarm')
+    .description('Copy an image from one node to other nodes of the swarm')
     .argument('<image>')
-    .option('--nodes <names>', 'only to these nodes, by host name or id, separated by commas', names)
-    .option('--all', 'to all nodes that are ready, as without --nodes')
-    .option('-q, --quiet', 'without progress')
+    .option('--nodes <names>', 'target nodes, by hostname or ID (comma separated)', names)
+    .option('--all', 'copy to all ready nodes (default)')
+    .option('-q, --quiet', 'suppress progress output')
     .action(async (reference: string, f: { nodes?: string[]; all?: boolean; quiet?: boolean }) => {
-      if (f.nodes && f.all) throw new Exit(1, '--nodes and --all exclude each other: name nodes, or take all')
+      if (f.nodes && f.all) throw new Exit(1, '--nodes and --all are mutually exclusive')
       const stream = await (await cli.api()).stream('POST', '/shoal/images/distribute', {
         query: { reference, node: f.nodes },
       })

@@ -22,7 +22,7 @@ export function registerRmi(parent: Command, cli: Cli, name: string, aliases: re
     .aliases(aliases)
     .description('Remove images')
     .argument('<image...>')
-    .option('-f, --force', 'also while stopped containers use it')
+    .option('-f, --force', 'force removal of an image that stopped containers use')
     .option('--no-prune', 'keep untagged parents')
     .action(async (references: string[], f: { force?: boolean; prune: boolean }) => {
       const api = await cli.api()
@@ -57,7 +57,7 @@ export function registerHistory(parent: Command, cli: Cli): void {
     .command('history')
     .description('Show the history of an image')
     .argument('<image>')
-    .option('--format <format>', 'Go template', '')
+    .option('--format <format>', 'format output using a custom template', '')
     .option('-H, --human', 'print sizes and dates in human readable format', true)
     .option('--no-trunc', "don't truncate output")
     .option('--platform <platform>', 'show history for the given platform (OS/ARCH[/VARIANT])')
@@ -108,7 +108,7 @@ export function registerImage(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Display detailed information on images')
     .argument('<image...>')
-    .option('-f, --format <format>', 'Go template')
+    .option('-f, --format <format>', 'format output using a custom template')
     .option('--platform <platform>', 'inspect a specific platform of a multi-platform image (OS/ARCH[/VARIANT])')
     .action(async (names: string[], f: { format?: string; platform?: string }) => {
       const api = await cli.api()
@@ -117,7 +117,7 @@ export function registerImage(parent: Command, cli: Cli): void {
   parent
     .command('prune')
     .description('Remove unused images')
-    .option('-a, --all', 'all that no container uses')
+    .option('-a, --all', 'remove all unused images, not just dangling ones')
     .option('--filter <filter>', 'provide filter values (e.g. "until=<timestamp>")', filterFlag)
     .option('-f, --force', 'do not prompt for confirmation')
     .action(async (f: { all?: boolean; filter?: string[]; force?: boolean }) => {

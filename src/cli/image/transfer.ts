@@ -21,9 +21,9 @@ function registerPull(parent: Command, cli: Cli): void {
     .command('pull')
     .description('Download an image from a registry')
     .argument('<reference>')
-    .option('-a, --all-tags', 'all tagged images of the repository')
+    .option('-a, --all-tags', 'download all tagged images in the repository')
     .option('--platform <platform>', 'OS/ARCH[/VARIANT]')
-    .option('-q, --quiet', 'only the name')
+    .option('-q, --quiet', 'suppress verbose output')
     .action(async (reference: string, f: { allTags?: boolean; platform?: string; quiet?: boolean }) => {
       const api = await cli.api()
       const tagged = reference.includes('@') || splitTag(reference).tag !== ''
@@ -43,9 +43,9 @@ function registerPush(parent: Command, cli: Cli): void {
     .command('push')
     .description('Upload an image to a registry')
     .argument('<reference>')
-    .option('-a, --all-tags', 'all tags of the repository')
+    .option('-a, --all-tags', 'push all tags of the repository')
     .option('--platform <platform>', 'push a platform-specific manifest as a single-platform image (OS/ARCH[/VARIANT])')
-    .option('-q, --quiet', 'only the name')
+    .option('-q, --quiet', 'suppress verbose output')
     .action(async (reference: string, f: { allTags?: boolean; platform?: string; quiet?: boolean }) => {
       const api = await cli.api()
       const { repository, tag } = splitTag(reference)
@@ -68,7 +68,7 @@ function registerFiles(parent: Command, cli: Cli): void {
     .command('load')
     .description('Load images from a tar archive or standard input')
     .option('-i, --input <file>', 'read from a file')
-    .option('-q, --quiet', 'without progress')
+    .option('-q, --quiet', 'suppress the load output')
     .action(async (f: { input?: string; quiet?: boolean }) => {
       if (!f.input && process.stdin.isTTY) throw new Exit(1, 'requested load from stdin, but stdin is empty')
       const api = await cli.api()

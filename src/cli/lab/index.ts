@@ -13,21 +13,18 @@ export function registerLab(parent: Command, cli: Cli): void {
     parent.command(verb).description(description).option('--name <name>', 'name of the lab', name) as Command
   const subnet = ['--subnet <a.b.c>', "first three bytes of the hosts' network", '10.88.0'] as const
 
-  named('demo', 'Five hosts run a web service, lose a manager and a worker, and go on', 'start')
-    .option('--once', 'end after the steps, with status 1 if one failed')
+  named('demo', 'Run a web service on five hosts through the failure of a manager and a worker', 'start')
+    .option('--once', 'exit after the last step, with status 1 if one failed')
     .option(...subnet)
     .action(async (o: Named & { subnet: string; once?: boolean }) => {
       if (!(await (await lab()).demo({ ...o, once: o.once ?? false }, say))) throw new Exit(1)
     })
 
-  named('up', 'Cable the hosts and start their daemons')
-    .option('--managers <n>', 'hosts m1, m2, ...', unsigned, 3)
-    .option('--workers <n>', 'hosts w1, w2, ...', unsigned, 2)
+  named('up', 'Create the hosts and their network, and start their daemons')
+    .option('--managers <n>', 'number of managers (m1, m2, ...)', unsigned, 3)
+    .option('--workers <n>', 'number of workers (w1, w2, ...)', unsigned, 2)
     .option(...subnet)
-    .option(
-      '--engine <file>',
-      "daemon to run, any that takes dockerd's flags; without it the shoald beside this command",
-    )
+    .option('--engine <file>', "daemon to run; must accept dockerd's flags (default: the shoald next to this command)")
     .action(async (o: Named & { managers: number; workers: number; subnet: string; engine?: string }) =>
       (await lab()).commands.up({ ...o, engine: o.engine ?? '' }, say),
     )
@@ -42,27 +39,25 @@ export function registerLab(parent: Command, cli: Cli): void {
       throw new Exit(await (await lab()).commands.exec(o.name, host, command))
     })
 
-  named('kill', 'Switch a host off: its cable and every process of it')
+  named('kill', 'Power off a host: disconnect it and kill all its processes')
     .argument('<host>')
     .action(async (host: string, o: Named) => (await lab()).commands.kill(o.name, host, say))
 
-  named('start', 'Switch a host on again')
+  named('start', 'Power on a host')
     .argument('<host>')
     .action(async (host: string, o: Named) => (await lab()).commands.start(o.name, host, say))
 
-  named('partition', 'Let nothing pass between two hosts')
+  named('partition', 'Drop all packets between two hosts')
     .argument('<host>')
     .argument('<other>')
-    .option('--one-way', 'drop only what goes from the first to the other')
+    .option('--one-way', 'drop only packets from the first host to the second')
     .action(async (a: string, b: string, o: Named & { oneWay?: boolean }) =>
       (await lab()).commands.partition(o.name, a, b, o.oneWay ?? false, say),
     )
 
-  named('heal', 'End all partitions').action(async (o: Named) => (await lab()).commands.heal(o.name, say))
+  named('heal', 'Remove all network partitions').action(async (o: Named) => (await lab()).commands.heal(o.name, say))
 
-  named('down', 'Stop everything and leave nothing behind').action(async (o: Named) =>
-    (await lab()).commands.down(o.name, say),
-  )
+  named('down', 'Stop and remove the lab').action(async (o: Named) => (await lab()).commands.down(o.name, say))
 
   parent
     .command('registry', { hidden: true })

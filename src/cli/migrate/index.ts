@@ -13,7 +13,7 @@ interface Flags {
 }
 
 const COLUMNS = { Kind: 'KIND', Name: 'NAME', Size: 'SIZE', Action: 'ACTION', Note: 'NOTE' }
-const ACTIONS = { take: 'take over', there: 'none, is here', left: 'left' }
+const ACTIONS = { take: 'migrate', there: 'none, exists', left: 'skip' }
 const ONE: Readonly<Record<string, string>> = {
   images: 'image',
   volumes: 'volume',
@@ -24,33 +24,34 @@ const ONE: Readonly<Record<string, string>> = {
 export function registerMigrate(parent: Command, cli: Cli): void {
   parent
     .command('docker')
-    .description("Take over dockerd's images, volumes, networks and containers on this host")
+    .description("Migrate dockerd's images, volumes, networks and containers on this host")
     .argument('[name...]')
     .option('--dry-run', 'only show what would happen to each object')
     .option('--format <format>', "format of the plan: 'table', 'table TEMPLATE', 'json' or a Go template", '')
-    .option('--from <directory>', 'data root of dockerd (default: as its daemon.json says, or /var/lib/docker)')
+    .option('--from <directory>', 'data root of dockerd (default: from its daemon.json, or /var/lib/docker)')
     .option('--only <kinds>', 'only these: images, volumes, networks, containers (comma separated)', kinds)
-    .option('--rename', 'take over as NAME-docker what finds its name taken')
-    .option('--start', 'then start the containers that would start with dockerd, and those that they need')
+    .option('--rename', 'migrate an object as NAME-docker if its name is in use')
+    .option('--start', 'start the containers that dockerd would start, and their dependencies')
     .action((names: string[], f: Flags) => migrateDocker(cli, names, f))
 }
 
 function kinds(text: string): MigrateOptions['only'] {
   const all = text.split(',').map((w) => w.trim().toLowerCase())
   for (const word of all)
-    if (!Object.hasOwn(ONE, word)) throw new InvalidArgumentError(`"${word}" is none of ${Object.keys(ONE).join(', ')}`)
+    if (!Object.hasOwn(ONE, word))
+      throw new InvalidArgumentError(`"${word}" is not one of ${Object.keys(ONE).join(', ')}`)
   return all as MigrateOptions['only']
 }
 
 async function migrateDocker(cli: Cli, names: readonly string[], f: Flags): Promise<void> {
   const { migrate, prepare, startContainers } = await import('../../migrate/index.js')
   if (process.getuid?.() !== 0)
-    throw new Exit(1, 'shoal migrate docker reads what dockerd keeps, which only root may: run it with sudo')
+    throw new Exit(1, "shoal migrate docker needs root to read dockerd's data root: run it with sudo")
   const api = await cli.api()
   if (!api.host.startsWith('unix://'))
     throw new Exit(
       1,
-      `shoal migrate docker copies within one host, and ${api.host} may be another: run it there, with the daemon's own socket`,
+      `shoal migrate docker needs a local daemon, and ${api.host} may be remote: run it on that host, with the daemon's unix socket`,
     )
   const isDry = f.dryRun === true
   const p = await prepare(api as Api, {
@@ -66,11 +67,14 @@ async function migrateDocker(cli: Cli, names: readonly string[], f: Flags): Prom
     return
   }
   if (p.neededBytes > p.space.freeBytes)
-    throw new Exit(1, `${summary(p)}: make room there, or take over less with --only or by name; nothing was done`)
+    throw new Exit(
+      1,
+      `${summary(p)}: free disk space, or select fewer objects with --only or by name; nothing was changed`,
+    )
   const count = (action: Step['action']): number => p.steps.filter(({ step }) => step.action === action).length
   const failed = await migrate(api as Api, p, reporter(cli, p))
-  for (const { step } of p.steps) if (step.action === 'left') cli.err(line('left', step.kind, step.name, step.note))
-  for (const l of p.left) cli.err(line('left', l.kind, l.name, l.reason))
+  for (const { step } of p.steps) if (step.action === 'left') cli.err(line('skipped', step.kind, step.name, step.note))
+  for (const l of p.left) cli.err(line('skipped', l.kind, l.name, l.reason))
   let notStarted = 0
   if (f.start)
     for await (const { name, reason } of startContainers(api as Api, p))
@@ -80,8 +84,8 @@ async function migrateDocker(cli: Cli, names: readonly string[], f: Flags): Prom
         cli.err(line('not started', 'containers', name, reason))
       }
   const left = count('left') + p.left.filter((l) => isObject(l.kind)).length
-  const done = `${count('take') - failed} taken over, ${count('there')} here already, ${left} left, ${failed} failed`
-  cli.out(`\n${done}. ${p.root.path} is as it was.\n`)
+  const done = `${count('take') - failed} migrated, ${count('there')} already present, ${left} skipped, ${failed} failed`
+  cli.out(`\n${done}. ${p.root.path} is unchanged.\n`)
   if (failed + left + notStarted > 0) throw new Exit(1)
 }
 
@@ -96,7 +100,7 @@ function rows(p: Prepared) {
       Action: ACTIONS[step.action],
       Note: step.note ?? '',
     })),
-    ...p.left.map((l) => ({ Kind: ONE[l.kind] ?? l.kind, Name: l.name, Size: '', Action: 'left', Note: l.reason })),
+    ...p.left.map((l) => ({ Kind: ONE[l.kind] ?? l.kind, Name: l.name, Size: '', Action: 'skip', Note: l.reason })),
   ]
 }
 
@@ -121,7 +125,7 @@ function reporter(cli: Cli, p: Prepared) {
     onBytes: show,
     onEnd: (step: Step, reason: string | null): void =>
       reason === null
-        ? cli.out(clear + line('taken over', step.kind, step.name, step.note))
+        ? cli.out(clear + line('migrated', step.kind, step.name, step.note))
         : cli.err(clear + line('failed', step.kind, step.name, reason)),
   }
 }

@@ -12,10 +12,10 @@ interface FaultJson {
 export function registerDoctor(parent: Command, cli: Cli): void {
   parent
     .command('doctor')
-    .description('Find out why containers of the swarm do not reach each other; silent when all is well')
+    .description('Diagnose connectivity between containers in the swarm; prints nothing if there is no problem')
     .argument('[network]')
     .option('--json', 'print findings as JSON')
-    .option('--repair', 'have each node mend first what it can')
+    .option('--repair', 'have each node repair what it can before the check')
     .action(async (network: string | undefined, f: { json?: boolean; repair?: boolean }) => {
       const { Nodes, Faults } = await (await cli.api()).post<{ Nodes: string[]; Faults: FaultJson[] }>(
         '/shoal/networks/examine',

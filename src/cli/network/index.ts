@@ -55,7 +55,7 @@ const COLUMNS = {
 export function registerNetwork(parent: Command, cli: Cli): void {
   registerDoctor(parent, cli)
   listFlags(parent.command('ls').alias('list').description('List networks'))
-    .option('--no-trunc', 'whole ids')
+    .option('--no-trunc', "don't truncate output")
     .action(async (f: ListFlags & { trunc: boolean }) => {
       const found = await (await cli.api()).get<NetworkJson[]>('/networks', { filters: filters(f.filter) })
       const rows = found
@@ -78,17 +78,17 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .command('create')
     .description('Create a network')
     .argument('<name>')
-    .option('--attachable', 'single containers may attach')
+    .option('--attachable', 'enable manual container attachment')
     .option('--aux-address <name=ip>', 'reserved address (repeatable)', collect)
     .option('--config-from <network>', 'copy the configuration of a network')
-    .option('--config-only', 'only a configuration')
+    .option('--config-only', 'create a configuration-only network')
     .option('-d, --driver <driver>', 'bridge, overlay, macvlan, ipvlan', 'bridge')
     .option('--gateway <ip>', 'gateway of a subnet (repeatable)', collect)
-    .option('--ingress', "the swarm's routing mesh network")
-    .option('--internal', 'no way out')
-    .option('--ip-range <cidr>', 'part of a subnet to take addresses from (repeatable)', collect)
-    .option('--ipam-driver <driver>', 'address driver', 'default')
-    .option('--ipam-opt <key=value>', 'option of the address driver (repeatable)', collect)
+    .option('--ingress', 'create the swarm routing mesh network')
+    .option('--internal', 'restrict external access to the network')
+    .option('--ip-range <cidr>', 'allocate container IPs from a sub-range (repeatable)', collect)
+    .option('--ipam-driver <driver>', 'IP address management driver', 'default')
+    .option('--ipam-opt <key=value>', 'IPAM driver option (repeatable)', collect)
     .option('--ipv4', 'enable or disable IPv4 address assignment', true)
     .option('--ipv6', 'enable or disable IPv6 address assignment')
     .option('--label <key=value>', 'label (repeatable)', collect)
@@ -135,7 +135,7 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .alias('remove')
     .description('Remove networks')
     .argument('<network...>')
-    .option('-f, --force', 'no error for a missing one')
+    .option('-f, --force', 'do not error if the network does not exist')
     .action(async (names: string[], f: { force?: boolean }) => {
       const api = await cli.api()
       await forEach(cli, names, async (n) => {
@@ -153,9 +153,9 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Display detailed information on networks')
     .argument('<network...>')
-    .option('-f, --format <format>', 'Go template')
-    .option('-v, --verbose', 'with services and tasks')
-    .option('--usage', 'how many addresses are in use, and how many are left')
+    .option('-f, --format <format>', 'format output using a custom template')
+    .option('-v, --verbose', 'include services and tasks')
+    .option('--usage', 'show the numbers of used and free addresses')
     .action(async (names: string[], f: { format?: string; verbose?: boolean; usage?: boolean }) => {
       const api = await cli.api()
       if (f.usage) return printUsage(cli, api, names, f.format)
@@ -169,9 +169,9 @@ export function registerNetwork(parent: Command, cli: Cli): void {
 
   parent
     .command('resize')
-    .description('Give a network a wider subnet while its containers run')
+    .description("Expand a network's subnet without stopping its containers")
     .argument('<network>')
-    .argument('<subnet>', 'one that holds the present one, such as 10.0.0.0/20')
+    .argument('<subnet>', 'a subnet that contains the current one, such as 10.0.0.0/20')
     .action(async (network: string, subnet: string) => {
       await (await cli.api()).post(`/shoal/networks/${encodeURIComponent(network)}/resize`, { query: { subnet } })
       cli.out(`${network}\n`)
@@ -213,7 +213,7 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .description('Disconnect a container from a network')
     .argument('<network>')
     .argument('<container>')
-    .option('-f, --force', 'even if it does not run')
+    .option('-f, --force', 'force the container to disconnect, even if it is not running')
     .action(async (network: string, Container: string, f: { force?: boolean }) => {
       await (await cli.api()).post(`/networks/${encodeURIComponent(network)}/disconnect`, {
         body: { Container, Force: f.force ?? false },

@@ -26,20 +26,20 @@ const READY_MS = 60_000
 export function registerAdd(parent: Command, cli: Cli): void {
   parent
     .command('add')
-    .description('Install Shoal on hosts over ssh, where it is missing, and join them to this swarm')
+    .description('Install Shoal on hosts over ssh if needed, and join them to this swarm')
     .argument('<user@host...>')
     .option('--role <role>', 'worker or manager', 'worker')
     .option('--package <file>', 'package of Shoal for hosts without it: .deb, or .tar.gz with install.sh')
     .option('--manager <address>', 'address at which the hosts reach this manager')
-    .option('--advertise-addr <address>', 'address or interface of the new node that others dial')
+    .option('--advertise-addr <address>', 'address or interface that the new node advertises')
     .option('--ssh-option <option>', "option for ssh's -o (repeatable)", collect)
     .action(async (hosts: string[], f: Flags) => {
       if (!['worker', 'manager'].includes(f.role)) throw new Exit(1, `invalid role "${f.role}": use worker or manager`)
       if (f.package !== undefined && !/\.(deb|tar\.gz|tgz)$/.test(f.package))
-        throw new Exit(1, `package ${f.package}: give a .deb or a .tar.gz of Shoal`)
+        throw new Exit(1, `package ${f.package}: expected a .deb or a .tar.gz of Shoal`)
       if (f.package !== undefined && !existsSync(f.package)) throw new Exit(1, `package ${f.package}: no such file`)
       if (f.advertiseAddr !== undefined && hosts.length > 1)
-        throw new Exit(1, "--advertise-addr is one node's: add the hosts one by one")
+        throw new Exit(1, '--advertise-addr applies to one node: add the hosts one at a time')
       const api = await cli.api()
       const failures: string[] = []
       for (const host of hosts)
@@ -58,7 +58,7 @@ async function add(api: Api, cli: Cli, host: string, f: Flags): Promise<string> 
   if (/^missing/m.test(found)) {
     if (f.package === undefined)
       throw new Error(
-        'has no Shoal: give its package with --package FILE (docs/manual/install.md), or install it there first',
+        'Shoal is not installed: specify a package with --package FILE (docs/manual/install.md), or install it there first',
       )
     cli.out(`${host}: installing ${f.package}\n`)
     await ssh(f.package.endsWith('.deb') ? DEB : TAR, f.package)
@@ -109,13 +109,11 @@ function remote(host: string, options: readonly string[], script: string, inputF
       err += b
     })
     p.on('error', (e) =>
-      reject(
-        new Error((e as NodeJS.ErrnoException).code === 'ENOENT' ? 'there is no ssh command on this host' : e.message),
-      ),
+      reject(new Error((e as NodeJS.ErrnoException).code === 'ENOENT' ? 'ssh not found in PATH' : e.message)),
     )
     p.on('close', (code) => {
       if (code === 0) resolve(out)
-      else reject(new Error(err.trim().split('\n').slice(-3).join('\n') || `ssh ended with status ${code}`))
+      else reject(new Error(err.trim().split('\n').slice(-3).join('\n') || `ssh exited with status ${code}`))
     })
     // If the script does not read its input, its exit status says why.
     p.stdin.on('error', () => {})

@@ -8,13 +8,13 @@ interface NodeJson {
   readonly Spec: { readonly Role: string }
   readonly Description: { readonly Hostname: string }
   readonly Status: { readonly State: string }
-  /** Only there while the node is a member of the managers' log. */
+  /** Only set while the node is a Raft member. */
   readonly ManagerStatus?: object
 }
 
 /**
- * Demotes a manager that is down, and waits until it is no longer a member of the managers' log. Its node cannot be
- * removed before that.
+ * Demotes a manager that is down, and waits until it is no longer a Raft member. The node cannot be removed before
+ * that.
  */
 export async function dismissed(api: Api, path: string, demote: () => Promise<unknown>): Promise<void> {
   let node = await api.get<NodeJson>(path)
@@ -23,7 +23,7 @@ export async function dismissed(api: Api, path: string, demote: () => Promise<un
   const giveUp = performance.now() + DEADLINE_MS
   while (node.ManagerStatus) {
     if (performance.now() > giveUp)
-      throw new Exit(1, `${node.Description.Hostname} is still a member of the managers' log: run the command again`)
+      throw new Exit(1, `${node.Description.Hostname} is still a member of the Raft cluster: run the command again`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
     node = await api.get<NodeJson>(path)
   }

@@ -24,12 +24,14 @@ export async function emptied(api: Api, cli: Cli, nodeId: string): Promise<void>
   let shown = ''
   for (;;) {
     const left = (await api.get<TaskJson[]>('/tasks', { filters: { node: [nodeId] } })).filter(runs)
-    if (left.length === 0) return cli.out('no task is left on it\n')
+    if (left.length === 0) return cli.out('node drained: no tasks remain\n')
     const node = await api.get<{ Status: { State: string }; Spec: { Availability: string } }>(`/nodes/${nodeId}`)
-    if (node.Spec.Availability !== 'drain') throw new Exit(1, 'its availability was changed: it is drained no more')
-    if (node.Status.State === 'down') throw new Exit(1, `it is down, and ${left.length} tasks may still run there`)
+    if (node.Spec.Availability !== 'drain')
+      throw new Exit(1, 'the node is no longer draining: its availability was changed')
+    if (node.Status.State === 'down')
+      throw new Exit(1, `the node is down, and ${left.length} tasks may still be running on it`)
     const line = [
-      `${left.length} task${left.length === 1 ? '' : 's'} left on it`,
+      `${left.length} task${left.length === 1 ? '' : 's'} remaining on the node`,
       ...(await obstacles(api, left)),
     ].join('\n  ')
     if (line !== shown) cli.out(`${line}\n`)
@@ -38,7 +40,7 @@ export async function emptied(api: Api, cli: Cli, nodeId: string): Promise<void>
   }
 }
 
-/** Why the tasks that are to replace them do not run. */
+/** The errors that keep the replacement tasks from running. */
 async function obstacles(api: Api, left: readonly TaskJson[]): Promise<string[]> {
   const services = [...new Set(left.map((t) => t.ServiceID).filter(Boolean))]
   if (services.length === 0) return []

@@ -77,9 +77,9 @@ async function moved(cli: Cli, name: string, f: UpdateFlags): Promise<boolean> {
   const query = { advertiseAddr, dataPathAddr, listenAddr, manager }
   if (Object.values(query).every((v) => v === undefined)) return false
   if (name !== 'self')
-    throw new Exit(1, `addresses are changed on the node itself; there run: shoal node update ... self`)
+    throw new Exit(1, `addresses can only be changed on the node itself; run there: shoal node update ... self`)
   const others = [f.availability, f.labelAdd, f.labelRm, f.role, f.order, f.wait]
-  if (others.some((v) => v !== undefined)) throw new Exit(1, 'change addresses by a command of their own')
+  if (others.some((v) => v !== undefined)) throw new Exit(1, 'address flags cannot be combined with other flags')
   await (await cli.api()).post('/shoal/node/address', { query })
   cli.out('self\n')
   return true
@@ -128,8 +128,8 @@ export function registerNode(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Display detailed information on nodes')
     .argument('<node...>')
-    .option('-f, --format <format>', 'Go template')
-    .option('--pretty', 'for people')
+    .option('-f, --format <format>', 'format output using a custom template')
+    .option('--pretty', 'print the information in a human friendly format')
     .action(async (names: string[], f: { format?: string; pretty?: boolean }) => {
       const api = await cli.api()
       await inspectAll(cli, names, (n) => getNode(api, n), f.pretty ? prettyNode : f.format)
@@ -137,8 +137,8 @@ export function registerNode(parent: Command, cli: Cli): void {
 
   listFlags(parent.command('ps').description('List tasks running on nodes'))
     .argument('[node...]')
-    .option('--no-resolve', 'ids in place of names')
-    .option('--no-trunc', 'whole text')
+    .option('--no-resolve', 'do not map IDs to names')
+    .option('--no-trunc', "don't truncate output")
     .action(async (names: string[], f: ListFlags & { resolve: boolean; trunc: boolean }) => {
       const api = await cli.api()
       const ids = await Promise.all((names.length > 0 ? names : ['self']).map(async (n) => (await getNode(api, n)).ID))
@@ -162,16 +162,16 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--label-rm <key>', 'remove a label (repeatable)', collect)
     .option('--role <role>', 'role: worker or manager')
     .option('--order <order>', 'with drain: start-first (new tasks run before old ones stop) or stop-first')
-    .option('--wait', 'with drain: until no task is left on it')
-    .option('--advertise-addr <address>', 'self only: address or interface that other nodes dial from now on')
+    .option('--wait', 'with drain: wait until no tasks remain on the node')
+    .option('--advertise-addr <address>', 'self only: new advertised address or interface')
     .option('--data-path-addr <address>', 'self only: address or interface of container traffic')
     .option('--listen-addr <address>', 'self only: address to listen on')
-    .option('--manager <address>', 'self only: where managers are now, if this node finds none (repeatable)', collect)
+    .option('--manager <address>', 'self only: manager address, if none is reachable (repeatable)', collect)
     .action(async (name: string, f: UpdateFlags) => {
       if (await moved(cli, name, f)) return
       const id = await change(name, (spec) => {
         if ((f.order || f.wait) && (f.availability ?? spec.Availability) !== 'drain')
-          throw new Exit(1, '--order and --wait go with --availability drain')
+          throw new Exit(1, '--order and --wait require --availability drain')
         const Labels = { ...spec.Labels, ...pairs(f.labelAdd) }
         for (const l of f.labelRm ?? []) delete Labels[l]
         return {
@@ -213,7 +213,7 @@ export function registerNode(parent: Command, cli: Cli): void {
     .alias('remove')
     .description('Remove nodes from the swarm')
     .argument('<node...>')
-    .option('-f, --force', 'even if it is not down, or is a manager that is lost')
+    .option('-f, --force', 'force removal of a node that is not down, or of a manager that is down')
     .action(async (names: string[], f: { force?: boolean }) => {
       const api = await cli.api()
       await forEach(cli, names, async (name) => {

@@ -39,7 +39,7 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
 
   parent
     .command('update')
-    .description(`Give a ${kind} other data; the services that use it are updated`)
+    .description(`Update a ${kind}'s value and the services that use it`)
     .argument(`<${kind}>`)
     .argument('<file>')
     .takes(`${kind.toUpperCase()} file|-`)
@@ -51,9 +51,9 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
 
   parent
     .command('rollback')
-    .description(`Give a ${kind} earlier data again; the services that use it are updated`)
+    .description(`Revert a ${kind} to an earlier version and update the services that use it`)
     .argument(`<${kind}>`)
-    .option('--to <version>', 'which; else those before the present ones', unsigned)
+    .option('--to <version>', 'version to revert to (default: the previous one)', unsigned)
     .option('-d, --detach', 'do not wait for the services')
     .action(async (name: string, f: Flags) => {
       await follow(name, await (await cli.api()).post<Done>(path(name, 'rollback'), { query: { to: f.to ?? 0 } }), f)

@@ -37,7 +37,7 @@ export function taskReference(reference: string): { service: string; task: strin
 export function registerExplain(parent: Command, cli: Cli): void {
   parent
     .command('explain')
-    .description('Say why tasks run where they do, or nowhere')
+    .description('Explain the placement of tasks, or why they are not running')
     .argument('<service[.task]>')
     .option('--format <format>', "format output: 'json'")
     .action(async (reference: string, f: { format?: string }) => {
@@ -64,8 +64,8 @@ export function explanation(v: VerdictJson): string {
   for (const t of v.Tasks) {
     lines.push(`${t.Name}${t.State ? ` (${t.State})` : ''}: ${printable(t.Why)}`, ...quotedLog(t.Log))
     for (const n of t.Nodes) {
-      const load = `${n.TasksOfService} other task${n.TasksOfService === 1 ? '' : 's'} of ${v.Name}, ${n.Tasks} in all`
-      const failing = n.IsFailing ? '; taken last: it failed here five times in five minutes' : ''
+      const load = `${n.TasksOfService} other task${n.TasksOfService === 1 ? '' : 's'} of ${v.Name}, ${n.Tasks} in total`
+      const failing = n.IsFailing ? '; lowest priority: the service failed here five times in five minutes' : ''
       lines.push(`  ${n.Hostname}: ${n.Fits ? 'fits' : 'does not fit'}; ${load}${failing}`)
       for (const f of n.Filters) lines.push(`    ${f.Fits ? 'yes' : 'NO '} ${f.Filter.padEnd(wide)}  ${f.Numbers}`)
     }

@@ -20,61 +20,61 @@ type Json = Record<string, unknown>
 /** Adds the flags that `create` and `update` share. */
 function commonFlags(c: Command): Command {
   return healthFlags(c, unsigned)
-    .option('-d, --detach', 'do not wait until the service converged')
-    .option('-q, --quiet', 'without progress')
-    .option('--endpoint-mode <mode>', 'how its name is resolved: vip or dnsrr')
-    .option('--entrypoint <command>', "in place of the image's entrypoint")
+    .option('-d, --detach', 'exit immediately instead of waiting for the service to converge')
+    .option('-q, --quiet', 'suppress progress output')
+    .option('--endpoint-mode <mode>', 'endpoint mode: vip or dnsrr')
+    .option('--entrypoint <command>', 'overwrite the default ENTRYPOINT of the image')
     .option('--hostname <name>', 'host name')
-    .option('--init', 'an init process in each container')
-    .option('--limit-cpu <n>', 'CPUs', cpus)
-    .option('--limit-memory <bytes>', 'memory', size)
+    .option('--init', 'run an init process in each container')
+    .option('--limit-cpu <n>', 'limit CPUs', cpus)
+    .option('--limit-memory <bytes>', 'limit memory', size)
     .option('--memory-swap <bytes>', 'swap on top of memory: -1 for unlimited', sizeOrUnlimited)
     .option('--memory-swappiness <n>', 'tune memory swappiness (0 to 100)', whole)
-    .option('--limit-pids <n>', 'limit of processes', unsigned)
-    .option('--reserve-cpu <n>', 'CPUs that a node must have free', cpus)
-    .option('--reserve-memory <bytes>', 'memory that a node must have free', size)
+    .option('--limit-pids <n>', 'maximum number of processes', unsigned)
+    .option('--reserve-cpu <n>', 'reserve CPUs', cpus)
+    .option('--reserve-memory <bytes>', 'reserve memory', size)
     .option('--log-driver <driver>', 'log driver')
     .option('--log-opt <key=value>', 'log option (repeatable)', collect)
-    .option('--oom-score-adj <n>', 'OOM preference', whole)
-    .option('--read-only', 'read-only root')
+    .option('--oom-score-adj <n>', 'tune the OOM score adjustment (-1000 to 1000)', whole)
+    .option('--read-only', 'mount the root filesystem as read-only')
     .option('--replicas <n>', 'number of tasks', unsigned)
-    .option('--max-concurrent <n>', 'tasks of a job at one time', unsigned)
-    .option('--replicas-max-per-node <n>', 'tasks on one node', unsigned)
-    .option('--restart-condition <when>', 'when ended tasks are replaced: none, on-failure or any')
-    .option('--restart-delay <duration>', 'between restarts', duration)
-    .option('--restart-max-attempts <n>', 'before it is given up', unsigned)
-    .option('--restart-window <duration>', 'in which they are counted', duration)
-    .option('--stop-grace-period <duration>', 'before it is killed', duration)
-    .option('--stop-signal <signal>', 'signal to stop it')
-    .option('-t, --tty', 'a terminal')
+    .option('--max-concurrent <n>', 'number of job tasks to run concurrently', unsigned)
+    .option('--replicas-max-per-node <n>', 'maximum number of tasks per node', unsigned)
+    .option('--restart-condition <when>', 'restart when condition is met: none, on-failure or any')
+    .option('--restart-delay <duration>', 'delay between restart attempts', duration)
+    .option('--restart-max-attempts <n>', 'maximum number of restarts before giving up', unsigned)
+    .option('--restart-window <duration>', 'window used to evaluate the restart policy', duration)
+    .option('--stop-grace-period <duration>', 'time to wait before force killing a container', duration)
+    .option('--stop-signal <signal>', 'signal to stop the container')
+    .option('-t, --tty', 'allocate a pseudo-TTY')
     .option('-u, --user <user>', 'user[:group]')
     .option('-w, --workdir <dir>', 'working directory')
     .option('--with-registry-auth', 'send registry credentials to the nodes')
-    .option('--no-resolve-image', 'do not ask the registry for the digest')
+    .option('--no-resolve-image', 'do not query the registry to resolve the image digest')
     .option('--cap-add <cap>', 'add a capability (repeatable)', collect)
     .option('--cap-drop <cap>', 'drop a capability (repeatable)', collect)
-    .option('--update-delay <duration>', 'between updates', duration)
-    .option('--update-failure-action <action>', 'what follows a failed update: pause, continue or rollback')
-    .option('--update-max-failure-ratio <n>', 'tolerated failures', decimal)
-    .option('--update-monitor <duration>', 'time in which a failure counts', duration)
-    .option('--update-order <order>', 'order of old and new tasks: stop-first or start-first')
-    .option('--update-parallelism <n>', 'tasks at one time, 0 all', unsigned)
-    .option('--rollback-delay <duration>', 'between rollbacks', duration)
-    .option('--rollback-failure-action <action>', 'what follows a failed rollback: pause or continue')
-    .option('--rollback-max-failure-ratio <n>', 'tolerated failures', decimal)
-    .option('--rollback-monitor <duration>', 'time in which a failure counts', duration)
-    .option('--rollback-order <order>', 'order of old and new tasks: stop-first or start-first')
-    .option('--rollback-parallelism <n>', 'tasks at one time, 0 all', unsigned)
-    .option('--gpus <n>', 'GPUs for each task, its own', unsigned)
-    .option('--privileged', 'all capabilities and devices of the host')
-    .option('--shm-size <bytes>', 'of /dev/shm', size)
+    .option('--update-delay <duration>', 'delay between updates', duration)
+    .option('--update-failure-action <action>', 'action on update failure: pause, continue or rollback')
+    .option('--update-max-failure-ratio <n>', 'failure rate to tolerate during an update', decimal)
+    .option('--update-monitor <duration>', 'duration after each task update to monitor for failure', duration)
+    .option('--update-order <order>', 'update order: stop-first or start-first')
+    .option('--update-parallelism <n>', 'maximum number of tasks updated simultaneously (0 for all)', unsigned)
+    .option('--rollback-delay <duration>', 'delay between task rollbacks', duration)
+    .option('--rollback-failure-action <action>', 'action on rollback failure: pause or continue')
+    .option('--rollback-max-failure-ratio <n>', 'failure rate to tolerate during a rollback', decimal)
+    .option('--rollback-monitor <duration>', 'duration after each task rollback to monitor for failure', duration)
+    .option('--rollback-order <order>', 'rollback order: stop-first or start-first')
+    .option('--rollback-parallelism <n>', 'maximum number of tasks rolled back simultaneously (0 for all)', unsigned)
+    .option('--gpus <n>', 'number of GPUs to reserve for each task', unsigned)
+    .option('--privileged', 'give extended privileges to the containers')
+    .option('--shm-size <bytes>', 'size of /dev/shm', size)
     .option('--pid <mode>', 'PID namespace: host or private')
     .option('--ipc <mode>', 'IPC namespace: host, private, shareable or none')
-    .option('--cgroup-parent <path>', 'control group above the containers')
-    .option('--schedule <cron>', 'for jobs: when they run, as in crontab; "" for no schedule any more')
+    .option('--cgroup-parent <path>', 'parent cgroup of the containers')
+    .option('--schedule <cron>', 'cron schedule of a job; "" removes the schedule')
     .option('--schedule-zone <zone>', 'time zone of the schedule, as Europe/Berlin (default UTC)')
-    .option('--catch-up <duration>', 'how late a run may begin that no manager could start in time', duration)
-    .option('--overlap <what>', 'if the last run goes on when the next is due: skip, wait or replace')
+    .option('--catch-up <duration>', 'how late a missed scheduled run may still start', duration)
+    .option('--overlap <what>', 'action if the previous run is still active: skip, wait or replace')
 }
 
 /** A list in the specification. `create` has one flag for it, `update` has --X-add and --X-rm. */
@@ -131,7 +131,7 @@ const LISTS: readonly ListField[] = [
   },
   {
     flag: 'host',
-    what: 'line for /etc/hosts',
+    what: 'host-to-IP mapping',
     path: ['TaskTemplate', 'ContainerSpec', 'Hosts'],
     parse: (t) => t.split(':').reverse().join(' '),
     key: same,
@@ -224,7 +224,7 @@ export function createFlags(c: Command): Command {
       'secret to expose: NAME or source=NAME,target=FILE,uid=,gid=,mode= (repeatable)',
       collect,
     )
-    .option('--config <config>', 'config to expose, likewise (repeatable)', collect)
+    .option('--config <config>', 'config to expose, in the same format as --secret (repeatable)', collect)
 }
 
 /** Adds the flags of `service update`. Lists have one flag to add and one to remove elements. */
@@ -232,8 +232,8 @@ export function updateFlags(c: Command): Command {
   commonFlags(c)
     .option('--args <command>', "the command's arguments")
     .option('--image <image>', 'image')
-    .option('--force', 'replace all tasks')
-    .option('--rollback', 'to the previous specification')
+    .option('--force', 'force update even if no changes require it')
+    .option('--rollback', 'roll back to the previous specification')
   for (const l of LISTS)
     c.option(`--${l.flag}-add <value>`, `add: ${l.what} (repeatable)`, collectAs(l.parse)).option(
       `--${l.flag}-rm <key>`,
@@ -429,7 +429,7 @@ export function words(text: string): string[] {
  */
 export function createSpec(image: string, args: readonly string[], f: Json): Json {
   const given = ['scheduleZone', 'catchUp', 'overlap'].some((name) => f[name] !== undefined)
-  if (given && !f.schedule) throw new Exit(1, '--schedule-zone, --catch-up and --overlap go with --schedule')
+  if (given && !f.schedule) throw new Exit(1, '--schedule-zone, --catch-up and --overlap require --schedule')
   const spec: Json = {
     Name: f.name,
     Labels: {},

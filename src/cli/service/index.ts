@@ -168,8 +168,8 @@ export function registerService(parent: Command, cli: Cli): void {
     .command('rollback')
     .description("Revert changes to a service's configuration")
     .argument('<service>')
-    .option('-d, --detach', 'do not wait until it converged')
-    .option('-q, --quiet', 'without progress')
+    .option('-d, --detach', 'exit immediately instead of waiting for the service to converge')
+    .option('-q, --quiet', 'suppress progress output')
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
       const s = await getService(api, name)
@@ -182,7 +182,7 @@ export function registerService(parent: Command, cli: Cli): void {
     .command('scale')
     .description('Scale replicated services')
     .argument('<service=replicas...>')
-    .option('-d, --detach', 'do not wait until they converged')
+    .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
     .action(async (wanted: string[], f: Record<string, unknown>) => {
       const api = await cli.api()
       const failures: string[] = []
@@ -211,8 +211,8 @@ export function registerService(parent: Command, cli: Cli): void {
 
   listFlags(parent.command('ps').description('List the tasks of services'))
     .argument('<service...>')
-    .option('--no-resolve', 'ids in place of names')
-    .option('--no-trunc', 'whole text')
+    .option('--no-resolve', 'do not map IDs to names')
+    .option('--no-trunc', "don't truncate output")
     .action(async (names: string[], f: ListFlags & { resolve: boolean; trunc: boolean }) => {
       const api = await cli.api()
       const ids: string[] = []
@@ -236,8 +236,8 @@ export function registerService(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Display detailed information on services')
     .argument('<service...>')
-    .option('-f, --format <format>', 'Go template')
-    .option('--pretty', 'for people')
+    .option('-f, --format <format>', 'format output using a custom template')
+    .option('--pretty', 'print the information in a human friendly format')
     .action(async (names: string[], f: { format?: string; pretty?: boolean }) => {
       const api = await cli.api()
       await inspectAll(

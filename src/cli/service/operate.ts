@@ -5,9 +5,9 @@ import { converged } from './converge.js'
 import { taskReference } from './explain.js'
 
 const VERBS = {
-  restart: 'Restart services, or single tasks of them',
-  stop: 'Stop services, or single tasks of them; they keep their number of replicas',
-  start: 'Start what was stopped, or has ended for good',
+  restart: 'Restart services or individual tasks',
+  stop: 'Stop services or individual tasks, without changing the number of replicas',
+  start: 'Start stopped services or tasks, or tasks that are no longer restarted',
 } as const
 
 const POLL_MS = 200
@@ -18,7 +18,7 @@ const ENDED_LOOKS = 10
 export function registerOperate(parent: Command, cli: Cli): void {
   for (const [verb, text] of Object.entries(VERBS)) {
     const command = parent.command(verb).description(text).argument('<service[.task]...>')
-    if (verb !== 'stop') command.option('-d, --detach', 'do not wait until they run')
+    if (verb !== 'stop') command.option('-d, --detach', 'do not wait until the tasks are running')
     command.action(async (references: string[], f: { detach?: boolean }) => {
       const api = await cli.api()
       const waits: (() => Promise<void>)[] = []
@@ -37,7 +37,7 @@ export function registerOperate(parent: Command, cli: Cli): void {
   }
 }
 
-/** All tasks that had this place: the number of a slot, or for a global service a node by name or id. */
+/** All tasks of a slot. `place` is the slot number, or for a global service a node's name or id. */
 async function tasksAt(api: Api, service: string, place: string): Promise<readonly TaskJson[]> {
   const tasks = await api.get<TaskJson[]>('/tasks', { filters: { service: [service] } })
   if (tasks.some((t) => t.Slot)) return tasks.filter((t) => String(t.Slot) === place)
@@ -64,7 +64,7 @@ async function runsAgain(api: Api, cli: Cli, reference: string, before: readonly
     if (error !== '' && error !== shown) cli.err(`${reference}: ${error}\n`)
     shown = error
     ended = fresh.length > 0 && fresh.every((t) => ENDED.has(t.Status.State)) ? ended + 1 : 0
-    if (ended >= ENDED_LOOKS) throw new Exit(1, `${reference} does not run: ${error || 'its task has ended'}`)
+    if (ended >= ENDED_LOOKS) throw new Exit(1, `${reference} is not running: ${error || 'its task has exited'}`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }

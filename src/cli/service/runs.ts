@@ -24,12 +24,12 @@ export function localTime(iso: string | undefined, timeZone: string): string {
 }
 
 export function registerRuns(parent: Command, cli: Cli): void {
-  listFlags(parent.command('runs').description('List the last runs of a job with a schedule, and the next one'))
+  listFlags(parent.command('runs').description('List the recent runs and the next run of a scheduled job'))
     .argument('<service>')
     .action(async (name: string, f: ListFlags) => {
       const s = await (await cli.api()).get<ServiceJson>(`/services/${encodeURIComponent(name)}`)
       const schedule = s.Spec.Schedule
-      if (!schedule?.Cron) throw new Exit(1, `service ${name} has no schedule: give it one with --schedule "0 3 * * *"`)
+      if (!schedule?.Cron) throw new Exit(1, `service ${name} has no schedule: set one with --schedule "0 3 * * *"`)
       const zone = schedule.TimeZone || 'UTC'
       const next = s.JobStatus?.NextExecution
       const runs = [
@@ -37,7 +37,7 @@ export function registerRuns(parent: Command, cli: Cli): void {
         ...(next ? [{ Due: next, Result: 'next' }] : []),
       ] as readonly RunJson[]
       const rows = runs.map((r) => ({
-        Due: r.Due ? localTime(r.Due, zone) : 'by hand',
+        Due: r.Due ? localTime(r.Due, zone) : 'manual',
         StartedAt: localTime(r.StartedAt, zone),
         EndedAt: localTime(r.EndedAt, zone),
         Result: r.Result,

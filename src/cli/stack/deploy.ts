@@ -75,9 +75,9 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
     await deployServices({ api, p, watch, progress, undos, flags: f, warn: context.warn }, planned().services)
   } catch (e) {
     if (!f.rollbackOnFailure) throw e
-    context.warn(`${(e as Error).message}\nThe stack goes back to what it was.`)
+    context.warn(`${(e as Error).message}\nRolling back the stack.`)
     await undo(api, p.name, undos, progress)
-    throw new Exit(1, `the deploy failed, and was undone: ${(e as Error).message}`)
+    throw new Exit(1, `the deploy failed and was rolled back: ${(e as Error).message}`)
   }
   if (!f.detach) await removeOutdated(api, p, files)
 }
@@ -103,7 +103,7 @@ function checkExternalNetworks(p: Project, { networks }: Existing): void {
   for (const { external, name = '' } of Object.values(p.networks)) {
     if (!external || ['host', 'none', 'bridge'].includes(name)) continue
     const found = networks.find((n) => n.Name === name)
-    const why = found ? `it is not of the swarm, but of this host (scope ${found.Scope})` : 'there is none'
+    const why = found ? `it is not swarm-scoped (scope ${found.Scope})` : 'it does not exist'
     if (found?.Scope !== 'swarm')
       throw new Exit(1, `network "${name}" is declared as external, but ${why}: create it with --driver overlay`)
   }
@@ -124,24 +124,24 @@ const label = (s: FileStep): string => `${s.kind === 'secret' ? 'Secret' : 'Conf
 async function makeNetwork(api: Api, p: Project, key: string, progress: Progress, undos: Undo[]): Promise<void> {
   const name = networkName(p, key)
   const n = p.networks[key]
-  progress.tell(`Network ${name}`, 'Creating')
+  progress.report(`Network ${name}`, 'Creating')
   await createNetwork(api, { ...n, name, driver: n?.driver || 'overlay', labels: stackLabels(p.name, n?.labels) })
   undos.push({ what: `Network ${name}`, path: `/networks/${encodeURIComponent(name)}` })
-  progress.tell(`Network ${name}`, 'Created')
+  progress.report(`Network ${name}`, 'Created')
 }
 
 async function makeFile(api: Api, s: FileStep, progress: Progress, undos: Undo[]): Promise<void> {
-  progress.tell(label(s), 'Creating')
+  progress.report(label(s), 'Creating')
   await createFile(api, s)
   undos.push({ what: label(s), path: `/${s.kind}s/${s.id}` })
-  progress.tell(label(s), 'Created')
+  progress.report(label(s), 'Created')
 }
 
 async function removeService(api: Api, s: Service, progress: Progress, undos: Undo[]): Promise<void> {
-  progress.tell(`Service ${s.Spec.Name}`, 'Removing')
+  progress.report(`Service ${s.Spec.Name}`, 'Removing')
   await api.delete(`/services/${s.ID}`)
   undos.push({ what: `Service ${s.Spec.Name}`, spec: s.Spec })
-  progress.tell(`Service ${s.Spec.Name}`, 'Removed')
+  progress.report(`Service ${s.Spec.Name}`, 'Removed')
 }
 
 interface Deploying {
@@ -184,7 +184,7 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
   }
   const ask = async (s: ServiceStep): Promise<void> => {
     const needs = Object.entries(p.services[s.service]!.depends_on ?? {}).filter(([on]) => nameOf.has(on))
-    if (needs.length > 0 && s.do !== 'keep') progress.tell(`Service ${s.spec.Name}`, 'Waiting')
+    if (needs.length > 0 && s.do !== 'keep') progress.report(`Service ${s.spec.Name}`, 'Waiting')
     await Promise.all(needs.map(([on, { condition = '', required = true }]) => dependency(on, condition, required)))
     await perform(d, await ports.prepare(s))
   }
@@ -201,18 +201,18 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
       isMet: ({ is }) => is === 'running' || is === 'complete',
       isNew: s.do !== 'keep',
       forMs: s.do !== 'keep' ? (s.spec.UpdateConfig?.Monitor ?? MONITOR) / 1e6 : 0,
-      tell: ({ is, done, of, why }) => {
+      onState: ({ is, done, of, why }) => {
         const text =
           is === 'complete'
             ? hasSchedule(s.spec)
               ? 'Scheduled'
               : 'Complete'
             : `${done}/${of} running${s.do === 'update' ? ' the new spec' : ''}${why ? `: ${why}` : ''}`
-        if (text !== shown && s.do !== 'keep') progress.tell(`Service ${s.spec.Name}`, text)
+        if (text !== shown && s.do !== 'keep') progress.report(`Service ${s.spec.Name}`, text)
         shown = text
       },
     })
-    progress.tell(`Service ${s.spec.Name}`, s.do === 'keep' ? 'Unchanged' : 'Converged')
+    progress.report(`Service ${s.spec.Name}`, s.do === 'keep' ? 'Unchanged' : 'Converged')
   }
   const ends = await Promise.allSettled(steps.map(converge))
   const errors = ends.flatMap((e) => (e.status === 'rejected' ? [e.reason as Error] : []))
@@ -227,7 +227,7 @@ async function perform(d: Deploying, s: ServiceStep): Promise<void> {
   const thing = `Service ${s.spec.Name}`
   if (s.do === 'keep') return
   const headers = authHeader(s.spec, d.flags.withRegistryAuth ?? false)
-  progress.tell(thing, s.do === 'create' ? 'Creating' : s.do === 'update' ? 'Updating' : 'Replacing')
+  progress.report(thing, s.do === 'create' ? 'Creating' : s.do === 'update' ? 'Updating' : 'Replacing')
   try {
     if (s.do === 'update') {
       const { Warnings } = await api.post<{ Warnings: string[] | null }>(`/services/${s.old!.ID}/update`, {
@@ -244,7 +244,7 @@ async function perform(d: Deploying, s: ServiceStep): Promise<void> {
     undos.push({ what: thing, path: `/services/${made.ID}` })
     for (const w of made.Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
   } catch (e) {
-    progress.tell(thing, 'Error')
+    progress.report(thing, 'Error')
     throw new Exit(1, `service ${s.spec.Name}: ${(e as Error).message}`)
   }
 }

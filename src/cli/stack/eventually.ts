@@ -5,7 +5,8 @@ const ATTEMPTS = 600
 const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
 
 /**
- * Repeats a call while its answer has one of these statuses. Tasks need time to end, and keep what they use until then.
+ * Retries a call while it fails with one of these statuses. Tasks take time to stop, and hold their resources until
+ * then.
  */
 async function until<T>(act: () => Promise<T>, statuses: readonly number[]): Promise<T> {
   for (let attempt = 1; ; attempt++) {

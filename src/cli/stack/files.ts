@@ -46,7 +46,7 @@ export async function chooseFiles(api: Api, p: Project, used: ReadonlySet<string
         if (!f.external) return [choose(api, kind, key, { ...f, name }, p.name, stored)]
         const found = stored.find((s) => s.Spec.Name === name)
         if (!found && used.has(`${kind} ${key}`))
-          throw new Exit(1, `${kind} not found: ${name}: the file calls it external`)
+          throw new Exit(1, `${kind} not found: ${name}: it is declared as external`)
         return found ? [Promise.resolve({ kind, key, name, id: found.ID, body: {} })] : []
       }),
     )

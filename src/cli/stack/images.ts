@@ -55,8 +55,7 @@ export class Images {
   }
 
   /**
-   * Asks which image a name stands for now. Registries are asked, and in a swarm of Shoal's nodes also the nodes that
-   * have the image.
+   * Resolves a name to its current digest, from the registry or, in a Shoal swarm, from the nodes that have the image.
    */
   async settle(image: string): Promise<void> {
     this.#digests.set(image, await digestOf(this.api, image))
@@ -90,13 +89,13 @@ export class Images {
       const pinned = with_(plain(image), undefined, isAnother ? { ForceUpdate: 1 } : {})
       return { ...pinned, Labels: { ...pinned.Labels, [LABEL.image]: id } }
     }
-    // A registry that does not answer is no reason to replace tasks.
+    // An unreachable registry is no reason to replace tasks.
     if (before && isSame)
       return with_(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
     if (this.resolve === 'never') return spec
     if (!image.includes('@'))
       this.warn(
-        `no registry tells the digest of ${plain(image)}: each node asks for it by name, and may get another version`,
+        `failed to resolve the digest of ${plain(image)}: each node pulls it by name, and may get a different version`,
       )
     return with_(plain(image), undefined)
   }

@@ -23,7 +23,7 @@ import { removeStacks, stackRows } from './remove.js'
 const fileFlags = (c: Command): Command =>
   c
     .option('-c, --compose-file <file>', 'path to a Compose file, or "-" to read from stdin', collect)
-    .option('--env-file <file>', 'variables for the files; a .env is read only when it is named', collect)
+    .option('--env-file <file>', 'file of variables for interpolation; .env is not read by default', collect)
     .option('--profile <name>', 'specify a profile to enable', collect)
 
 /** `stack` deploys Compose files to the swarm. */
@@ -31,19 +31,19 @@ export function registerStack(parent: Command, cli: Cli): void {
   const warn = (text: string): void => cli.err(`WARNING: ${text}\n`)
   fileFlags(parent.command('deploy').alias('up').description('Deploy a new stack or update an existing stack'))
     .argument('[stack]')
-    .option('--build', 'build images of services that have a build section, also those that are there')
-    .option('-d, --detach', 'do not wait until the services run')
-    .option('--dry-run', 'show what would be done, and do nothing')
+    .option('--build', 'build the images of services with a build section, even if they exist')
+    .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
+    .option('--dry-run', 'show the planned changes without applying them')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
     .option('--prune', 'prune services that are no longer referenced')
     .option('-q, --quiet', 'suppress progress output')
-    .option('--resolve-image <when>', 'ask registries for digests ("always", "changed", "never")', 'always')
-    .option('--rollback-on-failure', 'when a service fails, bring the whole stack back to what it was')
-    .option('--wait-timeout <seconds>', 'give up when the services do not run by then', whole)
+    .option('--resolve-image <when>', 'resolve image digests ("always", "changed", "never")', 'always')
+    .option('--rollback-on-failure', 'roll back the whole stack if a service fails')
+    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', whole)
     .option('--with-registry-auth', 'send registry authentication details to the nodes')
     .action(async (name: string | undefined, f: DeployFlags & FileFlags & { progress: string; quiet?: boolean }) => {
       if (!['always', 'changed', 'never'].includes(f.resolveImage))
-        throw new Exit(1, `invalid --resolve-image ${JSON.stringify(f.resolveImage)}: it is always, changed or never`)
+        throw new Exit(1, `invalid --resolve-image ${JSON.stringify(f.resolveImage)}: use always, changed or never`)
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
       const progress = new Progress(cli, style(context, f.quiet))
       try {
@@ -71,7 +71,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     .aliases(['remove', 'down'])
     .description('Remove one or more stacks')
     .argument('<stack...>')
-    .option('-d, --detach', 'do not wait until the tasks have ended')
+    .option('-d, --detach', 'do not wait for the tasks to stop')
     .action((stacks: string[], f: { detach?: boolean }) => removeStacks(cli, stacks, f.detach ?? false))
   listFlags(parent.command('services').description('List the services in the stack'))
     .argument('<stack>')

@@ -16,7 +16,7 @@ interface Port {
 export interface PortMovesModules {
   readonly api: Pick<Api, 'get' | 'post'>
   readonly watch: Pick<Watch, 'until'>
-  readonly progress: Pick<Progress, 'tell'>
+  readonly progress: Pick<Progress, 'report'>
   readonly undos: Undo[]
 }
 
@@ -70,7 +70,7 @@ export class PortMoves {
     const what = `Service ${Spec.Name}`
     const names = lost.map(keyOf).join(', ')
     const Ports = portsOf(Spec).filter((p) => !lost.includes(p))
-    progress.tell(what, `Releasing port ${names}`)
+    progress.report(what, `Releasing port ${names}`)
     try {
       await api.post(`/services/${ID}/update`, {
         query: { version: Version.Index, registryAuthFrom: 'spec' },

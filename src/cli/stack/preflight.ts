@@ -57,12 +57,12 @@ export async function waitForRemovedTasks(
   let count = await countStopping()
   if (count === 0) return
   const row = 'Tasks of removed services'
-  progress.tell(row, 'Stopping')
+  progress.report(row, 'Stopping')
   const deadline = performance.now() + SHUTDOWN_TIMEOUT_MS
   while (count > 0 && performance.now() < deadline) {
     await sleep(POLL_INTERVAL_MS)
     count = await countStopping()
   }
-  if (count === 0) progress.tell(row, 'Stopped')
+  if (count === 0) progress.report(row, 'Stopped')
   else warn(`${count} tasks of removed services still run after ${SHUTDOWN_TIMEOUT_MS / 1000} s: deploying anyway`)
 }

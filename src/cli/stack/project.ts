@@ -24,7 +24,7 @@ export const stackLabels = (stack: string, own: Readonly<Record<string, string>>
  */
 export function stackProject(name: string | undefined, f: FileFlags, warn: (text: string) => void): Project {
   if (name !== undefined && !/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name))
-    throw new Exit(1, `invalid stack name: ${JSON.stringify(name)}: it has letters, digits, - _ and . only`)
+    throw new Exit(1, `invalid stack name: ${JSON.stringify(name)}: only letters, digits, - _ and . are allowed`)
   const found = findProject(
     disk,
     {

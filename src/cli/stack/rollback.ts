@@ -16,11 +16,11 @@ export async function undo(api: Api, stack: string, all: readonly Undo[], progre
   const back: string[] = []
   const isService = (u: Undo): boolean => 'spec' in u || u.path.startsWith('/services/')
   for (const u of [...all.filter((x) => !isService(x)), ...all.filter(isService)].reverse()) {
-    progress.tell(u.what, 'Rolling back')
+    progress.report(u.what, 'Rolling back')
     if ('path' in u) await remove(api, u.path)
     else if (isJob(u.spec.Mode)) {
       // Running the previous job again would not undo what the new one did.
-      progress.tell(u.what, 'Skipped: jobs are not run again')
+      progress.report(u.what, 'Skipped: jobs are not run again')
       continue
     } else {
       if (u.id) {
@@ -32,7 +32,7 @@ export async function undo(api: Api, stack: string, all: readonly Undo[], progre
       } else await createService(api, u.spec, {})
       back.push(u.spec.Name)
     }
-    progress.tell(u.what, 'Rolled back')
+    progress.report(u.what, 'Rolled back')
   }
   await Promise.all(
     back.map((name) => watch.until(name, { isNew: true, isMet: ({ is }) => is === 'running' || is === 'complete' })),

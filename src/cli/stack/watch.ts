@@ -4,7 +4,7 @@ import { Exit } from '../command.js'
 import { TaskMonitor } from './monitor.js'
 
 const POLL_MS = 100
-/** How long to wait for a task that no node can take. A node may be about to return. */
+/** How long to wait for an unschedulable task. A node may be about to return. */
 const HELD_MS = 30_000
 
 /** The filter for everything that belongs to a stack. */
@@ -22,7 +22,7 @@ interface Waiter {
   readonly isMet: (s: State) => boolean
   /** Watches new tasks for the monitor period. A service that has ended is not watched longer. */
   readonly monitor: TaskMonitor
-  readonly tell: (s: State) => void
+  readonly onState: (s: State) => void
   held: number | null
   readonly done: (error?: Error) => void
 }
@@ -42,13 +42,16 @@ export class Watch {
   ) {}
 
   /** Resolves when `isMet` accepts the service's state. Rejects with the reason if that will not happen. */
-  until(name: string, o: Pick<Waiter, 'isMet' | 'isNew'> & { forMs?: number; tell?: Waiter['tell'] }): Promise<void> {
+  until(
+    name: string,
+    o: Pick<Waiter, 'isMet' | 'isNew'> & { forMs?: number; onState?: Waiter['onState'] },
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const waiter: Waiter = {
         ...o,
         name,
         monitor: new TaskMonitor(o.forMs ?? 0, new Set(this.earlier.filter(isRunning).map((t) => t.ID))),
-        tell: o.tell ?? (() => {}),
+        onState: o.onState ?? (() => {}),
         held: null,
         done: (error) => {
           this.#waiters.delete(waiter)
@@ -57,11 +60,11 @@ export class Watch {
         },
       }
       this.#waiters.add(waiter)
-      this.#timer ??= setTimeout(() => this.#look(), 0)
+      this.#timer ??= setTimeout(() => this.#poll(), 0)
     })
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     try {
       // Tasks are read first, so that the services by which they are judged are never older.
       const tasks = await tasksOf(this.api, this.stack)
@@ -70,7 +73,7 @@ export class Watch {
     } catch (e) {
       for (const w of [...this.#waiters]) w.done(e as Error)
     }
-    this.#timer = this.#waiters.size > 0 ? setTimeout(() => this.#look(), POLL_MS) : null
+    this.#timer = this.#waiters.size > 0 ? setTimeout(() => this.#poll(), POLL_MS) : null
   }
 
   #judge(w: Waiter, services: readonly Service[], tasks: readonly Task[]): void {
@@ -78,12 +81,12 @@ export class Watch {
     const s = services.find((x) => x.Spec.Name === w.name)
     const fail = (why: string): void => w.done(new Exit(1, `service ${w.name}: ${why}`))
     if (!s) {
-      fail('it was removed meanwhile')
+      fail('it was removed during the deploy')
       return
     }
     const own = tasks.filter((t) => t.ServiceID === s.ID)
     const state = stateOf(s, own, w.isNew)
-    w.tell(state)
+    w.onState(state)
     w.held = state.why ? (w.held ?? now) : null
     const isStable = w.monitor.haveOutlasted(own, now)
     const isHopeless = state.is === 'failed' || (w.held !== null && now - w.held > HELD_MS)

@@ -4,7 +4,7 @@ import { open, rename, rm } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
 
-/** More than the first two lines of a backup can have. */
+/** Upper bound for the size of a backup's first two lines. */
 const HEADER_BYTES_MAX = 20 * 1024
 
 export function registerBackup(parent: Command, cli: Cli): void {
@@ -32,10 +32,10 @@ export function registerBackup(parent: Command, cli: Cli): void {
         await rename(made, file)
       } catch (e) {
         await rm(made, { force: true })
-        throw new Exit(1, `the backup was not written to ${file}: ${(e as Error).message}`)
+        throw new Exit(1, `failed to write the backup to ${file}: ${(e as Error).message}`)
       }
       cli.out(
-        `Swarm saved to ${file} (${bytes} bytes). The file holds the secrets and keys of the swarm: keep it as safe as those.\n`,
+        `Swarm saved to ${file} (${bytes} bytes). The file contains the secrets and keys of the swarm: store it securely.\n`,
       )
     })
 
@@ -43,9 +43,9 @@ export function registerBackup(parent: Command, cli: Cli): void {
     .command('restore')
     .description('Start a one-manager swarm from a backup')
     .argument('<file>', 'path of a file of "shoal swarm backup"')
-    .option('--advertise-addr <address>', 'address or interface that other nodes dial', '')
+    .option('--advertise-addr <address>', 'advertised address or interface', '')
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
-    .option('-f, --force', 'leave the swarm that this node is in')
+    .option('-f, --force', 'leave the current swarm first')
     .option('--listen-addr <address>', 'address to listen on', '0.0.0.0:2377')
     .action(async (file: string, f: Record<string, string> & { force?: boolean }) => {
       const api = await cli.api()
@@ -64,20 +64,20 @@ export function registerBackup(parent: Command, cli: Cli): void {
       })
       const id = JSON.parse(await text(answer)) as string
       cli.out(
-        `Swarm restored: current node (${id}) is now its only manager.\n\nNodes that reach this address as a manager of before come back by themselves; the others are shown as down\nand may leave and join anew. See "shoal node ls". To remove all nodes that are down:\n\n    shoal node rm --force $(shoal node ls -q --filter status=down)\n`,
+        `Swarm restored: current node (${id}) is now its only manager.\n\nNodes that know this address as a manager reconnect automatically; the others are shown as down\nand can leave and rejoin. See "shoal node ls". To remove all nodes that are down:\n\n    shoal node rm --force $(shoal node ls -q --filter status=down)\n`,
       )
     })
 }
 
 const text = async (from: Readable): Promise<string> => Buffer.concat(await from.toArray()).toString()
 
-/** Whether the backup's key is locked, by its header. The daemon reports a file that is no backup. */
+/** Whether the backup's key is locked, by its header. The daemon reports a file that is not a backup. */
 async function isLocked(file: string): Promise<boolean> {
   let f: Awaited<ReturnType<typeof open>>
   try {
     f = await open(file, 'r')
   } catch (e) {
-    throw new Exit(1, `the backup ${file} cannot be read: ${(e as Error).message}`)
+    throw new Exit(1, `failed to read the backup ${file}: ${(e as Error).message}`)
   }
   try {
     const { buffer, bytesRead } = await f.read(Buffer.alloc(HEADER_BYTES_MAX), 0, HEADER_BYTES_MAX, 0)

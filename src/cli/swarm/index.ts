@@ -26,13 +26,13 @@ const LISTEN = '0.0.0.0:2377'
 
 function specFlags(c: Command): Command {
   return c
-    .option('--autolock', 'managers need a key after a restart')
-    .option('--cert-expiry <duration>', 'life of node certificates', duration)
+    .option('--autolock', 'require an unlock key to start a stopped manager')
+    .option('--cert-expiry <duration>', 'validity period for node certificates', duration)
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
-    .option('--max-snapshots <n>', 'old Raft snapshots to keep', unsigned)
+    .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', unsigned)
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', unsigned)
-    .option('--task-history-limit <n>', 'dead tasks kept for each slot', unsigned)
+    .option('--task-history-limit <n>', 'task history retention limit per slot', unsigned)
 }
 
 interface SpecFlags {
@@ -87,13 +87,13 @@ async function joinCommand(cli: Cli, role: 'worker' | 'manager', token: string):
 
 export function registerSwarm(parent: Command, cli: Cli): void {
   specFlags(parent.command('init').description('Initialize a swarm'))
-    .option('--advertise-addr <address>', 'address or interface that other nodes dial', '')
+    .option('--advertise-addr <address>', 'advertised address or interface', '')
     .option('--availability <state>', 'availability: active, pause or drain', 'active')
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
     .option('--data-path-port <port>', 'UDP port of container traffic', unsigned, 0)
     .option('--default-addr-pool <cidr>', 'pool for overlay networks (repeatable)', collect)
-    .option('--default-addr-pool-mask-length <bits>', 'size of their subnets', unsigned, 24)
-    .option('--force-new-cluster', 'a new cluster from the state that is here')
+    .option('--default-addr-pool-mask-length <bits>', 'subnet mask length of the default address pool', unsigned, 24)
+    .option('--force-new-cluster', 'force create a new cluster from the current state')
     .option('--listen-addr <address>', 'address to listen on', LISTEN)
     .action(async (f: SpecFlags & Record<string, unknown>) => {
       const api = await cli.api()
@@ -122,7 +122,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     .command('join')
     .description('Join a swarm as a node')
     .argument('<host:port>')
-    .option('--advertise-addr <address>', 'address or interface that other nodes dial', '')
+    .option('--advertise-addr <address>', 'advertised address or interface', '')
     .option('--availability <state>', 'availability: active, pause or drain', 'active')
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
     .option('--listen-addr <address>', 'address to listen on', LISTEN)
@@ -149,8 +149,8 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     .command('join-token')
     .description('Show or rotate a join token')
     .argument('<role>', 'worker or manager')
-    .option('-q, --quiet', 'only the token')
-    .option('--rotate', 'make a new one')
+    .option('-q, --quiet', 'only display the token')
+    .option('--rotate', 'rotate the join token')
     .action(async (role: string, f: { quiet?: boolean; rotate?: boolean }) => {
       if (role !== 'worker' && role !== 'manager') throw new Exit(1, `unknown role ${role}`)
       const api = await cli.api()
@@ -174,7 +174,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
   parent
     .command('leave')
     .description('Leave the swarm')
-    .option('-f, --force', 'even if this node is a manager')
+    .option('-f, --force', 'force this node to leave, even if it is a manager')
     .action(async (f: { force?: boolean }) => {
       await (await cli.api()).post('/swarm/leave', { query: { force: f.force ?? false } })
       cli.out('Node left the swarm.\n')
@@ -193,8 +193,8 @@ export function registerSwarm(parent: Command, cli: Cli): void {
   parent
     .command('unlock-key')
     .description('Show or rotate the unlock key')
-    .option('-q, --quiet', 'only the key')
-    .option('--rotate', 'make a new one')
+    .option('-q, --quiet', 'only display the key')
+    .option('--rotate', 'rotate the unlock key')
     .action(async (f: { quiet?: boolean; rotate?: boolean }) => {
       const api = await cli.api()
       if (f.rotate) {

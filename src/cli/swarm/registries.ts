@@ -25,21 +25,21 @@ async function standardInput(): Promise<string> {
 export function registerRegistries(parent: Command, cli: Cli): void {
   parent
     .command('login')
-    .description("Keep a login at a registry in the swarm, for all nodes' pulls")
+    .description('Store registry credentials in the swarm, for image pulls on all nodes')
     .argument('[server]')
     .option('-u, --username <username>', 'username')
     .option('--password-stdin', 'take the password from stdin')
-    .option('--helper <name>', 'ask docker-credential-NAME on the managers each time: for tokens that lapse')
+    .option('--helper <name>', 'run docker-credential-NAME on the managers for each request, for tokens that expire')
     .action(async (server: string | undefined, f: Flags) => {
       if (f.helper && (f.username || f.passwordStdin))
-        throw new Exit(1, '--helper says who the swarm is: leave --username and --password-stdin out')
+        throw new Exit(1, '--helper cannot be combined with --username or --password-stdin')
       if (Boolean(f.username) !== Boolean(f.passwordStdin))
-        throw new Exit(1, 'give --username and --password-stdin together, or neither: then your own login is taken')
+        throw new Exit(1, 'specify both --username and --password-stdin, or neither to use your own credentials')
       const own = f.helper || f.username ? null : credentials(server ?? HUB)
       if (!f.helper && !f.username && !own)
         throw new Exit(
           1,
-          `you are not logged in at ${server ?? 'Docker Hub'}: use --username with --password-stdin, or log in first`,
+          `you are not logged in to ${server ?? 'Docker Hub'}: use --username with --password-stdin, or log in first`,
         )
       const who = f.username ? { username: f.username, password: await standardInput() } : { ...own }
       await (await cli.api()).post('/shoal/registries', {
@@ -49,7 +49,7 @@ export function registerRegistries(parent: Command, cli: Cli): void {
     })
   parent
     .command('logout')
-    .description("Forget the swarm's login at a registry")
+    .description("Remove the swarm's credentials for a registry")
     .argument('[server]')
     .action(async (server: string | undefined) => {
       await (await cli.api()).delete('/shoal/registries', { registry: server ?? 'docker.io' })
@@ -57,7 +57,7 @@ export function registerRegistries(parent: Command, cli: Cli): void {
     })
   parent
     .command('logins')
-    .description('List the registries at which the swarm has a login')
+    .description('List the registries that the swarm has credentials for')
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .action(async (f: { format: string }) => {
       const logins = await (await cli.api()).get<LoginJson[]>('/shoal/registries')

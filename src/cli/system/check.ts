@@ -9,21 +9,20 @@ import { type Cli, type Command, Exit } from '../command.js'
 export function registerCheck(parent: Command, cli: Cli): void {
   parent
     .command('check')
-    .description("Say what on the engine's host keeps containers from working")
+    .description("Check the daemon's host for problems that prevent containers from running")
     .option('--format <format>', "format output: 'json'")
-    .option('-v, --verbose', 'also show what is in order')
+    .option('-v, --verbose', 'also show passed checks')
     .action(async (f: { format?: string; verbose?: boolean }) => {
       if (f.format && f.format !== 'json') throw new Exit(1, `unknown format "${f.format}": use json`)
       const all = await findings(cli)
       if (f.format) cli.out(`${JSON.stringify(all)}\n`)
-      else cli.out(findingLines(all, f.verbose === true) || 'Nothing is wrong with this host.\n')
+      else cli.out(findingLines(all, f.verbose === true) || 'No problems found on this host.\n')
       if (all.some((x) => x.severity === 'fault')) throw new Exit(1)
     })
 }
 
 /**
- * Asks the daemon, which knows its settings. If no daemon answers on this host, which may be why the user asks, its
- * program is run instead.
+ * Queries the daemon, which knows its settings. If the local daemon does not respond, runs `shoald --check` instead.
  */
 async function findings(cli: Cli): Promise<readonly Finding[]> {
   const api = await cli.api()
@@ -31,9 +30,9 @@ async function findings(cli: Cli): Promise<readonly Finding[]> {
     return await api.get<Finding[]>('/system/check')
   } catch (e) {
     if (!(e instanceof ApiError)) throw e
-    if (e.status === 404) throw new Exit(1, `the engine at ${api.host} is no shoald, or one without this check`)
+    if (e.status === 404) throw new Exit(1, `the daemon at ${api.host} is not shoald, or does not support this check`)
     if (e.status !== 0 || !api.host.startsWith('unix://') || process.getuid?.() !== 0) throw e
-    cli.err(`${e.message} This is what its program finds:\n`)
+    cli.err(`${e.message} Results of shoald --check:\n`)
     return ownFindings()
   }
 }
@@ -44,8 +43,8 @@ function ownFindings(): Finding[] {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'pipe'],
   })
-  if (error) throw new Exit(1, `shoald cannot be run: ${error.message}`)
-  // Mistakes in the daemon's configuration are reported in place of findings.
+  if (error) throw new Exit(1, `failed to run shoald: ${error.message}`)
+  // Configuration errors are reported instead of findings.
   if (stdout === '') throw new Exit(1, stderr.trim())
   return JSON.parse(stdout) as Finding[]
 }

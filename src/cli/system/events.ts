@@ -14,9 +14,9 @@ export function registerEvents(parent: Command, cli: Cli): void {
     .command('events')
     .description('Get real time events from the server')
     .option('-f, --filter <filter>', 'filter output based on conditions provided', filterFlag)
-    .option('--format <format>', 'Go template')
-    .option('--since <time>', 'from a time, or a duration ago')
-    .option('--until <time>', 'up to a time, or a duration ago')
+    .option('--format <format>', 'format output using a custom template')
+    .option('--since <time>', 'show events since a timestamp or relative time')
+    .option('--until <time>', 'stream events until a timestamp or relative time')
     .action(async (f: { filter?: string[]; format?: string; since?: string; until?: string }) => {
       const stream = await (await cli.api()).stream('GET', '/events', {
         query: { filters: filters(f.filter), since: timestamp(f.since), until: timestamp(f.until) },

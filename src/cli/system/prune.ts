@@ -53,7 +53,7 @@ export function registerPrune(parent: Command, cli: Cli): void {
     .option('--filter <filter>', 'provide filter values (e.g. "label=<key>=<value>")', filterFlag)
     .option('-f, --force', 'do not prompt for confirmation')
     .option('--volumes', 'prune anonymous volumes')
-    .option('--all-nodes', 'on every node of the swarm')
+    .option('--all-nodes', 'prune on every node of the swarm')
     .action(async (f: Flags) => {
       const wanted = filters(f.filter) ?? {}
       if (f.volumes && wanted.until) throw new Exit(1, 'ERROR: The "until" filter is not supported with "--volumes"')

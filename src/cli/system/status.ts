@@ -56,9 +56,9 @@ interface Status {
 export function registerStatus(parent: Command, cli: Cli): void {
   parent
     .command('status')
-    .description('Nodes, services, and what is wrong with them; status 1 if something is')
+    .description('Show the status and problems of nodes and services; exits with status 1 if there is a problem')
     .option('-a, --all', 'do not shorten long lists on a terminal')
-    .option('--json', 'all of it as JSON')
+    .option('--json', 'print the status as JSON')
     .action(async (f: { all?: boolean; json?: boolean }) => {
       const api = await cli.api()
       const info = await api.get<Info>('/info')
@@ -72,14 +72,14 @@ export function registerStatus(parent: Command, cli: Cli): void {
 async function ofSwarm(api: Api, info: Info): Promise<Status> {
   const { Swarm } = info
   const lost = (message: string): Status => ({
-    ...{ Nodes: [], Services: [], Tasks: [], summary: `${info.Name} cannot see the swarm` },
+    ...{ Nodes: [], Services: [], Tasks: [], summary: `${info.Name} cannot reach the swarm` },
     Wrong: [{ kind: 'swarm', name: '', message: withOwnCommands(message) }],
   })
   if (Swarm.LocalNodeState !== 'active') return lost(Swarm.Error || `this node is ${Swarm.LocalNodeState}`)
   if (!Swarm.ControlAvailable) {
     const managers = (Swarm.RemoteManagers ?? []).map((r) => r.Addr).join(', ')
-    // A worker without problems knows nothing about the other nodes, which is no fault.
-    if (!Swarm.Error) throw new Exit(1, `${info.Name} is a worker; ask a manager: ${managers}`)
+    // A healthy worker has no cluster state, which is not a problem.
+    if (!Swarm.Error) throw new Exit(1, `${info.Name} is a worker; run this on a manager: ${managers}`)
   }
   if (Swarm.Error) return lost(Swarm.Error)
   const [Nodes, Services, Tasks] = await Promise.all([
@@ -97,7 +97,7 @@ async function ofSwarm(api: Api, info: Info): Promise<Status> {
   return {
     ...{ Nodes, Services, Tasks },
     Wrong: await withLogs(api, troubles(warnings, Nodes, Services, Tasks, ended, nowMs)),
-    summary: `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (${nodeName(leader)} leads)` : ''}, ${count(Services.length, 'service')}, ${count(running, 'running task')}`,
+    summary: `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (leader: ${nodeName(leader)})` : ''}, ${count(Services.length, 'service')}, ${count(running, 'running task')}`,
   }
 }
 
@@ -126,7 +126,7 @@ async function ofHost(api: Api, info: Info): Promise<Status> {
   return {
     ...{ Nodes: [], Services: [], Tasks: [] },
     Wrong: bad.map((c) => ({ kind: 'container', name: (c.Names[0] ?? '').replace(/^\//, ''), message: c.Status })),
-    summary: `${info.Name} is in no swarm; ${running} of ${all.length} containers run`,
+    summary: `${info.Name} is not part of a swarm; ${running} of ${all.length} containers running`,
   }
 }
 
@@ -166,8 +166,8 @@ export function statusText(s: Status, showAll = false): string {
     ),
     table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
     problems.length > 0
-      ? `Wrong:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
-      : 'Nothing is wrong.\n',
+      ? `Problems:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
+      : 'No problems found.\n',
   ]
     .filter(Boolean)
     .join('\n')

@@ -113,5 +113,5 @@ function restartLimit({ Spec, Status }: TaskState): string {
   const { Condition, MaxAttempts } = Spec?.RestartPolicy ?? {}
   if (Condition === 'none' || (Condition === 'on-failure' && Status.State === 'complete'))
     return `its restart condition is "${Condition}"`
-  return MaxAttempts ? `${MaxAttempts} restart attempts are used up` : 'see shoal service explain'
+  return MaxAttempts ? `the limit of ${MaxAttempts} restart attempts is reached` : 'see shoal service explain'
 }

@@ -132,7 +132,7 @@ function nodeTroubles(n: NodeState, tasks: readonly TaskState[]): Trouble[] {
           ),
         ]),
     ...(n.ManagerStatus && n.ManagerStatus.Reachability === 'unreachable'
-      ? [trouble(`the other managers do not reach it at ${n.ManagerStatus.Addr}`)]
+      ? [trouble(`the other managers cannot reach it at ${n.ManagerStatus.Addr}`)]
       : []),
   ]
 }

@@ -83,7 +83,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .command('inspect')
     .description('Display detailed information on volumes')
     .argument('<volume...>')
-    .option('-f, --format <format>', 'Go template')
+    .option('-f, --format <format>', 'format output using a custom template')
     .action(async (names: string[], f: { format?: string }) => {
       const api = await cli.api()
       await inspectAll(cli, names, (n) => api.get(`/volumes/${encodeURIComponent(n)}`), f.format)
@@ -93,7 +93,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .alias('remove')
     .description('Remove volumes')
     .argument('<volume...>')
-    .option('-f, --force', 'no error for a missing one')
+    .option('-f, --force', 'do not error if the volume does not exist')
     .action(async (names: string[], f: { force?: boolean }) => {
       const api = await cli.api()
       await forEach(cli, names, (n) => api.delete(`/volumes/${encodeURIComponent(n)}`, { force: f.force ?? false }))
@@ -101,7 +101,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
   parent
     .command('prune')
     .description('Remove unused volumes')
-    .option('-a, --all', 'named ones too')
+    .option('-a, --all', 'remove all unused volumes, not just anonymous ones')
     .option('--filter <filter>', 'provide filter values (e.g. "label=<label>")', filterFlag)
     .option('-f, --force', 'do not prompt for confirmation')
     .action(async (f: { all?: boolean; filter?: string[]; force?: boolean }) => {

@@ -51,7 +51,7 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     const isAnother = !old.Spec.Schedule && (spec.TaskTemplate.ForceUpdate ?? 0) > 0
     const kept = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: force } }
     const changes = differences(old.Spec, spec, names)
-    if (isAnother) changes.push('Image built anew')
+    if (isAnother) changes.push('Image rebuilt')
     if (changes.length > 0) return { service, do: 'update', spec: isAnother ? again(kept) : kept, old, changes }
     const { is, why } = stateOf(
       old,

@@ -67,6 +67,6 @@ export function stateOf(s: Service, all: readonly Task[], isNew = true): State {
   const why =
     reported.split('; blocked: ')[1] ??
     held?.Status.Err ??
-    (tasks.length === 0 && !Mode.Replicated ? 'no node takes it' : '')
+    (tasks.length === 0 && !Mode.Replicated ? 'no suitable node' : '')
   return state(count(['starting', 'running']) >= of ? 'started' : 'waits', running, why)
 }

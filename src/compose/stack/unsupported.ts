@@ -90,7 +90,7 @@ function checkHostOptions(p: Project, name: string, s: Service): void {
       refuse(['devices', i], `invalid device "${source}": give its path on the nodes, as in /dev/kvm`)
   for (const [i, { bind }] of (s.volumes ?? []).entries())
     if (bind?.recursive && !RECURSIVE.includes(bind.recursive))
-      refuse(['volumes', i, 'bind', 'recursive'], `"${bind.recursive}" is not known: use ${RECURSIVE.join(', ')}`)
+      refuse(['volumes', i, 'bind', 'recursive'], `"${bind.recursive}" is not valid: use ${RECURSIVE.join(', ')}`)
   const reserved = ['deploy', 'resources', 'reservations', 'devices']
   const requests = [
     ...(s.gpus ?? []).map((request) => ({ path: ['gpus'], request, isGpu: true })),

@@ -33,7 +33,7 @@ function setUp(steps: readonly ServiceStep[]): { moves: PortMoves; calls: string
     get: async () => ({ Version: { Index: 2 } }),
   }
   const watch = { until: async (name: string) => void calls.push(`wait ${name}`) }
-  const modules = { api, watch, progress: { tell() {} }, undos } as unknown as PortMovesModules
+  const modules = { api, watch, progress: { report() {} }, undos } as unknown as PortMovesModules
   return { moves: new PortMoves(modules, steps), calls, undos }
 }
 

@@ -52,7 +52,7 @@ function resultOf(e: Expression, scope: Scope): Value {
     case 'name': {
       const value = scope.variable(e.name)
       if (value === undefined)
-        throw new ValueError(`there is no variable "${e.name}": declare it with variable "${e.name}" {}`)
+        throw new ValueError(`unknown variable "${e.name}": declare it with variable "${e.name}" {}`)
       return value
     }
     case 'list':
@@ -104,7 +104,7 @@ export function element(of: Value, key: Value): Value {
   if (value === undefined)
     throw new ValueError(
       isList(of) || isMap(of)
-        ? `there is no element ${JSON.stringify(key)} in ${kindOf(of)} ${isMap(of) ? `with ${Object.keys(of).join(', ') || 'nothing'}` : `of ${of.length}`}`
+        ? `no element ${JSON.stringify(key)} in ${kindOf(of)} ${isMap(of) ? `with ${Object.keys(of).join(', ') || 'nothing'}` : `of ${of.length}`}`
         : `${kindOf(of)} has no elements`,
     )
   return value
@@ -129,11 +129,11 @@ function call(e: Expression & { readonly kind: 'call' }, scope: Scope): Value {
       const value = attempt(arg, scope)
       if (value !== undefined) return value
     }
-    throw new ValueError('no argument of try has a value')
+    throw new ValueError('no argument of try could be evaluated')
   }
   if (name === 'convert' && e.args.length === 2) return typeOf(e.args[1]!).convert(evaluate(e.args[0]!, scope))
   const fn = scope.function(name)
-  if (!fn) throw new ValueError(`there is no function "${name}"`)
+  if (!fn) throw new ValueError(`unknown function "${name}"`)
   const args = e.args.map((a) => evaluate(a, scope))
   const all = e.isSpread ? [...args.slice(0, -1), ...toList(args.at(-1)!)] : args
   try {
@@ -157,7 +157,7 @@ function loop(e: LoopExpression, scope: Scope): Value {
     }
     const name = toText(evaluate(e.key, inner))
     const known = map.get(name)
-    if (known && !e.isGrouped) throw new ValueError(`two values for "${name}": add ... to have them in a list`)
+    if (known && !e.isGrouped) throw new ValueError(`duplicate key "${name}": add ... to group the values in a list`)
     map.set(name, [...(known ?? []), made])
   }
   if (e.isText) return list.map(toText).join('')

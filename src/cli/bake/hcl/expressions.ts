@@ -21,7 +21,7 @@ export function expression(s: Scanner): Expression {
   depths.set(s, depth)
   if (!s.take('?')) return test
   const yes = expression(s)
-  s.expect(':', 'in a choice')
+  s.expect(':', 'in a conditional expression')
   const no = expression(s)
   return { kind: 'choice', place: s.place(start), test, yes, no }
 }

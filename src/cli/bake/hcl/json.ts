@@ -22,7 +22,7 @@ export function parseJson(file: SourceFile): Body {
     const at = Number(/position (\d+)/.exec((e as Error).message)?.[1] ?? 0)
     throw errorAt({ file, start: at, end: at }, (e as Error).message)
   }
-  if (!isObject(content)) throw errorAt(place, 'a bake file in JSON is an object')
+  if (!isObject(content)) throw errorAt(place, 'a JSON bake file must be an object')
   return body(content, place)
 }
 
@@ -43,7 +43,7 @@ function body(content: { readonly [name: string]: Json }, place: Place): Body {
 function blocksOf(type: string, value: Json, depth: number, labels: readonly string[], place: Place): Block[] {
   if (Array.isArray(value)) return value.flatMap((v: Json) => blocksOf(type, v, depth, labels, place))
   if (value === null) return []
-  if (!isObject(value)) throw errorAt(place, `"${[type, ...labels].join('.')}" is to be an object`)
+  if (!isObject(value)) throw errorAt(place, `"${[type, ...labels].join('.')}" must be an object`)
   if (depth === 0) return [{ type, labels, place: placeOf(labels.at(-1) ?? type, place), ...body(value, place) }]
   return Object.entries(value).flatMap(([label, v]) => blocksOf(type, v, depth - 1, [...labels, label], place))
 }

@@ -16,9 +16,9 @@ function body(s: Scanner, end: '' | '}'): Body {
     if (end ? s.take(end) : s.isAtEnd) return { attributes, blocks }
     const start = s.at
     const name = s.name() ?? (s.isNext('"') ? nameIn(quoted(s, GRAMMAR), s) : null)
-    if (name === null) throw s.error(s.isAtEnd ? 'a block has no end: "}" is missing' : 'expected a name')
+    if (name === null) throw s.error(s.isAtEnd ? 'unclosed block: "}" is missing' : 'expected a name')
     if (!s.isNext('==') && s.take('=')) {
-      if (attributes.has(name)) throw s.error(`"${name}" is there twice`, start)
+      if (attributes.has(name)) throw s.error(`duplicate attribute "${name}"`, start)
       attributes.set(name, expression(s))
     } else blocks.push(block(s, name, start))
     if (end && s.isNext(end)) continue

@@ -45,7 +45,7 @@ class TemplateReader {
     let value = ''
     for (;;) {
       if (s.isAtEnd) {
-        if (stop) throw s.error('a text has no end', start)
+        if (stop) throw s.error('unterminated string', start)
         break
       }
       const plain = s.match(stop ? /[^"\\$%\n]+/y : /[^$%]+/y)
@@ -54,7 +54,7 @@ class TemplateReader {
       else if (escaped) value += escaped[1]
       else if (/[$%]\{/y.test(s.text.slice(s.at, s.at + 2)) || (stop && s.text[s.at] === stop)) break
       else if (stop && s.text[s.at] === '\\') value += this.#escape()
-      else if (stop && s.text[s.at] === '\n') throw s.error('a text in quotes ends on its line: use <<EOF for more')
+      else if (stop && s.text[s.at] === '\n') throw s.error('a quoted string cannot span lines: use <<EOF')
       else value += s.text[s.at++]
     }
     if (this.#isTrimmed) value = value.trimStart()
@@ -69,7 +69,7 @@ class TemplateReader {
     const value = point
       ? String.fromCodePoint(Math.min(Number.parseInt(point, 16), 0x10ffff))
       : ESCAPES[code?.[3] ?? '']
-    if (value === undefined) throw s.error(`no such escape: ${code?.[0] ?? '\\'}. Write \\\\ for a backslash`)
+    if (value === undefined) throw s.error(`invalid escape sequence: ${code?.[0] ?? '\\'}. Write \\\\ for a backslash`)
     return value
   }
 
@@ -112,7 +112,7 @@ class TemplateReader {
   #close(): void {
     this.s.skip()
     if (this.s.match(/~/y)) this.#isTrimmed = true
-    this.s.expect('}', 'after an expression in a text')
+    this.s.expect('}', 'after an expression in a string')
   }
 }
 
@@ -156,7 +156,7 @@ export function heredoc(s: Scanner, grammar: Grammar): Expression {
   const end = new RegExp(`^[ \\t]*${word}[ \\t\\r]*$`, 'gm')
   end.lastIndex = from
   const found = end.exec(s.text)
-  if (!found) throw s.error(`no line has ${word} alone, which is to end this text`, start, from)
+  if (!found) throw s.error(`unterminated heredoc: no line contains only ${word}`, start, from)
   let text = s.text.slice(from, found.index).replaceAll('\r\n', '\n')
   if (dash) {
     const indents = text.match(/^[ \t]*(?=[^\s])/gm) ?? ['']

@@ -34,7 +34,7 @@ const named = (text: string, each: (name: string) => Type): Type => ({
   text,
   convert: (v) => Object.fromEntries(Object.entries(toMap(v)).map(([name, item]) => [name, each(name).convert(item)])),
   read: () => {
-    throw new ValueError(`a variable of type ${text} is given as JSON, in the environment variable NAME_JSON`)
+    throw new ValueError(`a variable of type ${text} must be set as JSON, in the environment variable NAME_JSON`)
   },
 })
 
@@ -43,7 +43,7 @@ export function typeOf(e: Expression): Type {
   const refuse = (): never => {
     throw errorAt(
       e.place,
-      'no such type: use string, number, bool, any, list(T), set(T), map(T), tuple([T,...]) or object({NAME=T,...})',
+      'unknown type: use string, number, bool, any, list(T), set(T), map(T), tuple([T,...]) or object({NAME=T,...})',
     )
   }
   if (e.kind === 'name') return SIMPLE[e.name] ?? refuse()

@@ -15,9 +15,9 @@ export const kindOf = (v: Value): string =>
 
 const wrong = (wanted: string, v: Value): ValueError => new ValueError(`${wanted} is needed, not ${kindOf(v)}`)
 
-/** Converts to a text. @throws ValueError */
+/** Converts to a string. @throws ValueError */
 export function toText(v: Value): string {
-  if (v === null || typeof v === 'object') throw wrong('a text', v)
+  if (v === null || typeof v === 'object') throw wrong('a string', v)
   return String(v)
 }
 

@@ -38,7 +38,7 @@ const first = (all: readonly Value[], fits: (v: Value) => boolean): Value => {
 export const LISTS: Readonly<Record<string, HclFunction>> = {
   chunklist: (all = [], size = 1) => {
     const n = toWhole(size)
-    if (n < 1) throw new ValueError('the size of a chunk is 1 at least')
+    if (n < 1) throw new ValueError('the chunk size must be at least 1')
     const list = toList(all)
     return Array.from({ length: Math.ceil(list.length / n) }, (_, i) => list.slice(i * n, (i + 1) * n))
   },
@@ -78,14 +78,14 @@ export const LISTS: Readonly<Record<string, HclFunction>> = {
     const list = toList(all)
     const [start, end] = [toWhole(from), toWhole(to)]
     if (start < 0 || end < start || end > list.length)
-      throw new ValueError(`${start} to ${end} is no part of a list of ${list.length}`)
+      throw new ValueError(`slice ${start} to ${end} is out of range for a list of ${list.length}`)
     return list.slice(start, end)
   },
   sort: (all = []) => toTexts(all).sort(),
   values: (of = {}) => entriesOf(toMap(of)).map(([, v]) => v),
   zipmap: (names = [], values = []) => {
     const all = toList(values)
-    if (toList(names).length !== all.length) throw new ValueError('there are not as many values as names')
+    if (toList(names).length !== all.length) throw new ValueError('the numbers of keys and values differ')
     return Object.fromEntries(toTexts(names).map((name, i) => [name, all[i]!]))
   },
 }

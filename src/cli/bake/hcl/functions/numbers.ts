@@ -45,7 +45,7 @@ export const NUMBERS: Readonly<Record<string, HclFunction>> = {
     const digits = toText(text).toLowerCase()
     const value = radix >= 2 && radix <= 36 ? Number.parseInt(digits, radix) : Number.NaN
     if (value.toString(radix) !== digits.replace(/^(-?)0+(?=.)/, '$1'))
-      throw new ValueError(`${JSON.stringify(text)} is no number of base ${radix}`)
+      throw new ValueError(`${JSON.stringify(text)} is not a number in base ${radix}`)
     return value
   },
   pow: two((a, b) => a ** b),

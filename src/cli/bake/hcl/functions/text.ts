@@ -6,7 +6,7 @@ import type { Value } from '../syntax.js'
 import { csvFields } from '../types.js'
 import { distinct, toFlag, toList, toNumber, toText, toTexts, toWhole, ValueError } from '../values.js'
 
-/** Makes a function whose first argument is a text. */
+/** Wraps a function whose first argument is a string. */
 const ofText =
   (fn: (text: string, ...more: readonly Value[]) => Value): HclFunction =>
   (text = null, ...more) =>
@@ -73,11 +73,11 @@ function formatted(verb: string, v: Value, o: { flags: string; precision: string
     case 'v':
       return v === null || typeof v === 'object' || o.flags.includes('#') ? JSON.stringify(v) : String(v)
     default:
-      throw new ValueError(`there is no "${o.all}": use %s, %d, %v, %q, %f, %x, %t`)
+      throw new ValueError(`unsupported format verb "${o.all}": use %s, %d, %v, %q, %f, %x, %t`)
   }
 }
 
-/** Functions of HCL for texts, by their names in bake files. */
+/** HCL string functions, by their names in bake files. */
 export const TEXT: Readonly<Record<string, HclFunction>> = {
   base64decode: ofText((text) => Buffer.from(text, 'base64').toString('utf8')),
   base64encode: ofText((text) => Buffer.from(text).toString('base64')),

@@ -20,7 +20,8 @@ function momentOf(v: Value): Moment {
   const text = toText(v)
   const zone = /^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(?:\.\d+)?([Zz]|[+-]\d\d:\d\d)$/.exec(text)?.[1]
   const ms = Date.parse(text)
-  if (!zone || Number.isNaN(ms)) throw new ValueError(`"${text}" is no time such as 2030-01-31T12:00:00Z`)
+  if (!zone || Number.isNaN(ms))
+    throw new ValueError(`invalid timestamp "${text}": expected RFC 3339, such as 2030-01-31T12:00:00Z`)
   return { ms, zone: zone.toUpperCase() }
 }
 
@@ -57,7 +58,8 @@ function formatTime(pattern: string, m: Moment): string {
   // Literal letters are in quotes, and two quotes stand for one.
   return pattern.replace(/'((?:[^']|'')*)'|([A-Za-z])\2*/g, (field, literal) => {
     if (literal !== undefined) return (literal as string).replaceAll("''", "'")
-    if (fields[field] === undefined) throw new ValueError(`"${field}" is no part of a time: put letters in '...'`)
+    if (fields[field] === undefined)
+      throw new ValueError(`invalid date format verb "${field}": put literal letters in '...'`)
     return fields[field]
   })
 }
@@ -71,7 +73,7 @@ export const TIMES: Readonly<Record<string, HclFunction>> = {
   timeadd: (time = '', duration = '') => {
     const text = toText(duration)
     const ns = parseDuration(text.replace(/^-/, ''))
-    if (ns === null) throw new ValueError(`"${text}" is no duration such as 1h30m`)
+    if (ns === null) throw new ValueError(`invalid duration "${text}": expected a value such as 1h30m`)
     const m = momentOf(time)
     return shown({ ...m, ms: m.ms + ((text.startsWith('-') ? -1 : 1) * ns) / 1e6 })
   },
