@@ -6,9 +6,7 @@ import { errorBody, httpStatus } from './errors.js'
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /**
-     * What the plugins were asked before the request was accepted; null if none was asked, or if its answer was judged.
-     */
+    /** The payload that the plugins authorized; null without plugins, or once the response was authorized. */
     question: Question | null
     /** Whether the body was read as JSON, whatever its type says. */
     hasJson: boolean
@@ -31,10 +29,7 @@ const ANSWER_BYTES_MAX = 1024 * 1024
 
 type Question = Readonly<Record<string, unknown>>
 
-/**
- * Has the plugins asked for all routes that are registered after this. A plugin that cannot be asked counts as one that
- * refuses.
- */
+/** Authorizes all routes that are registered after this. A plugin that cannot be reached denies the request. */
 export function guardRoutes(app: FastifyInstance, chain: () => readonly Authorizer[]): void {
   app.decorateRequest('question', null)
   app.decorateRequest('hasJson', false)
@@ -61,7 +56,7 @@ export function guardRoutes(app: FastifyInstance, chain: () => readonly Authoriz
       return `${JSON.stringify(errorBody(refusal))}\n`
     }
   })
-  // A stream was sent already, so the plugins are only told.
+  // A stream was already sent, so the plugins are only notified.
   app.addHook('onResponse', async (request, reply) => {
     if (request.question)
       await ask(chain(), ASK_RESPONSE, responseQuestion(request.question, reply, null)).catch(() => {})
@@ -104,8 +99,8 @@ const responseQuestion = (question: Question, reply: FastifyReply, payload: unkn
 const isLogin = (request: FastifyRequest): boolean => request.url.startsWith('/auth')
 
 /**
- * The request as the engine will obey it, whatever type the client gave it and however large it is. It is written anew
- * from what was parsed, so that a field that is there twice means the same to plugin and engine.
+ * The request body as the daemon will execute it, whatever its content type and size. It is serialized from the parsed
+ * value, so that a duplicate field means the same to plugin and daemon.
  */
 const shownRequest = (request: FastifyRequest): object =>
   !request.hasJson || isLogin(request)

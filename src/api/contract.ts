@@ -77,12 +77,12 @@ export interface ClusterBackend {
   /** Makes a cluster of this node alone from such a file. Resolves with the node's id. A bad file changes nothing. */
   restore(request: SwarmRestoreRequest): Promise<string>
   leave(force: boolean): Promise<void>
-  /** Gives this host other addresses, or tells it where its managers are. Its tasks keep running. */
+  /** Changes this node's addresses, or those of its managers. Its tasks keep running. */
   move(request: SwarmMoveRequest): Promise<void>
   unlock(key: string): Promise<void>
   /** The cluster's API. @throws unavailable, with docker's sentence, if this node is no manager */
   control(): ControlApi
-  /** The ways into other nodes; null if this node is no manager. */
+  /** The proxy to other nodes; null if this node is not a manager. */
   reach(): ClusterReach | null
   /**
    * Gets an image from the nodes that have it. `digest`: what the name stands for. @throws notFound `noSuchImage` if no
@@ -100,7 +100,6 @@ export interface ClusterBackend {
   unlockKey(): Promise<string>
 }
 
-/** What the daemon knows and /info, /version show. */
 /** What this host offers containers. */
 export interface HostSupport {
   readonly cgroupVersion: '1' | '2'
@@ -135,7 +134,7 @@ export interface SystemFacts {
   readonly storageDriver: string
   readonly loggingDriver: string
   readonly cgroupDriver: 'cgroupfs' | 'systemd'
-  /** It is read anew at each call, since the host can change while the daemon runs. */
+  /** Read on each call, since the host can change while the daemon runs. */
   readonly host: () => Promise<HostSupport>
   readonly runtimes: Readonly<Record<string, { readonly path: string; readonly runtimeArgs?: readonly string[] }>>
   readonly defaultRuntime: string

@@ -38,7 +38,7 @@ export const errorBody = (caught: unknown): { message: string } => ({
 
 declare module 'fastify' {
   interface FastifyInstance {
-    /** Makes the error that the client is told: `explainFull` for this daemon's data root. */
+    /** Maps an error to the one sent to the client: `explainDiskFull` for this daemon's data root. */
     explained(caught: unknown): unknown
   }
 }

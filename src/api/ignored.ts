@@ -9,13 +9,13 @@ const NAMES_MAX = 500
 export const ignoredText = (field: string): string => `${field} is not known to this engine and was ignored`
 
 /**
- * Reports fields of a body that nothing here obeys, for answers that have no place for warnings. It writes a line to
- * the log, and a header `Warning`, with the number that HTTP has for remarks of any kind (299).
+ * Reports unknown body fields for responses without a warnings field: in the log, and in a `Warning` header with code
+ * 299 (miscellaneous warning).
  */
 export function tellIgnored(m: ApiModules, reply: FastifyReply, body: object, shape: Shape): void {
   const fields = unknownFields(body, shape)
   if (fields.length === 0) return
   const names = fields.join(', ').slice(0, NAMES_MAX)
-  m.logger.warn('fields of a request are not known and were ignored', { url: reply.request.url, fields: names })
+  m.logger.warn('ignoring unknown request fields', { url: reply.request.url, fields: names })
   reply.header('Warning', `299 shoal "${ignoredText(names).replace(/[^ !#-[\]-~]/g, '?')}"`)
 }

@@ -22,7 +22,7 @@ export async function progress(
   }
   const send = (p: object): void => {
     out ??= startStream(request, reply, 'application/json')
-    // An image of many layers has much to say at a time.
+    // Batch writes: an image with many layers emits many messages at once.
     if (gathered === '') setImmediate(flush)
     gathered += `${JSON.stringify(p)}\r\n`
   }

@@ -20,7 +20,7 @@ function decodedAuth(header: string): RegistryAuth {
   }
 }
 
-/** The client's own name, which registries are told. */
+/** The client's User-Agent, which is forwarded to registries. */
 export const clientAgent = (request: FastifyRequest): { userAgent?: string } => {
   const userAgent = request.headers['user-agent']
   return userAgent ? { userAgent } : {}

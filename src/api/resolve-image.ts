@@ -21,7 +21,7 @@ export async function resolveImage(
   const look = (): Promise<{ digest: string; isPublished: boolean }> =>
     reach.lookForImage(name).catch((e: unknown) => {
       // Without a leader, the service will be refused in a moment, with the reason.
-      m.logger.debug('nodes were not asked for an image', { name, error: String(e) })
+      m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
       return { digest: '', isPublished: false }
     })
   const found = await look()
@@ -30,7 +30,7 @@ export async function resolveImage(
     return await fromRegistry()
   } catch (e) {
     if (found.digest === '') throw e
-    m.logger.warn('the registry does not say what an image is: the one that nodes have is taken', {
+    m.logger.warn('failed to resolve image in registry: using the digest found on nodes', {
       name,
       digest: found.digest,
       error: String(e),

@@ -72,7 +72,7 @@ export interface Api {
   close(): Promise<void>
 }
 
-/** Makes the API. It listens when the daemon tells it where. */
+/** Creates the API. The daemon opens its listeners. */
 export async function createApi(modules: ApiModules): Promise<Api> {
   let handler: ((req: IncomingMessage, res: ServerResponse) => void) | null = null
   const app = Fastify({

@@ -56,7 +56,7 @@ export async function drained(to: Writable): Promise<void> {
 
 const GATHER_BYTES = 64 * 1024
 
-/** Joins small pieces that come within one turn of the event loop into one write. */
+/** Coalesces the small chunks of one event loop iteration into one write. */
 export class Gatherer {
   #pieces: Uint8Array[] = []
   #bytes = 0

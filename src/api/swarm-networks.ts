@@ -3,10 +3,7 @@ import type { CreateContainerBody } from '../engine/index.js'
 import type { NetworkRecord } from '../overlay/index.js'
 import type { ApiModules } from './contract.js'
 
-/**
- * How often to look, in ms, whether a new network has addresses. With the number of looks, that makes 20 s, as for a
- * single address.
- */
+/** Poll interval for a new network's allocation. All polls take 20 s, like the wait for a single address. */
 const ALLOCATION_LOOK_MS = 100
 const ALLOCATION_LOOKS = 200
 

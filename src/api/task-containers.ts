@@ -16,7 +16,7 @@ export function refuseTaskContainer(container: Pick<ContainerView, 'config' | 'n
   const service = container.config.Labels?.[`${LABEL}.service.name`] ?? ''
   throw conflict(
     'taskContainer',
-    `container ${container.name} is a task of service ${service}, and only its swarm starts it: to have its tasks made anew, use docker service update --force ${service}`,
+    `container ${container.name} is a task of service ${service}, and only its swarm starts it: to recreate its tasks, use docker service update --force ${service}`,
     { service },
   )
 }

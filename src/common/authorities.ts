@@ -14,10 +14,7 @@ const SYSTEM_FILES = [
   '/etc/ssl/cert.pem',
 ]
 
-/**
- * The file with the authorities that the operator trusts (update-ca-certificates): SSL_CERT_FILE, else the first that
- * exists; null if there is none.
- */
+/** The system CA bundle (update-ca-certificates): SSL_CERT_FILE, else the first that exists; null if none does. */
 export function systemAuthorities(env: NodeJS.ProcessEnv = process.env, files = SYSTEM_FILES): string | null {
   return [...(env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : []), ...files].find((f) => existsSync(f)) ?? null
 }
@@ -29,8 +26,7 @@ export const authoritiesIn = (file: string | null): readonly string[] =>
 let known: { readonly stamp: string; readonly context: SecureContext } | null = null
 
 /**
- * The TLS context for the system's authorities. It is kept until the file changes, since reading some 140 certificates
- * takes tens of milliseconds.
+ * The TLS context for the system CAs. Cached until the file changes: parsing some 140 certificates takes tens of ms.
  */
 export function systemContext(file: string | null = systemAuthorities()): SecureContext {
   const stamp = file === null ? '' : `${file} ${statSync(file).mtimeMs}`

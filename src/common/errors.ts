@@ -66,7 +66,7 @@ export const forbidden = of('forbidden')
 export const unauthorized = of('unauthorized')
 /** Makes an error about something that this version or host cannot do. */
 export const unimplemented = of('unimplemented')
-/** Makes an error about a fault of the program or the host. */
+/** Creates an error for a bug or a host failure. */
 export const internal = of('internal')
 
 /** Whether something that was caught is a ShoalError of this kind. */

@@ -17,7 +17,7 @@ export class OutboundAgent extends Dispatcher {
   #direct: Agent | null = null
   readonly #proxies = new Map<string, ProxyAgent>()
 
-  /** If `options` is null, the system's authorities are trusted. Their file is read with the first request. */
+  /** If `options` is null, the system's CAs are trusted. Their file is read with the first request. */
   constructor(
     private readonly settings: ProxySettings,
     private options: Agent.Options | null = null,

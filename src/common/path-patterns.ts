@@ -3,7 +3,7 @@ import { invalid } from './errors.js'
 
 /**
  * Patterns for paths, as in .dockerignore and COPY. Matching takes time proportional to the product of both lengths,
- * whatever the pattern, because Dockerfiles may come from strangers.
+ * whatever the pattern, because Dockerfiles may be untrusted.
  */
 type Token =
   | { readonly kind: 'one' | 'many'; readonly fits: (character: string) => boolean }
@@ -72,7 +72,7 @@ function readClass(p: readonly string[], at: number): { fits: (c: string) => boo
   return { fits: (c) => ranges.some(([low, high]) => low <= c && c <= high) !== isNegated, end: i }
 }
 
-/** Whether the text matches. All possible ways through the tokens are followed at the same time. */
+/** Whether the text matches, by simulating all states of the NFA at once. */
 function matches(tokens: readonly Token[], text: string): boolean {
   let at = new Set<number>()
   const enter = (into: Set<number>, i: number): void => {

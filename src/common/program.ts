@@ -1,6 +1,6 @@
 import { writeSync } from 'node:fs'
 
-/** The exit status for a fault in the program itself (EX_SOFTWARE in sysexits.h). */
+/** The exit status for an internal error (EX_SOFTWARE in sysexits.h). */
 export const EXIT_SOFTWARE = 70
 
 /**
@@ -12,7 +12,7 @@ export async function runToEnd<T>(program: string, work: () => Promise<T>): Prom
     process.exitCode = EXIT_SOFTWARE
     writeSync(
       2,
-      `${program}: ended in the middle of its work, which waited for something that could not come any more\n`,
+      `${program}: exited before finishing: the event loop drained while a promise was still pending\n`,
     )
   }
   process.once('beforeExit', tell)
@@ -23,10 +23,7 @@ export async function runToEnd<T>(program: string, work: () => Promise<T>): Prom
   }
 }
 
-/**
- * Keeps the process running until it is told to exit, whatever its work waits for. Services need this, as they do not
- * end by themselves.
- */
+/** Keeps the event loop alive until an explicit exit, whatever the process waits for. Daemons need this. */
 export function stayUp(): void {
   setInterval(() => {}, 2 ** 30)
 }

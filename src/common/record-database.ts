@@ -128,7 +128,7 @@ export class RecordDatabase<V> {
 
   async #writeAll(): Promise<void> {
     while (this.#waiting.length > 0) {
-      await nextTurn() // what else is asked for in this turn goes along
+      await nextTurn() // batch the other writes of this tick
       const group = this.#waiting.splice(0)
       try {
         if (group.every((w) => w.isGrowth)) await this.#writeOnce(group)

@@ -26,8 +26,8 @@ function native(): NativeFiles {
 const [FOLDER, FILE, LINK] = [0, 1, 2]
 
 /**
- * Makes folders, small files and links in this order, in one turn through the thread pool; fs/promises takes three for
- * a single file. Rejects at the first step that fails, with errno's name as `code`.
+ * Creates directories, small files and symlinks in order, in one thread pool job; fs/promises needs three for a single
+ * file. Rejects at the first step that fails, with errno's name as `code`.
  */
 export function writeSmallFiles(steps: readonly FileStep[]): Promise<void> {
   const flat: (string | number)[] = []
@@ -38,5 +38,5 @@ export function writeSmallFiles(steps: readonly FileStep[]): Promise<void> {
   return native().writeFiles(flat)
 }
 
-/** The text of a small file, in one turn through the thread pool. */
+/** Reads a small file in one thread pool job. */
 export const readSmallFile = (path: string): Promise<string> => native().readText(path)

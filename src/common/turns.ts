@@ -1,6 +1,6 @@
 /**
- * Runs one piece of work at a time, in the order of the calls. An error goes to the caller whose work failed, and the
- * next one runs as usual. Work must not wait for another turn of the same mutex, as that would never end.
+ * Runs one function at a time, in FIFO order. An error goes to its own caller, and the next function runs as usual. Not
+ * reentrant: waiting for the same mutex inside it deadlocks.
  */
 export class Mutex {
   #tail: Promise<unknown> = Promise.resolve()
@@ -42,18 +42,14 @@ export class KeyedMutex {
   }
 }
 
-/**
- * Runs at most `limit` pieces of work at once; the others wait in order. If a caller's signal aborts, it stops waiting.
- */
+/** A weighted FIFO semaphore with `limit` slots. A caller whose signal aborts stops waiting. */
 export class Limiter {
   #taken = 0
   #waiting: { readonly share: number; readonly go: () => void }[] = []
 
   constructor(public limit: number) {}
 
-  /**
-   * `share` is the part of a place that the work takes, such as 1/4 if four of its kind may run in place of one other.
-   */
+  /** `share` is the fraction of a slot that the work takes, such as 1/4. */
   async run<T>(fn: () => Promise<T>, signal?: AbortSignal, share = 1): Promise<T> {
     signal?.throwIfAborted()
     if (this.#waiting.length === 0 && this.#taken + share <= this.limit) this.#taken += share
@@ -66,7 +62,7 @@ export class Limiter {
     }
   }
 
-  /** Takes places on behalf of the waiting callers, so that nobody can get in before them. */
+  /** Acquires slots on behalf of the waiters, so that no new caller can overtake them. */
   #admit(): void {
     for (let next = this.#waiting[0]; next && this.#taken + next.share <= this.limit; next = this.#waiting[0]) {
       this.#waiting.shift()

@@ -34,8 +34,5 @@ export const writeIdMap = (ranges: readonly IdRange[]): string =>
 /** Maps an id that no image uses to the host's root. */
 const MAKER: IdRange = { containerID: 2 ** 32 - 2, hostID: 0, size: 1 }
 
-/**
- * The maps for the layers of an overlay. The overlay creates files for itself, which belong to its maker, so that user
- * needs an id there.
- */
+/** The maps for an overlay's layers. overlayfs creates internal files as the mounting user, who must be mapped. */
 export const withMaker = ({ uids, gids }: UserMaps): UserMaps => ({ uids: [...uids, MAKER], gids: [...gids, MAKER] })

@@ -14,7 +14,7 @@ import type { AttachmentClient } from '../manager/index.js'
 import type { EndpointRecord, JoinRequest, NetworkService } from '../overlay/index.js'
 import { readIfPresent, writeDurable } from './durable.js'
 
-/** How long to wait, in ms, before a manager is asked again to take an address back. */
+/** Initial backoff between detach attempts, in ms. */
 const DETACH_MIN_MS = 500
 const DETACH_MAX_MS = 30_000
 
@@ -35,12 +35,11 @@ export interface AttachedNetworksModules {
 }
 
 /**
- * The host's networks as the engine sees them. Before a single container joins a network of the cluster, this asks the
- * managers for an address; after the container has left, it gives the address back. An attachment is on disk before it
- * is asked for, so a crash loses none:
+ * Wraps the host's network service. Before a standalone container joins a swarm network, it requests an address from
+ * the managers, and releases it afterwards. An attachment is persisted before it is requested, so a crash leaks none:
  *
  *     held     the container is on the network, or is about to join it
- *     leaving  the container has left; the managers are told until one has heard it
+ *     leaving  the container has left; the detach is retried until a manager acknowledges it
  */
 export class AttachedNetworks {
   /** From "sandbox network" to the id of the attachment's task. */
@@ -146,7 +145,7 @@ export class AttachedNetworks {
       const addresses = { ...(v4 ? { ipv4Address: v4 } : {}), ...(v6 ? { ipv6Address: v6 } : {}) }
       return await this.inner.join(sandboxId, networkId, { ...request, ...addresses })
     } catch (caught) {
-      // If the daemon stops, a manager may still grant the address. The next start then gives it back.
+      // If the daemon stops, a manager may still allocate the address. The next start releases it.
       if (!this.deps.stopping.aborted) await this.#release((k) => k === key)
       throw caught
     }
@@ -167,7 +166,7 @@ export class AttachedNetworks {
     this.#leaving.add(task)
     void this.#detach(task).catch((error: unknown) => {
       if (!this.#stop.signal.aborted)
-        this.deps.logger.error('an attachment was not given back', { taskId: task, error: String(error) })
+        this.deps.logger.error('failed to release network attachment', { taskId: task, error: String(error) })
     })
   }
 
@@ -180,9 +179,9 @@ export class AttachedNetworks {
           break
         }
       } catch (caught) {
-        // Only silence is worth another attempt: a manager that refused would refuse again.
+        // Retry only if no manager responded: a rejection would be repeated.
         if (!isKind(caught, 'unavailable')) {
-          this.deps.logger.warn('a manager refuses to take an attachment back', { taskId: task, error: String(caught) })
+          this.deps.logger.warn('manager rejected network detach', { taskId: task, error: String(caught) })
           break
         }
       }

@@ -3,7 +3,7 @@ import { ShoalError } from '../common/index.js'
 import type { PluginService } from '../engine/index.js'
 import type { Plugins } from '../runtime/index.js'
 
-/** The word by which plugins say that they authorize requests. */
+/** The capability that authorization plugins declare. */
 const SUBSYSTEM = 'authz'
 /** How long a request waits for a plugin. dockerd has the same limit. */
 const CALL_MS = 30_000

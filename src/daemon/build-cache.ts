@@ -40,7 +40,7 @@ const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, 
 
 function milliseconds(text: string): number {
   if (!/^(?:\d+(?:\.\d+)?(?:ms|[smh]))+$/.test(text))
-    throw invalid('configuration', `builder.gc: "${text}" is no duration; use one such as 48h`)
+    throw invalid('configuration', `builder.gc: "${text}" is not a duration; use one such as 48h`)
   return [...text.matchAll(/([\d.]+)(ms|[smh])/g)].reduce((sum, [, n, unit]) => sum + Number(n) * UNITS_MS[unit!]!, 0)
 }
 

@@ -8,12 +8,12 @@ import { type ManagerTime, type NodeIdentity, timeTrouble } from '../manager/ind
 export const renewalTime = ({ validFromMs, expiresAtMs }: NodeIdentity, rng: Rng): number =>
   validFromMs + ((expiresAtMs - validFromMs) * intBetween(rng, 50, 80)) / 100
 
-/** How long to wait before managers that refuse this node are asked for their time again. */
+/** Minimum interval between time queries to managers that reject this node. */
 const ASK_AGAIN_MS = 10_000
 
 /**
- * Tells whether this node's certificate is valid now, and what to do if it is not. When sessions fail, a manager is
- * asked for its time: only that tells a wrong clock, here or there, from a certificate that has run out.
+ * Checks the validity period of this node's certificate. When sessions fail, it queries a manager's clock: only that
+ * distinguishes clock skew, on either side, from an expired certificate.
  */
 export class CertificateTime {
   #manager: (ManagerTime & { readonly askedAt: number }) | null = null

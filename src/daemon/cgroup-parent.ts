@@ -1,4 +1,4 @@
-// Chooses the cgroup parent of a daemon that was given none, so that several daemons can run on one machine.
+// Chooses the cgroup parent of a daemon that was given none, so that several daemons can run on one host.
 import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -4,7 +4,7 @@ import { invalid } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { isSlice, native, slicePath, systemdRoot } from '../runtime/index.js'
 
-/** Who makes containers' groups, and where. */
+/** The cgroup driver and parent of containers. */
 export interface CgroupPlan {
   readonly cgroupDriver: 'cgroupfs' | 'systemd'
   /** A path, or a slice of systemd's in which each container is a scope. */
@@ -38,7 +38,7 @@ export function planCgroups(execOptions: readonly string[], cgroupParent: string
   if (root === null)
     throw invalid(
       'noSystemd',
-      'exec-opt "native.cgroupdriver=systemd": systemd with cgroup v2 does not run this machine; use native.cgroupdriver=cgroupfs',
+      'exec-opt "native.cgroupdriver=systemd": systemd with cgroup v2 does not manage this host; use native.cgroupdriver=cgroupfs',
     )
   if (cgroupParent !== '' && !isSlice(cgroupParent))
     throw invalid(
@@ -48,7 +48,7 @@ export function planCgroups(execOptions: readonly string[], cgroupParent: string
   return { cgroupDriver: 'systemd', cgroupParent: cgroupParent || 'system.slice' }
 }
 
-/** Where containers' and shims' groups are in the end, after systemd was asked. */
+/** The final cgroups of containers and shims, after delegation by systemd. */
 export interface CgroupPlace {
   readonly parent: string
   /** The group for shims that outlive the daemon; null if they stay in the daemon's. */
@@ -56,8 +56,8 @@ export interface CgroupPlace {
 }
 
 /**
- * Asks systemd for the groups that the plan relies on, and for the service that ends containers in order when the
- * machine goes down without a daemon. Containers run without that service too.
+ * Requests the delegated cgroup from systemd, with the service that stops containers gracefully if the host shuts down
+ * while no daemon runs. Containers also run without that service.
  */
 export function openCgroups(
   o: CgroupPlan & { readonly execRoot: string },
@@ -70,7 +70,7 @@ export function openCgroups(
     const group = native().delegateGroup([join(nativeDir, 'shoal-shim'), '--keep', join(o.execRoot, 'containers')])
     return { parent: wantsGroup ? `${group}/containers` : o.cgroupParent, shims: `${group}/shims` }
   } catch (e) {
-    logger.warn('systemd gives containers no place in its control groups', { error: (e as Error).message })
+    logger.warn('failed to get a delegated cgroup from systemd', { error: (e as Error).message })
     return { parent: wantsGroup ? PLAIN : o.cgroupParent, shims: null }
   }
 }
@@ -82,15 +82,13 @@ export function openCgroups(
 export const containersGroup = (parent: string): string =>
   isSlice(parent) || parent.endsWith('/docker') ? parent : `${parent.replace(/\/$/, '')}/docker`
 
-/**
- * Whether systemd is taking the machine down. If so, no daemon will come back to the containers that are left running.
- */
+/** Whether systemd is shutting the host down. If so, no daemon will reattach to running containers. */
 export function isMachineGoingDown(logger: Logger): boolean {
   if (systemdRoot() === null) return false
   try {
     return native().machineState() === 'stopping'
   } catch (e) {
-    logger.warn('systemd does not say whether the machine goes down', { error: (e as Error).message })
+    logger.warn('failed to query the system state from systemd', { error: (e as Error).message })
     return false
   }
 }

@@ -53,9 +53,7 @@ export const listenHost = (host: string, tls: boolean): string => host || (tls ?
 
 const CIDR4 = /^(\d{1,3}(?:\.\d{1,3}){3})\/(\d{1,2})$/
 
-/**
- * Everything that is wrong with settings whose types are right. It reads the files that they name, and nothing else.
- */
+/** Returns all errors in settings whose types are valid. It reads only the files that they name. */
 export function mistakesOf(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   const attempt = (check: () => void): void => {
@@ -79,7 +77,7 @@ export function mistakesOf(o: DaemonOptions): string[] {
   for (const proxy of [o.proxies.http, o.proxies.https])
     if (proxy !== '' && !URL.canParse(/^[a-z\d]+:\/\//i.test(proxy) ? proxy : `http://${proxy}`))
       mistakes.push(`proxy "${shownProxy(proxy)}": use http://[USER:PASSWORD@]HOST:PORT`)
-  for (const address of o.dns) if (isIP(address) === 0) mistakes.push(`dns "${address}" is no IP address`)
+  for (const address of o.dns) if (isIP(address) === 0) mistakes.push(`dns "${address}" is not an IP address`)
   mistakes.push(...bridgeMistakes(o), ...defaultMistakes(o))
   for (const { base, size } of o.defaultAddressPools) {
     const isBlock = (isBlock4(base) && size <= 30) || (isBlock6(base) && size <= 126)
@@ -109,7 +107,7 @@ function tlsMistakes(o: DaemonOptions): string[] {
     return existsSync(path) ? [] : [`${flag} ${path}: there is no such file`]
   })
   const pair = `Could not load X509 key pair (cert: "${o.tlsCert}", key: "${o.tlsKey}")`
-  const remedy = 'make a bundle with: node certs/make.mjs --out DIR'
+  const remedy = 'create a bundle with: node certs/make.mjs --out DIR'
   if (missing.length > 0) return [`${pair}: ${missing.join('; ')}; ${remedy}`]
   try {
     createSecureContext({ cert: readFileSync(o.tlsCert), key: readFileSync(o.tlsKey) })
@@ -131,7 +129,6 @@ const isBlock6 = (text: string): boolean => {
   return rest.length === 0 && isIP(ip) === 6 && /^\d{1,3}$/.test(bits) && Number(bits) <= 128
 }
 
-/** Mistakes in the settings of the default network. */
 function bridgeMistakes(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   if (o.bip !== '' && (!isBlock4(o.bip) || Number(o.bip.split('/')[1]) > 30))
@@ -144,18 +141,17 @@ function bridgeMistakes(o: DaemonOptions): string[] {
   if (o.fixedCidrV6 !== '' && (!isBlock6(o.fixedCidrV6) || Number(o.fixedCidrV6.split('/')[1]) > 126))
     mistakes.push(`fixed-cidr-v6 "${o.fixedCidrV6}": use ADDRESS/BITS, e.g. 2001:db8:1::/64`)
   if (o.defaultGatewayV6 !== '' && isIP(o.defaultGatewayV6) !== 6)
-    mistakes.push(`default-gateway-v6 "${o.defaultGatewayV6}" is no IPv6 address`)
+    mistakes.push(`default-gateway-v6 "${o.defaultGatewayV6}" is not an IPv6 address`)
   if (!o.iptables && !o.icc) mistakes.push('iptables=false and icc=false cannot be given together')
   for (const [name, value] of [
     ['default-gateway', o.defaultGateway],
     ['ip', o.publishAddress],
     ['host-gateway-ip', o.hostGatewayIp],
   ] as const)
-    if (value !== '' && isIP(value) === 0) mistakes.push(`${name} "${value}" is no IP address`)
+    if (value !== '' && isIP(value) === 0) mistakes.push(`${name} "${value}" is not an IP address`)
   return mistakes
 }
 
-/** Mistakes in the settings that containers get by default. */
 function defaultMistakes(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   if (!['', 'private', 'shareable'].includes(o.defaultIpcMode))

@@ -44,7 +44,7 @@ export async function followCluster(
     } catch (caught) {
       if (signal.aborted) return
       if (!isKind(caught, 'unavailable')) throw caught
-      m.logger.debug('the watch for cluster events was lost', { error: String(caught) })
+      m.logger.debug('cluster event watch interrupted', { error: String(caught) })
     }
     await m.clock.sleep(REOPEN_MS, signal).catch(() => {}) // aborted: the loop ends
   }

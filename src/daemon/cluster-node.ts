@@ -58,8 +58,8 @@ export interface ClusterNodeModules extends HostModules {
  *     inactive ──init/join──> active(worker | manager) ──leave/removed──> inactive
  *                                  │ restart, key missing: locked ──unlock──> active
  *
- * `node-entry.ts` has `init`, `join` and `leave`, `node-role.ts` promotion and demotion, `node-certificate.ts` renewals,
- * `node-life.ts` what runs, `node-rescue.ts` what operators do in an emergency.
+ * `join.ts` has `init`, `join` and `leave`, `role-manager.ts` promotion and demotion, `certificate-renewer.ts` renewals,
+ * `runner.ts` starts and stops agent and manager, and `disaster-recovery.ts` restores a swarm.
  *
  * The table shows what each step leaves on the disk (<data-root>/swarm), and what the next start does if the daemon died
  * then. `node.json` says that the node is in a swarm, and the certificate says in which role:
@@ -86,11 +86,11 @@ export interface ClusterNodeModules extends HostModules {
  */
 export class ClusterNode implements ClusterBackend {
   readonly #node: Membership
-  readonly #seat: ManagerSeat
+  readonly #supervisor: ManagerSeat
   readonly #certificate: NodeCertificate
-  readonly #life: NodeLife
-  readonly #entry: NodeEntry
-  readonly #rescue: NodeRescue
+  readonly #runner: NodeLife
+  readonly #swarmJoin: NodeEntry
+  readonly #recovery: NodeRescue
 
   constructor(
     options: ClusterNodeOptions,
@@ -98,7 +98,7 @@ export class ClusterNode implements ClusterBackend {
   ) {
     const node = new Membership(options.dir)
     const { clock, rng, logger, publish, createManager, secretDriver } = deps
-    const seat = new ManagerSeat(
+    const supervisor = new ManagerSeat(
       { dir: options.dir, tickMs: options.tickMs },
       {
         ...{ clock, rng, logger, publish, createManager, secretDriver },
@@ -109,59 +109,58 @@ export class ClusterNode implements ClusterBackend {
         onWithoutLog: () => role.joinAgain(),
       },
     )
-    const shared = { ...deps, node, seat }
+    const shared = { ...deps, node, supervisor }
     const certificate = new NodeCertificate({
       ...shared,
       onRenewed: (identity, before) => role.onRenewed(identity, before),
     })
     const role: NodeRole = new NodeRole({ ...shared, certificate })
     this.#node = node
-    this.#seat = seat
+    this.#supervisor = supervisor
     this.#certificate = certificate
-    this.#life = new NodeLife(options, { ...shared, certificate, role })
-    this.#entry = new NodeEntry(options, { ...shared, certificate, life: this.#life })
-    this.#rescue = new NodeRescue(options.dir, { ...shared, life: this.#life, entry: this.#entry })
+    this.#runner = new NodeLife(options, { ...shared, certificate, role })
+    this.#swarmJoin = new NodeEntry(options, { ...shared, certificate, runner: this.#runner })
+    this.#recovery = new NodeRescue(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
   }
 
   /**
-   * Continues the membership that is on disk. If that fails, `docker info` shows the error, and the engine works
-   * without the swarm.
+   * Resumes the membership on disk. If that fails, `docker info` shows the error and the engine runs without the swarm.
    */
   async start(): Promise<void> {
     const { store } = this.#node
-    await this.#rescue.finishRestore()
+    await this.#recovery.finishRestore()
     const found = await store.load()
     if (found) {
       await store.joined()
       this.#node.state = found.state
       this.#node.identity = found.identity
-      await this.#node.exclusive(() => this.#life.takeUp())
+      await this.#node.exclusive(() => this.#runner.takeUp())
     } else if (await store.hasRemains()) {
       this.deps.logger.warn(
-        'an init, join or leave was broken off: this node is in no swarm, and what was left of it is removed',
+        'swarm init, join or leave was interrupted: removing leftover state; this node is not part of a swarm',
       )
-      await this.#life.forget()
+      await this.#runner.forget()
     }
   }
 
   async stop(): Promise<void> {
     this.#node.isStopping = true
-    this.#seat.breakOff()
-    await this.#node.exclusive(() => this.#life.stop()).catch(() => {})
+    this.#supervisor.breakOff()
+    await this.#node.exclusive(() => this.#runner.stop()).catch(() => {})
   }
 
-  // ---------------------------------------------------------------------------------------------- what it is
+  // ---------------------------------------------------------------------------------------------- state
 
   state(): ClusterState {
     const { status, identity, state, error } = this.#node
-    const manager = this.#seat.manager?.isStarted ? this.#seat.manager : null
+    const manager = this.#supervisor.manager?.isStarted ? this.#supervisor.manager : null
     const { trouble } = this.#certificate
     return {
       localNodeState: status === 'active' && trouble !== '' ? 'error' : status,
       nodeId: identity?.nodeId ?? '',
       nodeAddress: hostOf(state?.advertiseAddress ?? ''),
       controlAvailable: manager !== null,
-      error: error || this.#seat.trouble || trouble,
+      error: error || this.#supervisor.trouble || trouble,
       remoteManagers: manager
         ? manager
             .status()
@@ -187,15 +186,15 @@ export class ClusterNode implements ClusterBackend {
       nodeId: identity.nodeId,
       identity,
       listenHost: hostOf(state.listenAddress),
-      managers: managersToAsk(this.#node, this.#seat),
+      managers: managersToAsk(this.#node, this.#supervisor),
     }
   }
 
-  // ---------------------------------------------------------------------------------------------- ways to the cluster
+  // ---------------------------------------------------------------------------------------------- cluster clients
 
   control(): ControlApi {
     const { status, error } = this.#node
-    const { manager, trouble } = this.#seat
+    const { manager, trouble } = this.#supervisor
     if (manager) return manager.control
     if (status === 'locked') throw unavailable('locked', LOCKED)
     if (trouble) throw unavailable('managerDown', `the manager on this node does not run: ${trouble}`)
@@ -206,14 +205,14 @@ export class ClusterNode implements ClusterBackend {
   attachments(): { readonly client: AttachmentClient; readonly nodeId: string } | null {
     const { status, identity } = this.#node
     if (status !== 'active' || !identity) return null
-    const client = this.#seat.manager
-      ? localAttachments(this.#seat.manager.control)
+    const client = this.#supervisor.manager
+      ? localAttachments(this.#supervisor.manager.control)
       : remoteAttachments({ managers: () => this.#node.managers, identity: () => this.#node.identity! })
     return { client, nodeId: identity.nodeId }
   }
 
   reach(): ClusterReach | null {
-    return this.#seat.manager?.isStarted ? this.#seat.manager.reach : null
+    return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.reach : null
   }
 
   async bringImage(reference: string, options: Parameters<ClusterBackend['bringImage']>[1]): Promise<void> {
@@ -235,31 +234,31 @@ export class ClusterNode implements ClusterBackend {
 
   #needManager(): Manager {
     this.control() // throws the explanation if this node is no manager
-    return this.#seat.manager!
+    return this.#supervisor.manager!
   }
 
   // ---------------------------------------------------------------------------------------------- operations
 
   init(request: SwarmInitRequest): Promise<string> {
     return this.#node.exclusive(() =>
-      request.forceNewCluster ? this.#rescue.forceNewCluster(request) : this.#entry.init(request),
+      request.forceNewCluster ? this.#recovery.forceNewCluster(request) : this.#swarmJoin.init(request),
     )
   }
 
   join(request: SwarmJoinRequest): Promise<void> {
-    return this.#node.exclusive(() => this.#entry.join(request))
+    return this.#node.exclusive(() => this.#swarmJoin.join(request))
   }
 
   leave(force: boolean): Promise<void> {
-    return this.#node.exclusive(() => this.#entry.leave(force))
+    return this.#node.exclusive(() => this.#swarmJoin.leave(force))
   }
 
   restore(request: SwarmRestoreRequest): Promise<string> {
-    return this.#rescue.restore(request)
+    return this.#recovery.restore(request)
   }
 
   move(request: SwarmMoveRequest): Promise<void> {
-    return this.#node.exclusive(() => this.#rescue.move(request))
+    return this.#node.exclusive(() => this.#recovery.move(request))
   }
 
   unlock(key: string): Promise<void> {
@@ -267,7 +266,7 @@ export class ClusterNode implements ClusterBackend {
     return node.exclusive(async () => {
       if (node.status !== 'locked') throw conflict('notLocked', 'swarm is not locked')
       try {
-        await this.#life.resume(parseUnlockKey(key))
+        await this.#runner.resume(parseUnlockKey(key))
       } catch (e) {
         if ((e as ShoalError).code !== 'wrongUnlockKey') throw e
         node.status = 'locked'

@@ -150,7 +150,7 @@ export class Daemon {
       },
       { ...modules('overlay'), plugins },
     )
-    // The engine starts before the node resumes its place in the swarm. Until then there are no managers to ask.
+    // The engine starts before the node rejoins its swarm. Until then no manager is available.
     let attachments: ClusterNode['attachments'] = () => null
     const stopping = new AbortController()
     const networks = AttachedNetworks.wrap(join(o.dataRoot, 'network'), hostNetworks, {
@@ -308,7 +308,7 @@ export class Daemon {
             facts,
             isManager: () => cluster.state().controlAvailable,
           })
-    if (metrics) logger.info('metrics are served', { address: metrics.address })
+    if (metrics) logger.info('metrics API listening', { address: metrics.address })
     await listenAll(api, o, logger)
     let kept: ReadonlySet<Digest> = new Set()
     const inUse = (id: Digest) =>
@@ -343,10 +343,7 @@ export class Daemon {
     return new Daemon(engine, builder, buildkit, managed, cluster, api, images, running)
   }
 
-  /**
-   * Applies what SIGHUP may change. The parts that use these settings read them anew each time, so it is enough to
-   * replace them here.
-   */
+  /** Applies the settings that SIGHUP may change. Components read them on each use, so replacing them is enough. */
   reload(next: DaemonOptions): void {
     const { running } = this
     const { options, changed, needRestart, attributes } = planReload(running.o, next)
@@ -371,9 +368,9 @@ export class Daemon {
     running.executorOptions.labels = labelMap(options.labels)
     running.authorizers.names = options.authorizationPlugins
     this.images.reconfigure(imageSettings(options))
-    running.logger.info('the configuration is reloaded', { changed })
+    running.logger.info('configuration reloaded', { changed })
     if (needRestart.length > 0)
-      running.logger.warn('settings have changed that only a restart takes over', { settings: needRestart })
+      running.logger.warn('some changed settings require a restart', { settings: needRestart })
     this.engine.events.publish({
       type: 'daemon',
       action: 'reload',
@@ -383,17 +380,14 @@ export class Daemon {
     })
   }
 
-  /**
-   * Stops the parts in this order: first no new calls are taken, then the node leaves the swarm's way, then containers
-   * end, then the plugins that they use, and the stores last.
-   */
+  /** Stops the components in order: the API, the swarm node, containers, the plugins that they use, and the stores. */
   async stop(): Promise<void> {
     const { running } = this
     const { logger, stopping, metrics, imageGc, engineOptions, cgroups } = running
     const wish = takeStopWish(running.o.execRoot)
     if (wish === 'keep') engineOptions.liveRestore = true
     else if (wish === 'end' || isMachineGoingDown(logger)) {
-      logger.info('Shoal or the machine goes: containers are stopped, each in its own time')
+      logger.info('host shutdown or uninstall: stopping containers')
       Object.assign(engineOptions, { isMachineEnding: true, liveRestore: false, shutdownTimeoutSeconds: -1 })
     }
     stopping.abort(unavailable('stopping', 'this daemon is stopping'))
@@ -424,7 +418,7 @@ export class Daemon {
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
-/** What the parts of the daemon were built with. A reload changes some of it. */
+/** The options and components of the running daemon. A reload changes some of them. */
 interface Running {
   readonly nodeImages: NodeImages
   readonly metrics: Metrics | null
@@ -443,7 +437,7 @@ async function disconnectFromSwarm({ containers, networks }: Engine, logger: Log
   for (const n of networks.networks().filter((x) => x.scope === 'swarm'))
     for (const c of containers.list().filter((x) => x.state.status === 'running' && x.endpoints.has(n.name)))
       await containers.disconnect(c.id, n.id, true).catch((e: unknown) => {
-        logger.warn('a container could not leave a network of the swarm', {
+        logger.warn('failed to disconnect container from swarm network', {
           container: c.id,
           network: n.name,
           error: String(e),

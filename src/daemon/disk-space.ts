@@ -17,13 +17,13 @@ export async function freeBytesAt(path: string): Promise<number> {
   }
 }
 
-/** A manager whose log has less room than this accepts no writes. @throws unavailable `diskFull` */
+/** A manager whose log has less free space than this accepts no writes. @throws unavailable `diskFull` */
 export async function requireLogSpace(dir: string): Promise<void> {
   const free = await freeBytesAt(dir)
   if (free < FREE_BYTES_FLOOR) throw diskFull(dir, free)
 }
 
-/** Whether a manager's log at `dir` has enough room to accept writes. */
+/** Whether a manager's log at `dir` has enough space to accept writes. */
 export const hasLogSpace = async (dir: string): Promise<boolean> => (await freeBytesAt(dir)) >= FREE_BYTES_FLOOR
 
 const diskFull = (dir: string, free: number): ShoalError =>

@@ -37,7 +37,7 @@ function buildTimeOf(top: string): string {
   return statSync(join(top, 'package.json')).mtime.toISOString()
 }
 
-/** What `/info` and `/version` say of this host and daemon. `confinement` is asked anew for each answer. */
+/** The host and daemon fields of `/info` and `/version`. `confinement` is called for each response. */
 export async function systemFacts(
   o: DaemonOptions,
   top: string,
@@ -96,7 +96,7 @@ const FILESYSTEMS: Readonly<Record<number, string>> = {
   4076150800: 'f2fs',
 }
 
-/** Read anew for each answer, since the daemon itself switches forwarding on after it has started. */
+/** Read for each response, since the daemon itself enables forwarding after it has started. */
 async function hostSupport(o: DaemonOptions, confinement: Confinement): Promise<HostSupport> {
   const cgroups = cgroupSupport()
   const ipv4Forwarding = readFileSync('/proc/sys/net/ipv4/ip_forward', 'utf8').trim() === '1'

@@ -14,17 +14,14 @@ interface FormatFile {
   readonly format: number
   /** The version of Shoal that brought the data root to this format. */
   readonly writtenBy: string
-  /** The step from this format is under way, or was when the machine went down. */
+  /** The migration from this format is in progress, or was interrupted. */
   readonly from?: number
 }
 
-/**
- * Brings a data root from one format to the next. A crash may interrupt a step, and it is then repeated: it has to come
- * to the same end.
- */
+/** Migrates a data root to the next format. It must be idempotent, since it is repeated after a crash. */
 export type Step = (dataRoot: string) => Promise<void>
 
-/** The steps, by the format that each begins at. */
+/** Migrations by source format. */
 const STEPS: Readonly<Record<number, Step>> = {}
 
 /**
@@ -47,7 +44,7 @@ export async function openFormat(
   if (text !== null && begin === format) return
   const write = (state: FormatFile): Promise<void> => writeDurable(path, `${JSON.stringify(state)}\n`, 0o644)
   for (let from = begin; from < format; from++) {
-    logger.info('bringing the data root to a new format', { dataRoot, from, to: from + 1 })
+    logger.info('migrating data root to a new format', { dataRoot, from, to: from + 1 })
     await write({ format, writtenBy: version, from })
     await steps[from]!(dataRoot)
   }

@@ -33,10 +33,7 @@ export async function usedPercentAt(path: string): Promise<number> {
   return (100 * used) / Math.max(1, used + s.bavail)
 }
 
-/**
- * Removes images that no container uses while the disk is fuller than its operator wants. Those that have been here
- * longest go first.
- */
+/** Removes unused images, oldest first, while disk usage is above the threshold. */
 export class ImageGc {
   readonly #timer: Timer
   #running: Promise<void> | null = null
@@ -45,11 +42,11 @@ export class ImageGc {
     this.#timer = deps.clock.every(LOOK_MS, () => void this.look())
   }
 
-  /** Looks once, and removes what is needed. Never rejects. */
+  /** Runs one garbage collection pass. Never rejects. */
   look(): Promise<void> {
     this.#running ??= this.#collect()
       .catch((e: unknown) =>
-        this.deps.logger.warn('unused images were not removed', { error: ShoalError.from(e).message }),
+        this.deps.logger.warn('image garbage collection failed', { error: ShoalError.from(e).message }),
       )
       .finally(() => {
         this.#running = null
@@ -83,8 +80,8 @@ export class ImageGc {
         )
     }
     if (removed.length > 0)
-      logger.info('the disk is fuller than image-gc-threshold: unused images were removed', { removed })
+      logger.info('disk usage exceeded image-gc-threshold: removed unused images', { removed })
     if (await isFull())
-      logger.warn('the disk is still fuller than image-gc-threshold, and no other image is unused', {})
+      logger.warn('disk usage still exceeds image-gc-threshold and no unused images are left', {})
   }
 }

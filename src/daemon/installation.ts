@@ -3,13 +3,13 @@ import { join } from 'node:path'
 import { invalid, type ShoalError } from '../common/index.js'
 import { native } from '../runtime/index.js'
 
-const REMEDY = 'install Shoal again as a whole (in a source tree: npm run setup)'
+const REMEDY = 'reinstall Shoal (in a source tree: npm run setup)'
 
 /** The error of an installation whose parts do not fit together, after an interrupted upgrade or an incomplete copy. */
 export const incomplete = (why: string, cause?: unknown): ShoalError =>
   invalid(
     'incompleteInstallation',
-    `this installation has parts of two versions, or not all: ${why.split('\n')[0]}; ${REMEDY}`,
+    `the installation is incomplete or mixes versions: ${why.split('\n')[0]}; ${REMEDY}`,
     {},
     { cause },
   )
@@ -27,14 +27,14 @@ export function checkInstallation(top: string): void {
   if (new Set(Object.values(parts)).size > 1)
     throw incomplete(
       Object.entries(parts)
-        .map(([part, version]) => `${part} is of ${version}`)
+        .map(([part, version]) => `${part} is version ${version}`)
         .join(', '),
     )
 }
 
 function addonVersion(): string {
   try {
-    return native().version ?? 'an earlier version'
+    return native().version ?? 'unknown (older)'
   } catch (e) {
     throw isIncomplete(e) ? incomplete((e as Error).message, e) : e
   }

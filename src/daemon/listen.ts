@@ -9,10 +9,7 @@ import { joinHostPort } from './addresses.js'
 import { groupId, listenHost, parseHost } from './check.js'
 import type { DaemonOptions } from './options.js'
 
-/**
- * Opens one server for each `--host`. A socket that another daemon answers on is refused; one that nobody answers on is
- * replaced.
- */
+/** Opens one server for each `--host`. A socket in use by another daemon is an error; a stale one is replaced. */
 export async function listenAll(api: Api, o: DaemonOptions, logger: Logger): Promise<void> {
   for (const host of o.hosts) {
     const where = parseHost(host, o.tls)
@@ -32,7 +29,7 @@ function inherited(which: string): readonly number[] {
   if (!(count > 0))
     throw invalid(
       'noInheritedSockets',
-      `--host fd://${which}: no sockets were handed over; start shoald by its socket unit, or use unix://PATH`,
+      `--host fd://${which}: no sockets were passed by socket activation; start shoald through its socket unit, or use unix://PATH`,
     )
   const names = (LISTEN_FDNAMES ?? '').split(':')
   const all = Array.from({ length: count }, (_, i) => ({ fd: LISTEN_FDS_START + i, name: names[i] ?? '' }))
@@ -40,7 +37,7 @@ function inherited(which: string): readonly number[] {
   if (chosen.length === 0)
     throw invalid(
       'noInheritedSockets',
-      `--host fd://${which}: there is no such socket among those handed over (${all.map((s) => `${s.fd} ${s.name}`.trim()).join(', ')})`,
+      `--host fd://${which}: no such socket among those passed by socket activation (${all.map((s) => `${s.fd} ${s.name}`.trim()).join(', ')})`,
     )
   return chosen.map((s) => s.fd)
 }
@@ -55,7 +52,7 @@ async function listenInherited(api: Api, which: string, o: DaemonOptions, logger
   const unix = readFileSync('/proc/net/unix', 'utf8')
   for (const fd of chosen) {
     const inode = /^socket:\[(\d+)\]$/.exec(readlinkSync(`/proc/self/fd/${fd}`))?.[1]
-    if (!inode) throw invalid('noInheritedSockets', `--host fd://${which}: descriptor ${fd} is no socket`)
+    if (!inode) throw invalid('noInheritedSockets', `--host fd://${which}: descriptor ${fd} is not a socket`)
     const isUnix = new RegExp(` ${inode}(?: |$)`, 'm').test(unix)
     if (!isUnix) warnOpen(o, logger, `fd ${fd}`)
     await open(isUnix || !o.tls ? api.listener() : api.listener(tlsFiles(o)), { fd })
@@ -69,7 +66,7 @@ async function listenUnix(server: Server, path: string, group: string, logger: L
     if (await isListening(path))
       throw conflict(
         'socketInUse',
-        `another daemon answers on unix://${path}; stop it, or choose another socket with --host`,
+        `another daemon is listening on unix://${path}; stop it, or choose another socket with --host`,
       )
     unlinkSync(path)
   }
@@ -84,8 +81,8 @@ async function listenUnix(server: Server, path: string, group: string, logger: L
 /** Warns about a TCP port without client certificates. `o.tls` alone encrypts, but still lets everybody in. */
 function warnOpen(o: DaemonOptions, logger: Logger, address: string): void {
   if (o.tlsVerify) return
-  const lack = o.tls ? 'asks for no client certificate' : 'is without TLS'
-  logger.warn(`API on TCP ${lack}: whoever reaches it is root on this host; use --tlsverify`, { address })
+  const lack = o.tls ? 'does not verify client certificates' : 'is without TLS'
+  logger.warn(`API on TCP ${lack}: anyone who can connect has root access to this host; use --tlsverify`, { address })
 }
 
 function tlsFiles(o: DaemonOptions): { key: string; cert: string; ca: string | null } {

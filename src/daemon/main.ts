@@ -10,7 +10,7 @@ import { Daemon } from './daemon.js'
 import { buildFacts } from './facts.js'
 import { openFormat } from './format.js'
 import { checkInstallation } from './installation.js'
-import { notifySystemd, withPatience } from './notify.js'
+import { notifySystemd, withExtendedTimeout } from './notify.js'
 import { type DaemonOptions, parseOptions } from './options.js'
 import { claim } from './ownership.js'
 import { tearDown } from './teardown.js'
@@ -33,7 +33,7 @@ async function main(): Promise<void> {
     throw new ShoalError(
       'forbidden',
       'needRoot',
-      'shoald must run as root: it makes namespaces, mounts and network interfaces',
+      'shoald must run as root: it creates namespaces, mounts and network interfaces',
     )
   // Some things that the daemon waits for while it starts and stops, such as the end of a shim's process, do not keep
   // Node.js running by themselves.
@@ -41,7 +41,7 @@ async function main(): Promise<void> {
   const logger = createLogger(options.logLevel, logFormat(options))
   for (const w of options.warnings) logger.warn(w)
   if (Number.parseInt(process.versions.node, 10) < NODE_MAINTAINED)
-    logger.warn('this version of Node gets no security fixes any more: use Node 24, or the package', {
+    logger.warn('this version of Node no longer receives security fixes: use Node 24, or the package', {
       node: process.version,
     })
   // Secrets are left out: options of log drivers may contain tokens.
@@ -69,28 +69,27 @@ async function main(): Promise<void> {
 
   const begun = performance.now()
   let daemon: Daemon | null = null
-  // Set before the start, because the signal's default action would end a daemon that is told to reload while it
-  // starts.
+  // Installed before the start: SIGHUP's default action would terminate a daemon that is still starting.
   process.on('SIGHUP', () => {
     if (!daemon) return
     notifySystemd('RELOADING=1')
     try {
       daemon.reload(parseOptions(argv, version).options)
     } catch (caught) {
-      logger.error('the configuration is not reloaded: the running one stays', {
+      logger.error('failed to reload configuration: keeping the current one', {
         error: `file configuration validation failed: ${ShoalError.from(caught).message}`,
       })
     }
     notifySystemd('READY=1')
   })
   notifySystemd('STATUS=Starting')
-  daemon = await withPatience(Daemon.start(options, top, logger))
+  daemon = await withExtendedTimeout(Daemon.start(options, top, logger))
   notifySystemd('READY=1\nSTATUS=Serving the Engine API')
   logger.info('Shoal is ready', { ms: Math.round(performance.now() - begun) })
   await stopWanted
   notifySystemd('STOPPING=1\nSTATUS=Stopping')
   try {
-    await withPatience(daemon.stop())
+    await withExtendedTimeout(daemon.stop())
   } catch (e) {
     fatal('stopping failed')(e)
   }
@@ -124,7 +123,7 @@ function stopSignal(logger: Logger): Promise<void> {
           logger.info('stopping', { signal })
           resolve()
         } else if (count === IMPATIENT_SIGNALS) {
-          logger.warn('ending without cleaning up', { signals: count })
+          logger.warn('forcing shutdown without cleanup', { signals: count })
           process.exit(128 + number)
         }
       })

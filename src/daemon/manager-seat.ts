@@ -6,7 +6,6 @@ import { forgetRaftState } from '../raft/index.js'
 import { type ClusterEvent, followCluster } from './cluster-events.js'
 import { hasLogSpace, waitsForSpace } from './disk-space.js'
 
-/** How often a full disk is looked at again. */
 const SPACE_LOOK_MS = 1000
 /**
  * A restarted member may wait for its quorum for hours. After this time the caller goes on, and the start continues in
@@ -29,7 +28,7 @@ export interface ManagerSeatOptions {
   readonly tickMs: number
 }
 
-/** What the manager needs of the daemon, and whom it tells of its end. */
+/** The supervisor's dependencies and callbacks. */
 export interface ManagerSeatModules {
   readonly clock: Clock
   readonly rng: Rng
@@ -57,8 +56,8 @@ export interface ManagerSeatModules {
  *       ^                 │  ^                      │ no space
  *       └──stop, remove───┘  └── space again ── waiting
  *
- * A failed write is final for a Raft member (docs/raft.md, "Guarantees"): only reading the disk again tells what it
- * holds. So if the disk was full, the manager is stopped, and made anew from its disk once there is room. The agent and
+ * A failed write is final for a Raft member (docs/raft.md, "Guarantees"): only reading the log again shows what it
+ * holds. So if the disk was full, the manager is stopped, and recreated from disk once there is space. The agent and
  * its containers keep running.
  */
 export class ManagerSeat {
@@ -101,7 +100,7 @@ export class ManagerSeat {
         return
       } catch (e) {
         if ((e as ShoalError).code === 'wrongUnlockKey' && i < keys.length - 1) continue
-        if (bootstrap.kind === 'restart' && isWithoutLog(e)) return this.#soon('joining again', this.deps.onWithoutLog)
+        if (bootstrap.kind === 'restart' && isWithoutLog(e)) return this.#soon('failed to rejoin the Raft cluster', this.deps.onWithoutLog)
         if (bootstrap.kind !== 'restart' || !isOutOfSpace(e)) throw e
         await this.#waitForSpace(unlockKeys, e)
         return
@@ -119,11 +118,11 @@ export class ManagerSeat {
     manager.onRemoved(() => {
       logger.warn('this manager was removed from the raft cluster')
       // A member that was removed before it could vote has failed to start, and its state is of no more use.
-      this.#soon('stopping the removed manager', async () => {
+      this.#soon('failed to stop removed manager', async () => {
         if (this.#manager === manager) await this.deps.onRemoved()
       })
     })
-    manager.onFailed((e) => this.#soon('stopping the failed manager', () => this.#failed(manager, e)))
+    manager.onFailed((e) => this.#soon('failed to stop manager after an error', () => this.#failed(manager, e)))
     this.#manager = manager
     const starting = manager.start()
     this.#tellEvents(manager, starting)
@@ -147,7 +146,7 @@ export class ManagerSeat {
       if (this.#manager !== manager) return
       if (isWithoutLog(e)) {
         this.#manager = null
-        this.#soon('joining again', this.deps.onWithoutLog)
+        this.#soon('failed to rejoin the Raft cluster', this.deps.onWithoutLog)
         return
       }
       this.#trouble = (e as Error).message
@@ -174,7 +173,7 @@ export class ManagerSeat {
     const { clock, logger, publish } = this.deps
     const follow = (): Promise<void> =>
       followCluster(manager.control, { clock, logger, publish }, ending.signal).catch((e: unknown) => {
-        if (!ending.signal.aborted) logger.error('cluster events are not told any more', { error: String(e) })
+        if (!ending.signal.aborted) logger.error('cluster event stream failed', { error: String(e) })
       })
     // Whoever started the manager reports that it did not start.
     void starting.then(follow, () => {})
@@ -196,14 +195,14 @@ export class ManagerSeat {
     const waiting = new AbortController()
     this.#waiting = waiting
     this.#trouble = await waitsForSpace(dir)
-    this.deps.logger.error('the disk is full: this manager stopped and starts again once there is space', {
+    this.deps.logger.error('disk is full: manager stopped and will restart once there is space', {
       dir,
       error: (error as Error).message,
     })
     void this.#restartWithSpace(unlockKeys, waiting).catch((e: unknown) => {
       if (waiting.signal.aborted) return
       this.#trouble = (e as Error).message
-      this.deps.logger.error('this manager could not start again', { error: String(e) })
+      this.deps.logger.error('failed to restart manager', { error: String(e) })
     })
   }
 
@@ -213,7 +212,7 @@ export class ManagerSeat {
     while (!(await hasLogSpace(dir)))
     await this.deps.exclusive(async () => {
       if (waiting.signal.aborted) return
-      this.deps.logger.info('there is disk space again: this manager starts', { dir })
+      this.deps.logger.info('disk space is available: restarting manager', { dir })
       await this.start({ kind: 'restart' }, unlockKeys)
     })
   }

@@ -3,7 +3,7 @@ import type { NodeIdentity } from '../manager/index.js'
 import type { Agent } from '../worker/index.js'
 import { type NodeState, NodeStateStore } from './node-state.js'
 
-/** This host's place in a swarm. All parts of the cluster node share it, and take turns in changing it. */
+/** This host's swarm membership. The node's components share it, and change it under one mutex. */
 export class Membership {
   /** The node's state as it is on disk. Null while the node is in no swarm. */
   state: NodeState | null = null
@@ -12,7 +12,7 @@ export class Membership {
   /** Why the swarm cannot be used, while the status is `error`. */
   error = ''
   agent: Agent | null = null
-  /** Whether the managers, when last heard of, had this node as ready. */
+  /** Whether the last session message reported this node as ready. */
   isReady = false
   isStopping = false
   readonly store: NodeStateStore

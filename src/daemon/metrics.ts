@@ -63,7 +63,7 @@ function registryOf({ engine, facts, isManager }: MetricSources, gone: AbortSign
   collectDefaultMetrics({ register: registry })
   new Gauge({
     name: 'engine_daemon_engine_info',
-    help: 'What this engine is; always 1',
+    help: 'Engine version and host information; always 1',
     labelNames: ['version', 'commit', 'architecture', 'graphdriver', 'kernel', 'daemon_id'],
     registers,
   }).set(

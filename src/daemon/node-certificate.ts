@@ -5,15 +5,9 @@ import { CertificateTime, renewalTime } from './certificate-time.js'
 import type { ManagerSeat } from './manager-seat.js'
 import type { Membership } from './membership.js'
 
-/**
- * Somebody may set the wall clock while a timer runs, so whatever waits for a date looks at the clock at least this
- * often.
- */
+/** The wall clock may be stepped while a timer runs, so a wait for a date rechecks the clock this often. */
 const LOOK_MS = 3_600_000
-/**
- * How long a node whose certificate no manager accepts waits for the next attempt. Somebody may have set a clock by
- * then.
- */
+/** Retry interval for a node whose certificate no manager accepts. A clock may have been corrected by then. */
 const REFUSED_MS = 60_000
 const AGAIN_MS = 1000
 
@@ -24,27 +18,25 @@ export interface NodeCertificateModules {
   readonly logger: Logger
   readonly ca: CaClient
   readonly node: Membership
-  readonly seat: ManagerSeat
+  readonly supervisor: ManagerSeat
   /** Called when the new certificate is on disk. Its role may differ from the old one's. Runs exclusively. */
   readonly onRenewed: (identity: NodeIdentity, before: NodeIdentity) => Promise<void>
 }
 
-/**
- * Renews this node's certificate in time, and when managers ask for it. If no manager accepts the node, it says why.
- */
+/** Renews this node's certificate before it expires and on a manager's request. Reports why managers reject it. */
 export class NodeCertificate {
   readonly #time: CertificateTime
   /** The problem that was logged last, so that each is logged once. */
   #toldTrouble = ''
   #renewal: Timer | null = null
-  /** The certificate has run out, and managers are being asked whether they admit this node again. */
+  /** The certificate has expired, and a readmission request is in flight. */
   #isReturning = false
 
   constructor(private readonly deps: NodeCertificateModules) {
     this.#time = new CertificateTime(deps.clock, (address) => deps.ca.timeOf(address))
   }
 
-  /** Whether the certificate is not valid now: it ran out while the node was off, or a clock is wrong. */
+  /** Whether the certificate is not valid now: it expired while the node was off, or a clock is wrong. */
   get isOutOfTime(): boolean {
     const { identity } = this.deps.node
     return identity !== null && !this.#time.isValid(identity)
@@ -54,8 +46,7 @@ export class NodeCertificate {
   get trouble(): string {
     const { identity, agent } = this.deps.node
     if (!identity) return ''
-    // A session that still lives shows that the clocks agree well enough. Once the certificate has run out, the next
-    // session fails.
+    // A live session shows that clock skew is tolerable. Once the certificate has expired, the next session fails.
     const isOver = identity.expiresAtMs <= this.deps.clock.now()
     return isOver || !agent?.connected ? this.#time.trouble(identity) : ''
   }
@@ -65,7 +56,7 @@ export class NodeCertificate {
     // The message contains a time, which changes. One line in the log for each kind of problem is enough.
     const kind = trouble.replace(/\d/g, '')
     if (trouble !== '' && kind !== this.#toldTrouble)
-      this.deps.logger.error('this node cannot talk to its swarm', { error: trouble })
+      this.deps.logger.error('failed to connect to the swarm', { error: trouble })
     this.#toldTrouble = kind
   }
 
@@ -113,19 +104,19 @@ export class NodeCertificate {
       .catch((e: unknown) => {
         if (node.isStopping || node.status !== 'active') return
         const isRefused = this.isOutOfTime
-        if (!isRefused) logger.warn('renewing the certificate failed; trying again', { error: String(e) })
+        if (!isRefused) logger.warn('failed to renew node certificate; retrying', { error: String(e) })
         this.stop()
         this.#renewal = clock.after(isRefused ? REFUSED_MS : AGAIN_MS, () => this.renewSoon())
       })
   }
 
   async #renew(): Promise<void> {
-    const { node, seat } = this.deps
+    const { node, supervisor } = this.deps
     const before = node.identity
     if (node.isStopping || !before || !node.state || node.status !== 'active') return
     const identity = await this.#renewed(before)
     // The key that encrypts the node's private key goes with a manager, and a new manager brings its own.
-    if (identity.role === 'worker' || !seat.taken) await node.store.sealWith(null)
+    if (identity.role === 'worker' || !supervisor.taken) await node.store.sealWith(null)
     await node.saveIdentity(identity)
     await this.deps.onRenewed(identity, before)
     node.agent?.reconnect()
@@ -133,13 +124,12 @@ export class NodeCertificate {
   }
 
   /**
-   * Gets a new certificate from any manager. A node whose certificate is not valid is not heard: if it is the only
-   * manager of a cluster, it has the authority's key itself; otherwise it waits for a token, or for a manager that was
-   * recovered.
+   * Gets a new certificate from any manager. Managers reject a node with an invalid certificate: a sole manager signs
+   * its own with the CA key; any other node waits for a join token, or for a recovered manager.
    */
   async #renewed(identity: NodeIdentity): Promise<NodeIdentity> {
-    const { node, seat, ca } = this.deps
-    const { manager } = seat
+    const { node, supervisor, ca } = this.deps
+    const { manager } = supervisor
     if (!this.isOutOfTime)
       return ca.renew({ remotes: [...new Set([...node.managers, ...(manager ? [node.localAddress] : [])])], identity })
     const others = node.otherManagers
@@ -158,11 +148,11 @@ export class NodeCertificate {
    * cluster.
    */
   async #readmitted(before: NodeIdentity, remotes: readonly string[]): Promise<NodeIdentity> {
-    const { node, seat, ca } = this.deps
+    const { node, supervisor, ca } = this.deps
     const { identity, remote } = await ca.readmit({ remotes, identity: before })
-    if (seat.taken) {
+    if (supervisor.taken) {
       await node.store.sealWith(null)
-      await seat.remove()
+      await supervisor.remove()
     }
     await node.saveState({ ...node.state!, remoteManagers: [{ nodeId: '', address: remote }] })
     return identity

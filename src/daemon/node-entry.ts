@@ -26,12 +26,12 @@ export interface NodeEntryModules {
   readonly ca: CaClient
   readonly networks: Pick<NetworkService, 'hostRoutes'>
   readonly node: Membership
-  readonly seat: ManagerSeat
+  readonly supervisor: ManagerSeat
   readonly certificate: NodeCertificate
-  readonly life: NodeLife
+  readonly runner: NodeLife
 }
 
-/** Brings this node into a swarm and out of it. Callers run exclusively. */
+/** Implements swarm init, join and leave. Callers hold the membership mutex. */
 export class NodeEntry {
   constructor(
     private readonly options: NodeEntryOptions,
@@ -83,14 +83,14 @@ export class NodeEntry {
    * log is still that of a member.
    */
   async #comeBack(request: SwarmJoinRequest): Promise<void> {
-    const { node, life } = this.deps
+    const { node, runner } = this.deps
     const { identity, remote } = await this.#askForCertificate(request, { previous: node.identity! })
-    await life.stop()
+    await runner.stop()
     await node.saveIdentity(identity)
     await node.saveState({ ...node.state!, remoteManagers: [{ nodeId: '', address: remote }] })
     node.isReady = false
-    await life.takeUp()
-    if (node.status === 'active') await life.untilReady()
+    await runner.takeUp()
+    if (node.status === 'active') await runner.untilReady()
   }
 
   /** `previous`: the identity under which the node wants to be admitted again. */
@@ -127,7 +127,7 @@ export class NodeEntry {
     bootstrap: ManagerOptions['bootstrap'] | null,
     unlockKeys: readonly Uint8Array[] = [],
   ): Promise<void> {
-    const { node, seat, life, logger } = this.deps
+    const { node, supervisor, runner, logger } = this.deps
     if (bootstrap) await requireLogSpace(this.options.dir)
     node.status = 'pending'
     node.error = ''
@@ -138,10 +138,10 @@ export class NodeEntry {
     try {
       // Once a manager has joined, the others count on it. So it has to know of its membership even after a crash.
       if (joins) await node.store.save(state, identity)
-      if (bootstrap) await seat.start(bootstrap, unlockKeys)
+      if (bootstrap) await supervisor.start(bootstrap, unlockKeys)
       if (!joins) await node.store.save(state, identity)
-      await life.startAgent()
-      await life.untilReady()
+      await runner.startAgent()
+      await runner.untilReady()
       await node.store.joined()
     } catch (e) {
       const { code } = e as ShoalError
@@ -153,26 +153,26 @@ export class NodeEntry {
       // The next start of the daemon continues the join.
       if (joins && node.isStopping) throw e
       if (joins && code === 'notSettled') {
-        await life.stop()
-        await life.takeUp()
+        await runner.stop()
+        await runner.takeUp()
         throw joinTimeout()
       }
-      await life
+      await runner
         .goAway(false)
-        .catch((x: unknown) => logger.error('cleaning up after a failed join', { error: String(x) }))
+        .catch((x: unknown) => logger.error('failed to clean up after a failed join', { error: String(x) }))
       throw e
     }
     node.status = 'active'
   }
 
   async leave(force: boolean): Promise<void> {
-    const { node, seat, life } = this.deps
+    const { node, supervisor, runner } = this.deps
     if (node.status === 'inactive') throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked' && !force) throw unavailable('locked', LEAVE_LOCKED)
-    if (seat.manager && !force) {
-      const voters = seat.manager.status().members.filter((x) => !x.learner)
+    if (supervisor.manager && !force) {
+      const voters = supervisor.manager.status().members.filter((x) => !x.learner)
       throw unavailable('managerLeaves', leaveWarning(voters.length, voters.filter((x) => x.reachable).length))
     }
-    await life.goAway(true)
+    await runner.goAway(true)
   }
 }

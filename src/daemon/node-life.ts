@@ -40,22 +40,19 @@ export interface HostModules {
 export interface NodeLifeModules extends HostModules {
   readonly createAgent: (options: AgentOptions, modules: AgentModules) => Agent
   readonly node: Membership
-  readonly seat: ManagerSeat
+  readonly supervisor: ManagerSeat
   readonly certificate: NodeCertificate
   readonly role: NodeRole
 }
 
-/**
- * Starts and stops what runs on a member: an agent always, and a manager if the certificate says so. Callers run
- * exclusively.
- */
+/** Starts and stops the agent and, if the certificate has that role, the manager. Callers hold the membership mutex. */
 export class NodeLife {
   constructor(
     private readonly options: NodeLifeOptions,
     private readonly deps: NodeLifeModules,
   ) {}
 
-  /** Continues the membership that is on disk. Never throws: an error is shown in `docker info`. */
+  /** Resumes the membership on disk. Never throws: an error is shown in `docker info`. */
   async takeUp(): Promise<void> {
     const { node, logger, certificate } = this.deps
     certificate.tellTrouble()
@@ -68,7 +65,7 @@ export class NodeLife {
       }
       node.status = 'error'
       node.error = (e as Error).message
-      logger.error('the swarm on disk cannot be taken up', { error: (e as Error).stack ?? String(e) })
+      logger.error('failed to resume swarm membership from disk', { error: (e as Error).stack ?? String(e) })
     }
   }
 
@@ -77,15 +74,15 @@ export class NodeLife {
    * for it.
    */
   async resume(unlockKey: Uint8Array | null): Promise<void> {
-    const { node, seat } = this.deps
+    const { node, supervisor } = this.deps
     try {
       const { key, secret } = await openNodeKey(node.identity!.key, join(this.options.dir, 'raft'), unlockKey)
       node.store.opened(key, secret)
       const identity = { ...node.identity!, key }
       node.identity = identity
-      if (identity.role === 'manager') await seat.start({ kind: 'restart' }, unlockKey ? [unlockKey] : [])
+      if (identity.role === 'manager') await supervisor.start({ kind: 'restart' }, unlockKey ? [unlockKey] : [])
       // A demotion was interrupted: the log belongs to a member that the cluster has removed.
-      else await seat.remove()
+      else await supervisor.remove()
       await this.startAgent()
     } catch (e) {
       await this.stop()
@@ -96,7 +93,7 @@ export class NodeLife {
   }
 
   async startAgent(): Promise<void> {
-    const { node, networks, clock, rng, logger, executor, doors, seat, certificate } = this.deps
+    const { node, networks, clock, rng, logger, executor, doors, supervisor, certificate } = this.deps
     const { nodeId } = node.identity!
     await networks.clusterJoined({ nodeId, dataPathAddress: node.state!.dataPathAddress })
     const agent = this.deps.createAgent(
@@ -107,7 +104,7 @@ export class NodeLife {
         logger: logger.child({ component: 'worker' }),
         executor,
         identity: () => node.identity!,
-        managers: () => managersToAsk(node, seat),
+        managers: () => managersToAsk(node, supervisor),
         doors,
         onSession: (info) => this.#onSession(info),
         onFailure: () => void certificate.onFailure(),
@@ -115,7 +112,7 @@ export class NodeLife {
           logger.warn('this node was removed from the swarm')
           void node
             .exclusive(() => this.goAway(true))
-            .catch((e: unknown) => logger.error('leaving after removal', { error: String(e) }))
+            .catch((e: unknown) => logger.error('failed to leave the swarm after removal', { error: String(e) }))
         },
       },
     )
@@ -133,7 +130,7 @@ export class NodeLife {
     if (state && remoteManagers.length > 0 && JSON.stringify(remoteManagers) !== JSON.stringify(state.remoteManagers))
       void node
         .saveState({ ...state, remoteManagers })
-        .catch((e: unknown) => logger.error('saving the list of managers', { error: String(e) }))
+        .catch((e: unknown) => logger.error('failed to save the list of managers', { error: String(e) }))
     role.onSession(info)
   }
 
@@ -153,14 +150,14 @@ export class NodeLife {
   /** Stops agent and manager. Tasks keep running. */
   async stop(): Promise<void> {
     await this.#endAgent((agent) => agent.stop())
-    await this.deps.seat.stop()
+    await this.deps.supervisor.stop()
   }
 
-  /** Leaves the swarm, however much of the entry was completed. `graceful`: the node's tasks are stopped first. */
+  /** Leaves the swarm, even after a partial join. `graceful`: the node's tasks are stopped first. */
   async goAway(graceful: boolean): Promise<void> {
-    const { node, seat, role } = this.deps
+    const { node, supervisor, role } = this.deps
     await this.#endAgent((agent) => (graceful ? agent.leave() : agent.stop()))
-    await seat.stop()
+    await supervisor.stop()
     await this.forget()
     node.state = null
     node.identity = null
@@ -188,6 +185,6 @@ export class NodeLife {
 }
 
 /** The managers that the agent may have its session with; the one of its own process comes first. */
-export const managersToAsk = (node: Membership, seat: ManagerSeat): string[] => [
-  ...new Set([...(seat.manager ? [node.localAddress] : []), ...node.managers]),
+export const managersToAsk = (node: Membership, supervisor: ManagerSeat): string[] => [
+  ...new Set([...(supervisor.manager ? [node.localAddress] : []), ...node.managers]),
 ]

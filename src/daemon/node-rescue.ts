@@ -17,12 +17,12 @@ export interface NodeRescueModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly node: Membership
-  readonly seat: ManagerSeat
-  readonly life: NodeLife
-  readonly entry: NodeEntry
+  readonly supervisor: ManagerSeat
+  readonly runner: NodeLife
+  readonly swarmJoin: NodeEntry
 }
 
-/** What operators do when a swarm is lost, or when this node has lost its way to it. */
+/** Restore from a backup, --force-new-cluster, and address changes of a node that lost its managers. */
 export class NodeRescue {
   /** Where a restored manager's state is prepared before it replaces the old one. */
   readonly #staged: NodeStateStore
@@ -49,10 +49,10 @@ export class NodeRescue {
     this.#mayRestore(request.force)
     const key = request.unlockKey === '' ? null : parseUnlockKey(request.unlockKey)
     const backup = await readBackup(request.file, key)
-    const { node, life, entry, clock, rng, logger } = this.deps
+    const { node, runner, swarmJoin, clock, rng, logger } = this.deps
     return node.exclusive(async () => {
       this.#mayRestore(request.force)
-      const addresses = entry.addresses(request)
+      const addresses = swarmJoin.addresses(request)
       await requireLogSpace(this.dir)
       const staged = this.#staged
       await staged.wipe()
@@ -64,10 +64,10 @@ export class NodeRescue {
         )
         const state: NodeState = { ...addresses, remoteManagers: [], autolock: unlockKey !== null }
         await staged.save(state, identity)
-        if (node.status !== 'inactive') await life.goAway(true)
+        if (node.status !== 'inactive') await runner.goAway(true)
         await node.store.replaceBy(staged)
-        logger.warn('a swarm is restored from a backup', { clusterId: backup.clusterId, madeAt: backup.createdAt })
-        await entry.enter(state, identity, { kind: 'restart' }, unlockKey ? [unlockKey] : [])
+        logger.warn('restoring swarm from backup', { clusterId: backup.clusterId, madeAt: backup.createdAt })
+        await swarmJoin.enter(state, identity, { kind: 'restart' }, unlockKey ? [unlockKey] : [])
         return identity.nodeId
       } finally {
         await staged.wipe()
@@ -85,46 +85,46 @@ export class NodeRescue {
 
   /** Continues the cluster with this manager alone, from the state that it has. Runs exclusively. */
   async forceNewCluster(request: SwarmInitRequest): Promise<string> {
-    const { node, seat, life, entry } = this.deps
+    const { node, supervisor, runner, swarmJoin } = this.deps
     const { identity, state } = node
     if (identity?.role !== 'manager' || !state) throw unavailable('notManager', NOT_IN_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
-    const addresses = entry.addresses({
+    const addresses = swarmJoin.addresses({
       ...request,
       listenAddress: request.listenAddress || state.listenAddress,
       advertiseAddress: request.advertiseAddress || state.advertiseAddress,
     })
-    const unlockKeys = seat.manager?.unlockKeys() ?? []
-    await life.stop()
+    const unlockKeys = supervisor.manager?.unlockKeys() ?? []
+    await runner.stop()
     await node.saveState({ ...state, ...addresses, remoteManagers: [] })
-    await seat.start({ kind: 'forceNewCluster' }, unlockKeys)
-    await life.startAgent()
+    await supervisor.start({ kind: 'forceNewCluster' }, unlockKeys)
+    await runner.startAgent()
     node.status = 'active'
     return identity.nodeId
   }
 
   /** Gives the node another address. If that fails, everything stays as it was. Runs exclusively. */
   async move(request: SwarmMoveRequest): Promise<void> {
-    const { node, seat, life } = this.deps
+    const { node, supervisor, runner } = this.deps
     const before = node.state
     if (!before || !node.identity) throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
     const next = moved(before, request)
-    const unlockKeys = seat.manager?.unlockKeys() ?? []
-    await life.stop()
+    const unlockKeys = supervisor.manager?.unlockKeys() ?? []
+    await runner.stop()
     try {
       await this.#goOnAs(next, unlockKeys)
     } catch (e) {
-      await life.stop()
+      await runner.stop()
       await this.#goOnAs(before, unlockKeys)
       throw e
     }
   }
 
   async #goOnAs(state: NodeState, unlockKeys: readonly Uint8Array[]): Promise<void> {
-    const { node, seat, life } = this.deps
+    const { node, supervisor, runner } = this.deps
     await node.saveState(state)
-    if (node.identity!.role === 'manager') await seat.start({ kind: 'restart' }, unlockKeys)
-    await life.startAgent()
+    if (node.identity!.role === 'manager') await supervisor.start({ kind: 'restart' }, unlockKeys)
+    await runner.startAgent()
   }
 }

@@ -13,7 +13,7 @@ const LOG_GONE =
 export interface NodeRoleModules {
   readonly logger: Logger
   readonly node: Membership
-  readonly seat: ManagerSeat
+  readonly supervisor: ManagerSeat
   readonly certificate: NodeCertificate
 }
 
@@ -27,7 +27,7 @@ export class NodeRole {
 
   constructor(private readonly deps: NodeRoleModules) {}
 
-  /** To be called with what managers say of this node. */
+  /** Handles the node object of a session message. */
   onSession({ node: said, certificateEpoch }: SessionInfo): void {
     const wanted = said?.spec?.desiredRole === 1 ? 'manager' : 'worker'
     const epochRose = certificateEpoch > this.#certificateEpoch && this.#certificateEpoch !== 0
@@ -42,13 +42,13 @@ export class NodeRole {
 
   /** Starts or stops the manager if the new certificate has another role. */
   async onRenewed(identity: NodeIdentity, before: NodeIdentity): Promise<void> {
-    const { node, seat } = this.deps
-    if (identity.role === 'manager' && !seat.taken) {
+    const { node, supervisor } = this.deps
+    if (identity.role === 'manager' && !supervisor.taken) {
       const remotes = node.otherManagers
       if (remotes.length === 0) throw unavailable('noManager', 'no manager is known to join')
-      await seat.start({ kind: 'join', remotes }, [])
+      await supervisor.start({ kind: 'join', remotes }, [])
     } else if (identity.role === 'worker' && before.role === 'manager') await this.dropManager()
-    else seat.setIdentity(identity)
+    else supervisor.setIdentity(identity)
   }
 
   /**
@@ -64,15 +64,15 @@ export class NodeRole {
       return
     }
     logger.warn(
-      'this manager has no log: it was about to join or to leave the managers when it was stopped; it asks them',
+      'manager has no Raft log after an interrupted promotion or demotion: requesting its role from the other managers',
     )
     void certificate.renewSoon()
   }
 
   async dropManager(): Promise<void> {
-    const { node, seat, certificate } = this.deps
+    const { node, supervisor, certificate } = this.deps
     await node.store.sealWith(null)
-    await seat.remove()
+    await supervisor.remove()
     if (node.identity?.role === 'manager') void certificate.renewSoon()
   }
 }

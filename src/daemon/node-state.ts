@@ -6,7 +6,7 @@ import { Mutex, ShoalError, syncDirectory } from '../common/index.js'
 import { type NodeIdentity, sealNodeKey } from '../manager/index.js'
 import { readIfPresent, removeTree, writeDurable } from './durable.js'
 
-/** What a node remembers of its place in a swarm. It is on disk in <data-root>/swarm/. */
+/** A node's persistent swarm state, in <data-root>/swarm/. */
 export interface NodeState {
   readonly listenAddress: string
   readonly advertiseAddress: string
@@ -27,13 +27,13 @@ const REMAINS = ['certificates', 'raft', 'raft.removed', 'raft-settings.json', '
 
 /**
  * Reads and writes the node's state, key and certificate. On a locked manager the private key is encrypted
- * (manager/keys). `load` then returns it like that, and `opened` tells the store the key in clear.
+ * (manager/keys): `load` returns it encrypted, and `setDecryptedKey` supplies the plaintext.
  */
 export class NodeStateStore {
   /** The private key in clear; null while it is not known. */
   #key: string | null = null
   #secret: Uint8Array | null = null
-  /** Keeps writers of the key from disturbing each other. */
+  /** Serializes writes of the key. */
   readonly #writes = new Mutex()
 
   constructor(readonly dir: string) {}
@@ -138,8 +138,8 @@ export class NodeStateStore {
   }
 
   /**
-   * Replaces this store's directory by that of `other` in one step. `other` was saved completely, so whoever finds it
-   * beside an empty place puts it there (`takeStaged`).
+   * Atomically replaces this store's directory with that of `other`, which must be complete. After a crash in between,
+   * `recoverStaged` finishes the rename.
    */
   async replaceBy(other: NodeStateStore): Promise<void> {
     await this.wipe()

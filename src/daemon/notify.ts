@@ -12,10 +12,7 @@ delete process.env.NOTIFY_SOCKET
 const EXTEND_EVERY_MS = 10_000
 const EXTEND_BY_US = 60_000_000
 
-/**
- * Tells systemd, or another supervisor that asked for it, the daemon's state in lines of sd_notify(3). Does nothing if
- * nobody asked.
- */
+/** Sends the daemon's state to the service manager (sd_notify(3)). Does nothing without NOTIFY_SOCKET. */
 export function notifySystemd(state: string): void {
   if (!NOTIFY_SOCKET) return
   // RELOADING=1 counts only together with the time at which the reload began.
@@ -23,8 +20,8 @@ export function notifySystemd(state: string): void {
   native().notify(NOTIFY_SOCKET, state + began)
 }
 
-/** While `work` is under way, asks for more time again and again, so that no time-out of the unit ends the daemon. */
-export async function withPatience<T>(work: Promise<T>): Promise<T> {
+/** Keeps extending the unit's timeout while `work` runs, so that systemd does not kill the daemon. */
+export async function withExtendedTimeout<T>(work: Promise<T>): Promise<T> {
   const extend = (): void => notifySystemd(`EXTEND_TIMEOUT_USEC=${EXTEND_BY_US}`)
   extend()
   const timer = systemClock.every(EXTEND_EVERY_MS, extend)

@@ -128,11 +128,11 @@ export function daemonCommand(version: string): Command {
     )
     .version(`Shoal version ${version}`, '-v, --version')
     .option('--config-file <file>', 'configuration file', '/etc/shoal/daemon.json')
-    .option('--validate', 'say whether the configuration is good, and end')
-    .option('--teardown', 'end what containers run on without a daemon, leave only the data root behind, and end')
-    .option('--check', 'say what on this host keeps containers from working, and end')
+    .option('--validate', 'validate the configuration and exit')
+    .option('--teardown', 'stop containers left running without a daemon, remove everything but the data root, and exit')
+    .option('--check', 'check this host for problems that affect containers, and exit')
     .option('--json', 'with --check: as JSON')
-    .option('--verbose', 'with --check: also what is in order')
+    .option('--verbose', 'with --check: also show passed checks')
     .addOption(new Option('-g, --graph <dir>', 'old name of --data-root').hideHelp())
   for (const s of SETTINGS) cmd.addOption(optionOf(s))
   return cmd.allowExcessArguments(false).exitOverride()
@@ -208,12 +208,12 @@ export function parseOptions(argv: readonly string[], version: string): ParsedOp
   if (mistakes.length > 1)
     throw invalid(
       'configuration',
-      `the configuration has ${mistakes.length} mistakes:\n${mistakes.map((m) => `  - ${m}`).join('\n')}`,
+      `the configuration has ${mistakes.length} errors:\n${mistakes.map((m) => `  - ${m}`).join('\n')}`,
       { mistakes },
     )
   const { check = false, json = false, verbose = false } = flags
   if (!check && (json || verbose))
-    throw invalid('configuration', `--${json ? 'json' : 'verbose'} goes with --check only`)
+    throw invalid('configuration', `--${json ? 'json' : 'verbose'} requires --check`)
   return {
     options,
     validateOnly: flags.validate === true,
@@ -252,7 +252,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
   const tls = is('tls') || tlsVerifyGiven
   const hosts = [...new Set(list('hosts'))]
   if (text('api-cors-header').includes('*'))
-    warnings.push('api-cors-header "*" lets no web page in: name the origins, such as https://console.example:9000')
+    warnings.push('api-cors-header "*" allows no origin: list the origins, such as https://console.example:9000')
   return {
     dataRoot: text('data-root'),
     execRoot: text('exec-root'),

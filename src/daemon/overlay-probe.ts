@@ -7,8 +7,8 @@ import { LayerProcess, LayerTool } from '../runtime/index.js'
 import { incomplete } from './installation.js'
 
 /**
- * Checks whether the file system of the data root can carry containers' layers. For that it makes an overlay on it, in
- * a mount namespace of its own, and removes a file there. A full disk says nothing about that, and is passed over.
+ * Checks that the data root's file system supports overlayfs, by mounting an overlay in a private mount namespace and
+ * removing a file there. A full disk is inconclusive, and is ignored.
  */
 export async function checkOverlay(dataRoot: string, layerTool: string): Promise<void> {
   const dir = join(dataRoot, 'overlay-probe')
@@ -28,7 +28,7 @@ export async function checkOverlay(dataRoot: string, layerTool: string): Promise
     if (e instanceof ShoalError && e.fields.tool === layerTool) throw incomplete(e.message, e)
     throw invalid(
       'noOverlay',
-      `cannot use data root ${dataRoot}: its file system (${await typeOf(dataRoot)}) cannot carry the layers of containers: ${(e as Error).message}; put it on ext4, xfs or btrfs (in a container: on a volume), or choose another with --data-root`,
+      `cannot use data root ${dataRoot}: its file system (${await typeOf(dataRoot)}) does not support overlayfs: ${(e as Error).message}; put it on ext4, xfs or btrfs (in a container: on a volume), or choose another with --data-root`,
       { dataRoot },
       { cause: e },
     )
@@ -37,10 +37,7 @@ export async function checkOverlay(dataRoot: string, layerTool: string): Promise
   }
 }
 
-/**
- * Checks whether files there can be shown with other ids. For that it makes a small root file system in which a mapped
- * user writes.
- */
+/** Checks that the data root supports idmapped mounts, by writing to a small root file system as a mapped user. */
 export async function checkMappedMounts(dataRoot: string, layerTool: string, users: UserMaps): Promise<void> {
   try {
     await new LayerTool(layerTool).checkIds(dataRoot, users)

@@ -36,7 +36,7 @@ const OWNER_FILE = 'owner.json'
  */
 const DEAD_OWNER_MS = 2000
 const LOOK_MS = 20
-/** A daemon that ends may remove what is to be locked, so it is made and locked again this often. */
+/** An exiting daemon may remove the path to be locked, so creating and locking it is retried this often. */
 const TRIES = 100
 
 /**

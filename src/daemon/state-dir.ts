@@ -10,9 +10,8 @@ const PART = /^data-root-[0-9a-f]{8}$/
 const partOf = (execRoot: string, { id }: DataRootName): string => join(execRoot, `data-root-${id.slice(0, 8)}`)
 
 /**
- * Where this data root keeps what lives as long as the machine is up. It is the exec root, or a part of it while the
- * exec root has containers of another data root. Those keep running with all that they have, and their own daemon finds
- * them unchanged.
+ * The directory for this data root's state until the next reboot: the exec root, or a subdirectory while the exec root
+ * holds containers of another data root. Those keep running, and their own daemon finds them unchanged.
  */
 export async function stateDirOf(execRoot: string, dataRoot: DataRootName, logger: Logger): Promise<string> {
   const part = partOf(execRoot, dataRoot)
@@ -21,7 +20,7 @@ export async function stateDirOf(execRoot: string, dataRoot: DataRootName, logge
   const inParts = await Promise.all(parts.map((name) => runDirOwners(join(execRoot, name))))
   const isOther = (c: RunDirOwner): boolean => isOfAnother(c, dataRoot)
   tell([...here, ...inParts.flat()].filter(isOther), logger)
-  // Once this data root has a part of its own, it keeps it while the machine is up, since its containers are there.
+  // Once it has a subdirectory, this data root keeps it until the next reboot, since its containers are there.
   if (!existsSync(part) && !(here.length > 0 && here.every(isOther))) return execRoot
   mkdirSync(part, { recursive: true, mode: 0o711 })
   return part
@@ -44,7 +43,7 @@ function tell(others: readonly RunDirOwner[], logger: Logger): void {
     logger.warn('containers of another data root run here and are left alone', {
       dataRoot: path,
       containers: pids.length,
-      remedy: `to manage them start shoald with --data-root ${path}; to end them: kill -9 ${pids.join(' ')}`,
+      remedy: `to manage them start shoald with --data-root ${path}; to kill them: kill -9 ${pids.join(' ')}`,
     })
   }
 }

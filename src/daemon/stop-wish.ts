@@ -14,6 +14,6 @@ export function takeStopWish(execRoot: string): 'keep' | 'end' | null {
     rmSync(file)
     return wish === 'keep' || wish === 'end' ? wish : null
   } catch {
-    return null // there is no such wish
+    return null // no policy file
   }
 }

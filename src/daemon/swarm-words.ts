@@ -1,7 +1,4 @@
-/**
- * The answer on a host that is in no swarm. This and the following sentences are docker's: clients and scripts look for
- * them.
- */
+/** The error on a host that is in no swarm. These messages are Docker's: clients and scripts match on them. */
 export const NOT_IN_SWARM =
   'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.'
 /** The answer of a worker to a call that only managers can carry out. */

@@ -13,15 +13,15 @@ const CGROUP_TIMEOUT_MS = 20_000
 const MNT_DETACH = 2
 
 /**
- * `shoald --teardown`: a package calls it before it is removed, when no daemon runs any more. It ends containers that
- * still run, each by its stop signal and in its own time, and removes everything of Shoal from the kernel and from
- * /run. The data root is left as after a power failure, and another installation can continue from it.
+ * `shoald --teardown`, which a package calls before its removal, when no daemon runs. Stops the remaining containers,
+ * each with its stop signal and timeout, and removes Shoal's state from the kernel and /run. The data root is left as
+ * after a power failure, and another installation can continue from it.
  */
 export async function tearDown(o: DaemonOptions, logger: Logger, clock: Clock = systemClock): Promise<void> {
   for (const dir of stateDirs(o.execRoot)) {
     const roots = [join(dir, 'containers'), join(dir, 'plugin-shims/containers')]
     const ended = (await Promise.all(roots.map((root) => endShims(root, clock)))).reduce((sum, n) => sum + n, 0)
-    if (ended > 0) logger.info('containers have ended', { containers: ended })
+    if (ended > 0) logger.info('stopped containers', { containers: ended })
   }
   const { cgroupParent } = planCgroups(o.execOptions, o.cgroupParent, systemdRoot())
   // A daemon that chose another parent must leave the default one to the daemon that has it.

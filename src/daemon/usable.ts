@@ -1,13 +1,13 @@
 import { invalid, isOutOfSpace } from '../common/index.js'
 
-/** A place that the daemon was told to use, and the flag that names it. */
+/** A path that the daemon is configured to use, and the flag that sets it. */
 export interface Place {
   readonly what: string
   readonly path: string
   readonly flag: string
 }
 
-/** Runs the first steps that write to a place. An error of the system becomes one line with cause and remedy. */
+/** Runs the first writes to a path. A system error becomes one line with cause and remedy. */
 export async function usable<T>(place: Place, steps: () => T | Promise<T>): Promise<T> {
   try {
     return await steps()
@@ -30,18 +30,18 @@ function causeOf(e: unknown): string | null {
   if (isOutOfSpace(e)) return `no space is left for ${where}; free some there`
   switch (code) {
     case 'EROFS':
-      return 'its file system is read-only; mount it for writing (dmesg tells whether the kernel made it so after an error)'
+      return 'its file system is read-only; remount it read-write (dmesg shows whether the kernel remounted it after an error)'
     case 'EACCES':
     case 'EPERM':
-      return `writing ${where} is not permitted; look at its owner, its mode and attributes (lsattr), and the rights of this process`
+      return `writing ${where} is not permitted; check its owner, mode and attributes (lsattr), and the privileges of this process`
     case 'ENOTDIR':
     case 'EEXIST':
-      return `${where} is no directory; move what is there away`
+      return `${where} is not a directory; move it away`
     case 'ENOENT':
     case 'ELOOP':
-      return `${where} leads nowhere; mount or make what it should lead to`
+      return `${where} cannot be resolved; mount or create its target`
     case 'EIO':
-      return `the disk fails at ${where}; look at dmesg`
+      return `I/O error at ${where}; check dmesg`
     default:
       return null
   }

@@ -80,7 +80,7 @@ async function makeDefault(setting: string): Promise<void> {
       const said = (e as { stderr?: string }).stderr?.trim() || (e as Error).message
       throw refuse(
         setting,
-        `cannot make the user ${DEFAULT_USER}: ${said}; make one, with lines in /etc/subuid and /etc/subgid`,
+        `failed to create user ${DEFAULT_USER}: ${said}; create one, with lines in /etc/subuid and /etc/subgid`,
       )
     }
   }
@@ -144,9 +144,9 @@ export async function userMapsOf(setting: string, logger: Logger): Promise<UserM
   for (const [what, ranges] of Object.entries(maps)) {
     const count = ranges.reduce((sum, r) => sum + r.size, 0)
     if (count < IDS_USUAL)
-      logger.warn(`userns-remap: files with higher ${what} than there are belong to nobody in containers`, { count })
+      logger.warn(`userns-remap: files with ${what} beyond the mapped range appear as owned by nobody in containers`, { count })
   }
-  logger.info('root of containers is an ordinary user of this host', {
+  logger.info('user namespaces enabled: container root is mapped to an unprivileged user', {
     user: user.name,
     uid: maps.uids[0]!.hostID,
     gid: maps.gids[0]!.hostID,

@@ -1,4 +1,4 @@
-// The doors of BuildKit's clients: connections that go on as HTTP/2, whatever lies below them.
+// BuildKit's endpoints: connections that are upgraded to HTTP/2, whatever lies below them.
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { type RequestOptions, request } from 'node:http'
@@ -83,7 +83,7 @@ async function plainBuild(
   }
 }
 
-test('a client without gRPC builds with its session, and is told the same', async (t) => {
+test('a client without gRPC builds with its session, and gets the same progress', async (t) => {
   const { buildkit } = await engine(t)
   const socketPath = await serve(t, { buildkit })
   const { socket } = await upgrade({ socketPath, path: '/session', headers: session('s1') })
@@ -125,7 +125,7 @@ test('a connection that asks for no upgrade, or names no session, is refused', a
   t.is((await upgrade({ socketPath, path: '/session' })).status, 400)
 })
 
-test('web pages and authorization plugins are asked at these doors too', async (t) => {
+test('origin checks and authorization plugins apply to these endpoints too', async (t) => {
   const { buildkit } = await engine(t)
   const server = await listen(t, { buildkit }, { host: '127.0.0.1', port: 0 })
   const { port } = server.address() as AddressInfo

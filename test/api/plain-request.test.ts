@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { answerPlainRequests } from '../../src/api/plain-request.js'
 
-test('a client without TLS is told so on a port with TLS, one with TLS notices nothing', async (t) => {
+test('a client without TLS gets a 400 on a TLS port, and TLS clients are unaffected', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-plain-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', dir])

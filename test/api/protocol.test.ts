@@ -189,7 +189,7 @@ test('a body of another type than JSON is refused by that type, where JSON is ne
   t.deepEqual(started, ['x'])
 })
 
-test('a body that is no JSON is told in the words of Go, before anything is looked for', async (t) => {
+test('a body that is not JSON gets the error message of Go, before any lookup', async (t) => {
   const path = await serve(t)
   const said = async (
     text: string,
@@ -265,7 +265,7 @@ test('a start takes no settings from 1.24 on', async (t) => {
   typed.socket.destroy()
 })
 
-test('an attach that is refused is told in the form of its stream', async (t) => {
+test('an attach that is refused gets its error in the format of its stream', async (t) => {
   const path = await serve(t, {
     containers: {
       attach: async (id: string) => {

@@ -30,7 +30,7 @@ test('fields that nobody here knows are named in a header where the answer has n
   t.is(made.length, 2)
 })
 
-test('a node whose logs cannot be had is a line among those of the others, as the docker command takes them apart', async (t) => {
+test('a node whose logs are unavailable is a line among those of the others, as the docker command takes them apart', async (t) => {
   const attributes = { 'com.docker.swarm.node.id': 'n1', 'com.docker.swarm.task.id': 't1' }
   const control = {
     get: async () => ({ object: AnyObject.create({ service: Service.create({ id: 's1' }) }) }),

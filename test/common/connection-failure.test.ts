@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { connectionFailure } from '../../src/common/index.js'
 
-test("TLS that fails is told in Go's sentences", async (t) => {
+test("TLS failures are reported with Go's messages", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-failure-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', dir])

@@ -17,7 +17,7 @@ test('a proxy is taken by the scheme of the address, from variables in any case'
   t.is(shownProxy('proxy:3128'), 'proxy:3128')
 })
 
-test('what needs no proxy is told by name, domain, address, range and port', (t) => {
+test('NO_PROXY matches by name, domain, address, range and port', (t) => {
   const isDirect = (none: string, url: string): boolean =>
     proxyFor(new URL(url), { http: 'p', https: 'p', none }) === null
   for (const [none, url, expected] of [

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Limiter } from '../../src/common/index.js'
 
-/** Work that lasts until it is told to end. */
+/** Work that runs until it is released. */
 function work(limiter: Limiter, begun: string[]) {
   return (name: string, share?: number, signal?: AbortSignal): { end: () => void; done: Promise<void> } => {
     let end = (): void => {}

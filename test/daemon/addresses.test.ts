@@ -23,7 +23,7 @@ test('what was the old address follows the new one, what was chosen apart from i
   })
 })
 
-test('a node that finds no manager is told where they are', (t) => {
+test('a node that finds no manager is given their addresses', (t) => {
   const now = moved(before, { ...nothing, managers: ['10.0.1.1', '10.0.1.2:99'] })
   t.deepEqual(now, {
     ...before,

@@ -23,7 +23,7 @@ test('groups are made where the machine wants them, and elsewhere only where som
     t.deepEqual(planCgroups(options, parent, root), { cgroupDriver, cgroupParent }, `${options} ${parent} ${root}`)
 })
 
-test('what cannot be had is refused with its value and what to use', (t) => {
+test('an unsupported setting is refused with its value and what to use', (t) => {
   for (const [options, parent, root, message] of [
     [SYSTEMD, '', null, /systemd with cgroup v2 does not run this machine; use native.cgroupdriver=cgroupfs/],
     [SYSTEMD, '/shoal', '', /"\/shoal": cgroup-parent for systemd cgroup should be a valid slice named as "xxx.slice"/],

@@ -96,7 +96,7 @@ test('a node is called by its host name and tells its state; secrets tell their 
   t.is(change('create', AnyObject.create({ task: Task.create({ id: 't1' }) })), null)
 })
 
-test('events are told again after the reader fell behind', async (t) => {
+test('events resume after the reader fell behind', async (t) => {
   const ending = new AbortController()
   const created = WatchEvent.create({ action: 'create', object: service(1) })
   let opened = 0

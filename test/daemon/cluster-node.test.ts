@@ -153,7 +153,7 @@ test('a swarm is made when the cluster has its first node as ready, not when tha
   t.is(made, 'n1')
 })
 
-test('a node whose certificate ran out says so, and comes back under its old id with a token', async (t) => {
+test('a node whose certificate expired reports it, and rejoins under its old id with a token', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   const root = await createRoot(systemClock.now())
@@ -195,7 +195,7 @@ test('a node whose certificate ran out says so, and comes back under its old id 
   t.is(kept!.state.remoteManagers[0]!.address, '10.0.0.2:2377')
 })
 
-test('a node whose certificate ran out comes back by itself once a manager that was recovered takes it', async (t) => {
+test('a node whose certificate expired rejoins by itself once a recovered manager admits it', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   const root = await createRoot(systemClock.now())
@@ -270,7 +270,7 @@ test('a key that is to be sealed lies sealed on the disk, whoever writes it, unt
   t.is((await new NodeStateStore(dir).load())!.identity.key, key)
 })
 
-test('the only manager, off until its certificate ran out, certifies itself anew', async (t) => {
+test('the only manager, off until its certificate expired, issues itself a new one', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   const root = await createRoot(systemClock.now())

@@ -13,7 +13,7 @@ function dataRoot(t: ExecutionContext, format?: string): string {
 }
 const said = (dir: string): unknown => JSON.parse(readFileSync(join(dir, 'format'), 'utf8'))
 
-/** Two steps that note what they do, and the second of which fails as long as it is told to. */
+/** Two migrations that record their calls; the second can be made to fail. */
 function steps(fails: () => boolean): Record<number, Step> {
   const note = (dir: string, line: string): void => writeFileSync(join(dir, 'notes'), `${line}\n`, { flag: 'a' })
   return {

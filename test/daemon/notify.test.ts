@@ -17,10 +17,10 @@ while True:
   print(json.dumps(said), flush=True)
   if 'STOPPING=1' in said: break`
 
-const SPEAKER = `import { notifySystemd, withPatience } from ${JSON.stringify(new URL('../../src/daemon/notify.js', import.meta.url).href)}
+const SPEAKER = `import { notifySystemd, withExtendedTimeout } from ${JSON.stringify(new URL('../../src/daemon/sd-notify.js', import.meta.url).href)}
 notifySystemd('READY=1\\nSTATUS=Serving')
 notifySystemd('RELOADING=1')
-await withPatience(Promise.resolve())
+await withExtendedTimeout(Promise.resolve())
 console.log(process.env.NOTIFY_SOCKET ?? 'not passed on')
 notifySystemd('STOPPING=1')`
 

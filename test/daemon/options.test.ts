@@ -30,7 +30,7 @@ function tlsFiles(): string[] {
   return ['ca', 'cert', 'key'].flatMap((n) => [`--tls${n === 'ca' ? 'cacert' : n}`, join(out, 'server', `${n}.pem`)])
 }
 
-test('TLS files that cannot work are told before anything is started', (t) => {
+test('TLS files that cannot work are reported before anything is started', (t) => {
   const own = tlsFiles()
   const other = tlsFiles()
   const at = (files: string[], n: number, path: string): string[] => files.with(2 * n + 1, path)
@@ -202,7 +202,7 @@ test('registries are listed as dockerd takes them, and proxies stand in the file
   )
 })
 
-test('a setting without effect is told, one whose lack would mislead is refused', (t) => {
+test('a setting without effect is reported, one whose lack would mislead is refused', (t) => {
   t.deepEqual(parse({ 'deprecated-key-path': '/k' }, '--containerd-namespace', 'x').warnings, [
     'containerd-namespace is accepted without effect: Shoal runs containers itself, without containerd',
     'deprecated-key-path is accepted without effect: the engine has an id instead of a key',

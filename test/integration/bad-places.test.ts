@@ -79,7 +79,7 @@ test.serial(
     )
     t.regex(mixed, remedy)
     writeFileSync(manifest, JSON.stringify({ ...rest, version }))
-    for (const part of ['build/native/shoal.node', 'build/src/daemon/ownership.js']) {
+    for (const part of ['build/native/shoal.node', 'build/src/daemon/instance-lock.js']) {
       rmSync(join(copy, part))
       const line = refusal(t, dir, 'true', shoald)
       t.true(line.includes(part.replace('build/', '')), line)

@@ -212,7 +212,7 @@ run('poststop hooks all run, also where one fails and where a createRuntime hook
   t.is(readFileSync(log, 'utf8'), 'stopped\n'.repeat(3))
 })
 
-run('a bundle that is named through a link is told to hooks by that name', async (t) => {
+run('a bundle that is named through a link is passed to hooks by that name', async (t) => {
   const b = bundle(
     sh('true', (c) => {
       c['hooks'] = { prestart: [shell(`cat > ${join(kit.base, 'linked-state')}`)] }
@@ -289,7 +289,7 @@ print(data.decode(), [l for l in open(f'/proc/self/fdinfo/{fds[0]}') if l.starts
   await call('delete', '--force', id)
 })
 
-run('the receiver of a seccomp listener is told the pid by which the runtime knows the process', async (t) => {
+run('the receiver of a seccomp listener receives the pid by which the runtime knows the process', async (t) => {
   const listenerPath = join(kit.base, 'seccomp.sock')
   const agent = await seccompAgent(listenerPath)
   t.teardown(agent.stop)
@@ -552,7 +552,7 @@ run('a frozen cgroup is refused and left as it is, one with other processes is w
   await call('delete', '--force', third)
 })
 
-run('a service manager is told when the container is ready, and which process it then has to watch', async (t) => {
+run('a service manager is notified when the container is ready, and which process it then has to watch', async (t) => {
   const say =
     'import socket, sys\ns = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\nfor m in sys.argv[2:]: s.sendto(m.encode(), sys.argv[1])'
   for (const detach of [[], ['--detach']]) {

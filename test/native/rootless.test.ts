@@ -1,4 +1,4 @@
-// shoal-runtime in the hands of a user who is not root: what he may do, and what he is told where he may not.
+// shoal-runtime as an unprivileged user: what works, and the errors for what does not.
 import { chmodSync, chownSync, copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'

@@ -1,4 +1,4 @@
-// Containers as scopes of a service manager: what it is told, in its own wire format, and what is left to it.
+// Containers as systemd scopes: the D-Bus messages that systemd receives, and what is left to it.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
@@ -71,7 +71,7 @@ run('a container is a scope in its slice, from its birth to its end', async (t) 
   )
 })
 
-run('limits are told in the units of the manager, and again when they change', async (t) => {
+run('limits are sent in the units of the manager, and again when they change', async (t) => {
   const MiB = 1 << 20
   const { manager, id, start } = scope(t, ':docker:ID', {
     memory: { limit: 64 * MiB, swap: 96 * MiB, reservation: MiB },
@@ -106,7 +106,7 @@ run('limits are told in the units of the manager, and again when they change', a
   })
 })
 
-run('the scope of the last run may still be there; any other refusal is told', async (t) => {
+run('the scope of the last run may still be there; any other refusal is reported', async (t) => {
   const again = scope(t, ':shoal:ID')
   for (let i = 0; i < 3; i++)
     again.manager.refuse('StartTransientUnit', 'org.freedesktop.systemd1.UnitExists', 'Unit was already loaded')

@@ -12,7 +12,7 @@ function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
   return cache < memoryUsageBytes ? memoryUsageBytes - cache : memoryUsageBytes
 }
 
-/** What a task has used between two samples of its container. As in docker stats, 100 percent is one processor. */
+/** What a task has used between two samples of its container. As in docker stats, 100 percent is one CPU. */
 export function taskLoad(c: ContainerView, now: StatsSample, before: StatsSample): object {
   const labels = c.config.Labels ?? {}
   const system = now.systemCpuNs - before.systemCpuNs
@@ -34,7 +34,7 @@ export function taskLoad(c: ContainerView, now: StatsSample, before: StatsSample
   }
 }
 
-/** For how long this host's processors have worked, and for how long they have existed, in ms. */
+/** Busy and total time of this host's CPUs, in ms. */
 export function processorTimes(): { readonly busyMs: number; readonly allMs: number } {
   let [busyMs, allMs] = [0, 0]
   for (const { times } of cpus()) {
@@ -45,7 +45,7 @@ export function processorTimes(): { readonly busyMs: number; readonly allMs: num
   return { busyMs, allMs }
 }
 
-/** What this host has and uses. 100 percent are all its processors. */
+/** The host's capacity and usage. 100 percent is all its CPUs. */
 export function hostLoad(before: ReturnType<typeof processorTimes>, now: ReturnType<typeof processorTimes>): object {
   const all = now.allMs - before.allMs
   return {

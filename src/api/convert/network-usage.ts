@@ -17,7 +17,7 @@ export function localUsage(
     const [base, bits] = p.subnet.split('/')
     block.addSubnet(base!, Number(bits), family)
     const size = Math.min(MOST, 2 ** ((isV6 ? 128 : 32) - Number(prefix)))
-    // These are never lent: the subnet's first address, in IPv4 its last too, the gateway, and what the user reserves.
+    // Never allocated: the network address, the IPv4 broadcast address, the gateway, and reserved addresses.
     const edges = p.range ? 0 : isV6 ? 1 : 2
     const kept = edges + (p.gateway ? 1 : 0) + Object.keys(p.reserved ?? {}).length
     const used = endpoints.filter((e) => {

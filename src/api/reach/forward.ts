@@ -6,7 +6,7 @@ import { ShoalError } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { bodyOf, headWasRead, hijack } from '../streams.js'
 
-/** Headers that belong to a single connection, or that are written anew for the next one. */
+/** Hop-by-hop headers, and those that are set again for the upstream request. */
 const OWN_HEADERS = new Set([
   'connection',
   'upgrade',

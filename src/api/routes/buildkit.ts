@@ -20,7 +20,7 @@ export function registerBuildKit(app: FastifyInstance, m: ApiModules): void {
 
 const UPLOAD = 'upload-request'
 
-/** `POST /build?version=2`, of clients from 18.09 to 22; progress is told in BuildKit's own messages. */
+/** `POST /build?version=2`, of clients from 18.09 to 22; progress is sent as BuildKit status messages. */
 export async function buildWithSession(
   request: FastifyRequest,
   reply: FastifyReply,

@@ -174,7 +174,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
     }
     const container = containers.get(id)
     if (container.state.status !== 'running') refuseTaskContainer(container)
-    // A network of the cluster may have been made anew since, or this node may have joined again.
+    // A swarm network may have been recreated since, or this node may have rejoined.
     await withNetworks(m, [...container.endpoints.keys()], () => containers.start(id))
   })
   act('stop', (id, q) =>

@@ -7,8 +7,8 @@ import { list, type Query, text } from '../query.js'
 import { linesOf } from '../reach/lines.js'
 
 /**
- * Brings images to nodes before any task needs them (docs/api.md). The manager permits the nodes to fetch the image,
- * and tells each of them to do so, from whichever nodes have it by then.
+ * Preloads images on nodes (docs/api.md). The manager authorizes the nodes to fetch the image, and has each fetch it
+ * from whichever peers have it by then.
  */
 export function registerDistribute(app: FastifyInstance, m: ApiModules): void {
   app.post('/shoal/node/images', async (request, reply) => {

@@ -30,7 +30,7 @@ async function clusterLogin(m: ApiModules, name: string): Promise<RegistryLogin 
   try {
     return (await m.cluster.reach()?.registries.credentials(name)) ?? null
   } catch (e) {
-    m.logger.warn("the cluster's login at a registry is not known", { name, error: String(e) })
+    m.logger.warn("failed to get the cluster's registry credentials", { name, error: String(e) })
     return null
   }
 }

@@ -88,7 +88,7 @@ export function registerExec(app: FastifyInstance, m: ApiModules): void {
       // The error is in the stream. Clients then get the exit code from exec inspect.
       const data = Buffer.from(`${e instanceof ShoalError ? e.message : String(e)}\r\n`)
       socket.end(isRaw ? data : frame({ stream: 'stdout', data }))
-      if (!(e instanceof ShoalError)) m.logger.error('an exec could not be started', { error: e })
+      if (!(e instanceof ShoalError)) m.logger.error('failed to start exec', { error: e })
     }
     return reply
   })

@@ -166,7 +166,7 @@ export function registerInherit(app: FastifyInstance, m: ApiModules): void {
     for (const [i, l] of (Layers ?? []).entries())
       for (const field of ['DiffId', 'Digest'] as const)
         if (!/^sha256:[0-9a-f]{64}$/.test(l[field] ?? ''))
-          throw invalid('badDigest', `images.Layers[${i}].${field}: "${l[field]}" is no digest`)
+          throw invalid('badDigest', `images.Layers[${i}].${field}: "${l[field]}" is not a digest`)
     await images.recognise(
       (Layers ?? []).map((l) => ({ diffId: l.DiffId!, digest: l.Digest!, repository: l.Repository ?? '' })),
     )

@@ -63,8 +63,8 @@ function unasked(node: Node, warning: string | undefined): NetworkFault {
     ? { ...fault, cause: warning, remedy: 'see whether shoald runs there: journalctl -u shoald' }
     : {
         ...fault,
-        cause: 'its version cannot look at networks, or it took too long',
-        remedy: 'bring Shoal there up to date',
+        cause: 'its version does not support network checks, or it timed out',
+        remedy: 'upgrade Shoal on that node',
       }
 }
 

@@ -64,7 +64,7 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
     }
     throw unavailable(
       'cleanUpTimeout',
-      `node ${name} did not say within ${CLEAN_UP_MS / 60_000} minutes that it is done`,
+      `node ${name} did not finish pruning within ${CLEAN_UP_MS / 60_000} minutes`,
     )
   })
 }

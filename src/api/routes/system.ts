@@ -124,7 +124,7 @@ function version(m: ApiModules): object {
   }
 }
 
-/** The processor of this host, as Go names it. */
+/** This host's architecture, as Go names it. */
 export const arch = (): string => ({ x64: 'amd64', arm64: 'arm64', arm: 'arm' })[process.arch as string] ?? process.arch
 
 function osRelease(): { name: string; version: string } {

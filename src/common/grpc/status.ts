@@ -1,7 +1,7 @@
 import type { ErrorKind } from '../errors.js'
 
 /**
- * gRPC's status for each kind of error (grpc/doc/statuscodes.md). It is not in kit.ts because some code speaks gRPC
+ * gRPC's status for each kind of error (grpc/doc/statuscodes.md). It is not in rpc.ts because some code uses gRPC
  * without loading that library.
  */
 export const STATUS_OF: Readonly<Record<ErrorKind, number>> = {

@@ -11,7 +11,7 @@ export type TunnelCall = (
 ) & { cancel?(): void }
 
 const broken = (): ShoalError =>
-  new ShoalError('unavailable', 'tunnelBroken', 'the way to the other node broke off while it was used')
+  new ShoalError('unavailable', 'tunnelBroken', 'the tunnel to the other node was closed unexpectedly')
 
 /**
  * A connection inside a gRPC stream. As with a socket, each direction ends separately, and a broken connection differs
