@@ -1,9 +1,8 @@
-// shoal-compress LOG MAX-FILES: LOG.N.gz in the place of each LOG.N that a rotation left, the newest first, until there is none.
+// shoal-compress LOG MAX-FILES: replaces each rotated LOG.N with LOG.N.gz, newest first.
 //
-// The writer (shim/log.c) starts it and goes on writing and rotating meanwhile; it may also have ended. What gives or takes
-// names of rotated files holds a lock on the directory for these few calls. A copy is made without a name, so that nothing has to
-// be cleaned up after a kill, and is on disk before it gets its name and the file loses its own. Its header tells which
-// file it is made of (docs/logs.md, "Rotation"): readers that hold that one do not read it twice.
+// The writer (shim/log.c) starts it and keeps rotating, or exits. Renames of rotated files hold a flock on the
+// directory. The copy is an O_TMPFILE, so a kill leaves nothing behind, and is fsynced before it is linked and the
+// original unlinked. Its header identifies the original (docs/logs.md, "Rotation"), so readers do not read it twice.
 #include <libgen.h>
 #include <stdio.h>
 #include <sys/file.h>
@@ -34,7 +33,7 @@ static void identity(uint8_t to[IDENTITY], const struct stat *st) {
   put64(to + 20, (uint64_t)st->st_mtim.tv_sec * 1000000000 + (uint64_t)st->st_mtim.tv_nsec);
 }
 
-// Was the writer's compressor killed between giving the copy its name and taking the file's?
+// Was an earlier compressor killed between linking the copy and unlinking the original?
 static bool is_copied(int n, const struct stat *st) {
   autofree char *name = numbered(n, ".gz");
   autofd fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
@@ -84,7 +83,7 @@ static int compress_to(int out, int in, const struct stat *st) {
   return r;
 }
 
-// The file has moved on while it was compressed, or is gone as the oldest: then its copy goes as well.
+// The file may have been rotated again during compression, or removed as the oldest: then the copy is dropped.
 static int exchange(int out, const struct stat *st) {
   if (lock() < 0) return -1;
   int r = 0;
@@ -121,7 +120,7 @@ int main(int argc, char **argv) {
     unlock();
     if (in < 0) return 0;
     autofd out = openat(dir, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0640);
-    if (out < 0) return fail_with("cannot make a file");
+    if (out < 0) return fail_with("cannot create a file");
     if (compress_to(out, in, &st) < 0 || fsync(out) < 0) return fail_with("cannot compress");
     if (exchange(out, &st) < 0) return fail_with("cannot put the compressed file in its place");
   }

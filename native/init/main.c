@@ -1,5 +1,5 @@
-// shoal-init [--] PROGRAM [ARGS]: the first process of a container started with --init. It runs the program as its child, hands it
-// every signal that it gets, buries whatever is left to it, and ends as the program ends (128 + signal when that was killed).
+// shoal-init [--] PROGRAM [ARGS]: PID 1 of a container started with --init. Runs the program as its child, forwards
+// signals, reaps orphans, and exits with the program's status (128 + signal if it was killed).
 #include <errno.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-// Faults of this program itself are not the child's business; with them blocked, the kernel would kill it without a word anyway.
-static const int own[] = {SIGFPE, SIGILL, SIGSEGV, SIGBUS, SIGABRT, SIGTRAP, SIGSYS};
+// Synchronous signals are not forwarded; if they were blocked, the kernel would kill this process anyway.
+static const int synchronous[] = {SIGFPE, SIGILL, SIGSEGV, SIGBUS, SIGABRT, SIGTRAP, SIGSYS};
 
 // A process group of its own in the foreground of the terminal, if there is one: Ctrl-C then reaches the program and its children
 // once, from the terminal, and a shell finds its job control in order.
@@ -20,7 +20,7 @@ static void isolate(void) {
     fprintf(stderr, "shoal-init: cannot bring the program to the foreground: %s\n", strerror(errno));
 }
 
-static _Noreturn void become(char **argv, const sigset_t *mask) {
+static _Noreturn void exec_program(char **argv, const sigset_t *mask) {
   isolate();
   signal(SIGTTIN, SIG_DFL);
   signal(SIGTTOU, SIG_DFL);
@@ -31,8 +31,8 @@ static _Noreturn void become(char **argv, const sigset_t *mask) {
   _exit(why == ENOENT ? 127 : 126);
 }
 
-// True when the program itself has ended; its status is in *status then.
-static bool bury(pid_t program, int *status) {
+// Reaps children. True if the program has exited; its status is then in *status.
+static bool reap(pid_t program, int *status) {
   bool ended = false;
   for (;;) {
     int s;
@@ -54,7 +54,7 @@ int main(int argc, char **argv) {
   }
   sigset_t all, before;
   sigfillset(&all);
-  for (size_t i = 0; i < sizeof own / sizeof *own; i++) sigdelset(&all, own[i]);
+  for (size_t i = 0; i < sizeof synchronous / sizeof *synchronous; i++) sigdelset(&all, synchronous[i]);
   if (sigprocmask(SIG_SETMASK, &all, &before) < 0) {
     perror("shoal-init: sigprocmask");
     return 1;
@@ -69,15 +69,15 @@ int main(int argc, char **argv) {
     perror("shoal-init: fork");
     return 1;
   }
-  if (program == 0) become(argv + first, &before);
+  if (program == 0) exec_program(argv + first, &before);
   for (;;) {
     siginfo_t info;
     int sig = sigwaitinfo(&all, &info), status;
     if (sig < 0) continue;  // EINTR: stopped and continued
     if (sig == SIGCHLD) {
-      if (bury(program, &status)) return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+      if (reap(program, &status)) return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     } else if (kill(program, sig) < 0 && errno != ESRCH) {
-      fprintf(stderr, "shoal-init: cannot pass signal %d on: %s\n", sig, strerror(errno));
+      fprintf(stderr, "shoal-init: cannot forward signal %d: %s\n", sig, strerror(errno));
     }
   }
 }

@@ -58,7 +58,7 @@ static int mount_id(int fd) {
   return syscall(SYS_statx, fd, "", AT_EMPTY_PATH, STATX_MNT_ID, &x) < 0 ? -1 : (int)x.stx_mnt_id;
 }
 
-// All that is mounted below. What another mount covers cannot be reached by a path, neither from here nor by the container's programs.
+// All submounts. One that is overmounted cannot be reached by path, neither from here nor from the container.
 static int change_below(int top, uint64_t set, uint64_t clr) {
   autofd info = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
   autobuf text = {0};
@@ -109,13 +109,13 @@ int attach_as(int tree, int at, uint64_t set, unsigned long propagation, bool re
   return r < 0 ? remount_attr(tree, set, 0, propagation, recursive) : 0;
 }
 
-int clone_apart(const char *path, unsigned flags, struct err *e) {
+int clone_slave_tree(const char *path, unsigned flags, struct err *e) {
   struct mount_attr slave = {.propagation = MS_SLAVE};
   autofd fd = k_open_tree(AT_FDCWD, path, flags | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
   if (fd < 0) return fail(e, 0, "open_tree", path, "cannot bind %s: %s", path, strerror(errno));
   if (k_mount_setattr(fd, AT_RECURSIVE, &slave) == 0) return steal_fd(&fd);
   if (errno != ENOSYS) return fail(e, 0, "mount_setattr", path, "cannot make the mount of %s a slave: %s", path, strerror(errno));
-  // A copy of the namespace has nothing but slaves, and so has what is cloned there.
+  // In a temporary mount namespace all mounts are slaves, and so are their clones.
   struct mountns ns;
   struct err second;
   if (mountns_enter(&ns, e) < 0) return -1;

@@ -37,7 +37,7 @@ char *xasprintf(const char *fmt, ...) {
   return p;
 }
 
-char *buf_room(struct buf *b, size_t n) {
+char *buf_reserve(struct buf *b, size_t n) {
   if (b->len + n + 1 <= b->cap) return b->p + b->len;
   size_t cap = b->cap ? b->cap : 256;
   while (cap < b->len + n + 1) cap *= 2;
@@ -47,7 +47,7 @@ char *buf_room(struct buf *b, size_t n) {
 }
 
 void buf_add(struct buf *b, const void *data, size_t n) {
-  buf_room(b, n);
+  buf_reserve(b, n);
   if (n) memcpy(b->p + b->len, data, n);
   b->len += n;
   b->p[b->len] = 0;
@@ -62,7 +62,7 @@ void buf_fmt(struct buf *b, const char *fmt, ...) {
   int n = vsnprintf(NULL, 0, fmt, ap);
   va_end(ap);
   if (n < 0) die_oom();
-  buf_room(b, (size_t)n);
+  buf_reserve(b, (size_t)n);
   vsnprintf(b->p + b->len, (size_t)n + 1, fmt, again);
   va_end(again);
   b->len += (size_t)n;
@@ -76,7 +76,7 @@ void buf_free(struct buf *b) {
 int read_fd(int fd, struct buf *out, size_t max) {
   out->len = 0;
   for (;;) {
-    buf_room(out, 4096);
+    buf_reserve(out, 4096);
     ssize_t n = RETRY(read(fd, out->p + out->len, out->cap - out->len - 1));
     if (n < 0) return -1;
     if (n == 0) break;

@@ -1,4 +1,4 @@
-// What every file of the runtime library stands on: errors that say where, scope-bound descriptors and buffers, small file helpers.
+// Basics of the runtime library: errors, scope-bound descriptors and buffers, small file helpers.
 #pragma once
 #include <errno.h>
 #include <fcntl.h>
@@ -37,7 +37,7 @@ static inline int steal_fd(int *fd) {
   return r;
 }
 
-// Allocation that ends the program with one line when memory is gone: there is nothing sensible to undo with.
+// Allocators that print one line and exit when out of memory.
 void *xalloc(size_t n);
 void *xrealloc(void *p, size_t n);
 char *xstrdup(const char *s);
@@ -47,7 +47,7 @@ struct buf {
   char *p;
   size_t len, cap;
 };
-char *buf_room(struct buf *b, size_t n);  // where n bytes and a NUL can be written; the caller adds to len
+char *buf_reserve(struct buf *b, size_t n);  // where n bytes and a NUL can be written; the caller adds to len
 void buf_add(struct buf *b, const void *data, size_t n);
 void buf_str(struct buf *b, const char *s);
 void buf_fmt(struct buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -61,11 +61,11 @@ int read_file_at(int dirfd, const char *path, struct buf *out, size_t max);
 // One write(2) to an existing file (cgroup, proc). -1 with errno; a short write is EIO.
 int write_file_at(int dirfd, const char *path, const char *data);
 int write_all(int fd, const void *data, size_t n);
-// Replaces a file by rename. Not flushed: what it is for does not outlive the machine.
+// Replaces a file by rename. No fsync: these files do not survive a reboot.
 int replace_file_at(int dirfd, const char *name, const void *data, size_t n);
 uint64_t proc_start_ticks(pid_t pid);  // field 22 of /proc/PID/stat, 0 when there is no such process
 char proc_state(pid_t pid);            // field 3, 0 when there is no such process
-int64_t now_ms(void);   // of the calendar
-int64_t mono_ms(void);  // for deadlines: nobody sets this clock back
+int64_t now_ms(void);   // CLOCK_REALTIME
+int64_t mono_ms(void);  // CLOCK_MONOTONIC, for deadlines
 void pause_ms(long ms);
 void mountinfo_unescape(char *s);         // in place: it writes blanks and backslashes as \ooo

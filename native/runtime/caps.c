@@ -43,7 +43,7 @@ static void parse_set(uint64_t *out, const struct json *list) {
     if (s && !strncasecmp(s, "CAP_", 4)) s += 4;
     while (s && c < KNOWN && strcasecmp(s, names[c])) c++;
     if (s && c < KNOWN) *out |= 1ull << c;
-    else fprintf(stderr, "warning: the unknown capability '%s' is left out: use the names of capabilities(7)\n", s ? s : "?");
+    else fprintf(stderr, "warning: ignoring unknown capability '%s': use the names of capabilities(7)\n", s ? s : "?");
   }
 }
 

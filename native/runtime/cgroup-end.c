@@ -1,4 +1,4 @@
-// The processes of a group and of those below it, and the end of them all.
+// Listing and killing the processes of a cgroup and its descendants, and removing the cgroups.
 #include <dirent.h>
 #include <signal.h>
 #include <stdio.h>
@@ -74,7 +74,8 @@ static int thaw(const char *dir, void *arg) {
   return write_file_at(AT_FDCWD, file, "THAWED");
 }
 
-// v2 kills a group and those below it at once, whoever forks meanwhile. What a container has frozen itself, in v1 groups that it made, would not die.
+// cgroup.kill (v2) kills a subtree atomically, despite forks. v1 cgroups that the container froze itself must be
+// thawed.
 static void kill_all(const struct cgroup *cg, const char *dir) {
   const struct cgroup_tree *v2 = cgroup_v2(cg), *freezer = cgroup_tree_of(cg, "freezer");
   struct err ignored;
@@ -107,7 +108,7 @@ int cgroup_remove(const struct cgroup *cg, struct err *e) {
   bool scope = cgroup_is_scope(cg);
   int r = scope ? cgroup_scope_empty(cg, e) : 0;
   for (int i = 0; i < cg->n; i++) {
-    if (scope && cg->tree[i].v2) continue;  // systemd takes it away
+    if (scope && cg->tree[i].v2) continue;  // systemd removes it
     const char *dir = cg->tree[i].dir;
     // EBUSY: processes that were just killed have not left yet, or there are some still. A frozen v1 group ignores SIGKILL until thawed.
     for (int tries = 0; remove_tree(dir) < 0; tries++) {

@@ -1,7 +1,7 @@
-// A container's group as a scope of its own, which systemd makes and owns (--systemd-cgroup, native.cgroupdriver=systemd).
+// A container's cgroup as a systemd scope (--systemd-cgroup, native.cgroupdriver=systemd).
 //
-// Each attribute of a group has one writer: limits that systemd knows are told to it, and it writes them, again at each of its reloads. The others are
-// written by cgroup-v2.c.
+// Each attribute has one writer: limits that systemd knows are set as unit properties, since it rewrites them at each
+// reload. cgroup-v2.c writes the others.
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
@@ -23,7 +23,7 @@ static int add_slice(struct buf *path, const char *slice, struct err *e) {
   size_t n = strlen(slice), at = path->len;
   bool good = ends_in(slice, ".slice") && !strchr(slice, '/') && slice[0] != '-' && !strstr(slice, "--") && !strstr(slice, "-.");
   if (!strcmp(slice, "-.slice")) return 0;
-  if (!good) return fail(e, EINVAL, "parse", slice, "'%s' is no slice of systemd's: use a name as in system.slice or a-b.slice", slice);
+  if (!good) return fail(e, EINVAL, "parse", slice, "'%s' is not a systemd slice: use a name as in system.slice or a-b.slice", slice);
   for (size_t i = 1; i <= n - 6; i++)
     if (slice[i] == '-' || i == n - 6) buf_fmt(path, "/%.*s.slice", (int)i, slice);
   return at < path->len ? 0 : -1;
@@ -37,7 +37,7 @@ char *cgroup_scope_path(const char *wanted, const char *id, struct err *e) {
   *prefix++ = *name++ = 0;
   autobuf path = {0};
   autofd fd = systemd_connect(e);
-  // Where the manager itself lives: not at the root for a user's, nor in a container that shows its place in the host's tree.
+  // systemd's own cgroup: not the root for a user instance, nor in a container without a cgroup namespace.
   if (fd < 0 || systemd_get(fd, SYSTEMD_MANAGER, "ControlGroup", &path, e) < 0) return NULL;
   const char *slice = *copy ? copy : geteuid() == 0 ? "system.slice" : "user.slice";
   if (add_slice(&path, slice, e) < 0) return NULL;
@@ -63,7 +63,7 @@ bool cgroup_is_unit(const char *dir) { return ends_in(dir, ".slice") || ends_in(
 
 bool cgroup_is_scope(const struct cgroup *cg) {
   const struct cgroup_tree *v2 = cg->path && ends_in(cg->path, ".scope") ? cgroup_v2(cg) : NULL;
-  return v2 && !strcmp(v2->mount, "/sys/fs/cgroup") && systemd_is_there();
+  return v2 && !strcmp(v2->mount, "/sys/fs/cgroup") && systemd_available();
 }
 
 // "0-2,5" as a bit for each, the lowest first.
@@ -75,7 +75,7 @@ static int set(struct buf *b, const char *name, const char *list, struct err *e)
     unsigned long from = strtoul(p, &end, 10), to = from;
     if (end != p && *end == '-') to = strtoul(p = end + 1, &end, 10);
     if (end == p || from > to || to >= 8 * sizeof bits || (*end && *end != ',' && *end != '\n'))
-      return fail(e, EINVAL, "parse", name, "'%s' is no list of processors or memory nodes: use numbers and ranges, as in 0-2,5", list);
+      return fail(e, EINVAL, "parse", name, "'%s' is not a list of CPUs or memory nodes: use numbers and ranges, as in 0-2,5", list);
     for (unsigned long i = from; i <= to; i++) bits[i / 8] |= (uint8_t)(1u << i % 8);
     if (to / 8 >= used) used = to / 8 + 1;
     p = end + (*end != 0);
@@ -87,7 +87,7 @@ static int set(struct buf *b, const char *name, const char *list, struct err *e)
   return 0;
 }
 
-// systemd keeps the quota in whole hundredths of a processor: rounded up, or a container would get less at the next reload.
+// systemd stores the quota in whole percent of a CPU: round up, or the container would get less at the next reload.
 static void quota(struct buf *b, int64_t quota_us, int64_t period_us) {
   enum { SECOND_US = 1000000, STEP_US = SECOND_US / 100 };
   if (period_us) systemd_number(b, "CPUQuotaPeriodUSec", period_us);
@@ -101,9 +101,9 @@ static int limits(struct buf *b, const struct json *r, struct err *e) {
   const char *cpus = j_gets(c, "cpus"), *mems = j_gets(c, "mems");
   struct cgroup_v2_memory m;
   if (cgroup_v2_memory(j_get(r, "memory"), true, &m, e) < 0) return -1;
-  if (m.max != CGROUP_NOT_ASKED) systemd_number(b, "MemoryMax", m.max);
-  if (m.swap != CGROUP_NOT_ASKED) systemd_number(b, "MemorySwapMax", m.swap);
-  if (m.low != CGROUP_NOT_ASKED) systemd_number(b, "MemoryLow", m.low);
+  if (m.max != CGROUP_UNSET) systemd_number(b, "MemoryMax", m.max);
+  if (m.swap != CGROUP_UNSET) systemd_number(b, "MemorySwapMax", m.swap);
+  if (m.low != CGROUP_UNSET) systemd_number(b, "MemoryLow", m.low);
   uint64_t shares = j_uint(j_get(c, "shares"), 0);
   int64_t idle = j_int(j_get(c, "idle"), 0), weight = j_int(j_path(r, "blockIO.weight"), 0);
   if (idle || shares) systemd_number(b, "CPUWeight", idle ? 0 : cgroup_v2_weight(shares));
@@ -130,10 +130,10 @@ int cgroup_scope_apply(const struct cgroup *cg, const struct json *resources, st
   return r;
 }
 
-// A scope wants a process from the start on: this one stands in until the container's is there.
-static pid_t stand_in(struct err *e) {
+// A scope needs a process from the start: this placeholder holds it until the container's init is in it.
+static pid_t placeholder(struct err *e) {
   pid_t parent = getpid(), pid = fork();
-  if (pid < 0) return fail(e, 0, "fork", "", "cannot make a process for the scope: %s", strerror(errno));
+  if (pid < 0) return fail(e, 0, "fork", "", "cannot create a process for the scope: %s", strerror(errno));
   if (pid > 0) return pid;
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != parent) _exit(1);
@@ -142,35 +142,35 @@ static pid_t stand_in(struct err *e) {
 }
 
 void cgroup_settled(struct cgroup *cg) {
-  if (cg->stand_in <= 0) return;
-  (void)kill(cg->stand_in, SIGKILL);
-  (void)RETRY(waitpid(cg->stand_in, NULL, 0));
-  cg->stand_in = 0;
+  if (cg->placeholder <= 0) return;
+  (void)kill(cg->placeholder, SIGKILL);
+  (void)RETRY(waitpid(cg->placeholder, NULL, 0));
+  cg->placeholder = 0;
 }
 
 int cgroup_scope_make(struct cgroup *cg, const struct json *resources, struct err *e) {
-  // Those that end containers in order at the machine's end: the scope is stopped after them.
-  static const char *const enders[] = {"shoald.service", "shoal-containers.service", NULL};
+  // Units that stop containers gracefully at shutdown: the scope is stopped after them.
+  static const char *const stop_first[] = {"shoald.service", "shoal-containers.service", NULL};
   const char *unit = strrchr(cg->path, '/') + 1;
   autofree char *above = xasprintf("%.*s", (int)(unit - cg->path - 1), cg->path), *about = xasprintf("Container %.*s", (int)strcspn(unit, "."), unit);
   const char *slice = strrchr(above, '/');
   struct systemd_unit u;
   autofd fd = systemd_connect(e);
-  if (fd < 0 || (cg->stand_in = stand_in(e)) < 0) return -1;
+  if (fd < 0 || (cg->placeholder = placeholder(e)) < 0) return -1;
   systemd_unit_begin(&u, unit);
   systemd_text(&u.call, "Description", about);
   systemd_text(&u.call, "Slice", slice ? slice + 1 : "-.slice");
   systemd_flag(&u.call, "Delegate", true);
   systemd_flag(&u.call, "DefaultDependencies", false);
-  systemd_names(&u.call, "Before", enders);
+  systemd_names(&u.call, "Before", stop_first);
   systemd_text(&u.call, "CollectMode", "inactive-or-failed");
   systemd_property(&u.call, "PIDs", "au");
   struct dbus_array pids = dbus_array(&u.call, 4);
-  dbus_u32(&u.call, (uint32_t)cg->stand_in);
+  dbus_u32(&u.call, (uint32_t)cg->placeholder);
   dbus_array_end(&u.call, pids);
   if (!j_path(resources, "pids.limit")) systemd_number(&u.call, "TasksMax", -1);  // systemd's own default is a limit
   int r = limits(&u.call, resources, e);
-  // The scope of the container's last run goes a moment after its last process.
+  // The scope of the container's previous run is collected shortly after its last process exits.
   for (int64_t until = mono_ms() + NAME_MS; r == 0 && (r = systemd_unit_start(fd, &u, e)) < 0;) {
     if (strcmp(e->path, "org.freedesktop.systemd1.UnitExists") || mono_ms() > until) break;
     pause_ms(2);
@@ -184,7 +184,7 @@ int cgroup_scope_empty(const struct cgroup *cg, struct err *e) {
   for (int tries = 0;; tries++) {
     autofree pid_t *pids = NULL;
     if (cgroup_pids(cg, &pids) == 0) return 0;
-    if (tries == 200) return fail(e, EBUSY, "kill", cg->path, "processes in the cgroup %s do not end", cg->path);
+    if (tries == 200) return fail(e, EBUSY, "kill", cg->path, "processes in the cgroup %s did not exit", cg->path);
     cgroup_signal(cg, SIGKILL);
     pause_ms(tries < 10 ? 1 : 10);
   }

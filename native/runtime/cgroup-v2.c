@@ -24,7 +24,7 @@ int cgroup_v2_memory(const struct json *m, bool counts_swap, struct cgroup_v2_me
   // The specification counts memory and swap together, v2 counts swap alone.
   if (swap > 0 && max <= 0) return fail(e, EINVAL, "cgroup", "memory.swap.max", "memory.swap needs memory.limit on cgroup v2");
   if (swap > 0 && swap < max) return fail(e, EINVAL, "cgroup", "memory.swap.max", "memory.swap is smaller than memory.limit");
-  *out = (struct cgroup_v2_memory){max ? max : CGROUP_NOT_ASKED, !swap ? CGROUP_NOT_ASKED : swap < 0 ? -1 : swap - max, low ? low : CGROUP_NOT_ASKED};
+  *out = (struct cgroup_v2_memory){max ? max : CGROUP_UNSET, !swap ? CGROUP_UNSET : swap < 0 ? -1 : swap - max, low ? low : CGROUP_UNSET};
   return 0;
 }
 
@@ -38,9 +38,9 @@ int64_t cgroup_v2_io_weight(int64_t weight) { return 1 + (weight < 10 ? 0 : weig
 static int memory(const struct cgroup_tree *t, const struct json *m, struct err *e) {
   struct cgroup_v2_memory v;
   if (cgroup_v2_memory(m, cgroup_has(t, "memory.swap.max"), &v, e) < 0) return -1;
-  if (v.swap != CGROUP_NOT_ASKED && limit(t, "memory.swap.max", v.swap, e) < 0) return -1;
-  if (v.max != CGROUP_NOT_ASKED && limit(t, "memory.max", v.max, e) < 0) return -1;
-  return v.low != CGROUP_NOT_ASKED ? limit(t, "memory.low", v.low, e) : 0;
+  if (v.swap != CGROUP_UNSET && limit(t, "memory.swap.max", v.swap, e) < 0) return -1;
+  if (v.max != CGROUP_UNSET && limit(t, "memory.max", v.max, e) < 0) return -1;
+  return v.low != CGROUP_UNSET ? limit(t, "memory.low", v.low, e) : 0;
 }
 
 static int cpu(const struct cgroup_tree *t, const struct json *c, struct err *e) {
@@ -137,7 +137,7 @@ int cgroup_v2_apply(const struct cgroup *cg, const struct json *r, struct err *e
 
 #define INSN(c, d, s, o, i) ((struct bpf_insn){.code = (c), .dst_reg = (d), .src_reg = (s), .off = (short)(o), .imm = (i)})
 
-// Asks the rules from the last to the first; the first that matches decides. r2 type, r3 access, r4 major, r5 minor.
+// Evaluates the rules from last to first; the first match decides. r2 type, r3 access, r4 major, r5 minor.
 static int device_program(const struct json *rules, struct bpf_insn **out) {
   static const char standard_text[] =
       "[{\"allow\":true,\"type\":\"c\",\"access\":\"m\"},{\"allow\":true,\"type\":\"b\",\"access\":\"m\"},"
@@ -204,7 +204,7 @@ done:
   return n;
 }
 
-// Replaces the filter of an earlier call: the newest program goes in first, then the older ones go, so that no moment is without.
+// Replaces an earlier filter: the new program is attached before the old ones are detached, so there is no gap.
 int devices_bpf_attach(const char *dir, const struct json *rules, struct err *e) {
   autofree struct bpf_insn *insns = NULL;
   int n = device_program(rules, &insns);
@@ -226,7 +226,7 @@ int devices_bpf_attach(const char *dir, const struct json *rules, struct err *e)
     autofd fd = (int)syscall(SYS_bpf, BPF_PROG_GET_FD_BY_ID, &by, sizeof by);
     union bpf_attr off = {.target_fd = (uint32_t)cg, .attach_bpf_fd = (uint32_t)fd, .attach_type = BPF_CGROUP_DEVICE};
     if (fd < 0 || syscall(SYS_bpf, BPF_PROG_DETACH, &off, sizeof off) < 0)
-      return fail(e, 0, "bpf", dir, "cannot take the earlier device filter away: %s", strerror(errno));
+      return fail(e, 0, "bpf", dir, "cannot detach the previous device filter: %s", strerror(errno));
   }
   return 0;
 }

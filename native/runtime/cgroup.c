@@ -41,7 +41,8 @@ static bool known(const struct cgroup *cg, const char *controllers, bool v2) {
   return false;
 }
 
-// A group below the root, however it is written: everything in a container's group ends with the container.
+// Whether the path is below the root cgroup, however it is spelled: everything in a container's cgroup is killed with
+// it.
 static bool is_below_root(const char *path) {
   bool below = false;
   for (const char *p = path; *p == '/';) {
@@ -138,8 +139,8 @@ static int seed_cpuset(const char *parent, const char *dir, struct err *e) {
   return 0;
 }
 
-// On v2 a controller reaches a group only when every group above it hands it down.
-static int hand_down(const struct cgroup_tree *t, const char *parent, struct err *e) {
+// On v2 a controller is available only if every ancestor enables it in cgroup.subtree_control.
+static int enable_controllers(const struct cgroup_tree *t, const char *parent, struct err *e) {
   autofree char *have_file = xasprintf("%s/cgroup.controllers", parent), *sub = xasprintf("%s/cgroup.subtree_control", parent);
   autobuf have = {0}, on = {0};
   if (read_file_at(AT_FDCWD, have_file, &have, 65536) < 0 || read_file_at(AT_FDCWD, sub, &on, 65536) < 0)
@@ -178,11 +179,11 @@ int cgroup_make(struct cgroup *cg, const struct json *resources, struct err *e) 
       p[k] = 0;
       snprintf(parent, sizeof parent, "%s", p);
       *strrchr(parent, '/') = 0;
-      // Above the group that systemd has handed over, everything is its own to write.
+      // Above the delegated cgroup, only systemd may write.
       bool theirs = t->v2 && keep && cgroup_is_unit(p) && access(p, F_OK) == 0;
-      if (t->v2 && !theirs && hand_down(t, parent, e) < 0) return -1;
+      if (t->v2 && !theirs && enable_controllers(t, parent, e) < 0) return -1;
       bool made = mkdir(p, 0755) == 0;
-      if (!made && errno != EEXIST) return fail(e, 0, "mkdir", p, "cannot make the cgroup %s: %s", p, strerror(errno));
+      if (!made && errno != EEXIST) return fail(e, 0, "mkdir", p, "cannot create the cgroup %s: %s", p, strerror(errno));
       if (cpuset && seed_cpuset(parent, p, e) < 0) return -1;
       p[k] = keep;
       if (!keep) break;
@@ -191,7 +192,7 @@ int cgroup_make(struct cgroup *cg, const struct json *resources, struct err *e) 
   return 0;
 }
 
-void cgroup_close_door(struct cgroup_door *d) {
+void cgroup_close_fds(struct cgroup_fds *d) {
   cleanup_fd(&d->into);
   while (d->n > 0) cleanup_fd(&d->tasks[--d->n]);
 }
@@ -212,22 +213,22 @@ static const char *path_below(const struct cgroup *cg, const struct cgroup_tree 
   return meant ? path : before;
 }
 
-int cgroup_open_door(const struct cgroup *cg, const char *const *below, struct cgroup_door *d, struct err *e) {
+int cgroup_open_fds(const struct cgroup *cg, const char *const *below, struct cgroup_fds *d, struct err *e) {
   STAGE("cgroup");
-  *d = (struct cgroup_door){.into = -1};
+  *d = (struct cgroup_fds){.into = -1};
   for (int i = 0; i < cg->n; i++) {
     const struct cgroup_tree *t = &cg->tree[i];
     const char *path = "";
     for (const char *const *b = below; b && *b && path; b++) path = path_below(cg, t, *b, path, e);
     if (!path) {
-      cgroup_close_door(d);
+      cgroup_close_fds(d);
       return -1;
     }
     autofree char *p = xasprintf("%s/%s%s", t->dir, path, t->v2 ? "" : "/tasks");
     int fd = open(p, t->v2 ? O_RDONLY | O_DIRECTORY | O_CLOEXEC : O_WRONLY | O_CLOEXEC);
     if (fd < 0) {
       fail(e, 0, "open", p, "cannot open the cgroup %s: %s", p, strerror(errno));
-      cgroup_close_door(d);
+      cgroup_close_fds(d);
       return -1;
     }
     if (t->v2) d->into = fd;
@@ -236,7 +237,7 @@ int cgroup_open_door(const struct cgroup *cg, const char *const *below, struct c
   return 0;
 }
 
-int cgroup_follow(const struct cgroup *cg, pid_t pid, struct cgroup_door *d) {
+int cgroup_follow(const struct cgroup *cg, pid_t pid, struct cgroup_fds *d) {
   const struct cgroup_tree *v2 = cgroup_v2(cg);
   autofree char *file = xasprintf("/proc/%d/cgroup", (int)pid);
   autobuf groups = {0};
@@ -253,7 +254,7 @@ int cgroup_follow(const struct cgroup *cg, pid_t pid, struct cgroup_door *d) {
   return 0;
 }
 
-int cgroup_enter(const struct cgroup_door *d, const struct cgroup *cg, struct err *e) {
+int cgroup_enter(const struct cgroup_fds *d, const struct cgroup *cg, struct err *e) {
   STAGE("cgroup");
   for (int i = 0, k = 0; k < d->n; i++) {
     if (cg->tree[i].v2) continue;
@@ -266,7 +267,7 @@ int cgroup_enter(const struct cgroup_door *d, const struct cgroup *cg, struct er
 int cgroup_apply(const struct cgroup *cg, const struct json *r, struct err *e) {
   STAGE("cgroup");
   if (!r || cg->n == 0) return 0;
-  if (!cg->stand_in && cgroup_is_scope(cg) && cgroup_scope_apply(cg, r, e) < 0) return -1;  // a new one was made with them
+  if (!cg->placeholder && cgroup_is_scope(cg) && cgroup_scope_apply(cg, r, e) < 0) return -1;  // a new one was made with them
   if (cgroup_v1_apply(cg, r, e) < 0 || cgroup_v2_apply(cg, r, e) < 0) return -1;
   return cgroup_devices(cg, j_get(r, "devices"), e);
 }

@@ -68,12 +68,12 @@ void container_kill(struct container *c) { child_kill(&c->pid, &c->pidfd, &c->sy
 // A user namespace given by path has to be entered before the others are made, or they would belong to the host's.
 static int join_users(void *arg, struct err *e) { return namespaces_join_late(arg, CLONE_NEWUSER, e); }
 
-// What the child says until it is ready.
+// Handles the child's sync messages until it is ready.
 static int follow_child(struct container *c, const struct process *p, struct err *e) {
   for (;;) {
     struct sync_msg m;
     int fd = -1, r = sync_recv(c->sync, &m, &fd);
-    if (r < 0) return fail(e, 0, "recvmsg", "", "cannot hear from the container's process: %s", strerror(errno));
+    if (r < 0) return fail(e, 0, "recvmsg", "", "cannot read from the container's process: %s", strerror(errno));
     if (r == 0) {
       STAGE("clone");
       int status = 0;
@@ -97,27 +97,27 @@ static int follow_child(struct container *c, const struct process *p, struct err
   }
 }
 
-static int spawn(struct container *c, struct birth *b, struct err *e) {
+static int spawn(struct container *c, struct child_args *b, struct err *e) {
   struct namespaces *ns = b->ns;
   int sv[2];
   STAGE("clone");
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sv) < 0)
-    return fail(e, 0, "socketpair", "", "cannot make a socket pair: %s", strerror(errno));
+    return fail(e, 0, "socketpair", "", "cannot create a socket pair: %s", strerror(errno));
   c->sync = sv[0];
   b->sync = sv[1];
-  if (cgroup_open_door(&c->cg, NULL, &b->door, e) < 0) return -1;
+  if (cgroup_open_fds(&c->cg, NULL, &b->cg_fds, e) < 0) return -1;
   unsigned long flags = ns->fresh & ~namespaces_late(ns);
   struct namespaces_saved saved;
   int entered = namespaces_enter(ns, &saved, e);
   if (entered == 0) {
     STAGE("clone");
     if (ns->join & CLONE_NEWUSER) {
-      c->pid = clone_from(join_users, ns, flags, b->door.into, &c->pidfd, e);
+      c->pid = clone_from(join_users, ns, flags, b->cg_fds.into, &c->pidfd, e);
       if (c->pid == 0) container_child(c, b);
     } else {
-      c->pid = clone_process(flags, b->door.into, &c->pidfd);
+      c->pid = clone_process(flags, b->cg_fds.into, &c->pidfd);
       if (c->pid == 0) container_child(c, b);
-      if (c->pid < 0) fail(e, 0, "clone3", "", "cannot make the container's process in its namespaces: %s", strerror(errno));
+      if (c->pid < 0) fail(e, 0, "clone3", "", "cannot create the container's process in its namespaces: %s", strerror(errno));
     }
   }
   struct err back;
@@ -130,8 +130,8 @@ static int spawn(struct container *c, struct birth *b, struct err *e) {
   return follow_child(c, b->p, e);
 }
 
-// What would reach beyond the container, or be dropped without a word.
-static int refuse(const struct json *config, const struct namespaces *ns, struct err *e) {
+// Rejects settings that would affect the host, or be silently ignored.
+static int validate_config(const struct json *config, const struct namespaces *ns, struct err *e) {
   STAGE("config");
   unsigned long own = ns->fresh | ns->join;
   if (!(own & CLONE_NEWNS))
@@ -147,8 +147,9 @@ static int refuse(const struct json *config, const struct namespaces *ns, struct
   return 0;
 }
 
-// Whoever may not make groups gets none, unless the document asks for one or for limits. Devices are out of reach of such a user anyway.
-static bool goes_without_cgroup(struct container *c, struct err *e) {
+// A rootless container runs without a cgroup, unless the config sets a path or limits. Such a user cannot access
+// devices anyway.
+static bool may_skip_cgroup(struct container *c, struct err *e) {
   const struct json *l = j_get(c->config, "linux");
   if (geteuid() == 0 || (e->code != EACCES && e->code != EPERM && e->code != EROFS) || j_get(l, "cgroupsPath")) return false;
   J_EACH(limit, j_get(l, "resources")) if (j_items(limit) && strcmp(limit->key, "devices")) return false;
@@ -162,7 +163,7 @@ int container_create(struct container *c, struct err *e) {
   struct namespaces ns = {.join_fd = {-1, -1, -1, -1, -1, -1, -1, -1}};
   struct process p = {0};
   struct mount_plan m = {.config = c->config, .bundle = c->bundle, .cg = &c->cg, .rootfd = -1, .procfd = -1};
-  struct birth b = {.p = &p, .ns = &ns, .m = &m, .door = {.into = -1}, .tree = -1, .devices = -1, .init = -1, .sync = -1};
+  struct child_args b = {.p = &p, .ns = &ns, .m = &m, .cg_fds = {.into = -1}, .tree = -1, .devices = -1, .init = -1, .sync = -1};
   autofree char *root_abs = NULL;
   int r = -1;
   STAGE("config");
@@ -174,8 +175,8 @@ int container_create(struct container *c, struct err *e) {
     fail(e, EINVAL, "parse", "root.path", "config.json has no root.path");
     goto out;
   }
-  if (geteuid() != 0 && !(ns.join & CLONE_NEWUSER)) ns.fresh |= CLONE_NEWUSER;  // the others take rights that only its root has
-  if (refuse(c->config, &ns, e) < 0) goto out;
+  if (geteuid() != 0 && !(ns.join & CLONE_NEWUSER)) ns.fresh |= CLONE_NEWUSER;  // the other namespaces need CAP_SYS_ADMIN in it
+  if (validate_config(c->config, &ns, e) < 0) goto out;
   if (process_parse(&p, j_get(c->config, "process"), c->config, c->init_path, e) < 0) goto out;
   if (c->terminal) p.terminal = true;
   if (c->cols) p.cols = c->cols, p.rows = c->rows;
@@ -186,7 +187,7 @@ int container_create(struct container *c, struct err *e) {
     cgroup_free(&c->cg);  // somebody else's: nothing in it is ended or removed
     goto out;
   }
-  if (cgroup_make(&c->cg, j_get(l, "resources"), e) < 0 && !goes_without_cgroup(c, e)) goto undo;
+  if (cgroup_make(&c->cg, j_get(l, "resources"), e) < 0 && !may_skip_cgroup(c, e)) goto undo;
   if (cgroup_apply(&c->cg, j_get(l, "resources"), e) < 0) goto undo;
   m.cgroupns = (ns.fresh | ns.join) & CLONE_NEWCGROUP;
   m.userns = (ns.fresh | ns.join) & CLONE_NEWUSER;
@@ -196,12 +197,12 @@ int container_create(struct container *c, struct err *e) {
     if ((b.tree = rootfs_overlay(c->overlay, e)) < 0) goto undo;
   } else if (m.early) {
     STAGE("rootfs");
-    if ((b.tree = clone_apart(root_abs, AT_RECURSIVE, e)) < 0) goto undo;
+    if ((b.tree = clone_slave_tree(root_abs, AT_RECURSIVE, e)) < 0) goto undo;
   }
-  // Of a user namespace that is joined the ids may be told, too.
-  bool told = (ns.fresh & CLONE_NEWUSER) || ((ns.join & CLONE_NEWUSER) && j_items(ns.uid_map) && j_items(ns.gid_map));
-  if (told && (b.devices = devices_prepare(c->config, e)) < 0 && e->code) goto undo;
-  if (m.early && c->init_path && (b.init = clone_apart(c->init_path, 0, e)) < 0) goto undo;
+  // The config may also give the mappings of a joined user namespace.
+  bool has_maps = (ns.fresh & CLONE_NEWUSER) || ((ns.join & CLONE_NEWUSER) && j_items(ns.uid_map) && j_items(ns.gid_map));
+  if (has_maps && (b.devices = devices_prepare(c->config, e)) < 0 && e->code) goto undo;
+  if (m.early && c->init_path && (b.init = clone_slave_tree(c->init_path, 0, e)) < 0) goto undo;
   if (mounts_prepare(&m, e) < 0) goto undo;
   if (spawn(c, &b, e) == 0) {
     r = 0;
@@ -217,7 +218,7 @@ undo:
   }
 out:
   cgroup_settled(&c->cg);
-  cgroup_close_door(&b.door);
+  cgroup_close_fds(&b.cg_fds);
   if (b.tree >= 0) close(b.tree);
   cleanup_fd(&b.devices);
   cleanup_fd(&b.init);
@@ -238,7 +239,7 @@ int start_result(int sync, struct err *e) {
   STAGE("process");
   int r = sync_recv(sync, &m, NULL);
   if (r < 0 && errno == EAGAIN) return 0;
-  if (r < 0) return fail(e, 0, "recvmsg", "", "cannot hear from the container's process: %s", strerror(errno));
+  if (r < 0) return fail(e, 0, "recvmsg", "", "cannot read from the container's process: %s", strerror(errno));
   if (r == 0) return 1;
   *e = m.err;
   return -1;

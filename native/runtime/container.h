@@ -23,7 +23,7 @@ struct sync_msg {
 };
 
 struct container {
-  // what is wanted
+  // input
   const char *id, *bundle;
   const struct json *config, *overlay;
   const char *init_path;
@@ -35,7 +35,7 @@ struct container {
   bool shared;  // others are in its cgroup already: they do not end where the creation fails
   int preserve_fds;
   int listen_fd;  // the child waits for START on connections to this listening socket instead; -1
-  // what came out
+  // output
   pid_t pid;
   int pidfd, sync, master;
 };
@@ -44,9 +44,9 @@ void container_init(struct container *c);
 int container_create(struct container *c, struct err *e);  // undoes everything itself when it fails
 int container_start(struct container *c, struct err *e);
 int start_send(int sync, struct err *e);
-int start_result(int sync, struct err *e);  // as exec_went
+int start_result(int sync, struct err *e);  // as exec_start_result
 void container_kill(struct container *c);  // SIGKILL to the first process, reaped
-void child_kill(pid_t *pid, int *pidfd, int *sync, int *master);  // likewise, and closes what led to it
+void child_kill(pid_t *pid, int *pidfd, int *sync, int *master);  // likewise, and closes its descriptors
 int sync_send(int fd, char kind, const struct err *e);
 int sync_recv(int fd, struct sync_msg *m, int *passed);  // 1 message, 0 end of file, -1 error
 // Of what it keeps, descriptors from 3 + preserve on close at exec.
@@ -54,18 +54,18 @@ void close_all_except(int *keep, int n, int preserve);
 
 // init.c
 struct mount_plan;
-struct birth {  // what the child gets beside the container
+struct child_args {  // the child's arguments
   struct process *p;
   struct namespaces *ns;
   struct mount_plan *m;
-  struct cgroup_door door;
+  struct cgroup_fds cg_fds;
   int tree;     // the root, where it was opened with the host's rights; -1
   int devices;  // nodes that were made with the host's rights; -1
   int init;     // the init program, likewise; -1
   int sync;
 };
-_Noreturn void container_child(struct container *c, struct birth *b);
-// The last stretch, shared with exec: waits for START, reports errors, becomes the program.
+_Noreturn void container_child(struct container *c, struct child_args *b);
+// The final stage, shared with exec: waits for START, reports errors, calls execve.
 _Noreturn void child_start(struct process *p, const struct seccomp_filter *f, const struct json *config, const char *id, const char *bundle,
                            bool keyring, int preserve_fds, int sync, int listen_fd);
 _Noreturn void child_fail(int sync, const struct err *e);
@@ -79,7 +79,7 @@ struct exec {
   const char *id, *bundle;
   const struct json *config, *process;
   const struct cgroup *cg;
-  const char *const *below;  // see cgroup_open_door
+  const char *const *below;  // see cgroup_open_fds
   struct seccomp_filter filter;
   int stdio[3];
   int cols, rows;
@@ -89,16 +89,16 @@ struct exec {
   pid_t pid;
   int pidfd, sync, master;
 };
-// Its process is on the territory of the container's programs as soon as it is made: these can stop it for as long as they like. Who may not
-// wait takes the steps one by one, with x->sync made non-blocking: exec_spawn; exec_follow whenever x->sync is readable, until it says 1; exec_go;
-// exec_went whenever it is readable, until it says 1.
+// The container's programs can stop the new process indefinitely. A caller that must not block makes x->sync
+// non-blocking and calls: exec_spawn; exec_wait_ready whenever x->sync is readable, until it returns 1;
+// exec_send_start; exec_start_result likewise.
 int exec_spawn(struct exec *x, struct err *e);
-int exec_follow(struct exec *x, struct err *e);  // 1: ready; 0: no more to read now, -1: it ends, or has ended
-int exec_go(struct exec *x, struct err *e);
-int exec_went(struct exec *x, struct err *e);  // 1: the program runs; 0: not known yet; -1: it does not
-int exec_create(struct exec *x, struct err *e);  // spawn and follow
+int exec_wait_ready(struct exec *x, struct err *e);  // 1: ready; 0: no more to read now, -1: it ends, or has ended
+int exec_send_start(struct exec *x, struct err *e);
+int exec_start_result(struct exec *x, struct err *e);  // 1: the program runs; 0: not known yet; -1: it does not
+int exec_create(struct exec *x, struct err *e);  // exec_spawn, exec_wait_ready
 int foreign_namespaces(pid_t target, unsigned long *flags, struct err *e);  // CLONE_NEW* that differ from this process's own
-int exec_start(struct exec *x, struct err *e);  // go and went
+int exec_start(struct exec *x, struct err *e);  // exec_send_start, exec_start_result
 
 // selfexec.c: see there. Call first thing in main.
 int self_protect(char *const argv[], struct err *e);

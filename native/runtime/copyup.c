@@ -39,7 +39,7 @@ static int copy_dir(int from, int to, int depth, struct err *e) {
     struct stat st;
     if (!strcmp(name, ".") || !strcmp(name, "..")) continue;
     if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
-      r = fail(e, 0, "fstatat", name, "cannot look at %s: %s", name, strerror(errno));
+      r = fail(e, 0, "fstatat", name, "cannot stat %s: %s", name, strerror(errno));
     } else if (S_ISDIR(st.st_mode)) {
       autofd sub = openat(fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
       if (sub < 0 || mkdirat(to, name, 0700) < 0) r = fail(e, 0, "mkdirat", name, "cannot copy %s: %s", name, strerror(errno));

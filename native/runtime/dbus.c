@@ -65,22 +65,22 @@ const char *dbus_read_str(struct dbus_message *m) {
   return s;
 }
 
-// Who reads may be gone: that is an error here, not the end of the program.
+// A closed peer is an error here, not SIGPIPE.
 int dbus_write(int fd, const struct buf *b, struct err *e) {
   for (size_t done = 0; done < b->len;) {
     ssize_t n = RETRY(send(fd, b->p + done, b->len - done, MSG_NOSIGNAL));
-    if (n < 0) return fail(e, 0, "send", "systemd", "cannot speak to systemd: %s", strerror(errno));
+    if (n < 0) return fail(e, 0, "send", "systemd", "cannot write to systemd: %s", strerror(errno));
     done += (size_t)n;
   }
   return 0;
 }
 
 int dbus_read_exactly(int fd, struct buf *b, size_t n, struct err *e) {
-  char *to = buf_room(b, n);
+  char *to = buf_reserve(b, n);
   for (size_t got = 0; got < n;) {
     ssize_t r = RETRY(recv(fd, to + got, n - got, 0));
     if (r < 0 && errno == EAGAIN) return fail(e, ETIMEDOUT, "recv", "systemd", "systemd did not answer in time");
-    if (r < 0) return fail(e, 0, "recv", "systemd", "cannot hear from systemd: %s", strerror(errno));
+    if (r < 0) return fail(e, 0, "recv", "systemd", "cannot read from systemd: %s", strerror(errno));
     if (r == 0) return fail(e, ECONNRESET, "recv", "systemd", "systemd closed the connection");
     got += (size_t)r;
   }
@@ -139,7 +139,7 @@ int dbus_receive(int fd, struct dbus_message *m, struct err *e) {
   memcpy(sizes, start.p + 4, sizeof sizes);
   m->type = (enum dbus_type)start.p[1];
   if (start.p[0] != BYTE_ORDER_MARK || sizes[0] > MAX_BYTES || sizes[2] > MAX_BYTES)
-    return fail(e, EPROTO, "recv", "systemd", "systemd sent something that is no message of this machine's");
+    return fail(e, EPROTO, "recv", "systemd", "systemd sent an invalid D-Bus message");
   int r = dbus_read_exactly(fd, &header.body, (sizes[2] + 7) & ~7u, e);
   if (r == 0) r = dbus_read_exactly(fd, &m->body, sizes[0], e);
   uint8_t number = 0;

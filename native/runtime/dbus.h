@@ -1,4 +1,4 @@
-// What of D-Bus it takes to speak to systemd: values and messages of its wire format (D-Bus specification, "Message Protocol").
+// The subset of the D-Bus wire format that systemd needs (D-Bus specification, "Message Protocol").
 #pragma once
 #include "base.h"
 

@@ -15,7 +15,7 @@ static void exec_start(struct buf *b, const char *const *command) {
 }
 
 static void describe(struct buf *b, const char *const *command) {
-  // At the machine's end: the daemon first, then this, then what containers may still need.
+  // Stop order at shutdown: the daemon, this unit, then what containers may still need.
   static const char *const before[] = {"shoald.service", NULL}, *const after[] = {"network.target", "remote-fs.target", NULL};
   systemd_text(b, "Description", "Containers of Shoal");
   systemd_text(b, "Slice", "shoal.slice");
@@ -24,7 +24,7 @@ static void describe(struct buf *b, const char *const *command) {
   systemd_text(b, "Type", "notify");
   exec_start(b, command);
   systemd_flag(b, "Delegate", true);
-  // Only the keeper is told to stop; it waits for the containers, each of which has its own time.
+  // Only the main process gets SIGTERM; it waits for the containers, each of which has its own stop timeout.
   systemd_text(b, "KillMode", "process");
   systemd_number(b, "TimeoutStopUSec", -1);
   systemd_number(b, "TasksMax", -1);

@@ -24,7 +24,7 @@ struct node {
   gid_t gid;
 };
 
-static int show_node(int rootfd, const struct node *d, int src, struct err *e) {
+static int bind_node_fd(int rootfd, const struct node *d, int src, struct err *e) {
   autofd tree = k_open_tree(src, "", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | 0x1000 /* AT_EMPTY_PATH */);
   autofd at = make_in_root(rootfd, d->path, MAKE_FILE, e);
   if (at < 0) return -1;
@@ -34,14 +34,14 @@ static int show_node(int rootfd, const struct node *d, int src, struct err *e) {
   return 0;
 }
 
-// Where nodes cannot be made (user namespace), the host's own node is shown in that place, after a look at what it is.
+// Where mknod is not permitted (user namespace), the host's node is checked and bind-mounted instead.
 static int bind_node(int rootfd, const struct node *d, struct err *e) {
   autofd src = open(d->path, O_PATH | O_CLOEXEC);
   struct stat st;
   if (src < 0 || fstat(src, &st) < 0) return fail(e, 0, "open", d->path, "cannot bind the host's %s: %s", d->path, strerror(errno));
   if ((st.st_mode & S_IFMT) != d->type || st.st_rdev != d->dev)
     return fail(e, EINVAL, "fstat", d->path, "the host's %s is not the device that is asked for", d->path);
-  return show_node(rootfd, d, src, e);
+  return bind_node_fd(rootfd, d, src, e);
 }
 
 static int make_node(int rootfd, const struct node *d, bool userns, struct err *e) {
@@ -52,7 +52,7 @@ static int make_node(int rootfd, const struct node *d, bool userns, struct err *
   if (mknodat(dir, name, d->type | d->mode, d->dev) < 0) {
     if (errno == EPERM) return bind_node(rootfd, d, e);
     // It may be there already: good when it is the same device, an error when it is something else.
-    if (errno != EEXIST) return fail(e, 0, "mknodat", d->path, "cannot make the device %s: %s", d->path, strerror(errno));
+    if (errno != EEXIST) return fail(e, 0, "mknodat", d->path, "cannot create the device %s: %s", d->path, strerror(errno));
   }
   // By descriptor: the directory may be a volume's, and a neighbour may put a link to a file of the host in the node's place.
   autofd node = openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
@@ -108,8 +108,8 @@ int devices_prepare(const struct json *config, struct err *e) {
   return steal_fd(&fs);
 }
 
-// Clones can only be made of what is attached in this mount namespace: the tmpfs lies over the root for that while.
-static int show_made(int rootfd, const struct json *list, int made, struct err *e) {
+// Only mounts attached in this mount namespace can be cloned: the tmpfs is mounted over the root meanwhile.
+static int bind_prepared_nodes(int rootfd, const struct json *list, int made, struct err *e) {
   if (k_move_mount(made, rootfd) < 0) return fail(e, 0, "move_mount", "/", "cannot attach the device nodes: %s", strerror(errno));
   int i = 0, r = 0;
   J_EACH(o, list) {
@@ -122,7 +122,7 @@ static int show_made(int rootfd, const struct json *list, int made, struct err *
       continue;
     }
     autofd src = openat(made, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    r = src < 0 ? fail(e, 0, "openat", d.path, "cannot open the node of %s: %s", d.path, strerror(errno)) : show_node(rootfd, &d, src, e);
+    r = src < 0 ? fail(e, 0, "openat", d.path, "cannot open the node of %s: %s", d.path, strerror(errno)) : bind_node_fd(rootfd, &d, src, e);
     if (r < 0) break;
   }
   if (r == 0 && (fchdir(made) < 0 || k_umount(".", MNT_DETACH) < 0 || chdir("/") < 0))
@@ -139,7 +139,7 @@ int devices_make(int rootfd, const struct json *config, bool userns, int made, s
     struct node d = {standard[i].path, S_IFCHR, 0666, makedev(standard[i].major, standard[i].minor), 0, 0};
     if (!own && make_node(rootfd, &d, userns, e) < 0) return -1;
   }
-  if (made >= 0) return show_made(rootfd, list, made, e);
+  if (made >= 0) return bind_prepared_nodes(rootfd, list, made, e);
   J_EACH(o, list) {
     struct node d;
     if (parse_node(&d, o, e) < 0 || make_node(rootfd, &d, userns, e) < 0) return -1;

@@ -1,4 +1,4 @@
-// Another process in a running container: joins its namespaces and its cgroup, then goes the last stretch of init.c.
+// Another process in a running container: joins its namespaces and cgroup, then runs the final stage of init.c.
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -21,7 +21,7 @@ int foreign_namespaces(pid_t target, unsigned long *flags, struct err *e) {
     snprintf(theirs, sizeof theirs, "/proc/%d/ns/%s", (int)target, namespace_table[k].proc);
     snprintf(ours, sizeof ours, "/proc/self/ns/%s", namespace_table[k].proc);
     if (stat(ours, &b) < 0) continue;  // a kind that this kernel does not have
-    if (stat(theirs, &a) < 0) return fail(e, 0, "stat", theirs, "cannot look at the container's namespaces: %s", strerror(errno));
+    if (stat(theirs, &a) < 0) return fail(e, 0, "stat", theirs, "cannot stat the container's namespaces: %s", strerror(errno));
     if (a.st_ino != b.st_ino || a.st_dev != b.st_dev) *flags |= namespace_table[k].flag;
   }
   return 0;
@@ -37,12 +37,12 @@ static int join_place(void *arg, struct err *e) {
   return setns(at->target, (int)at->flags) < 0 ? fail(e, 0, "setns", "user", "cannot join the container's user namespace: %s", strerror(errno)) : 0;
 }
 
-// joined: namespaces that the process is in from its birth on.
-static _Noreturn void exec_child(struct exec *x, struct process *p, const struct cgroup_door *door, unsigned long flags, unsigned long joined, int target, int sync) {
+// joined: the namespaces that the process was cloned into.
+static _Noreturn void exec_child(struct exec *x, struct process *p, const struct cgroup_fds *cg_fds, unsigned long flags, unsigned long joined, int target, int sync) {
   struct err e = {0};
   struct sync_msg m;
   cleanup_fd(&x->sync);
-  if (process_affinity(p, "initial", &e) < 0 || cgroup_enter(door, x->cg, &e) < 0 || process_affinity(p, "final", &e) < 0) child_fail(sync, &e);
+  if (process_affinity(p, "initial", &e) < 0 || cgroup_enter(cg_fds, x->cg, &e) < 0 || process_affinity(p, "final", &e) < 0) child_fail(sync, &e);
   prctl(PR_SET_NAME, "shoal:[exec]");
   child_signals();
   int n = 0, keep[17 + 64];
@@ -63,7 +63,7 @@ static _Noreturn void exec_child(struct exec *x, struct process *p, const struct
     child_fail(sync, &e);
   }
   close(target);
-  if (setsid() < 0) fail(&e, 0, "setsid", "", "cannot make a session: %s", strerror(errno));
+  if (setsid() < 0) fail(&e, 0, "setsid", "", "cannot create a session: %s", strerror(errno));
   if (!e.code && (flags & CLONE_NEWUSER) && (syscall(SYS_setresgid, 0, 0, 0) < 0 || syscall(SYS_setresuid, 0, 0, 0) < 0))
     fail(&e, 0, "setresuid", "0", "cannot become root of the container's user namespace: %s", strerror(errno));
   if (e.code) child_fail(sync, &e);
@@ -86,12 +86,12 @@ static _Noreturn void exec_child(struct exec *x, struct process *p, const struct
   child_start(p, &x->filter, NULL, x->id, x->bundle, false, x->preserve_fds, sync, -1);
 }
 
-int exec_follow(struct exec *x, struct err *e) {
+int exec_wait_ready(struct exec *x, struct err *e) {
   for (;;) {
     struct sync_msg m;
     int fd = -1, r = sync_recv(x->sync, &m, &fd);
     if (r < 0 && errno == EAGAIN) return 0;
-    if (r < 0) return fail(e, 0, "recvmsg", "", "cannot hear from the new process: %s", strerror(errno));
+    if (r < 0) return fail(e, 0, "recvmsg", "", "cannot read from the new process: %s", strerror(errno));
     if (r == 0) return fail(e, EIO, "recvmsg", "", "the new process ended while it was being set up");
     if (m.kind == SYNC_ERROR) return *e = m.err, -1;
     if (m.kind == SYNC_CONSOLE) x->master = fd;
@@ -100,10 +100,10 @@ int exec_follow(struct exec *x, struct err *e) {
   }
 }
 
-int exec_go(struct exec *x, struct err *e) { return start_send(x->sync, e); }
-int exec_went(struct exec *x, struct err *e) { return start_result(x->sync, e); }
+int exec_send_start(struct exec *x, struct err *e) { return start_send(x->sync, e); }
+int exec_start_result(struct exec *x, struct err *e) { return start_result(x->sync, e); }
 int exec_start(struct exec *x, struct err *e) {
-  int r = exec_go(x, e) < 0 || exec_went(x, e) < 0 ? -1 : 0;
+  int r = exec_send_start(x, e) < 0 || exec_start_result(x, e) < 0 ? -1 : 0;
   cleanup_fd(&x->sync);
   return r;
 }
@@ -124,26 +124,26 @@ int exec_spawn(struct exec *x, struct err *e) {
   if (x->cols) p.cols = x->cols, p.rows = x->rows;
   STAGE("namespace");
   autofd target = k_pidfd_open(x->target), own = -1;
-  struct cgroup_door door = {.into = -1};
+  struct cgroup_fds cg_fds = {.into = -1};
   int sv[2] = {-1, -1}, r = -1;
   if (target < 0 || (x->ticks && proc_start_ticks(x->target) != x->ticks)) {
     if (target >= 0) errno = ESRCH;
     fail(e, 0, "pidfd_open", "", "the container's process %d is gone: %s", (int)x->target, strerror(errno));
     goto out;
   }
-  if (foreign_namespaces(x->target, &flags, e) < 0 || cgroup_open_door(x->cg, x->below, &door, e) < 0) goto out;
+  if (foreign_namespaces(x->target, &flags, e) < 0 || cgroup_open_fds(x->cg, x->below, &cg_fds, e) < 0) goto out;
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sv) < 0) {
-    fail(e, 0, "socketpair", "", "cannot make a socket pair: %s", strerror(errno));
+    fail(e, 0, "socketpair", "", "cannot create a socket pair: %s", strerror(errno));
     goto out;
   }
   x->sync = sv[0];
-  // Only a child gets a new pid namespace: this process enters it for a moment, has the child, and goes back. Who is not root may enter it from
-  // the container's user namespace only, from which there is no way back.
+  // setns on a pid namespace affects only children: this process enters it, clones, and returns. A rootless caller can
+  // enter it only from the container's user namespace, which cannot be left again.
   unsigned long joined = flags & CLONE_NEWPID;
   if (geteuid() != 0 && (flags & CLONE_NEWUSER)) {
     joined |= CLONE_NEWUSER;
-    x->pid = clone_from(join_place, &(struct place){target, joined}, 0, door.into, &x->pidfd, e);
-    if (x->pid == 0) exec_child(x, &p, &door, flags, joined, target, sv[1]);
+    x->pid = clone_from(join_place, &(struct place){target, joined}, 0, cg_fds.into, &x->pidfd, e);
+    if (x->pid == 0) exec_child(x, &p, &cg_fds, flags, joined, target, sv[1]);
     close(sv[1]);
     if (x->pid < 0) goto out;
     goto made;
@@ -156,10 +156,10 @@ int exec_spawn(struct exec *x, struct err *e) {
       goto out;
     }
   }
-  x->pid = clone_process(0, door.into, &x->pidfd);
-  // v2: a group that hands controllers down takes no process; the container's first one has moved on to a group below.
-  if (x->pid < 0 && errno == EBUSY && !x->below && cgroup_follow(x->cg, x->target, &door) == 0) x->pid = clone_process(0, door.into, &x->pidfd);
-  if (x->pid == 0) exec_child(x, &p, &door, flags, joined, target, sv[1]);
+  x->pid = clone_process(0, cg_fds.into, &x->pidfd);
+  // v2: a cgroup with subtree_control takes no process; the container's init has moved to a sub-cgroup.
+  if (x->pid < 0 && errno == EBUSY && !x->below && cgroup_follow(x->cg, x->target, &cg_fds) == 0) x->pid = clone_process(0, cg_fds.into, &x->pidfd);
+  if (x->pid == 0) exec_child(x, &p, &cg_fds, flags, joined, target, sv[1]);
   int clone_errno = errno;
   close(sv[1]);
   if (own >= 0 && setns(own, CLONE_NEWPID) < 0) {
@@ -168,7 +168,7 @@ int exec_spawn(struct exec *x, struct err *e) {
   }
   if (x->pid < 0) {
     STAGE("clone");
-    fail(e, clone_errno, "clone3", "", "cannot make a process in the container: %s", strerror(clone_errno));
+    fail(e, clone_errno, "clone3", "", "cannot create a process in the container: %s", strerror(clone_errno));
     goto out;
   }
 made:
@@ -177,7 +177,7 @@ made:
   (void)sync_send(x->sync, SYNC_GO, NULL);  // where that fails, the child has ended: its reason is read next
   r = 0;
 out:
-  cgroup_close_door(&door);
+  cgroup_close_fds(&cg_fds);
   if (r < 0) abandon(x);
   process_free(&p);
   return r;
@@ -185,7 +185,7 @@ out:
 
 int exec_create(struct exec *x, struct err *e) {
   if (exec_spawn(x, e) < 0) return -1;
-  if (exec_follow(x, e) == 1) return 0;
+  if (exec_wait_ready(x, e) == 1) return 0;
   abandon(x);
   return -1;
 }

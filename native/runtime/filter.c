@@ -1,6 +1,6 @@
 // The compiler: a plan to classic BPF.
 //
-//   arch == A ? ── nr ─ binary search over ranges of numbers with the same fate ──▶ RET action
+//   arch == A ? ── nr ─ binary search over ranges of numbers with the same action ──▶ RET action
 //   arch == B ? ── nr ─ ...                                                    └──▶ conditions on arguments ─▶ RET
 //   else RET KILL
 //
@@ -127,7 +127,7 @@ struct range {
   int n;
 };
 
-static int fate(struct program *p, const struct range *r, uint32_t fallback) {
+static int emit_action(struct program *p, const struct range *r, uint32_t fallback) {
   if (!r->n) return ret(p, r->action);
   int at = ret(p, fallback);
   for (int i = r->n; i-- > 0;) at = conditions(p, &r->items[i], ret(p, r->items[i].rule->action), at);
@@ -135,7 +135,7 @@ static int fate(struct program *p, const struct range *r, uint32_t fallback) {
 }
 
 static int search(struct program *p, const struct range *r, int n, uint32_t fallback) {
-  if (n == 1) return fate(p, r, fallback);
+  if (n == 1) return emit_action(p, r, fallback);
   int right = search(p, r + n / 2, n - n / 2, fallback);
   int left = search(p, r, n / 2, fallback);
   return jump(p, BPF_JGE, r[n / 2].from, right, left);
@@ -254,7 +254,7 @@ static int token(struct program *p, const struct filter_plan *plan, int table, b
   }
   if (table == TABLE_X86_64 && !x32) {
     range_add(r, &n, (struct range){X32_BIT, SECCOMP_RET_KILL_THREAD, NULL, 0});
-    // -1 is what a tracer puts in the place of a call that it has dealt with.
+    // A tracer sets the number to -1 to skip a system call.
     range_add(r, &n, (struct range){~0u, plan->fallback, NULL, 0});
   }
   at = search(p, r, n, plan->fallback);
@@ -314,7 +314,7 @@ static uint32_t largest(const struct filter_plan *plan, int table) {
   return most;
 }
 
-void filter_younger(const struct filter_plan *plan, void **out, size_t *len) {
+void filter_add_enosys_stub(const struct filter_plan *plan, void **out, size_t *len) {
   uint32_t action = plan->fallback & SECCOMP_RET_ACTION_FULL, enosys = SECCOMP_RET_ERRNO | ENOSYS;
   if (action == SECCOMP_RET_ALLOW || action == SECCOMP_RET_LOG || action == SECCOMP_RET_TRACE || plan->fallback == enosys) return;
   if (*len > MAX_INSNS * sizeof(struct sock_filter)) return;
@@ -326,13 +326,13 @@ void filter_younger(const struct filter_plan *plan, void **out, size_t *len) {
   p->n = (int)(*len / sizeof *p->insn);
   for (int i = 0; i < p->n; i++) p->insn[i] = ((struct sock_filter *)*out)[p->n - 1 - i];
   int filter = p->n - 1, next = filter;
-  // -1 is what a tracer puts in the place of a call that it has dealt with.
-  int young = jump(p, BPF_JEQ, ~0u, filter, ret(p, enosys));
+  // A tracer sets the number to -1 to skip a system call.
+  int newer = jump(p, BPF_JEQ, ~0u, filter, ret(p, enosys));
   for (int t = N_TABLES; t-- > 0;) {
     uint32_t last = has[t] && t != TABLE_X32 ? largest(plan, t) : 0, last_x32 = has[TABLE_X32] && t == TABLE_X86_64 ? largest(plan, TABLE_X32) : 0;
     if (!last) continue;
-    int at = jump(p, BPF_JGT, last, young, filter);
-    if (t == TABLE_X86_64) at = jump(p, BPF_JGE, X32_BIT, last_x32 ? jump(p, BPF_JGT, last_x32, young, filter) : filter, at);
+    int at = jump(p, BPF_JGT, last, newer, filter);
+    if (t == TABLE_X86_64) at = jump(p, BPF_JGE, X32_BIT, last_x32 ? jump(p, BPF_JGT, last_x32, newer, filter) : filter, at);
     next = jump(p, BPF_JEQ, syscall_tables[t].token, load(p, offsetof(struct seccomp_data, nr), at), next);
   }
   load(p, offsetof(struct seccomp_data, arch), next);

@@ -35,8 +35,8 @@ void child_signals(void) {
 static int wait_for(int sync, char kind, struct err *e) {
   struct sync_msg m;
   int r = sync_recv(sync, &m, NULL);
-  if (r == 0) _exit(1);  // the parent is gone: so is the reason to be here
-  if (r < 0 || m.kind != kind) return fail(e, r < 0 ? 0 : EPROTO, "recvmsg", "", "the runtime and the container's process disagree");
+  if (r == 0) _exit(1);  // the parent has exited
+  if (r < 0 || m.kind != kind) return fail(e, r < 0 ? 0 : EPROTO, "recvmsg", "", "unexpected sync message from the runtime");
   return 0;
 }
 
@@ -95,12 +95,12 @@ void listener_metadata(struct seccomp_filter *f, const struct json *config, cons
   f->metadata = xstrdup(b.p);
 }
 
-static int set_up(struct container *c, struct process *p, struct namespaces *ns, struct mount_plan *m, const struct birth *b, struct err *e) {
+static int set_up(struct container *c, struct process *p, struct namespaces *ns, struct mount_plan *m, const struct child_args *b, struct err *e) {
   int tree = b->tree, devices = b->devices, sync = b->sync;
   if (wait_for(sync, SYNC_GO, e) < 0) return -1;
   STAGE("namespace");
   prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);  // see selfexec.c
-  if (setsid() < 0) return fail(e, 0, "setsid", "", "cannot make a session: %s", strerror(errno));
+  if (setsid() < 0) return fail(e, 0, "setsid", "", "cannot create a session: %s", strerror(errno));
   bool own_users = (ns->fresh | ns->join) & CLONE_NEWUSER;
   if (own_users && (syscall(SYS_setresgid, 0, 0, 0) < 0 || syscall(SYS_setresuid, 0, 0, 0) < 0))
     return fail(e, 0, "setresuid", "0", "cannot become root of the user namespace (is id 0 mapped?): %s", strerror(errno));
@@ -114,7 +114,7 @@ static int set_up(struct container *c, struct process *p, struct namespaces *ns,
   if (namespaces_join_late(ns, CLONE_NEWCGROUP | CLONE_NEWNS, e) < 0) return -1;
   unsigned long late = ns->fresh & namespaces_late(ns) & ~(unsigned long)CLONE_NEWTIME;
   if (late && unshare((int)late) < 0)
-    return fail(e, 0, "unshare", late & CLONE_NEWIPC ? "ipc" : "cgroup", "cannot make a %s namespace: %s", late & CLONE_NEWIPC ? "ipc" : "cgroup", strerror(errno));
+    return fail(e, 0, "unshare", late & CLONE_NEWIPC ? "ipc" : "cgroup", "cannot create a %s namespace: %s", late & CLONE_NEWIPC ? "ipc" : "cgroup", strerror(errno));
   if ((ns->fresh & CLONE_NEWNET) && loopback_up(e) < 0) return -1;
   if (c->filter.listener >= 0) listener_metadata(&c->filter, c->config, c->id, c->bundle, "creating", 0);
   umask(0);
@@ -167,7 +167,7 @@ _Noreturn void child_start(struct process *p, const struct seccomp_filter *f, co
   }
   int r = sync_recv(sync, &m, NULL);
   if (r <= 0 || m.kind != SYNC_START) _exit(1);
-  if (process_become(p, f, id, keyring, preserve_fds, &e) < 0) child_fail(sync, &e);
+  if (process_finalize(p, f, id, keyring, preserve_fds, &e) < 0) child_fail(sync, &e);
   // The container's own programs: they get no more rights than the one that follows.
   if (hooks_any(config, "startContainer")) {
     autobuf state = {0};
@@ -178,17 +178,17 @@ _Noreturn void child_start(struct process *p, const struct seccomp_filter *f, co
   child_fail(sync, &e);
 }
 
-_Noreturn void container_child(struct container *c, struct birth *b) {
+_Noreturn void container_child(struct container *c, struct child_args *b) {
   struct err e = {0};
   struct process *p = b->p;
   struct namespaces *ns = b->ns;
   struct mount_plan *m = b->m;
   int tree = b->tree, sync = b->sync;
   cleanup_fd(&c->sync);  // the parent's end: its death must be seen
-  if (cgroup_enter(&b->door, &c->cg, &e) < 0) child_fail(sync, &e);
+  if (cgroup_enter(&b->cg_fds, &c->cg, &e) < 0) child_fail(sync, &e);
   prctl(PR_SET_NAME, "shoal:[init]");
   child_signals();
-  // What the parent has open is not the container's business, also while this process only waits.
+  // Close the parent's descriptors before waiting, so that they cannot leak into the container.
   int n = 0, *keep = xalloc(((size_t)m->n + (size_t)c->preserve_fds + 24) * sizeof(int));
   for (int i = 0; i < c->preserve_fds; i++) keep[n++] = 3 + i;
   for (int i = 0; i < m->n; i++)

@@ -383,11 +383,11 @@ static const char SHORT_ESCAPE[256] = {['"'] = '"', ['\\'] = '\\', ['\n'] = 'n',
 // slow to start, is not called.
 void json_quote(struct buf *b, const char *s, size_t n) {
   const unsigned char *p = (const unsigned char *)s, *end = p + n;
-  char *to = buf_room(b, 2);
+  char *to = buf_reserve(b, 2);
   *to++ = '"';
   while (p < end) {
     b->len = (size_t)(to - b->p);
-    to = buf_room(b, (size_t)(end - p) + 8);
+    to = buf_reserve(b, (size_t)(end - p) + 8);
     for (uint64_t w; end - p >= 8; p += 8, to += 8) {
       memcpy(&w, p, 8);
       if (eight_odd(w)) break;

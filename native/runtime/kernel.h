@@ -45,7 +45,7 @@ static inline int k_fsopen(const char *type) { return (int)syscall(SYS_fsopen, t
 static inline int k_fsconfig(int fd, unsigned cmd, const char *key, const void *val, int aux) {
   return (int)syscall(SYS_fsconfig, fd, cmd, key, val, aux);
 }
-// The kernel's own words about what it has refused there last, when it has some.
+// The kernel's last error message on this fs context, if any.
 static inline void k_fs_message(int fd, char *out, size_t size) {
   ssize_t n = read(fd, out, size - 1);
   if (n < 0) n = 0;

@@ -163,7 +163,7 @@ int fs_open_mount(const char *type, const char *source, char *const *opts, unsig
   if (k_fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0) {
     int keep = errno;
     k_fs_message(fs, msg, sizeof msg);
-    return fail(e, keep, "fsconfig", type, "cannot make the %s file system: %s%s%s", type, strerror(keep), *msg ? ": " : "", msg);
+    return fail(e, keep, "fsconfig", type, "cannot create the %s file system: %s%s%s", type, strerror(keep), *msg ? ": " : "", msg);
   }
   int fd = k_fsmount(fs, attrs);
   if (fd < 0) return fail(e, 0, "fsmount", type, "cannot mount the %s file system: %s", type, strerror(errno));
@@ -193,15 +193,15 @@ static int copy_link(struct mount_plan *m, const char *text, const char *dest, s
   if (symlinkat(text, dir, name) == 0) return 0;
   ssize_t n = errno == EEXIST ? readlinkat(dir, name, now, sizeof now - 1) : -1;
   if (n >= 0 && (size_t)n == strlen(text) && !memcmp(now, text, (size_t)n)) return 0;
-  return fail(e, n < 0 ? 0 : EEXIST, "symlinkat", dest, "cannot make the link %s to %s: %s", dest, text, strerror(n < 0 ? errno : EEXIST));
+  return fail(e, n < 0 ? 0 : EEXIST, "symlinkat", dest, "cannot create the link %s to %s: %s", dest, text, strerror(n < 0 ? errno : EEXIST));
 }
 
-// apart: taken from the host's mount namespace, it must not keep telling the host about itself.
+// apart: cloned from the host's mount namespace, so it must not propagate back to the host.
 static int bind_tree(struct mount_plan *m, const struct json *mnt, const struct parsed *p, bool apart, struct err *e) {
   autofree char *abs = source_path(m, mnt);
   if (!abs) return fail(e, EINVAL, "parse", j_gets(mnt, "destination"), "a bind mount needs a source");
   unsigned flags = (p->rec ? AT_RECURSIVE : 0) | (p->src_nofollow ? AT_SYMLINK_NOFOLLOW : 0);
-  autofd fd = apart ? clone_apart(abs, flags, e) : k_open_tree(AT_FDCWD, abs, flags | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+  autofd fd = apart ? clone_slave_tree(abs, flags, e) : k_open_tree(AT_FDCWD, abs, flags | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
   if (fd < 0) return apart ? -1 : fail(e, 0, "open_tree", abs, "cannot bind %s: %s", abs, strerror(errno));
   if (p->idmap) {
     const struct json *u = j_get(mnt, "uidMappings"), *g = j_get(mnt, "gidMappings");
@@ -337,7 +337,7 @@ static int cgroup_mount(struct mount_plan *m, const char *dest, struct parsed *p
     const struct cgroup_tree *t = &m->cg->tree[i];
     const char *name = strrchr(t->mount, '/') + 1;
     if (!*name || (mkdirat(top, name, 0755) < 0 && errno != EEXIST))
-      return fail(e, 0, "mkdirat", dest, "cannot make %s/%s: %s", dest, name, strerror(errno));
+      return fail(e, 0, "mkdirat", dest, "cannot create %s/%s: %s", dest, name, strerror(errno));
     autofd fd = one_cgroup(m, t, e), at = openat(top, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) return -1;
     if (at < 0 || k_move_mount(fd, at) < 0) return fail(e, 0, "move_mount", dest, "cannot mount on %s/%s: %s", dest, name, strerror(errno));
@@ -367,7 +367,7 @@ static int do_mount(struct mount_plan *m, int index, const struct json *mnt, str
     autofd fd = m->tree_fd[index] >= 0 ? steal_fd(&m->tree_fd[index]) : bind_tree(m, mnt, &p, false, e);
     struct stat st;
     if (fd < 0) return -1;
-    if (fstat(fd, &st) < 0) return fail(e, 0, "fstat", source, "cannot look at %s: %s", source, strerror(errno));
+    if (fstat(fd, &st) < 0) return fail(e, 0, "fstat", source, "cannot stat %s: %s", source, strerror(errno));
     if (attach(m, fd, dest, S_ISDIR(st.st_mode) ? MAKE_DIR : MAKE_FILE, p.dest_nofollow ? PLACE_LINK : PLACE_FOLLOWED, e) < 0) return -1;
     return finish(m, fd, &p, dest, false, e);
   }
@@ -387,7 +387,7 @@ static int do_mount(struct mount_plan *m, int index, const struct json *mnt, str
   for (int i = 0; i < p.n_data; i++) has_mode |= !strncmp(p.data[i], "mode=", 5);
   struct stat before = {0};
   autofd old = tmp ? open_in_root(m->rootfd, dest, O_PATH | O_DIRECTORY) : -1;
-  if (old >= 0 && fstat(old, &before) < 0) return fail(e, 0, "fstat", dest, "cannot look at %s: %s", dest, strerror(errno));
+  if (old >= 0 && fstat(old, &before) < 0) return fail(e, 0, "fstat", dest, "cannot stat %s: %s", dest, strerror(errno));
   char mode[16];
   if (old >= 0 && !has_mode) {  // as the image has it
     snprintf(mode, sizeof mode, "mode=%o", before.st_mode & 07777);

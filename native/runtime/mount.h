@@ -30,6 +30,6 @@ int fs_open_mount(const char *type, const char *source, char *const *options, un
 int remount_attr(int fd, uint64_t set, uint64_t clr, unsigned long propagation, bool recursive);  // of what is attached in this mount namespace
 int attach_as(int tree, int at, uint64_t set, unsigned long propagation, bool recursive);         // of a detached tree, which it puts there
 // A detached copy of what the host has there, as a slave: what is mounted in it later does not show on the host. -1 with *e filled.
-int clone_apart(const char *path, unsigned flags, struct err *e);
+int clone_slave_tree(const char *path, unsigned flags, struct err *e);
 // Copies what stands in a directory into another one (tmpcopyup): files, links, devices; owners, modes and times kept.
 int copy_up(int from, int to, struct err *e);

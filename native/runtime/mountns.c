@@ -19,7 +19,7 @@ int mountns_enter(struct mountns *ns, struct err *e) {
   if (ns->back < 0 || ns->root < 0 || ns->cwd < 0) {
     fail(e, 0, "open", "/proc/self/ns/mnt", "cannot open this process's own mount namespace (is /proc mounted?): %s", strerror(errno));
   } else if (unshare(CLONE_NEWNS) < 0) {
-    fail(e, 0, "unshare", "mount", "cannot make a mount namespace: %s", strerror(errno));
+    fail(e, 0, "unshare", "mount", "cannot create a mount namespace: %s", strerror(errno));
   } else if (k_mount(NULL, "/", NULL, MS_SLAVE | MS_REC, NULL) == 0) {
     return 0;
   } else {

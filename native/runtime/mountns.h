@@ -1,4 +1,4 @@
-// A mount namespace for a moment: what is mounted in it shows nowhere else, and descriptors of its mounts outlive it.
+// A temporary mount namespace: its mounts are private, and descriptors of them outlive it.
 #pragma once
 #include "errors.h"
 

@@ -61,7 +61,7 @@ static int save(struct namespaces_saved *saved, int k, struct err *e) {
 // A time namespace takes its offsets before its first process enters, so the parent makes it and the child is born into it.
 static int make_time(const struct namespaces *ns, struct err *e) {
   if (unshare(CLONE_NEWTIME) < 0)
-    return fail(e, 0, "unshare", "time", "cannot make a time namespace: %s", strerror(errno));
+    return fail(e, 0, "unshare", "time", "cannot create a time namespace: %s", strerror(errno));
   autobuf b = {0};
   J_EACH(o, ns->time_offsets)
     buf_fmt(&b, "%s %lld %lld\n", o->key, (long long)j_int(j_get(o, "secs"), 0), (long long)j_int(j_get(o, "nanosecs"), 0));
@@ -115,7 +115,7 @@ unsigned long namespaces_late(const struct namespaces *ns) {
   return late;
 }
 
-// Without a map in the document root inside is who runs this outside, and nobody else is.
+// Without a map in the config, only container root is mapped, to the calling user.
 static int write_map(pid_t pid, const char *file, const struct json *maps, unsigned own, struct err *e) {
   autobuf b = {0};
   if (!j_items(maps)) buf_fmt(&b, "0 %u 1\n", own);
@@ -129,8 +129,8 @@ static int write_map(pid_t pid, const char *file, const struct json *maps, unsig
   return 0;
 }
 
-// Whoever has no right to give other ids than his own asks newuidmap(1) and newgidmap(1), which know /etc/subuid and /etc/subgid.
-static int ask_for_map(const char *program, pid_t pid, const struct json *maps, struct err *e) {
+// An unprivileged user maps other ids through newuidmap(1) and newgidmap(1), which check /etc/subuid and /etc/subgid.
+static int run_idmap_helper(const char *program, pid_t pid, const struct json *maps, struct err *e) {
   static const char *const fields[] = {"containerID", "hostID", "size"};
   size_t n = 0;
   autofree char **argv = xalloc((2 + 3 * (size_t)maps->n + 1) * sizeof *argv);
@@ -151,7 +151,7 @@ static int ask_for_map(const char *program, pid_t pid, const struct json *maps, 
                                           : "%s does not allow the id map: see /etc/subuid and /etc/subgid", program);
 }
 
-static bool own_alone(const struct json *maps, unsigned own) {
+static bool maps_only_self(const struct json *maps, unsigned own) {
   const struct json *m = j_items(maps);
   return !m || (!m->next && j_uint(j_get(m, "hostID"), 0) == own && j_uint(j_get(m, "size"), 0) == 1);
 }
@@ -159,15 +159,15 @@ static bool own_alone(const struct json *maps, unsigned own) {
 int idmap_write(pid_t pid, const struct json *uids, const struct json *gids, struct err *e) {
   STAGE("namespace");
   if (geteuid() == 0) return write_map(pid, "uid_map", uids, 0, e) < 0 || write_map(pid, "gid_map", gids, getegid(), e) < 0 ? -1 : 0;
-  if (own_alone(uids, geteuid()) ? write_map(pid, "uid_map", uids, geteuid(), e) < 0 : ask_for_map("newuidmap", pid, uids, e) < 0) return -1;
-  if (!own_alone(gids, getegid())) return ask_for_map("newgidmap", pid, gids, e);
+  if (maps_only_self(uids, geteuid()) ? write_map(pid, "uid_map", uids, geteuid(), e) < 0 : run_idmap_helper("newuidmap", pid, uids, e) < 0) return -1;
+  if (!maps_only_self(gids, getegid())) return run_idmap_helper("newgidmap", pid, gids, e);
   char path[64];
   snprintf(path, sizeof path, "/proc/%d/setgroups", (int)pid);
   if (write_file_at(AT_FDCWD, path, "deny") < 0) return fail(e, 0, "write", "setgroups", "cannot write %s: %s", path, strerror(errno));
   return write_map(pid, "gid_map", gids, getegid(), e);
 }
 
-// By a number that counts here: whoever made the process may be in another pid namespace, where it has another one.
+// The pid in this pid namespace: the process's creator may be in another one.
 static pid_t pid_of(int pidfd) {
   char path[48];
   autobuf b = {0};
@@ -182,7 +182,7 @@ pid_t clone_from(int (*join)(void *arg, struct err *e), void *arg, unsigned long
     struct err e;
   } r = {0};
   int pair[2], made = -1;
-  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) return fail(e, 0, "socketpair", "", "cannot make a socket pair: %s", strerror(errno));
+  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) return fail(e, 0, "socketpair", "", "cannot create a socket pair: %s", strerror(errno));
   autofd in = pair[0], out = pair[1];
   pid_t helper = fork();
   if (helper < 0) return fail(e, 0, "fork", "", "cannot fork: %s", strerror(errno));
@@ -190,7 +190,7 @@ pid_t clone_from(int (*join)(void *arg, struct err *e), void *arg, unsigned long
     if (join(arg, &r.e) == 0) {
       r.pid = clone_process(flags | CLONE_PARENT, cgroup_fd, &made);
       if (r.pid == 0) return 0;
-      if (r.pid < 0) fail(&r.e, 0, "clone3", "", "cannot make the container's process: %s", strerror(errno));
+      if (r.pid < 0) fail(&r.e, 0, "clone3", "", "cannot create the container's process: %s", strerror(errno));
     }
     _exit(r.pid > 0 ? fd_send(out, made, &r, sizeof r) < 0 : send(out, &r, sizeof r, MSG_NOSIGNAL) < 0);
   }
@@ -203,7 +203,7 @@ pid_t clone_from(int (*join)(void *arg, struct err *e), void *arg, unsigned long
     return -1;
   }
   pid_t pid = *pidfd < 0 ? -1 : pid_of(*pidfd);
-  return pid > 0 ? pid : fail(e, ESRCH, "pidfd", "", "cannot tell the number of the container's process");
+  return pid > 0 ? pid : fail(e, ESRCH, "pidfd", "", "cannot determine the pid of the container's process");
 }
 
 bool idmap_outside(const struct json *maps, uint32_t id, uint32_t own, uint32_t *out) {

@@ -30,8 +30,9 @@ int idmap_write(pid_t pid, const struct json *uids, const struct json *gids, str
 bool idmap_outside(const struct json *maps, uint32_t id, uint32_t own, uint32_t *out);
 // A user namespace with the given maps that belongs to no process, for idmapped mounts.
 int userns_fd_for_maps(const struct json *uids, const struct json *gids, struct err *e);
-// What the first process makes by itself, after the id maps: the root of a cgroup namespace is the group that its maker is in, and the message
-// queues of an ipc namespace belong to its maker, who has to be the root of the user namespace by then. Time is the parent's (namespaces_enter).
+// Namespaces that init unshares itself, after the id maps: a cgroup namespace is rooted at its creator's cgroup, and an
+// ipc namespace's queues belong to its creator, who must be root of the user namespace by then. The parent creates the
+// time namespace.
 unsigned long namespaces_late(const struct namespaces *ns);
 // The same from within namespaces that this process itself cannot enter or must not stay in: a helper joins them and has the child as its
 // sibling. Returns 0 in the child.

@@ -7,14 +7,14 @@
 #include "kernel.h"
 #include "mountns.h"
 
-// Until Linux 6.5 overlayfs had no parser for fsconfig(2): there any key is taken, and refused with the whole only when the file system is made.
-// So one is asked first that cannot exist.
-static bool knows_its_options(int fs) {
+// Before Linux 6.5 overlayfs accepted any fsconfig(2) key, and failed only at FSCONFIG_CMD_CREATE. So probe with a key
+// that cannot exist.
+static bool has_fsconfig_parser(int fs) {
   static int known = -1;
-  char said[200];
+  char message[200];
   if (known < 0) {
     known = k_fsconfig(fs, FSCONFIG_SET_FLAG, "no-such-option", NULL, 0) < 0;
-    k_fs_message(fs, said, sizeof said);  // not to be told later, as the reason of something else
+    k_fs_message(fs, message, sizeof message);  // drain it, or it would be reported with a later error
   }
   return known;
 }
@@ -28,23 +28,23 @@ static int set_path(int fs, const char *key, const char *path) {
   return fd < 0 ? -1 : k_fsconfig(fs, FSCONFIG_SET_STRING, key, link, 0);
 }
 
-enum { OTHER_WAY = -2 };
+enum { USE_LEGACY_MOUNT = -2 };
 
 static int refused(int fs, const char *what, const char *path, struct err *e) {
   int keep = errno;
-  char said[200];
-  k_fs_message(fs, said, sizeof said);
-  fail(e, keep, "fsconfig", path, "overlay refuses the %s %s: %s%s%s", what, path, strerror(keep), *said ? ": " : "", said);
-  return keep == EINVAL && (!*said || strstr(said, "Unknown parameter")) ? OTHER_WAY : -1;
+  char message[200];
+  k_fs_message(fs, message, sizeof message);
+  fail(e, keep, "fsconfig", path, "overlay refuses the %s %s: %s%s%s", what, path, strerror(keep), *message ? ": " : "", message);
+  return keep == EINVAL && (!*message || strstr(message, "Unknown parameter")) ? USE_LEGACY_MOUNT : -1;
 }
 
 static int by_fsconfig(const struct overlayfs *o, struct err *e) {
   autofd fs = k_fsopen("overlay");
-  if (fs < 0 && errno == ENOSYS) return OTHER_WAY;
+  if (fs < 0 && errno == ENOSYS) return USE_LEGACY_MOUNT;
   if (fs < 0) return fail(e, 0, "fsopen", "overlay", "cannot open an overlay file system (is the module there?): %s", strerror(errno));
-  if (!knows_its_options(fs)) return OTHER_WAY;
+  if (!has_fsconfig_parser(fs)) return USE_LEGACY_MOUNT;
   for (int i = 0; i < o->n_lower; i++)
-    if (set_path(fs, "lowerdir+", o->lower[i]) < 0) return refused(fs, "layer", o->lower[i], e);  // OTHER_WAY: it came with Linux 6.7
+    if (set_path(fs, "lowerdir+", o->lower[i]) < 0) return refused(fs, "layer", o->lower[i], e);  // USE_LEGACY_MOUNT: it came with Linux 6.7
   if (o->upper && set_path(fs, "upperdir", o->upper) < 0) return refused(fs, "upper directory", o->upper, e), -1;
   if (o->upper && set_path(fs, "workdir", o->work) < 0) return refused(fs, "work directory", o->work, e), -1;
   for (int i = 0; i < o->n_options; i++) {
@@ -56,9 +56,9 @@ static int by_fsconfig(const struct overlayfs *o, struct err *e) {
   }
   if (k_fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0) {
     int keep = errno;
-    char said[200];
-    k_fs_message(fs, said, sizeof said);
-    return fail(e, keep, "fsconfig", o->lower[0], "cannot mount the overlay: %s%s%s", strerror(keep), *said ? ": " : "", said);
+    char message[200];
+    k_fs_message(fs, message, sizeof message);
+    return fail(e, keep, "fsconfig", o->lower[0], "cannot mount the overlay: %s%s%s", strerror(keep), *message ? ": " : "", message);
   }
   int fd = k_fsmount(fs, o->upper ? 0 : MOUNT_ATTR_RDONLY);
   return fd < 0 ? fail(e, 0, "fsmount", o->lower[0], "cannot mount the overlay: %s", strerror(errno)) : fd;
@@ -131,7 +131,7 @@ static bool common_directory(const struct overlayfs *o, char out[PATH_MAX]) {
 }
 
 // Overlayfs copies the mounts that it finds its layers on, ids and all. Upper and work directory have to be on one: so all are.
-static int show_mapped(const struct overlayfs *o, struct err *e) {
+static int mount_idmapped(const struct overlayfs *o, struct err *e) {
   char dir[PATH_MAX];
   if (!common_directory(o, dir)) return fail(e, EINVAL, "parse", o->lower[0], "the layers of an overlay with other ids need absolute paths");
   autofd tree = k_open_tree(AT_FDCWD, dir, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE), at = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -145,13 +145,13 @@ static int show_mapped(const struct overlayfs *o, struct err *e) {
 
 int overlayfs_open(const struct overlayfs *o, struct err *e) {
   if (o->n_lower == 0) return fail(e, EINVAL, "mount", "overlay", "an overlay needs a lower directory");
-  int fd = o->users ? OTHER_WAY : by_fsconfig(o, e);
-  if (fd != OTHER_WAY) return fd;
+  int fd = o->users ? USE_LEGACY_MOUNT : by_fsconfig(o, e);
+  if (fd != USE_LEGACY_MOUNT) return fd;
   struct mountns ns;
   if (mountns_enter(&ns, e) < 0) return -1;
   autofd tree = -1;
   if (!o->users) tree = by_mount(o, e);
-  else if (show_mapped(o, e) == 0 && (tree = by_fsconfig(o, e)) == OTHER_WAY) tree = by_mount(o, e);
+  else if (mount_idmapped(o, e) == 0 && (tree = by_fsconfig(o, e)) == USE_LEGACY_MOUNT) tree = by_mount(o, e);
   struct err second;
   if (mountns_leave(&ns, &second) < 0) return *e = second, -1;
   return steal_fd(&tree);

@@ -11,8 +11,8 @@ struct overlayfs {
   const char *upper, *work;  // both, or NULL: read-only
   const char *options[32];   // "key=value" or "flag"
   int n_options;
-  // A user namespace through whose ids the layers are shown; 0: as they are. Linux 5.19. Its ids must have the caller's own among them: what overlayfs
-  // makes for itself is his.
+  // User namespace for idmapped layers (Linux 5.19); 0: none. It must map the caller, who owns overlayfs's internal
+  // files.
   int users;
 };
 // A detached mount: it is gone with its descriptor, or with where it is put by move_mount(2). -1 with *e filled.

@@ -65,7 +65,7 @@ static int make_walk(int rootfd, const char *path, enum make_kind kind, int link
         char target[PATH_MAX], next[PATH_MAX * 2];
         ssize_t n = readlinkat(parent, name, target, sizeof target - 1);
         if (n < 0 || links >= 40)
-          return fail(e, n < 0 ? 0 : ELOOP, "readlinkat", path, "cannot make %s in the root file system", path);
+          return fail(e, n < 0 ? 0 : ELOOP, "readlinkat", path, "cannot create %s in the root file system", path);
         target[n] = 0;
         p[end] = keep;
         size_t before = target[0] == '/' ? 0 : from;
@@ -74,7 +74,7 @@ static int make_walk(int rootfd, const char *path, enum make_kind kind, int link
         return make_walk(rootfd, next, kind, links + 1, e);
       }
       if (r < 0)
-        return fail(e, 0, last && kind == MAKE_FILE ? "openat" : "mkdirat", path, "cannot make %s in the root file system: %s",
+        return fail(e, 0, last && kind == MAKE_FILE ? "openat" : "mkdirat", path, "cannot create %s in the root file system: %s",
                     path, strerror(errno));
       fd = open_in_root(rootfd, p, O_PATH);
     }

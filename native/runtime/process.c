@@ -72,7 +72,7 @@ int process_parse(struct process *p, const struct json *o, const struct json *co
   p->umask = (int)j_int(j_get(user, "umask"), -1);
   p->groups = xalloc(((size_t)(more ? more->n : 0) + 1) * sizeof(gid_t));
   J_EACH(g, more) if (id_of(g, "process.user.additionalGids", &p->groups[p->n_groups++], e) < 0) return -1;
-  // An exec process without a word about them has the container's.
+  // An exec process that specifies no capabilities inherits the container's.
   const struct json *caps = j_get(o, "capabilities");
   caps_parse(&p->caps, caps ? caps : j_path(config, "process.capabilities"));
   if (rlimits_parse(&p->rlimits, j_get(o, "rlimits"), e) < 0) return -1;
@@ -314,7 +314,7 @@ static void own_stdio(const struct process *p) {
 
 static int enter_cwd(const struct process *p, struct err *e) {
   if (chdir(p->cwd) < 0) return -1;
-  // A working directory that is not below the root would be a way out (a leaked descriptor of the host).
+  // A working directory outside the root would allow an escape (a leaked descriptor of the host).
   char now[PATH_MAX];
   if (syscall(SYS_getcwd, now, sizeof now) < 0 || now[0] != '/') {
     fail(e, EPERM, "getcwd", p->cwd, "the working directory %s lies outside of the container's root", p->cwd);
@@ -358,13 +358,13 @@ int process_exec(struct process *p, struct err *e) {
                          : fail(e, worst, "execve", file, "exec: \"%s\": executable file not found in $PATH", file);
 }
 
-int process_become(struct process *p, const struct seccomp_filter *f, const char *id, bool keyring, int preserve_fds, struct err *e) {
+int process_finalize(struct process *p, const struct seccomp_filter *f, const char *id, bool keyring, int preserve_fds, struct err *e) {
   STAGE("process");
   default_home(p);
   if (keyring) {
     autofree char *name = xasprintf("_ses.%s", id);
     if (syscall(SYS_keyctl, 1 /* KEYCTL_JOIN_SESSION_KEYRING */, name) < 0 && errno != ENOSYS && errno != EPERM)
-      return fail(e, 0, "keyctl", name, "cannot make a session keyring (use --no-new-keyring to go without): %s", strerror(errno));
+      return fail(e, 0, "keyctl", name, "cannot create a session keyring (use --no-new-keyring to go without): %s", strerror(errno));
   }
   if (p->personality && set_personality(p->personality, e) < 0) return -1;
   if (p->memory_policy && set_memory_policy(p->memory_policy, e) < 0) return -1;

@@ -1,4 +1,4 @@
-// The container's own process: who it is, what it may, and the last step into its program.
+// The container's process: user, privileges, and the final execve.
 #pragma once
 #include "caps.h"
 #include "seccomp.h"
@@ -37,5 +37,5 @@ int process_rlimits(const struct rlimits *l, pid_t pid, struct err *e);
 // In an exec process, for itself; `when` is "initial" (before it enters the container's cgroup) or "final" (after that).
 int process_affinity(const struct process *p, const char *when, struct err *e);
 // In the child, inside the container, once everything is set up: directory, rights, filter. Then execve, which returns only with an error.
-int process_become(struct process *p, const struct seccomp_filter *f, const char *id, bool keyring, int preserve_fds, struct err *e);
+int process_finalize(struct process *p, const struct seccomp_filter *f, const char *id, bool keyring, int preserve_fds, struct err *e);
 int process_exec(struct process *p, struct err *e);

@@ -64,7 +64,7 @@ int rootfs_attach(struct mount_plan *m, int tree, const char *path, struct err *
   unsigned long flags;
   if (propagation(m->config, &flags, e) < 0) return -1;
   STAGE("rootfs");
-  // Unbindable would forbid the very binds that follow; the wish is granted to the new root at the end.
+  // MS_UNBINDABLE would forbid the bind mounts that follow; it is applied to the new root at the end.
   unsigned long first = (flags & MS_UNBINDABLE ? MS_PRIVATE : flags) | MS_REC;
   if (k_mount(NULL, "/", NULL, first, NULL) < 0) return fail(e, 0, "mount", "/", "cannot set the propagation of /: %s", strerror(errno));
   if ((flags & MS_SHARED) && parent_private(path, e) < 0) return -1;
@@ -72,7 +72,7 @@ int rootfs_attach(struct mount_plan *m, int tree, const char *path, struct err *
     tree = k_open_tree(AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
     if (tree < 0) return fail(e, 0, "open_tree", path, "cannot bind the root file system %s: %s", path, strerror(errno));
   }
-  // In a user namespace the way to the bundle may be closed to this process; any directory serves as the place of the new root.
+  // In a user namespace the bundle's path may be inaccessible; any directory serves as the new root's mount point.
   static const char *const places[] = {NULL, "/mnt", "/tmp", "/var", "/usr"};
   for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
     autofd at = open(i ? places[i] : path, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -87,7 +87,7 @@ int rootfs_attach(struct mount_plan *m, int tree, const char *path, struct err *
 
 // Without pivot_root the host's mounts stay in the namespace, out of reach. A whole proc or sysfs among them would allow a user namespace in
 // the container to mount another one, with nothing masked: they go.
-static int hide_whole(const struct mount_plan *m, struct err *e) {
+static int hide_host_proc_sys(const struct mount_plan *m, struct err *e) {
   char link[64], root[PATH_MAX];
   snprintf(link, sizeof link, "/proc/self/fd/%d", m->rootfd);
   ssize_t len = readlink(link, root, sizeof root - 1);
@@ -117,7 +117,7 @@ int rootfs_pivot(const struct mount_plan *m, bool no_pivot, struct err *e) {
   autofd old = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (old < 0 || fchdir(m->rootfd) < 0) return fail(e, 0, "fchdir", "/", "cannot enter the new root: %s", strerror(errno));
   if (no_pivot) {
-    if (hide_whole(m, e) < 0) return -1;
+    if (hide_host_proc_sys(m, e) < 0) return -1;
     if (k_mount(".", "/", NULL, MS_MOVE, NULL) < 0) return fail(e, 0, "mount", "/", "cannot move the new root to /: %s", strerror(errno));
     if (chroot(".") < 0) return fail(e, 0, "chroot", ".", "cannot change the root: %s", strerror(errno));
   } else {

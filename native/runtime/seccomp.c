@@ -77,7 +77,7 @@ int seccomp_read(struct seccomp_filter *f, int dirfd, const char *file, struct e
   return check(f, file, e);
 }
 
-static int compile_elsewhere(struct seccomp_filter *f, const char *helper, const struct json *s, struct err *e) {
+static int compile_with_helper(struct seccomp_filter *f, const char *helper, const struct json *s, struct err *e) {
   int in[2], out[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, in) < 0 || pipe2(out, O_CLOEXEC) < 0)
     return fail(e, 0, "pipe2", helper, "cannot start %s: %s", helper, strerror(errno));
@@ -128,9 +128,9 @@ int seccomp_compile(struct seccomp_filter *f, const char *helper, const struct j
   struct filter_plan plan;
   int r = filter_read(&a, s, NULL, 0, NULL, &plan, e);
   if (r == 0) r = filter_compile(&plan, &f->bytes, &f->len);
-  if (r == 0) filter_younger(&plan, &f->bytes, &f->len);
+  if (r == 0) filter_add_enosys_stub(&plan, &f->bytes, &f->len);
   arena_free(&a);
-  return r > 0 ? compile_elsewhere(f, helper, s, e) : r;
+  return r > 0 ? compile_with_helper(f, helper, s, e) : r;
 }
 
 int seccomp_load(const struct seccomp_filter *f, struct err *e) {

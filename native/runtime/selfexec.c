@@ -30,7 +30,8 @@ static int sealed_copy(void) {
 }
 
 int self_protect(char *const argv[], struct err *e) {
-  // Without privileges it is what it makes that is hidden, after the id maps are written: files in /proc of a hidden process are root's.
+  // Rootless: only the child becomes non-dumpable, after its id maps are written, since its /proc files then belong to
+  // root.
   if (geteuid() == 0 && prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) < 0) return fail(e, 0, "prctl", "PR_SET_DUMPABLE", "cannot protect this process: %s", strerror(errno));
   struct statvfs st;
   autofd exe = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
@@ -42,7 +43,7 @@ int self_protect(char *const argv[], struct err *e) {
   struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
   if (run >= 0 && k_mount_setattr(run, 0, &read_only) < 0) cleanup_fd(&run);
   if (run < 0) run = sealed_copy();
-  if (run < 0) return fail(e, 0, "memfd_create", "/proc/self/exe", "cannot make a read-only view of this program: %s", strerror(errno));
+  if (run < 0) return fail(e, 0, "memfd_create", "/proc/self/exe", "cannot create a read-only view of this program: %s", strerror(errno));
   // By name: execveat(2) calls it /dev/fd/N, which some security modules look up, there or not.
   char name[40];
   snprintf(name, sizeof name, "/proc/self/fd/%d", run);

@@ -1,5 +1,5 @@
-// What a document says in the wrong form must not pass as if it had not been said: "noNewPrivileges": "true", or masked paths in one string,
-// would leave out a protection without a word. Fields whose own readers refuse other forms are not listed.
+// A field of the wrong type must not be treated as absent: "noNewPrivileges": "true" would silently drop a protection.
+// Fields whose own parsers check the type are not listed.
 #include "spec.h"
 
 enum form { BOOL, NUMBER, STRING, LIST, OBJECT };

@@ -5,7 +5,7 @@
 #include <sys/time.h>
 #include <sys/un.h>
 
-enum { PATIENCE_S = 30 };
+enum { TIMEOUT_S = 30 };
 
 static bool socket_of(struct sockaddr_un *a) {
   const char *user = getenv("XDG_RUNTIME_DIR");
@@ -14,7 +14,7 @@ static bool socket_of(struct sockaddr_un *a) {
   return user && snprintf(a->sun_path, sizeof a->sun_path, "%s/systemd/private", user) < (int)sizeof a->sun_path;
 }
 
-bool systemd_is_there(void) {
+bool systemd_available(void) {
   struct sockaddr_un a;
   return socket_of(&a) && access(a.sun_path, F_OK) == 0;
 }
@@ -23,8 +23,8 @@ int systemd_connect(struct err *e) {
   struct sockaddr_un a;
   if (!socket_of(&a)) return fail(e, ENOENT, "connect", "systemd", "the service manager of this user cannot be found: XDG_RUNTIME_DIR is not set");
   autofd fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  struct timeval patience = {.tv_sec = PATIENCE_S};
-  if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) < 0 || RETRY(connect(fd, (struct sockaddr *)&a, sizeof a)) < 0)
+  struct timeval timeout = {.tv_sec = TIMEOUT_S};
+  if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) < 0 || RETRY(connect(fd, (struct sockaddr *)&a, sizeof a)) < 0)
     return fail(e, 0, "connect", a.sun_path, "cannot reach systemd at %s: %s", a.sun_path, strerror(errno));
   // Who this is: the digits of the user id, each as the two hexadecimal ones of its character.
   char uid[12];
@@ -36,10 +36,10 @@ int systemd_connect(struct err *e) {
   buf_str(&hello, "\r\nBEGIN\r\n");
   if (dbus_write(fd, &hello, e) < 0) return -1;
   while (!line.len || line.p[line.len - 1] != '\n') {
-    if (line.len > 256) return fail(e, EPROTO, "recv", a.sun_path, "what answers at %s does not speak D-Bus", a.sun_path);
+    if (line.len > 256) return fail(e, EPROTO, "recv", a.sun_path, "invalid D-Bus handshake from %s", a.sun_path);
     if (dbus_read_exactly(fd, &line, 1, e) < 0) return -1;
   }
-  if (strncmp(line.p, "OK ", 3)) return fail(e, EACCES, "recv", a.sun_path, "systemd does not let this process in");
+  if (strncmp(line.p, "OK ", 3)) return fail(e, EACCES, "recv", a.sun_path, "systemd rejected the D-Bus authentication");
   return steal_fd(&fd);
 }
 
@@ -49,8 +49,8 @@ int systemd_call(int fd, const struct dbus_method *call, const struct buf *argum
     if (dbus_receive(fd, answer, e) < 0) return -1;
   while (answer->type != DBUS_RETURN && answer->type != DBUS_ERROR);
   if (answer->type == DBUS_RETURN) return 0;
-  const char *said = dbus_read_str(answer);
-  return fail(e, EREMOTEIO, call->member, answer->error, "systemd refused %s: %s", call->member, said ? said : answer->error);
+  const char *message = dbus_read_str(answer);
+  return fail(e, EREMOTEIO, call->member, answer->error, "systemd refused %s: %s", call->member, message ? message : answer->error);
 }
 
 int systemd_get(int fd, const char *object, const char *interface, const char *name, struct buf *out, struct err *e) {
@@ -63,7 +63,7 @@ int systemd_get(int fd, const char *object, const char *interface, const char *n
     m.at = 3;  // behind the signature of the value, "s"
     const char *value = m.body.len > 3 && m.body.p[1] == 's' ? dbus_read_str(&m) : NULL;
     if (value) buf_str(out, value);
-    else r = fail(e, EPROTO, "Get", name, "systemd's %s is no text", name);
+    else r = fail(e, EPROTO, "Get", name, "systemd's %s is not a string", name);
   }
   buf_free(&m.body);
   return r;
@@ -113,8 +113,8 @@ int systemd_unit_start(int fd, struct systemd_unit *u, struct err *e) {
   }
   struct dbus_message m = {0};
   int r = systemd_call(fd, &start, &u->call, &m, e);
-  const char *said = r == 0 ? dbus_read_str(&m) : NULL;
-  autofree char *job = xstrdup(said ? said : "");
+  const char *message = r == 0 ? dbus_read_str(&m) : NULL;
+  autofree char *job = xstrdup(message ? message : "");
   while (r == 0) {
     if ((r = dbus_receive(fd, &m, e)) < 0 || strcmp(m.member, "JobRemoved")) continue;
     (void)dbus_read_u32(&m);

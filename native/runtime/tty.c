@@ -40,7 +40,7 @@ int tty_console(int rootfd, int slave, struct err *e) {
   autofd dev = parent_in_root(rootfd, "/dev/console", name, e);
   if (dev < 0) return -1;
   autofd made = openat(dev, name, O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0600);
-  if (made < 0 && errno != EEXIST) return fail(e, 0, "openat", "/dev/console", "cannot make /dev/console: %s", strerror(errno));
+  if (made < 0 && errno != EEXIST) return fail(e, 0, "openat", "/dev/console", "cannot create /dev/console: %s", strerror(errno));
   autofd at = openat(dev, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
   struct stat st;
   if (at < 0 || fstat(at, &st) < 0) return fail(e, 0, "openat", "/dev/console", "cannot open /dev/console: %s", strerror(errno));

@@ -29,10 +29,10 @@ pid_t clone_process(unsigned long flags, int cgroup_fd, int *pidfd) {
 int userns_open(int (*map)(pid_t pid, const void *arg, struct err *e), const void *arg, struct err *e) {
   STAGE("namespace");
   int life[2];
-  if (pipe2(life, O_CLOEXEC) < 0) return fail(e, 0, "pipe2", "user", "cannot make a pipe: %s", strerror(errno));
+  if (pipe2(life, O_CLOEXEC) < 0) return fail(e, 0, "pipe2", "user", "cannot create a pipe: %s", strerror(errno));
   autofd ours = life[1], its = life[0];
   pid_t pid = clone_process(CLONE_NEWUSER, -1, NULL);
-  if (pid < 0) return fail(e, 0, "clone3", "user", "cannot make a user namespace for an idmapped mount: %s", strerror(errno));
+  if (pid < 0) return fail(e, 0, "clone3", "user", "cannot create a user namespace for an idmapped mount: %s", strerror(errno));
   if (pid == 0) {  // until this process's end, should it be killed in between
     char c;
     close(ours);

@@ -15,15 +15,15 @@ static const struct {
               {"TABLE_RISCV64", "AUDIT_ARCH_RISCV64", SCMP_ARCH_RISCV64, 64, 0}};
 enum { N_ARCHES = sizeof arches / sizeof arches[0], MAX_NAMES = 2048 };
 
-// Calls younger than some libseccomp that is still in use. From 424 on, a new call has one number everywhere (x32: plus its bit).
+// Calls newer than some libseccomp that is still in use. From 424 on, a new call has one number everywhere (x32: plus its bit).
 static const struct {
   const char *name;
   int nr;
-} young[] = {{"cachestat", 451}, {"fchmodat2", 452}, {"file_getattr", 468}, {"file_setattr", 469}, {"futex_requeue", 456}, {"futex_wait", 455},
+} recent[] = {{"cachestat", 451}, {"fchmodat2", 452}, {"file_getattr", 468}, {"file_setattr", 469}, {"futex_requeue", 456}, {"futex_wait", 455},
              {"futex_wake", 454}, {"getxattrat", 464}, {"listmount", 458}, {"listxattrat", 465}, {"lsm_get_self_attr", 459},
              {"lsm_list_modules", 461}, {"lsm_set_self_attr", 460}, {"map_shadow_stack", 453}, {"mseal", 462}, {"open_tree_attr", 467},
              {"removexattrat", 466}, {"setxattrat", 463}, {"statmount", 457}};
-enum { N_YOUNG = sizeof young / sizeof young[0] };
+enum { N_RECENT = sizeof recent / sizeof recent[0] };
 
 static char *names[MAX_NAMES];
 static int n_names;
@@ -58,7 +58,7 @@ int main(void) {
     if (*line) add(line);
   }
   if (n_names < 300) return fprintf(stderr, "gen-tables: only %d names on standard input\n", n_names), 1;
-  for (int i = 0; i < N_YOUNG; i++) add(young[i].name);
+  for (int i = 0; i < N_RECENT; i++) add(recent[i].name);
   qsort(names, (size_t)n_names, sizeof *names, by_name);
   puts("// Made by seccomp/gen-tables.c.\n#include \"syscall-tables.h\"\n#include <linux/audit.h>");
   for (int k = 0; k < N_ARCHES; k++) {
@@ -71,8 +71,8 @@ int main(void) {
         nr = direct(arches[k].arch, names[i]);
       }
       if (nr == __NR_SCMP_ERROR)
-        for (int y = 0; y < N_YOUNG; y++)
-          if (!strcmp(young[y].name, names[i])) nr = young[y].nr + arches[k].base;
+        for (int y = 0; y < N_RECENT; y++)
+          if (!strcmp(recent[y].name, names[i])) nr = recent[y].nr + arches[k].base;
       printf("%d,", nr < 0 ? -1 : nr);
     }
     puts("};");

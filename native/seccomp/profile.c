@@ -33,7 +33,7 @@ static int add_arches(scmp_filter_ctx ctx, const struct filter_plan *plan, struc
   for (int i = 0; i < plan->n_arches; i++) {
     const struct filter_arch *a = &filter_arches[plan->arches[i]];
     int rc;
-    // First away with this machine's: architectures of different byte order do not go together.
+    // Remove the native architecture first: architectures of different byte order cannot be combined.
     if (i == 0 && a->token != seccomp_arch_native() && (rc = seccomp_arch_remove(ctx, SCMP_ARCH_NATIVE)) < 0)
       return fail(e, -rc, "seccomp_arch_remove", a->scmp, "libseccomp cannot leave out this machine's architecture: %s", strerror(-rc));
     rc = seccomp_arch_add(ctx, a->token);
@@ -85,7 +85,7 @@ int profile_compile(const char *text, size_t n, const char *const *caps, size_t 
   int r = !p || filter_read(&a, p, caps, n_caps, arch, &plan, e) < 0 ? -1 : 1;
   if (r > 0 && by == PROFILE_FASTEST) r = filter_compile(&plan, out, out_len);
   if (r > 0) r = with_libseccomp(&plan, by == PROFILE_FASTEST ? 2 : 1, out, out_len, e);
-  if (r == 0) filter_younger(&plan, out, out_len);
+  if (r == 0) filter_add_enosys_stub(&plan, out, out_len);
   arena_free(&a);
   return r;
 }

@@ -45,7 +45,7 @@ static void flush(struct client *c) {
 static void frame(struct client *c, char type, const void *data, size_t n) {
   uint32_t len = htonl((uint32_t)n);
   if (c->dead || c->s.fd < 0) return;
-  if (c->out.len - c->sent > 2 * CLIENT_QUEUE) {  // does not even read its answers
+  if (c->out.len - c->sent > 2 * CLIENT_QUEUE) {  // it does not even read its responses
     c->dead = true;
     return;
   }
@@ -55,13 +55,13 @@ static void frame(struct client *c, char type, const void *data, size_t n) {
   buf_add(&c->out, data, n);
 }
 
-static void say(struct client *c, const char *json) {
+static void send_json(struct client *c, const char *json) {
   frame(c, 'J', json, strlen(json));
   flush(c);
 }
 
-// After room was made: first the gap is told, then output goes on.
-static void tell_gap(struct client *c) {
+// Once the queue has space: sends the "dropped" event before output resumes.
+static void send_dropped(struct client *c) {
   if (!c->dropped || c->out.len - c->sent > CLIENT_QUEUE / 2) return;
   autobuf b = {0};
   buf_fmt(&b, "{\"event\":\"dropped\",\"bytes\":%llu}", (unsigned long long)c->dropped);
@@ -72,7 +72,7 @@ static void tell_gap(struct client *c) {
 void clients_output(struct proc *p, int stream, const char *data, size_t n) {
   for (struct client *c = shim.clients; c; c = c->next) {
     if (c->dead || c->attached != p || !(stream ? c->want_err : c->want_out)) continue;
-    tell_gap(c);
+    send_dropped(c);
     if (c->dropped || c->out.len - c->sent + n > CLIENT_QUEUE) {
       c->dropped += n;
       continue;
@@ -82,20 +82,20 @@ void clients_output(struct proc *p, int stream, const char *data, size_t n) {
   }
 }
 
-// Some client of the process has not read what it was sent. Its process waits then, as it would for a slow pipe. The
-// container's own process waits only for one that still takes something now and then: a stopped terminal must not stop
-// the log. What such a client misses it is told (tell_gap).
+// Backpressure: whether a client has too much unread output, so that its process must wait. The container's init waits
+// only for a client that still makes progress: a stopped terminal must not block the log. Such a client gets a
+// "dropped" event.
 bool clients_full(const struct proc *p) {
-  int64_t patient_since = mono_ms() - CLIENT_PATIENCE_MS;
+  int64_t stalled_before = mono_ms() - CLIENT_STALL_TIMEOUT_MS;
   for (const struct client *c = shim.clients; c; c = c->next)
-    if (!c->dead && c->attached == p && (c->want_out || c->want_err) && c->out.len - c->sent > CLIENT_HOLD && (p->exec || c->taken_at > patient_since))
+    if (!c->dead && c->attached == p && (c->want_out || c->want_err) && c->out.len - c->sent > CLIENT_HOLD && (p->exec || c->taken_at > stalled_before))
       return true;
   return false;
 }
 
 void clients_event(const char *json, struct proc *to) {
   for (struct client *c = shim.clients; c; c = c->next)
-    if (!c->dead && (to ? c->attached == to : c->subscribed)) say(c, json);
+    if (!c->dead && (to ? c->attached == to : c->subscribed)) send_json(c, json);
 }
 
 void clients_eof(struct proc *p) {
@@ -108,7 +108,7 @@ void clients_eof(struct proc *p) {
       c->dropped = 0;
       frame(c, 'J', b.p, b.len);
     }
-    say(c, "{\"event\":\"eof\"}");
+    send_json(c, "{\"event\":\"eof\"}");
   }
 }
 
@@ -136,7 +136,7 @@ static void exit_event(struct buf *b) {
           shim.oom_killed ? "true" : "false", (long long)p->finished_at);
 }
 
-static struct proc *which(const struct json *rq, struct err *e) {
+static struct proc *find_target(const struct json *rq, struct err *e) {
   const char *id = j_gets(rq, "exec");
   struct proc *p = proc_find(id);
   if (!p) fail(e, ENOENT, "request", id, "there is no exec process '%s' (it may have ended)", id ? id : "");
@@ -154,11 +154,11 @@ static int not_paused(const char *id, struct err *e) {
   return fail(e, EBUSY, "request", id, "the container is paused: resume it before exec");
 }
 
-// 1: the answer comes later, from client_answer.
-static int later(struct proc *p, struct client *c, const struct json *rq) {
+// 1: the answer comes later, from client_respond.
+static int defer_response(struct proc *p, struct client *c, const struct json *rq) {
   autobuf id = {0};
   json_write(&id, j_get(rq, "id"));
-  p->asker = (struct asker){c, xstrdup(id.p)};
+  p->pending_request = (struct pending_request){c, xstrdup(id.p)};
   return 1;
 }
 
@@ -171,20 +171,20 @@ static int op_exec(struct client *c, const struct json *rq, struct buf *extra, s
   if (not_paused(id, e) < 0) return -1;
   struct proc *p = exec_make(id, rq, process, e);
   if (!p) return -1;
-  if (!p->made) return later(p, c, rq);
+  if (!p->made) return defer_response(p, c, rq);
   buf_str(extra, ",\"pid\":0");  // not before it starts
   return 0;
 }
 
 static int op_exec_start(struct client *c, const struct json *rq, struct err *e) {
-  struct proc *p = which(rq, e);
+  struct proc *p = find_target(rq, e);
   if (!p) return -1;
   if (!p->exec || p->running) return fail(e, EALREADY, "request", p->exec, "the exec process '%s' was started already", p->exec ? p->exec : "");
-  if (!p->made) return fail(e, EBUSY, "request", p->exec, "the exec process '%s' is still being made: wait for the answer to exec", p->exec);
+  if (!p->made) return fail(e, EBUSY, "request", p->exec, "the exec process '%s' is still being created: wait for the response to exec", p->exec);
   if (not_paused(p->exec, e) < 0) return -1;
   p->running = true;
   int r = exec_begin(p, e);
-  return r == 0 ? later(p, c, rq) : r < 0 ? -1 : 0;
+  return r == 0 ? defer_response(p, c, rq) : r < 0 ? -1 : 0;
 }
 
 static int op_signal(const struct json *rq, struct err *e) {
@@ -193,11 +193,11 @@ static int op_signal(const struct json *rq, struct err *e) {
   if (j_bool(j_get(rq, "all"), false)) {
     cgroup_signal(&shim.c.cg, sig);
   } else {
-    struct proc *p = which(rq, e);
+    struct proc *p = find_target(rq, e);
     if (!p) return -1;
     if (p->pid <= 0 && !p->exited) return fail(e, ESRCH, "kill", "", "cannot send signal %d: the process has not started", sig);
     if (shim.runtime && !p->exec && !p->exited) {
-      // A runtime may keep its container elsewhere than in a process. SIGKILL also goes the straight way, should that runtime be gone.
+      // A runtime may run its container elsewhere than in a process. If it fails, SIGKILL is also sent directly.
       int r = oci_signal(sig, e);
       return r < 0 && sig == SIGKILL ? kill(p->pid, sig) : r;
     }
@@ -210,7 +210,7 @@ static int op_signal(const struct json *rq, struct err *e) {
 }
 
 static int op_resize(const struct json *rq, struct err *e) {
-  struct proc *p = which(rq, e);
+  struct proc *p = find_target(rq, e);
   if (!p) return -1;
   if (!p->tty || p->out.fd < 0) return fail(e, ENOTTY, "request", "resize", "the process has no terminal");
   if (tty_resize(p->out.fd, (int)j_int(j_get(rq, "width"), 0), (int)j_int(j_get(rq, "height"), 0)) < 0)
@@ -263,11 +263,11 @@ static int dispatch(struct client *c, const struct json *rq, const char *op, str
   if (!strcmp(op, "closeLog")) return log_reopen(&shim.log, e);
   if (!strcmp(op, "delete")) return op_delete(rq, e);
   if (!strcmp(op, "subscribe")) return 0;
-  if (!strcmp(op, "attach")) return which(rq, e) ? 0 : -1;
-  return fail(e, ENOSYS, "request", op, "this shim does not know the operation '%s' (it speaks version %d)", op, SHIM_VERSION);
+  if (!strcmp(op, "attach")) return find_target(rq, e) ? 0 : -1;
+  return fail(e, ENOSYS, "request", op, "this shim does not know the operation '%s' (protocol version %d)", op, SHIM_VERSION);
 }
 
-// What changes only after the answer is on its way.
+// State changes that must follow the response.
 static void after(struct client *c, const struct json *rq, const char *op) {
   if (!strcmp(op, "subscribe")) {
     c->subscribed = true;
@@ -275,7 +275,7 @@ static void after(struct client *c, const struct json *rq, const char *op) {
     if (p->finished && shim.ending) {
       autobuf b = {0};
       exit_event(&b);
-      say(c, b.p);
+      send_json(c, b.p);
     }
   } else if (!strcmp(op, "attach")) {
     c->attached = proc_find(j_gets(rq, "exec"));
@@ -287,7 +287,7 @@ static void after(struct client *c, const struct json *rq, const char *op) {
   }
 }
 
-static void answer(struct client *c, const char *id, const char *extra, const struct err *e) {
+static void respond(struct client *c, const char *id, const char *extra, const struct err *e) {
   autobuf out = {0};
   buf_fmt(&out, "{\"id\":%s", id);
   if (e) {
@@ -298,13 +298,13 @@ static void answer(struct client *c, const char *id, const char *extra, const st
     buf_str(&out, extra ? extra : "");
   }
   buf_str(&out, "}");
-  say(c, out.p);
+  send_json(c, out.p);
 }
 
-void client_answer(struct asker *a, const char *extra, const struct err *e) {
-  if (a->client) answer(a->client, a->id, extra, e);
+void client_respond(struct pending_request *a, const char *extra, const struct err *e) {
+  if (a->client) respond(a->client, a->id, extra, e);
   free(a->id);
-  *a = (struct asker){0};
+  *a = (struct pending_request){0};
 }
 
 static void request(struct client *c, const char *text, size_t n) {
@@ -316,12 +316,12 @@ static void request(struct client *c, const char *text, size_t n) {
   const char *op = j_gets(rq, "op");
   int r = !rq ? -1 : !op ? fail(&e, EINVAL, "request", "op", "a request needs an op") : dispatch(c, rq, op, &extra, &e);
   json_write(&id, j_get(rq, "id"));
-  if (r <= 0) answer(c, id.p, extra.p, r < 0 ? &e : NULL);
+  if (r <= 0) respond(c, id.p, extra.p, r < 0 ? &e : NULL);
   if (r == 0) after(c, rq, op);
   arena_free(&a);
 }
 
-static void gone(struct client *c) {
+static void on_disconnect(struct client *c) {
   c->dead = true;
   struct proc *p = c->attached;
   if (p && c->want_in && p->close_stdin_with_client) proc_stdin(p, NULL, 0, true);
@@ -334,7 +334,7 @@ static void on_client(struct source *s, uint32_t ev) {
   if (c->dead || !(ev & (EPOLLIN | EPOLLHUP | EPOLLERR))) return;
   ssize_t n = RETRY(recv(s->fd, b, sizeof b, MSG_DONTWAIT));
   if (n < 0 && errno == EAGAIN) return;
-  if (n <= 0) return gone(c);
+  if (n <= 0) return on_disconnect(c);
   buf_add(&c->in, b, (size_t)n);
   size_t at = 0;
   while (!c->dead && c->in.len - at >= 5) {
@@ -346,8 +346,8 @@ static void on_client(struct source *s, uint32_t ev) {
       struct err e;
       STAGE("request");
       fail(&e, EPROTO, "request", "frame", "a frame of type %d with %u bytes is not part of the protocol", type, len);
-      answer(c, "null", NULL, &e);
-      return gone(c);
+      respond(c, "null", NULL, &e);
+      return on_disconnect(c);
     }
     if (c->in.len - at - 5 < len) break;
     const char *payload = c->in.p + at + 5;
@@ -378,7 +378,7 @@ void clients_sweep(void) {
     if (!c->dead) {
       if (c->attached && c->want_in) rearm(c);
       if (c->dropped) {
-        tell_gap(c);
+        send_dropped(c);
         flush(c);
       }
       q = &c->next;
@@ -386,7 +386,7 @@ void clients_sweep(void) {
     }
     *q = c->next;
     for (struct proc *p = shim.procs; p; p = p->next)
-      if (p->asker.client == c) p->asker.client = NULL;
+      if (p->pending_request.client == c) p->pending_request.client = NULL;
     source_close(&c->s);
     buf_free(&c->in);
     buf_free(&c->out);

@@ -1,4 +1,4 @@
-// Log lines in the forms that log servers take: syslog, the journal's native protocol, GELF, Fluentd's forward protocol.
+// Wire formats of log drivers: syslog, the journal's native protocol, GELF, Fluentd's forward protocol.
 #include <stdio.h>
 #include <time.h>
 #include <zlib.h>
@@ -39,7 +39,7 @@ static void pack_text(struct buf *b, const char *s) { pack_str(b, s, strlen(s));
 
 static void pack_map(struct buf *b, size_t n) { buf_add(b, (uint8_t[]){0xde, (uint8_t)(n >> 8), (uint8_t)n}, 3); }
 
-void forms_field(struct forward *f, const char *name, const char *value, size_t n) {
+void format_field(struct forward *f, const char *name, const char *value, size_t n) {
   f->field_count++;
   if (f->driver == TO_JOURNAL) field(&f->fields, name, value, n);
   else if (f->driver == TO_GELF) {
@@ -113,7 +113,7 @@ static bool deflated(const struct forward *f, const struct buf *from, struct buf
   size_t most = deflateBound(&z, from->len);
   z.next_in = (Bytef *)from->p;
   z.avail_in = (uInt)from->len;
-  z.next_out = (Bytef *)buf_room(to, most);
+  z.next_out = (Bytef *)buf_reserve(to, most);
   z.avail_out = (uInt)most;
   bool ok = deflate(&z, Z_FINISH) == Z_STREAM_END;
   if (ok) to->len += z.total_out;
@@ -201,7 +201,7 @@ static void fluentd_message(struct forward *f, int severity, const char *text, s
   forward_queue(f, &b);
 }
 
-void forms_message(struct forward *f, int severity, const char *text, size_t n, bool partial) {
+void format_message(struct forward *f, int severity, const char *text, size_t n, bool partial) {
   switch (f->driver) {
     case TO_SYSLOG: return syslog_message(f, severity, text, n);
     case TO_JOURNAL: return journal_message(f, severity, text, n, partial);

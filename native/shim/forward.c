@@ -1,5 +1,5 @@
-// Log lines on their way to a log server. Nothing here ever waits for the other side while the container runs: what it
-// does not take is kept up to a limit, then lost and counted, and the count is sent as a line of its own when it takes again.
+// Forwards log lines to a log server, without blocking while the container runs. Unsent lines are buffered up to a
+// limit, then dropped and counted; the count is sent as a line once the server accepts data again.
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdio.h>
@@ -10,12 +10,12 @@
 
 enum {
   CONNECT_MS = 5000,  // at the start the other side must answer within this
-  RETRY_MS = 1000,    // between attempts to reach it again, unless told otherwise
-  ACK_MS = 60000,     // without any acknowledgement the connection is made anew, and what is open sent again
+  RETRY_MS = 1000,    // default reconnect interval
+  ACK_MS = 60000,     // without an acknowledgement for this long: reconnect and resend
   FLUSH_MS = 2000,    // how long the last lines are waited for when the container has ended
 };
 
-// Its other end is a shoal-tls of its own, which holds little: what is on the way is lost with the connection.
+// The peer is a dedicated shoal-tls. The buffer is small, since data in flight is lost with the connection.
 static int open_tls(struct forward *f) {
   int pair[2], few = 8192;
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0) return -1;
@@ -48,8 +48,8 @@ static void drop_first(struct forward *f, size_t n) {
   f->waiting.len -= n;
 }
 
-// After as many attempts as were allowed, what waits is lost and counted; new lines are tried again.
-static void not_reached(struct forward *f) {
+// After the last retry, buffered lines are dropped and counted; new lines are tried again.
+static void on_connect_failure(struct forward *f) {
   f->retry_at = mono_ms() + f->retry_ms;
   if (!f->retries_max || ++f->failures < f->retries_max) return;
   f->failures = 0;
@@ -64,13 +64,13 @@ static void not_reached(struct forward *f) {
 static void hang_up(struct forward *f) {
   cleanup_fd(&f->fd);
   f->connecting = false;
-  f->unheard = 0;  // what was not acknowledged goes again
-  f->heard.len = 0;
-  not_reached(f);
+  f->unacked = 0;  // what was not acknowledged goes again
+  f->responses.len = 0;
+  on_connect_failure(f);
 }
 
 // shoal-tls says "+", or "-" and why not.
-static int greeted(struct forward *f) {
+static int read_tls_status(struct forward *f) {
   ssize_t n = RETRY(read(f->fd, f->refusal, sizeof f->refusal - 1));
   f->connecting = false;
   if (n > 0 && f->refusal[0] == '+') return 1;
@@ -86,7 +86,7 @@ static int connected(struct forward *f, int wait_ms) {
   if (!f->connecting) return 1;
   struct pollfd p = {.fd = f->fd, .events = wanted(f)};
   if (RETRY(poll(&p, 1, wait_ms)) <= 0) return 0;
-  if (f->tls[0]) return greeted(f);
+  if (f->tls[0]) return read_tls_status(f);
   int code = 0;
   socklen_t n = sizeof code;
   getsockopt(f->fd, SOL_SOCKET, SO_ERROR, &code, &n);
@@ -164,7 +164,7 @@ int forward_open(struct forward *f, const struct json *conf, struct err *e) {
                                                   : FORMAT_5424;
   f->tag = xstrdup(tag ? tag : "");
   f->host = xstrdup(host ? host : "");
-  J_EACH(v, j_get(conf, "fields")) if (v->type == J_STR) forms_field(f, v->key, v->s, v->n);
+  J_EACH(v, j_get(conf, "fields")) if (v->type == J_STR) format_field(f, v->key, v->s, v->n);
   if (parse_address(f, conf, e) < 0) return -1;
   parse_tls(f, conf);
   const char *address = j_gets(conf, "address");
@@ -198,34 +198,34 @@ void forward_queue(struct forward *f, const struct buf *m) {
 }
 
 // {"ack": CHUNK} for each message, in the order of sending; the id stands at a message's end. False: the server has gone.
-static bool hear(struct forward *f) {
+static bool read_acks(struct forward *f) {
   char b[512];
   ssize_t n;
-  while ((n = recv(f->fd, b, sizeof b, MSG_DONTWAIT)) > 0) buf_add(&f->heard, b, (size_t)n);
+  while ((n = recv(f->fd, b, sizeof b, MSG_DONTWAIT)) > 0) buf_add(&f->responses, b, (size_t)n);
   bool gone = n == 0;
-  while (f->unheard) {
+  while (f->unacked) {
     uint32_t m;
     memcpy(&m, f->waiting.p, sizeof m);
     const char *id = f->waiting.p + sizeof m + m - CHUNK_ID;
-    char *found = f->heard.len ? memmem(f->heard.p, f->heard.len, id, CHUNK_ID) : NULL;
+    char *found = f->responses.len ? memmem(f->responses.p, f->responses.len, id, CHUNK_ID) : NULL;
     if (!found) break;
-    size_t read = (size_t)(found - f->heard.p) + CHUNK_ID;
-    memmove(f->heard.p, f->heard.p + read, f->heard.len - read);
-    f->heard.len -= read;
+    size_t read = (size_t)(found - f->responses.p) + CHUNK_ID;
+    memmove(f->responses.p, f->responses.p + read, f->responses.len - read);
+    f->responses.len -= read;
     drop_first(f, sizeof m + m);
-    f->unheard -= sizeof m + m;
+    f->unacked -= sizeof m + m;
     f->since = mono_ms();
   }
-  return !gone && (!f->unheard || mono_ms() - f->since < ACK_MS);
+  return !gone && (!f->unacked || mono_ms() - f->since < ACK_MS);
 }
 
 // Sends what it can at once. A stream that broke in the middle of a line begins with that line again.
 static void flush(struct forward *f) {
-  if (f->acknowledged && f->fd >= 0 && !f->connecting && !hear(f)) hang_up(f);
-  size_t at = f->unheard;
+  if (f->acknowledged && f->fd >= 0 && !f->connecting && !read_acks(f)) hang_up(f);
+  size_t at = f->unacked;
   while (at < f->waiting.len) {
     if (f->fd < 0 && (mono_ms() < f->retry_at || open_socket(f) < 0)) {
-      if (f->fd < 0 && mono_ms() >= f->retry_at) not_reached(f);
+      if (f->fd < 0 && mono_ms() >= f->retry_at) on_connect_failure(f);
       break;
     }
     int up = connected(f, 0);
@@ -262,24 +262,24 @@ static void flush(struct forward *f) {
     }
     f->sent = 0;
     at += sizeof n + n;
-    if (f->acknowledged) f->unheard = at;
+    if (f->acknowledged) f->unacked = at;
   }
   if (at && !f->acknowledged && at <= f->waiting.len) drop_first(f, at);
   if (!f->waiting.len) buf_free(&f->waiting);
 }
 
-static void tell_lost(struct forward *f) {
+static void report_lost(struct forward *f) {
   if (!f->lost) return;
-  autofree char *note = xasprintf("shoal-shim: %llu lines of log were lost: the log server took no more", (unsigned long long)f->lost);
+  autofree char *note = xasprintf("shoal-shim: %llu lines of log were lost: the log server did not accept them", (unsigned long long)f->lost);
   f->lost = 0;
-  forms_message(f, severity_of(1), note, strlen(note), false);
+  format_message(f, severity_of(1), note, strlen(note), false);
 }
 
 void forward_line(struct forward *f, int stream, const char *text, size_t n) {
   if (!f->on) return;
   bool partial = !n || text[n - 1] != '\n';
-  if (f->waiting.len < f->keep / 2) tell_lost(f);
-  forms_message(f, severity_of(stream), text, partial ? n : n - 1, partial);
+  if (f->waiting.len < f->keep / 2) report_lost(f);
+  format_message(f, severity_of(stream), text, partial ? n : n - 1, partial);
   flush(f);
 }
 
@@ -291,10 +291,10 @@ void forward_finish(struct forward *f) {
   int64_t until = mono_ms() + FLUSH_MS;
   f->retry_at = 0;
   while (f->on && (f->waiting.len || f->lost) && mono_ms() < until) {
-    if (!f->waiting.len) tell_lost(f);
+    if (!f->waiting.len) report_lost(f);
     flush(f);
     if (f->waiting.len) {
-      struct pollfd p = {.fd = f->fd, .events = f->unheard == f->waiting.len ? POLLIN : wanted(f)};
+      struct pollfd p = {.fd = f->fd, .events = f->unacked == f->waiting.len ? POLLIN : wanted(f)};
       (void)poll(&p, f->fd >= 0, 50);
     }
   }

@@ -1,4 +1,4 @@
-// Programs that the shim starts beside the container: the compressor of its log, and the way to a log server by TLS.
+// Helper programs of the shim: the log compressor, and the TLS proxy to a log server.
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>

@@ -133,12 +133,12 @@ static char *stamp(struct logger *l, char *to) {
 #define PUT(to, text) __builtin_memcpy(to, text, sizeof(text) - 1), (to) += sizeof(text) - 1
 
 static void format(struct logger *l, struct buf *out, int stream, const char *text, size_t n) {
-  char *to = buf_room(out, 16);
+  char *to = buf_reserve(out, 16);
   PUT(to, "{\"log\":");
   out->len = (size_t)(to - out->p);
   json_quote(out, text, n);
   size_t attrs = l->attrs ? strlen(l->attrs) : 0;
-  to = buf_room(out, attrs + 100);
+  to = buf_reserve(out, attrs + 100);
   if (stream) PUT(to, ",\"stream\":\"stderr\"");
   else PUT(to, ",\"stream\":\"stdout\"");
   if (attrs) to = mempcpy(to, l->attrs, attrs);
@@ -161,7 +161,7 @@ static bool to_disk(struct logger *l, struct buf *lines) {
   }
   if (l->lost) {
     struct buf note = {0};
-    autofree char *text = xasprintf("shoal-shim: %llu bytes of log were lost: the disk took no more\n", (unsigned long long)l->lost);
+    autofree char *text = xasprintf("shoal-shim: %llu bytes of log were lost: writing to the disk failed\n", (unsigned long long)l->lost);
     format(l, &note, 1, text, strlen(text));
     if (RETRY(write(l->fd, note.p, note.len)) == (ssize_t)note.len) {
       l->size += (int64_t)note.len;

@@ -1,4 +1,4 @@
-// shoal-shim [--wait-start] RUN-DIRECTORY: makes the container, stands by it, records its end. See docs/native.md.
+// shoal-shim [--wait-start] RUN-DIRECTORY: creates the container, supervises it, records its exit. See docs/native.md.
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -29,7 +29,8 @@ void source_set(struct source *s, uint32_t events) {
   (void)epoll_ctl(shim.epoll, EPOLL_CTL_MOD, s->fd, &ev);
 }
 
-// Taken out by name: as long as a process that was just forked has a copy, closing alone leaves it in there, with a pointer to what is freed.
+// Remove it from epoll explicitly: while a forked child holds a copy, close leaves it registered with a dangling
+// pointer.
 void source_close(struct source *s) {
   if (s->fd >= 0) (void)epoll_ctl(shim.epoll, EPOLL_CTL_DEL, s->fd, NULL);
   cleanup_fd(&s->fd);
@@ -86,13 +87,13 @@ static void on_signal(struct source *s, uint32_t ev) {
   proc_reap();
 }
 
-// Says once for each kill; also before the end is told, which may come in the same moment.
-static void tell_oom(void) {
+// Emits one event per OOM kill; also called before the exit event, which may coincide.
+static void emit_oom(void) {
   int64_t now = cgroup_oom_kills(&shim.c.cg);
-  static int64_t told;
+  static int64_t reported;
   // The v1 notification also comes when the group is removed.
-  if (now > shim.oom_before + told) {
-    told = now - shim.oom_before;
+  if (now > shim.oom_before + reported) {
+    reported = now - shim.oom_before;
     clients_event("{\"event\":\"oom\"}", NULL);
   }
 }
@@ -103,7 +104,7 @@ static void on_oom(struct source *s, uint32_t ev) {
   while (RETRY(read(s->fd, b, sizeof b)) > 0) {
   }
   if (cgroup_oom_waits(&shim.c.cg)) clients_event("{\"event\":\"oom\"}", NULL);
-  else tell_oom();
+  else emit_oom();
 }
 
 static int set_up_loop(struct err *e) {
@@ -113,7 +114,7 @@ static int set_up_loop(struct err *e) {
   sigaddset(&set, SIGCHLD);
   sigaddset(&set, SIGTERM);
   shim.epoll = epoll_create1(EPOLL_CLOEXEC);
-  if (shim.epoll < 0 || sigprocmask(SIG_SETMASK, &set, NULL) < 0) return fail(e, 0, "epoll_create1", "", "cannot make the event loop: %s", strerror(errno));
+  if (shim.epoll < 0 || sigprocmask(SIG_SETMASK, &set, NULL) < 0) return fail(e, 0, "epoll_create1", "", "cannot create the event loop: %s", strerror(errno));
   // Signals that a terminal sends to everybody are not meant for the shim.
   static const int ignored[] = {SIGPIPE, SIGHUP, SIGINT, SIGQUIT, SIGUSR1, SIGUSR2};
   for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++) signal(ignored[i], SIG_IGN);
@@ -171,8 +172,8 @@ static int create(struct err *e) {
   return 0;
 }
 
-// The documents and the filter are of no more use once the process runs: the shim gives their memory back.
-static void forget_documents(void) {
+// Frees the parsed configs and the seccomp filter once the process runs.
+static void free_configs(void) {
   unsigned flags = shim.c.filter.flags;
   seccomp_free(&shim.c.filter);
   shim.c.filter.flags = flags;
@@ -198,7 +199,7 @@ int shim_start(struct err *e) {
   }
   status_line("{\"stage\":\"running\"}\n");
   cleanup_fd(&shim.status_fd);
-  forget_documents();
+  free_configs();
   return 0;
 }
 
@@ -217,14 +218,14 @@ static void poststop(void) {
 void shim_undo(void) {
   struct err e;
   const struct proc *p = proc_find(NULL);
-  if (p && p->exited) shim.c.pid = 0;  // buried: the number may be somebody else's by now
+  if (p && p->exited) shim.c.pid = 0;  // already reaped: the pid may have been reused
   container_kill(&shim.c);
   if (shim.runtime) oci_delete();
   if (cgroup_remove(&shim.c.cg, &e) < 0) fprintf(stderr, "shoal-shim %s: %s\n", shim.id, e.msg);
   (void)unlinkat(shim.dir, "shim.sock", 0);
 }
 
-// The end of the container's own process: on disk first, then to whoever listens.
+// Records the exit of the container's init on disk, then notifies clients.
 static void record_exit(void) {
   struct proc *p = proc_find(NULL);
   struct err e;
@@ -239,7 +240,7 @@ static void record_exit(void) {
   log_compress(&shim.log, true);  // it outlives the shim
   shim_state("stopped");
   shim.ending = true;
-  tell_oom();
+  emit_oom();
   clients_eof(p);
   autobuf ev = {0};
   buf_fmt(&ev, "{\"event\":\"exit\",\"exitCode\":%d,\"signal\":%d,\"oomKilled\":%s,\"finishedAtMs\":%lld}", p->code, p->signal,
@@ -256,7 +257,7 @@ static void step(int64_t deadline) {
   struct epoll_event ev[32];
   int64_t wait = deadline == INT64_MAX ? -1 : deadline - mono_ms();
   if ((shim.log.waiting.len || shim.log.forward.waiting.len) && (wait < 0 || wait > 100)) wait = 100;
-  // Patience with a client that takes nothing ends without an event.
+  // The timeout of a stalled client raises no event, so poll.
   if (proc_find(NULL)->held && (wait < 0 || wait > 500)) wait = 500;
   int n = epoll_wait(shim.epoll, ev, 32, wait < -1 ? 0 : (int)wait);
   for (int i = 0; i < n; i++) {
@@ -297,7 +298,7 @@ static int serve(void) {
 
 int main(int argc, char **argv) {
   struct err e = {0};
-  if (argc == 3 && !strcmp(argv[1], "--keep")) return keeper(argv[2]);
+  if (argc == 3 && !strcmp(argv[1], "--keep")) return delegate_service_main(argv[2]);
   if (self_protect(argv, &e) < 0) {
     fprintf(stderr, "shoal-shim: %s\n", e.msg);
     return 1;

@@ -24,8 +24,8 @@
 
 enum { CALL_MS = 120000 };  // the longest that a runtime may take for one command, hooks included
 
-// What stands for the descriptors that a process does not have. crun before 1.9 gives them to the container's root: in a user namespace it is not the
-// host's own device, which he could close to everybody then.
+// Null device for absent stdio. crun before 1.9 chowns it to the container's root, so in a user namespace it must not
+// be the host's /dev/null.
 static char null_device[24] = "/dev/null";
 
 static bool is_null(int fd) {
@@ -35,11 +35,11 @@ static bool is_null(int fd) {
 
 static char *inside(const char *name) { return xasprintf("%s/oci/%s", shim.bundle, name); }
 
-// The runtime's own last word, from its log.
+// The runtime's last error message, from its log.
 static void reason(const char *verb, int status, struct err *e) {
   struct arena a = {0};
   autobuf log = {0};
-  autofree char *said = NULL;
+  autofree char *message = NULL;
   if (read_file_at(shim.dir, "oci/log", &log, 1 << 20) == 0)
     for (char *line = log.p, *next; line && *line; line = next) {
       struct err none;
@@ -47,16 +47,16 @@ static void reason(const char *verb, int status, struct err *e) {
       if (next) *next++ = 0;
       const struct json *j = json_parse(&a, line, strlen(line), "log", &none);
       if (!j_gets(j, "msg")) continue;
-      free(said);
-      said = xstrdup(j_gets(j, "msg"));
+      free(message);
+      message = xstrdup(j_gets(j, "msg"));
     }
   arena_free(&a);
   bool starts = !strcmp(verb, "create") || !strcmp(verb, "start") || !strcmp(verb, "exec");
   int eno = EIO;
-  if (starts && said && (strstr(said, "o such file") || strstr(said, "not found"))) eno = ENOENT;
-  if (starts && said && (strstr(said, "ermission denied"))) eno = EACCES;
+  if (starts && message && (strstr(message, "o such file") || strstr(message, "not found"))) eno = ENOENT;
+  if (starts && message && (strstr(message, "ermission denied"))) eno = EACCES;
   STAGE(eno == EIO ? "process" : "exec");
-  if (said) fail(e, eno, verb, shim.runtime, "%s %s: %s", shim.runtime, verb, said);
+  if (message) fail(e, eno, verb, shim.runtime, "%s %s: %s", shim.runtime, verb, message);
   else if (WIFSIGNALED(status)) fail(e, eno, verb, shim.runtime, "%s %s was ended by signal %d", shim.runtime, verb, WTERMSIG(status));
   else fail(e, eno, verb, shim.runtime, "%s %s failed with status %d and gave no reason", shim.runtime, verb, WEXITSTATUS(status));
 }
@@ -187,7 +187,7 @@ static int write_bundle(struct arena *a, struct json *config, const char *root, 
   }
   autobuf out = {0};
   json_write(&out, config);
-  if (mkdirat(shim.dir, "oci", 0700) < 0 && errno != EEXIST) return fail(e, 0, "mkdirat", "oci", "cannot make the bundle: %s", strerror(errno));
+  if (mkdirat(shim.dir, "oci", 0700) < 0 && errno != EEXIST) return fail(e, 0, "mkdirat", "oci", "cannot create the bundle: %s", strerror(errno));
   return put_file("oci/config.json", &out, e);
 }
 
@@ -198,9 +198,9 @@ static int mount_root(int tree, const char *root, struct err *e) {
   return 0;
 }
 
-// Root of a user namespace must reach what his container is made of, and the run directory is closed to him: all of it is shown in a tmpfs on a
-// directory that is open to everybody.
-static const char *open_place(struct err *e) {
+// Root of a user namespace needs the container's files but cannot enter the run directory: they are mounted in a tmpfs
+// on a world-accessible directory.
+static const char *mount_staging_tmpfs(struct err *e) {
   static const char *const places[] = {"/mnt", "/srv", "/media", "/opt"};
   struct stat st;
   for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
@@ -231,7 +231,7 @@ static int bind_users(struct json *config, const char *place, struct err *e) {
 
 // Runtimes before runc 1.2 do not show files with other ids, and some look at sources with the container's rights: they bind what the shim has
 // opened and mapped.
-static int show_sources(const struct mount_plan *m, struct json *config, const char *place, struct err *e) {
+static int bind_sources(const struct mount_plan *m, struct json *config, const char *place, struct err *e) {
   int i = 0;
   for (struct json *mount = j_items(j_get(config, "mounts")); mount; mount = mount->next, i++) {
     if (m->tree_fd[i] < 0) continue;
@@ -254,19 +254,19 @@ static int show_sources(const struct mount_plan *m, struct json *config, const c
 }
 
 // The path of the root file system as root of the user namespace reaches it; NULL with *e filled. Sources are opened before anything covers them.
-static char *show_to_users(struct json *config, bool overlay, struct err *e) {
+static char *prepare_userns_mounts(struct json *config, bool overlay, struct err *e) {
   struct mount_plan m = {.config = config, .bundle = shim.bundle, .early = true, .rootfd = -1, .procfd = -1};
   const char *place = NULL;
-  bool shown = mounts_prepare(&m, e) == 0 && (place = open_place(e)) && bind_users(config, place, e) == 0 && show_sources(&m, config, place, e) == 0;
+  bool shown = mounts_prepare(&m, e) == 0 && (place = mount_staging_tmpfs(e)) && bind_users(config, place, e) == 0 && bind_sources(&m, config, place, e) == 0;
   mounts_free(&m);
   if (!shown) return NULL;
   snprintf(null_device, sizeof null_device, "%s/null", place);
   if (mknod(null_device, S_IFCHR | 0666, makedev(1, 3)) < 0 || chmod(null_device, 0666) < 0)
-    return fail(e, 0, "mknod", null_device, "cannot make %s: %s", null_device, strerror(errno)), NULL;
+    return fail(e, 0, "mknod", null_device, "cannot create %s: %s", null_device, strerror(errno)), NULL;
   if (!overlay) return xstrdup(j_gets(j_get(config, "root"), "path"));
   char *root = xasprintf("%s/root", place);
   if (mkdir(root, 0755) == 0) return root;
-  fail(e, 0, "mkdir", root, "cannot make %s: %s", root, strerror(errno));
+  fail(e, 0, "mkdir", root, "cannot create %s: %s", root, strerror(errno));
   free(root);
   return NULL;
 }
@@ -280,7 +280,7 @@ static int console_listen(char name[64], struct err *e) {
   autofd fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (unlinkat(shim.dir, "oci/console", 0) < 0 && errno != ENOENT) return fail(e, 0, "unlinkat", name, "cannot remove an old console socket: %s", strerror(errno));
   if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 || listen(fd, 1) < 0)
-    return fail(e, 0, "bind", name, "cannot make the console socket: %s", strerror(errno));
+    return fail(e, 0, "bind", name, "cannot create the console socket: %s", strerror(errno));
   return steal_fd(&fd);
 }
 
@@ -311,10 +311,10 @@ int oci_create(struct container *c, struct json *config, const struct json *s, b
   const struct json *rootfs = j_get(s, "rootfs");
   bool overlay = rootfs && rootfs->type == J_OBJ, users = shim.root_uid;
   if ((overlay || users) && (unshare(CLONE_NEWNS) < 0 || k_mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0))
-    return STAGE("rootfs"), fail(e, 0, "unshare", "/", "cannot make a mount namespace: %s", strerror(errno));
+    return STAGE("rootfs"), fail(e, 0, "unshare", "/", "cannot create a mount namespace: %s", strerror(errno));
   autofd tree = overlay ? rootfs_overlay(rootfs, e) : -1;
   if (overlay && tree < 0) return -1;
-  autofree char *where = users ? show_to_users(config, overlay, e) : xstrdup(full);
+  autofree char *where = users ? prepare_userns_mounts(config, overlay, e) : xstrdup(full);
   if (!where || (overlay && mount_root(tree, where, e) < 0)) return -1;
   if (write_bundle(&shim.arena, config, where, j_gets(s, "initPath"), tty, e) < 0) return -1;
   if (tty && (console = console_listen(name, e)) < 0) return -1;
@@ -394,7 +394,7 @@ static int exec_run(struct proc *p, struct err *e) {
 
 int oci_exec_start(struct proc *p, struct err *e) {
   if (exec_run(p, e) == 0) return 0;
-  if (p->pid == 0) {  // never was a process: its end is told all the same
+  if (p->pid == 0) {  // it never started: still report an exit
     p->exited = true;
     p->code = e->code == ENOENT ? 127 : e->code == EACCES ? 126 : 1;
     p->finished_at = now_ms();

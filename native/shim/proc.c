@@ -1,4 +1,4 @@
-// Processes of the container: their standard streams, their ends, and processes added by exec.
+// The container's processes: stdio, exits, and execs.
 #include <signal.h>
 #include <stdio.h>
 #include <sys/epoll.h>
@@ -46,7 +46,7 @@ void proc_free(struct proc *p) {
   cleanup_fd(&p->x.master);
   cleanup_fd(&p->peer);
   for (int i = 0; i < 3; i++) cleanup_fd(&p->child[i]);
-  free(p->asker.id);
+  free(p->pending_request.id);
   free(p->file);
   buf_free(&p->to_stdin);
   arena_free(&p->arena);
@@ -62,8 +62,8 @@ int proc_pipes(struct proc *p, bool tty, bool want_stdin, int stdio[3], struct e
   if (tty) return 0;
   int in[2] = {-1, -1}, out[2] = {-1, -1}, er[2] = {-1, -1};
   if (want_stdin ? pipe2(in, O_CLOEXEC) < 0 : (in[0] = open("/dev/null", O_RDONLY | O_CLOEXEC)) < 0)
-    return fail(e, 0, "pipe2", "stdin", "cannot make standard input: %s", strerror(errno));
-  if (pipe2(out, O_CLOEXEC) < 0 || pipe2(er, O_CLOEXEC) < 0) return fail(e, 0, "pipe2", "stdout", "cannot make the output pipes: %s", strerror(errno));
+    return fail(e, 0, "pipe2", "stdin", "cannot create standard input: %s", strerror(errno));
+  if (pipe2(out, O_CLOEXEC) < 0 || pipe2(er, O_CLOEXEC) < 0) return fail(e, 0, "pipe2", "stdout", "cannot create the output pipes: %s", strerror(errno));
   for (int i = 0; i < 3; i++) {
     int fd = i == 0 ? in[1] : i == 1 ? out[0] : er[0];
     if (fd >= 0 && fcntl(fd, F_SETFL, O_NONBLOCK) < 0) return fail(e, 0, "fcntl", "", "cannot make a pipe non-blocking: %s", strerror(errno));
@@ -217,36 +217,36 @@ static void drain(struct proc *p) {
   if (p->err.fd >= 0) pump(p, &p->err, 1);
 }
 
-// What the new process of an exec says: that it is ready, then how its start went.
+// Handles an exec's sync messages: READY, then the result of its start.
 static void on_sync(struct source *s, uint32_t ev) {
   (void)ev;
   struct proc *p = s->owner;
   struct err e = {0};
   if (p->failed) return;
   if (!p->made) {
-    int r = exec_follow(&p->x, &e);
+    int r = exec_wait_ready(&p->x, &e);
     if (r < 0) {
       p->failed = true;
       (void)kill(p->pid, SIGKILL);
-      client_answer(&p->asker, NULL, &e);
+      client_respond(&p->pending_request, NULL, &e);
     } else if (r > 0) {
       p->made = true;
       proc_watch(p, p->x.master);
       p->x.master = -1;
       autofree char *pid = xasprintf(",\"pid\":%d", (int)p->pid);
-      client_answer(&p->asker, pid, NULL);
+      client_respond(&p->pending_request, pid, NULL);
     }
   } else if (p->running) {
-    int r = exec_went(&p->x, &e);
+    int r = exec_start_result(&p->x, &e);
     if (!r) return;
     source_close(s);
-    client_answer(&p->asker, NULL, r < 0 ? &e : NULL);
+    client_respond(&p->pending_request, NULL, r < 0 ? &e : NULL);
   }
 }
 
 int exec_begin(struct proc *p, struct err *e) {
   if (shim.runtime) return oci_exec_start(p, e) < 0 ? -1 : 1;
-  int r = exec_go(&p->x, e) < 0 ? -1 : exec_went(&p->x, e);
+  int r = exec_send_start(&p->x, e) < 0 ? -1 : exec_start_result(&p->x, e);
   if (r) source_close(&p->sync);
   return r;
 }
@@ -255,7 +255,7 @@ void proc_settle(void) {
   for (struct proc *p = shim.procs, *next; p; p = next) {
     next = p->next;
     if (!p->exited || p->finished) continue;
-    if (p->sync.fd >= 0) on_sync(&p->sync, 0);  // its last word is there
+    if (p->sync.fd >= 0) on_sync(&p->sync, 0);  // read its final message
     if (p->failed) {
       clients_eof(p);
       proc_free(p);
@@ -326,6 +326,6 @@ struct proc *exec_make(const char *id, const struct json *request, struct json *
   p->close_stdin_with_client = true;
   p->sync = (struct source){.fd = x->sync, .ready = on_sync, .owner = p};  // which closes it, too
   (void)fcntl(x->sync, F_SETFL, O_NONBLOCK);
-  source_add(&p->sync, EPOLLIN | EPOLLET);  // the end of a process that is not asked for is told once
+  source_add(&p->sync, EPOLLIN | EPOLLET);  // edge-triggered: an unexpected exit is reported once
   return p;
 }

@@ -9,7 +9,7 @@ enum {
   SHIM_VERSION = 1,
   FRAME_MAX = 1 << 20,      // bytes of payload
   CLIENT_HOLD = 1 << 19,    // with more than this unread by a client the process's output is not read any more
-  CLIENT_PATIENCE_MS = 3000,  // the container's own process, and with it its log, waits so long for a client that takes nothing
+  CLIENT_STALL_TIMEOUT_MS = 3000,  // how long a stalled client may block the container's init, and with it the log
   CLIENT_QUEUE = 1 << 20,   // bytes kept for a client; what a process leaves in its pipes at its end fits above CLIENT_HOLD
   LOG_LINE = 16384,         // bytes of one log line
   LOG_BATCH = 1 << 16,      // formatted lines are written when they are this many bytes, or when there is nothing more to read
@@ -56,23 +56,23 @@ struct forward {
   size_t keep;         // bytes that may wait
   struct buf waiting;  // messages, each with its length in front
   size_t sent;         // of the one that is being sent
-  size_t unheard;      // bytes at the beginning that were sent and are not acknowledged yet
-  struct buf heard;    // what the server said, unread
+  size_t unacked;      // bytes at the beginning that were sent and are not acknowledged yet
+  struct buf responses;    // unparsed responses of the server
   uint64_t lost;       // messages
   int64_t since, retry_at, retry_ms;
   unsigned retries_max, failures;  // 0: without end
   char *tls[12];       // shoal-tls and its arguments; [0] NULL: without TLS
-  char refusal[200];   // what it said last
+  char refusal[200];   // its last error
 };
 int forward_open(struct forward *f, const struct json *conf, struct err *e);
 void forward_line(struct forward *f, int stream, const char *text, size_t n);
 void forward_retry(struct forward *f);
 void forward_finish(struct forward *f);
 void forward_queue(struct forward *f, const struct buf *message);
-// forms.c
+// log-formats.c
 int severity_of(int stream);
-void forms_field(struct forward *f, const char *name, const char *value, size_t n);
-void forms_message(struct forward *f, int severity, const char *text, size_t n, bool partial);  // queues it
+void format_field(struct forward *f, const char *name, const char *value, size_t n);
+void format_message(struct forward *f, int severity, const char *text, size_t n, bool partial);  // queues it
 
 struct logger {
   struct forward forward;
@@ -102,7 +102,7 @@ void log_compress(struct logger *l, bool is_last);  // is_last: does not wait fo
 int log_reopen(struct logger *l, struct err *e);
 
 // A request that is answered later.
-struct asker {
+struct pending_request {
   struct client *client;  // NULL: nobody waits, or has gone meanwhile
   char *id;               // of the request, JSON
 };
@@ -122,8 +122,8 @@ struct proc {
   bool stdin_eof;
   struct exec x;  // exec processes, before they start
   struct source sync;  // x.sync
-  bool made, failed;   // it has said that it is ready; it never will
-  struct asker asker;  // who waits for that, or for its start
+  bool made, failed;   // it has reported READY; it never will
+  struct pending_request pending_request;  // who waits for that, or for its start
   int child[3];   // with another runtime: the process's ends of its pipes, and its document, until it starts
   char *file;
   struct arena arena;
@@ -166,8 +166,8 @@ void stop_configure(const struct json *wanted);  // shim.json's `stop`
 void stop_begin(void);
 int64_t stop_deadline(void);
 void stop_settle(void);
-// keeper.c
-int keeper(const char *containers);
+// delegate-service.c
+int delegate_service_main(const char *containers);
 // proc.c
 struct proc *proc_find(const char *exec);
 struct proc *proc_new(const char *exec);
@@ -199,6 +199,6 @@ void clients_detach(struct proc *p);
 bool clients_full(const struct proc *p);
 bool clients_pending(void);
 void client_accept(struct source *s, uint32_t events);
-void client_answer(struct asker *a, const char *extra, const struct err *e);  // e NULL: it has gone well, extra are more members
+void client_respond(struct pending_request *a, const char *extra, const struct err *e);  // e NULL: it has gone well, extra are more members
 void clients_sweep(void);
 bool clients_stdin_paused(const struct client *c);

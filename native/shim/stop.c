@@ -1,4 +1,5 @@
-// SIGTERM: the machine goes down, and no daemon ends this container. It gets its own stop signal, its own time, and then SIGKILL.
+// SIGTERM: the host is shutting down without a daemon. The container gets its stop signal, then SIGKILL after its
+// timeout.
 #include <signal.h>
 #include <stdio.h>
 
@@ -8,7 +9,7 @@ enum { STOP_SIGNAL = SIGTERM, STOP_SECONDS = 10, MOST_SECONDS = 1000000 };  // t
 
 static struct {
   int signal;
-  int64_t seconds;  // negative: without end
+  int64_t seconds;  // negative: no timeout
   int64_t kill_at;  // 0: not asked to stop; INT64_MAX: killed, or never will be
 } stop = {STOP_SIGNAL, STOP_SECONDS, 0};
 
@@ -24,7 +25,7 @@ static void send_signal(int sig) {
   if (sig == SIGKILL) p->killed = true;
   if (!shim.runtime || sig == SIGKILL) (void)kill(p->pid, sig);
   else if (oci_signal(sig, &e) < 0) fprintf(stderr, "shoal-shim %s: %s\n", shim.id, e.msg);
-  // In a frozen group nothing is heard.
+  // A frozen cgroup does not handle signals.
   if (cgroup_frozen(&shim.c.cg) && cgroup_freeze(&shim.c.cg, false, &e) < 0) fprintf(stderr, "shoal-shim %s: %s\n", shim.id, e.msg);
 }
 

@@ -1,5 +1,5 @@
-// A static program must not load objects of the host's C library, which may be another one. What openssl calls for that gets a no, by the linker's
-// --wrap: it needs neither modules nor names here, addresses come as numbers.
+// A static program must not dlopen the host's C library. These stubs (linker --wrap) fail the calls that would: OpenSSL
+// needs neither modules nor name resolution here.
 #include <netdb.h>
 #include <stddef.h>
 

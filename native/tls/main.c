@@ -53,7 +53,7 @@ static int dial(const char *address, const char *port) {
   struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port))};
   struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = v4.sin_port};
   bool is4 = inet_pton(AF_INET, address, &v4.sin_addr) == 1;
-  if (!is4 && inet_pton(AF_INET6, address, &v6.sin6_addr) != 1) refuse(address, "is no address");
+  if (!is4 && inet_pton(AF_INET6, address, &v6.sin6_addr) != 1) refuse(address, "is not an IP address");
   int fd = socket(is4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (fd < 0) refuse("socket", strerror(errno));
   if (connect(fd, is4 ? (struct sockaddr *)&v4 : (struct sockaddr *)&v6, is4 ? sizeof v4 : sizeof v6) < 0 && errno != EINPROGRESS)
@@ -70,7 +70,7 @@ static short wanted(SSL *ssl, int r) {
   }
 }
 
-static void shake_hands(SSL *ssl, int fd, const char *address) {
+static void handshake(SSL *ssl, int fd, const char *address) {
   int64_t until = mono_ms() + CONNECT_MS;
   struct pollfd p = {.fd = fd, .events = POLLOUT};
   int code = 0;
@@ -147,7 +147,7 @@ int main(int argc, char **argv) {
   SSL *ssl = SSL_new(ctx);
   bool is_address = ssl && X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
   if (!ssl || SSL_set_fd(ssl, fd) != 1 || (!is_address && (SSL_set1_host(ssl, name) != 1 || SSL_set_tlsext_host_name(ssl, name) != 1))) refuse_tls("TLS");
-  shake_hands(ssl, fd, address);
+  handshake(ssl, fd, address);
   if (write_all(0, "+", 1) < 0) return 1;
   carry(ssl, fd);
   return 0;

@@ -31,7 +31,7 @@ type Question = Readonly<Record<string, unknown>>
 
 /** Authorizes all routes that are registered after this. A plugin that cannot be reached denies the request. */
 export function guardRoutes(app: FastifyInstance, chain: () => readonly Authorizer[]): void {
-  app.decorateRequest('question', null)
+  app.decorateRequest('authzRequest', null)
   app.decorateRequest('hasJson', false)
   app.addHook('preHandler', async (request) => {
     const authorizers = chain()

@@ -1,4 +1,4 @@
-// create, run, start, exec: the verbs that make processes.
+// create, run, start, exec: the commands that create processes.
 #include <getopt.h>
 #include <limits.h>
 #include <poll.h>
@@ -43,7 +43,7 @@ static int number(const char *text, long least, long most, const char *what, int
 }
 
 // Puts "KEY=VALUE" into the document's environment, instead of what it may have under that name.
-void pass_on(struct arena *a, struct json *config, const char *key, const char *value) {
+void set_config_env(struct arena *a, struct json *config, const char *key, const char *value) {
   struct json *env = json_list(a, j_get(config, "process"), "env"), *at = NULL;
   size_t n = strlen(key);
   if (!env) return;
@@ -66,7 +66,7 @@ static int listen_in(int dir, struct err *e) {
   snprintf(a.sun_path, sizeof a.sun_path, "/proc/self/fd/%d/start.sock", dir);
   autofd fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
   if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 || listen(fd, 1) < 0)
-    return fail(e, 0, "bind", "start.sock", "cannot make the start socket: %s", strerror(errno));
+    return fail(e, 0, "bind", "start.sock", "cannot create the start socket: %s", strerror(errno));
   return steal_fd(&fd);
 }
 
@@ -76,8 +76,8 @@ struct create_options {
   bool no_pivot, no_new_keyring, detach, keep;
 };
 
-// The foreground of run and exec: signals and the terminal's bytes go to the process until it ends, and its readiness to the service manager.
-// Gives its exit status.
+// Foreground mode of run and exec: forwards signals and terminal I/O until the process exits, and its readiness to the
+// service manager. Returns its exit status.
 static int foreground(pid_t pid, int pidfd, int master, int notify) {
   sigset_t set, old;
   sigfillset(&set);
@@ -205,11 +205,11 @@ int cmd_create(int argc, char **argv, bool run) {
     else if (ch == 'K') o.keep = true;
     else if (ch != 'S') return 1;
   }
-  if (optind >= argc) return fprintf(stderr, "shoal-runtime: which container?\n"), 1;
+  if (optind >= argc) return fprintf(stderr, "shoal-runtime: container ID is required\n"), 1;
   const char *id = argv[optind];
   char bundle[PATH_MAX];
   if (valid_id(id, &e) < 0) return cli_fail(&e);
-  // An absolute path is kept as it was given: hooks and `state` name the bundle as its maker does.
+  // An absolute path is kept as given: hooks and `state` report the caller's path.
   if (!realpath(o.bundle, bundle) || (o.bundle[0] == '/' && snprintf(bundle, sizeof bundle, "%s", o.bundle) >= (int)sizeof bundle)) return fail(&e, 0, "realpath", o.bundle, "cannot find the bundle %s: %s", o.bundle, strerror(errno)), cli_fail(&e);
   // Sockets of a service manager (sd_listen_fds(3)) are meant for the container's program.
   int listen = 0;
@@ -228,8 +228,8 @@ int cmd_create(int argc, char **argv, bool run) {
   if (!version || strncmp(version, "1.", 2))
     return fail(&e, EINVAL, "parse", "ociVersion", "%s has ociVersion '%s': this runtime takes 1.0 to 1.2", file, version ? version : ""), cli_fail(&e);
   if (listen > 0) {
-    pass_on(&arena, config, "LISTEN_FDS", getenv("LISTEN_FDS"));
-    pass_on(&arena, config, "LISTEN_PID", "1");
+    set_config_env(&arena, config, "LISTEN_FDS", getenv("LISTEN_FDS"));
+    set_config_env(&arena, config, "LISTEN_PID", "1");
   }
   bool tty = j_bool(j_path(c.config, "process.terminal"), false), fg = run && !o.detach;
   if (tty && !o.console && !fg) return fail(&e, EINVAL, "parse", "process.terminal", "a terminal without a foreground: use --console-socket, or run without --detach"), cli_fail(&e);
@@ -242,7 +242,7 @@ int cmd_create(int argc, char **argv, bool run) {
   autofd root = state_root(&e);
   if (root < 0) return cli_fail(&e);
   if (mkdirat(root, id, 0700) < 0)
-    return fail(&e, 0, "mkdirat", id, errno == EEXIST ? "container '%s' exists already" : "cannot make the state directory of '%s'", id), cli_fail(&e);
+    return fail(&e, 0, "mkdirat", id, errno == EEXIST ? "container '%s' exists already" : "cannot create the state directory of '%s'", id), cli_fail(&e);
   struct saved s = {.id = id, .dir = openat(root, id, O_RDONLY | O_DIRECTORY | O_CLOEXEC), .config = c.config, .bundle = bundle};
   int r = s.dir < 0 ? fail(&e, 0, "open", id, "cannot open the state directory: %s", strerror(errno)) : 0;
   if (r == 0 && !run && (c.listen_fd = listen_in(s.dir, &e)) < 0) r = -1;
@@ -277,7 +277,7 @@ int cmd_create(int argc, char **argv, bool run) {
 int cmd_start(int argc, char **argv) {
   struct saved s;
   struct err e = {0};
-  if (argc < 2) return fprintf(stderr, "shoal-runtime start: which container?\n"), 1;
+  if (argc < 2) return fprintf(stderr, "shoal-runtime start: container ID is required\n"), 1;
   if (state_open(&s, argv[1], &e) < 0) return cli_fail(&e);
   const char *status = state_status(&s, NULL);
   STAGE("request");
@@ -445,7 +445,7 @@ int cmd_exec(int argc, char **argv) {
     else if (strchr("ecgC", ch)) return fail(&e, E2BIG, "parse", optarg, "too many of --env (256), --cap (64), --additional-gids (64) or --cgroup (24)"), exec_fail(&e);
     else if (ch != 'S') return EXEC_FAILED;
   }
-  if (optind >= argc) return fprintf(stderr, "shoal-runtime exec: which container?\n"), EXEC_FAILED;
+  if (optind >= argc) return fprintf(stderr, "shoal-runtime exec: container ID is required\n"), EXEC_FAILED;
   struct saved s;
   struct cgroup cg;
   if (state_open(&s, argv[optind], &e) < 0 || cgroup_find(&cg, s.cgroup, &e) < 0) return exec_fail(&e);

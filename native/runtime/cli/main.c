@@ -96,7 +96,7 @@ static int usage(FILE *to) {
   return to == stdout ? 0 : 1;
 }
 
-// The filter compiler stands beside this program. Where that is must be found out before the program runs from a nameless mount.
+// shoal-seccomp is beside this program. Find it before re-executing from a detached mount.
 static void find_compiler(void) {
   char p[4096];
   ssize_t n = readlink("/proc/self/exe", p, sizeof p - 16);
@@ -145,7 +145,7 @@ int main(int argc, char **argv) {
     globals.log = NULL;
     return cli_fail(&e);
   }
-  if (globals.systemd && !systemd_is_there()) {
+  if (globals.systemd && !systemd_available()) {
     fail(&e, ENOTSUP, "systemd", "--systemd-cgroup", "--systemd-cgroup is asked for, but systemd does not run this host: leave the flag out");
     return cli_fail(&e);
   }

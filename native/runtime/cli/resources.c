@@ -47,7 +47,7 @@ int cmd_update(int argc, char **argv) {
     else if (c >= 1 && c < 15) values[c] = optarg;
     else return 1;
   }
-  if (optind >= argc) return fprintf(stderr, "shoal-runtime update: which container?\n"), 1;
+  if (optind >= argc) return fprintf(stderr, "shoal-runtime update: container ID is required\n"), 1;
   struct saved s;
   struct cgroup cg;
   struct err e = {0};
@@ -164,7 +164,7 @@ int cmd_events(int argc, char **argv) {
     else if (c == 'i') interval = duration_ms(optarg);
     else return 1;
   }
-  if (optind >= argc) return fprintf(stderr, "shoal-runtime events: which container?\n"), 1;
+  if (optind >= argc) return fprintf(stderr, "shoal-runtime events: container ID is required\n"), 1;
   struct saved s;
   struct cgroup cg;
   struct err e = {0};

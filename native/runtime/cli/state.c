@@ -1,4 +1,4 @@
-// What the runtime remembers of a container between two calls, and the verbs that only read or end it.
+// A container's state between invocations, and the commands that read it, or kill or delete the container.
 #include <dirent.h>
 #include <getopt.h>
 #include <limits.h>
@@ -39,7 +39,7 @@ int state_root(struct err *e) {
         *s = '/';
       }
     if (mkdir(p, 0711) < 0 && errno != EEXIST)
-      return fail(e, 0, "mkdir", globals.root, "cannot make the state directory %s: %s", globals.root, strerror(errno));
+      return fail(e, 0, "mkdir", globals.root, "cannot create the state directory %s: %s", globals.root, strerror(errno));
   }
   int fd = open(globals.root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   return fd < 0 ? fail(e, 0, "open", globals.root, "cannot open the state directory %s: %s", globals.root, strerror(errno)) : fd;
@@ -67,7 +67,7 @@ void state_close(struct saved *s) {
   cleanup_fd(&s->dir);
 }
 
-// Where the process's standard streams lead, as a JSON array in a string: crun's status file has that, for those who freeze processes to disk.
+// The targets of the process's stdio, as a JSON array in a string. crun's status file has it for checkpoint/restore.
 static void external_descriptors(struct buf *b, pid_t pid) {
   autobuf list = {0};
   buf_str(&list, "[");
@@ -114,7 +114,7 @@ const char *state_status(const struct saved *s, const struct cgroup *cg) {
   return cg && cgroup_frozen(cg) ? "paused" : "running";
 }
 
-// Everything in it: a command that was killed while it replaced a file has left that file's new half under another name.
+// Removes all files: a command that was killed while it replaced one has left a temporary file.
 int state_remove(const struct saved *s, struct err *e) {
   int fd = openat(s->dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   DIR *d = fd < 0 ? NULL : fdopendir(fd);
@@ -181,7 +181,7 @@ static int open_with_cgroup(struct saved *s, struct cgroup *cg, const char *id, 
 
 #define NEED_ID(verb)                                             \
   if (optind >= argc) {                                           \
-    fprintf(stderr, "shoal-runtime %s: which container?\n", verb); \
+    fprintf(stderr, "shoal-runtime %s: container ID is required\n", verb); \
     return 1;                                                     \
   }
 
@@ -205,8 +205,8 @@ static void member(struct buf *b, bool pretty, const char *name, const char *val
   if (value) json_quote_str(b, value);
 }
 
-// What state says of a container.
-static void say(struct buf *b, const struct saved *s, const struct cgroup *cg, bool pretty) {
+// The output of `state`.
+static void format_state(struct buf *b, const struct saved *s, const struct cgroup *cg, bool pretty) {
   const char *status = state_status(s, cg), *root = j_gets(j_get(s->config, "root"), "path");
   autofree char *full = root && root[0] == '/' ? xstrdup(root) : xasprintf("%s/%s", s->bundle, root ? root : "");
   char when[48];
@@ -236,7 +236,7 @@ int cmd_state(int argc, char **argv) {
   NEED_ID("state")
   if (open_with_cgroup(&s, &cg, argv[optind], &e) < 0) return cli_fail(&e);
   autobuf b = {0};
-  say(&b, &s, &cg, true);
+  format_state(&b, &s, &cg, true);
   buf_str(&b, "\n");
   return fputs(b.p, stdout) < 0;
 }
@@ -272,7 +272,7 @@ int cmd_list(int argc, char **argv) {
       created_at(&s, when);
       if (json) {
         if (!first) buf_str(&b, ",");
-        say(&b, &s, &cg, false);
+        format_state(&b, &s, &cg, false);
       } else if (quiet) {
         buf_fmt(&b, "%s\n", s.id);
       } else {
@@ -306,13 +306,13 @@ static int each_match(const char *expression, int (*one)(const char *id, const v
   return r;
 }
 
-struct kill_wish {
+struct kill_options {
   const char *signal;
   bool all;
 };
 
 static int kill_one(const char *id, const void *arg) {
-  const struct kill_wish *w = arg;
+  const struct kill_options *w = arg;
   struct saved s;
   struct cgroup cg;
   struct err e = {0};
@@ -324,7 +324,7 @@ static int kill_one(const char *id, const void *arg) {
     cgroup_signal(&cg, sig);
   } else {
     autofd pidfd = k_pidfd_open(s.pid);
-    // The descriptor first, then the look at who it is: the number cannot change hands in between.
+    // Open the pidfd first, then check the start time: this rules out PID reuse.
     if (pidfd < 0 || !alive(&s) || k_pidfd_send_signal(pidfd, sig) < 0)
       return fail(&e, ESRCH, "kill", s.id, "container '%s' is not running", s.id), cli_fail(&e);
   }
@@ -334,17 +334,17 @@ static int kill_one(const char *id, const void *arg) {
 
 int cmd_kill(int argc, char **argv) {
   static const struct option opts[] = {{"all", 0, 0, 'a'}, {"regex", 0, 0, 'r'}, {0}};
-  struct kill_wish wish = {.signal = "TERM"};
+  struct kill_options options = {.signal = "TERM"};
   bool regex = false;
   int c;
   while ((c = getopt_long(argc, argv, "ar", opts, NULL)) != -1) {
-    if (c == 'a') wish.all = true;
+    if (c == 'a') options.all = true;
     else if (c == 'r') regex = true;
     else return 1;
   }
   NEED_ID("kill")
-  if (optind + 1 < argc) wish.signal = argv[optind + 1];
-  return regex ? each_match(argv[optind], kill_one, &wish) : kill_one(argv[optind], &wish);
+  if (optind + 1 < argc) options.signal = argv[optind + 1];
+  return regex ? each_match(argv[optind], kill_one, &options) : kill_one(argv[optind], &options);
 }
 
 int remove_container(struct saved *s, struct cgroup *cg, bool force, struct err *e) {
@@ -358,7 +358,7 @@ int remove_container(struct saved *s, struct cgroup *cg, bool force, struct err 
       (void)k_pidfd_send_signal(pidfd, SIGKILL);
       if (cgroup_frozen(cg) && cgroup_freeze(cg, false, e) < 0) return -1;
       struct pollfd p = {pidfd, POLLIN, 0};
-      if (RETRY(poll(&p, 1, 200)) == 0) {  // it stands still, or waits for the others of its pid namespace, who do
+      if (RETRY(poll(&p, 1, 200)) == 0) {  // it is frozen, or waits for frozen processes of its pid namespace
         cgroup_thaw_process(cg, s->pid);
         cgroup_signal(cg, SIGKILL);
       }
@@ -375,7 +375,7 @@ int remove_container(struct saved *s, struct cgroup *cg, bool force, struct err 
 }
 
 // A create that was killed half way leaves a directory with a state that names a cgroup, or not even that.
-static int remove_half(const char *id, struct err *e) {
+static int remove_partial(const char *id, struct err *e) {
   struct saved s = {.id = id};
   struct cgroup cg = {0};
   autofd root = state_root(e);
@@ -398,7 +398,7 @@ static int delete_one(const char *id, const void *arg) {
   if (open_with_cgroup(&s, &cg, id, &e) < 0) {
     if (!*force) return cli_fail(&e);
     // --force on what is not there, or not whole, is not an error.
-    return valid_id(id, &e) < 0 || remove_half(id, &e) < 0 ? cli_fail(&e) : 0;
+    return valid_id(id, &e) < 0 || remove_partial(id, &e) < 0 ? cli_fail(&e) : 0;
   }
   return remove_container(&s, &cg, *force, &e) < 0 ? cli_fail(&e) : 0;
 }
