@@ -1,5 +1,5 @@
 // cgroup-values v1|v2 CONTROLLERS DIR RESOURCES: writes the limits of a linux.resources document, a file, into the files of DIR, as if that were a group of
-// a hierarchy with these controllers ("memory,cpu"). So that tests see the values for controllers that the machine at hand does not have.
+// a hierarchy with these controllers ("memory,cpu"). So that tests see the values for controllers that the host at hand does not have.
 #include <stdio.h>
 
 #include "../runtime/cgroup.h"

@@ -25,7 +25,7 @@ static void say(int client, const char *text, size_t bytes) {
   while (bytes > 0) {
     ssize_t n = send(client, text, bytes, MSG_NOSIGNAL);
     if (n < 0 && errno == EINTR) continue;
-    if (n <= 0) return;  // gone: nobody is left to be told
+    if (n <= 0) return;  // the client has disconnected
     text += n;
     bytes -= (size_t)n;
   }

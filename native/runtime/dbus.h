@@ -2,7 +2,7 @@
 #pragma once
 #include "base.h"
 
-// Values of a message's body in the machine's byte order, each aligned to its size, counted from the body's start.
+// Values of a message's body in the host's byte order, each aligned to its size, counted from the body's start.
 void dbus_u32(struct buf *b, uint32_t v);
 void dbus_u64(struct buf *b, uint64_t v);
 void dbus_str(struct buf *b, const char *s);

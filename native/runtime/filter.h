@@ -34,14 +34,14 @@ extern const struct filter_arch filter_arches[];
 enum { FILTER_MAX_ARCHES = 24 };
 struct filter_plan {
   uint32_t fallback;  // action of every call without a rule
-  int arches[FILTER_MAX_ARCHES];  // indexes into filter_arches, the machine's own first
+  int arches[FILTER_MAX_ARCHES];  // indexes into filter_arches, the host's own first
   int n_arches;
   struct filter_rule *rules;
   struct filter_rule *known;  // rules with the default action: not compiled, but they count for the ENOSYS stub
 };
 
 // caps: the capabilities ("CAP_SYS_ADMIN") that conditions of Docker's form are asked about; may be NULL. arch: in Go's ("amd64") or the
-// kernel's spelling, NULL for this machine's. The plan lives in the arena and points into the document.
+// kernel's spelling, NULL for this host's. The plan lives in the arena and points into the document.
 int filter_read(struct arena *a, const struct json *profile, const char *const *caps, size_t n_caps, const char *arch,
                 struct filter_plan *plan, struct err *e);
 // The profile in the plain form of the OCI specification: Docker's conditions answered, rules that do not apply left out.

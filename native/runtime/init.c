@@ -159,7 +159,7 @@ _Noreturn void child_start(struct process *p, const struct seccomp_filter *f, co
   struct sync_msg m;
   if (sync_send(sync, SYNC_READY, NULL) < 0) _exit(1);
   if (listen_fd >= 0) {
-    // `create` and `start` are different processes: the second one comes as a connection, and gets the answer on it.
+    // `create` and `start` are different processes: the second one comes as a connection, and gets the response on it.
     close(sync);
     sync = (int)RETRY(accept4(listen_fd, NULL, NULL, SOCK_CLOEXEC));
     if (sync < 0) _exit(1);

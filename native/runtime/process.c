@@ -161,7 +161,7 @@ static int io_priority(const struct json *io, pid_t pid, struct err *e) {
   return 0;
 }
 
-// "0-3,5": processors, or memory nodes.
+// "0-3,5": CPUs, or memory nodes.
 static int number_list(const char *list, cpu_set_t *out) {
   CPU_ZERO(out);
   for (const char *s = list; *s;) {

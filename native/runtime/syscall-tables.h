@@ -2,7 +2,7 @@
 #pragma once
 #include <stdint.h>
 
-// Little-endian only: a program is written in the byte order of the machine that runs it.
+// Little-endian only: a program is written in the byte order of the host that runs it.
 enum { TABLE_X86_64, TABLE_X86, TABLE_X32, TABLE_AARCH64, TABLE_ARM, TABLE_PPC64LE, TABLE_RISCV64, N_TABLES };
 
 struct syscall_table {

@@ -7,7 +7,7 @@
 
 bool systemd_available(void);
 int systemd_connect(struct err *e);
-// Sends, and waits for the answer; signals that come before it are dropped. What systemd refuses is EREMOTEIO, with the name of its error as the path.
+// Sends, and waits for the response; signals that come before it are dropped. What systemd refuses is EREMOTEIO, with the name of its error as the path.
 int systemd_call(int fd, const struct dbus_method *call, const struct buf *arguments, struct dbus_message *answer, struct err *e);
 // A property that is text.
 int systemd_get(int fd, const char *object, const char *interface, const char *name, struct buf *out, struct err *e);

@@ -148,13 +148,13 @@ static int op_start(struct err *e) {
   return shim_start(e);
 }
 
-// A process that joins a frozen group stops there, and whoever waits for its answer with it.
+// A process that joins a frozen group stops there, and whoever waits for its response with it.
 static int not_paused(const char *id, struct err *e) {
   if (!cgroup_frozen(&shim.c.cg)) return 0;
   return fail(e, EBUSY, "request", id, "the container is paused: resume it before exec");
 }
 
-// 1: the answer comes later, from client_respond.
+// 1: the response comes later, from client_respond.
 static int defer_response(struct proc *p, struct client *c, const struct json *rq) {
   autobuf id = {0};
   json_write(&id, j_get(rq, "id"));
@@ -240,7 +240,7 @@ static int op_freeze(bool on, struct err *e) {
   return 0;
 }
 
-// 0: done; 1: the answer comes later; -1.
+// 0: done; 1: the response comes later; -1.
 static int dispatch(struct client *c, const struct json *rq, const char *op, struct buf *extra, struct err *e) {
   STAGE("request");
   if (!c->hello) {

@@ -81,7 +81,7 @@ static int move_all(const struct logger *l) {
   return 0;
 }
 
-// The next file is made before anything moves: without room for it all stays as it is, the file goes on growing, and the
+// The next file is made before anything moves: without space for it all stays as it is, the file goes on growing, and the
 // next line tries again; so it does in the moment in which the compressor names a file. Files move to higher numbers only, the
 // oldest first, and the last step puts the new file in the place of the old, so that a reader who looks from the current
 // file upwards meets each (src/engine/logs). With one file the old is replaced, not cut short: who reads it reads it out.

@@ -286,7 +286,7 @@ static int serve(void) {
   int status = 0;
   if (p->finished) {
     record_exit();
-  } else {  // start failed on request: the answer is on its way, everything else goes
+  } else {  // start failed on request: the response is on its way, everything else goes
     shim_undo();
     status = 1;
   }

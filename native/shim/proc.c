@@ -74,7 +74,7 @@ int proc_pipes(struct proc *p, bool tty, bool want_stdin, int stdio[3], struct e
   stdio[0] = in[0];
   stdio[1] = out[1];
   stdio[2] = er[1];
-  // From root the process gives them to its user (own_stdio), so that he can open /dev/stdout again. The null device stays the host's.
+  // From root the process gives them to its user (own_stdio), so that it can open /dev/stdout again. The null device stays the host's.
   for (int i = want_stdin ? 0 : 1; i < 3 && shim.root_uid; i++)
     if (fchown(stdio[i], shim.root_uid, shim.root_gid) < 0)
       return fail(e, 0, "fchown", "", "cannot give the process its pipes: %s", strerror(errno));

@@ -175,13 +175,13 @@ int proc_pipes(struct proc *p, bool tty, bool want_stdin, int stdio[3], struct e
 void proc_watch(struct proc *p, int master);
 void proc_stdin(struct proc *p, const char *data, size_t n, bool eof);
 void proc_reap(void);
-void proc_release(void);  // reads again from those whose clients have room
+void proc_release(void);  // reads again from those whose clients have space
 void proc_settle(void);  // finishes what has ended and is drained
 int64_t proc_deadline(void);
 void proc_free(struct proc *p);
-// The answer comes when the process is ready; with another runtime at once.
+// The response comes when the process is ready; with another runtime at once.
 struct proc *exec_make(const char *id, const struct json *request, struct json *process, struct err *e);
-int exec_begin(struct proc *p, struct err *e);  // 1: it runs; 0: the answer comes later
+int exec_begin(struct proc *p, struct err *e);  // 1: it runs; 0: the response comes later
 // oci.c: another runtime in the library's place
 int oci_create(struct container *c, struct json *config, const struct json *shim_json, bool tty, struct err *e);
 int oci_start(struct err *e);

@@ -18,7 +18,7 @@ export function versionOf(q: Query): { index: number } {
   return { index: v }
 }
 
-/** Makes the managers' request for an update, with the version that the caller has read. */
+/** Creates the managers' request for an update, with the version that the caller has read. */
 export function update(
   kind: ObjectKind,
   id: string,

@@ -80,7 +80,7 @@ export interface ClusterBackend {
   /** Changes this node's addresses, or those of its managers. Its tasks keep running. */
   move(request: SwarmMoveRequest): Promise<void>
   unlock(key: string): Promise<void>
-  /** The cluster's API. @throws unavailable, with docker's sentence, if this node is no manager */
+  /** The cluster's API. @throws unavailable, with Docker's message, if this node is not a manager */
   control(): ControlApi
   /** The proxy to other nodes; null if this node is not a manager. */
   reach(): ClusterReach | null

@@ -1,6 +1,6 @@
 import type { Server, Socket } from 'node:net'
 
-/** The answer of Go's servers, with the words that people search for. */
+/** The response of Go's servers, with the words that people search for. */
 const ANSWER = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 /** How long a connection may be silent, in ms. Node.js waits as long for a handshake. */
 const SILENT_MS = 120_000

@@ -227,7 +227,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
       if (tls) answerPlainRequests(server)
       server.on('request', handler!)
       server.on('upgrade', (req: UpgradedMessage, socket: Duplex, head: Buffer) => {
-        // Node.js has removed its own listener. A client that goes away before its answer must not end the daemon.
+        // Node.js has removed its own listener. A client that goes away before its response must not end the daemon.
         socket.on('error', () => socket.destroy())
         collectBody(req, socket, head).then(
           () => {

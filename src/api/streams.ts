@@ -143,7 +143,7 @@ export function hijack(request: FastifyRequest, reply: FastifyReply, contentType
 }
 
 /**
- * Passes the connection to another protocol that the client has asked for. Resolves when the answer was sent, since
+ * Passes the connection to another protocol that the client has asked for. Resolves when the response was sent, since
  * Node.js crashes if HTTP/2 takes over a TLS socket with writes pending. @throws invalid `badUpgrade`
  */
 export async function switchTo(protocol: string, request: FastifyRequest, reply: FastifyReply): Promise<Duplex> {
@@ -203,7 +203,7 @@ const KEEP_ALIVE_MS = 30_000
 const HEAD_WAIT_MS = 200
 
 /**
- * Waits until the client has read the head of the answer, for a fifth of a second at most. Docker's Python client reads the
+ * Waits until the client has read the head of the response, for a fifth of a second at most. Docker's Python client reads the
  * head through a buffer and the rest from the bare socket: output that arrives together with the head would be lost to it.
  */
 export async function headWasRead(m: Pick<ApiModules, 'clock' | 'unreadBytes'>, socket: Duplex): Promise<void> {

@@ -22,7 +22,7 @@ export const networksOf = (body: CreateContainerBody): string[] => [
 /**
  * Makes networks of the cluster known to this host's engine, if a single container is to join them. The managers are
  * asked only for those that the host does not know, or that may be gone: then a new one can have the name. If nobody
- * knows a network, the engine refuses it. @throws forbidden, with docker's sentence, for networks that only services may
+ * knows a network, the engine refuses it. @throws forbidden, with Docker's message, for networks that only services may
  * use
  */
 export async function admitNetworks(m: ApiModules, references: readonly string[]): Promise<void> {
@@ -79,7 +79,7 @@ function known(m: ApiModules, reference: string): NetworkRecord | 'several' | nu
   }
 }
 
-/** The error with docker's sentence. */
+/** The error with Docker's message. */
 export const notAttachable = (name: string): Error =>
   forbidden(
     'notAttachable',

@@ -52,19 +52,19 @@ const of =
   ): ShoalError =>
     new ShoalError(kind, code, message, fields, options)
 
-/** Makes an error that says that something does not exist. */
+/** Creates an error that says that something does not exist. */
 export const notFound = of('notFound')
-/** Makes an error about a request that can never succeed. */
+/** Creates an error about a request that can never succeed. */
 export const invalid = of('invalid')
-/** Makes an error about a request that the present state forbids. */
+/** Creates an error about a request that the present state forbids. */
 export const conflict = of('conflict')
-/** Makes an error about something that may work later. */
+/** Creates an error about something that may work later. */
 export const unavailable = of('unavailable')
-/** Makes an error about a request that the caller may not make. */
+/** Creates an error about a request that the caller may not make. */
 export const forbidden = of('forbidden')
-/** Makes an error about a caller who has not proved who it is. */
+/** Creates an error about a caller who has not proved who it is. */
 export const unauthorized = of('unauthorized')
-/** Makes an error about something that this version or host cannot do. */
+/** Creates an error about something that this version or host cannot do. */
 export const unimplemented = of('unimplemented')
 /** Creates an error for a bug or a host failure. */
 export const internal = of('internal')

@@ -10,7 +10,7 @@ const NAME: Readonly<Record<LogLevel, string>> = {
 }
 const COLOUR: Readonly<Record<LogLevel, number>> = { debug: 37, info: 36, warn: 33, error: 31, fatal: 31 }
 
-/** Makes one line of the log. */
+/** Creates one line of the log. */
 export type LineFormat = (time: string, level: LogLevel, message: string, fields: object) => string
 
 function pair(key: string, v: unknown): string {

@@ -10,7 +10,7 @@ export interface RecordDatabaseOptions {
   readonly path: string
   /**
    * A directory on another file system, preferably in memory. The database is copied and read there if its own disk has
-   * no room to open it.
+   * no space to open it.
    */
   readonly scratchDir: string
   /** With "view" values are bytes. The default is "json". */
@@ -45,10 +45,10 @@ const RESERVE_FREE_BYTES = 1.5 * RESERVE_BYTES
  * may be lost with it (its log is torn there, and reading ends at the tear). So
  *
  *     closed ──open──> open ──a write fails──> closed: opened again, with a log of its own, before the next write
- *        └── open, no room ──> contents are read from a copy; a write opens the database first, or fails
+ *        └── open, no space ──> contents are read from a copy; a write opens the database first, or fails
  *
  * and opening, removals and states may use a reserve that this class puts aside; new records may not. A write that
- * failed may be there all the same, as after a crash before its answer. Writes that come while one is under way go to
+ * failed may be there all the same, as after a crash before its response. Writes that come while one is under way go to
  * the disk together, with one flush.
  */
 export class RecordDatabase<V> {
@@ -114,7 +114,7 @@ export class RecordDatabase<V> {
   }
 
   /**
-   * Writes something that has already happened, whether there is room for it or not. Without room the record is kept in
+   * Writes something that has already happened, whether there is space for it or not. Without space the record is kept in
    * memory and written with the next change that succeeds. Use it for what is found out again after a crash.
    */
   async writeState(key: string, value: V, sync: boolean): Promise<void> {
@@ -157,7 +157,7 @@ export class RecordDatabase<V> {
     this.#unwritten.clear()
   }
 
-  /** Runs `run` again with the reserved space, if it fails for lack of room. */
+  /** Runs `run` again with the reserved space, if it fails for lack of space. */
   async #withReserve(run: () => Promise<void>): Promise<void> {
     try {
       await run()

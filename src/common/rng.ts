@@ -10,7 +10,7 @@ export interface Rng {
 /** Random numbers that differ with each run. */
 export const systemRng: Rng = { random: () => Math.random() }
 
-/** xoshiro128** seeded by splitmix32. The same seed gives the same sequence on every machine. */
+/** xoshiro128** seeded by splitmix32. The same seed gives the same sequence on every host. */
 export function seededRng(seed: number): Rng {
   let s = seed >>> 0
   const next32 = (): number => {

@@ -21,7 +21,7 @@ const DELEGATED = `${slicePath('shoal.slice')}/shoal-containers.service`
 
 /**
  * Decides about control groups from --exec-opt and --cgroup-parent; pure. `root`: the group below which systemd makes
- * its own, null where systemd does not run the machine. @throws invalid
+ * its own, null where systemd does not run the host. @throws invalid
  */
 export function planCgroups(execOptions: readonly string[], cgroupParent: string, root: string | null): CgroupPlan {
   const unknown = execOptions.find((o) => !DRIVER.test(o))
@@ -102,7 +102,7 @@ const STAYS = /^(shoal-|wireguard-go)/
 /**
  * Moves the shims of running containers, with their helpers, out of the daemon's own unit. Otherwise systemd would find
  * foreign processes in it at the next start. This is done only when the daemon ends, because each move makes all
- * processes of the machine wait for a moment before they can start or end.
+ * processes of the host wait for a moment before they can start or end.
  */
 export function leaveShims({ shims }: CgroupPlace): void {
   const own = /^0::(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1]

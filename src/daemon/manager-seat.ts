@@ -75,7 +75,7 @@ export class ManagerSeat {
     private readonly deps: ManagerSeatModules,
   ) {}
 
-  /** The running manager. Null if this node is no manager, or if its manager cannot run now. */
+  /** The running manager. Null if this node is not a manager, or if its manager cannot run now. */
   get manager(): Manager | null {
     return this.#manager
   }

@@ -54,7 +54,7 @@ export interface DaemonOptions {
   storageDriver: string
   runtimes: Record<string, RuntimeSetting>
   defaultRuntime: string
-  /** If no flag names one, it depends on the machine. */
+  /** If no flag names one, it depends on the host. */
   cgroupParent: string
   /** No flag names one, so the daemon takes another if a second daemon has it. */
   isCgroupParentDefault: boolean

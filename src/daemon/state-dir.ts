@@ -68,7 +68,7 @@ export function knownNetworkName(stateDir: string): string {
 
 /**
  * Chooses that name: the usual one, unless another daemon of this network namespace has it, or containers that such a
- * daemon has left. It stays the same while the machine is up, because running containers depend on the things that bear
+ * daemon has left. It stays the same while the host is up, because running containers depend on the things that bear
  * it.
  */
 export async function networkNameOf(stateDir: string): Promise<string> {

@@ -1,19 +1,19 @@
 /** The error on a host that is in no swarm. These messages are Docker's: clients and scripts match on them. */
 export const NOT_IN_SWARM =
   'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.'
-/** The answer of a worker to a call that only managers can carry out. */
+/** The error of a worker to a call that only managers can carry out. */
 export const IS_WORKER =
   "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager."
 export { IN_SWARM } from '../api/index.js'
-/** The answer to `leave` on a host that is in no swarm. */
+/** The error for `leave` on a host that is in no swarm. */
 export const NO_SWARM = 'This node is not part of a swarm'
-/** The answer of a manager that needs its unlock key. */
+/** The error of a manager that needs its unlock key. */
 export const LOCKED =
   'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.'
-/** The answer to `leave` on such a manager. */
+/** The error for `leave` on such a manager. */
 export const LEAVE_LOCKED =
   'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.'
-/** The answer to a `join` that no manager has completed in time. */
+/** The error for a `join` that no manager has completed in time. */
 export const JOIN_TIMEOUT =
   'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.'
 

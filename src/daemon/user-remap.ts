@@ -71,7 +71,7 @@ const readList = (path: string): Promise<string> =>
     throw e
   })
 
-/** Makes the user and group that dockerd would make too, with subordinate ids. Idempotent. */
+/** Creates the user and group that dockerd would make too, with subordinate ids. Idempotent. */
 async function makeDefault(setting: string): Promise<void> {
   const step = async (program: string, ...args: string[]): Promise<void> => {
     try {

@@ -15,7 +15,7 @@ test('a program that ends while its work still waits says so, and its status is 
   const r = run(`import { runToEnd } from '${common}'
     runToEnd('example', () => new Promise(() => {})).then(() => process.exit(0))`)
   t.is(r.status, 70)
-  t.regex(r.stderr, /^example: ended in the middle of its work/)
+  t.regex(r.stderr, /^example: exited before finishing/)
 })
 
 test('a program that comes to its end has the status that it gave itself, and nothing more to say', (t) => {

@@ -34,6 +34,6 @@ test('a TCP port that asks for no client certificate is warned of, with TLS too'
   const options = { hosts: [`tcp://127.0.0.1:${port}`], tls: true, tlsKey: '/dev/null', tlsCert: '/dev/null' }
   await listenAll(api, { ...options, tlsVerify: false } as unknown as DaemonOptions, logger as never)
   t.deepEqual(warnings, [
-    'API on TCP asks for no client certificate: whoever reaches it is root on this host; use --tlsverify',
+    'API on TCP does not verify client certificates: anyone who can connect has root access to this host; use --tlsverify',
   ])
 })

@@ -25,7 +25,7 @@ test('groups are made where the machine wants them, and elsewhere only where som
 
 test('an unsupported setting is refused with its value and what to use', (t) => {
   for (const [options, parent, root, message] of [
-    [SYSTEMD, '', null, /systemd with cgroup v2 does not run this machine; use native.cgroupdriver=cgroupfs/],
+    [SYSTEMD, '', null, /systemd with cgroup v2 does not manage this host; use native.cgroupdriver=cgroupfs/],
     [SYSTEMD, '/shoal', '', /"\/shoal": cgroup-parent for systemd cgroup should be a valid slice named as "xxx.slice"/],
     [['native.umask=normal'], '', '', /exec-opt "native.umask=normal" is not supported: use native.cgroupdriver=/],
   ] as const)

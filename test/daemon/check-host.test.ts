@@ -29,7 +29,7 @@ test('--check names what is in the way, and ends with status 1 only then', async
 test('--json and --verbose without --check are refused', async (t) => {
   const { status, stderr } = await run(SHOALD, ['--json'])
   t.is(status, 1)
-  t.regex(stderr, /--json goes with --check only/)
+  t.regex(stderr, /--json requires --check/)
 })
 
 test('a port is needed now or only once there is a swarm', (t) => {

@@ -111,7 +111,7 @@ test('all mistakes of a file and of the flags are named at once', (t) => {
     /registry mirror "ftp:\/\/x"/,
     /insecure registry "r:5000\/x": use HOST\[:PORT\]/,
     /proxy "http:\/\/:x": use http:/,
-    /dns "not-an-address" is no IP address/,
+    /dns "not-an-address" is not an IP address/,
     /mtu 5: use 68 to 65535/,
     /no log driver named 'splunk' is registered/,
     /default runtime "fast" is not known/,
@@ -119,11 +119,11 @@ test('all mistakes of a file and of the flags are named at once', (t) => {
     /--host "unix:\/\/relative": the path must be absolute/,
     /bip "10.0.0.1": use ADDRESS\/BITS/,
     /group "no-such-group-here": there is no such group/,
-    /Could not load X509 key pair \(cert: "", key: ""\): tlscert is needed with TLS; tlskey .*; tlscacert .*; make a bundle/,
+    /Could not load X509 key pair \(cert: "", key: ""\): tlscert is needed with TLS; tlskey .*; tlscacert .*; create a bundle/,
   ])
     t.regex(text, expected)
   t.notRegex(text, /0\.0\.0\.0/, 'with TLS the port need not be named')
-  t.regex(text, /^the configuration has 16 mistakes:\n/)
+  t.regex(text, /^the configuration has 16 errors:\n/)
 })
 
 test('flags are written and read as those of dockerd', (t) => {
@@ -182,7 +182,7 @@ test('builder.gc limits the build cache', (t) => {
       gc({ policy: [{ filter: ['unused-for=48h', 'type=regular'] }] }),
     )
   const mistake = (setting: object): string => mistakes({ builder: { gc: setting } })
-  t.is(mistake({ policy: [{ filter: ['unused-for=long'] }] }), 'builder.gc: "long" is no duration; use one such as 48h')
+  t.is(mistake({ policy: [{ filter: ['unused-for=long'] }] }), 'builder.gc: "long" is not a duration; use one such as 48h')
   t.regex(mistake({ defaultKeepStorage: 'much' }), /^builder.gc: "much": use a size such as 64m/)
   t.regex(mistake({ enabled: 'yes' }), /builder/)
 })
@@ -231,9 +231,9 @@ test('values that cannot work are refused', (t) => {
     [{ 'default-shm-size': 'big' }, /default-shm-size "big": use a size/],
     [{ 'fixed-cidr-v6': '10.0.0.0/8' }, /fixed-cidr-v6 "10.0.0.0\/8": use ADDRESS\/BITS/],
     [{ 'fixed-cidr-v6': 'fd00::/127' }, /fixed-cidr-v6/],
-    [{ 'default-gateway-v6': '10.0.0.1' }, /default-gateway-v6 "10.0.0.1" is no IPv6 address/],
+    [{ 'default-gateway-v6': '10.0.0.1' }, /default-gateway-v6 "10.0.0.1" is not an IPv6 address/],
     [{ 'default-address-pools': [{ base: 'fd00::/64', size: 48 }] }, /default address pool fd00::\/64 of size 48/],
-    [{ ip: 'x', 'host-gateway-ip': 'y' }, /ip "x" is no IP address\n.*host-gateway-ip "y"/],
+    [{ ip: 'x', 'host-gateway-ip': 'y' }, /ip "x" is not an IP address\n.*host-gateway-ip "y"/],
   ] as const)
     t.regex(mistakes(content), expected)
   const six = { ipv6: true, 'fixed-cidr-v6': 'fd00:1::/64', 'default-gateway-v6': 'fd00:1::9', ip: '::1' }

@@ -1,4 +1,4 @@
-// With real managers, certificates and logs: what test/daemon/joining.test.ts goes through with imitated ones.
+// With real managers, certificates and logs: what test/daemon/join.test.ts goes through with imitated ones.
 import { join } from 'node:path'
 import test from 'ava'
 import { nullLogger, systemClock, systemRng } from '../../src/common/index.js'

@@ -31,12 +31,12 @@ function scratch(t: ExecutionContext): string {
 test.serial('a data root that cannot be written or carry overlays is one line with cause and remedy', (t) => {
   t.timeout(240_000)
   const cases = [
-    ['mkdir data; mount -t tmpfs -o ro tmpfs data', /its file system is read-only; mount it for writing/],
-    ['echo >data', /data is no directory; move what is there away/],
-    ['ln -s nowhere/at/all data', /data (is no directory|leads nowhere)/],
+    ['mkdir data; mount -t tmpfs -o ro tmpfs data', /its file system is read-only; remount it read-write/],
+    ['echo >data', /data is not a directory; move it away/],
+    ['ln -s nowhere/at/all data', /data (is not a directory|cannot be resolved)/],
     [
       'mkdir data up; mount -t tmpfs tmpfs up; mkdir up/l up/u up/w; mount -t overlay -o lowerdir=up/l,upperdir=up/u,workdir=up/w overlay data',
-      /its file system \(overlay\) cannot carry the layers of containers: .*; put it on ext4, xfs or btrfs/,
+      /its file system \(overlay\) does not support overlayfs: .*; put it on ext4, xfs or btrfs/,
     ],
   ] as const
   for (const [prepare, said] of cases) {
@@ -71,10 +71,10 @@ test.serial(
     const manifest = join(copy, 'package.json')
     const { version, ...rest } = JSON.parse(readFileSync(manifest, 'utf8'))
     writeFileSync(manifest, JSON.stringify({ ...rest, version: '9.9.9' }))
-    const remedy = /; install Shoal again as a whole \(in a source tree: npm run setup\)$/
+    const remedy = /; reinstall Shoal \(in a source tree: npm run setup\)$/
     const mixed = refusal(t, dir, 'true', shoald)
     t.true(
-      mixed.includes(`package.json is of 9.9.9, build/src is of ${version}, build/native/shoal.node is of ${version}`),
+      mixed.includes(`package.json is version 9.9.9, build/src is version ${version}, build/native/shoal.node is version ${version}`),
       mixed,
     )
     t.regex(mixed, remedy)

@@ -100,7 +100,7 @@ async function smallDisk(l: Lab, h: LabHost): Promise<void> {
 }
 
 const linesAbout = (h: LabHost, words: RegExp): number => readFileSync(h.log, 'utf8').match(words)?.length ?? 0
-const FULL = /the disk is full: this manager stopped|too little disk space left for the raft log/g
+const FULL = /disk is full: manager stopped|too little disk space left for the raft log/g
 
 /** The manager refuses writes or stops, and comes back by itself. */
 async function fillDisk(h: LabHost): Promise<boolean> {

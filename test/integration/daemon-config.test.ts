@@ -49,7 +49,7 @@ test.serial('--validate says whether a configuration is good, and starts nothing
   writeFileSync(config, '{"debug": 1, "dns": ["x"]}')
   const bad = validate('--config-file', config)
   t.is(bad.status, 1)
-  t.regex(bad.stderr, /2 mistakes:\n {2}- .*debug must be boolean, not 1\n {2}- dns "x" is no IP address/)
+  t.regex(bad.stderr, /2 errors:\n {2}- .*debug must be boolean, not 1\n {2}- dns "x" is not an IP address/)
   writeFileSync(config, '{}')
 })
 
@@ -99,13 +99,13 @@ test.serial(
       Action: 'reload',
       Actor: { Attributes: { name: 'm1', labels: '["zone=a"]', 'live-restore': 'true', 'shutdown-timeout': '3' } },
     })
-    t.regex(readFileSync(h.log, 'utf8'), /only a restart takes over.* settings="\[\\"mtu\\"\]"/)
+    t.regex(readFileSync(h.log, 'utf8'), /require a restart.* settings="\[\\"mtu\\"\]"/)
     await docker(h, ['inspect', 'nothing'])
     t.regex(readFileSync(h.log, 'utf8'), /level=debug msg="request refused"/, 'debug lines are written from now on')
     writeFileSync(config, '{"labels": "zone=b"}')
     process.kill(l.daemonPid(h), 'SIGHUP')
     await until('the mistake is logged', 60, async () =>
-      /not reloaded.*|labels must be array, not zone=b/.test(readFileSync(h.log, 'utf8')),
+      /failed to reload.*|labels must be array, not zone=b/.test(readFileSync(h.log, 'utf8')),
     )
     t.is(await ok(h, 'info', '-f', '{{.Labels}}'), '[zone=a]')
     writeFileSync(config, '{}')
@@ -221,5 +221,5 @@ test.serial('-H fd:// takes the socket that was handed over', async (t) => {
   const none = spawnSync('nsenter', [`--net=/run/netns/${h.netns}`, SHOALD, ...flags('fd://')], { encoding: 'utf8' })
   t.is(none.status, 1)
   t.false(existsSync(join(root, 'r/network')), 'it has touched no network')
-  t.regex(none.stderr, /--host fd:\/\/: no sockets were handed over/)
+  t.regex(none.stderr, /--host fd:\/\/: no sockets were passed by socket activation/)
 })

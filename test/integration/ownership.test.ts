@@ -105,7 +105,7 @@ test.serial(
     const warning = readFileSync(h.log, 'utf8')
       .split('\n')
       .find((line) => line.includes('another data root'))!
-    t.true(warning.includes(`start shoald with --data-root ${h.dataRoot}; to end them: kill -9`), warning)
+    t.true(warning.includes(`start shoald with --data-root ${h.dataRoot}; to kill them: kill -9`), warning)
     for (const pid of pids) t.true(warning.includes(pid))
     const same = await webImage(l, other)
     await ok(other, 'network', 'create', 'mine')

@@ -134,7 +134,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         ],
       ],
       ['rights by role', [['manager/permissions.test.ts', 'each call is open to whom the manual says']]],
-      ['renewal at 50 to 80 % of the life', [['daemon/certificate-time.test.ts', 'a certificate is renewed']]],
+      ['renewal at 50 to 80 % of the life', [['daemon/certificate-validity.test.ts', 'a certificate is renewed']]],
       ['the root rotates', [['manager/ca/rotation.test.ts', 'the root rotates by cross-signing']]],
       ['a key without certificate, or the same root, is refused', [[objects, 'and refuses what Swarm refuses']]],
       ['external CAs', [['manager/ca/external.test.ts', 'an external CA issues for it']]],
@@ -148,8 +148,8 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       [
         'certificates that ran out while hosts were off',
         [
-          ['daemon/cluster-node.test.ts', 'a node whose certificate ran out says so, and comes back under its old id'],
-          ['daemon/cluster-node.test.ts', 'comes back by itself once a manager that was recovered takes it'],
+          ['daemon/cluster-node.test.ts', 'a node whose certificate expired reports it, and rejoins under its old id'],
+          ['daemon/cluster-node.test.ts', 'rejoins by itself once a recovered manager admits it'],
           [join, 'a recovered cluster takes nodes back without a token while it is open for them'],
         ],
       ],

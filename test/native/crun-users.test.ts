@@ -81,7 +81,7 @@ run('capabilities that do not exist are left out with a warning', async (t) => {
       c['process'].capabilities[set] = ['CAP_UNKNOWN', 'UNKNOWN_CAP']
   })
   t.deepEqual([r.code, r.stdout], [0, '0000000000000000\n'])
-  t.regex(r.stderr, /unknown capability 'UNKNOWN' is left out/)
+  t.regex(r.stderr, /ignoring unknown capability 'UNKNOWN'/)
 })
 
 run(
@@ -413,7 +413,7 @@ run('src-nofollow, dest-nofollow and copy-symlink: the links themselves, not wha
     }
   t.is(readlinkSync(join(kit.image, 'place')), 'points/nowhere')
   const other = await output('true', mount(link, '/a/new/link', 'copy-symlink'))
-  t.regex(other.stderr, /cannot make the link \/a\/new\/link to .*: File exists/)
+  t.regex(other.stderr, /cannot create the link \/a\/new\/link to .*: File exists/)
   const covered = await output('true', mount(link, '/proc/self', 'dest-nofollow', 'src-nofollow'))
   t.regex(covered.stderr, /\/proc\/self lies inside \/proc/)
 })

@@ -149,7 +149,7 @@ run('what the buffer does not hold is lost and counted', async (t) => {
       const whole = (tail + b).split('\n')
       tail = whole.pop()!
       for (const line of whole) {
-        const note = /shoal-shim: (\d+) lines of log were lost: the log server took no more$/.exec(line)
+        const note = /shoal-shim: (\d+) lines of log were lost: the log server did not accept them$/.exec(line)
         if (note) lost += Number(note[1])
         else lines++
       }

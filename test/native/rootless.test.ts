@@ -92,7 +92,7 @@ run('limits and cgroups that he may not set are refused, not left out', async (t
   ]) {
     const r = await output(rootless('true', change))
     t.is(r.code, 1)
-    t.regex(r.stderr, /cannot make the cgroup .*: Permission denied/)
+    t.regex(r.stderr, /cannot create the cgroup .*: Permission denied/)
   }
 })
 

@@ -125,8 +125,8 @@ run(
   async (t) => {
     for (const [path, message] of [
       ['/shoal/x', /linux.cgroupsPath is '\/shoal\/x': with --systemd-cgroup it must be SLICE:PREFIX:NAME/],
-      ['shoal:shoal:x', /'shoal' is no slice of systemd's: use a name as in system.slice/],
-      ['a--b.slice:shoal:x', /'a--b.slice' is no slice/],
+      ['shoal:shoal:x', /'shoal' is not a systemd slice: use a name as in system.slice/],
+      ['a--b.slice:shoal:x', /'a--b.slice' is not a systemd slice/],
     ] as const) {
       const r = await scope(t, path).start()
       t.is(r.code, 1)

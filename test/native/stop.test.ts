@@ -1,4 +1,4 @@
-// The machine goes down without a daemon: shims end their containers, each by its own signal and in its own time, and the keeper has them do it.
+// Host shutdown without a daemon: shims stop their containers, each with its own stop signal and timeout
 import { existsSync, mkdirSync, readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
@@ -57,7 +57,7 @@ run('a paused container hears it too, and one that was never started is gone', a
   t.false(existsSync(join(created.dir, 'shim.sock')))
 })
 
-run('the keeper stands aside, is ready, and at its end waits for all containers', async (t) => {
+run('the delegate service moves to a leaf cgroup, reports ready, and on SIGTERM waits for all containers', async (t) => {
   const dir = join(base, 'containers')
   mkdirSync(dir)
   const quick = await started(OBEYS, { signal: SIGUSR1, timeoutSeconds: 60 }, dir)
@@ -78,13 +78,13 @@ run('the keeper stands aside, is ready, and at its end waits for all containers'
   ])
   await eventually(
     () => existsSync(join(group, 'keeper')) && readFileSync(join(group, 'cgroup.procs'), 'utf8') === '',
-    'it stands aside',
+    'it moves to its leaf cgroup',
   )
   const pid = readFileSync(pidFile, 'utf8').trim()
   t.is(readFileSync(join(group, 'keeper/cgroup.procs'), 'utf8').trim(), pid)
   process.kill(Number(pid), 'SIGTERM')
   const r = await keeper
-  t.like(r, { code: 0, stdout: 'ending 2 containers\n' }, r.stderr)
+  t.like(r, { code: 0, stdout: 'stopping 2 containers\n' }, r.stderr)
   t.is(quick.json('exit.json')['exitCode'], 5)
   t.is(deaf.json('exit.json')['exitCode'], 137)
   for (const g of ['keeper', '']) rmdirSync(join(group, g))

@@ -31,7 +31,7 @@ const failureActions = words<UpdateFailureAction>('failure action', {
   continue: UpdateFailureAction.FAILURE_CONTINUE,
   rollback: UpdateFailureAction.FAILURE_ROLLBACK,
 })
-/** Docker's words for the orders of an update. */
+/** Docker's names for the orders of an update. */
 export const orders = words<UpdateOrder>('update order', {
   'stop-first': UpdateOrder.STOP_FIRST,
   'start-first': UpdateOrder.START_FIRST,

@@ -1,29 +1,29 @@
 import { NodeAvailability, NodeRole, NodeState, Reachability, UpdateState } from '#proto'
 import { words } from './words.js'
 
-/** Docker's words for a node's availability. */
+/** Docker's names for a node's availability. */
 export const availabilities = words<NodeAvailability>('availability', {
   active: NodeAvailability.ACTIVE,
   pause: NodeAvailability.PAUSE,
   drain: NodeAvailability.DRAIN,
 })
-/** Docker's words for a node's role. */
+/** Docker's names for a node's role. */
 export const roles = words<NodeRole>('role', { worker: NodeRole.WORKER, manager: NodeRole.MANAGER })
 
-/** Docker's words for the states of nodes. */
+/** Docker's names for the states of nodes. */
 export const NODE_STATES: Record<NodeState, string> = {
   [NodeState.NODE_UNKNOWN]: 'unknown',
   [NodeState.NODE_DOWN]: 'down',
   [NodeState.NODE_READY]: 'ready',
   [NodeState.NODE_DISCONNECTED]: 'disconnected',
 }
-/** Docker's words for whether a manager is reached. */
+/** Docker's names for whether a manager is reached. */
 export const REACHABILITIES: Record<Reachability, string> = {
   [Reachability.REACHABILITY_UNKNOWN]: 'unknown',
   [Reachability.UNREACHABLE]: 'unreachable',
   [Reachability.REACHABLE]: 'reachable',
 }
-/** Docker's words for the states of an update. */
+/** Docker's names for the states of an update. */
 export const UPDATE_STATES: Record<UpdateState, string> = {
   [UpdateState.UPDATE_NONE]: '',
   [UpdateState.UPDATE_UPDATING]: 'updating',

@@ -47,7 +47,7 @@ const protocols = words<PortProtocol>('port protocol', {
   sctp: PortProtocol.SCTP,
 })
 const publishModes = words<PublishMode>('publish mode', { ingress: PublishMode.INGRESS, host: PublishMode.HOST })
-/** Docker's words for the ways by which a service's name is resolved. */
+/** Docker's names for the ways by which a service's name is resolved. */
 export const endpointModes = words<EndpointMode>('endpoint mode', { vip: EndpointMode.VIP, dnsrr: EndpointMode.DNSRR })
 
 function mountFrom(m: MountJson): Mount {

@@ -18,7 +18,7 @@ const EXECS_MAX = 10_000
 
 /**
  * Passes requests on to other nodes. On a manager, a container's id or name may be that of a task's container on
- * another node. The request is then sent to that node, and its answer returned. "web.1" stands for the container of a
+ * another node. The request is then sent to that node, and its response returned. "web.1" stands for the container of a
  * service's task, on this node too. Containers of this host take precedence.
  */
 export function reachElsewhere(app: FastifyInstance, m: ApiModules): void {

@@ -30,11 +30,11 @@ export interface Forwarded {
   readonly path: string
   /** For attach and exec: after the header, the connection belongs to the process. */
   readonly isStream: boolean
-  /** Reads the answer, if it is one JSON object. */
+  /** Reads the response, if it is one JSON object. */
   readonly onAnswer?: (answer: unknown) => void
 }
 
-/** Resolves when the answer has begun. The connection ends when one of the two sides ends it. */
+/** Resolves when the response has begun. The connection ends when one of the two sides ends it. */
 export async function forward(
   m: Pick<ApiModules, 'clock' | 'unreadBytes'>,
   request: FastifyRequest,
@@ -115,7 +115,7 @@ async function takeOver(
   node.pipe(client)
 }
 
-/** The node has done the handshake, and its answer fits the client's key. */
+/** The node has done the handshake, and its response fits the client's key. */
 function webSocketOf(request: FastifyRequest, reply: FastifyReply, response: IncomingMessage): Duplex {
   reply.hijack()
   const { socket } = request.raw

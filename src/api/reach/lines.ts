@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import { ShoalError } from '../../common/index.js'
 
 /**
- * Sends a request to another node by a connection of its own, and returns the objects of its answer one by one. If the
+ * Sends a request to another node by a connection of its own, and returns the objects of its response one by one. If the
  * node refuses, it throws that error.
  */
 export async function* linesOf(

@@ -64,7 +64,7 @@ export function registerClusterStats(app: FastifyInstance, m: ApiModules): void 
 
   app.get('/shoal/stats', async (request, reply) => {
     const q = request.query as Query
-    // If this node is no manager, this throws the explanation.
+    // If this node is not a manager, this throws the explanation.
     const control = m.cluster.control()
     const reach = m.cluster.reach()!
     const wanted = text(q, 'service')

@@ -55,7 +55,7 @@ export function registerRegistries(app: FastifyInstance, m: ApiModules): void {
     if (helper === '' && identityToken === '' && (username === '' || password === ''))
       throw invalid('noCredentials', `a login at ${registry} needs username and password, or a credential helper`)
     const login = RegistryLogin.create({ registry, username, password, identityToken, helper })
-    // A helper is asked when its answer is needed, since managers that lack it now may get it later.
+    // A helper is asked when its response is needed, since managers that lack it now may get it later.
     if (helper === '') {
       const token = await m.engine.images.login(registry, { auth: authOf(login), signal: clientGone(request) })
       if (token !== '') Object.assign(login, { identityToken: token, password: '' })

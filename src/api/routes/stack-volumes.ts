@@ -24,7 +24,7 @@ export function registerStackVolumes(app: FastifyInstance, m: ApiModules): void 
   })
 
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/volumes', async (request) => {
-    // If this node is no manager, this throws the explanation.
+    // If this node is not a manager, this throws the explanation.
     m.cluster.control()
     const reach = m.cluster.reach()!
     const path = `/shoal/node/volumes?stack=${encodeURIComponent(request.params.name)}`

@@ -88,7 +88,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       availability: availabilities.from(b.Availability, NodeAvailability.ACTIVE),
       spec: { ...spec, autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false) },
     })
-    // Fastify sends strings as they are, but the answer has to be a JSON string.
+    // Fastify sends strings as they are, but the response has to be a JSON string.
     return reply.type('application/json').send(JSON.stringify(id))
   })
 

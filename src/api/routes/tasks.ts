@@ -27,7 +27,7 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
       'runtime',
       'service',
     ])
-    // If there is no such service, the answer is an error, and not an empty list.
+    // If there is no such service, the response is an error, and not an empty list.
     for (const reference of filters.values('service')) await control().get({ kind: ObjectKind.KIND_SERVICE, reference })
     const { objects } = await control().list({ kind: ObjectKind.KIND_TASK, filters: toListFilters(filters) })
     return objects.flatMap((o) => (o.task ? [taskJson(o.task)] : []))

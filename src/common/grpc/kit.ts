@@ -338,7 +338,7 @@ export const openServerStream = <Q, S>(
   return client.makeServerStreamRequest(d.path, d.requestSerialize, d.responseDeserialize, request, metadata)
 }
 
-/** Opens a call whose request is a stream. `done` gets the answer. */
+/** Opens a call whose request is a stream. `done` gets the response. */
 export const openClientStream = <Q, S>(
   client: grpc.Client,
   m: Method<Q, S>,
