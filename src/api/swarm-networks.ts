@@ -3,10 +3,7 @@ import type { CreateContainerBody } from '../engine/index.js'
 import type { NetworkRecord } from '../overlay/index.js'
 import type { ApiModules } from './contract.js'
 
-/**
- * How often to look, in ms, whether a new network has addresses. With the number of looks, that makes 20 s, as for a
- * single address.
- */
+/** Poll interval for a new network's allocation. All polls take 20 s, like the wait for a single address. */
 const ALLOCATION_LOOK_MS = 100
 const ALLOCATION_LOOKS = 200
 
@@ -25,7 +22,7 @@ export const networksOf = (body: CreateContainerBody): string[] => [
 /**
  * Makes networks of the cluster known to this host's engine, if a single container is to join them. The managers are
  * asked only for those that the host does not know, or that may be gone: then a new one can have the name. If nobody
- * knows a network, the engine refuses it. @throws forbidden, with docker's sentence, for networks that only services may
+ * knows a network, the engine refuses it. @throws forbidden, with Docker's message, for networks that only services may
  * use
  */
 export async function admitNetworks(m: ApiModules, references: readonly string[]): Promise<void> {
@@ -82,7 +79,7 @@ function known(m: ApiModules, reference: string): NetworkRecord | 'several' | nu
   }
 }
 
-/** The error with docker's sentence. */
+/** The error with Docker's message. */
 export const notAttachable = (name: string): Error =>
   forbidden(
     'notAttachable',

@@ -1,4 +1,4 @@
-// shoal-runtime in the hands of a user who is not root: what he may do, and what he is told where he may not.
+// shoal-runtime as an unprivileged user: what works, and the errors for what does not.
 import { chmodSync, chownSync, copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
@@ -92,7 +92,7 @@ run('limits and cgroups that he may not set are refused, not left out', async (t
   ]) {
     const r = await output(rootless('true', change))
     t.is(r.code, 1)
-    t.regex(r.stderr, /cannot make the cgroup .*: Permission denied/)
+    t.regex(r.stderr, /cannot create the cgroup .*: Permission denied/)
   }
 })
 
