@@ -27,3 +27,6 @@ export const newHexId = (): string => randomBytes(32).toString('hex')
 
 /** The first 12 digits, which the docker command shows. */
 export const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12)
+
+/** Whether `id` has the form of a swarm object's id. */
+export const isObjectId = (id: string): boolean => /^[0-9a-z]{25}$/.test(id)

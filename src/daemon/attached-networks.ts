@@ -26,6 +26,8 @@ export interface AttachedNetworksModules {
   readonly stopping: AbortSignal
   /** How to reach the managers; null while this node is in no swarm. */
   readonly managers: () => { readonly client: AttachmentClient; readonly nodeId: string } | null
+  /** Also true during the daemon's start, before the node has read its swarm state. */
+  readonly mayBeInSwarm: () => boolean
   /**
    * The container that has the sandbox. Tasks of services are left alone, since their addresses come from the managers.
    */
@@ -64,6 +66,7 @@ export class AttachedNetworks {
       start: (keep) => attached.#start(keep),
       stop: () => attached.#halt(),
       join: (sandboxId, networkId, request) => attached.#join(sandboxId, networkId, request),
+      fetchSwarmNetwork: (name) => attached.#fetch(name),
       leave: async (sandboxId, networkId) => {
         await inner.leave(sandboxId, networkId)
         await attached.#release((key) => key === keyOf(sandboxId, networkId))
@@ -105,6 +108,18 @@ export class AttachedNetworks {
     await this.inner.stop()
   }
 
+  async #fetch(name: string): Promise<void> {
+    const managers = this.deps.managers()
+    if (!managers) {
+      if (this.deps.mayBeInSwarm()) throw unavailable('noManager', `network ${name} needs a manager: none is reachable`)
+      return
+    }
+    const network = await unlessAborted(managers.client.network(name), this.deps.stopping)
+    if (!network) return
+    if (!network.spec?.attachable) throw notAttachable(name)
+    await this.inner.ensureSwarmNetwork(network)
+  }
+
   async #join(sandboxId: string, networkId: string, request: JoinRequest): Promise<EndpointRecord> {
     const network = this.inner.findNetwork(networkId)
     const container = network.scope === 'swarm' ? this.deps.container(sandboxId) : null
@@ -140,11 +155,15 @@ export class AttachedNetworks {
         this.#held.set(key, given)
         await this.#save()
       }
-      if (attachment?.network) await this.inner.ensureSwarmNetwork(attachment.network)
       const of = (isV6: boolean) => attachment?.addresses.find((a) => a.includes(':') === isV6)?.replace(/\/\d+$/, '')
       const [v4, v6] = [of(false), of(true)]
       const addresses = { ...(v4 ? { ipv4Address: v4 } : {}), ...(v6 ? { ipv6Address: v6 } : {}) }
-      return await this.inner.join(sandboxId, networkId, { ...request, ...addresses })
+      const join = async (): Promise<EndpointRecord> => {
+        if (attachment?.network) await this.inner.ensureSwarmNetwork(attachment.network)
+        return this.inner.join(sandboxId, networkId, { ...request, ...addresses })
+      }
+      // The withdrawal that follows the container's previous detach can arrive between the two calls.
+      return await join().catch((caught: unknown) => (isKind(caught, 'notFound') ? join() : Promise.reject(caught)))
     } catch (caught) {
       // If the daemon stops, a manager may still grant the address. The next start then gives it back.
       if (!this.deps.stopping.aborted) await this.#release((k) => k === key)

@@ -152,11 +152,13 @@ export class Daemon {
     )
     // The engine starts before the node resumes its place in the swarm. Until then there are no managers to ask.
     let attachments: ClusterNode['attachments'] = () => null
+    let isNodeStarted = false
     const stopping = new AbortController()
     const networks = AttachedNetworks.wrap(join(o.dataRoot, 'network'), hostNetworks, {
       ...modules('networks'),
       stopping: stopping.signal,
       managers: () => attachments(),
+      mayBeInSwarm: () => !isNodeStarted || cluster.state().localNodeState !== 'inactive',
       container: (id) => {
         const c = engine.containers.list().find((x) => x.id === id)
         return c ? { name: c.name, hostname: c.config.Hostname ?? '', isTask: isTaskContainer(c) } : null
@@ -300,6 +302,7 @@ export class Daemon {
       unreadBytes: (fd) => native().unreadBytes(fd),
     })
     await cluster.start()
+    isNodeStarted = true
     const metrics =
       o.metricsAddr === ''
         ? null

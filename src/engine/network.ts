@@ -1,5 +1,5 @@
 import { isIPv4, isIPv6 } from 'node:net'
-import { conflict, invalid, isKind, STACK_LABEL, shortId } from '../common/index.js'
+import { conflict, invalid, isKind, isObjectId, STACK_LABEL, shortId } from '../common/index.js'
 import type { JoinRequest, NetworkRecord, Sandbox, SandboxSpec } from '../overlay/index.js'
 import type { Container } from './container.js'
 import type { EngineContext } from './context.js'
@@ -221,7 +221,9 @@ export const openSandbox = (ctx: EngineContext, container: Container, users?: st
 export async function joinNetworks(ctx: EngineContext, container: Container): Promise<Sandbox> {
   for (const [name, settings] of Object.entries(container.record.endpoints)) {
     // The network may have been removed and made anew under the same name.
-    const network = ctx.networks.networks().find((n) => n.id === settings.NetworkID) ?? ctx.networks.findNetwork(name)
+    const byId = (): NetworkRecord | undefined => ctx.networks.networks().find((n) => n.id === settings.NetworkID)
+    if (isObjectId(settings.NetworkID ?? '') && !byId()) await ctx.networks.fetchSwarmNetwork?.(name)
+    const network = byId() ?? ctx.networks.findNetwork(name)
     settings.NetworkID = network.id
     await ctx.networks.join(container.id, network.id, joinRequest(ctx, container, network, settings))
     networkEvent(ctx, container, network, 'connect')

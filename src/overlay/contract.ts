@@ -221,6 +221,11 @@ export interface NetworkService {
    * `ambiguousNetwork`
    */
   findNetwork(reference: string): NetworkRecord
+  /**
+   * Fetches an attachable swarm network from the managers, if they have it. A node drops such a network when its last
+   * container leaves it. @throws unavailable while no manager is reachable
+   */
+  fetchSwarmNetwork?(name: string): Promise<void>
   endpoints(networkId: string): readonly EndpointRecord[]
 
   /** `users`: the path of the user namespace that a new network namespace belongs to; by default the daemon's. */

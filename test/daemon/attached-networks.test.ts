@@ -46,6 +46,7 @@ function host(t: ExecutionContext, dir = mkdtempSync(join(tmpdir(), 'shoal-attac
     logger: nullLogger,
     stopping: state.stopping.signal,
     container: (id) => ({ name: `name-${id}`, hostname: 'box', isTask: id.startsWith('task') }),
+    mayBeInSwarm: () => true,
     managers: () => ({
       nodeId: 'n1',
       client: {

@@ -86,6 +86,15 @@ test.serial(
       await until('the attached container is back', 60, async () => (await stateOf(h, 'attached')).Status === 'running')
       const networks = await ok(h, 'inspect', '-f', '{{json .NetworkSettings.Networks}}', 'attached')
       t.regex((JSON.parse(networks) as { front: { IPAddress: string } }).front.IPAddress, /^10\./)
+
+      // A node drops an overlay network with its last container, so each restart has to fetch the network again.
+      await ok(h, 'network', 'create', '-d', 'overlay', '--attachable', 'back')
+      await ok(h, 'run', '-d', '--name', 'crashes', '--restart', 'on-failure:5', '--network', 'back', image, 'false')
+      await until('the last restart is over', 60, async () => (await stateOf(h, 'crashes')).Status === 'exited')
+      t.is(
+        (await ok(h, 'inspect', '-f', '{{.RestartCount}} {{.State.ExitCode}} {{.State.Error}}', 'crashes')).trim(),
+        '5 1',
+      )
     } finally {
       await l.down()
     }

@@ -9,7 +9,7 @@ import {
   TaskState,
   TaskStatus,
 } from '#proto'
-import { type Clock, forbidden, newObjectId, type Timer, unavailable } from '../../common/index.js'
+import { type Clock, forbidden, isObjectId, newObjectId, type Timer, unavailable } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound } from './errors.js'
@@ -21,8 +21,6 @@ const ALLOCATE_MS = 20_000
  * How long an address that is in use may take to become free, in ms: a container that has just left may have had it.
  */
 const REFUSED_MS = 3_000
-
-const OBJECT_ID = /^[0-9a-z]{25}$/
 
 /** Gives single containers addresses on attachable networks. Each is a task that does nothing but hold an address. */
 export class AttachmentControl {
@@ -37,7 +35,7 @@ export class AttachmentControl {
       const known = tx.get('task', id)
       // The node asks again, since it lost the answer.
       if (known?.nodeId === request.nodeId && known.spec?.attachment?.containerId === request.containerId) return
-      if (known || !OBJECT_ID.test(id)) throw badSpec(`"${id}" is no id for a new task`)
+      if (known || !isObjectId(id)) throw badSpec(`"${id}" is no id for a new task`)
       const network = lookUp(tx, 'network', request.network)
       const name = network.spec?.annotations?.name ?? network.id
       if (!network.spec?.attachable) throw forbidden('notAttachable', `network ${name} not manually attachable`)

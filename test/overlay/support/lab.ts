@@ -187,7 +187,7 @@ export class Host {
   }
 
   /** How long a call takes there, ms. */
-  timed<M extends keyof NetworkService>(method: M, ...args: Parameters<NetworkService[M]>): Promise<number> {
+  timed<M extends keyof NetworkService>(method: M, ...args: Parameters<Required<NetworkService>[M]>): Promise<number> {
     return this.#call('timed', [method, ...args])
   }
 
