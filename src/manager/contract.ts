@@ -33,8 +33,8 @@ import type { TaskContainer } from './reach/containers.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
 
 /**
- * The cluster's API for the Engine API's routes. It has the calls of proto/control.proto. A manager that does not lead
- * passes each call to the leader. @throws unavailable `noLeader`, with Docker's sentence, after 10 s without a leader
+ * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.
+ * @throws unavailable `noLeader`, with Docker's message, after 10 s without a leader
  */
 export interface ControlApi {
   list(request: ListRequest): Promise<ListResponse>
@@ -65,7 +65,7 @@ export interface AttachmentClient {
   network(reference: string): Promise<Network | null>
   /** Gets an address on the network. @throws forbidden `notAttachable` for networks that only services may use */
   attach(request: AttachNetworkRequest): Promise<AttachNetworkResponse>
-  /** Returns the address. Idempotent. */
+  /** Releases the address. Idempotent. */
   detach(taskId: string): Promise<void>
 }
 
@@ -126,7 +126,7 @@ export interface ManagerModules {
   readonly secretDriver?: SecretDriver
 }
 
-/** What a plugin is told about the task that needs a secret. The names are those of the plugins' API. */
+/** The request to a secret driver plugin. The field names are those of the plugin API. */
 export interface SecretQuery {
   readonly SecretName: string
   readonly SecretLabels: Readonly<Record<string, string>>
@@ -143,13 +143,13 @@ export interface SecretQuery {
 /** Gets a secret's data from a plugin of this host. */
 export type SecretDriver = (plugin: string, query: SecretQuery) => Promise<Uint8Array>
 
-/** The ways from this manager into every node. */
+/** A manager's access to other nodes: their containers and images, and the registry logins. */
 export interface ClusterReach {
   /** Finds a task by its container's id or name, or in short as "web.1"; null if no task has such a container. */
   task(reference: string): TaskContainer | null
   /**
-   * Connects to the node's Engine API, for containers of its tasks. @throws unavailable if the node cannot be reached
-   * now. With `gone`, a node that only changes its manager is waited for until that signal fires.
+   * Connects to the node's Engine API, for containers of its tasks. @throws unavailable if the node is unreachable.
+   * With `signal`, waits for a node that is switching managers until the signal aborts.
    */
   connect(nodeId: string, gone?: AbortSignal): Promise<Duplex>
   /** What nodes have under an image's name; `digest` is empty if no node has anything. */
@@ -184,16 +184,15 @@ export interface Manager {
   status(): RaftNodeStatus
   /** Uses the renewed certificate for new connections. */
   setIdentity(identity: NodeIdentity): void
-  /** Tells that the other managers have removed this one. The owner then stops it and removes its directory. */
+  /** Fires when the other managers have removed this one. The owner then stops it and removes its directory. */
   onRemoved(listener: () => void): () => void
   /**
-   * Tells that the log cannot be written, so that this manager takes part no more. The owner stops it, and may start
-   * another one from its disk.
+   * Fires when a log write has failed and this manager has left Raft. The owner stops it, and may restart it from disk.
    */
   onFailed(listener: (error: ShoalError) => void): () => void
   /**
-   * Issues a new key and certificate for this node, which is the only manager: when its certificate has run out, there
-   * is nobody else to ask. @throws unavailable `notAlone` if there are other managers
+   * Issues a new key and certificate for this node if it is the only manager, so that no other can renew its expired
+   * certificate. @throws unavailable `notAlone` if there are other managers
    */
   renewAlone(): Promise<NodeIdentity>
   /** The keys that may encrypt the data key on this disk now, the likeliest first; empty if it is there in clear. */
@@ -211,7 +210,7 @@ export interface Manager {
   unlockKey(): Promise<Uint8Array>
 }
 
-/** What a joining or renewing node needs of the cluster's authority (proto/ca.proto). The daemon uses it. */
+/** The client of the cluster's CA (proto/ca.proto), for a node that joins or renews its certificate. */
 export interface CaClient {
   /** Makes the root of a new cluster. */
   createRoot(): Promise<{ readonly cert: string; readonly key: string }>
@@ -226,7 +225,7 @@ export interface CaClient {
     readonly remote: string
     readonly token: string
     readonly availability: import('#proto').NodeAvailability
-    /** The node's old identity, if its certificate ran out while it was off: it is then admitted again under its id. */
+    /** The node's old identity, if its certificate expired while it was off: it then rejoins under its id. */
     readonly previous?: NodeIdentity
     /**
      * The key to use (PEM, P-256); by default a new one. A node that asks again with the same key, since it lost the
@@ -237,8 +236,8 @@ export interface CaClient {
   /** Renews the certificate. The answer has the role that the cluster wants now. */
   renew(options: { readonly remotes: readonly string[]; readonly identity: NodeIdentity }): Promise<NodeIdentity>
   /**
-   * Asks with a certificate that has run out, which is sent along with the request. Only a cluster that was recovered a
-   * short time ago accepts that. @throws `wrongToken` otherwise
+   * Requests a certificate with an expired one as proof. Only a recently recovered cluster accepts that. @throws
+   * `wrongToken` otherwise
    */
   readmit(options: {
     readonly remotes: readonly string[]

@@ -9,14 +9,14 @@ import { noLeader } from './control/errors.js'
  * already, it fails at once.
  */
 export const NO_LEADER_MS = 10_000
-/** How often to look who leads, in ms, apart from Raft's own events. */
+/** How often to poll for the leader, in ms, apart from Raft's own events. */
 const LOOK_MS = 100
-/** How long to wait for a connection, in ms, before the next look. */
+/** The connect timeout, in ms, before the next poll. */
 const CONNECT_MS = 2000
 
 /**
- * The way from this manager to the leader: itself, or a connection. Calls that certainly had no effect (the other side
- * answered `notLeader`, or there was no connection) are repeated until `NO_LEADER_MS` have passed. Others never are.
+ * Routes calls from this manager to the leader: locally, or over a connection. Only calls that certainly had no effect
+ * (`notLeader`, or no connection) are retried, until `NO_LEADER_MS` have passed.
  */
 export class LeaderLink {
   #client: { readonly address: string; readonly client: grpc.Client } | null = null
@@ -44,7 +44,7 @@ export class LeaderLink {
     ]
   }
 
-  /** Says whether the leader's parts run here and may be called. */
+  /** Sets whether the leader's components run here and may be called. */
   setLeading(leading: boolean): void {
     this.#leading = leading
     this.#changed.emit()
@@ -122,10 +122,7 @@ export class LeaderLink {
     return noLeader(members.map((m) => ({ ...m, own: raftId })))
   }
 
-  /**
-   * Whether a connection comes about. False as well if the way to the leader has changed by then, so that a dead leader
-   * holds nobody up.
-   */
+  /** Whether the connection succeeds. False as soon as the leader changes, so that a dead leader blocks no caller. */
   async #reaches(client: grpc.Client, ms: number): Promise<boolean> {
     let off = (): void => {}
     const moved = new Promise<boolean>((resolve) => {

@@ -16,7 +16,6 @@ const READMIT_MS = 24 * 3_600_000
 /** How long to wait, in ms, after the first write has failed. */
 const RETRY_MS = 500
 
-/** What the leader's parts need of the manager. */
 export interface LeadershipModules {
   readonly store: ReplicatedStore
   readonly raft: RaftNode
@@ -25,7 +24,7 @@ export interface LeadershipModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
-  /** Whether the cluster was recovered after its certificates had run out. */
+  /** Whether the cluster was recovered after its certificates had expired. */
   readonly readmits: boolean
   /** What the very first leader writes; null on members of a cluster that exists. */
   readonly create: { readonly init: ClusterInit; readonly root: { readonly cert: string; readonly key: string } } | null
@@ -36,7 +35,7 @@ interface LeaderParts {
   stop(): Promise<void>
 }
 
-/** Starts the parts that run only on the leader, and stops them, as Raft reports changes of leadership. */
+/** Starts and stops the components that run only on the leader, as Raft reports changes of leadership. */
 export class Leadership {
   #parts: LeaderParts | null = null
   #wanted = false
@@ -67,14 +66,14 @@ export class Leadership {
     // This is done at once, since no further call may begin here.
     if (!leading) link.setLeading(false)
     store.setLeading(leading)
-    logger.info(leading ? 'this manager leads' : 'this manager leads no more')
+    logger.info(leading ? 'this manager is now the leader' : 'this manager is no longer the leader')
     this.#turn = this.#turn
       .then(() => (this.#wanted ? this.#begin() : this.#end()))
       .catch((e: unknown) => {
-        // A leader without these parts would block the cluster, so it steps down for another one.
-        logger.error('the leader could not start its parts', { error: ShoalError.from(e).message })
+        // A leader without these components would block the cluster, so it steps down.
+        logger.error('failed to start leader components', { error: ShoalError.from(e).message })
         return this.modules.raft.transferLeadership().catch((failed: unknown) => {
-          logger.error('no other manager takes over', { error: ShoalError.from(failed).message })
+          logger.error('failed to transfer leadership', { error: ShoalError.from(failed).message })
         })
       })
   }
@@ -119,7 +118,7 @@ export class Leadership {
       try {
         await store.update((tx) => this.#first(tx, create))
       } catch (e) {
-        logger.warn('the cluster could not be written, tried again', { error: ShoalError.from(e).message })
+        logger.warn('failed to initialize the cluster, retrying', { error: ShoalError.from(e).message })
         await clock.sleep(RETRY_MS)
       }
     }

@@ -89,7 +89,7 @@ function leaderIn(e: unknown): string | null {
   return typeof leader === 'string' ? leader : null
 }
 
-/** The parts that exist once this member has its Raft id. */
+/** The components that exist once this member has its Raft id. */
 interface Parts {
   readonly raft: RaftNode
   readonly link: LeaderLink
@@ -186,11 +186,10 @@ class SwarmManager implements Manager {
   }
 
   /**
-   * Leadership is handed over first, while everything still works: the leader's parts finish their writes, and the
-   * cluster has its next leader at once. Then agents and the other managers are no longer served, and the leader's parts
-   * end, since they write through Raft. Raft itself comes after them. It hands over a second time if this member was
-   * elected but had not been announced yet. The keeper of the keys is last: if it is changing a key, that change ends at
-   * the latest when Raft does.
+   * Leadership is transferred first, while everything still works: the leader's components finish their writes, and the
+   * cluster has its next leader at once. Then the dispatcher and the leader's components stop, since they write through
+   * Raft, and then Raft, which transfers again if this member was elected but not announced yet. The autolock
+   * reconciler is last: a key rotation in progress ends when Raft stops.
    */
   async #stop(): Promise<void> {
     const parts = this.#parts
@@ -220,7 +219,7 @@ class SwarmManager implements Manager {
     const moved = raft
       .transferLeadership()
       .catch((e: unknown) =>
-        this.#logger.warn('leadership not handed over before stopping', { error: ShoalError.from(e).message }),
+        this.#logger.warn('failed to transfer leadership before shutdown', { error: ShoalError.from(e).message }),
       )
     await Promise.race([moved, timer])
     late.abort()
@@ -343,8 +342,8 @@ class SwarmManager implements Manager {
   }
 
   /**
-   * Tells callers to try again if this member has not started yet. Until the store has caught up they wait, since whom
-   * this manager lets in, and what it says, must not follow from an earlier state.
+   * Callers get a retryable error until this member has started. Then they wait until the store has caught up, since
+   * authorization and responses must not rest on stale state.
    */
   #late(name: string, pick: (p: Parts) => grpc.UntypedServiceImplementation): grpc.UntypedHandleCall {
     return (async (call: { emit(event: string, e: unknown): void }, callback?: (e: unknown) => void) => {
@@ -360,7 +359,7 @@ class SwarmManager implements Manager {
     }) as unknown as grpc.UntypedHandleCall
   }
 
-  /** Only a node that is to be a manager now may become a member. An old certificate is not enough for that. */
+  /** Only a node whose current role is manager may join Raft. An old certificate is not enough. */
   #guardedJoin(): grpc.UntypedHandleCall {
     const join = this.#hub.handlers['Join'] as grpc.handleUnaryCall<RaftJoinRequest, RaftJoinResponse>
     const guarded: grpc.handleUnaryCall<RaftJoinRequest, RaftJoinResponse> = (call, callback) => {
@@ -368,7 +367,7 @@ class SwarmManager implements Manager {
         const peer = this.#authorise(peerOf(call), 'manager')
         const node = this.#store.view().get('node', peer.nodeId)
         if (this.#parts?.raft.status().leading && node?.role !== 1)
-          throw forbidden('notManager', `node ${peer.nodeId} is not to be a manager`)
+          throw forbidden('notManager', `node ${peer.nodeId} does not have the manager role`)
       } catch (e) {
         callback(toServiceError(e))
         return
@@ -457,7 +456,7 @@ class SwarmManager implements Manager {
         const moved = leader !== null && leader !== address
         if (!isKind(e, 'unavailable') || this.#clock.monotonic() > giveUp) throw e
         address = moved ? leader : remotes[asked++ % remotes.length]!
-        this.#logger.debug('not taken in yet, asked again', { address, error: error.message })
+        this.#logger.debug('failed to join raft cluster, retrying', { address, error: error.message })
         if (!moved) await this.#clock.sleep(JOIN_RETRY_MS, this.#ending.signal)
       }
     }
@@ -544,7 +543,7 @@ class SwarmManager implements Manager {
     leadership.start()
   }
 
-  /** What follows the cluster's settings on this host's disk begins once they are the present ones. */
+  /** Starts persisting the cluster's settings on this host once the store has caught up. */
   async #catchUp(raft: RaftNode): Promise<void> {
     const { signal } = this.#ending
     while (!this.#isCurrent) {
@@ -562,9 +561,9 @@ class SwarmManager implements Manager {
   }
 
   /**
-   * This host may have another address than when it last ran. The others then cannot reach it, and it hears of no
-   * leader. So it asks each member that it knows, and they say who leads. Its streams to them name the new address too,
-   * so that a cluster of two, which has no leader without this member, gets one.
+   * This host's address may have changed since it last ran. The others then cannot reach it, and it learns of no
+   * leader. So it calls each known member, which redirects it to the leader. Its streams announce the new address too,
+   * so that a cluster of two, which has no quorum without this member, elects one.
    */
   async #correctAddress(raft: RaftNode): Promise<void> {
     const { advertiseAddress: address } = this.options
@@ -576,11 +575,11 @@ class SwarmManager implements Manager {
       try {
         // This member's own log does not have it yet. Asking might add it a second time, so it waits for the others to
         // reach it.
-        if (!own) this.#logger.debug('this member has not read of itself yet')
+        if (!own) this.#logger.debug('this member is not in its own raft log yet')
         else if (raft.status().leading) await raft.updateAddress(address)
         else await this.#askInTurn(others)
       } catch (e) {
-        this.#logger.debug('the new address is not known to the others yet', { error: ShoalError.from(e).message })
+        this.#logger.debug('failed to update raft member address, retrying', { error: ShoalError.from(e).message })
       }
       // An aborted wait ends the loop.
       await this.#clock.sleep(ADDRESS_RETRY_MS, this.#ending.signal).catch(() => {})

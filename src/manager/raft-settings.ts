@@ -47,8 +47,8 @@ export class RaftSettings {
         electionTick: number('electionTick') || defaults.electionTick,
       })
     } catch (e) {
-      // The copy can be lost without harm, since it is made anew from the cluster's specification.
-      this.logger.warn('raft settings cannot be read, defaults used', { error: ShoalError.from(e).message })
+      // Losing the copy is harmless, since it is recreated from the cluster spec.
+      this.logger.warn('failed to read raft settings, using defaults', { error: ShoalError.from(e).message })
       return defaults
     }
   }
@@ -63,7 +63,7 @@ export class RaftSettings {
       this.#saving = this.#saving
         .then(() => this.#save(text))
         .catch((e: unknown) => {
-          this.logger.warn('raft settings not saved', { error: ShoalError.from(e).message })
+          this.logger.warn('failed to save raft settings', { error: ShoalError.from(e).message })
         })
     }
     this.#stop = store.onCommit((c) => {

@@ -65,8 +65,8 @@ export class RoleKeeper {
         // Leadership moves, or the quorum does not permit the change now. The next event or the retry continues.
         const error = ShoalError.from(e)
         if (isKind(e, 'unavailable') || isKind(e, 'conflict'))
-          this.logger.debug('roles not settled yet', { error: error.message })
-        else this.logger.warn('roles not settled', { error: error.message })
+          this.logger.debug('node role reconciliation deferred', { error: error.message })
+        else this.logger.warn('failed to reconcile node roles', { error: error.message })
         return
       }
     }
@@ -87,7 +87,7 @@ export class RoleKeeper {
         const managerStatus = wanted === NodeRole.WORKER ? null : now.managerStatus
         tx.update('node', { ...now, role: wanted, managerStatus })
       })
-      this.logger.info('node has a new role', { nodeId: node.id, manager: wanted === NodeRole.MANAGER })
+      this.logger.info('node role changed', { nodeId: node.id, manager: wanted === NodeRole.MANAGER })
     }
   }
 

@@ -38,7 +38,7 @@ export type ProposalOutcome =
   | { readonly result: 'refused'; readonly reason: 'notLeader' | 'tooLarge' | 'overloaded' | 'diskFull' | 'stopped' }
   | { readonly result: 'unknown'; readonly reason: 'leadershipLost' | 'deadline' | 'stopped' }
 
-/** A change of who leads. */
+/** A change of leadership. */
 export interface LeadershipEvent {
   /**
    * True only once everything in the log up to the election is applied. False before any waiting proposal is refused.
@@ -77,9 +77,9 @@ export interface RaftNode {
   readBarrier(signal?: AbortSignal): Promise<void>
   /** Calls the listener at once with the present state, and again on every change. */
   onLeadership(listener: (event: LeadershipEvent) => void): () => void
-  /** Tells that this member was removed from the cluster. It then has to stop and forget its log. */
+  /** Fires when this member was removed from the cluster. It then has to stop and delete its log. */
   onRemoved(listener: () => void): () => void
-  /** Tells that a write to the log failed. This member has stopped, and the process should end. Called once. */
+  /** Fires once when a log write has failed. This member has stopped, and the process should exit. */
   onFailed(listener: (error: ShoalError) => void): () => void
   onStatus(listener: (status: RaftNodeStatus) => void): () => void
   status(): RaftNodeStatus
@@ -106,7 +106,7 @@ export interface RaftNode {
   /** Whether a quorum of reachable members would be left without this one; only the leader knows. */
   canRemove(raftId: RaftId): boolean
   transferLeadership(to?: RaftId): Promise<void>
-  /** Tells the cluster that this node's own address has changed. */
+  /** Announces this node's new address to the cluster. */
   updateAddress(address: string): Promise<void>
   /** Encrypts the data key with another key (docs/raft.md, "Data key"). `kek`: null turns autolock off. */
   rotateKek(kek: Uint8Array | null): Promise<void>
@@ -184,7 +184,7 @@ export interface OutgoingSnapshot {
   isUrgent(): boolean
 }
 
-/** What a receiver is told of a snapshot before its pieces. */
+/** The header that a receiver gets before a snapshot's chunks. */
 export type SnapshotDescription = Omit<OutgoingSnapshot, 'pieces' | 'isUrgent'>
 
 /** Takes the pieces of a snapshot that another member sends. */
@@ -204,7 +204,7 @@ export interface RaftInbox {
   /** A newer transfer ends an older one, whose write or finish then rejects. */
   receiveSnapshot(message: Message, snapshot: SnapshotDescription): Promise<IncomingSnapshot>
   unreachable(raftId: RaftId): void
-  /** A peer has told us that we were removed. */
+  /** A peer has reported that this member was removed. */
   removed(): void
 }
 

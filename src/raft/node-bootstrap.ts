@@ -68,7 +68,7 @@ export async function forceNewCluster(log: DurableLog, self: RaftMember, logger:
   if (!voters.has(self.raftId) || known === undefined) changes.push(memberChange('addNode', self))
   else if (known.address !== self.address) changes.push(memberChange('updateNode', self))
   for (const m of others) changes.push(removal(m.raftId))
-  logger.warn('making a new cluster of this member alone', {
+  logger.warn('forcing a new cluster with this manager as its only member', {
     raftId: self.raftId,
     removed: others.map((m) => m.raftId),
     droppedEntries: log.lastIndex() - hardState.commit,

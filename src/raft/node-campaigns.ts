@@ -9,7 +9,7 @@ export interface CampaignsHooks {
   readonly tickMs: number
   /** The longest wait, in ms: the election timeout, after which the core asks again anyway. */
   readonly maxMs: number
-  /** Called when it is time to look again. */
+  /** Called when the backoff has elapsed. */
   due(): void
 }
 

@@ -51,7 +51,7 @@ export class Changes {
     return this.#withLock(async () => {
       const before = members.byNode(nodeId)
       if (before && incarnation !== '' && this.#incarnations.get(before.raftId) !== incarnation) {
-        logger.warn('a manager joins with an empty disk; its old raft id is removed', { nodeId, raftId: before.raftId })
+        logger.warn('manager rejoined with empty raft state, removing its old raft id', { nodeId, raftId: before.raftId })
         await this.#remove(before.raftId, false)
         this.#incarnations.delete(before.raftId)
       }
@@ -115,11 +115,11 @@ export class Changes {
     const member = promote === null ? undefined : members.get(promote)
     const work = member ? memberChange('addNode', member) : drop !== null ? removal(drop) : null
     if (work === null) return
-    logger.info(member ? 'raft member caught up; it becomes a voter' : 'raft member made no progress; it is dropped', {
+    logger.info(member ? 'promoting raft learner to voter' : 'removing stalled raft learner', {
       raftId: promote ?? drop,
     })
     this.#withLock(() => this.#change(work)).catch((e) => {
-      logger.warn('learner not changed; looked at again', { error: ShoalError.from(e).message })
+      logger.warn('failed to promote or remove raft learner, retrying', { error: ShoalError.from(e).message })
     })
   }
 

@@ -4,7 +4,7 @@ import type { Standing } from './node-campaigns.js'
 import type { Members } from './node-membership.js'
 import { QUIET_HEARTBEATS, TRANSFER_ORDER_ELECTIONS } from './options.js'
 
-/** What a hand-over needs of the node. */
+/** What a leadership transfer needs of the node. */
 export interface HandoverHooks {
   readonly own: RaftId
   readonly core: RaftCore
@@ -20,14 +20,14 @@ export interface HandoverHooks {
   ordered(): void
 }
 
-/** Knows how well the other members are reached, and hands leadership over to the best of them. */
+/** Tracks the reachability of the other members, and transfers leadership to the best of them. */
 export class Handover {
   /** Since when each member has been reachable without interruption, in ms of the monotonic clock. */
   readonly #reachableSince = new Map<RaftId, number>()
-  /** The ticks so far, and at which of them each other member was last heard. */
+  /** The ticks so far, and the tick of each other member's last message. */
   #tickCount = 0
   readonly #heardAtTick = new Map<RaftId, number>()
-  /** The last term in which nobody took over leadership when told to. */
+  /** The last term in which a leadership transfer timed out. */
   #refusedTerm = 0
   readonly #turned = new Emitter<ShoalError | null>()
 
@@ -44,7 +44,7 @@ export class Handover {
       else if (!this.#reachableSince.has(raftId)) this.#reachableSince.set(raftId, now)
   }
 
-  /** To be called after each turn of the node's loop. */
+  /** To be called after each iteration of the node's loop. */
   turned(): void {
     this.#turned.emit(null)
   }
@@ -68,19 +68,19 @@ export class Handover {
     if (target === undefined || !members.isVoter(target))
       throw unavailable(
         'noSuccessor',
-        `leadership cannot be handed over: ${to === undefined ? 'no other voter is reachable' : `member ${to} is no voter`}`,
+        `failed to transfer leadership: ${to === undefined ? 'no other voter is reachable' : `member ${to} is not a voter`}`,
       )
     if (target === own) return
     const { term } = this.hooks.standing()
     const leads = (): boolean => this.hooks.standing().role === 'leader'
     const told: RaftId[] = []
     const order = (): void => {
-      // The last member that was told gets its time as well. The core ends a hand-over after an election timeout.
+      // The last transferee gets its full time as well. The core aborts a transfer after an election timeout.
       if (!leads() || told.length * TRANSFER_ORDER_ELECTIONS >= 1) return
       const fit = to === undefined ? this.#successors() : [to]
       const next = fit.find((id) => !told.includes(id)) ?? fit[0]
       if (next === undefined) return
-      // The core sends no second order to the same member. An order to this member itself ends the first one.
+      // The core ignores a second transfer to the same member. A transfer to this member itself aborts the first one.
       core.transferLeader(own)
       core.transferLeader(next)
       told.push(next)
@@ -101,7 +101,7 @@ export class Handover {
       const deadline = clock.after(electionMs * 2, () => {
         this.#refusedTerm = term
         const whom = told.join(', ')
-        settle(unavailable('transferFailed', `told to lead, ${whom} did not within two election timeouts; try again`))
+        settle(unavailable('transferFailed', `leadership transfer to ${whom} timed out after two election timeouts; try again`))
       })
       const off = this.#turned.on((stopped) => {
         const { role, lead } = this.hooks.standing()
@@ -113,9 +113,8 @@ export class Handover {
   }
 
   /**
-   * The members that may be told to lead, the best first. They were heard lately (the transport takes seconds to notice
-   * a host without power), and need neither a snapshot nor a probe of where their log ends. The one that has been
-   * reachable the longest comes first.
+   * The possible transferees, best first: those that sent a message recently (the transport takes seconds to notice a
+   * host without power) and need neither a snapshot nor a probe, then by how long they have been reachable.
    */
   #successors(): RaftId[] {
     const { own, core, members, heartbeatTick } = this.hooks

@@ -32,7 +32,7 @@ export class Leadership {
     return this.#events.on(listener)
   }
 
-  /** Follows leader, role and term. A loss of leadership is told before any waiting proposal ends. */
+  /** Tracks leader, role and term. A loss of leadership is emitted before any pending proposal settles. */
   observe(ready: Ready): void {
     const { logger, leaderChanged, lost } = this.hooks
     if (ready.hardState) this.term = ready.hardState.term

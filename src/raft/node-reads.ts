@@ -101,7 +101,7 @@ export class Reads {
     if (round.ticks >= this.retryTicks) this.again()
   }
 
-  /** Starts the present round anew, since the leader has changed or does not answer. */
+  /** Restarts the current round, since the leader has changed or does not respond. */
   again(): void {
     if (this.#round === null) return
     this.#next = [...this.#round.readers, ...this.#next]

@@ -80,7 +80,7 @@ export class Snapshots {
       (e) => {
         this.#taking = null
         // The log keeps everything that it had. The next applied entry causes another attempt.
-        if (!this.#stopped) logger.error('raft snapshot not taken', { index, error: ShoalError.from(e).message })
+        if (!this.#stopped) logger.error('failed to take raft snapshot', { index, error: ShoalError.from(e).message })
       },
     )
     return this.#taking
@@ -122,10 +122,10 @@ export class Snapshots {
     const ended = (error: unknown): void => {
       unpin()
       if (this.#sending.get(m.to) === transfer) this.#sending.delete(m.to)
-      const fields = { to: m.to, index: meta.index }
+      const fields = { raftId: m.to, index: meta.index }
       if (error === null) this.hooks.logger.info('raft snapshot sent', fields)
       else if (!this.#stopped)
-        this.hooks.logger.warn('raft snapshot not sent', { ...fields, error: ShoalError.from(error).message })
+        this.hooks.logger.warn('failed to send raft snapshot', { ...fields, error: ShoalError.from(error).message })
       if (!this.#stopped) this.hooks.sent(m.to, error === null)
     }
     this.hooks
@@ -199,7 +199,7 @@ export class Snapshots {
 
   /** Ends all transfers, when this member has lost leadership. */
   abortSending(): void {
-    for (const t of this.#sending.values()) t.abort.abort(unavailable('leadershipLost', 'this member leads no more'))
+    for (const t of this.#sending.values()) t.abort.abort(unavailable('leadershipLost', 'this member is no longer the leader'))
   }
 
   async stop(): Promise<void> {

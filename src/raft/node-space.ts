@@ -24,7 +24,7 @@ export class Space {
         }
         this.isFull = isFull
       },
-      (e) => this.logger.warn('free disk space unknown', { error: String(e) }),
+      (e) => this.logger.warn('failed to check free disk space', { error: String(e) }),
     )
   }
 }

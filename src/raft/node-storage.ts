@@ -21,7 +21,7 @@ export const hardStateOf = (m: Message): HardState | null =>
   m.term === 0 && m.vote === 0 && m.commit === 0 ? null : { term: m.term, vote: m.vote, commit: m.commit }
 
 /**
- * Carries out the core's storage-append orders strictly in order, one write at a time. What arrives during a write
+ * Executes the core's MsgStorageAppend messages strictly in order, one write at a time. What arrives during a write
  * shares the next one and its fsync (docs/raft.md, "Guarantees").
  */
 export class AppendWorker {
@@ -101,7 +101,7 @@ export class AppendWorker {
         await this.#write(batch)
         if (this.#stopped) return
         this.#tellCommitted()
-        // Cleared first, since whoever hears of the end of the last write has to find the worker idle.
+        // Cleared first, since the callback for the last write has to find the worker idle.
         const idle = this.#queue.length === 0
         if (idle) this.#running = null
         this.hooks.written(batch.flatMap((m) => m.responses))

@@ -68,9 +68,9 @@ export interface RaftPlatform {
 }
 
 /**
- * One member of the cluster: the loop that connects core, log and transport (docs/raft.md). Everything that happens is
- * put into a queue, and wakes the loop. One turn handles the received messages, then ticks, proposes, asks for reads,
- * and carries out what the core's Readies want. It never awaits: disk and network work beside it, and wake it again.
+ * One Raft member: the loop that connects core, log and transport (docs/raft.md). Every event is queued, and wakes the
+ * loop. One iteration steps the received messages, then ticks, proposes, requests reads, and processes the core's
+ * Readies. It never awaits: disk and network run concurrently, and wake it again.
  */
 export class Member implements RaftNode {
   readonly #logger: Logger
@@ -285,7 +285,7 @@ export class Member implements RaftNode {
     if (this.#leadership.role === 'leader' && this.#members.confState.voters.length > 1 && !this.#handover.refused)
       // This saves the others an election timeout. If no member can take over, they will hold an election.
       await this.transferLeadership().catch((e) =>
-        this.#logger.info('leadership not handed over', { error: String(e) }),
+        this.#logger.info('failed to transfer leadership', { error: String(e) }),
       )
     await this.#halt(unavailable('raftStopped', 'this raft member stopped'))
   }
@@ -345,8 +345,7 @@ export class Member implements RaftNode {
   }
 
   /**
-   * Late ticks are made up for, but never enough for an election: a process that was paused first has to hear the
-   * leader.
+   * Missed ticks are replayed, but never enough for an election: a paused process must first get the leader's messages.
    */
   #onTimer(): void {
     const { tickMs, electionTick } = this.options
@@ -442,8 +441,8 @@ export class Member implements RaftNode {
   }
 
   /**
-   * The others do not hear that a change of the members is committed before it is on this disk. A removed member
-   * forgets everything. If this leader did not know after a crash that the member was removed, it might need its vote.
+   * Withholds the commit index of a membership change until it is on this disk. A removed member deletes its state, and
+   * a leader that lost the removal in a crash might need its vote.
    */
   #discreet(m: Message): Message {
     const { pendingConfIndex } = this.#core
@@ -493,7 +492,7 @@ export class Member implements RaftNode {
     const { raftId, joined } = this.#log
     const { members, removed } = this.#members.membership
     const known = new Map<RaftId, RaftMember>()
-    // Until this member's own addition is applied, its log knows less of the cluster than it was told when it joined.
+    // Until this member's own addition is applied, its log knows fewer members than the join response listed.
     if (this.#members.get(raftId) === undefined)
       for (const m of joined.members) if (!this.#members.isRemoved(m.raftId)) known.set(m.raftId, m)
     for (const m of members) known.set(m.raftId, m)
@@ -545,7 +544,7 @@ export class Member implements RaftNode {
     return done
   }
 
-  // ------------------------------------------------------------ what others may know
+  // ------------------------------------------------------------ status and events
 
   onLeadership(listener: (event: LeadershipEvent) => void): () => void {
     return this.#leadership.on(listener)

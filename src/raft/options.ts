@@ -52,8 +52,7 @@ export const KEPT_LOG_BYTES_WHILE_SENT = 192 * MIB
 /** How many bytes one chunk of a snapshot on its way to a member has. */
 export const SNAPSHOT_CHUNK_BYTES = 1 * MIB
 /**
- * How fast a snapshot is sent. It takes processor time at both ends and the receiver's disk, and appends must not wait
- * for it.
+ * The rate limit of a snapshot transfer. It costs CPU at both ends and the receiver's disk, and must not delay appends.
  */
 export const SNAPSHOT_BYTES_PER_S = 20 * MIB
 /** How much of a delay a transfer may make up for by sending faster. */
@@ -63,7 +62,7 @@ export const SNAPSHOT_TRANSFERS_MAX = 2
 
 /** With less free space than this, new proposals are refused. Elections and appends under way still fit. */
 export const FREE_BYTES_FLOOR = 64 * MIB
-/** How often the free space is looked at. */
+/** How often free space is checked. */
 export const FREE_CHECK_MS = 5000
 
 /** Reads fail at once if there has been no leader for this long. */
@@ -72,11 +71,11 @@ export const NO_LEADER_GRACE_MS = 10_000
 export const READ_RETRY_FACTOR = 1
 
 /**
- * After this share of an election timeout, the next suitable member is told to take over leadership. That is far more
- * than the round trip and the two fsyncs that it takes.
+ * After this share of an election timeout, leadership is transferred to the next suitable member. That is far more than
+ * the round trip and the two fsyncs that a transfer takes.
  */
 export const TRANSFER_ORDER_ELECTIONS = 0.3
-/** A member that was silent for this many heartbeats is told to lead only if there is no other one. */
+/** A member that missed this many heartbeats becomes the transferee only if there is no other one. */
 export const QUIET_HEARTBEATS = 3
 
 /** After this many election timeouts, the wait for a change of the members ends. The change may still happen. */

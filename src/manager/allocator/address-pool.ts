@@ -2,12 +2,12 @@ import type { IPAMConfig } from '#proto'
 import { invalid } from '../../common/index.js'
 import { type Cidr, formatAddress, parseAddress, parseCidr, sizeOf } from './cidr.js'
 
-/** Addresses above this offset in a subnet are never lent: only IPv6 subnets are that large. */
+/** Addresses above this offset in a subnet are never allocated: only IPv6 subnets are that large. */
 const OFFSET_MAX = 0xffff_ffff
 
 /**
- * The addresses of one subnet, and who has each. It lends the free address that follows the last one lent, so that a
- * returned address rests as long as possible: its old neighbours may still have it in their tables.
+ * The addresses of one subnet and their owners. Allocation is serial, so that a released address is reused as late as
+ * possible: peers may still have it in their neighbour tables.
  */
 export class AddressPool {
   readonly subnet: Cidr
@@ -21,7 +21,7 @@ export class AddressPool {
   /** `config`: as allocated, with subnet and gateway. @throws invalid `badSubnet` */
   constructor(config: IPAMConfig) {
     const subnet = parseCidr(config.subnet)
-    if (subnet === null) throw invalid('badSubnet', `"${config.subnet}" is no subnet: write it like 10.1.0.0/24`)
+    if (subnet === null) throw invalid('badSubnet', `"${config.subnet}" is not a valid subnet: use CIDR notation such as 10.1.0.0/24`)
     this.subnet = subnet
     const size = Number(sizeOf(subnet) < BigInt(OFFSET_MAX) ? sizeOf(subnet) : BigInt(OFFSET_MAX))
     const range = config.range === '' ? null : parseCidr(config.range)
@@ -39,14 +39,14 @@ export class AddressPool {
     this.#next = this.#lowest
   }
 
-  /** How many addresses can be lent, and how many are. */
+  /** How many addresses can be allocated, and how many are. */
   get usage(): { readonly used: number; readonly total: number } {
     let excluded = 0
     for (const offset of this.#excluded) if (offset >= this.#lowest && offset <= this.#highest) excluded++
     return { used: this.#owners.size, total: Math.max(0, this.#highest - this.#lowest + 1 - excluded) }
   }
 
-  /** The next free address as a CIDR; null when all are lent. */
+  /** The next free address as a CIDR; null when the pool is exhausted. */
   take(owner: string): string | null {
     const { used, total } = this.usage
     if (used >= total) return null

@@ -29,14 +29,14 @@ export interface AllocatorModules {
 }
 
 interface Write extends PlannedWrite {
-  /** Called when the write did not happen: makes the book agree with the store again. */
+  /** Called when the write failed: brings the allocation state back in line with the store. */
   readonly undo: (view: ReadView) => void
 }
 
 /**
- * Lends networks, services, tasks and nodes the addresses, ports and numbers that they need. The book is filled from
- * the store when the leader starts. From then on it is ahead of the store by the writes under way, and is corrected if
- * one of them does not happen.
+ * Allocates addresses, ports and indexes to networks, services, tasks and nodes. Its state is restored from the store
+ * when the leader starts. From then on it is ahead of the store by the writes in flight, and is rolled back if one
+ * fails.
  */
 export class Allocator {
   readonly #modules: AllocatorModules
@@ -46,13 +46,13 @@ export class Allocator {
   readonly #networks = new Set<string>()
   readonly #services = new Set<string>()
   readonly #tasks = new Set<string>()
-  /** Tasks and services that wait for something to be returned or to appear, with the reason. */
+  /** Tasks and services that wait for a resource to be released or created, with the reason. */
   readonly #waitingTasks = new Set<string>()
   readonly #waitingServices = new Map<string, string>()
   readonly #waitingNetworks = new Map<string, string>()
   readonly #leavingNetworks = new Set<string>()
   readonly #inFlight = new Set<string>()
-  /** Tasks and services whose write is under way, but whose address has meanwhile gone to another one. */
+  /** Tasks and services with a write in flight whose address has since gone to another owner. */
   readonly #revoked = new Set<string>()
 
   constructor(modules: AllocatorModules) {
@@ -72,7 +72,7 @@ export class Allocator {
     await this.#loop.stop()
   }
 
-  /** Reads everything that is lent from the store, before anything new is lent. */
+  /** Restores all allocations from the store, before anything new is allocated. */
   #rebuild(view: ReadView): void {
     const book = new AllocationBook()
     this.#book = book
@@ -176,14 +176,13 @@ export class Allocator {
   }
 
   /**
-   * A write whose outcome was unknown has been applied after all, with an address that was lent again meanwhile. The
-   * write of the later borrower is called off. If that one is in the store already, both keep the address, and the log
-   * says so.
+   * A write with an unknown outcome was applied after all, with an address that has been reallocated since. The later
+   * owner's write is cancelled. If it is in the store already, both keep the address and an error is logged.
    */
   #revoke(owner: string, losers: readonly string[]): void {
     for (const loser of losers) {
       if (this.#inFlight.has(loser)) this.#revoked.add(loser)
-      else this.#modules.logger.error('the store holds one address twice', { owner, loser })
+      else this.#modules.logger.error('address is allocated twice in the store', { owner, loser })
     }
   }
 
@@ -239,7 +238,7 @@ export class Allocator {
     this.#revoked.clear()
     const after = store.view()
     for (const { planned, error } of refused) {
-      if (error !== null) logger.warn('an allocation did not apply and is planned anew', { error: error.message })
+      if (error !== null) logger.warn('failed to commit allocation, retrying', { error: error.message })
       planned.undo(after)
     }
     if (refused.length > 0) this.#loop.again()
@@ -252,7 +251,7 @@ export class Allocator {
       if (node === null || node.ingressIndex !== 0) continue
       const index = this.#book.takeIndex(id)
       if (index === null) {
-        this.#modules.logger.error('no ingress index is left for a node', { nodeId: id })
+        this.#modules.logger.error('failed to allocate ingress index: none is free', { nodeId: id })
         continue
       }
       const write = change('node', id, {
@@ -275,7 +274,7 @@ export class Allocator {
       const result = this.#book.takeNetwork(network, isOverlay(network))
       if (!result.ok) {
         if (this.#waitingNetworks.get(id) !== result.reason)
-          this.#modules.logger.warn('a network cannot be allocated', { networkId: id, reason: result.reason })
+          this.#modules.logger.warn('failed to allocate network', { networkId: id, reason: result.reason })
         this.#waitingNetworks.set(id, result.reason)
         continue
       }

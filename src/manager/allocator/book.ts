@@ -17,14 +17,14 @@ const INDEX_MAX = 65_000
 
 /** The option by which docker's clients choose a network's VXLAN id, and see it. */
 export const VNI_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'
-/** The option by which clients see how addresses are lent: always the one after the last. */
+/** The option that shows clients that addresses are allocated serially. */
 const SERIAL_OPTION = 'com.docker.network.ipam.serial'
 const DEFAULT_POOL = ['10.0.0.0/8']
 const DEFAULT_SUBNET_BITS = 24
 /** Stands for an IPv6 subnet that is still to be chosen. */
 const ANY_V6 = '::'
 
-/** What was lent, or why nothing could be. */
+/** What was allocated, or why allocation failed. */
 export type Outcome<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: string }
 const no = (reason: string): { readonly ok: false; readonly reason: string } => ({ ok: false, reason })
 const yes = <T>(value: T): Outcome<T> => ({ ok: true, value })
@@ -37,9 +37,8 @@ interface LentNetwork {
 }
 
 /**
- * Everything that is lent in the cluster: VNIs, subnets, addresses, ports and node indexes. It does no I/O and does not
- * know the store. It is filled from objects, so any manager that has applied the same log has the same book, and
- * nothing is lent twice.
+ * All allocations of the cluster: VNIs, subnets, addresses, ports and node indexes. It does no I/O. It is restored from
+ * objects, so managers that have applied the same log have the same state, and nothing is allocated twice.
  */
 export class AllocationBook {
   readonly #networks = new Map<string, LentNetwork>()
@@ -62,7 +61,7 @@ export class AllocationBook {
     this.#subnets.configure(DEFAULT_POOL, DEFAULT_SUBNET_BITS)
   }
 
-  // ---------------------------------------------------------------- what the store says
+  // ---------------------------------------------------------------- restoring from the store
 
   noteCluster(cluster: Cluster): void {
     this.#clusterId = cluster.id
@@ -77,8 +76,7 @@ export class AllocationBook {
   }
 
   /**
-   * Notes what a network has. Idempotent. A network without driver state has nothing yet. If its subnets have grown,
-   * what is lent stays lent.
+   * Records a network's allocations (none without driver state). Idempotent. They survive the growth of its subnets.
    */
   noteNetwork(network: Network): void {
     const known = this.#networks.get(network.id)
@@ -89,7 +87,7 @@ export class AllocationBook {
     for (const c of configs) this.#subnets.use(c.subnet)
     for (const vni of network.vnis) {
       this.#vnis.add(vni)
-      // After a change of the leader, ids that were free a moment ago are not lent at once either.
+      // After a leader change, recently released ids are not reused at once either.
       if (vni >= this.#nextVni) this.#nextVni = vni >= VNI_MAX ? VNI_MIN : vni + 1
     }
     this.#networks.set(network.id, {
@@ -112,8 +110,8 @@ export class AllocationBook {
   }
 
   /**
-   * Gives the owner exactly these addresses, as the store has them. The store is always right: if an address was lent
-   * to others, it is taken from them. Returns those owners; their own writes must not happen any more.
+   * Gives the owner exactly these addresses. The store is authoritative: an address that was allocated to another owner
+   * is revoked. Returns those owners, whose pending writes must be cancelled.
    */
   setAddresses(owner: string, wanted: readonly (readonly [networkId: string, address: string])[]): readonly string[] {
     this.releaseAddresses(owner)
@@ -169,9 +167,9 @@ export class AllocationBook {
     this.#indexesUsed.delete(index)
   }
 
-  // ---------------------------------------------------------------- lending
+  // ---------------------------------------------------------------- allocating
 
-  /** Chooses subnets, gateways and VNIs for an overlay network. If it refuses, nothing was taken. */
+  /** Allocates subnets, gateways and VNIs for an overlay network: all or nothing. */
   takeNetwork(network: Network, isOverlay: boolean): Outcome<Network> {
     const spec = network.spec
     const driver = spec?.driverConfig
@@ -206,7 +204,7 @@ export class AllocationBook {
       if (subnet === '' || subnet === ANY_V6) {
         subnet = subnet === '' ? this.#takeSubnet() : this.#subnets.takeUniqueLocal(this.#clusterId)
         if (subnet === null)
-          return undo(`no free subnet for network ${nameOf(network)}: the default address pools are used up`)
+          return undo(`no free subnet for network ${nameOf(network)}: the default address pools are exhausted`)
       } else {
         if (parseCidr(subnet) === null) return undo(`subnet ${subnet} of network ${nameOf(network)} is malformed`)
         if (!this.#subnets.isFree(subnet))
@@ -236,13 +234,13 @@ export class AllocationBook {
     })
   }
 
-  /** Returns what `takeNetwork` took, after the write did not happen. */
+  /** Releases what `allocateNetwork` allocated, after a failed write. */
   returnNetwork(network: Network): void {
     for (const c of network.ipam?.configs ?? []) this.#subnets.release(c.subnet)
     for (const vni of network.vnis) this.#vnis.delete(vni)
   }
 
-  /** Takes one address of each family that the network has. If it refuses, nothing was taken. */
+  /** Allocates one address of each family that the network has: all or nothing. */
   takeAddresses(owner: string, networkId: string, asked: readonly string[] = []): Outcome<readonly string[]> {
     const network = this.#networks.get(networkId)
     if (network === undefined) return no(`network ${networkId} has no addresses yet`)
@@ -336,11 +334,11 @@ export class AllocationBook {
     return null
   }
 
-  // ---------------------------------------------------------------- inside
+  // ---------------------------------------------------------------- internals
 
   #claim(owner: string, networkId: string, address: string): boolean {
     const pool = this.#networks.get(networkId)?.pools.find((p) => p.contains(address))
-    // If the network is gone already, its address binds nobody.
+    // If the network is already removed, its address cannot conflict.
     if (pool === undefined) return true
     if (!pool.claim(address, owner)) return false
     this.#record(owner, networkId, address)

@@ -21,8 +21,8 @@ import type { ReadView } from '../store/contract.js'
 import { type AllocationBook, addressesOf, type Outcome } from './book.js'
 
 /**
- * Whether the cluster lends the network's addresses. Other networks (macvlan from config-only networks, plugins) manage
- * theirs themselves.
+ * Whether the cluster allocates the network's addresses. Other networks (macvlan from config-only networks, plugins)
+ * have their own IPAM.
  */
 export const isOverlay = (network: Network): boolean => {
   const name = (network.driverState ?? network.spec?.driverConfig)?.name ?? ''
@@ -73,10 +73,7 @@ function vipNetworks(service: Service, view: NetworkReads): Outcome<readonly Net
   return { ok: true, value: networks }
 }
 
-/**
- * The service's endpoint as it should be. Addresses and ports that it has already stay. If this refuses, the book is as
- * before.
- */
+/** The service's desired endpoint. It keeps the addresses and ports that it has. On failure nothing is allocated. */
 export function planEndpoint(service: Service, view: NetworkReads, book: AllocationBook): Outcome<Endpoint> {
   const networks = vipNetworks(service, view)
   if (!networks.ok) return networks

@@ -1,14 +1,13 @@
 import { createHash } from 'node:crypto'
 import { type Cidr, covers, formatCidr, overlaps, parseCidr, sizeOf } from './cidr.js'
 
-/** Cuts subnets of one size out of the cluster's default address pools. */
+/** Allocates subnets of one size from the cluster's default address pools. */
 export class SubnetPool {
   #pools: readonly Cidr[] = []
   #bits = 24
   readonly #used = new Map<string, Cidr>()
   /**
-   * Pieces of the pools in which small used subnets lie, by their first address, with the number of these subnets. So
-   * one look tells whether a piece is free.
+   * How many small used subnets lie in each block of the pools, by its first address: one lookup shows if it is free.
    */
   readonly #cuts = new Map<bigint, number>()
 

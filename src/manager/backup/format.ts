@@ -31,7 +31,7 @@ interface Header {
   readonly wrap: { readonly salt: string; readonly nonce: string; readonly tag: string } | null
 }
 
-/** Where the log stood at the time of the backup, and who was a member of Raft. */
+/** The log position at the time of the backup, and the Raft members. */
 export interface BackupManifest {
   readonly index: number
   readonly term: number
@@ -82,7 +82,7 @@ function keyOf(header: Header, unlockKey: Uint8Array | null): Buffer {
   try {
     return Buffer.concat([decipher.update(bytes(header.key)), decipher.final()])
   } catch {
-    throw wrong('the unlock key does not fit')
+    throw wrong('the unlock key is wrong')
   }
 }
 
@@ -170,7 +170,7 @@ class Reader {
 export async function readBackup(source: AsyncIterable<Uint8Array>, unlockKey: Uint8Array | null): Promise<Backup> {
   const reader = new Reader(source)
   const first = /^shoal swarm backup (\d{1,9})$/.exec((await reader.line(64)) ?? '')
-  if (!first) throw invalid('notABackup', `the file is no backup of a swarm: it does not begin with "${WORDS}"`)
+  if (!first) throw invalid('notABackup', `the file is not a swarm backup: it does not begin with "${WORDS}"`)
   if (first[1] !== String(VERSION))
     throw invalid(
       'backupVersion',
@@ -187,12 +187,12 @@ export async function readBackup(source: AsyncIterable<Uint8Array>, unlockKey: U
   let size = 0
   for (let number = 0; ; number++) {
     const length = await reader.take(4)
-    if (length.length < 4) throw damaged(`it is cut short after chunk ${number}`)
+    if (length.length < 4) throw damaged(`it is truncated after chunk ${number}`)
     const want = length.readUInt32BE()
     if (want < TAG_BYTES || want > CHUNK_BYTES_MAX + TAG_BYTES)
-      throw damaged(`chunk ${number} has the impossible length ${want}`)
+      throw damaged(`chunk ${number} has the invalid length ${want}`)
     const body = await reader.take(want)
-    if (body.length < want) throw damaged(`chunk ${number} is cut short`)
+    if (body.length < want) throw damaged(`chunk ${number} is truncated`)
     // Only the last chunk is empty.
     const isLast = want === TAG_BYTES
     const plain = openChunk(key, hash, nonceOf(number, isLast), body)
@@ -202,7 +202,7 @@ export async function readBackup(source: AsyncIterable<Uint8Array>, unlockKey: U
     if (size > STATE_BYTES_MAX) throw invalid('backupTooLarge', `the backup's state is above ${STATE_BYTES_MAX} bytes`)
     pieces.push(plain)
   }
-  if ((await reader.take(1)).length > 0) throw damaged('it goes on after its last chunk')
+  if ((await reader.take(1)).length > 0) throw damaged('it has trailing data after its last chunk')
   const [manifest, ...state] = pieces
   if (!manifest) throw damaged('it holds no manifest')
   return {

@@ -29,9 +29,9 @@ export interface RestoredManager {
 }
 
 /**
- * Prepares the disk of a manager that is alone in the backup's cluster. The manager is a new node, with a certificate
- * of the cluster's root and a Raft log that holds the backup's state. All earlier members are on the list of removed
- * ones, as after --force-new-cluster: managers of them that still run are told so, and join anew.
+ * Prepares the disk of the only manager of the backup's cluster: a new node, with a certificate from the cluster's root
+ * and a Raft log that holds the backup's state. All earlier members are marked as removed, as after
+ * --force-new-cluster: those that still run are notified, and rejoin.
  */
 export async function restoreManager(
   backup: Backup,

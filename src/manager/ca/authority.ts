@@ -56,7 +56,7 @@ export class CertificateAuthority {
   constructor(
     private readonly store: Store,
     private readonly clock: Clock,
-    /** Asked if the cluster's specification names external authorities. */
+    /** Used if the cluster spec names external CAs. */
     private readonly external: ExternalAuthority | null = null,
   ) {}
 
@@ -99,8 +99,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * The id of a node that has asked before with the same key and never appeared: the answer was lost, or the host went
-   * down before it had it on disk.
+   * The id of a node that sent a request with the same key before and never registered: the response was lost, or the
+   * host crashed before storing it.
    */
   #begun(csr: Uint8Array, role: NodeRole): string | null {
     const waiting = this.store
@@ -116,22 +116,22 @@ export class CertificateAuthority {
     }
   }
 
-  /** Checks whether a node whose certificate has run out may return under its old id. */
+  /** Checks whether a node with an expired certificate may rejoin under its old id. */
   #mayReturn(request: IssueNodeCertificateRequest, role: NodeRole, cluster: Cluster): void {
     const { nodeId, csr } = request
     const node = this.store.view().get('node', nodeId)
     if (!node || isRemoved(cluster, nodeId))
-      throw forbidden('nodeRemoved', `node ${nodeId} is not part of the cluster any more; leave and join anew`)
+      throw forbidden('nodeRemoved', `node ${nodeId} is not part of the cluster any more; leave the swarm and join again`)
     if (node.role !== role)
-      throw forbidden('wrongRole', `node ${nodeId} has another role than the join token; use the other token`)
+      throw forbidden('wrongRole', `node ${nodeId} has a different role than the join token; use the other token`)
     if (node.status?.state === NodeState.NODE_READY)
-      throw conflict('nodeReady', `node ${nodeId} is connected and needs no new admission`)
+      throw conflict('nodeReady', `node ${nodeId} is connected and does not need to rejoin`)
     const roots = [cluster.rootCa?.cert, cluster.rootCa?.rotation?.cert].flatMap((r) => (r ? [r] : []))
     const proof = { certificate: request.lastCertificate, signature: request.proof }
     if (!isProven(proof, { csr, nodeId, known: node.certificate, roots }))
       throw forbidden(
         'notProven',
-        `node ${nodeId} did not prove by the key of its last certificate that it is that node; on that host leave the swarm and join anew`,
+        `node ${nodeId} failed to prove its identity with the key of its last certificate; on that host leave the swarm and join again`,
       )
   }
 
@@ -148,7 +148,7 @@ export class CertificateAuthority {
     await this.store.update((tx) => {
       const now = tx.get('node', node.id)
       if (!now || now.role !== node.role)
-        throw unavailable('roleChanged', `the role of node ${node.id} changed meanwhile; ask again`)
+        throw unavailable('roleChanged', `the role of node ${node.id} changed during the request; try again`)
       tx.update('node', { ...now, certificate: Buffer.from(certificate) })
     })
     return answer(cluster, node.id, node.role, certificate)
@@ -166,7 +166,7 @@ export class CertificateAuthority {
         if (root.key === '') throw e
       }
     if (root.key === '')
-      throw unavailable('externalCa', 'the cluster has no CA key, and no external CA is named that issues for its root')
+      throw unavailable('externalCa', 'the cluster has no CA key, and no external CA is configured for its root')
     return signLeaf(root, csr, {
       ...leaf,
       nowMs: this.clock.now(),

@@ -16,7 +16,7 @@ const ROOT_LIFE_MS = 20 * 365 * 24 * HOUR_MS
 const BACKDATE_MS = HOUR_MS
 const ROOT_NAME = 'CN=swarm-ca'
 
-/** A certificate authority's root: PEM certificate and PKCS#8 PEM key. */
+/** A root CA: PEM certificate and PKCS#8 PEM key. */
 export interface RootKeyPair {
   readonly cert: string
   readonly key: string
@@ -79,7 +79,7 @@ const caExtensions = async (publicKey: CryptoKey): Promise<x509.Extension[]> => 
   await x509.SubjectKeyIdentifierExtension.create(publicKey),
 ]
 
-/** Makes the key and certificate of a new cluster's authority. */
+/** Creates the root CA of a new cluster. */
 export async function createRoot(nowMs: number): Promise<RootKeyPair> {
   const keys = await newKeys()
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
@@ -103,7 +103,7 @@ export function checkRoot(root: RootKeyPair, nowMs: number): void {
   try {
     cert = new x509.X509Certificate(root.cert)
   } catch (e) {
-    throw invalid('badCaCert', `the CA certificate cannot be read: ${ShoalError.from(e).message}`)
+    throw invalid('badCaCert', `failed to parse the CA certificate: ${ShoalError.from(e).message}`)
   }
   if (cert.getExtension(x509.BasicConstraintsExtension)?.ca !== true)
     throw invalid('badCaCert', 'the CA certificate may not sign others (basic constraints)')
@@ -117,10 +117,10 @@ export function checkRoot(root: RootKeyPair, nowMs: number): void {
   try {
     spki = createPublicKey(createPrivateKey(root.key)).export({ type: 'spki', format: 'der' })
   } catch (e) {
-    throw invalid('badCaKey', `the CA key cannot be read: ${ShoalError.from(e).message}`)
+    throw invalid('badCaKey', `failed to parse the CA key: ${ShoalError.from(e).message}`)
   }
   if (!spki.equals(Buffer.from(cert.publicKey.rawData)))
-    throw invalid('badCaKey', 'the CA certificate and the CA key do not belong together')
+    throw invalid('badCaKey', 'the CA certificate and the CA key do not match')
 }
 
 /**
@@ -190,7 +190,7 @@ export async function signLeaf(
   if (options.nowMs < issuer.notBefore.getTime())
     throw unavailable(
       'clockBehind',
-      `this manager's clock says ${timeText(options.nowMs)}, before the cluster was made: it issues no certificates; ${CLOCK_REMEDY}`,
+      `this manager's clock says ${timeText(options.nowMs)}, before the cluster was created: it cannot issue certificates; ${CLOCK_REMEDY}`,
     )
   const publicKey = await request.publicKey.export()
   const cert = await x509.X509CertificateGenerator.create({

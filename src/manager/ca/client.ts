@@ -10,9 +10,9 @@ import { parseJoinToken, rootDigest } from './token.js'
 
 /** How long one call may take: a manager may have to wait for a leader. */
 const CALL_DEADLINE_MS = 20_000
-/** How long each manager may take to answer a node that wants to be admitted again. The node asks them all in turn. */
+/** The timeout for each manager when a node rejoins with an expired certificate. The node tries them one by one. */
 const READMIT_DEADLINE_MS = 5000
-/** How long a manager may take to tell its time. It is asked only after something else has failed. */
+/** The timeout for querying a manager's clock, which happens only after another call has failed. */
 const TIME_DEADLINE_MS = 3000
 
 /** Makes the client by which a node gets its certificates. */
@@ -93,7 +93,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
         }
       }
       if (last) throw isConnectionError(last) ? explained(last, await timeOf(lastAddress)) : last
-      throw unavailable('noManagers', 'the certificate cannot be renewed: no manager is known to this node', {})
+      throw unavailable('noManagers', 'failed to renew the certificate: no manager is known to this node', {})
     },
 
     readmit: async ({ remotes, identity }) => {
@@ -125,7 +125,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
 
 interface RootAnswer {
   readonly root: string
-  /** Null if the manager's version is too old to tell its time. */
+  /** Null if the manager's version is too old to report its time. */
   readonly manager: ManagerTime | null
 }
 
@@ -168,7 +168,7 @@ async function fetchRoot(remote: string): Promise<RootAnswer> {
 /** Whether the connection failed. An answer of a manager has a code of its own. */
 const isConnectionError = (e: ShoalError): boolean => e.code.startsWith('grpc') || e.code === 'certificateTime'
 
-/** What went wrong with the connection, extracted from the sentences of gRPC and OpenSSL. */
+/** The cause of a connection failure, extracted from the messages of gRPC and OpenSSL. */
 function reasonOf(message: string): string {
   const errno = /\b(E[A-Z]{4,})\b/.exec(message)?.[1]
   if (errno) return errno

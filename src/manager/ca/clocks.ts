@@ -10,7 +10,7 @@ export interface ManagerTime {
   readonly nowMs: number
 }
 
-/** Whether the clocks differ by more than does no harm. */
+/** Whether the clock skew exceeds the tolerance. */
 export const clocksDiffer = (nowMs: number, manager: ManagerTime | null): boolean =>
   manager !== null && Math.abs(manager.nowMs - nowMs) > CLOCK_TOLERANCE_MS
 
@@ -18,14 +18,11 @@ export const clocksDiffer = (nowMs: number, manager: ManagerTime | null): boolea
 export const clockMessage = (nowMs: number, manager: ManagerTime): string =>
   `this host's clock says ${timeText(nowMs)}, that of the manager at ${manager.address} ${timeText(manager.nowMs)}: their certificates are not valid for each other; on the host whose clock is wrong, ${CLOCK_REMEDY}`
 
-/**
- * The least time, in ms, between two lines of the log about one address. The node behind it tries again every few
- * seconds.
- */
+/** The minimum interval between two log lines about one address, in ms. The node retries every few seconds. */
 const REFUSAL_LINE_MS = 600_000
 const REFUSED_ADDRESSES_MAX = 1000
 
-/** Logs refused certificates on a manager. The node itself is not told why its certificate is refused. */
+/** Logs rejected certificates on a manager. The node itself gets no reason for the rejection. */
 export function refusalLog({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
   const lastMs = new Map<string, number>()
   return (address: string): void => {
@@ -33,7 +30,7 @@ export function refusalLog({ clock, logger }: { readonly clock: Clock; readonly 
     if (nowMs - (lastMs.get(address) ?? Number.NEGATIVE_INFINITY) < REFUSAL_LINE_MS) return
     if (lastMs.size >= REFUSED_ADDRESSES_MAX) lastMs.clear()
     lastMs.set(address, nowMs)
-    logger.warn("a node is refused: its certificate is not valid by this manager's clock; compare both clocks", {
+    logger.warn("node rejected: its certificate is expired or not yet valid by this manager's clock; compare both clocks", {
       address,
       clock: timeText(clock.now()),
     })
@@ -41,11 +38,11 @@ export function refusalLog({ clock, logger }: { readonly clock: Clock; readonly 
 }
 
 const COME_BACK =
-  'to come back as the node that it was, join with the token of its role (docker swarm join --token TOKEN MANAGER); to give its place up, docker swarm leave --force'
+  'to rejoin as the same node, join with the token of its role (docker swarm join --token TOKEN MANAGER); to leave instead, run docker swarm leave --force'
 
 /**
- * Why no manager accepts this node, if the time is the reason; otherwise "". A wrong clock looks like a certificate
- * that has run out, but has another remedy. Only a manager's clock tells them apart.
+ * Why no manager accepts this node, if time is the cause; otherwise "". Clock skew looks like an expired certificate,
+ * but has another remedy. Only a manager's clock distinguishes them.
  */
 export function timeTrouble(of: {
   readonly nowMs: number
@@ -58,9 +55,9 @@ export function timeTrouble(of: {
   if (manager && clocksDiffer(nowMs, manager)) return clockMessage(nowMs, manager)
   const clockSays = `this host's clock says ${timeText(nowMs)}`
   if (expiresAtMs <= nowMs)
-    return `the certificate of this node ran out on ${timeText(expiresAtMs)}: ${manager ? '' : `${clockSays}; if that is wrong, ${CLOCK_REMEDY}; else, `}${COME_BACK}`
+    return `the certificate of this node expired on ${timeText(expiresAtMs)}: ${manager ? '' : `${clockSays}; if that is wrong, ${CLOCK_REMEDY}; else, `}${COME_BACK}`
   if (validFromMs <= nowMs) return ''
   return manager
-    ? `the certificate of this node is valid from ${timeText(validFromMs)} only: it was made when a clock was wrong; ${COME_BACK}`
+    ? `the certificate of this node is valid from ${timeText(validFromMs)} only: it was issued when a clock was wrong; ${COME_BACK}`
     : `${clockSays}, but the certificate of this node is valid from ${timeText(validFromMs)} only: ${CLOCK_REMEDY}`
 }

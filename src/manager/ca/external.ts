@@ -8,7 +8,7 @@ import { connectionFailure, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { isIssuedBy, type LeafOptions, namesOf, publicKeyOf, unitOf } from './certificates.js'
 
-/** How long an authority may take, in ms. Nodes that join or renew their certificate wait for it. */
+/** The timeout for an external CA, in ms. Nodes that join or renew their certificate wait for it. */
 const ANSWER_MS = 10_000
 const ANSWER_BYTES_MAX = 256 * 1024
 
@@ -30,15 +30,15 @@ interface SignRequest {
   readonly extensions?: readonly { readonly id: string; readonly critical: boolean; readonly value: string }[]
 }
 
-/** The authorities that issue for a root (PEM). One that was named without a root issues for the present one. */
+/** The external CAs for a root (PEM). One that is configured without a root issues for the current one. */
 export const issuersFor = (ca: CAConfig | null | undefined, root: string): readonly ExternalCA[] =>
   (ca?.externalCas ?? []).filter((e) => e.caCert.length === 0 || isSamePem(text(e.caCert), root))
 
-/** Certificate authorities outside of the cluster. They sign what managers ask for, by cfssl's API. */
+/** Client for external CAs, which sign the managers' requests through cfssl's API. */
 export class ExternalAuthority {
   constructor(private readonly deps: { readonly identity: () => TlsIdentity; readonly logger: Logger }) {}
 
-  /** Gets a node's certificate. The authority decides how long it is valid. */
+  /** Gets a node's certificate. The CA decides how long it is valid. */
   async signLeaf(
     issuers: readonly ExternalCA[],
     root: string,
@@ -54,7 +54,7 @@ export class ExternalAuthority {
       const said = new Set(got.subject.split('\n'))
       const wanted = [`CN=${leaf.nodeId}`, `OU=${unitOf(leaf.role)}`, `O=${leaf.clusterId}`]
       const missing = wanted.find((part) => !said.has(part))
-      return missing ? `its certificate does not say ${missing}: let its profile take the subject of the request` : ''
+      return missing ? `its certificate does not contain ${missing}: let its profile take the subject of the request` : ''
     })
   }
 
@@ -73,7 +73,7 @@ export class ExternalAuthority {
     return this.#first(issuers, root, csr, asked, (got) =>
       got.ca
         ? ''
-        : 'it made no certificate of an authority: let its profile allow that (ca_constraint, copy_extensions)',
+        : 'it did not issue a CA certificate: let its profile allow that (ca_constraint, copy_extensions)',
     )
   }
 
@@ -90,7 +90,7 @@ export class ExternalAuthority {
         const pem = await this.#ask(issuer, root, asked)
         const got = new X509Certificate(pem)
         const why = !(await isIssuedBy(pem, root))
-          ? 'its certificate is not of the root of this cluster'
+          ? 'its certificate is not signed by the root CA of this cluster'
           : !publicKeyOf(csr).equals(got.publicKey.export({ type: 'spki', format: 'der' }))
             ? 'its certificate is for another key'
             : fault(got)
@@ -129,7 +129,7 @@ export class ExternalAuthority {
       const certificate = answer.result?.certificate
       if (response.statusCode === 200 && answer.success && typeof certificate === 'string') return certificate
       const said = (answer.errors ?? []).map((x) => x.message ?? `error ${x.code}`).join(', ')
-      throw new Error(said || `it answers with status ${response.statusCode}`)
+      throw new Error(said || `unexpected status ${response.statusCode}`)
     } catch (e) {
       throw new Error(connectionFailure(e))
     } finally {

@@ -12,11 +12,10 @@ import type { LeaderLink } from '../leader-link.js'
 import type { Store } from '../store/index.js'
 import { type CertificateAuthority, timestamp } from './authority.js'
 
-/** A header with which a manager that passes a call on tells the leader who asked. JSON of a Peer, or `null`. */
+/** The header in which a forwarding manager passes the original caller to the leader: JSON of a Peer, or `null`. */
 const CALLER = 'shoal-caller'
 const CALL_DEADLINE_MS = 15_000
 
-/** What the calls of the authority need of the manager. */
 export interface CaHandlers {
   readonly store: Store
   readonly link: LeaderLink
@@ -25,7 +24,7 @@ export interface CaHandlers {
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
 
-/** The calls of the authority. On any manager, they are open to callers without a certificate; the leader decides. */
+/** The CA's gRPC handlers. On any manager they accept callers without a certificate; the leader decides. */
 export function caHandlers({ store, link, authority, clock, authorise }: CaHandlers): UntypedServiceImplementation {
   const cluster = () => {
     const found = store.view().cluster()

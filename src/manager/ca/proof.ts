@@ -1,9 +1,8 @@
 import { sign, verify, X509Certificate } from 'node:crypto'
 
 /**
- * How a node whose certificate has run out proves its identity. Since no connection accepts that certificate, the node
- * sends it along, and signs its new request with the key of the old one. Knowing a node's id and a join token is not
- * enough for that.
+ * How a node with an expired certificate proves its identity. TLS rejects that certificate, so the node includes it in
+ * the request and signs its new CSR with the old key. A node id and a join token alone are not enough.
  */
 export interface Proof {
   readonly certificate: Uint8Array

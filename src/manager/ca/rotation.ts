@@ -7,9 +7,7 @@ import { type ExternalAuthority, issuersFor } from './external.js'
 import { newJoinToken, rootDigest } from './token.js'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
-/**
- * How often nodes' certificates are looked at, in ms. Signatures take time, so they are not checked during each commit.
- */
+/** How often node certificates are checked, in ms. Verifying signatures is too slow to do on each commit. */
 const LOOK_MS = 1_000
 
 /**
@@ -50,7 +48,7 @@ export class RootRotator {
       .catch((e: unknown) => {
         this.#again = true
         if (!isKind(e, 'unavailable'))
-          this.logger.warn('root rotation does not go on', { error: ShoalError.from(e).message })
+          this.logger.warn('root CA rotation failed, retrying', { error: ShoalError.from(e).message })
       })
       .finally(() => {
         this.#running = null
@@ -108,7 +106,7 @@ export async function prepareRotation(
   })
 }
 
-/** Signs with the old root's key, or asks whoever has that. */
+/** Signs with the old root's key, or through the external CA that has it. */
 async function crossSigned(
   cluster: Cluster,
   old: RootKeyPair,

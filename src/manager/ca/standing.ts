@@ -14,9 +14,8 @@ export const isRemoved = (cluster: Cluster | null, nodeId: string): boolean =>
   cluster?.removedNodes.some((r) => r.nodeId === nodeId) ?? false
 
 /**
- * Whether a manager's certificate still gives a manager's rights. The store says what the node is now. Only a
- * certificate that is newer than what the store knows of the node speaks for itself: a copy that lags has to hear new
- * managers in order to catch up.
+ * Whether a manager certificate still grants manager rights. The role in the store decides, unless the certificate is
+ * newer than the store's record of the node: a lagging replica has to accept new managers in order to catch up.
  */
 export function isStillManager(peer: Peer, known: KnownNodes): boolean {
   if (peer.role !== 'manager') return false

@@ -35,7 +35,7 @@ export function remoteAttachments(options: {
         return await callUnary(client, method, request, { deadlineMs: CALL_DEADLINE_MS })
       } catch (caught) {
         failure = caught
-        // A refusal is final, since all managers would refuse. Only silence is worth asking another one.
+        // A rejection is final, since all managers would reject. Only an unavailable one is worth a retry elsewhere.
         if ((caught as ShoalError).kind !== 'unavailable') throw caught
       } finally {
         client.close()

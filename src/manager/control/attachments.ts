@@ -35,9 +35,9 @@ export class AttachmentControl {
     const id = request.taskId || newObjectId()
     await this.store.update((tx) => {
       const known = tx.get('task', id)
-      // The node asks again, since it lost the answer.
+      // The node retries, since it lost the response.
       if (known?.nodeId === request.nodeId && known.spec?.attachment?.containerId === request.containerId) return
-      if (known || !OBJECT_ID.test(id)) throw badSpec(`"${id}" is no id for a new task`)
+      if (known || !OBJECT_ID.test(id)) throw badSpec(`"${id}" is not a valid id for a new task`)
       const network = lookUp(tx, 'network', request.network)
       const name = network.spec?.annotations?.name ?? network.id
       if (!network.spec?.attachable) throw forbidden('notAttachable', `network ${name} not manually attachable`)
@@ -101,10 +101,10 @@ export class AttachmentControl {
       }
       const giveUp = (): void => {
         const view = this.store.view()
-        const message = view.get('task', id)?.status?.err || 'no address was given in time'
+        const message = view.get('task', id)?.status?.err || 'timed out waiting for an address'
         const error = addresses.some((a) => isTaken(view, network, a))
           ? forbidden('addressInUse', `Address already in use: ${message}`, { network })
-          : unavailable('notAllocated', `the network cannot be attached: ${message}`)
+          : unavailable('notAllocated', `failed to attach to the network: ${message}`)
         end(() => reject(error))
       }
       const timer = this.clock.after(ALLOCATE_MS, giveUp)

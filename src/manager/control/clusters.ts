@@ -54,7 +54,7 @@ export function withDefaults(spec: ClusterSpec): ClusterSpec {
   }
 }
 
-/** @throws invalid `badSpec` if the specification cannot be */
+/** @throws invalid `badSpec` if the spec is invalid */
 export function checkClusterSpec(spec: ClusterSpec): void {
   if (spec.annotations?.name !== CLUSTER_DEFAULTS.name) throw badSpec('modification of cluster name is not allowed')
   if (spec.dispatcherHeartbeatPeriod < 0) throw badSpec('heartbeat time period cannot be a negative duration')
@@ -62,7 +62,7 @@ export function checkClusterSpec(spec: ClusterSpec): void {
   if (expiry < HOUR_NANOS) throw badSpec('minimum certificate expiry time is: 1h0m0s')
   for (const e of spec.ca?.externalCas ?? [])
     if (e.protocol !== 'cfssl' || !/^https:\/\//.test(e.url))
-      throw badSpec(`external CA ${e.url}: only the protocol cfssl at an https:// address is known`)
+      throw badSpec(`external CA ${e.url}: only the protocol cfssl at an https:// address is supported`)
   const raft = spec.raft
   if (raft && raft.electionTick <= raft.heartbeatTick)
     throw badSpec(`election tick ${raft.electionTick} must be greater than heartbeat tick ${raft.heartbeatTick}`)
@@ -155,7 +155,7 @@ export class ClusterControl {
     return rotation
   }
 
-  /** Tries the external authority before all nodes are told to get certificates from it. */
+  /** Tests the external CA before all nodes have to renew their certificates with it. */
   async #tryExternal({ id }: Cluster, spec: ClusterSpec, root: string): Promise<void> {
     const issuers = issuersFor(spec.ca, root)
     if (issuers.length === 0)

@@ -2,8 +2,7 @@ import { invalid, notFound, type ShoalError, unavailable } from '../../common/in
 import { NO_LEADER_TEXT } from '../../raft/index.js'
 
 /**
- * This and the following sentences are docker's. Clients and scripts look for them, so the API passes them on
- * unchanged.
+ * This and the following messages are Docker's. Clients and scripts match on them, so the API passes them on unchanged.
  */
 export const NO_LEADER = NO_LEADER_TEXT
 
@@ -41,7 +40,7 @@ export interface SeenMember {
   readonly own: number
 }
 
-/** The error for a specification that cannot be. */
+/** The error for an invalid spec. */
 export const badSpec = (message: string, fields?: Readonly<Record<string, unknown>>): ShoalError =>
   invalid('badSpec', message, fields)
 

@@ -29,7 +29,7 @@ export interface ControlHandlers {
   readonly authoriseNode: (peer: Peer | null) => Peer
   readonly isLeader: () => boolean
   readonly control: ControlApi
-  /** Passes calls on to the leader, for callers that do not know who leads. */
+  /** Forwards calls to the leader, for callers that do not know it. */
   readonly forwarding: ControlApi
   readonly localLogs: (
     request: ServiceLogsRequest,
@@ -39,8 +39,8 @@ export interface ControlHandlers {
 }
 
 /**
- * The API for other managers and, within the limits of NodeAccess, for every node. A manager's call is never passed on
- * a second time: if this manager does not lead, the caller looks for the leader again.
+ * The API for other managers and, within the limits of NodeAccess, for every node. A manager's call is never forwarded
+ * twice: if this manager is not the leader, the caller retries.
  */
 export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceImplementation {
   const { control } = options
@@ -105,7 +105,7 @@ function streaming<Q, S>(
 ): grpc.handleServerStreamingCall<Q, S> {
   return (call) => {
     const end = new AbortController()
-    call.on('cancelled', () => end.abort(new ShoalError('cancelled', 'cancelled', 'the caller hung up')))
+    call.on('cancelled', () => end.abort(new ShoalError('cancelled', 'cancelled', 'the caller cancelled the request')))
     const run = async (): Promise<void> => {
       for await (const message of fn(call.request, end.signal, call)) {
         if (end.signal.aborted) return

@@ -4,9 +4,8 @@ import { forbidden } from '../../common/index.js'
 import type { ControlApi } from '../contract.js'
 
 /**
- * The calls that are open to nodes that are no managers, for their own single containers on attachable networks: to
- * look a network up, to attach a container to it, and to end that attachment. The manager that is asked passes the call
- * on, since the node does not know who leads.
+ * The calls that workers may make for their own standalone containers on attachable networks: get a network, attach and
+ * detach. The manager forwards them, since the worker does not know the leader.
  */
 export class NodeAccess {
   constructor(private readonly control: ControlApi) {}
@@ -26,11 +25,11 @@ export class NodeAccess {
     const { object } = await this.control.get({ kind: ObjectKind.KIND_TASK, reference: request.id })
     const task = object?.task
     if (task?.id !== request.id || task.nodeId !== peer.nodeId || !task.spec?.attachment)
-      throw refused(peer, `remove task ${request.id}, which is no attachment of its own`)
+      throw refused(peer, `remove task ${request.id}, which is not one of its own attachments`)
     await this.control.remove(request)
     return Empty.create()
   }
 }
 
 const refused = (peer: Peer, what: string): Error =>
-  forbidden('notManager', `node ${peer.nodeId} is no manager and may not ${what}`)
+  forbidden('notManager', `node ${peer.nodeId} is not a manager and may not ${what}`)

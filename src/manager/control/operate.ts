@@ -7,9 +7,8 @@ import { objectNotFound, refused } from './errors.js'
 import { lookUp } from './objects.js'
 
 /**
- * Restarts, stops or starts a service or some of its tasks without a change of its specification. This only writes
- * wishes; the orchestrator decides which tasks are stopped and made. `restarted`: returns the service as after an
- * update that replaces every task.
+ * Restarts, stops or starts a service or some of its tasks without changing its spec. This only writes desired state;
+ * the orchestrator stops and creates tasks. `restarted`: returns the service as after a forced update.
  */
 export async function operate(
   store: Store,
@@ -60,7 +59,7 @@ function byPlace(tx: Transaction, service: Service): Map<string, Task[]> {
   return places
 }
 
-/** The key under which the orchestrator knows the task's place. */
+/** The orchestrator's key for the task's slot. */
 function placeOf(tx: Transaction, service: Service, tasks: ReadonlyMap<string, unknown>, reference: string): string {
   const place = isGlobal(service) ? lookUp(tx, 'node', reference).id : reference.replace(/^0+(?=\d)/, '')
   if (tasks.has(place) || service.halt?.places.includes(place)) return place
@@ -70,7 +69,7 @@ function placeOf(tx: Transaction, service: Service, tasks: ReadonlyMap<string, u
   throw notFound('taskNotFound', `service ${name} has no task ${reference}; it has ${has}`, { service: service.id })
 }
 
-/** Lets these places have tasks again; if none is given, all of them. */
+/** Lets these slots have tasks again; if none is given, all of them. */
 function release(
   tx: Transaction,
   service: Service,
@@ -80,7 +79,7 @@ function release(
 ): Service {
   for (const [place, those] of tasks) {
     if ((places.size > 0 && !places.has(place)) || those.some(isWanted)) continue
-    // The restart policy may have given the place up.
+    // The restart policy may have given up on the slot.
     const last = [...those].sort(byCreation).at(-1)!
     if (last.replace === null) tx.update('task', { ...last, replace: UpdateOrder.STOP_FIRST })
   }

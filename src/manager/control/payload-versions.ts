@@ -23,9 +23,8 @@ export const versionsOf = (tx: Pick<Transaction, 'list'>, kind: PayloadKind, nam
 export type Replaced = (tx: Transaction, service: Service, spec: ServiceSpec) => Service
 
 /**
- * Gives a name other data. These are a separate object, new or an earlier one: running tasks, and the specification
- * that a service would be rolled back to, keep the old data. All services that refer to the name follow. Returns what
- * to tell the operator.
+ * Updates the value of a secret or config. Each version is a separate object, so running tasks and the previous spec of
+ * a service keep the old value. All services that refer to the name are updated. Returns warnings for the operator.
  */
 export function exchange(
   tx: Transaction,
@@ -39,11 +38,11 @@ export function exchange(
   if (present.replaced !== '')
     throw refused(
       `${kind}Replaced`,
-      `${kind} ${present.spec?.annotations?.name} holds earlier data of ${name}: change ${name}`,
+      `${kind} ${present.spec?.annotations?.name} is an earlier version of ${name}: update ${name}`,
     )
   const versions = versionsOf(tx, kind, name)
   if ('data' in next && Buffer.from(next.data).equals(present.spec!.data))
-    return { id, warnings: [`${kind} ${name} has these data already: nothing is changed`] }
+    return { id, warnings: [`${kind} ${name} already has this value: nothing changed`] }
   const target = 'data' in next ? null : earlier(kind, name, present, versions, next.toNumber)
   put(tx, kind, renamed(present, `${name}@${numberOf(present)}`, name))
   const number = Math.max(...versions.map(numberOf)) + 1
@@ -63,7 +62,7 @@ export function exchange(
     const serviceName = spec.annotations?.name ?? service.id
     return isPaused
       ? [
-          `service ${serviceName}: its update is paused, so its tasks take the new data when it goes on: shoal service update --force ${serviceName}`,
+          `service ${serviceName}: its update is paused, so its tasks get the new value when it resumes: shoal service update --force ${serviceName}`,
         ]
       : []
   })
@@ -85,7 +84,7 @@ function earlier(
       : others.find((v) => numberOf(v) === toNumber)
   if (found) return found
   const known = others.map(numberOf).join(', ')
-  const wanted = toNumber === 0 ? 'no earlier data' : `no other data with number ${toNumber}`
+  const wanted = toNumber === 0 ? 'no earlier version' : `no other version ${toNumber}`
   throw refused('noSuchVersion', `${kind} ${name} has ${wanted}${known ? `; there are ${known}` : ''}`)
 }
 

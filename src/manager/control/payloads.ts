@@ -11,9 +11,7 @@ type PayloadSpec = SecretSpec | ConfigSpec
 const driverOf = (kind: 'secret' | 'config', spec: PayloadSpec): SecretSpec['driver'] =>
   kind === 'secret' ? (spec as SecretSpec).driver : null
 
-/**
- * Creates, changes and removes secrets and configs. Other data under the same name are handled in payload-versions.ts.
- */
+/** Creates, updates and removes secrets and configs. Updates of the value are in secret-config-versions.ts. */
 export class PayloadControl {
   constructor(
     private readonly store: Store,

@@ -5,8 +5,8 @@ import { badSpec } from './errors.js'
 const holds = (outer: Cidr, inner: Cidr): boolean => outer.bits <= inner.bits && overlaps(outer, inner)
 
 /**
- * Replaces subnets of the network by wider ones that contain them. Everything that is lent stays, gateways included: a
- * network only grows. Pure. Returns null if nothing changes. @throws invalid `badSpec`
+ * Replaces subnets of the network by wider ones that contain them. All allocations stay, gateways included: a network
+ * only grows. Pure. Returns null if nothing changes. @throws invalid `badSpec`
  */
 export function resized(network: Network, wanted: readonly IPAMConfig[]): IPAMConfig[] | null {
   const configs = network.ipam?.configs ?? []
@@ -20,7 +20,7 @@ export function resized(network: Network, wanted: readonly IPAMConfig[]): IPAMCo
     if (!block) throw badSpec(`invalid network config: invalid subnet ${w.subnet}: invalid CIDR block notation`)
     if (configs.some((c) => holds(block, parseCidr(c.subnet)!))) return block
     const has = configs.map((c) => c.subnet).join(', ')
-    throw badSpec(`subnet ${w.subnet} does not hold that of network ${name} (${has}), whose addresses are in use`)
+    throw badSpec(`subnet ${w.subnet} does not contain the subnet of network ${name} (${has}), whose addresses are in use`)
   })
   return configs.map((c) => {
     const wider = blocks.find((b) => holds(b, parseCidr(c.subnet)!))

@@ -115,7 +115,7 @@ export class ServiceControl {
 
   /**
    * Marks the service as removed. The orchestrator deletes it when its tasks have stopped, so that their addresses are
-   * not lent again too early.
+   * not reallocated too early.
    */
   async remove(id: string): Promise<void> {
     await this.store.update((tx) => {
@@ -126,13 +126,13 @@ export class ServiceControl {
   }
 }
 
-/** What will be done differently than the specification says, or not yet. */
+/** Warnings about parts of the spec that are overridden or deferred. */
 function remarksOn(given: ServiceSpec | null, stored: Service | null): string[] {
   const hasHostPort = given?.endpoint?.ports.some((p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0)
   const name = stored?.spec?.annotations?.name ?? ''
   return [
     ...(hasHostPort && given?.update?.order === UpdateOrder.START_FIRST
-      ? ['two tasks cannot have one port of a host: with host-mode ports the order of updates is stop-first']
+      ? ['two tasks cannot bind the same host port: with host-mode ports the update order is stop-first']
       : []),
     ...(stored?.halt?.all ? [`service ${name} is stopped: its tasks start with: shoal service start ${name}`] : []),
   ]
@@ -147,8 +147,7 @@ function firstIteration(view: ReadView, spec: ServiceSpec, nowMs: number): JobSt
 }
 
 /**
- * An update or rollback of a job runs it anew. A job with a schedule is run only if the update was forced, and what is
- * under way continues.
+ * An update or rollback reruns a job. A scheduled job runs only if the update was forced; a run in progress continues.
  */
 function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, nowMs: number): JobStatus | null {
   if (!isJob(spec.mode)) return service.jobStatus
@@ -233,10 +232,7 @@ function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): 
   missing('config', container?.configs.map((c) => ({ id: c.configId, name: c.configName })) ?? [])
 }
 
-/**
- * A port of the mesh answers on every node. So only one service can have it, and no other can use it as a port of its
- * host.
- */
+/** An ingress port listens on every node, so no other service can publish it, in either mode. */
 function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): void {
   for (const port of spec.endpoint?.ports ?? []) {
     if (port.publishedPort === 0) continue

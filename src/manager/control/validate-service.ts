@@ -200,6 +200,6 @@ function checkPort(p: PortConfig): void {
   if (isIP(p.hostIp) === 0) throw badSpec(`EndpointSpec: invalid host address ${p.hostIp}`)
   if (p.publishMode !== PublishMode.HOST)
     throw badSpec(
-      `EndpointSpec: port ${p.publishedPort} is on ${p.hostIp} alone, which takes mode=host: the mesh answers on all addresses`,
+      `EndpointSpec: port ${p.publishedPort} is bound to ${p.hostIp}, which requires mode=host: the routing mesh listens on all addresses`,
     )
 }

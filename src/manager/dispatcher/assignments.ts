@@ -27,7 +27,7 @@ const referencesOf = (task: Task): References =>
       }
     : { secrets: [], configs: [] }
 
-/** Whether the node needs to hear of the change. It knows the status itself. */
+/** Whether the change is irrelevant to the node, which knows the status itself. */
 function sameForNode(a: Task, b: Task): boolean {
   if (a === b) return true
   if (a.desiredState !== b.desiredState) return false
@@ -36,7 +36,7 @@ function sameForNode(a: Task, b: Task): boolean {
   return Buffer.compare(encode(a), encode(b)) === 0
 }
 
-/** The objects of one kind that have changed for a node, and those that it knows after the last message. */
+/** The objects of one kind that have changed for a node, and those that were sent to it. */
 class Told {
   readonly changed = new Set<string>()
   readonly known = new Set<string>()
@@ -54,7 +54,7 @@ class Told {
   }
 }
 
-/** What one node has been told of tasks, secrets and configs, and what it has to be told next. */
+/** The tasks, secrets and configs that were sent to one node, and the changes still to send. */
 export class AssignmentSet {
   readonly #tasks = new Map<string, Task>()
   readonly #secrets = new Map<string, number>()

@@ -42,9 +42,9 @@ const NOT_HEARD = 'heartbeat failure'
 const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cluster'
 
 /**
- * The leader's record of which nodes are present. After a change of leader, a node that was Ready is Unknown until it
- * reports, and has one grace period for that. A node that is silent for `unresponsiveMs` is marked unresponsive, and
- * after `nodeDownMs` it is Down. This is the only place that writes the statuses of tasks.
+ * Tracks node heartbeats on the leader. After a leader change, a node that was Ready is Unknown until it reports,
+ * within one grace period. A node without a heartbeat for `unresponsiveMs` is marked unresponsive, and after
+ * `nodeDownMs` it is Down. This is also the only writer of the task statuses that agents report.
  */
 export class PresenceDesk implements LeaderDesk {
   readonly #present = new Map<string, Presence>()
@@ -52,7 +52,7 @@ export class PresenceDesk implements LeaderDesk {
   readonly #reportedMs = new Map<string, number>()
   readonly #orphans: Timer
   #silence: Timer
-  /** When to look for silent nodes again, in ms of the monotonic clock. */
+  /** When to check for missed heartbeats next, in ms of the monotonic clock. */
   #nextSweep: number
   #stopped = false
 
@@ -89,14 +89,14 @@ export class PresenceDesk implements LeaderDesk {
     for (const e of await this.store.batch(writes)) {
       // The status is sent again; any other error would only repeat itself.
       if (isKind(e, 'unavailable')) throw e
-      if (e) this.logger.warn('a report could not be written', { error: e.message })
+      if (e) this.logger.warn('failed to store node report', { error: e.message })
     }
   }
 
   #take(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
     const { nodeId, sessionId } = report
     if (report.gone) {
-      // The grace period begins when the node was last heard.
+      // The grace period begins at the node's last heartbeat.
       const p = this.#present.get(nodeId)
       if (p?.sessionId === sessionId) p.manager = ''
       return
@@ -106,8 +106,8 @@ export class PresenceDesk implements LeaderDesk {
   }
 
   /**
-   * The session in which the node was heard last is its current one. A manager may report an earlier session for a
-   * while, since an agent that is cut off cannot close it.
+   * The session with the latest heartbeat is the node's current one. A manager may report an earlier session for a
+   * while, since a partitioned agent cannot close it.
    */
   #heartbeat(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
     const { nodeId, sessionId, description, silentMs } = report
@@ -134,7 +134,7 @@ export class PresenceDesk implements LeaderDesk {
     if (node) updateIfChanged(tx, node, { ...node, description, status: { ...this.#statusOf(node), address } })
   }
 
-  /** Writes the health as it is now, since the node may have been heard again while this write was queued. */
+  /** Writes the current health, since a heartbeat may have arrived while this write was queued. */
   #writeHealth(tx: Transaction, nodeId: string): void {
     const node = tx.get('node', nodeId)
     if (node) updateIfChanged(tx, node, { ...node, status: this.#statusOf(node) })
@@ -157,7 +157,7 @@ export class PresenceDesk implements LeaderDesk {
     // The task was deleted meanwhile, or belongs to another node.
     if (!task || task.nodeId !== nodeId || !status) return
     const stored = task.status ?? TaskStatus.create()
-    // A rejected task stays one. But its node has ended it now, so its addresses can be lent again.
+    // The task stays rejected. But its node has stopped it now, so its addresses can be released.
     const told =
       mayStillRun(task) && status.state > TaskState.TASK_RUNNING ? { ...stored, message: ENFORCED_MESSAGE } : status
     // The observed state never goes back. Orphaned is the last state.
@@ -243,7 +243,7 @@ export class PresenceDesk implements LeaderDesk {
       })
   }
 
-  /** Gives up the tasks of nodes that are down for a day, so that their addresses and names become free. */
+  /** Orphans the tasks of nodes that have been down for a day, which releases their addresses and names. */
   #orphan(): void {
     const now = this.clock.now()
     const view = this.store.view()
@@ -272,7 +272,7 @@ export class PresenceDesk implements LeaderDesk {
   #write(writes: readonly ((tx: Transaction) => void)[]): void {
     if (writes.length === 0) return
     const lost = (e: unknown): void =>
-      this.logger.debug('node states not written: leadership moves', { error: ShoalError.from(e).message })
+      this.logger.debug('failed to update node status during leader change', { error: ShoalError.from(e).message })
     this.store.batch(writes).then((results) => {
       for (const e of results) if (e) lost(e)
     }, lost)

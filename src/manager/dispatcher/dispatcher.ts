@@ -49,16 +49,15 @@ export interface DispatcherModules {
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
   /** This manager's own node. Its agent dials the loopback, but other nodes reach it at its advertised address. */
   readonly self: { readonly nodeId: string; readonly address: string }
-  /** The leader's record of nodes; null if this manager does not lead. */
+  /** The leader's liveness tracker; null on a follower. */
   readonly desk: () => LeaderDesk | null
   /** Resolves when this copy of the store has everything that was committed before the call. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>
 }
 
 /**
- * Holds the sessions of agents with this manager. Everything that it tells them comes from this manager's own copy of
- * the store. A session begins once that has caught up: otherwise a manager that has just started would send agents back
- * to an earlier state, with tasks that ended long ago.
+ * Holds the agents' sessions with this manager, and serves them from its own replica of the store. A session begins
+ * once the replica has caught up: otherwise a manager that has just started would send agents stale assignments.
  */
 export class Dispatcher {
   readonly #sessions = new Map<string, Session>()
@@ -66,7 +65,7 @@ export class Dispatcher {
   readonly #registrations = new Map<string, number[]>()
   #facts: ClusterFacts
   #flushTimer: Timer | null = null
-  /** When agents were last told of changes, in ms of the monotonic clock. */
+  /** When changes were last sent to agents, in ms of the monotonic clock. */
   #flushedMs = Number.NEGATIVE_INFINITY
   #membersTimer: Timer | null = null
   #renewTimer: Timer | null = null
@@ -134,14 +133,14 @@ export class Dispatcher {
   }
 
   /**
-   * Asks a node to open a stream (reach/). @throws unavailable if it has no session here, or if its version does not
-   * know such calls
+   * Asks a node to open a tunnel (node-proxy/). @throws unavailable if it has no session here, or is too old for
+   * tunnels
    */
   call(nodeId: string, reach: ReachCall): void {
     const session = this.#sessions.get(nodeId)
     if (!session) throw unavailable('sessionLost', `node ${nodeId} has no session with this manager`)
     if (!session.isReachable)
-      throw unavailable('oldNode', `node ${nodeId} runs a version of Shoal that lets nobody in from here: upgrade it`)
+      throw unavailable('oldNode', `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it`)
     session.send(ManagerMessage.create({ reach }))
   }
 
@@ -175,10 +174,10 @@ export class Dispatcher {
     return this.modules.reporter.isStalled && this.#facts.managers.length >= HANDOVER_MANAGERS_MIN
   }
 
-  /** Ends all sessions, so that the agents move to a manager that can pass their heartbeats on. */
+  /** Closes all sessions, so that the agents move to a manager that can forward their heartbeats. */
   #handOver(): void {
     if (!this.#isCutOff() || this.#sessions.size === 0) return
-    this.modules.logger.warn('cannot reach the leader: handing agents over to the other managers', {
+    this.modules.logger.warn('leader is unreachable: closing agent sessions so that they move to other managers', {
       agents: this.#sessions.size,
     })
     for (const s of [...this.#sessions.values()]) this.#end(s, cannotReport())
@@ -249,7 +248,7 @@ export class Dispatcher {
     this.#limit(peer.nodeId)
     await this.#caughtUp()
     const node = await this.#node(peer.nodeId)
-    if (call.cancelled || this.#stopped) throw unavailable('stopping', 'the session ended while it began')
+    if (call.cancelled || this.#stopped) throw unavailable('stopping', 'the session was closed during registration')
     if (this.#isCutOff()) throw cannotReport()
     const old = this.#sessions.get(peer.nodeId)
     const session = new Session(call, peer, clock.monotonic(), this.#facts.rootEpoch)
@@ -288,7 +287,7 @@ export class Dispatcher {
   async #caughtUp(): Promise<void> {
     const late = new AbortController()
     const timer = this.modules.clock.after(CATCH_UP_MS, () =>
-      late.abort(unavailable('noLeader', 'this manager hears of no leader, and may have missed changes')),
+      late.abort(unavailable('noLeader', 'this manager has no leader, and its state may be stale')),
     )
     try {
       await this.modules.catchUp(late.signal)
@@ -297,7 +296,7 @@ export class Dispatcher {
     }
   }
 
-  /** Refuses an agent that registers again and again, so that it does not keep all others busy. */
+  /** Rate-limits an agent's registrations, so that it cannot starve the others. */
   #limit(nodeId: string): void {
     const now = this.modules.clock.monotonic()
     const recent = (this.#registrations.get(nodeId) ?? []).filter((t) => now - t < REGISTRATIONS_WINDOW_MS)
@@ -320,7 +319,7 @@ export class Dispatcher {
       const timer = clock.after(NODE_APPEARS_MS, () => {
         stop()
         reject(
-          notFound('nodeNotFound', `node ${nodeId} is not known to the cluster: was it removed? Leave and join anew`),
+          notFound('nodeNotFound', `node ${nodeId} is not known to the cluster: was it removed? Leave the swarm and join again`),
         )
       })
       const attempt = (): void => {
@@ -346,10 +345,10 @@ export class Dispatcher {
       if (now - times.at(-1)! > REGISTRATIONS_WINDOW_MS) this.#registrations.delete(id)
     for (const s of [...this.#sessions.values()])
       if (now - s.lastHeard > downMs)
-        this.#end(s, unavailable('silent', `nothing was heard of node ${s.nodeId} for ${downMs} ms`))
+        this.#end(s, unavailable('silent', `no heartbeat from node ${s.nodeId} for ${downMs} ms`))
   }
 
-  // ---------------------------------------------------------------- what the store says
+  // ---------------------------------------------------------------- store events
 
   #commit(commit: Commit): void {
     if (commit.reset) {
@@ -379,7 +378,7 @@ export class Dispatcher {
     this.#membersChanged()
   }
 
-  /** Returns whether agents have to be told of the event. */
+  /** Returns whether the event has to be sent to agents. */
   #note(event: StoreEvent): boolean {
     const removed = event.action === 'remove'
     const network = this.#networks.note(event)
@@ -482,11 +481,11 @@ export class Dispatcher {
     }
   }
 
-  // ---------------------------------------------------------------- telling agents
+  // ---------------------------------------------------------------- sending to agents
 
   #flushSoon(): void {
     if (this.#sessions.size === 0) {
-      // There is nobody to tell. A later session begins with the full state, which contains the changes.
+      // There are no sessions. A later one begins with the full state, which contains the changes.
       this.#networks.flush(this.modules.store.version)
       return
     }

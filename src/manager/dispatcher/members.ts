@@ -18,7 +18,7 @@ const keysOf = (node: Node): string[] => {
   return keys.length === 2 && keys.every((k) => /^[A-Za-z0-9+/]{43}=$/.test(k)) ? keys : []
 }
 
-/** What other nodes have to know of this one, as text. They are told only if it changes. */
+/** What other nodes need to know of this one, as a key. The member list is sent only if it changes. */
 export const memberKey = (node: Node | null): string =>
   node && dataPathOf(node) !== ''
     ? `${dataPathOf(node)} ${node.ingressIndex} ${node.description!.hostname} ${keysOf(node).join(' ')}`

@@ -152,7 +152,7 @@ export class NetworkState {
   #availability = new TaskAvailability()
   #dirty = new Set<string>()
 
-  /** Reads everything anew: at the start, and after a snapshot. */
+  /** Rebuilds the state: at the start, and after a snapshot. */
   reset(view: ReadView, version: number): void {
     this.#networks.clear()
     this.#nodes.clear()
@@ -168,7 +168,7 @@ export class NetworkState {
     this.#dirty.clear()
   }
 
-  /** Returns whether nodes have to be told of the event. */
+  /** Returns whether the event has to be sent to nodes. */
   note(event: StoreEvent): boolean {
     if (event.kind === 'task') this.#task(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'service') this.#service(event.old, event.action === 'remove' ? null : event.object)

@@ -9,7 +9,7 @@ export const NODE_DOWN_MS = 10_000
 const USUAL_PERIOD_NANOS = 5e9
 const NODE_DOWN_MIN_MS = 3_000
 
-/** After which silence a node counts as down, in ms, with the cluster's heartbeat period. */
+/** The heartbeat timeout, in ms, for the cluster's heartbeat period. */
 export const nodeDownMs = (cluster: Cluster | null): number =>
   Math.max(
     NODE_DOWN_MIN_MS,
@@ -37,9 +37,7 @@ export const HANDOVER_MANAGERS_MIN = 3
 export const RENEW_BATCH = 30
 /** How long the next ones wait, in ms. */
 export const RENEW_PAUSE_MS = 1_000
-/**
- * The longest time between two looks for silent nodes, in ms. There is always a look when the next node could be down.
- */
+/** The maximum interval between checks for missed heartbeats, in ms. One also runs at the next node's deadline. */
 export const SWEEP_MS = 500
 /** How often agents are asked to send a heartbeat, in ms; `BEAT_MS` in worker/options.ts is the longest time. */
 export const BEAT_MS = 1_000
@@ -60,7 +58,7 @@ export const SESSION_STATUS_MAX = 20_000
 export const FLUSH_MS = 10
 /** The least time between two lists of members, in ms, since they go to every node. */
 export const MEMBERS_MS = 250
-/** How many ended sessions are remembered while there is no leader to tell. */
+/** How many closed sessions are queued while there is no leader to report them to. */
 export const GONE_MAX = 1_000
 /** How many messages may wait in one session's stream. A slower agent has to start a new session. */
 export const SESSION_BACKLOG = 4_096
@@ -71,9 +69,9 @@ export const SESSION_BACKLOG = 4_096
 export const CATCH_UP_MS = 2_000
 /** How long a node that joined through another manager may take to appear here, in ms. */
 export const NODE_APPEARS_MS = 5_000
-/** After this time, in ms, the tasks of a node that is down are given up. */
+/** After this time, in ms, the tasks of a node that is down are orphaned. */
 export const ORPHAN_MS = 24 * 3_600_000
-/** How often such nodes are looked for, in ms. */
+/** How often to check for such nodes, in ms. */
 export const ORPHAN_SWEEP_MS = 60_000
 /** How many log lines of one subscription may wait for the reader. */
 export const LOG_BACKLOG = 1_024

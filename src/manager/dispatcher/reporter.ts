@@ -18,7 +18,7 @@ const RETRY_MS = 200
 /** If the leader has not acknowledged a batch by then, in ms, the reporter starts again on a new stream. */
 const ACK_DEADLINE_MS = 10_000
 
-/** Takes reports on the leader. If the leader is this process, the reporter calls it directly. */
+/** Receives reports on the leader. If the leader is this process, the reporter calls it directly. */
 export interface LeaderDesk {
   accept(fromManager: string, batch: ReportBatch): Promise<void>
 }
@@ -33,20 +33,20 @@ interface LiveNode {
   readonly sessionId: string
   readonly address: string
   description: NodeDescription
-  /** The present leader has not been told of the node yet. */
+  /** The node is not registered with the current leader yet. */
   unregistered: boolean
   heard: boolean
-  /** When the node was last heard, in ms of the monotonic clock. */
+  /** When the node's last heartbeat came, in ms of the monotonic clock. */
   heardMs: number
   statuses: Waiting[]
 }
 
 /**
- * Carries presence and statuses of the nodes with sessions here to the leader. One batch is under way at a time. What
- * comes meanwhile makes the next one, so a slow leader gets larger batches, not more of them. If the connection breaks,
- * everything unacknowledged is sent again, and every node is registered anew; the leader accepts repetitions.
+ * Forwards heartbeats and task statuses of the nodes with sessions here to the leader. One batch is in flight at a
+ * time, so a slow leader gets larger batches, not more of them. If the connection breaks, everything unacknowledged is
+ * resent and every node is registered again; the leader accepts duplicates.
  *
- * Heartbeats go in batches of their own, which do not wait for the leader's disk. So a slow write takes no node down,
+ * Heartbeats go in batches of their own, which do not wait for the leader's disk. So a slow write marks no node down,
  * and missing acknowledgements mean that the leader is unreachable.
  */
 export class Reporter {
@@ -226,7 +226,7 @@ export class Reporter {
         },
         (e: unknown) => {
           this.#busy = false
-          this.logger.debug('report not taken by the leader, sent again', { error: ShoalError.from(e).message })
+          this.logger.debug('failed to send report to the leader, retrying', { error: ShoalError.from(e).message })
           this.#schedule(RETRY_MS)
         },
       )
@@ -251,7 +251,7 @@ export class Reporter {
     settle(true)
   }
 
-  /** The leader's desk, or the stream to it. Only its identity matters: it tells that the way has changed. */
+  /** The local tracker, or the stream to the leader. Its identity shows when the destination has changed. */
   #way(): unknown {
     const desk = this.desk()
     if (desk) {
@@ -333,7 +333,7 @@ export class Reporter {
         then()
       }
       const timer = this.clock.after(ACK_DEADLINE_MS, () =>
-        end(() => reject(unavailable('noAck', `the leader did not take a report within ${ACK_DEADLINE_MS} ms`))),
+        end(() => reject(unavailable('noAck', `the leader did not acknowledge a report within ${ACK_DEADLINE_MS} ms`))),
       )
       this.#acked = (sequence) => {
         if (sequence === batch.sequence) end(resolve)

@@ -23,7 +23,7 @@ import { BEAT_MS, LOG_BACKLOG, SESSION_BACKLOG } from './options.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
 
-/** What every agent is told of the cluster. */
+/** The cluster information that every agent receives. */
 export interface ClusterFacts {
   readonly managers: readonly WeightedPeer[]
   readonly trust: Uint8Array
@@ -31,7 +31,7 @@ export interface ClusterFacts {
   readonly rootEpoch: number
 }
 
-/** The stream of one agent: what it has been told, and what it asks for. */
+/** One agent's stream: what was sent to it, and its subscriptions. */
 export class Session {
   readonly id = newObjectId()
   readonly nodeId: string
@@ -46,7 +46,7 @@ export class Session {
   #ended = false
   /** When the agent's last message came, in ms of the monotonic clock. */
   lastHeard: number
-  /** Something has arrived since presence was last reported. */
+  /** A message has arrived since the last heartbeat report. */
   heard = true
   assignmentsSent = false
   /** The agent opens streams when asked, and says which images it has. */
@@ -74,7 +74,7 @@ export class Session {
     this.call.write(message)
     if (this.call.writableLength > SESSION_BACKLOG)
       this.end(
-        unavailable('slowAgent', `node ${this.nodeId} does not read what it is sent; it may start a new session`),
+        unavailable('slowAgent', `node ${this.nodeId} is not reading its session stream; it may start a new session`),
       )
   }
 
@@ -120,7 +120,7 @@ export class Session {
 
   // ---------------------------------------------------------------- assignments and networks
 
-  /** Tells the agent everything: at the start, and after a snapshot has replaced the state of the store. */
+  /** Sends the full state: at the start, and after a snapshot has replaced the store's state. */
   tellAll(view: ReadView, state: NetworkState): void {
     const before = [...this.#known]
     this.#networks.clear()
@@ -168,7 +168,7 @@ export class Session {
     for (const id of this.#changedNetworks) {
       if (this.#networks.has(id)) {
         const full = state.full(id)
-        // This network cannot be told (yet); the next flush tries again.
+        // This network is not allocated (yet); the next flush retries.
         if (!full) {
           unknown.push(id)
           continue

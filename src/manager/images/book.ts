@@ -5,18 +5,15 @@ const SPARES_MAX = 3
 
 interface Holder {
   readonly isWhole: boolean
-  /** The nodes from which it was told to get the image. Empty if it has the image, or gets it from a registry. */
+  /** The sources that were assigned to it. Empty if it has the image, or pulls it from a registry. */
   readonly assigned: readonly string[]
-  /**
-   * The nodes from which it says that it gets the image. A new leader knows only these, and nodes keep the sources that
-   * they had.
-   */
+  /** The sources that it reports. A new leader knows only these, and nodes keep the sources that they had. */
   readonly told: readonly string[]
 }
 
 /**
- * Who has one image, and who gets it from whom. A node passes on what it has while the rest is still coming. So each
- * host's link carries the image about once in each direction, however many nodes want it at a time:
+ * Tracks which nodes have one image, and their sources. A node serves what it has while it still downloads the rest. So
+ * each host's link carries the image about once in each direction, however many nodes pull it at a time.
  */
 export class ImageBook {
   readonly #holders = new Map<string, Holder>()

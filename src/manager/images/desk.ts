@@ -21,7 +21,6 @@ import { ImageDirectory } from './directory.js'
 import { ANSWER_MS } from './options.js'
 import { imagesOfServices } from './service-images.js'
 
-/** What the questions about images need of the manager. */
 export interface ImageDeskModules {
   readonly store: Store
   readonly clock: Clock
@@ -33,12 +32,12 @@ export interface ImageDeskModules {
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
 
-/** How long a question may take, in ms: time enough to ask all nodes, and to choose among them a few times. */
+/** The timeout of a lookup, in ms: enough to query all nodes, and to choose sources a few times. */
 const FIND_MS = 20_000
 
 /**
- * Finds out which nodes have an image. Any manager can be asked. The leader keeps the records, and each manager asks
- * the nodes whose sessions it holds.
+ * Finds the nodes that have an image. Any manager accepts lookups. The leader keeps the records, and each manager
+ * queries the nodes whose sessions it holds.
  */
 export class ImageDesk {
   readonly #directory: ImageDirectory
@@ -81,7 +80,7 @@ export class ImageDesk {
     return {
       Find: unary(async (request: FindImageRequest, call) => {
         const peer = authorise(peerOf(call), 'any')
-        // Another manager passes a node's question on, which only the leader answers.
+        // Another manager forwards a node's lookup, which only the leader serves.
         const isPassedOn = peer.role === 'manager' && request.nodeId !== ''
         if (isPassedOn && !link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
         return this.find(isPassedOn ? request : FindImageRequest.create({ ...request, nodeId: peer.nodeId }))
@@ -154,7 +153,7 @@ export class ImageDesk {
       const deadlineMs = waitMs + ANSWER_MS
       return (await callUnary(client, Images.Ask, { query, nodeIds, waitMs }, { deadlineMs })).answers
     } catch (e) {
-      this.deps.logger.debug('a manager was not asked for images', { manager, error: (e as Error).message })
+      this.deps.logger.debug('failed to query manager for images', { manager, error: (e as Error).message })
       return isKind(e, 'unimplemented') ? [] : nodeIds.map((nodeId) => NodeAnswer.create({ nodeId }))
     } finally {
       client.close()

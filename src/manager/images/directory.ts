@@ -13,7 +13,6 @@ import type { ReadView, Store } from '../store/index.js'
 import { ImageBook } from './book.js'
 import { ANSWER_MS, BOOK_MS, PATIENT_MS, PERMIT_MS, PERMITS_MAX } from './options.js'
 
-/** What the directory needs of the manager. */
 export interface DirectoryModules {
   readonly store: Store
   readonly clock: Clock
@@ -24,7 +23,7 @@ export interface DirectoryModules {
   readonly ask: (nodeIds: readonly string[] | null, query: ImageQuery, waitMs: number) => Promise<readonly NodeAnswer[]>
 }
 
-/** The question of a node that looks for an image. */
+/** A node's request to locate an image. */
 export interface Wish {
   readonly nodeId: string
   readonly reference: string
@@ -46,7 +45,7 @@ interface Entry {
   usedMs: number
 }
 
-/** Busy nodes are waited for once in each question, so that a node that looks for an image gets an answer in time. */
+/** A lookup waits for busy nodes only once, so that the requesting node gets a response in time. */
 interface Patience {
   isLeft: boolean
 }
@@ -54,7 +53,7 @@ interface Patience {
 /** How often other sources are chosen because the chosen ones do not answer. */
 const ROUNDS_MAX = 8
 
-/** On the leader: knows which nodes have which image, and tells each node whom to ask. */
+/** On the leader: tracks which nodes have which image, and selects the sources for each node. */
 export class ImageDirectory {
   /** The records, by the digest of the manifest or index. */
   readonly #entries = new Map<string, Entry>()
@@ -107,12 +106,12 @@ export class ImageDirectory {
   }
 
   #admit({ nodeId, reference }: Wish): void {
-    if (reference === '') throw invalid('noReference', 'name the image that is looked for')
+    if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.deps.store.view()
     const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.deps.clock.monotonic()
     if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER || needsImage(view, nodeId, reference))
       return
-    throw forbidden('notManager', `node ${nodeId} is no manager, and no task of it needs the image ${reference}`)
+    throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
   }
 
   async #choose({ nodeId, reference, avoid }: Wish, digest: string, patience: Patience): Promise<FindImageResponse> {
@@ -164,11 +163,11 @@ export class ImageDirectory {
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
   }
 
-  /** Simultaneous questions for the same image share the answers. */
+  /** Concurrent queries for the same image share the responses. */
   async #look(reference: string, digest: string, patience: Patience): Promise<readonly NodeAnswer[]> {
     const key = `${reference} ${digest}`
     const before = await this.#looking.get(key)
-    // That question began before this one. What it has found is certain, but not what it has not found.
+    // That query began before this one: its hits are valid, but its misses may be stale.
     if (before && digest !== '' && before.some((a) => a.answer?.digest === digest)) return before
     const known = this.#looking.get(key)
     if (known) return known
@@ -204,7 +203,7 @@ export class ImageDirectory {
 
 function note(entry: Entry, nodeId: string, { isWhole, isPublished, fromIds }: ImageAnswer): void {
   entry.book.note(nodeId, isWhole, fromIds)
-  // A node that gets the image from others has heard that from them.
+  // A node that pulls from peers has this information from them.
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }
 
@@ -217,6 +216,6 @@ function latest(answers: readonly NodeAnswer[]): ImageAnswer | null {
   return all[0] ?? null
 }
 
-/** Whether a task that was given to the node, and is not told to end, is made from the image. */
+/** Whether a task that is assigned to the node, and is not being shut down, uses the image. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>
   view.tasksOfNode(nodeId).some((t) => isWanted(t) && t.spec?.container?.image === reference)

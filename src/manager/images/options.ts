@@ -5,11 +5,9 @@ export const ANSWER_MS = 2_000
  * gone, its session ends within this time.
  */
 export const PATIENT_MS = 6_000
-/**
- * How long the records about an image are kept after the last question, in ms. After that, all nodes are asked anew.
- */
+/** How long an image's records are retained after the last lookup, in ms. After that, all nodes are queried again. */
 export const BOOK_MS = 5 * 60_000
-/** How long a node that was told to fetch an image may do so, in ms. */
+/** How long a permission to fetch an image lasts, in ms. */
 export const PERMIT_MS = 60 * 60_000
 /** How many images nodes may fetch that none of their tasks needs. */
 export const PERMITS_MAX = 1_000

@@ -74,7 +74,7 @@ export class AutolockKeeper {
     } catch (e) {
       // The member stops. At its next start it follows the cluster object again.
       if (isKind(e, 'cancelled')) return
-      this.logger.error('data key not wrapped anew; tried again at the next change', {
+      this.logger.error('failed to re-encrypt the data key, retrying at the next cluster update', {
         error: ShoalError.from(e).message,
       })
     }
@@ -84,7 +84,7 @@ export class AutolockKeeper {
     const next = this.#wanted
     await this.raft.rotateKek(next === '' ? null : new Uint8Array(Buffer.from(next, 'hex')))
     this.#wrapped = next
-    this.logger.info(next === '' ? 'managers are not locked any more' : 'data key is wrapped with the unlock key')
+    this.logger.info(next === '' ? 'autolock disabled' : 'data key encrypted with the unlock key')
   }
 
   async #seal(): Promise<void> {

@@ -37,8 +37,8 @@ export function checkSchedule(schedule: Schedule, nowMs: number): void {
   } catch {
     throw bad(`time zone "${timeZone}" is not known: use a name such as Europe/Berlin or UTC`)
   }
-  if (catchUp < 0) throw bad('the time in which a run is caught up cannot be negative')
-  if (nextDue(schedule, nowMs) === null) throw bad(`schedule "${cron}" never comes: there is no such day`)
+  if (catchUp < 0) throw bad('the catch-up window cannot be negative')
+  if (nextDue(schedule, nowMs) === null) throw bad(`schedule "${cron}" is never due: there is no such day`)
 }
 
 /** The first due time after `afterMs`, in ms of the wall clock; null if there is none any more. */

@@ -5,7 +5,7 @@ import { millis } from './time.js'
 /** Whether the task has ended. The observed state says how. */
 export const isTerminal = (task: Task): boolean => task.status !== null && task.status.state > TaskState.TASK_RUNNING
 
-/** Whether the task is told to run (or, for a job, to complete). Only then does it count as one of its service. */
+/** Whether the task's desired state is to run (or, for a job, to complete). Only then does it count for its service. */
 export const isWanted = (task: Task): boolean => task.desiredState < TaskState.TASK_SHUTDOWN
 
 /** The observed state. A task without a status is new. */
@@ -23,15 +23,15 @@ export const statusMs = (task: Task): number => millis(task.status?.appliedAt ??
 /** When the task was created, in ms. */
 export const createdMs = (task: Task): number => millis(task.meta?.createdAt ?? null)
 /**
- * Sorts tasks by creation. Of two from the same moment, the one that is told to stop is the older; then the id decides,
- * so that every manager sorts alike.
+ * Sorts tasks by creation. On a tie, the one with the higher desired state is older; then the id decides, so that every
+ * manager sorts alike.
  */
 export const byCreation = (a: Task, b: Task): number =>
   createdMs(a) - createdMs(b) || b.desiredState - a.desiredState || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0)
 
 /** Whether tasks cannot live on the node, because it is gone or down. */
 export const isLostNode = (node: Node | null): boolean => node === null || node.status?.state === NodeState.NODE_DOWN
-/** Whether the node was told to empty itself. */
+/** Whether the node's availability is drain. */
 export const isDrained = (node: Node | null): boolean => node?.spec?.availability === NodeAvailability.DRAIN
 /** Whether tasks have to leave the node. */
 export const isInvalidNode = (node: Node | null): boolean => isLostNode(node) || isDrained(node)
@@ -40,7 +40,7 @@ export const isInvalidNode = (node: Node | null): boolean => isLostNode(node) ||
 export const networksOf = (spec: ServiceSpec | null): readonly NetworkAttachmentConfig[] =>
   spec?.task?.networks.length ? spec.task.networks : (spec?.networks ?? [])
 
-/** The status of a task that has what the allocator lends, and waits for a node. */
+/** The status of a task that is allocated and waits for a node. */
 export const AWAITS_NODE = { state: TaskState.TASK_PENDING, message: 'pending task scheduling' } as const
 
 /** Those of the ports that the routing mesh publishes. */
@@ -62,7 +62,7 @@ export const isGlobal = (service: Service): boolean =>
 export const isHalted = ({ halt }: Service, place: string): boolean =>
   halt !== null && (halt.all || halt.places.includes(place))
 
-/** Networks that every engine has by itself. They are attached by name, and the cluster lends no addresses for them. */
+/** Predefined networks of every engine. They are attached by name, and the cluster allocates no addresses for them. */
 const NODE_LOCAL = new Set(['host', 'bridge', 'none'])
 /** Whether the name or driver means such a network. */
 export const isNodeLocalNetwork = (nameOrDriver: string): boolean => NODE_LOCAL.has(nameOrDriver)
@@ -74,15 +74,15 @@ export const ENFORCER_MESSAGE = 'task rejected by constraint enforcer'
 export const ENFORCED_MESSAGE = 'task rejected by constraint enforcer, and ended'
 
 /**
- * Whether a manager has rejected the task while its node may still run the container. Its addresses stay lent until the
- * node has said that it is gone, or the object is deleted.
+ * Whether a manager has rejected the task while its node may still run the container. Its addresses stay allocated
+ * until the node reports that it has stopped, or the object is deleted.
  */
 export const mayStillRun = (task: Task): boolean =>
   stateOf(task) === TaskState.TASK_REJECTED && task.status?.message === ENFORCER_MESSAGE
 
 /**
- * Whether the addresses that a task was lent are taken: its container may exist, or come to exist. One that was told to
- * stop before it had a node never gets a container, and nobody will report its end.
+ * Whether the task's addresses stay allocated: its container may exist, or be created. A task that was shut down before
+ * it had a node never gets a container, and no node will report on it.
  */
 export const keepsAddresses = (task: Task): boolean =>
   isTerminal(task) ? mayStillRun(task) : task.nodeId !== '' || isWanted(task)

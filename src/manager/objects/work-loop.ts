@@ -45,8 +45,8 @@ export class WorkLoop {
   }
 
   /**
-   * Reads the whole store, and then hears of each commit until the loop stops. The store is read again after a commit
-   * that replaced everything, and before a failed pass is repeated, since what that assumed to be written may not be.
+   * Reads the whole store, then watches commits until the loop stops. The store is read again after a snapshot restore,
+   * and before a failed pass is retried, since that pass's writes may be missing.
    */
   follow<View, Commit extends { readonly reset: boolean }>(
     store: {
@@ -92,7 +92,7 @@ export class WorkLoop {
     const delay = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** Math.min(this.#failures++, 10))
     // A cluster without leader or quorum is nothing unusual, and the pass is repeated. Any other error is a defect.
     const log = error.kind === 'unavailable' ? this.modules.logger.debug : this.modules.logger.error
-    log('a pass failed and is tried again', {
+    log('reconciliation failed, retrying', {
       code: error.code,
       error: error.message,
       stack: error.stack,

@@ -14,7 +14,7 @@ const REASON = 'assigned node no longer meets constraints'
  * the newest have to go.
  */
 export function unfitTasks(node: Node, view: Pick<ReadView, 'get' | 'tasksOfNode'>): readonly Task[] {
-  // The orchestrators empty a drained node. A paused one keeps its tasks.
+  // The orchestrator drains a node with availability drain. A paused one keeps its tasks.
   if (node.spec?.availability === NodeAvailability.DRAIN) return []
   const left = totalsOf(node)
   const unfit: Task[] = []
@@ -46,7 +46,7 @@ function isLeftToUpdate(service: Service | null): boolean {
   return status === null ? replacementOrder(service) === UpdateOrder.START_FIRST : status.completedAt === null
 }
 
-/** Ends a task on the managers' word, if it still holds its node. */
+/** Sets a terminal state from the manager's side, if the task still occupies its node. */
 const giveUp =
   (
     taskId: string,
@@ -65,7 +65,7 @@ const giveUp =
 export const reject = (taskId: string, nowMs: number): Unit =>
   giveUp(taskId, nowMs, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
 
-/** Gives up a task whose node is gone for good, or for so long that its addresses are taken back. */
+/** Orphans a task whose node was removed, or has been down so long that its addresses are reclaimed. */
 export const orphan = (taskId: string, nowMs: number): Unit =>
   giveUp(taskId, nowMs, {
     state: TaskState.TASK_ORPHANED,

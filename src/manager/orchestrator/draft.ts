@@ -80,7 +80,7 @@ export class ServiceDraft {
     return isHalted(this.service, key)
   }
 
-  /** The tasks of the slot that were told to stop, and may still run on a node that is up. */
+  /** The tasks of the slot that are being shut down, and may still run on a node that is up. */
   stopping(key: string): readonly Task[] {
     return this.slot(key).filter((t) => !isWanted(t) && holdsNode(t) && !isLostNode(this.node(t.nodeId)))
   }
@@ -95,7 +95,7 @@ export class ServiceDraft {
     this.create({ key, desiredState: mustWait ? State.TASK_READY : State.TASK_RUNNING })
   }
 
-  /** How a task that has not ended makes room for another one in its place; null if it stays. */
+  /** The order in which a live task is replaced in its slot; null if it stays. */
   leaves(task: Task): UpdateOrder | null {
     if (isTerminal(task)) return null
     const node = this.node(task.nodeId)
@@ -104,10 +104,7 @@ export class ServiceDraft {
     return holdsNode(task) && isDrained(node) ? (node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST) : null
   }
 
-  /**
-   * Stops a task whose successor runs. Its node waits before it stops the container, so that the other nodes can hear
-   * of the change.
-   */
+  /** Stops a task whose successor runs. Its node delays the stop, so that the change reaches the other nodes first. */
   handOver(task: Task): void {
     this.setDesired(task, State.TASK_SHUTDOWN)
     this.#handingOver.add(task.id)
@@ -288,5 +285,5 @@ export function planDuplicates(draft: ServiceDraft): void {
   }
 }
 
-/** Whether the task can be deleted without telling a node: it has ended, or was never given to one. */
+/** Whether the task can be deleted without its node's involvement: it is terminal, or was never assigned. */
 export const isDeletable = (task: Task): boolean => isTerminal(task) || stateOf(task) < State.TASK_ASSIGNED

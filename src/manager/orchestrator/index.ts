@@ -13,9 +13,8 @@ export { replacementOrder } from './update-rules.js'
 export { newUpdateMemory } from './updater.js'
 
 /**
- * Starts everything that the leader does about services: planning tasks, lending addresses and choosing nodes. These
- * three meet only in the store. To be started when this manager has become leader and has applied all that was
- * committed before, and stopped when it no longer leads.
+ * Starts the leader's orchestrator, allocator and scheduler, which communicate only through the store. Start it when
+ * this manager has become leader and has applied all earlier commits; stop it when it loses leadership.
  */
 export function startOrchestration(modules: {
   readonly store: Store

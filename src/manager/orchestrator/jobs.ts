@@ -9,14 +9,14 @@ import { planRestarts, usedUp } from './restart.js'
 const iterationOf = (draft: ServiceDraft): number => draft.service.jobStatus?.jobIteration ?? 0
 const isCurrent = (draft: ServiceDraft, task: Task): boolean => (task.jobIteration?.index ?? 0) === iterationOf(draft)
 
-/** Ends the tasks of earlier iterations: an update runs the job anew, and their results no longer count. */
+/** Removes the tasks of earlier iterations: an update reruns the job, and their results no longer count. */
 function planOldIterations(draft: ServiceDraft): void {
   for (const task of [...draft.tasks()]) if (!isCurrent(draft, task)) draft.setDesired(task, TaskState.TASK_REMOVE)
 }
 
 type Progress = 'open' | 'active' | 'complete' | 'exhausted'
 
-/** The outcome of a job, from the progress of its places. A job without a place has failed, since nothing ran. */
+/** The outcome of a job, from the progress of its slots. A job without slots has failed, since nothing ran. */
 function outcomeOfAll(places: readonly Progress[]): Outcome {
   if (places.some((p) => p === 'open' || p === 'active')) return 'open'
   return places.length > 0 && places.every((p) => p === 'complete') ? 'complete' : 'failed'

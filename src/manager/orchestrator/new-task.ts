@@ -15,7 +15,7 @@ export function objectIdFrom(rng: Rng): string {
 
 const CREATED = { state: TaskState.TASK_NEW, message: 'created' } as const
 
-/** Whether the allocator has something to lend the service's tasks. If not, they go to the scheduler at once. */
+/** Whether the service's tasks need the allocator. If not, they go straight to the scheduler. */
 const needsAllocation = ({ spec }: Service): boolean => networksOf(spec).length > 0 || !!spec?.endpoint?.ports.length
 
 /**

@@ -15,10 +15,7 @@ import { newUpdateMemory, type UpdateMemory } from './updater.js'
 export const ORPHAN_AFTER_MS = 24 * 3600 * 1000
 /** Longest pause between two passes, in ms. */
 const REST_MAX_MS = 50
-/**
- * The longest time for which an alarm is set, in ms. Somebody may set the wall clock while a timer runs, and timers end
- * after 24 days.
- */
+/** The longest timer, in ms. The wall clock may be set while a timer runs, and timers overflow after 24 days. */
 const ALARM_MAX_MS = 3_600_000
 /** How many services are planned in one pass. Their writes have to stay small beside the limits of a Raft entry. */
 const SERVICES_A_PASS = 256
@@ -32,9 +29,9 @@ export interface OrchestratorModules {
 }
 
 /**
- * Runs the plans. It notes which services a commit concerns, plans them from one view, writes the differences, and sets
- * an alarm for what waits for a time. Everything that it knows, apart from the memories of updates, can be read from
- * the store again.
+ * The reconciliation loop. It marks the services that a commit affects, plans them from one view, writes the
+ * differences, and sets timers for delayed steps. All of its state except the progress of updates can be rebuilt from
+ * the store.
  */
 export class Orchestrator {
   readonly #modules: OrchestratorModules
@@ -162,8 +159,8 @@ export class Orchestrator {
           .map((t) => orphan(t.id, now)),
       )
     } catch (error) {
-      // This happens only when leadership is lost. The next leader counts its own day.
-      logger.warn('tasks of a node that is down for long were not orphaned', { nodeId, error: String(error) })
+      // This happens only when leadership is lost. The next leader restarts the timeout.
+      logger.warn('failed to orphan the tasks of a down node', { nodeId, error: String(error) })
     }
   }
 
@@ -223,7 +220,7 @@ export class Orchestrator {
       units[i]!.again()
       isRefused = true
       if (!isKind(error, 'unavailable'))
-        logger.warn('a planned change did not apply and is planned anew', { error: error.message })
+        logger.warn('failed to commit task changes, retrying', { error: error.message })
     })
     throwUnavailable(results)
     if (isRefused) this.#loop.again()
@@ -298,7 +295,7 @@ function* planWithoutService(tasks: readonly Task[]): Iterable<Unit> {
     }
 }
 
-/** Nobody restarts the attachment of a single container. It is deleted when it has ended or was told to end. */
+/** Network attachments of standalone containers are never restarted. They are deleted after shutdown. */
 function planLoose(task: Task | null): Unit | null {
   if (task === null || task.desiredState < TaskState.TASK_SHUTDOWN || !isDeletable(task)) return null
   return (tx) => {

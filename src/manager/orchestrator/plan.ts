@@ -62,7 +62,7 @@ function planHalts(draft: ServiceDraft): void {
 }
 
 /**
- * Ends the tasks first and deletes the service last, so that addresses are not lent again too early. Tasks on lost
+ * Stops the tasks first and deletes the service last, so that addresses are not reallocated too early. Tasks on lost
  * nodes are not waited for.
  */
 function planRemoval(draft: ServiceDraft, memory: UpdateMemory, together: number): void {

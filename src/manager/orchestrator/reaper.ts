@@ -12,8 +12,7 @@ import type { UpdateMemory } from './updater.js'
 export const DEFAULT_HISTORY = 5
 
 /**
- * Deletes tasks that were told to leave the cluster and have stopped. In each slot it also deletes the oldest ended
- * ones above the history limit.
+ * Deletes terminal tasks with desired state REMOVE, and in each slot the oldest terminal tasks above the history limit.
  */
 export function planReaping(draft: ServiceDraft, memory: UpdateMemory, together = 0): void {
   const isResting = rests(draft, memory, together)
@@ -32,10 +31,10 @@ export function planReaping(draft: ServiceDraft, memory: UpdateMemory, together 
 }
 
 /**
- * Tasks that leave the cluster stay listed for this long, in ms, after the first of them was seen ended, and then
- * disappear together, as with Swarm. `docker stack rm -d=false` looks at a stack's tasks again and again. It counts the
- * looks that show an ended task, and is done when there were as many as there are tasks. If some disappear earlier, it
- * never ends. So the time is longer for a large stack; `together` is the number of its tasks.
+ * Removed tasks stay listed this long, in ms, after the first of them terminated, and are then deleted together, as in
+ * Swarm. `docker stack rm -d=false` polls a stack's tasks, counts the polls that show a terminal task, and returns when
+ * that count equals the number of tasks. If some are deleted earlier, it hangs. So the delay grows with
+ * `stackTaskCount`.
  */
 const REST_MS = 250
 const REST_A_TASK_MS = 100

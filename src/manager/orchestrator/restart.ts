@@ -51,7 +51,7 @@ export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRule
   return rules.maxAttempts === 0 || attemptsBefore(task, slot) < rules.maxAttempts
 }
 
-/** Tells whether a slot is used up: its newest task has ended, and the policy forbids another one. */
+/** Whether a slot's restarts are exhausted: its newest task is terminal, and the policy forbids another one. */
 export const usedUp = (draft: ServiceDraft) => {
   const job = isJob(draft.service)
   return (task: Task, slot: readonly Task[]): boolean =>

@@ -13,9 +13,8 @@ import {
 import { rulesFor, type UpdateRules } from './update-rules.js'
 
 /**
- * What a leader knows of a running update beyond the store. A new leader starts with an empty memory, and sees from the
- * tasks which slots were updated. Only how long an already ended task had run is lost; its end then counts as a
- * failure.
+ * The leader's in-memory state of a rolling update. A new leader starts empty, and derives the updated slots from the
+ * tasks. Only the run time of a terminated task is lost; it then counts as a failure.
  */
 export interface UpdateMemory {
   /** Identifies the update, by the start in its status and the version of the specification. */
@@ -31,7 +30,7 @@ export interface UpdateMemory {
    * not hold the update up.
    */
   readonly settled: Map<string, number>
-  /** Until when ended tasks that leave the cluster stay listed, in ms of the wall clock; 0 if there are none. */
+  /** Until when removed terminal tasks stay listed, in ms of the wall clock; 0 if there are none. */
   restsUntilMs: number
 }
 

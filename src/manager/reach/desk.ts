@@ -29,7 +29,6 @@ import { ANSWER_MS, BACK_LOOK_MS, BACK_MS, TUNNELS_MAX } from './options.js'
 
 type Call = grpc.ServerDuplexStream<ReachFrame, ReachFrame>
 
-/** What streams into nodes need of the manager. */
 export interface ReachModules {
   readonly store: Store
   readonly clock: Clock
@@ -45,7 +44,7 @@ export interface ReachModules {
 const LOCATE_MS = 5_000
 
 /**
- * Opens streams into nodes. The manager that holds a node's session asks the agent for a stream, and joins it with the
+ * Opens tunnels to nodes. The manager that holds a node's session asks the agent for a stream, and joins it with the
  * caller's. Any other manager asks that one:
  *
  *     caller ── Open ──> [this manager ── Open ──>] manager of the session ──ReachCall──> agent
@@ -68,13 +67,12 @@ export class ReachDesk {
     } catch (e) {
       client.close()
       if (!isKind(e, 'unimplemented')) throw e
-      throw unavailable('oldManager', `node ${nodeId} is connected to a manager of an earlier version: upgrade that`)
+      throw unavailable('oldManager', `node ${nodeId} is connected to a manager of an earlier version: upgrade that manager`)
     }
   }
 
   /**
-   * The same for callers that have no other node to ask. A node that changes its manager has no session for a moment.
-   * It is waited for until the managers count it as down, or until `gone` fires.
+   * The same, but retries while the node switches managers and has no session: until it is down, or `signal` aborts.
    */
   async openWhenBack(nodeId: string, door: ReachDoor, askerId: string, gone: AbortSignal): Promise<Duplex> {
     const giveUpMs = this.deps.clock.monotonic() + BACK_MS
@@ -111,7 +109,7 @@ export class ReachDesk {
 
   async #call(nodeId: string, door: ReachDoor, askerId: string): Promise<Duplex> {
     if (this.#open >= TUNNELS_MAX)
-      throw unavailable('tooManyTunnels', `this manager holds ${TUNNELS_MAX} streams into nodes already: end some`)
+      throw unavailable('tooManyTunnels', `this manager has reached its limit of ${TUNNELS_MAX} tunnels to nodes: close some`)
     const callId = newObjectId()
     const answer = new Promise<Tunnel>((resolve, reject) => {
       const late = this.deps.clock.after(ANSWER_MS, () => {
@@ -153,10 +151,10 @@ export class ReachDesk {
   async #opened(call: Call, first: ReachFrame): Promise<void> {
     const peer = this.deps.authorise(peerOf(call), 'any')
     const isManager = peer.role === 'manager'
-    // The node that has the image checks whether managers have named this one to it. Containers of tasks are open to
-    // managers only.
+    // The node that has the image checks whether the managers have authorized this peer. Only managers may access task
+    // containers.
     if (!isManager && first.door !== ReachDoor.DOOR_IMAGES)
-      throw forbidden('notManager', `node ${peer.nodeId} is no manager and may not reach into tasks of other nodes`)
+      throw forbidden('notManager', `node ${peer.nodeId} is not a manager and may not access tasks of other nodes`)
     if (first.isPassedOn && !this.deps.dispatcher.holds(first.nodeId)) throw this.#isAway(first.nodeId)
     const askerId = isManager && first.isPassedOn ? first.askerId : peer.nodeId
     const node = await this.open(first.nodeId, first.door, askerId)
@@ -171,7 +169,7 @@ export class ReachDesk {
   #answered(call: Call, first: ReachFrame): void {
     const peer = this.deps.authorise(peerOf(call), 'any')
     const called = this.#called.get(first.callId)
-    if (called?.nodeId !== peer.nodeId) throw notFound('noSuchCall', 'nobody waits for this stream any more')
+    if (called?.nodeId !== peer.nodeId) throw notFound('noSuchCall', 'no pending tunnel request for this stream')
     called.take(new Tunnel(call))
   }
 }

@@ -1,6 +1,6 @@
 /** How long a node may take to open the stream that it was asked for, in ms. */
 export const ANSWER_MS = 10_000
-/** How often a node without a session is looked for again, in ms. */
+/** The retry interval for a node without a session, in ms. */
 export const BACK_LOOK_MS = 200
 /** For how long, in ms. After that, the managers count the node as down if it is. */
 export const BACK_MS = 10_000

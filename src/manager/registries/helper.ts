@@ -35,7 +35,7 @@ export function askHelper({ registry, helper }: RegistryLogin): Promise<Registry
         resolve(RegistryLogin.create({ registry, ...who }))
       } catch {
         // The answer is left out of the message, since it may contain the secret.
-        reject(unavailable('helperFailed', `${program} for ${registry}: its answer is no JSON`, { registry }))
+        reject(unavailable('helperFailed', `${program} for ${registry}: its output is not valid JSON`, { registry }))
       }
     })
     // The helper may end before it has read the name.

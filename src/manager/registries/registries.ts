@@ -66,7 +66,7 @@ export class RegistryLogins {
   }
 
   async #keep(login: RegistryLogin): Promise<Empty> {
-    if (login.registry === '') throw invalid('noRegistry', 'name the registry that the login is for')
+    if (login.registry === '') throw invalid('noRegistry', 'a registry is required')
     return this.#change((all) => [...all.filter((l) => l.registry !== login.registry), login])
   }
 
@@ -99,9 +99,9 @@ export class RegistryLogins {
       }),
       Credentials: unary(async ({ reference }: CredentialsRequest, call) => {
         const peer = authorise(peerOf(call), 'any')
-        if (reference === '') throw invalid('noReference', 'name the image that is to be fetched')
+        if (reference === '') throw invalid('noReference', 'an image reference is required')
         if (peer.role !== 'manager' && !needsImage(store.view(), peer.nodeId, reference))
-          throw forbidden('notManager', `node ${peer.nodeId} is no manager, and no task of it needs ${reference}`)
+          throw forbidden('notManager', `node ${peer.nodeId} is not a manager, and none of its tasks needs ${reference}`)
         return (await this.credentials(reference)) ?? RegistryLogin.create()
       }),
     } as grpc.UntypedServiceImplementation

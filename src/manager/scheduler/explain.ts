@@ -65,7 +65,7 @@ export interface ServiceVerdict {
 
 type View = Pick<ReadView, 'get' | 'list' | 'tasksOfService'>
 
-/** The nodes as the scheduler sees them, without the task whose place is looked for. */
+/** The nodes as the scheduler sees them, without the task that is being placed. */
 class Field {
   readonly counts = new ServiceCounts()
   readonly nodes = new Map<string, NodeMirror>()
@@ -202,7 +202,7 @@ function whyOf(view: View, service: Service, task: Task, nowMs: number): string 
     return startMs > nowMs
       ? `on ${node}; starts in ${Math.ceil((startMs - nowMs) / 1000)} s, when the restart delay is over`
       : `on ${node}; starts when the one before it has stopped`
-  return `on ${node}, not running yet: ${error || task.status?.message || 'no word from the node so far'}`
+  return `on ${node}, not running yet: ${error || task.status?.message || 'no status from the node yet'}`
 }
 
 /** " on w1: task: non-zero exit (3)". */
@@ -285,6 +285,6 @@ function remarksOf(service: Service): string[] {
         ]
       : []),
     ...(update?.message && !/completed$/.test(update.message) ? [update.message] : []),
-    ...(usesIngress(service) && service.endpoint === null ? ['its published ports are not given yet'] : []),
+    ...(usesIngress(service) && service.endpoint === null ? ['its published ports are not allocated yet'] : []),
   ]
 }

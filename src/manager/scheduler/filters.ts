@@ -4,14 +4,12 @@ import { constraintValue, matchesConstraints, normalArch, parseConstraint } from
 import { hostPortsOf, type NodeMirror } from './node-mirror.js'
 import { fits, isNothing, type Reservation, reservationsOf, totalsOf } from './resources.js'
 
-/** One reason to refuse a node. `words` are docker's own, since people search for them. */
+/** One reason to reject a node. `explain` returns Docker's message, since people search for it. */
 export interface Filter {
   readonly name: string
   fits(task: Task, node: NodeMirror): boolean
   words(nodes: number): string
-  /**
-   * What the task asks for, if that is the same for all nodes; "" if it asks for nothing. It follows docker's words.
-   */
+  /** What the task requests, if that is the same for all nodes; "" for nothing. It follows Docker's message. */
   asks(task: Task): string
   /** What is asked for and what this node has, in numbers; "" if nothing is asked for. */
   compare(task: Task, node: NodeMirror): string
@@ -20,7 +18,7 @@ export interface Filter {
 const on = (reason: string) => (nodes: number) => `${reason} on ${nodes} node${nodes === 1 ? '' : 's'}`
 
 const STATE_WORDS: Readonly<Record<NodeState, string>> = {
-  [NodeState.NODE_UNKNOWN]: 'not heard of since the leader changed',
+  [NodeState.NODE_UNKNOWN]: 'no heartbeat since the leader changed',
   [NodeState.NODE_DOWN]: 'down',
   [NodeState.NODE_READY]: 'ready',
   [NodeState.NODE_DISCONNECTED]: 'disconnected',
@@ -217,7 +215,7 @@ const maxReplicas: Filter = {
   words: () => 'max replicas per node limit exceed',
   asks: (task) => {
     const most = task.spec?.placement?.maxReplicas ?? 0
-    return most === 0 ? '' : `${most} a node`
+    return most === 0 ? '' : `${most} per node`
   },
   compare: (task, node) => {
     const most = task.spec?.placement?.maxReplicas ?? 0
@@ -231,7 +229,7 @@ const maxReplicas: Filter = {
  */
 export const FILTERS: readonly Filter[] = [ready, resources, plugins, constraints, platform, hostPort, maxReplicas]
 
-/** Counts refusals while nodes are looked at, and makes the sentence of them. */
+/** Counts the rejected nodes by filter, and formats the message. */
 export class Explanation {
   readonly #counts = new Map<Filter, number>()
 

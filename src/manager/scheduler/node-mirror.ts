@@ -19,7 +19,7 @@ interface Held {
   readonly serviceId: string
   readonly reservation: Reservation
   readonly hostPorts: readonly string[]
-  /** Whether the task is told to run, and so counts for spreading and for replicas per node. */
+  /** Whether the task's desired state is to run, so that it counts for spreading and for replicas per node. */
   readonly isCounted: boolean
 }
 
@@ -77,7 +77,7 @@ export class NodeMirror {
     this.isReady = isOpen(node)
   }
 
-  /** Takes a changed node object: totals are read anew, and what tasks hold stays. */
+  /** Applies a changed node object: totals are recomputed, and task reservations stay. */
   setNode(node: Node): void {
     this.node = node
     this.isReady = isOpen(node)

@@ -20,7 +20,7 @@ interface Field {
   readonly ofService: Int32Array
 }
 
-/** A binary heap of positions in the field, with the best node first. */
+/** A binary heap of positions among the candidates, with the best node first. */
 class Ranking {
   #length: number
 

@@ -239,7 +239,7 @@ export class Scheduler {
       const { task } = planned
       // The task or its node has changed meanwhile. It is read again, and tried again if it still needs a node.
       if (error !== null)
-        this.#modules.logger.warn('an assignment did not apply and is tried again', {
+        this.#modules.logger.warn('failed to commit task assignment, retrying', {
           taskId: task.id,
           error: error.message,
         })

@@ -18,19 +18,13 @@ export interface SecretProviderModules {
 
 /** Answers on hosts without plugins for secrets. */
 export const noDrivers: SecretDriver = async (plugin) => {
-  throw unavailable('noSuchPlugin', `this manager runs no plugins: "${plugin}" is none`)
+  throw unavailable('noSuchPlugin', `plugin "${plugin}" not found: this manager runs no plugins`)
 }
 
-/**
- * How long a task may take to appear here, in ms. The node may have heard of it from another manager, which is a moment
- * ahead.
- */
+/** How long to wait for a task to be replicated here, in ms. The node may have it from a manager that is ahead. */
 const APPEARS_MS = 1_000
 
-/**
- * Gets secrets whose data is with a plugin. The plugin is asked anew for each task, by the manager that the task's node
- * asks.
- */
+/** Gets secrets from driver plugins. The manager that the task's node calls queries the plugin once for each task. */
 export class SecretProviders {
   constructor(private readonly deps: SecretProviderModules) {}
 
@@ -44,11 +38,11 @@ export class SecretProviders {
   }
 
   async provide({ id, taskId }: ProvideSecretRequest, nodeId: string): Promise<Uint8Array> {
-    if (id === '') throw invalid('noSecret', 'name the secret that is wanted')
+    if (id === '') throw invalid('noSecret', 'a secret id is required')
     const { secret, task } = await this.#needed(id, taskId, nodeId)
     const { annotations, driver } = secret.spec!
     const name = annotations?.name ?? id
-    if (!driver) throw invalid('noDriver', `secret ${name} has no driver: its data is with the cluster`)
+    if (!driver) throw invalid('noDriver', `secret ${name} has no driver: its data is stored in the cluster`)
     const service = task.serviceAnnotations
     try {
       const data = await this.deps.secretDriver(driver.name, {

@@ -53,7 +53,7 @@ export async function decodeState(index: number, pieces: AsyncIterable<Uint8Arra
   return state.at(index, chain)
 }
 
-/** Cuts the text anew between the message's fields, so that each part can be decoded by itself. */
+/** Splits the bytes at field boundaries, so that each part can be decoded by itself. */
 async function* wholeFields(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let waiting: Uint8Array[] = []
   let bytes = 0
@@ -75,7 +75,7 @@ async function* wholeFields(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<U
     waiting = end < all.length ? [all.subarray(end)] : []
     bytes = all.length - end
   }
-  if (bytes > 0) throw malformed('is cut short')
+  if (bytes > 0) throw malformed('is truncated')
 }
 
 /** Where the field at `at` ends, which may be beyond `bytes`; `at` itself if its tag and length are not complete. */
@@ -87,7 +87,7 @@ function fieldEnd(bytes: Uint8Array, at: number): number {
       const b = bytes[i++]!
       value += (b & 127) * scale
       if (b < 128) return value
-      if (scale > 2 ** 42) throw malformed('has an endless number in it')
+      if (scale > 2 ** 42) throw malformed('has an overlong varint')
     }
     return null
   }

@@ -36,9 +36,9 @@ export const createStore = (modules: { readonly clock: Clock }, options: Partial
   new RaftStore(modules.clock, { ...STORE_DEFAULTS, ...options })
 
 /**
- * It has two states: `applied` is what the log says, and `head` is that plus the transactions that were proposed but
- * not yet applied. The next transaction runs on `head`. Objects in `head` that are not applied yet have a provisional
- * version. So a writer who read the applied one is told "update out of sequence", and does not undo what is in flight.
+ * It has two states: `applied` is what the log says, and `head` is that plus the transactions in flight. The next
+ * transaction runs on `head`. Objects in `head` that are not applied yet have a provisional version. So a writer that
+ * read the applied one gets "update out of sequence", and does not undo what is in flight.
  */
 class RaftStore implements ReplicatedStore {
   #applied = State.empty()
@@ -171,7 +171,7 @@ class RaftStore implements ReplicatedStore {
     if (!this.#leading || !this.#proposer)
       throw unavailable('notLeader', 'this manager does not lead the cluster: write through the leader')
     if (this.#inFlight.size >= this.options.maxInFlight)
-      throw unavailable('overloaded', `${this.#inFlight.size} writes wait for the other managers; try again later`)
+      throw unavailable('overloaded', `${this.#inFlight.size} writes are waiting for the other managers; try again later`)
   }
 
   #begin(on: State = this.#head): StagedTransaction {
@@ -283,8 +283,7 @@ class RaftStore implements ReplicatedStore {
       if (pending) settled.push(() => pending.settle(null))
     }
     state = state.at(index, chain)
-    // What is in flight behind a refused proposal will be refused too. Its callers are told now, and new writes start
-    // afresh.
+    // Proposals in flight behind a rejected one will be rejected too. They fail now, and new writes start a new chain.
     if (broken) {
       for (const p of [...this.#inFlight.values()]) {
         this.#forget(p)
@@ -371,7 +370,7 @@ function outcomeError(outcome: Exclude<ProposalOutcome, { result: 'applied' }>, 
   if (outcome.result === 'unknown')
     return unavailable(
       'outcomeUnknown',
-      `leadership was lost or time ran out while the write was under way (${outcome.reason}): it may or may not have happened`,
+      `leadership was lost or the deadline was exceeded while the write was in flight (${outcome.reason}): it may or may not have happened`,
       fields,
       { cause },
     )
@@ -384,9 +383,9 @@ function outcomeError(outcome: Exclude<ProposalOutcome, { result: 'applied' }>, 
       return outcome.reason === 'diskFull'
         ? unavailable(
             'diskFull',
-            "no space left on device: the leading manager's disk is full; free space in its data root",
+            "no space left on device: the leader's disk is full; free space in its data root",
             fields,
           )
-        : unavailable(outcome.reason, `the managers cannot take a write now (${outcome.reason})`, fields)
+        : unavailable(outcome.reason, `the managers cannot accept a write now (${outcome.reason})`, fields)
   }
 }

@@ -1,4 +1,4 @@
-/** Identifies one writer's turn. Nodes that were made in it may still be changed in place; all others are copied. */
+/** Identifies one writer's batch of edits. Nodes created in it may be changed in place; all others are copied. */
 export type Edit = object
 
 /** The most entries that a node may have. With more, it splits in two. */

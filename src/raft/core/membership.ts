@@ -59,7 +59,7 @@ function switchTo(r: Raft, next: Membership): void {
   }
   if (next.config.voters.length === 0) return
   if (maybeCommit(r)) {
-    // A smaller quorum may have committed more, so everyone is told.
+    // A smaller quorum may have committed more, so the commit index is broadcast.
     releaseWaitingReads(r)
     broadcastAppend(r)
   } else {

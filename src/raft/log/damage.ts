@@ -1,8 +1,7 @@
 import { internal, type ShoalError } from '../../common/index.js'
 
 /**
- * The error when something else is read than was written. It is never repaired by guessing, since a member that forgets
- * breaks the cluster.
+ * The error for corrupt data. It is never repaired by guessing, since a member that loses state breaks Raft's safety.
  */
 export function damaged(file: string, record: string, why: string, cause?: unknown): ShoalError {
   return internal(

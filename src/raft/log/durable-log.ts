@@ -164,7 +164,7 @@ export class DurableLog implements StorageReader {
         `${options.dir} already holds the log of member ${content.meta.raftId}; remove it first`,
       )
     const { meta, pointer, head, tail } = content
-    // The last batch may be missing if nobody was told of it (a torn write). An acknowledged one may not.
+    // The last batch may be missing if it was never acknowledged (a torn write). An acknowledged one may not.
     if (witness !== null && head.sequence < witness.sequence)
       throw damaged(epoch.storePath, `batch ${witness.sequence}`, `is missing: the last one found is ${head.sequence}`)
     if (witness !== null && head.sequence === witness.sequence && !witness.tag.equals(Buffer.from(head.lastTag)))
@@ -342,8 +342,7 @@ export class DurableLog implements StorageReader {
    */
   async receiveSnapshot(writer: SnapshotWriter): Promise<SnapshotDigest> {
     const digest = await writer.commit()
-    // This waits for its turn among the writes: a change of the key that is under way may have looked for files before
-    // this one was there.
+    // This takes the write lock: a key rotation in progress may have listed the files before this one existed.
     if (!(await this.#exclusive(async () => writer.epoch === this.epoch.key.epoch)))
       throw unavailable('staleSnapshot', `the data key was replaced while a snapshot arrived; send it again`)
     return digest
@@ -411,7 +410,7 @@ export class DurableLog implements StorageReader {
     this.#discarding = this.#discarding
       .then(() => store.discard(entryKey(1), entryKey(cut + 1)))
       .catch((e) => {
-        this.options.logger.warn('old raft entries not deleted; the next compaction tries again', { error: String(e) })
+        this.options.logger.warn('failed to delete old raft entries, retrying at the next compaction', { error: String(e) })
       })
     await this.#removeStrays()
   }
@@ -535,7 +534,7 @@ export class DurableLog implements StorageReader {
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
-    // Whoever asked for a write that failed was told.
+    // A failed write has already been reported to its caller.
     await this.#writes.idle()
     await this.#discarding
     await closeEpoch(this.epoch)
@@ -583,7 +582,7 @@ async function openEpoch(options: DurableLog['options'], key: DataKey): Promise<
     const witnessPath = `${base}/witness`
     const witness = await disk.openInPlace(witnessPath).catch(async (e) => {
       await store.close()
-      throw internal('logOpenFailed', `raft log ${witnessPath} cannot be opened: ${String(e)}`, {}, { cause: e })
+      throw internal('logOpenFailed', `failed to open raft log ${witnessPath}: ${String(e)}`, {}, { cause: e })
     })
     return { key, sealer, store, storePath, snapshots, witnessPath, witness }
   } catch (e) {
@@ -598,7 +597,7 @@ async function openEpoch(options: DurableLog['options'], key: DataKey): Promise<
         { cause: e },
       )
     if (/No space left|Permission denied|Too many open files/.test(why))
-      throw internal('logOpenFailed', `raft log ${storePath} cannot be opened: ${why}`, {}, { cause: e })
+      throw internal('logOpenFailed', `failed to open raft log ${storePath}: ${why}`, {}, { cause: e })
     throw damaged(storePath, 'the database', `cannot be opened: ${why}`, e)
   }
 }

@@ -87,7 +87,7 @@ export async function loadDataKey(disk: Disk, path: string, kek: Uint8Array | nu
   try {
     decipher.final()
   } catch {
-    throw wrong('the unlock key does not fit')
+    throw wrong('the unlock key is wrong')
   }
   return { epoch: file.epoch, dek: plain }
 }

@@ -16,7 +16,7 @@ export interface Meta {
   readonly raftId: RaftId
   /** How often this log was started. It makes the numbers of proposals unique over restarts. */
   readonly boots: number
-  /** What a joining member was told. It is used until the member's own addition is applied. */
+  /** The membership from the join response. It is used until the member's own addition is applied. */
   readonly joined: Membership
 }
 

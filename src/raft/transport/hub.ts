@@ -47,8 +47,8 @@ export interface RaftHubOptions {
   readonly rng: Rng
   readonly logger: Logger
   /**
-   * @throws for a caller that is no manager of the cluster any more, whatever its certificate says. It is not asked
-   * about members that the log has removed, since those are told so.
+   * @throws for a caller that is no longer a manager, whatever its certificate says. It is not called for members that
+   * the log has removed: those get a `removed` response.
    */
   readonly authorise?: (caller: Caller) => void
 }
@@ -146,7 +146,7 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
     receiveSnapshot(call, () => ({ caller: authorise(call), to: running() }), options.clock).then(
       () => callback(null, Empty.create()),
       (e) => {
-        options.logger.warn('snapshot not received', { error: ShoalError.from(e).message })
+        options.logger.warn('failed to receive raft snapshot', { error: ShoalError.from(e).message })
         call.resume()
         callback(toServiceError(e))
       },
@@ -264,7 +264,7 @@ async function receiveSnapshot(
   }
   to.closing.add(end)
   // grpc-js reports a cancelled call, but does not end its stream.
-  call.on('cancelled', () => call.destroy(new Error('the sender gave the transfer up')))
+  call.on('cancelled', () => call.destroy(new Error('the sender cancelled the transfer')))
   try {
     let sequence = 0
     for await (const chunk of call as AsyncIterable<SnapshotChunk>) {
@@ -405,14 +405,14 @@ class LiveTransport implements RaftTransport {
     else if (member.nodeId !== nodeId || isWildcard(address)) return
     else if (member.address === address) this.#moved.delete(raftId)
     else {
-      this.options.logger.info('a raft member announces another address', { raftId, from: member.address, to: address })
+      this.options.logger.info('raft member announced a new address', { raftId, from: member.address, to: address })
       this.#moved.set(raftId, { to: { ...member, address }, from: member.address })
     }
     this.#peers.get(raftId)?.update(this.#known(raftId)!)
   }
 
   /**
-   * `sender`: as the first frame of the stream named it. Only the sender itself can be told that it was removed, not
+   * `sender`: as the first frame of the stream named it. Only the sender's own removal is reported back, not that of
    * the member that a message comes from.
    */
   receive(frame: RaftFrame, caller: Caller, sender: RaftMember | null): 'removed' | 'taken' {

@@ -173,8 +173,7 @@ export class Peer {
     const stream = this.#stream
     if (stream === null || this.#writing) return
     const messages = this.#take()
-    // The first frame says who we are, even if there is nothing to send. So a member that only waits to hear of a
-    // leader learns that it was removed.
+    // The first frame identifies this member, even without messages. So an idle follower learns that it was removed.
     if (messages.length === 0 && this.#named) return
     const frame: RaftFrame = { messages, sender: this.#named ? null : this.modules.self() }
     this.#named = true
@@ -212,7 +211,7 @@ export class Peer {
     this.#hangUp()
     if (this.#closed) return
     if (!this.#failed)
-      this.modules.logger.info('stream to a raft member lost', {
+      this.modules.logger.info('lost connection to raft member', {
         raftId: this.member.raftId,
         address: this.member.address,
         why,
