@@ -88,7 +88,7 @@ export class LeaderLink {
       try {
         return await remote(client, gone.signal)
       } catch (e) {
-        if (gone.signal.aborted && !this.#closed) throw unavailable('notLeader', 'another manager leads now')
+        if (gone.signal.aborted && !this.#closed) throw unavailable('notLeader', 'the leader has changed')
         throw e
       } finally {
         off()
@@ -108,7 +108,7 @@ export class LeaderLink {
         if (client && (await this.#reaches(client, Math.min(left, CONNECT_MS)))) return await remote(client)
       } catch (e) {
         // The connection was closed with this link.
-        if (this.#closed && isKind(e, 'cancelled')) throw unavailable('stopping', 'this manager stops')
+        if (this.#closed && isKind(e, 'cancelled')) throw unavailable('stopping', 'this manager is shutting down')
         const code = isKind(e, 'unavailable') ? (e as ShoalError).code : ''
         if (code === 'noLeader') throw this.#noLeader()
         if (code !== 'notLeader') throw e

@@ -31,7 +31,7 @@ export interface LeadershipModules {
 }
 
 interface LeaderParts {
-  readonly desk: PresenceDesk
+  readonly tracker: PresenceDesk
   stop(): Promise<void>
 }
 
@@ -45,8 +45,8 @@ export class Leadership {
 
   constructor(private readonly modules: LeadershipModules) {}
 
-  get desk(): PresenceDesk | null {
-    return this.#wanted ? (this.#parts?.desk ?? null) : null
+  get tracker(): PresenceDesk | null {
+    return this.#wanted ? (this.#parts?.tracker ?? null) : null
   }
 
   start(): void {
@@ -84,18 +84,18 @@ export class Leadership {
     await this.#writeFirst()
     await this.#openForReturn()
     if (!this.#wanted) return
-    const desk = new PresenceDesk(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
+    const tracker = new PresenceDesk(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
     const watch = store.onCommit((commit) => {
-      for (const e of commit.events) if (e.kind === 'node') desk.noteNode(e.object, e.action === 'remove')
+      for (const e of commit.events) if (e.kind === 'node') tracker.noteNode(e.object, e.action === 'remove')
     })
     const orchestration = startOrchestration({ store, clock, rng, logger })
     const roles = new RoleKeeper(store, raft, clock, logger.child({ component: 'roles' }))
     const rotator = new RootRotator(store, clock, logger.child({ component: 'ca' }))
     this.#parts = {
-      desk,
+      tracker,
       async stop() {
         watch()
-        desk.stop()
+        tracker.stop()
         await Promise.all([orchestration.stop(), roles.stop(), rotator.stop()])
       },
     }

@@ -180,7 +180,7 @@ class SwarmManager implements Manager {
   }
 
   stop(): Promise<void> {
-    this.#ending.abort(unavailable('stopping', 'this manager stops'))
+    this.#ending.abort(unavailable('stopping', 'this manager is shutting down'))
     this.#stopping ??= this.#stop()
     return this.#stopping
   }
@@ -481,15 +481,15 @@ class SwarmManager implements Manager {
     })
     const check = (peer: Peer | null, role: 'manager' | 'any'): Peer => this.#authorise(peer, role)
     const logger = this.modules.logger.child({ component: 'dispatcher' })
-    const desk = () => leadership.desk
-    const reporter = new Reporter(link, desk, this.#identity.nodeId, clock, logger)
+    const tracker = () => leadership.tracker
+    const reporter = new Reporter(link, tracker, this.#identity.nodeId, clock, logger)
     const self = {
       nodeId: this.#identity.nodeId,
       address: this.options.advertiseAddress.replace(/:\d+$/, '').replace(/^\[|\]$/g, ''),
     }
     const catchUp = (signal: AbortSignal): Promise<void> => raft.readBarrier(signal)
-    const dispatcher = new Dispatcher({ store, clock, logger, reporter, authorise: check, self, desk, catchUp })
-    const managerOf = (nodeId: string): string | null => leadership.desk?.managerOf(nodeId) ?? null
+    const dispatcher = new Dispatcher({ store, clock, logger, reporter, authorise: check, self, tracker, catchUp })
+    const managerOf = (nodeId: string): string | null => leadership.tracker?.managerOf(nodeId) ?? null
     const ways = { store, clock, logger, dispatcher, link, managerOf, identity, authorise: check }
     const reach = new ReachDesk(ways)
     const images = new ImageDesk(ways)

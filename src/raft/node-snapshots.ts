@@ -148,7 +148,7 @@ export class Snapshots {
     const writer = await log.createSnapshot(term, index)
     let open = true
     const check = (): void => {
-      if (this.#stopped) throw unavailable('stopping', 'this raft member stops')
+      if (this.#stopped) throw unavailable('stopping', 'this raft member is shutting down')
       if (turn.cancelled) throw turn.cancelled
     }
     return {
@@ -218,7 +218,7 @@ export async function* readPieces(log: DurableLog, stopped: () => boolean = () =
   if (snapshot === null) return
   let size = 0
   for await (const piece of snapshot.pieces()) {
-    if (stopped()) throw unavailable('stopping', 'this raft member stops')
+    if (stopped()) throw unavailable('stopping', 'this raft member is shutting down')
     size += piece.length
     yield piece
   }

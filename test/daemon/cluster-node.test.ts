@@ -182,7 +182,7 @@ test('a node whose certificate ran out says so, and comes back under its old id 
   t.teardown(() => node.stop())
   await node.start()
   t.is(node.state().localNodeState, 'error')
-  t.regex(node.state().error, /^the certificate of this node ran out on 20.*docker swarm join --token/)
+  t.regex(node.state().error, /^the certificate of this node expired on 20.*docker swarm join --token/)
 
   await node.join({
     ...{ listenAddress: '0.0.0.0:2377', advertiseAddress: '', dataPathAddress: '' },

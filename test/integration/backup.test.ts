@@ -77,9 +77,9 @@ test.serial(
         Buffer.from(whole).fill(whole[whole.length >> 1]! ^ 1, whole.length >> 1, (whole.length >> 1) + 1),
         /the backup is damaged: chunk \d+ does not match/,
       ],
-      ['cut short', whole.subarray(0, whole.length - 5), /the backup is damaged: .*cut short/],
-      ['empty', Buffer.alloc(0), /is no backup of a swarm/],
-      ['something else', Buffer.from('hello\nworld\n'), /is no backup of a swarm/],
+      ['cut short', whole.subarray(0, whole.length - 5), /the backup is damaged: .*truncated/],
+      ['empty', Buffer.alloc(0), /is not a swarm backup/],
+      ['something else', Buffer.from('hello\nworld\n'), /is not a swarm backup/],
     ] as const) {
       writeFileSync(bad, bytes)
       const refused = await shoal(m3, ['swarm', 'restore', '--advertise-addr', m3.address, bad])

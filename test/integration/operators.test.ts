@@ -52,7 +52,7 @@ test.serial('operators change secrets, run jobs by the clock, and look after all
     // The second one at once, while managers write how far the first one is.
     const port = ['--update-order', 'start-first', '--publish-add', 'mode=host,published=8099,target=80']
     const published = await shoal(m1, 'service', 'update', '-d', ...port, 'web')
-    t.regex(published.stderr, /with host-mode ports the order of updates is stop-first/)
+    t.regex(published.stderr, /with host-mode ports the update order is stop-first/)
     await ok(m1, 'service', 'update', '-q', '--env-add', 'A=1', 'web')
     const [{ HostConfig: kept }] = JSON.parse(await ok(m1, 'inspect', await container())) as [Inspected]
     t.like(kept, { PidMode: 'host', ShmSize: 32 << 20 })

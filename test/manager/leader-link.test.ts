@@ -49,7 +49,7 @@ test('a read on its way to a leader that is no more is asked of the next one; a 
         signal.addEventListener('abort', () => reject(new ShoalError('cancelled', 'grpc1', 'Cancelled on client'))),
       )
     })
-    await t.throwsAsync(asking, { message: 'this manager stops' })
+    await t.throwsAsync(asking, { message: 'this manager is shutting down' })
   } finally {
     await lab.close()
   }

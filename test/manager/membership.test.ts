@@ -27,7 +27,7 @@ test.serial(
       await until('its session is open', () => worker.session)
       const epoch = worker.session!.certificateEpoch
       await setRole(second, worker.nodeId, 1)
-      await until('it is told to renew', () => worker.session!.certificateEpoch > epoch)
+      await until('it is asked to renew', () => worker.session!.certificateEpoch > epoch)
       const identity = await lab.ca.renew({ remotes: [second.address], identity: worker.identity })
       t.is(identity.role, 'manager')
       worker.close()
@@ -187,7 +187,7 @@ test.serial('autolock: a restarted manager needs the unlock key, and starts with
   }
 })
 
-test.serial('the only manager certifies itself anew; one of several leaves that to the others', async (t) => {
+test.serial('the only manager renews its own certificate; one of several leaves that to the others', async (t) => {
   t.timeout(240_000)
   const lab = await ManagerLab.create(1)
   try {

@@ -14,7 +14,7 @@ const placement = 'manager/scheduler/placement.test.ts'
 const allocator = 'manager/allocator/allocator.test.ts'
 const membership = 'manager/membership.test.ts'
 const join = 'manager/ca/join.test.ts'
-const desk = 'manager/dispatcher/desk.test.ts'
+const tracker = 'manager/dispatcher/liveness-tracker.test.ts'
 const sessions = 'manager/dispatcher/sessions.test.ts'
 const state = 'manager/dispatcher/state.test.ts'
 const agent = 'worker/agent/agent.test.ts'
@@ -146,7 +146,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         ],
       ],
       [
-        'certificates that ran out while hosts were off',
+        'certificates that expired while hosts were off',
         [
           ['daemon/cluster-node.test.ts', 'a node whose certificate ran out says so, and comes back under its old id'],
           ['daemon/cluster-node.test.ts', 'comes back by itself once a manager that was recovered takes it'],
@@ -158,7 +158,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
   {
     name: 'nodes, sessions, heartbeats',
     rows: [
-      ['a silent node is down, after 10 s here', [[desk, 'a node is down 10 s after it was last heard']]],
+      ['a silent node is down, after 10 s here', [[tracker, 'a node is down 10 s after it was last heard']]],
       [
         'one session a node; refused ones are tried again',
         [
@@ -171,7 +171,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       ['a new leader makes no task anew', [[sessions, 'a new leader finds the nodes by their reports']]],
       ['availability', [[replicated, 'a drained node is emptied without a delay, and a paused one keeps its tasks']]],
       ['tasks outlive a daemon', [[tasks, 'after a restart of the daemon a running task is adopted']]],
-      ['a description that changed is told', [[agent, 'a description that changed is told']]],
+      ['a changed description is reported', [[agent, 'a description that changed is told']]],
       ['after a day tasks of a node that is down are orphaned', [[updates, 'a node that is down for a day']]],
       ['tasks of a node that comes back are stopped there', [[replicated, 'and are stopped where they were']]],
       [
@@ -187,7 +187,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
     name: 'tasks and orchestrators',
     rows: [
       ['observed states never go back', [[`${orchestrator}/property.test.ts`, 'through a bad hour states only rise']]],
-      ['each state has one writer', [[desk, 'statuses move tasks forward only, of their own node only']]],
+      ['each state has one writer', [[tracker, 'statuses move tasks forward only, of their own node only']]],
       ['a task runs once; its slot stays', [[replicated, 'a task that ends is replaced in its slot']]],
       ['names and labels of containers', [[plan, 'a container is named and labelled for its task']]],
       ['scaling down thins the fullest nodes', [[replicated, 'a service scaled from six to three keeps one on each']]],
@@ -315,7 +315,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
     name: 'networks',
     rows: [
       ['subnets from the pool, VNIs from 4096', [[allocator, 'networks get a /24 each from the pool']]],
-      ['a network is only where it is needed', [[state, 'a network is told from when it has its addresses']]],
+      ['a network is only where it is needed', [[state, 'a network is sent once it has its addresses']]],
       ['no gossip here: ports 2377 and 4789', [[overlay, 'another data path port and withdrawal work']]],
       [
         'data path addresses',
@@ -359,7 +359,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         [['overlay/swarm/network-state.test.ts', 'updates build on their version']],
       ],
       ['a full network is named on the task', [[allocator, 'a network with no free address is named on the task']]],
-      ['no address is lent twice', [[allocator, 'no address is lent twice through scaling']]],
+      ['no address is allocated twice', [[allocator, 'no address is allocated twice through scaling']]],
     ],
   },
   {
@@ -396,7 +396,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         [['api/service-spec.test.ts', 'every field of a full specification is shown again']],
       ],
       [
-        'unknown fields are told',
+        'unknown fields are reported',
         [
           ['api/service-spec.test.ts', 'fields that no table knows are named'],
           [bodies, 'fields that nobody here knows are named in a header'],

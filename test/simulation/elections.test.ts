@@ -110,7 +110,7 @@ test('a pre-vote that the others could not grant yet is asked for again before t
   t.true(Math.max(...all) < 14 * TICK_MS)
 })
 
-/** The leader of three is told to hand leadership over; virtual ms until another one leads. */
+/** The leader of three transfers leadership; virtual ms until another one leads. */
 async function handOver(
   seed: number,
   prepare: (c: Cluster, leader: Place, others: readonly [Place, Place]) => Promise<void>,
@@ -152,7 +152,7 @@ test('an order to lead that is lost is given to another member', async (t) => {
   }
 })
 
-test('a member that has fallen silent is not told to lead', async (t) => {
+test('a member that has fallen silent is not chosen as transferee', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const { ms, next, others } = await handOver(seed, async (c, _leader, [first]) => {
       // As a host without power: nothing tells of its end.

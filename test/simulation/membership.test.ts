@@ -15,7 +15,7 @@ for (const [how, told] of [
       void leader.member.removeMember(second.id).then(() => {
         answered = true
       })
-      await c.until('the removal is told', () => told(second, () => answered))
+      await c.until('the removal is reported', () => told(second, () => answered))
       leader.disk.faults.slowMs = 0
       for (const p of c.places) p.kill()
       leader.start(null)

@@ -105,13 +105,13 @@ export class SimulatedNetwork {
   #deliver(from: Station, m: Message): void {
     const to = this.#alive(m.to)
     if (to === null || (this.#cut.size > 0 && this.#cut.has(`${m.from}>${m.to}`))) {
-      if (this.rng.random() < 0.3) this.#tell(from, () => from.inbox.unreachable(m.to))
+      if (this.rng.random() < 0.3) this.#notify(from, () => from.inbox.unreachable(m.to))
       return
     }
     this.time.schedule(to.owner, this.#delay(), () => {
       if ((this.#cut.size > 0 && this.#cut.has(`${m.from}>${m.to}`)) || this.#alive(m.to) !== to) return
       if (to.removed.has(m.from)) {
-        this.#tell(from, () => from.inbox.removed())
+        this.#notify(from, () => from.inbox.removed())
         return
       }
       to.inbox.receive([m])
@@ -119,7 +119,7 @@ export class SimulatedNetwork {
   }
 
   /** A process that died meanwhile hears nothing, whoever runs in its place. */
-  #tell(from: Station, what: () => void): void {
+  #notify(from: Station, what: () => void): void {
     if (from.owner.life === from.life) this.time.schedule(from.owner, 1, what)
   }
 

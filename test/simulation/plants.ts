@@ -111,8 +111,8 @@ export const SIMULATION_PLANTS: readonly SimulationPlant[] = [
 
 /** From build/test/simulation. */
 const root = join(dirname(fileURLToPath(import.meta.url)), '../../..')
-const ROOM = 'build/src/raft'
-const COPIED = [ROOM, 'build/src/common', 'build/test/simulation']
+const PACKAGE = 'build/src/raft'
+const COPIED = [PACKAGE, 'build/src/common', 'build/test/simulation']
 /** One seed takes a second; a room that goes round in a circle takes for ever. */
 const SEED_MS = 60_000
 
@@ -137,7 +137,7 @@ export class Nursery {
   /** Seeds from `first` on until one shows the bug; null plants none. */
   async try(plant: SimulationPlant | null, first: number, runs: number, steps: number): Promise<Found> {
     if (plant === null || 'plant' in plant) return this.#run(plant === null ? null : plant.plant, first, runs, steps)
-    const file = join(this.#dir, ROOM, plant.file)
+    const file = join(this.#dir, PACKAGE, plant.file)
     const text = readFileSync(file, 'utf8')
     const count = text.split(plant.search).length - 1
     if (count !== 1) throw new Error(`"${plant.name}": the text to replace occurs ${count} times in ${plant.file}`)

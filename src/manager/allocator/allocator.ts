@@ -41,7 +41,7 @@ interface Write extends PlannedWrite {
 export class Allocator {
   readonly #modules: AllocatorModules
   readonly #loop: WorkLoop
-  #book = new AllocationBook()
+  #allocations = new AllocationBook()
   readonly #nodes = new Set<string>()
   readonly #networks = new Set<string>()
   readonly #services = new Set<string>()
@@ -74,8 +74,8 @@ export class Allocator {
 
   /** Restores all allocations from the store, before anything new is allocated. */
   #rebuild(view: ReadView): void {
-    const book = new AllocationBook()
-    this.#book = book
+    const allocations = new AllocationBook()
+    this.#allocations = allocations
     for (const set of [this.#nodes, this.#networks, this.#services, this.#tasks, this.#waitingTasks, this.#inFlight])
       set.clear()
     this.#revoked.clear()
@@ -83,7 +83,7 @@ export class Allocator {
     this.#waitingNetworks.clear()
     this.#leavingNetworks.clear()
     const cluster = view.cluster()
-    if (cluster) book.noteCluster(cluster)
+    if (cluster) allocations.noteCluster(cluster)
     for (const node of view.list('node')) this.#noteNode(node)
     for (const network of view.list('network')) this.#noteNetwork(network)
     for (const service of view.list('service')) this.#noteService(service)
@@ -104,15 +104,15 @@ export class Allocator {
   #onEvent(event: StoreEvent): void {
     switch (event.kind) {
       case 'cluster':
-        this.#book.noteCluster(event.object)
+        this.#allocations.noteCluster(event.object)
         break
       case 'node':
-        if (event.action === 'remove') this.#book.forgetNode(event.object.id)
+        if (event.action === 'remove') this.#allocations.forgetNode(event.object.id)
         else this.#noteNode(event.object)
         break
       case 'network':
         if (event.action === 'remove') {
-          this.#book.forgetNetwork(event.object.id)
+          this.#allocations.forgetNetwork(event.object.id)
           this.#leavingNetworks.delete(event.object.id)
           this.#waitingNetworks.delete(event.object.id)
         } else this.#noteNetwork(event.object)
@@ -120,8 +120,8 @@ export class Allocator {
         break
       case 'service':
         if (event.action === 'remove') {
-          this.#book.releaseAddresses(event.object.id)
-          this.#book.releasePorts(event.object.id)
+          this.#allocations.releaseAddresses(event.object.id)
+          this.#allocations.releasePorts(event.object.id)
           this.#waitingServices.delete(event.object.id)
           this.#services.delete(event.object.id)
           this.#retryWaiting()
@@ -140,13 +140,13 @@ export class Allocator {
 
   #noteNode(node: Node): void {
     if (node.ingressIndex === 0) this.#nodes.add(node.id)
-    else this.#book.noteNode(node)
+    else this.#allocations.noteNode(node)
   }
 
   #noteNetwork(network: Network): void {
     if (network.pendingDelete) this.#leavingNetworks.add(network.id)
     if (network.driverState === null) this.#networks.add(network.id)
-    else this.#book.noteNetwork(network)
+    else this.#allocations.noteNetwork(network)
   }
 
   #noteService(service: Service): void {
@@ -154,8 +154,8 @@ export class Allocator {
       const vips = (service.endpoint?.virtualIps ?? []).flatMap((v) =>
         addressesOfVip(v).map((address) => [v.networkId, address] as const),
       )
-      this.#revoke(service.id, this.#book.setAddresses(service.id, vips))
-      this.#book.setPorts(service.id, service.endpoint?.ports ?? [])
+      this.#revoke(service.id, this.#allocations.setAddresses(service.id, vips))
+      this.#allocations.setPorts(service.id, service.endpoint?.ports ?? [])
     }
     if (!service.pendingDelete) this.#services.add(service.id)
   }
@@ -166,7 +166,7 @@ export class Allocator {
       return
     }
     if (task.networks.length > 0 && !this.#inFlight.has(task.id))
-      this.#revoke(task.id, this.#book.setAddresses(task.id, addressesOf(task)))
+      this.#revoke(task.id, this.#allocations.setAddresses(task.id, addressesOf(task)))
     if (stateOf(task) === TaskState.TASK_NEW && isWanted(task)) {
       if (!this.#waitingTasks.has(task.id) && !this.#inFlight.has(task.id)) this.#tasks.add(task.id)
     } else {
@@ -189,7 +189,7 @@ export class Allocator {
   #release(taskId: string): void {
     this.#tasks.delete(taskId)
     this.#waitingTasks.delete(taskId)
-    if (this.#book.releaseAddresses(taskId)) this.#retryWaiting()
+    if (this.#allocations.releaseAddresses(taskId)) this.#retryWaiting()
   }
 
   #retryWaiting(): void {
@@ -249,7 +249,7 @@ export class Allocator {
     for (const id of this.#nodes) {
       const node = view.get('node', id)
       if (node === null || node.ingressIndex !== 0) continue
-      const index = this.#book.takeIndex(id)
+      const index = this.#allocations.takeIndex(id)
       if (index === null) {
         this.#modules.logger.error('failed to allocate ingress index: none is free', { nodeId: id })
         continue
@@ -257,7 +257,7 @@ export class Allocator {
       const write = change('node', id, {
         to: (present) => (present.ingressIndex === 0 ? { ...present, ingressIndex: index } : null),
         undo: (present) => {
-          this.#book.forgetNode(id)
+          this.#allocations.forgetNode(id)
           if (present) this.#noteNode(present)
         },
       })
@@ -271,7 +271,7 @@ export class Allocator {
     for (const id of this.#networks) {
       const network = view.get('network', id)
       if (network === null || network.driverState !== null) continue
-      const result = this.#book.takeNetwork(network, isOverlay(network))
+      const result = this.#allocations.takeNetwork(network, isOverlay(network))
       if (!result.ok) {
         if (this.#waitingNetworks.get(id) !== result.reason)
           this.#modules.logger.warn('failed to allocate network', { networkId: id, reason: result.reason })
@@ -279,14 +279,14 @@ export class Allocator {
         continue
       }
       this.#waitingNetworks.delete(id)
-      this.#book.noteNetwork(result.value)
+      this.#allocations.noteNetwork(result.value)
       planned.set(id, result.value)
       const { driverState, ipam, vnis } = result.value
       const write = change('network', id, {
         to: (present) => (present.driverState === null ? { ...present, driverState, ipam, vnis } : null),
         undo: (present) => {
-          this.#book.forgetNetwork(id)
-          this.#book.returnNetwork(result.value)
+          this.#allocations.forgetNetwork(id)
+          this.#allocations.returnNetwork(result.value)
           if (present) this.#noteNetwork(present)
         },
       })
@@ -305,12 +305,12 @@ export class Allocator {
     // An update that came while a service was being written may have removed ports. They are free for this pass.
     for (const id of this.#services) {
       const service = view.get('service', id)
-      if (service) this.#book.setPorts(id, service.endpoint?.ports ?? [])
+      if (service) this.#allocations.setPorts(id, service.endpoint?.ports ?? [])
     }
     for (const id of this.#services) {
       const service = view.get('service', id)
       if (service === null || service.pendingDelete) continue
-      const result = planEndpoint(service, reads, this.#book)
+      const result = planEndpoint(service, reads, this.#allocations)
       const wasWaiting = this.#waitingServices.has(id)
       if (!result.ok) {
         this.#waitingServices.set(id, result.reason)
@@ -332,8 +332,8 @@ export class Allocator {
           return { ...present, endpoint: result.value }
         },
         undo: (present) => {
-          this.#book.releaseAddresses(id)
-          this.#book.releasePorts(id)
+          this.#allocations.releaseAddresses(id)
+          this.#allocations.releasePorts(id)
           if (present) this.#noteService(present)
         },
       })
@@ -361,7 +361,7 @@ export class Allocator {
       const blocked = service === null ? undefined : this.#waitingServices.get(service.id)
       const result = blocked
         ? ({ ok: false, reason: blocked } as const)
-        : planAttachments(task, service, reads, this.#book)
+        : planAttachments(task, service, reads, this.#allocations)
       if (!result.ok) {
         this.#waitingTasks.add(id)
         if (task.status?.err !== result.reason)
@@ -391,7 +391,7 @@ export class Allocator {
           }
         },
         undo: (present) => {
-          this.#book.releaseAddresses(id)
+          this.#allocations.releaseAddresses(id)
           if (present) this.#noteTask(present)
         },
       })

@@ -40,7 +40,7 @@ export function caHandlers({ store, link, authority, clock, authorise }: CaHandl
       const forwarded = call.metadata.get(CALLER)[0]
       if (typeof forwarded === 'string') {
         authorise(peer, 'manager')
-        if (!link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+        if (!link.leading) throw unavailable('notLeader', 'this manager is not the leader')
         return authority.issue(request, JSON.parse(forwarded) as Peer | null)
       }
       return link.call(

@@ -46,7 +46,7 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
   const { control } = options
   const check = (call: Parameters<typeof peerOf>[0]): void => {
     options.authorise(peerOf(call))
-    if (!options.isLeader()) throw unavailable('notLeader', 'this manager does not lead the cluster')
+    if (!options.isLeader()) throw unavailable('notLeader', 'this manager is not the leader')
   }
   const answer = <Q, S>(fn: (request: Q) => Promise<S>) =>
     unary<Q, S>(async (request, call) => {

@@ -81,7 +81,7 @@ export class PresenceDesk implements LeaderDesk {
   }
 
   async accept(fromManager: string, batch: ReportBatch): Promise<void> {
-    if (this.#stopped) throw unavailable('notLeader', 'this manager does not lead any more')
+    if (this.#stopped) throw unavailable('notLeader', 'this manager is no longer the leader')
     const writes: ((tx: Transaction) => void)[] = []
     this.#reportedMs.set(fromManager, this.clock.monotonic())
     for (const report of batch.reports) this.#take(fromManager, report, writes)

@@ -50,7 +50,7 @@ export interface DispatcherModules {
   /** This manager's own node. Its agent dials the loopback, but other nodes reach it at its advertised address. */
   readonly self: { readonly nodeId: string; readonly address: string }
   /** The leader's liveness tracker; null on a follower. */
-  readonly desk: () => LeaderDesk | null
+  readonly tracker: () => LeaderDesk | null
   /** Resolves when this copy of the store has everything that was committed before the call. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>
 }
@@ -165,7 +165,7 @@ export class Dispatcher {
     this.#flushTimer?.cancel()
     this.#membersTimer?.cancel()
     this.#renewTimer?.cancel()
-    for (const s of [...this.#sessions.values()]) this.#end(s, unavailable('stopping', 'this manager stops'))
+    for (const s of [...this.#sessions.values()]) this.#end(s, unavailable('stopping', 'this manager is shutting down'))
   }
 
   // ---------------------------------------------------------------- sessions
@@ -197,7 +197,7 @@ export class Dispatcher {
     }
     let peer: Peer
     try {
-      if (this.#stopped) throw unavailable('stopping', 'this manager stops')
+      if (this.#stopped) throw unavailable('stopping', 'this manager is shutting down')
       peer = this.modules.authorise(peerOf(call), 'any')
       if (this.#isCutOff()) throw cannotReport()
     } catch (e) {
@@ -280,7 +280,7 @@ export class Dispatcher {
     session.end(error)
     if (this.#sessions.get(session.nodeId) !== session) return
     this.#sessions.delete(session.nodeId)
-    this.modules.reporter.gone(session.nodeId, session.id)
+    this.modules.reporter.sessionClosed(session.nodeId, session.id)
     this.modules.logger.debug('session ended', { nodeId: session.nodeId, error: error?.message })
   }
 
@@ -535,10 +535,10 @@ export class Dispatcher {
     }
     let failed = false
     call.on('data', (batch: ReportBatch) => {
-      const desk = this.modules.desk()
-      const taken = desk
-        ? desk.accept(manager.nodeId, batch)
-        : Promise.reject(unavailable('notLeader', 'this manager does not lead the cluster'))
+      const tracker = this.modules.tracker()
+      const taken = tracker
+        ? tracker.accept(manager.nodeId, batch)
+        : Promise.reject(unavailable('notLeader', 'this manager is not the leader'))
       taken.then(
         () => {
           if (!failed && !call.cancelled) call.write({ sequence: batch.sequence })

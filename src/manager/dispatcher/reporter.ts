@@ -51,7 +51,7 @@ interface LiveNode {
  */
 export class Reporter {
   readonly #nodes = new Map<string, LiveNode>()
-  readonly #gone: NodeReport[] = []
+  readonly #closedSessions: NodeReport[] = []
   readonly #dirty = new Set<string>()
   #timer: Timer | null = null
   #busy = false
@@ -71,7 +71,7 @@ export class Reporter {
 
   constructor(
     private readonly link: Pick<LeaderLink, 'connection' | 'onChange' | 'reconnect'>,
-    private readonly desk: () => LeaderDesk | null,
+    private readonly tracker: () => LeaderDesk | null,
     private readonly selfId: string,
     private readonly clock: Clock,
     private readonly logger: Logger,
@@ -135,15 +135,15 @@ export class Reporter {
     await Promise.all(waits)
   }
 
-  gone(nodeId: string, sessionId: string): void {
+  sessionClosed(nodeId: string, sessionId: string): void {
     const node = this.#nodes.get(nodeId)
     if (node?.sessionId !== sessionId) return
     this.#nodes.delete(nodeId)
     this.#dirty.delete(nodeId)
     this.#fail(node, unavailable('sessionLost', `the session of node ${nodeId} ended`))
     // These are only information for the leader. While there is none, the oldest are dropped.
-    if (this.#gone.length >= GONE_MAX) this.#gone.shift()
-    this.#gone.push(NodeReport.create({ nodeId, sessionId, gone: true }))
+    if (this.#closedSessions.length >= GONE_MAX) this.#closedSessions.shift()
+    this.#closedSessions.push(NodeReport.create({ nodeId, sessionId, gone: true }))
     this.#soon()
   }
 
@@ -152,8 +152,8 @@ export class Reporter {
     this.#presence.cancel()
     this.#timer?.cancel()
     this.#offLink()
-    this.#drop(unavailable('stopped', 'this manager stops'))
-    for (const node of this.#nodes.values()) this.#fail(node, unavailable('stopped', 'this manager stops'))
+    this.#drop(unavailable('stopped', 'this manager is shutting down'))
+    for (const node of this.#nodes.values()) this.#fail(node, unavailable('stopped', 'this manager is shutting down'))
   }
 
   #mark(nodeId: string): void {
@@ -215,7 +215,7 @@ export class Reporter {
 
   #schedule(ms: number): void {
     if (this.#stopped || this.#busy || this.#timer) return
-    if (this.#dirty.size === 0 && this.#gone.length === 0) return
+    if (this.#dirty.size === 0 && this.#closedSessions.length === 0) return
     this.#timer = this.clock.after(ms, () => {
       this.#timer = null
       this.#busy = true
@@ -240,7 +240,7 @@ export class Reporter {
     const { batch, settle } = this.#collect()
     this.#sentMs = this.clock.monotonic()
     try {
-      if (way === this.desk()) await (way as LeaderDesk).accept(this.selfId, batch)
+      if (way === this.tracker()) await (way as LeaderDesk).accept(this.selfId, batch)
       else await this.#deliver(batch)
     } catch (e) {
       this.#failedAt(way)
@@ -253,15 +253,15 @@ export class Reporter {
 
   /** The local tracker, or the stream to the leader. Its identity shows when the destination has changed. */
   #way(): unknown {
-    const desk = this.desk()
-    if (desk) {
-      this.#drop(unavailable('leaderMoved', 'this manager leads now'))
-      return desk
+    const tracker = this.tracker()
+    if (tracker) {
+      this.#drop(unavailable('leaderMoved', 'this manager is now the leader'))
+      return tracker
     }
     const client = this.link.connection()
     if (!client) return null
     if (this.#stream?.client !== client) {
-      this.#drop(unavailable('leaderMoved', 'another manager leads now'))
+      this.#drop(unavailable('leaderMoved', 'the leader has changed'))
       const call = openBidi(client, Dispatcher.Report)
       const stream = { client, call }
       this.#stream = stream
@@ -281,7 +281,7 @@ export class Reporter {
   }
 
   #collect(): { batch: ReportBatch; settle: (taken: boolean) => void } {
-    const reports = this.#gone.splice(0)
+    const reports = this.#closedSessions.splice(0)
     const gone = reports.length
     const members: { id: string; node: LiveNode; registered: boolean; statuses: Waiting[] }[] = []
     let statuses = 0
@@ -309,7 +309,7 @@ export class Reporter {
       )
     }
     const settle = (taken: boolean): void => {
-      if (!taken) this.#gone.unshift(...reports.slice(0, gone))
+      if (!taken) this.#closedSessions.unshift(...reports.slice(0, gone))
       for (const m of members) {
         if (taken) for (const w of m.statuses) w.done(null)
         else if (this.#nodes.get(m.id) === m.node) {

@@ -82,12 +82,12 @@ export class ImageDesk {
         const peer = authorise(peerOf(call), 'any')
         // Another manager forwards a node's lookup, which only the leader serves.
         const isPassedOn = peer.role === 'manager' && request.nodeId !== ''
-        if (isPassedOn && !link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+        if (isPassedOn && !link.leading) throw unavailable('notLeader', 'this manager is not the leader')
         return this.find(isPassedOn ? request : FindImageRequest.create({ ...request, nodeId: peer.nodeId }))
       }),
       Permit: unary(async (request: PermitImageRequest, call) => {
         authorise(peerOf(call), 'manager')
-        if (!link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+        if (!link.leading) throw unavailable('notLeader', 'this manager is not the leader')
         this.#directory.permit(request)
         return Empty.create()
       }),

@@ -36,7 +36,7 @@ export interface Wish {
 }
 
 interface Entry {
-  readonly book: ImageBook
+  readonly peers: ImageBook
   /**
    * Whether a registry is known to have the image. Nodes that have it know that, and so do those that get it from them.
    * Null if no node has it, so that it comes from a registry.
@@ -69,7 +69,7 @@ export class ImageDirectory {
     this.#forgetOld()
     const named = digestIn(wish.reference) || wish.digest
     const patience = { isLeft: true }
-    if (named !== '' && this.#entries.get(named)?.book.hasOthers(wish.nodeId)) {
+    if (named !== '' && this.#entries.get(named)?.peers.hasOthers(wish.nodeId)) {
       const known = await this.#choose(wish, named, patience)
       if (known.digest !== '') return known
     }
@@ -91,8 +91,8 @@ export class ImageDirectory {
 
   done({ nodeId, digest }: Wish, hasIt: boolean): void {
     const entry = this.#entries.get(digest)
-    if (hasIt) entry?.book.note(nodeId, true)
-    else entry?.book.forget(nodeId)
+    if (hasIt) entry?.peers.note(nodeId, true)
+    else entry?.peers.forget(nodeId)
   }
 
   permit({ reference, nodeIds }: PermitImageRequest): void {
@@ -120,7 +120,7 @@ export class ImageDirectory {
     const busy = new Set<string>()
     let waitMs = ANSWER_MS
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      const { sources, spares } = entry.book.assign(nodeId, new Set([...shunned, ...busy]))
+      const { sources, spares } = entry.peers.assign(nodeId, new Set([...shunned, ...busy]))
       if (sources.length === 0) {
         if (busy.size === 0 || !patience.isLeft) break
         patience.isLeft = false
@@ -140,12 +140,12 @@ export class ImageDirectory {
           having.set(id, answer)
           note(entry, id, answer)
         } else {
-          entry.book.forget(id)
+          entry.peers.forget(id)
           shunned.add(id)
         }
       }
       // What the nodes said of their own sources may show that one of them waits for this node.
-      const told = asked.filter((id) => having.has(id) && !entry.book.dependsOn(id, nodeId))
+      const told = asked.filter((id) => having.has(id) && !entry.peers.dependsOn(id, nodeId))
       if (!told.some((id) => sources.includes(id))) continue
       return FindImageResponse.create({
         digest,
@@ -189,7 +189,7 @@ export class ImageDirectory {
 
   #entry(digest: string): Entry {
     const usedMs = this.deps.clock.monotonic()
-    const entry = this.#entries.get(digest) ?? { book: new ImageBook(), isPublished: null, usedMs }
+    const entry = this.#entries.get(digest) ?? { peers: new ImageBook(), isPublished: null, usedMs }
     entry.usedMs = usedMs
     this.#entries.set(digest, entry)
     return entry
@@ -202,7 +202,7 @@ export class ImageDirectory {
 }
 
 function note(entry: Entry, nodeId: string, { isWhole, isPublished, fromIds }: ImageAnswer): void {
-  entry.book.note(nodeId, isWhole, fromIds)
+  entry.peers.note(nodeId, isWhole, fromIds)
   // A node that pulls from peers has this information from them.
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }

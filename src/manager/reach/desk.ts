@@ -57,12 +57,12 @@ export class ReachDesk {
   constructor(private readonly deps: ReachModules) {}
 
   /** `askerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
-  async open(nodeId: string, door: ReachDoor, askerId: string): Promise<Duplex> {
+  async open(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
     if (!this.deps.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
-    if (this.deps.dispatcher.holds(nodeId)) return this.#call(nodeId, door, askerId)
+    if (this.deps.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, askerId)
     const client = dialGrpc({ address: await this.#locate(nodeId), identity: this.deps.identity() })
     try {
-      const tunnel = await openTunnel(client, { nodeId, door, askerId, isPassedOn: true })
+      const tunnel = await openTunnel(client, { nodeId, door: endpoint, askerId, isPassedOn: true })
       return tunnel.once('close', () => client.close())
     } catch (e) {
       client.close()
@@ -74,11 +74,11 @@ export class ReachDesk {
   /**
    * The same, but retries while the node switches managers and has no session: until it is down, or `signal` aborts.
    */
-  async openWhenBack(nodeId: string, door: ReachDoor, askerId: string, gone: AbortSignal): Promise<Duplex> {
+  async openWhenBack(nodeId: string, endpoint: ReachDoor, askerId: string, gone: AbortSignal): Promise<Duplex> {
     const giveUpMs = this.deps.clock.monotonic() + BACK_MS
     for (;;) {
       try {
-        return await this.open(nodeId, door, askerId)
+        return await this.open(nodeId, endpoint, askerId)
       } catch (e) {
         const isDown = this.deps.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
         if (!isKind(e, 'unavailable') || isDown || this.deps.clock.monotonic() >= giveUpMs) throw e
@@ -107,7 +107,7 @@ export class ReachDesk {
     return unavailable('nodeDown', `node ${name} is not connected to any manager now: see \`docker node ls\``)
   }
 
-  async #call(nodeId: string, door: ReachDoor, askerId: string): Promise<Duplex> {
+  async #call(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
     if (this.#open >= TUNNELS_MAX)
       throw unavailable('tooManyTunnels', `this manager has reached its limit of ${TUNNELS_MAX} tunnels to nodes: close some`)
     const callId = newObjectId()
@@ -125,7 +125,7 @@ export class ReachDesk {
     })
     this.#open++
     try {
-      this.deps.dispatcher.call(nodeId, ReachCall.create({ callId, door, askerId }))
+      this.deps.dispatcher.call(nodeId, ReachCall.create({ callId, door: endpoint, askerId }))
       const tunnel = await answer
       return tunnel.once('close', () => this.#open--)
     } catch (e) {
@@ -142,7 +142,7 @@ export class ReachDesk {
       Answer: (call: Call) => firstFrame(call, async (first) => this.#answered(call, first)),
       Locate: unary(async ({ nodeId }: LocateNodeRequest, call) => {
         this.deps.authorise(peerOf(call), 'manager')
-        if (!this.deps.link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+        if (!this.deps.link.leading) throw unavailable('notLeader', 'this manager is not the leader')
         return LocateNodeResponse.create({ address: this.#managerAddress(nodeId) })
       }),
     } as grpc.UntypedServiceImplementation

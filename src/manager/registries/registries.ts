@@ -86,7 +86,7 @@ export class RegistryLogins {
     const { authorise, link, store } = this.deps
     const leads = (call: Parameters<typeof peerOf>[0]): void => {
       authorise(peerOf(call), 'manager')
-      if (!link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+      if (!link.leading) throw unavailable('notLeader', 'this manager is not the leader')
     }
     return {
       Login: unary(async (login: RegistryLogin, call) => {

@@ -169,7 +169,7 @@ class RaftStore implements ReplicatedStore {
 
   #mayWrite(): void {
     if (!this.#leading || !this.#proposer)
-      throw unavailable('notLeader', 'this manager does not lead the cluster: write through the leader')
+      throw unavailable('notLeader', 'this manager is not the leader: write through the leader')
     if (this.#inFlight.size >= this.options.maxInFlight)
       throw unavailable('overloaded', `${this.#inFlight.size} writes are waiting for the other managers; try again later`)
   }
@@ -376,7 +376,7 @@ function outcomeError(outcome: Exclude<ProposalOutcome, { result: 'applied' }>, 
     )
   switch (outcome.reason) {
     case 'notLeader':
-      return unavailable('notLeader', 'this manager does not lead the cluster: write through the leader', fields)
+      return unavailable('notLeader', 'this manager is not the leader: write through the leader', fields)
     case 'tooLarge':
       return conflict('transactionTooLarge', 'the change is too large for one raft entry', fields)
     default:

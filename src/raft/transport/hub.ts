@@ -119,7 +119,7 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
       answer(e)
       return
     }
-    const end = (): void => answer(unavailable('stopping', 'this raft member stops'))
+    const end = (): void => answer(unavailable('stopping', 'this raft member is shutting down'))
     to.closing.add(end)
     // This tells the sender that a member runs here. A health check alone is answered without one too.
     call.sendMetadata(new Metadata())
@@ -260,7 +260,7 @@ async function receiveSnapshot(
   let finished = false
   const watch = new StallWatch(clock, () => call.destroy(new Error(`no progress for ${TRANSFER_STALL_MS} ms`)))
   const end = (): void => {
-    call.destroy(new Error('this raft member stops'))
+    call.destroy(new Error('this raft member is shutting down'))
   }
   to.closing.add(end)
   // grpc-js reports a cancelled call, but does not end its stream.

@@ -112,7 +112,7 @@ test('a network with no free address is named on the task, which runs when one i
   await c.stop()
 })
 
-test('a task that was told to stop before it had a node gives its address back', async (t) => {
+test('a task that was shut down before it had a node releases its address', async (t) => {
   const c = await startCluster(1)
   const net = await c.addNetwork('net')
   const placement = { constraints: ['node.labels.zone==none'], preferences: [], maxReplicas: 0, platforms: [] }
@@ -207,7 +207,7 @@ test('networks that engines have by themselves are attached without an address',
   await c.stop()
 })
 
-test('a network told to go goes when nothing uses it any more', async (t) => {
+test('a removed network is deleted when nothing uses it any more', async (t) => {
   const c = await startCluster(1)
   const net = await c.addNetwork('net')
   const web = await c.createService('web', { networks: [net] })
@@ -222,23 +222,23 @@ test('a network told to go goes when nothing uses it any more', async (t) => {
 })
 
 for (const seed of [1, 2, 3])
-  test(`no address is lent twice through scaling, failures, lost nodes and new leaders (seed ${seed})`, async (t) => {
+  test(`no address is allocated twice through scaling, failures, lost nodes and new leaders (seed ${seed})`, async (t) => {
     t.timeout(240_000)
     const c = await startCluster(4, { seed })
     await c.addNetwork('net', ipam('10.7.0.0/27'))
     const problems: string[] = []
     c.checks.push(() => {
-      const lent = new Map<string, string>()
+      const owners = new Map<string, string>()
       for (const s of c.store.view().list('service'))
         for (const v of s.endpoint?.virtualIps ?? []) {
-          if (lent.has(v.address)) problems.push(`${v.address} lent to ${s.id} and ${lent.get(v.address)}`)
-          lent.set(v.address, s.id)
+          if (owners.has(v.address)) problems.push(`${v.address} allocated to ${s.id} and ${owners.get(v.address)}`)
+          owners.set(v.address, s.id)
         }
       for (const task of c.store.view().list('task')) {
         if (isTerminal(task)) continue
         for (const a of task.networks.flatMap((n) => n.addresses)) {
-          if (lent.has(a)) problems.push(`${a} lent to ${task.id} and ${lent.get(a)}`)
-          lent.set(a, task.id)
+          if (owners.has(a)) problems.push(`${a} allocated to ${task.id} and ${owners.get(a)}`)
+          owners.set(a, task.id)
         }
       }
     })
@@ -330,7 +330,7 @@ test('networks have IPv6 beside IPv4 or alone, and services a virtual address of
   await c.stop()
 })
 
-test('a network in use grows: what is lent stays, and whoever waited gets an address', async (t) => {
+test('a network in use grows: what is allocated stays, and whoever waited gets an address', async (t) => {
   const c = await startCluster(1)
   const tiny = await c.addNetwork('tiny', ipam('10.9.0.0/29'))
   const web = await c.createService('web', { replicas: 6, networks: ['tiny'] })
@@ -349,7 +349,7 @@ test('a network in use grows: what is lent stays, and whoever waited gets an add
   t.deepEqual(networkUsage(network(c, tiny), c.store.view()), [{ subnet: '10.9.0.0/24', total: 253, used: 7 }])
   t.is(resized(network(c, tiny), ipam('10.9.0.0/24').ipam.configs), null)
   t.throws(() => resized(network(c, tiny), ipam('10.8.0.0/24').ipam.configs), {
-    message: /does not hold that of network tiny/,
+    message: /does not contain the subnet of network tiny/,
   })
   await c.stop()
 })

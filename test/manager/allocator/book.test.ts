@@ -20,7 +20,7 @@ test('addresses of both families are read and written alike', (t) => {
   t.false(overlaps(parseCidr('10.0.0.0/24')!, parseCidr('10.0.1.0/24')!))
 })
 
-test('a /29 lends five addresses: not its own, not broadcast, not the gateway', (t) => {
+test('a /29 allocates five addresses: not its own, not broadcast, not the gateway', (t) => {
   const p = pool('10.0.0.0/29')
   t.deepEqual(
     Array.from({ length: 6 }, (_, i) => p.take(`o${i}`)),
@@ -32,7 +32,7 @@ test('a /29 lends five addresses: not its own, not broadcast, not the gateway', 
   t.is(p.take('o9'), '10.0.0.4/29')
 })
 
-test('a range bounds what is lent, reserved addresses are left out, a given address may be outside of the range', (t) => {
+test('a range bounds what is allocated, reserved addresses are left out, a given address may be outside of the range', (t) => {
   const p = pool('10.0.0.0/24', { range: '10.0.0.128/30', reserved: { router: '10.0.0.129' } })
   t.deepEqual(
     [p.take('a'), p.take('b'), p.take('c'), p.take('d')],
@@ -53,16 +53,16 @@ test('a new leader goes on behind the VXLAN ids that are in use, and begins agai
   const network = (id: string, vnis: number[] = []): Network =>
     Network.create({ id, spec: NetworkSpec.create(), driverState: { name: 'overlay', options: {} }, vnis })
   const next = (inUse: number): number[] => {
-    const book = new AllocationBook()
-    book.noteNetwork(network('a', [inUse]))
-    const taken = book.takeNetwork({ ...network('b'), driverState: null }, true)
+    const allocations = new AllocationBook()
+    allocations.noteNetwork(network('a', [inUse]))
+    const taken = allocations.takeNetwork({ ...network('b'), driverState: null }, true)
     return taken.ok ? taken.value.vnis : []
   }
   t.deepEqual(next(4_200), [4_201])
   t.deepEqual(next(0xffffff), [4_096])
 })
 
-test('a large IPv6 subnet lends from its start', (t) => {
+test('a large IPv6 subnet allocates from its start', (t) => {
   const p = pool('fd00:1::/64')
   t.is(p.gateway, 'fd00:1::1')
   t.is(p.take('a'), 'fd00:1::2/64')

@@ -64,7 +64,7 @@ for (const [name, aheadMs] of [
     t.notRegex(error!.message, /leave/)
   })
 
-test('a manager that does not tell its time: the certificate and this clock are named', async (t) => {
+test('a manager that does not report its time: the certificate and this clock are named', async (t) => {
   const { remote, token } = await managerAhead(t, 8 * YEAR, false)
   await t.throwsAsync(ca.join({ remote, token, availability: 0 }), {
     message: new RegExp(`certificate is not yet valid by this host's clock, which says ${thisYear}-.*timedatectl`),
@@ -120,14 +120,14 @@ test('any call between nodes names the clock where a certificate is out of its t
 test('a manager with a clock of before the cluster was made issues nothing', async (t) => {
   const root = await createRoot(systemClock.now())
   await t.throwsAsync(identityAt(root, Date.parse('1970-01-02T00:00:00Z'), 'manager'), {
-    message: /^this manager's clock says 1970-01-02T00:00:00Z, before the cluster was made/,
+    message: /^this manager's clock says 1970-01-02T00:00:00Z, before the cluster was created/,
   })
   t.throws(() => checkRoot(root, 0), {
     message: /valid from .* only, and this manager's clock says 1970-01-01T00:00:00Z$/,
   })
 })
 
-test('what a node is told: its clock, another clock, or a certificate that ran out', (t) => {
+test('the diagnosis on a node: its clock, another clock, or an expired certificate', (t) => {
   const at = (text: string): number => Date.parse(text)
   const certificate = { validFromMs: at('2026-03-01'), expiresAtMs: at('2026-06-01') }
   const say = (now: string, manager: string | null): string =>
@@ -149,14 +149,14 @@ test('what a node is told: its clock, another clock, or a certificate that ran o
     t.notRegex(wrongClock, /swarm leave/)
   }
   t.regex(say('2019-01-01', null), /^this host's clock says 2019-.* valid from 2026-03-01T00:00:00Z only: set it/)
-  const ranOut = say('2026-07-01', '2026-07-01')
-  t.regex(ranOut, /^the certificate of this node ran out on 2026-06-01T00:00:00Z: to come back .* swarm join --token/)
-  t.notRegex(ranOut, /clock/)
+  const expired = say('2026-07-01', '2026-07-01')
+  t.regex(expired, /^the certificate of this node expired on 2026-06-01T00:00:00Z: to rejoin .* swarm join --token/)
+  t.notRegex(expired, /clock/)
   t.regex(
     say('2026-07-01', null),
-    /ran out on .* clock says 2026-07-01.* if that is wrong, set it .*; else, to come back/,
+    /expired on .* clock says 2026-07-01.* if that is wrong, set it .*; else, to rejoin/,
   )
-  t.regex(say('2026-01-01', '2026-01-01'), /made when a clock was wrong; to come back/)
+  t.regex(say('2026-01-01', '2026-01-01'), /issued when a clock was wrong; to rejoin/)
   t.is(say('2026-04-01', '2026-04-01'), '')
   t.is(say('2026-04-01', null), '')
 })

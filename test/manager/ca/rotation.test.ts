@@ -27,7 +27,7 @@ test('the root rotates by cross-signing: nodes renew, nothing is cut off, then t
     t.truthy(during.rootCa!.rotation)
     t.is(during.rootCa!.rotation!.key.length, 0)
     t.is(during.rootCa!.workerToken, before.rootCa!.workerToken)
-    await until('nodes are told to renew', () => worker.session!.certificateEpoch > epoch)
+    await until('nodes are asked to renew', () => worker.session!.certificateEpoch > epoch)
 
     // A node that joins now gets a certificate of the new root, and trusts both.
     const joined = await lab.worker()

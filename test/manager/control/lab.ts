@@ -33,7 +33,7 @@ type Specs = Partial<NonNullable<CreateRequest['spec']>>
 /** One for all tests of a file: making keys is slow. */
 let root: ReturnType<typeof createRoot> | null = null
 
-/** What a cluster begins with when its first manager is told nothing. */
+/** What a cluster begins with when its first manager gets no options. */
 export const PLAIN_INIT = {
   defaultAddressPool: [],
   subnetSize: 0,

@@ -45,7 +45,7 @@ const REFUSED: readonly [ServiceSpec, RegExp][] = [
   ],
   [hostWith({ securityOptions: ['seccomp'] }), /^invalid --security-opt 2: "seccomp"$/],
   [spec({ schedule }), /^a schedule is for jobs/],
-  [at({ cron: '0 0 30 2 *' }), /^schedule "0 0 30 2 \*" never comes: there is no such day$/],
+  [at({ cron: '0 0 30 2 *' }), /^schedule "0 0 30 2 \*" is never due: there is no such day$/],
   [at({ cron: '0 3 * *' }), /^schedule "0 3 \* \*": give minute, hour, day of month, month and day of week/],
   [at({ cron: '* * * * * *' }), /give minute, hour/],
   [at({ cron: '61 * * * *' }), /^schedule "61 \* \* \* \*": Invalid value for minute: 61$/],

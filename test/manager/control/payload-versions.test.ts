@@ -66,19 +66,19 @@ test('other data under one name reach the services that use it, by their updates
   t.is(Buffer.from(lab.store.view().get('secret', await current())!.spec!.data).toString(), '2')
   await back(3)
   t.is(Buffer.from(lab.store.view().get('secret', await current())!.spec!.data).toString(), '3')
-  await t.throwsAsync(back(9), { message: 'secret key has no other data with number 9; there are 1, 2' })
+  await t.throwsAsync(back(9), { message: 'secret key has no other version 9; there are 1, 2' })
   await back(1)
-  await t.throwsAsync(back(), { message: 'secret key has no earlier data; there are 2, 3' })
+  await t.throwsAsync(back(), { message: 'secret key has no earlier version; there are 2, 3' })
 })
 
 test('the same data again change nothing; too much, none, and what is not current are refused', async (t) => {
   const { lab, first, current, change } = await world()
-  t.deepEqual((await change('1')).warnings, ['secret key has these data already: nothing is changed'])
+  t.deepEqual((await change('1')).warnings, ['secret key already has this value: nothing changed'])
   t.is(await current(), first)
   await t.throwsAsync(change(''), { message: /must be larger than 0/ })
   await change('2')
   const old = lab.update(KIND_SECRET, first, { secret: SecretSpec.create({ data: bytes('3') }) }, { newData: true })
-  await t.throwsAsync(old, { message: 'secret key@1 holds earlier data of key: change key' })
+  await t.throwsAsync(old, { message: 'secret key@1 is an earlier version of key: update key' })
 })
 
 test('a service whose update is paused keeps its pause; a job is not run again for it', async (t) => {
@@ -91,7 +91,7 @@ test('a service whose update is paused keeps its pause; a job is not run again f
   await lab.store.update((tx) => tx.update('service', { ...tx.get('service', web.id)!, updateStatus }))
   const { warnings } = await change('2')
   t.deepEqual(warnings, [
-    'service web: its update is paused, so its tasks take the new data when it goes on: shoal service update --force web',
+    'service web: its update is paused, so its tasks get the new value when it resumes: shoal service update --force web',
   ])
   t.deepEqual([dataOf('web'), dataOf('job')], ['2', '2'], 'for tasks that are made from now on')
   const stored = (s: Service): Service => lab.store.view().get('service', s.id)!

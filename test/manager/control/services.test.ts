@@ -318,7 +318,7 @@ test('what is done in another way than asked for is a warning: start-first with 
   const warnings = async (name: string, fields: object) =>
     (await lab.create({ service: spec({ annotations: named(name), ...fields }) })).warnings
   t.deepEqual(await warnings('a', { update, endpoint: EndpointSpec.create({ ports }) }), [
-    'two tasks cannot have one port of a host: with host-mode ports the order of updates is stop-first',
+    'two tasks cannot bind the same host port: with host-mode ports the update order is stop-first',
   ])
   t.deepEqual(await warnings('b', { update }), [])
 })
@@ -336,7 +336,7 @@ test('a job starts its next iteration at each update and rollback', async (t) =>
   t.is(back.updateStatus, null, 'nobody follows the update of a job')
 })
 
-test('a service told to go is not shown, and its name is free at once', async (t) => {
+test('a removed service is not shown, and its name is free at once', async (t) => {
   const lab = await ControlLab.create()
   const s = await lab.service(spec())
   await lab.remove(KIND, s.id)

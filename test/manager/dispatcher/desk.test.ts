@@ -25,8 +25,8 @@ const { NODE_UNKNOWN, NODE_DOWN, NODE_READY } = NodeState
 const node = (id: string, state: NodeState): Node => Node.create({ id, status: NodeStatus.create({ state }) })
 const settled = (): Promise<void> => new Promise((r) => setImmediate(() => setImmediate(r)))
 
-interface Desk {
-  readonly desk: PresenceDesk
+interface Fixture {
+  readonly tracker: PresenceDesk
   readonly clock: FakeClock
   readonly store: ReplicatedStore
   state(id: string): NodeState | undefined
@@ -36,7 +36,7 @@ interface Desk {
   pass(ms: number): Promise<void>
 }
 
-async function desk(nodes: readonly Node[], periodNanos = 5e9): Promise<Desk> {
+async function startTracker(nodes: readonly Node[], periodNanos = 5e9): Promise<Fixture> {
   const clock = new FakeClock()
   const store = createStore({ clock })
   store.connect(new MemoryLog().proposer(store))
@@ -52,7 +52,7 @@ async function desk(nodes: readonly Node[], periodNanos = 5e9): Promise<Desk> {
   await settled()
   let sequence = 0
   return {
-    desk: made,
+    tracker: made,
     clock,
     store,
     state: (id) => store.view().get('node', id)?.status?.state,
@@ -71,21 +71,21 @@ async function desk(nodes: readonly Node[], periodNanos = 5e9): Promise<Desk> {
 const description = NodeDescription.create({ hostname: 'h' })
 
 test('a new leader takes ready nodes as unknown, and those that stay silent for one period as down', async (t) => {
-  const d = await desk([node('a', NODE_READY), node('b', NODE_READY), node('c', NODE_DOWN)])
+  const d = await startTracker([node('a', NODE_READY), node('b', NODE_READY), node('c', NODE_DOWN)])
   t.deepEqual(['a', 'b', 'c'].map(d.state), [NODE_UNKNOWN, NODE_UNKNOWN, NODE_DOWN])
   await d.clock.advance(5000)
   await d.tell({ nodeId: 'a', sessionId: 's', description, address: '10.1.1.1' })
   t.is(d.state('a'), NODE_READY)
   t.is(d.store.view().get('node', 'a')?.status?.address, '10.1.1.1')
-  t.is(d.desk.managerOf('a'), 'm1')
+  t.is(d.tracker.managerOf('a'), 'm1')
   await d.clock.advance(6000)
   await settled()
   t.deepEqual(['a', 'b', 'c'].map(d.state), [NODE_READY, NODE_DOWN, NODE_DOWN])
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('a node is down 10 s after it was last heard, and up again when its session goes on', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN)])
   await d.tell({ nodeId: 'a', sessionId: 's', description })
   for (let i = 0; i < 20; i++) {
     await d.clock.advance(1000)
@@ -102,14 +102,14 @@ test('a node is down 10 s after it was last heard, and up again when its session
   await d.clock.advance(2000)
   await settled()
   t.is(d.state('a'), NODE_DOWN)
-  t.is(d.desk.managerOf('a'), null)
+  t.is(d.tracker.managerOf('a'), null)
   await d.tell({ nodeId: 'a', sessionId: 's' })
   t.is(d.state('a'), NODE_READY)
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('a beat counts from when it was heard, however long it was on its way to the leader', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN)])
   await d.tell({ nodeId: 'a', sessionId: 's', description })
   await d.clock.advance(2000)
   await d.tell({ nodeId: 'a', sessionId: 's', silentMs: 500 })
@@ -121,11 +121,11 @@ test('a beat counts from when it was heard, however long it was on its way to th
   t.is(d.state('a'), NODE_DOWN)
   await d.tell({ nodeId: 'a', sessionId: 's', silentMs: 11_000 })
   t.is(d.state('a'), NODE_DOWN, 'that one was sent before')
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('a node is unresponsive 3 s after its last heartbeat, stays ready, and recovers with the next one', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN)])
   await d.tell({ nodeId: 'a', sessionId: 's', description })
   await d.pass(2900)
   t.false(d.isUnresponsive('a'))
@@ -140,39 +140,39 @@ test('a node is unresponsive 3 s after its last heartbeat, stays ready, and reco
   t.true(d.isUnresponsive('a'))
   await d.tell({ nodeId: 'a', sessionId: 'next' })
   t.false(d.isUnresponsive('a'))
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('when a manager falls silent, it is unresponsive after 3 s, and its agents have 6 s to move', async (t) => {
-  const d = await desk([node('m2', NODE_UNKNOWN), node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('m2', NODE_UNKNOWN), node('a', NODE_UNKNOWN)])
   for (const nodeId of ['m2', 'a']) await d.tell({ nodeId, sessionId: 's', description }, 'm2')
   await d.pass(3000)
   t.deepEqual(['m2', 'a'].map(d.isUnresponsive), [true, false])
   await d.pass(3000)
   t.true(d.isUnresponsive('a'))
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('a new leader counts the election against the previous leader, and keeps the marks on other nodes', async (t) => {
   const previous = { ...node('previous', NODE_READY), managerStatus: ManagerStatus.create({ leader: true }) }
   const silent = Node.create({ id: 'silent', status: NodeStatus.create({ state: NODE_READY, unresponsive: true }) })
-  const d = await desk([previous, silent, node('a', NODE_READY)])
+  const d = await startTracker([previous, silent, node('a', NODE_READY)])
   const ids = ['previous', 'silent', 'a']
   t.deepEqual(ids.map(d.isUnresponsive), [false, true, false])
   await d.pass(1000)
   t.deepEqual(ids.map(d.isUnresponsive), [true, true, false])
   await d.pass(7000)
   t.deepEqual(ids.map(d.state), [NODE_DOWN, NODE_UNKNOWN, NODE_UNKNOWN])
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('a manager that registers an abandoned session again does not displace the current one', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN)])
   await d.tell({ nodeId: 'a', sessionId: 'abandoned', description }, 'm2')
   await d.pass(3000)
   await d.tell({ nodeId: 'a', sessionId: 'current', description })
   await d.tell({ nodeId: 'a', sessionId: 'abandoned', description, silentMs: 3000 }, 'm2')
-  t.is(d.desk.managerOf('a'), 'm1')
+  t.is(d.tracker.managerOf('a'), 'm1')
   // Even if that report was delayed, so that it seems recent, the next heartbeat corrects it.
   await d.tell({ nodeId: 'a', sessionId: 'abandoned', description }, 'm2')
   for (let i = 0; i < 15; i++) {
@@ -180,12 +180,12 @@ test('a manager that registers an abandoned session again does not displace the 
     await d.tell({ nodeId: 'a', sessionId: 'current' })
     t.is(d.state('a'), NODE_READY)
   }
-  t.is(d.desk.managerOf('a'), 'm1')
-  d.desk.stop()
+  t.is(d.tracker.managerOf('a'), 'm1')
+  d.tracker.stop()
 })
 
 test('a longer heartbeat period gives nodes more time', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)], 20e9)
+  const d = await startTracker([node('a', NODE_UNKNOWN)], 20e9)
   await d.tell({ nodeId: 'a', sessionId: 's', description })
   await d.clock.advance(38_000)
   await settled()
@@ -193,11 +193,11 @@ test('a longer heartbeat period gives nodes more time', async (t) => {
   await d.clock.advance(3000)
   await settled()
   t.is(d.state('a'), NODE_DOWN)
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('statuses move tasks forward only, of their own node only, and may be repeated', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN)])
   const task = Task.create({ id: 't', nodeId: 'a', status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
   await d.store.update((tx) => tx.create('task', task))
   const report = (nodeId: string, state: TaskState, message = ''): Promise<void> =>
@@ -218,11 +218,11 @@ test('statuses move tasks forward only, of their own node only, and may be repea
   t.is(stored().meta?.version?.index, version)
   await report('a', TaskState.TASK_FAILED, 'broken')
   t.is(stored().status?.message, 'broken')
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('tasks of a node that is down for a day are orphaned, others are not', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN), node('b', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN), node('b', NODE_UNKNOWN)])
   const task = (id: string, nodeId: string, state: TaskState): Task =>
     Task.create({ id, nodeId, status: TaskStatus.create({ state }) })
   await d.store.update((tx) => {
@@ -246,11 +246,11 @@ test('tasks of a node that is down for a day are orphaned, others are not', asyn
   t.is(state('running'), TaskState.TASK_ORPHANED)
   t.is(state('failed'), TaskState.TASK_FAILED)
   t.is(state('other'), TaskState.TASK_RUNNING)
-  d.desk.stop()
+  d.tracker.stop()
 })
 
 test('a task that the constraint enforcer has rejected keeps its addresses until its node has ended it', async (t) => {
-  const d = await desk([node('a', NODE_UNKNOWN)])
+  const d = await startTracker([node('a', NODE_UNKNOWN)])
   const status = TaskStatus.create({ state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: 'why' })
   await d.store.update((tx) => tx.create('task', Task.create({ id: 't', nodeId: 'a', status })))
   const stored = (): Task => d.store.view().get('task', 't')!
@@ -266,17 +266,17 @@ test('a task that the constraint enforcer has rejected keeps its addresses until
   await report(TaskState.TASK_SHUTDOWN)
   t.false(mayStillRun(stored()))
   t.like(stored().status, { state: TaskState.TASK_REJECTED, err: 'why' })
-  d.desk.stop()
+  d.tracker.stop()
 })
 
-test('a node that joins and never comes is down too; a stopped desk takes nothing', async (t) => {
-  const d = await desk([])
+test('a node that joins and never comes is down too; a stopped tracker takes nothing', async (t) => {
+  const d = await startTracker([])
   const n = node('late', NODE_UNKNOWN)
   await d.store.update((tx) => tx.create('node', n))
-  d.desk.noteNode(n, false)
+  d.tracker.noteNode(n, false)
   await d.clock.advance(11_000)
   await settled()
   t.is(d.state('late'), NODE_DOWN)
-  d.desk.stop()
+  d.tracker.stop()
   await t.throwsAsync(d.tell({ nodeId: 'late', sessionId: 's', description }), { code: 'notLeader' })
 })

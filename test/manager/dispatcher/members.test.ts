@@ -3,7 +3,7 @@ import { Node, NodeDescription } from '#proto'
 import { clusterMembers, memberKey } from '../../../src/manager/dispatcher/members.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 
-test('only a node whose data address can be used is told to the others', (t) => {
+test('only a node whose data address can be used is announced to the others', (t) => {
   const nodes = ['10.0.0.1', '', 'x', '10.0.0', '::1', '0.0.0.0', '224.0.0.1', '255.255.255.255', '10.0.0.2; x'].map(
     (dataPathAddress, i) => Node.create({ id: `n${i}`, description: NodeDescription.create({ dataPathAddress }) }),
   )

@@ -51,7 +51,7 @@ test.serial(
       const back = lab.agent(a.identity, m)
       await until('it is ready again', async () => (await nodeOf(m, a)).status?.state === 2)
       await until(
-        'its old task is told to stop',
+        'its old task is shut down',
         () => back.tasks.get(lost.id)?.desiredState === TaskState.TASK_SHUTDOWN,
       )
       t.is(b.running().length, 2)
@@ -122,14 +122,14 @@ test.serial('a node learns when the cluster has it as ready', async (t) => {
   const lab = await ManagerLab.create(1)
   try {
     const a = await lab.worker()
-    await until('it is told', () => a.session?.node?.status?.state === NodeState.NODE_READY)
+    await until('it is notified', () => a.session?.node?.status?.state === NodeState.NODE_READY)
     t.is(a.session?.node?.description?.hostname, (await nodeOf(lab.managers[0]!, a)).description?.hostname)
   } finally {
     await lab.close()
   }
 })
 
-test.serial('a new leader finds the nodes by their reports: no node goes down, no task is made anew', async (t) => {
+test.serial('a new leader finds the nodes by their reports: no node goes down, no task is recreated', async (t) => {
   t.timeout(240_000)
   const lab = await ManagerLab.create(3)
   try {
@@ -220,7 +220,7 @@ test.serial(
 )
 
 test.serial(
-  'nodes are told the endpoints of their networks, ready when running, and the mesh on every node',
+  'nodes receive the endpoints of their networks, ready when running, and the mesh on every node',
   async (t) => {
     t.timeout(240_000)
     const lab = await ManagerLab.create(2)
@@ -351,9 +351,9 @@ test.serial(
       const sequence = second.report([{ taskId: 'nobody', state: TaskState.TASK_RUNNING }])
       await until('it is acknowledged', () => second.acked === sequence)
       const more = Array.from({ length: 10 }, () => lab.agent(first.identity, lab.managers[0]!))
-      const isToldToWait = (a: FakeAgent): boolean =>
+      const isRateLimited = (a: FakeAgent): boolean =>
         /registered 10 times within 8 s: wait/.test(a.error?.message ?? '')
-      await until('a node that begins again and again is told to wait', () => more.some(isToldToWait))
+      await until('a node that registers too often is rate-limited', () => more.some(isRateLimited))
       t.pass()
     } finally {
       await lab.close()

@@ -145,7 +145,7 @@ test("a task's own status is not sent back to its node", (t) => {
   t.is(set.changes(view)?.upserts.length, 1)
 })
 
-test("a task's host name is announced from its assignment until it is told to stop", async (t) => {
+test("a task's host name is announced from its assignment until its shutdown", async (t) => {
   const s = store()
   const state = new NetworkState()
   s.onCommit((c) => {
@@ -297,7 +297,7 @@ test('an endpoint is ready only while its task runs and shall run; an attached c
   t.truthy(s)
 })
 
-test('a network is told from when it has its addresses; a new mesh beside the old one is one too', async (t) => {
+test('a network is sent once it has its addresses; a new mesh beside the old one is one too', async (t) => {
   const s = store()
   const state = new NetworkState()
   s.onCommit((c) => c.events.forEach((e) => void state.note(e)))

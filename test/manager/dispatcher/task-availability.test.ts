@@ -1,4 +1,4 @@
-// What nodes are told about the tasks of a node that misses heartbeats.
+// What nodes receive about the tasks of a node that misses heartbeats.
 import test from 'ava'
 import { Driver, Network, NetworkAttachment, Node, NodeState, NodeStatus, Task, TaskState, TaskStatus } from '#proto'
 import { NetworkState } from '../../../src/manager/dispatcher/network-state.js'

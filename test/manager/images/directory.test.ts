@@ -47,7 +47,7 @@ function cluster(tasks: Readonly<Record<string, readonly Task[]>>) {
   return { has, served, directory, find }
 }
 
-test('a worker is told of images that its tasks need, and of those that it was permitted', async (t) => {
+test('a worker may locate images that its tasks need, and of those that it was permitted', async (t) => {
   const { has, served, directory, find } = cluster({
     a: [task(`app@${NEW}`)],
     b: [task(`app@${NEW}`, TaskState.TASK_SHUTDOWN)],

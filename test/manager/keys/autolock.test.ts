@@ -22,15 +22,15 @@ test('unlock keys of the past, which a starting manager reads again, do not get 
   }
   const used: (Uint8Array | null)[] = []
   const raft = { rotateKek: async (k: Uint8Array | null) => void used.push(k), derivedKey: () => key(9) }
-  const keeper = new AutolockKeeper(store, raft, async () => {}, nullLogger, key(3))
+  const reconciler = new AutolockKeeper(store, raft, async () => {}, nullLogger, key(3))
   for (const old of [1, 2, 3]) {
     becomes(key(old))
     await new Promise(setImmediate)
   }
-  keeper.start()
+  reconciler.start()
   becomes(key(4))
   await until('the new key is used', () => used.length > 0)
-  await keeper.stop()
+  await reconciler.stop()
   t.deepEqual(used, [key(4)])
-  t.deepEqual(keeper.keys(), [key(4)])
+  t.deepEqual(reconciler.keys(), [key(4)])
 })

@@ -146,7 +146,7 @@ test('a drained node is emptied without a delay, and a paused one keeps its task
   await c.stop()
 })
 
-test('another leader starts nothing anew and takes nothing away', async (t) => {
+test('another leader starts and removes no task', async (t) => {
   const c = await startCluster(3)
   const web = await c.createService('web', { replicas: 6 })
   await c.clock.advance(1_000)
@@ -176,7 +176,7 @@ test('a removed service goes when its tasks have stopped', async (t) => {
   await c.stop()
 })
 
-test('a client that counts its looks at the ended tasks of a stack sees enough of them, however many there are', async (t) => {
+test('a client that counts its polls of the terminal tasks of a stack sees enough of them, however many there are', async (t) => {
   const c = await startCluster(3)
   const annotations = (name: string) => Annotations.create({ name, labels: { 'com.docker.stack.namespace': 'shop' } })
   const services: string[] = []

@@ -45,14 +45,14 @@ test('a job with a schedule runs when it is due and not when it is made, and onc
   await c.stop()
 })
 
-test('a run that fails for good is told; the next one comes all the same', async (t) => {
+test('a run that fails for good is recorded; the next one comes all the same', async (t) => {
   const { c, runs } = await scheduled(MINUTE, {}, TaskState.TASK_FAILED)
   await c.clock.advance(2 * HOUR)
   t.deepEqual(runs(), ['22:15 FAILED', '23:15 FAILED'])
   await c.stop()
 })
 
-test('after a time without managers the last due run is caught up, once, if that is wanted; else it is told as missed', async (t) => {
+test('after a time without managers the last due run is caught up, once, if that is wanted; else it is recorded as missed', async (t) => {
   for (const [catchUp, result] of [
     [0, 'MISSED'],
     [30 * MINUTE * 1e6, 'COMPLETE'],

@@ -408,7 +408,7 @@ test('a global job runs once on each node of its time, not on nodes that come la
   await c.stop()
 })
 
-test('a global job does not run on nodes that fit only after it began, until it is run anew', async (t) => {
+test('a global job does not run on nodes that fit only after it began, until it is run again', async (t) => {
   const c = await cluster(3)
   c.behaviours.set('true', { ...RUNS, runMs: 100, end: TaskState.TASK_COMPLETE })
   await c.setNode('n1', { labels: { disk: 'ssd' } })

@@ -11,7 +11,7 @@ test('a node that changes its manager is waited for, one that is down is not', a
   const is = (state: NodeState) => Node.create({ id: 'n1', status: NodeStatus.create({ state }) })
   await store.update((tx) => tx.create('node', is(NodeState.NODE_READY)))
   let isBack = false
-  const desk = new ReachDesk({
+  const broker = new ReachDesk({
     ...{ store, clock, managerOf: () => null },
     link: { leading: true, read: (here: () => unknown) => here() },
     dispatcher: {
@@ -22,7 +22,7 @@ test('a node that changes its manager is waited for, one that is down is not', a
     },
   } as unknown as ReachModules)
   const open = (gone = new AbortController().signal) =>
-    desk.openWhenBack('n1', ReachDoor.DOOR_TASKS, 'm1', gone).catch((e: { code?: string }) => e.code ?? String(e))
+    broker.openWhenBack('n1', ReachDoor.DOOR_TASKS, 'm1', gone).catch((e: { code?: string }) => e.code ?? String(e))
 
   const opened = open()
   await clock.advance(1_000)

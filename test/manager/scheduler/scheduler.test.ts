@@ -156,7 +156,7 @@ test('no node gets more replicas than allowed, whatever spreading would prefer',
   const web = await c.createService('web', { replicas: 5, task: placement({ maxReplicas: 1 }) })
   await c.clock.advance(500)
   t.deepEqual(c.spread(web), { n1: 1, n2: 1, n3: 1 })
-  t.deepEqual(reasons(c, web), ['no suitable node (max replicas per node limit exceed): 1 a node'])
+  t.deepEqual(reasons(c, web), ['no suitable node (max replicas per node limit exceed): 1 per node'])
   await c.stop()
 })
 

@@ -90,7 +90,7 @@ test('an update with an old version is refused, also while the newer one is stil
   t.is(await codeOf(store.update((tx) => tx.update('service', service('nobody')))), 'serviceNotFound')
 })
 
-test('a refusal is told when what it was refused for can be read', async (t) => {
+test('a rejection is returned once its cause can be read', async (t) => {
   const { store, log, web, read } = await withServiceHeld()
   const first = store.update((tx) => tx.update('service', { ...read, pendingDelete: true }))
   const again = store

@@ -124,7 +124,7 @@ export class TestCluster {
   /** Called with each commit, after it is visible. */
   readonly checks: ((commit: Commit) => void)[] = []
   #orchestration: { stop(): Promise<void> } | null = null
-  /** Nodes that do not answer: what they do is not seen, what is told them is not heard. */
+  /** Nodes that do not answer: what they do is not seen, what is sent to them is lost. */
   readonly #silent = new Set<string>()
   readonly #busy = new Map<string, string>()
   #ids = 0

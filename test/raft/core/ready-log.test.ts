@@ -238,7 +238,7 @@ test('nothing changes what a Ready holds', (t) => {
   t.true(Object.isFrozen(rd.entries))
 })
 
-test('messages that no peer may send, and answers of strangers, are refused', (t) => {
+test('messages that no peer may send, and responses of non-members, are refused', (t) => {
   const m = leader()
   for (const type of [
     'MsgHup',

@@ -165,7 +165,7 @@ test('the checksum of tables is CRC-32C, whatever the length', (t) => {
   t.is(crc32c(Buffer.alloc(0)), 0)
 })
 
-test('a torn last batch that no one was told of is forgotten, an acknowledged one is damage', async (t) => {
+test('a torn last batch that was never acknowledged is dropped, an acknowledged one is damage', async (t) => {
   const dir = await scratch()
   let log = await open(dir, FRESH)
   await log.append(range(1, 5), hard(1, 2))

@@ -200,13 +200,13 @@ test.serial('a removed manager learns of it, others refuse it, and it comes back
     gone.node.onRemoved(() => told++)
     await leader.node.removeMember(oldId)
     await leader.node.removeMember(oldId)
-    await until('it is told', () => told === 1)
+    await until('it is notified', () => told === 1)
     t.deepEqual(leader.node.membership().removed, [oldId])
     await gone.stop()
     // A member that was away when it was removed hears it from whom it dials.
     await gone.start(null)
     gone.node.onRemoved(() => told++)
-    await until('it is told again', () => told === 2)
+    await until('it is notified again', () => told === 2)
     await gone.stop()
     await forgetRaftState(gone.dir)
     await gone.joinAt(leader.address)
@@ -365,7 +365,7 @@ test.serial('one survivor of three makes a new cluster; the others are refused f
     others[0].node.onRemoved(() => {
       told = true
     })
-    await until('an old member is told', () => told)
+    await until('an old member is notified', () => told)
     await others[0].stop()
     await forgetRaftState(others[0].dir)
     await others[0].joinAt(survivor.address)

@@ -53,7 +53,7 @@ test('a member with too little disk space left leads on but refuses proposals', 
   await rm(dir, { recursive: true })
 })
 
-test('a member whose disk fails stops for good, tells so, and ends what was open', async (t) => {
+test('a member whose disk fails stops for good, reports it, and ends what was open', async (t) => {
   const dir = await scratch()
   const real = nodeDisk()
   let broken = false
@@ -80,7 +80,7 @@ test('a member whose disk fails stops for good, tells so, and ends what was open
   // Unknown when it was proposed already, refused when the commit index was the first thing not to be written.
   t.not(lost.result, 'applied')
   t.is('reason' in lost && lost.reason, 'stopped')
-  await until('the failure is told', () => failures.length > 0)
+  await until('the failure is reported', () => failures.length > 0)
   t.deepEqual(failures, ['logWriteFailed'])
   t.deepEqual(await member.propose([put('later')]), { result: 'refused', reason: 'stopped' })
   await member.stop()
@@ -108,7 +108,7 @@ test('a member stops also when it was not an entry that could not be written', a
   await until('it leads', () => member.status().leading)
   broken = true
   await t.throwsAsync(member.rotateKek(Buffer.alloc(32, 1)), { code: 'logWriteFailed' })
-  await until('the failure is told', () => failures.length > 0)
+  await until('the failure is reported', () => failures.length > 0)
   t.deepEqual(failures, ['logWriteFailed'])
   t.deepEqual(await member.propose([put('later')]), { result: 'refused', reason: 'stopped' })
   await member.stop()

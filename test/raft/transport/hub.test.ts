@@ -58,7 +58,7 @@ class End {
     public identity: TlsIdentity,
   ) {}
 
-  /** `announced`: where others are told to dial it, for the port that it listens on. */
+  /** `announced`: the address that it advertises, for the port that it listens on. */
   async open(announced = async (port: number): Promise<string> => `127.0.0.1:${port}`): Promise<this> {
     this.hub = createRaftHub({ identity: () => this.identity, clock: systemClock, rng: systemRng, logger: nullLogger })
     this.server = await listenGrpc({
@@ -173,7 +173,7 @@ const app = (from: number, to: number, index: number, bytes = 10): Message =>
     entries: [{ term: 3, index: index + 1, type: 'normal', data: Buffer.alloc(bytes, index) }],
   })
 
-/** The stream's end as a stranger with `identity` sees it after one frame. */
+/** The stream's end as an outside caller with `identity` sees it after one frame. */
 function oneFrame(to: End, identity: TlsIdentity | null, frame: RaftFrame): Promise<RaftFrameAck | ShoalError> {
   const client = dialGrpc({ address: to.member.address, identity })
   return new Promise<RaftFrameAck | ShoalError>((resolve) => {
@@ -290,7 +290,7 @@ test.serial('a member that our log does not name yet is answered at the address 
   }),
 )
 
-test.serial('a removed sender is told so', (t) =>
+test.serial('a removed sender is notified', (t) =>
   withPair(t, async (a, b) => {
     b.transport.setMembers([b.member], [11])
     a.transport.send([app(11, 22, 1)])
@@ -299,7 +299,7 @@ test.serial('a removed sender is told so', (t) =>
   }),
 )
 
-test.serial('a member that was removed before it began, and only listens, is told so', (t) =>
+test.serial('a member that was removed before it began, and only listens, is notified', (t) =>
   withPair(t, async (a, b) => {
     await a.transport.close()
     b.transport.setMembers([b.member], [11])
