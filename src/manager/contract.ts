@@ -59,7 +59,7 @@ export interface ControlApi {
   logs(request: ServiceLogsRequest, signal: AbortSignal): AsyncIterable<ServiceLogsResponse>
 }
 
-/** The calls by which any node puts its single containers on attachable networks. */
+/** The calls by which any node attaches its standalone containers to attachable networks. */
 export interface AttachmentClient {
   /** Finds a network by id or name; null if the cluster has no such network. */
   network(reference: string): Promise<Network | null>
@@ -112,13 +112,12 @@ export interface ManagerOptions {
   readonly tickMs: number
 }
 
-/** What a manager needs of the daemon. */
 export interface ManagerModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
   /**
-   * Encrypts the node's private key on disk with this from now on; null: stores it in clear. Resolves when that is
+   * Encrypts the node's private key on disk with this from now on; null: stores it in plaintext. Resolves when that is
    * done.
    */
   readonly sealNodeKey: (secret: Uint8Array | null) => Promise<void>
@@ -152,7 +151,7 @@ export interface ClusterReach {
    * With `signal`, waits for a node that is switching managers until the signal aborts.
    */
   connect(nodeId: string, gone?: AbortSignal): Promise<Duplex>
-  /** What nodes have under an image's name; `digest` is empty if no node has anything. */
+  /** The image that nodes have under this name; `digest` is empty if none has one. */
   lookForImage(reference: string): Promise<FindImageResponse>
   readonly registries: {
     /** The logins without their passwords. */
@@ -177,7 +176,7 @@ export interface Manager {
   readonly reach: ClusterReach
   /** Starts to listen, and joins or creates the cluster. Resolves when this member may vote and a leader is known. */
   start(): Promise<void>
-  /** Stops the manager. If it leads, it first hands leadership over. */
+  /** Stops the manager. A leader transfers leadership first. */
   stop(): Promise<void>
   /** The log has been read; from here on `status` and `control` can be used. */
   readonly isStarted: boolean
@@ -195,15 +194,15 @@ export interface Manager {
    * certificate. @throws unavailable `notAlone` if there are other managers
    */
   renewAlone(): Promise<NodeIdentity>
-  /** The keys that may encrypt the data key on this disk now, the likeliest first; empty if it is there in clear. */
+  /** The keys that may encrypt the data key on this disk now, the likeliest first; empty if it is not encrypted. */
   unlockKeys(): readonly Uint8Array[]
   /** This node's object in the local copy of the store. */
   self(): Node | null
   /** The leader's host:port; null if none is known. */
   leaderAddress(): string | null
   /**
-   * The file of `shoal swarm backup`, piece by piece. It contains everything that was acknowledged before the call. It
-   * holds all secrets of the cluster, encrypted with the unlock key if the managers are locked.
+   * The file of `shoal swarm backup`, in chunks. It contains everything that was acknowledged before the call,
+   * including all secrets of the cluster, which are encrypted with the unlock key if the managers are locked.
    */
   backup(): Promise<Iterable<Uint8Array>>
   /** The unlock key that all managers of the cluster share; empty if they are not locked. */

@@ -5,7 +5,7 @@ import type { RaftNode } from '../raft/index.js'
 import { noLeader } from './control/errors.js'
 
 /**
- * How long a call waits for a leader, in ms, before it fails with Docker's sentence. If there was none for so long
+ * How long a call waits for a leader, in ms, before it fails with Docker's message. If there was none for so long
  * already, it fails at once.
  */
 export const NO_LEADER_MS = 10_000
@@ -76,7 +76,7 @@ export class LeaderLink {
   }
 
   /**
-   * For calls that change nothing. If leadership moves while one is under way, it is abandoned (its signal fires) and
+   * For calls that change nothing. If leadership moves while one is in flight, it is abandoned (its signal fires) and
    * repeated at the next leader. Otherwise a host that was switched off would hold it until the connection notices.
    */
   read<T>(local: () => Promise<T>, remote: (client: grpc.Client, signal: AbortSignal) => Promise<T>): Promise<T> {
@@ -156,7 +156,7 @@ export class LeaderLink {
   #drop(): void {
     const old = this.#client
     this.#client = null
-    // Calls under way may still be answered.
+    // Calls in flight may still be answered.
     old?.client.close()
   }
 

@@ -79,7 +79,7 @@ const CATCH_UP_RETRY_MS = 500
 /** How long a manager that stops may take to hand leadership over, in ms. */
 const TRANSFER_MS = 3_000
 
-/** Makes a manager; `start` starts it. */
+/** Creates a manager; `start` starts it. */
 export const createManager = (options: ManagerOptions, modules: ManagerModules): Manager =>
   new SwarmManager(options, modules)
 
@@ -435,9 +435,9 @@ class SwarmManager implements Manager {
   }
 
   /**
-   * Asks to become a member. A manager that does not lead names the leader in its refusal; a cluster without a leader is
-   * asked again. The unlock key is fetched before anything is written, so that a locked cluster's data key is never on
-   * the new disk in clear.
+   * Requests membership. A follower returns the leader's address with its rejection; without a leader the request is
+   * retried. The unlock key is fetched before anything is written, so that a locked cluster's data key is never on the
+   * new disk in plaintext.
    */
   async #join(
     remotes: readonly string[],

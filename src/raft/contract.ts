@@ -66,7 +66,7 @@ export interface RaftNode {
    * and remedy
    */
   start(): Promise<void>
-  /** Waits for the write under way. All open promises end. */
+  /** Waits for the write in flight. All open promises end. */
   stop(): Promise<void>
   /** Proposes a change of at most 1.5 MiB. Many can be in flight; they are applied in the order of these calls. */
   propose(actions: readonly StoreAction[], options?: { readonly deadlineMs?: number }): Promise<ProposalOutcome>
@@ -167,7 +167,7 @@ export interface RaftTransport {
   close(): Promise<void>
 }
 
-/** The current snapshot in clear. On disk it is encrypted with this member's key; on its way TLS protects it. */
+/** The current snapshot in plaintext. On disk this member's key encrypts it; in transit, TLS. */
 export interface OutgoingSnapshot {
   readonly meta: SnapshotMeta
   readonly membership: RaftMembership
@@ -208,5 +208,5 @@ export interface RaftInbox {
   removed(): void
 }
 
-/** Makes the transport of one member. */
+/** Creates the transport of one member. */
 export type RaftTransportFactory = (self: RaftMember, inbox: RaftInbox) => RaftTransport

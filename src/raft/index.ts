@@ -10,7 +10,7 @@ export { FREE_BYTES_FLOOR } from './options.js'
 export { type SeedOptions, type SeedState, seedRaftState } from './seed.js'
 export { createRaftHub, type RaftHub, type RaftHubOptions, raftHandlers } from './transport/index.js'
 
-/** One member of the cluster on this machine's disk. `start()` opens its log. */
+/** A Raft member on this host's disk. `start()` opens its log. */
 export const createRaftNode = (options: RaftNodeOptions, modules: RaftNodeModules): RaftNode =>
   new Member(options, modules, { disk: nodeDisk(), defer: (fn) => void setImmediate(fn) })
 

@@ -13,7 +13,7 @@ interface Round {
   ticks: number
 }
 
-/** Docker's sentence for a swarm without a leader. Clients show it unchanged. */
+/** Docker's message for a swarm without a leader. Clients show it unchanged. */
 export const NO_LEADER_TEXT =
   "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online."
 
@@ -64,7 +64,7 @@ export class Reads {
     })
   }
 
-  /** Starts a round if a reader waits, no round is under way, and a leader is known. */
+  /** Starts a round if a reader waits, no round is in flight, and a leader is known. */
   ask(leader: RaftId, readIndex: (context: Uint8Array) => void): void {
     if (this.#round !== null || leader === 0) return
     const readers = this.#next.filter((r) => r.open)

@@ -47,7 +47,7 @@ const nameOf = (s: { readonly term: number; readonly index: number }): string =>
 export class Snapshots {
   #taking: Promise<void> | null = null
   readonly #sending = new Map<RaftId, { readonly term: number; readonly abort: AbortController }>()
-  /** Complete files that are not installed yet. There can be several if a slow disk keeps their orders waiting. */
+  /** Complete files that are not installed yet. There can be several if a slow disk delays their installation. */
   readonly #received = new Map<string, Received>()
   #receiving: { cancelled: ShoalError | null } | null = null
   #stopped = false

@@ -39,7 +39,7 @@ export class AppendWorker {
 
   constructor(private readonly hooks: AppendWorkerHooks) {}
 
-  /** Whether a write is under way or waits. */
+  /** Whether a write is in flight or waits. */
   get busy(): boolean {
     return this.#running !== null
   }
@@ -82,7 +82,7 @@ export class AppendWorker {
     while (this.#waiting.length > 0 && this.#waiting[0]!.index <= commit) this.#waiting.shift()!.then()
   }
 
-  /** Resolves when the write under way has ended. After that, only the commit index is still written. */
+  /** Resolves when the write in flight has ended. After that, only the commit index is still written. */
   async stop(): Promise<void> {
     const failed = this.#stopped
     this.#stopped = true
@@ -114,7 +114,7 @@ export class AppendWorker {
     }
   }
 
-  /** Takes the orders for the next write. A snapshot is a write of its own; entries of the same order come after it. */
+  /** Takes the messages for the next write. A snapshot is a write of its own; entries of the same message follow it. */
   #take(): Message[] {
     let entries = 0
     let bytes = 0
@@ -144,7 +144,7 @@ export class AppendWorker {
     for (const m of batch) {
       hardState = hardStateOf(m) ?? hardState
       if (m.entries.length === 0) continue
-      // A later order may replace what an earlier one of the same batch appends.
+      // A later message may replace what an earlier one of the same batch appends.
       while (entries.length > 0 && entries[entries.length - 1]!.index >= m.entries[0]!.index) entries.pop()
       for (const e of m.entries) entries.push(e)
     }

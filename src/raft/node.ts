@@ -432,8 +432,8 @@ export class Member implements RaftNode {
       else if (m.to === APPLY_THREAD) this.#apply(m)
       else if (m.to === this.#log.raftId) this.#step(m)
       else if (m.type === 'MsgSnap') this.#snapshots.send(m)
-      // What another member asked is not sent on under its name. It asks again, and a transport vouches only for its
-      // own member.
+      // Another member's request is not forwarded under its id, since a transport authenticates only its own member.
+      // The sender retries.
       else if (m.from === this.#log.raftId) out.push(m)
     }
     if (out.length > 0) this.#transport.send(out.map((m) => this.#discreet(m)))
@@ -501,7 +501,7 @@ export class Member implements RaftNode {
 
   #offer(): void {
     if (!this.#proposals.waiting || !this.#leadership.isReady) return
-    // While a write is under way, new proposals are gathered for the next one. So the number of entries for each fsync
+    // While a write is in flight, new proposals are gathered for the next one. So the number of entries for each fsync
     // rises with the load.
     if (this.#appends.busy && this.#proposals.waitingBytes < ENTRY_BYTES_WANTED) return
     this.#proposals.flush((entries) => {

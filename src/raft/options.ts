@@ -49,7 +49,7 @@ export const SNAPSHOT_LOG_BYTES = 64 * MIB
 export const KEPT_LOG_BYTES = 16 * MIB
 /** How many are kept while a snapshot is being sent. With fewer, its receiver would need a newer one at once. */
 export const KEPT_LOG_BYTES_WHILE_SENT = 192 * MIB
-/** How many bytes one chunk of a snapshot on its way to a member has. */
+/** The chunk size of a snapshot transfer. */
 export const SNAPSHOT_CHUNK_BYTES = 1 * MIB
 /**
  * The rate limit of a snapshot transfer. It costs CPU at both ends and the receiver's disk, and must not delay appends.
@@ -60,7 +60,7 @@ export const SNAPSHOT_PACE_SLACK_MS = 50
 /** How many snapshots are sent at a time. */
 export const SNAPSHOT_TRANSFERS_MAX = 2
 
-/** With less free space than this, new proposals are refused. Elections and appends under way still fit. */
+/** With less free space than this, new proposals are refused. Elections and appends in flight still fit. */
 export const FREE_BYTES_FLOOR = 64 * MIB
 /** How often free space is checked. */
 export const FREE_CHECK_MS = 5000
@@ -95,8 +95,8 @@ export const FRAME_BYTES_WANTED = 1 * MIB
 /** How many messages share one frame. */
 export const FRAME_MESSAGES_MAX = 1024
 /**
- * How long an append that only tells a commit index waits for one with entries that can carry it. Under load that
- * halves the number of messages. It is also how much later a follower applies an entry that no other one follows.
+ * How long an append that only carries a commit index waits to be piggybacked on one with entries. Under load that
+ * halves the number of messages. It is also how much later a follower applies the last entry of a burst.
  */
 export const COMMIT_HOLD_MS = 4
 /** The first wait before a member is dialled again. It doubles with each failure. */

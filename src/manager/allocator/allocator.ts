@@ -21,7 +21,6 @@ import { addressesOfVip, isOverlay, planAttachments, planEndpoint } from './plan
 /** Tasks given addresses in one pass. */
 const TASKS_A_PASS = 10_000
 
-/** What the allocator needs of the manager. */
 export interface AllocatorModules {
   readonly store: Store
   readonly clock: Clock

@@ -15,7 +15,7 @@ export const PORT_MAX = 32_767
 /** The range of nodes' ingress indexes. They are used in packet marks. */
 const INDEX_MAX = 65_000
 
-/** The option by which docker's clients choose a network's VXLAN id, and see it. */
+/** The option by which Docker's clients choose a network's VXLAN id, and see it. */
 export const VNI_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'
 /** The option that shows clients that addresses are allocated serially. */
 const SERIAL_OPTION = 'com.docker.network.ipam.serial'

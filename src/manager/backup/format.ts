@@ -25,7 +25,7 @@ interface Header {
   /** RFC 3339. */
   readonly createdAt: string
   readonly clusterId: string
-  /** The key of the chunks, in hex: in clear, or encrypted with the unlock key as `wrap` says. */
+  /** The key of the chunks, in hex: in plaintext, or encrypted with the unlock key as `wrap` says. */
   readonly key: string
   /** Hex. */
   readonly wrap: { readonly salt: string; readonly nonce: string; readonly tag: string } | null
@@ -88,7 +88,7 @@ function keyOf(header: Header, unlockKey: Uint8Array | null): Buffer {
 
 /**
  * Gives the file piece by piece. `unlockKey`: null if the managers are not locked; the key of the chunks is then in the
- * file in clear.
+ * file in plaintext.
  */
 export function* writeBackup(
   about: Pick<Header, 'createdAt' | 'clusterId'> & { readonly unlockKey: Uint8Array | null },

@@ -51,7 +51,7 @@ export function freeIngressIndex(tx: Transaction): number {
 
 type Caller = Pick<Peer, 'nodeId' | 'clusterId'>
 
-/** On the leader: decides who gets which certificate, and adds new nodes to the store. */
+/** The CA server on the leader: authorizes and signs certificate requests, and adds new nodes to the store. */
 export class CertificateAuthority {
   constructor(
     private readonly store: Store,

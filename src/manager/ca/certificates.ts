@@ -155,7 +155,7 @@ export interface SigningRequest {
   readonly key: string
 }
 
-/** Makes a request for the given key (PEM), or for a new one. */
+/** Creates a request for the given key (PEM), or for a new one. */
 export async function newSigningRequest(key?: string): Promise<SigningRequest> {
   const keys = key ? await keysOf(key) : await newKeys()
   const csr = await x509.Pkcs10CertificateRequestGenerator.create({

@@ -15,7 +15,7 @@ const READMIT_DEADLINE_MS = 5000
 /** The timeout for querying a manager's clock, which happens only after another call has failed. */
 const TIME_DEADLINE_MS = 3000
 
-/** Makes the client by which a node gets its certificates. */
+/** Creates the client by which a node gets its certificates. */
 export function createCaClient(modules: { readonly clock: Clock }): CaClient {
   const { clock } = modules
 
@@ -86,7 +86,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
         } catch (e) {
           last = ShoalError.from(e)
           lastAddress = address
-          // The refusal is final: another manager would give the same.
+          // The rejection is final: another manager would return the same.
           if (last.kind === 'forbidden') throw last
         } finally {
           client.close()
@@ -146,7 +146,7 @@ async function askRoot(address: string, deadlineMs: number): Promise<RootAnswer>
 const timeOf = (remote: string): Promise<ManagerTime | null> =>
   askRoot(remote, TIME_DEADLINE_MS).then(
     (answer) => answer.manager,
-    () => null, // the call that failed before has reported what is wrong
+    () => null, // the failed call before has reported the error
   )
 
 /** The digest in the token decides afterwards whether this root is to be trusted. */

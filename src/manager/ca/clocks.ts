@@ -1,7 +1,7 @@
 import { CLOCK_REMEDY, type Clock, timeText } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 
-/** How much clocks may differ without harm, in ms: certificates are valid from an hour before they were made. */
+/** The tolerated clock skew, in ms: certificates are backdated by an hour. */
 export const CLOCK_TOLERANCE_MS = 3_600_000
 
 /** What a manager's clock showed at a moment of this host's clock. */

@@ -87,7 +87,7 @@ export class RootRotator {
   }
 }
 
-/** Makes the keys and signatures before the transaction, because these operations are asynchronous. */
+/** Creates the keys and signatures before the transaction, because these operations are asynchronous. */
 export async function prepareRotation(
   cluster: Cluster,
   given: { readonly cert: Uint8Array; readonly key: Uint8Array },

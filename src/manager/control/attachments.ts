@@ -15,16 +15,14 @@ import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound } from './errors.js'
 import { lookUp } from './objects.js'
 
-/** How long the allocator may take to give an address, in ms. */
+/** The timeout for allocating an address, in ms. */
 const ALLOCATE_MS = 20_000
-/**
- * How long an address that is in use may take to become free, in ms: a container that has just left may have had it.
- */
+/** How long to wait for an address that is in use, in ms: a container that has just detached may have had it. */
 const REFUSED_MS = 3_000
 
 const OBJECT_ID = /^[0-9a-z]{25}$/
 
-/** Gives single containers addresses on attachable networks. Each is a task that does nothing but hold an address. */
+/** Allocates addresses on attachable networks to standalone containers. Each is held by an attachment task. */
 export class AttachmentControl {
   constructor(
     private readonly store: Store,

@@ -134,7 +134,7 @@ export class ClusterControl {
     })
   }
 
-  /** A second rotation replaces one that is under way. */
+  /** A second rotation replaces one that is in progress. */
   async #rotation(id: string, spec: ClusterSpec): Promise<RootRotation | null> {
     const cluster = this.store.view().get('cluster', id)
     if (!cluster?.rootCa) throw objectNotFound('cluster', id)

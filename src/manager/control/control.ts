@@ -39,7 +39,6 @@ import { ServiceControl } from './services.js'
 import { serviceStatus } from './statuses.js'
 import { watchStore } from './watch.js'
 
-/** What the leader's API needs of the manager. */
 export interface ControlModules {
   readonly store: Store
   readonly clock: Clock
@@ -49,10 +48,7 @@ export interface ControlModules {
   readonly external?: ExternalAuthority
 }
 
-/**
- * The cluster's API on the manager that leads. Reads are linearizable: they wait for everything that was committed
- * before them.
- */
+/** The control API on the leader. Reads are linearizable: they wait for everything that was committed before them. */
 export class LeaderControl implements ControlApi {
   readonly #services: ServiceControl
   readonly #networks: NetworkControl

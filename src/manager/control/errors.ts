@@ -7,7 +7,7 @@ import { NO_LEADER_TEXT } from '../../raft/index.js'
 export const NO_LEADER = NO_LEADER_TEXT
 
 /**
- * Docker's sentence, followed by how many managers there are, how many are needed, and how many this one reaches.
+ * Docker's message, followed by how many managers there are, how many are needed, and how many this one reaches.
  * Members that do not vote yet do not count.
  */
 export function noLeader(members: readonly SeenMember[]): ShoalError {

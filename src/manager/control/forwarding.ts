@@ -23,7 +23,7 @@ import type { LeaderLink } from '../leader-link.js'
 /** How long the leader may take for one forwarded call, in ms. */
 const CALL_DEADLINE_MS = 60_000
 
-/** The cluster's API on any manager. If this one leads, it answers itself, otherwise the leader does. */
+/** The control API on any manager: the leader serves calls locally, and a follower forwards them. */
 export class ForwardingControl implements ControlApi {
   constructor(
     private readonly link: LeaderLink,

@@ -21,7 +21,6 @@ import { NodeAccess } from './node-access.js'
 /** A header that asks a manager for the logs of only those nodes whose sessions it holds itself (logs/). */
 export const LOCAL_NODES = 'shoal-local-nodes'
 
-/** What the gRPC calls of the cluster's API need of the manager. */
 export interface ControlHandlers {
   /** @throws unless the caller is a manager of this cluster */
   readonly authorise: (peer: Peer | null) => Peer
@@ -99,7 +98,7 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
   } as grpc.UntypedServiceImplementation
 }
 
-/** Sends an iteration as a server's stream, no faster than the reader takes it. */
+/** Sends an async iterable as a server stream, with backpressure. */
 function streaming<Q, S>(
   fn: (request: Q, signal: AbortSignal, call: grpc.ServerWritableStream<Q, S>) => AsyncIterable<S>,
 ): grpc.handleServerStreamingCall<Q, S> {

@@ -28,7 +28,7 @@ function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boo
 const labelled = (labels: Readonly<Record<string, string>> | undefined, values: readonly string[]): boolean =>
   values.every((v) => hasLabel(labels ?? {}, v))
 
-/** Names and ids are compared from their beginning. */
+/** Names and ids are matched by prefix. */
 const begins = (text: string, values: readonly string[]): boolean =>
   values.some((v) => lower(text).startsWith(lower(v)))
 
@@ -74,7 +74,7 @@ function resolves(view: ReadView, kind: 'service' | 'node', values: readonly str
   })
 }
 
-/** Shows all data that a name has had. */
+/** Matches all versions of a secret or config. */
 const replaced: Test<Annotated & { readonly replaced: string }> = (o, v) =>
   v.some((name) => lower(o.replaced || nameOf(o)) === lower(name))
 
@@ -142,7 +142,7 @@ export function listObjects<K extends Kind>(view: ReadView, kind: K, filters: re
       if (!test) throw invalid('badFilter', `invalid filter '${f.key}'`, { kind, filter: f.key })
       return (o: Tables[K]) => test(o, f.values, view)
     })
-  // Earlier data of secrets and configs are listed only if they were asked for.
+  // Earlier versions of secrets and configs are listed only on request.
   const isAsked = filters.some((f) => f.key === 'replaced')
   const isShown = (o: Tables[K]): boolean => !isHidden(kind, o) && (isAsked || !('replaced' in o) || o.replaced === '')
   return candidates(view, kind, filters).filter((o) => isShown(o) && tests.every((t) => t(o)))

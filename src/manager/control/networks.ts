@@ -209,8 +209,8 @@ function checkIpam(c: IPAMConfig): void {
 }
 
 /**
- * Refuses, in docker's words, a subnet that another network has. A network that is about to be removed keeps its subnet
- * a little longer, and the new one waits for that.
+ * Rejects, with Docker's message, a subnet that overlaps another network's. A network that is being removed keeps its
+ * subnet a little longer, and the new one waits for that.
  */
 function checkOverlap(view: ReadView, spec: NetworkSpec, id = ''): void {
   const subnetsOf = (configs: readonly IPAMConfig[], of: string) =>

@@ -81,8 +81,8 @@ export const isHidden = (kind: Kind, object: Tables[Kind]): boolean =>
   (kind === 'network' && (object as Tables['network']).pendingDelete)
 
 /**
- * Finds an object by its full id, its exact name (without regard to case), or an unambiguous beginning of its id, in
- * this order. @throws notFound, or invalid if the reference is ambiguous
+ * Finds an object by full id, exact name (case-insensitive) or unique id prefix, in this order. @throws notFound, or
+ * invalid if the reference is ambiguous
  */
 export function lookUp<K extends Kind>(view: ReadView, kind: K, reference: string): Tables[K] {
   const seen = (o: Tables[K]): boolean => !isHidden(kind, o)

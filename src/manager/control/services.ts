@@ -165,9 +165,7 @@ const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
   return due === null ? null : timestamp(due)
 }
 
-/**
- * Only tasks made from `nowMs` on tell how the rollback goes, since the specification may have had failures earlier.
- */
+/** Only tasks created from `nowMs` on count for the rollback, since the spec may have had failures earlier. */
 function rolledBack(view: ReadView, service: Service, nowMs: number): Service {
   if (!service.previousSpec)
     throw refused(
@@ -270,8 +268,8 @@ function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endp
 }
 
 /**
- * Docker's clients send back only what they know of a specification. What only Shoal has is kept if it is absent, and
- * removed if it is empty.
+ * Docker's clients send back only the fields that they know. Shoal's extensions are preserved if absent, and removed if
+ * empty.
  */
 function keepOwn(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
   const schedule = given.schedule ?? old?.schedule ?? null

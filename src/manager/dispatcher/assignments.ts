@@ -1,10 +1,7 @@
 import { Assignment, Assignments, Task, TaskState } from '#proto'
 import type { ReadView } from '../store/index.js'
 
-/**
- * Whether the managers have done their part for the task, so that its node gets it. Attachments of single containers
- * stay with the managers.
- */
+/** Whether the task is assigned, so that its node gets it. Network attachment tasks stay on the managers. */
 export const isAssigned = (task: Task | null, nodeId: string): task is Task =>
   task !== null &&
   task.nodeId === nodeId &&

@@ -39,7 +39,6 @@ import { type ClusterFacts, Session } from './session.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
 
-/** What the dispatcher needs of the manager. */
 export interface DispatcherModules {
   readonly store: Store
   readonly clock: Clock

@@ -17,7 +17,7 @@ import { isWanted } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 import { type Availability, TaskAvailability } from './task-availability.js'
 
-/** Settings of the mesh are labels of the service, so that docker's own clients and stack files can set them. */
+/** Settings of the mesh are labels of the service, so that Docker's own clients and stack files can set them. */
 export const AFFINITY = 'shoal.affinity'
 /** The label by which published ports prefer tasks on the host that the client asked. */
 export const PREFER_LOCAL = 'shoal.prefer-local'

@@ -26,12 +26,9 @@ export const FAILOVER_MS = 3_000
 export const MANAGER_SILENT_MS = 1_250
 /** The share of the heartbeat timeout that a new leader counts as used up for the previous leader: one election. */
 export const ELECTION_SHARE = 0.2
-/**
- * After this many heartbeat reports without an acknowledgement (4 s), a manager hands its agents to the others. It is
- * longer than an election.
- */
+/** After this many unacknowledged heartbeat reports (4 s, longer than an election), a manager closes its sessions. */
 export const STALLED_REPORTS = 8
-/** With fewer managers, no other one has a leader while this one has none, so agents are not handed over. */
+/** With fewer managers, no other one has a leader while this one has none, so sessions are not closed. */
 export const HANDOVER_MANAGERS_MIN = 3
 /** How many nodes of one manager are asked to renew their certificates at a time. */
 export const RENEW_BATCH = 30
@@ -46,15 +43,13 @@ export const BEAT_MS = 1_000
  * each one is.
  */
 export const PRESENCE_MS = 500
-/**
- * The least time between two batches of statuses to the leader, in ms. After a quiet moment the first one goes at once.
- */
+/** The minimum interval between status batches to the leader, in ms. After an idle period the first goes at once. */
 export const REPORT_MS = 20
 /** How many statuses one batch to the leader may have. */
 export const REPORT_MAX = 2_000
 /** How many statuses of one session may wait for the leader. A session with more is ended. */
 export const SESSION_STATUS_MAX = 20_000
-/** The least time between two messages of changes to agents, in ms. After a quiet moment the first one goes at once. */
+/** The minimum interval between updates to agents, in ms. After an idle period the first goes at once. */
 export const FLUSH_MS = 10
 /** The least time between two lists of members, in ms, since they go to every node. */
 export const MEMBERS_MS = 250

@@ -137,9 +137,7 @@ export class ImageDesk {
     return answers.filter((a) => a.answer || dispatcher.holds(a.nodeId))
   }
 
-  /**
-   * Asks the nodes that are connected to another manager. If that manager does not answer, its nodes count as silent.
-   */
+  /** Queries the nodes that are connected to another manager. If it does not respond, they count as timed out. */
   async #askThere(
     manager: string,
     nodeIds: string[],

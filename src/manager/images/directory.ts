@@ -82,7 +82,7 @@ export class ImageDirectory {
     return this.#choose(wish, digest, patience)
   }
 
-  /** What the nodes have under a name, if nobody wants to fetch it. */
+  /** Returns the image that nodes have under a name, without assigning sources. */
   async look(wish: Wish): Promise<FindImageResponse> {
     this.#admit(wish)
     const best = latest(await this.#look(wish.reference, digestIn(wish.reference), { isLeft: true }))

@@ -10,7 +10,7 @@ import { NODE_KEY } from './node-key.js'
  * time, and the newest wins.
  *
  * The node's key is encrypted with a key derived from the data key, so no crash can separate the two. Another unlock
- * key does not change the data key, and before a data key is replaced, the node's key is stored in clear.
+ * key does not change the data key, and before a data key is replaced, the node's key is stored in plaintext.
  */
 export class AutolockKeeper {
   #wrapped: string

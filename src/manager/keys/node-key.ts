@@ -14,7 +14,7 @@ export const sealNodeKey = (pem: string, secret: Uint8Array): string =>
     .toString()
 
 /**
- * Returns the private key in clear, and the secret that it was encrypted with (null if it was not). `raftDir`: the
+ * Returns the private key in plaintext, and the secret that it was encrypted with (null if it was not). `raftDir`: the
  * directory with the data key from which that secret is derived. @throws unauthorized `wrongUnlockKey` if the data key
  * is locked and `unlockKey` does not open it
  */

@@ -4,7 +4,7 @@ import { invalid } from '../../common/index.js'
 const PREFIX = 'SWMKEY-1-'
 const KEY_BYTES = 32
 
-/** Makes the key that encrypts the managers' data keys on disk while the cluster locks its managers. */
+/** Creates the key that encrypts the managers' data keys on disk while the cluster locks its managers. */
 export const newUnlockKey = (): Uint8Array => new Uint8Array(randomBytes(KEY_BYTES))
 
 /** The form in which operators write the key down: SWMKEY-1-<base 64 without padding>. */

@@ -22,7 +22,6 @@ const RESUBSCRIBE_MS = 1_000
 
 type Sink = Pick<Channel<ServiceLogsResponse>, 'push'>
 
-/** What the collection of logs needs of the manager. */
 export interface LogModules {
   readonly store: Store
   readonly clock: Clock
@@ -112,9 +111,7 @@ export class LogBroker {
     }
   }
 
-  /**
-   * Asks each node for `shoal network doctor`. Each answers with a line, or there is a line that says why it does not.
-   */
+  /** Runs `shoal network doctor` on each node. Each yields one line: its findings, or why it failed. */
   async *#examine(options: LogRequest, signal: AbortSignal): AsyncGenerator<ServiceLogsResponse> {
     const channel = new Channel<ServiceLogsResponse>(UNREAD)
     const nodes = this.modules.store.view().list('node')

@@ -9,9 +9,8 @@ const RETRY_MIN_MS = 50
 const AGAIN_MS = 10
 
 /**
- * Runs one pass of work after another, never two at once. A kick during a pass makes another one follow. So changes
- * that come while writes are under way are handled together: the duration of a write is the time for which they are
- * gathered.
+ * Runs reconciliation passes one at a time. A kick during a pass queues another, so changes that arrive while writes
+ * are in flight are batched.
  */
 export class WorkLoop {
   #kicked = false
@@ -35,9 +34,8 @@ export class WorkLoop {
   }
 
   /**
-   * To be called by a pass whose plan did not apply because of a write that is still under way. The next pass then
-   * comes a little later. If it came at once, it would plan the same from the same state, for ever: no timer or message
-   * is handled between microtasks.
+   * For a pass whose plan conflicted with a write in flight: queues the next pass after a short delay. Without it the
+   * pass would spin on the same state for ever, since no timer or message is handled between microtasks.
    */
   again(): void {
     this.#kicked = true

@@ -258,8 +258,8 @@ function setDesired(
 }
 
 /**
- * The tasks that represent a slot: those that are told to run. If there are none, it is the newest one, if its own
- * restart policy ended it for good: such a slot is used up, not free. Tasks that leave the cluster do not count.
+ * The tasks that occupy a slot: those with desired state running. If there are none, the newest one if its restarts are
+ * exhausted: such a slot is not free. Tasks that are being removed do not count.
  */
 export function standing(
   slot: readonly Task[],
@@ -272,8 +272,8 @@ export function standing(
 }
 
 /**
- * Stops all but one of several up-to-date tasks in a slot. There should be only one. There can be two if a write that
- * was given up for lost was applied beside its repetition.
+ * Stops all but one of several up-to-date tasks in a slot. There can be two if a write with an unknown outcome was
+ * applied as well as its retry.
  */
 export function planDuplicates(draft: ServiceDraft): void {
   for (const slot of [...draft.slots.values()]) {

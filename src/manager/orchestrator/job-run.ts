@@ -30,7 +30,7 @@ export function newIteration(
 }
 
 /**
- * Begins a run of a job with a schedule. A run that is under way ends for it. `dueMs`: null if somebody asked for the
+ * Begins a run of a job with a schedule. A run that is in progress ends for it. `dueMs`: null if somebody asked for the
  * run.
  */
 export function beginRun(
@@ -61,7 +61,7 @@ const ended = (status: JobStatus, result: JobResult, nowMs: number): JobStatus =
 })
 
 /**
- * Plans a job that runs by a schedule. Between two runs it has no tasks. `plan` continues the run that is under way,
+ * Plans a job that runs by a schedule. Between two runs it has no tasks. `plan` continues the run that is in progress,
  * and says what became of it. Due times that passed without a manager count as one.
  */
 export function planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: () => Outcome): void {

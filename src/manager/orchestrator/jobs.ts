@@ -36,7 +36,7 @@ function progressOf(draft: ServiceDraft, slot: readonly Task[], isUsedUp: Return
 
 /**
  * Plans a job that runs until `totalCompletions` slots have completed, with at most `maxConcurrent` at a time. A slot
- * whose task failed for good is not tried again; the others continue. Slots count from 0, as in Swarm, since docker's
+ * whose task failed for good is not tried again; the others continue. Slots count from 0, as in Swarm, since Docker's
  * progress looks for them there.
  */
 export function planReplicatedJob(draft: ServiceDraft): Outcome {

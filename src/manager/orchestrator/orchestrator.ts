@@ -20,7 +20,6 @@ const ALARM_MAX_MS = 3_600_000
 /** How many services are planned in one pass. Their writes have to stay small beside the limits of a Raft entry. */
 const SERVICES_A_PASS = 256
 
-/** What the orchestrator needs of the manager. */
 export interface OrchestratorModules {
   readonly store: Store
   readonly clock: Clock
@@ -38,7 +37,7 @@ export class Orchestrator {
   readonly #loop: WorkLoop
   readonly #dirtyServices = new Set<string>()
   readonly #dirtyNodes = new Set<string>()
-  /** Changed tasks that belong to no service: the attachments of single containers. */
+  /** Changed tasks that belong to no service: the attachments of standalone containers. */
   readonly #dirtyLoose = new Set<string>()
   readonly #memories = new Map<string, UpdateMemory>()
   readonly #alarms = new Map<string, Timer>()

@@ -15,7 +15,7 @@ import { attemptsBefore, endedByItself } from './attempts.js'
 import type { ServiceDraft } from './draft.js'
 import { rulesFor } from './update-rules.js'
 
-/** The delay that docker's clients show as default, in ms. */
+/** The delay that Docker's clients show as default, in ms. */
 export const DEFAULT_RESTART_DELAY_MS = 5_000
 /**
  * How long a replacement waits for its predecessor beyond that one's stop grace period, in ms. A node that hangs must

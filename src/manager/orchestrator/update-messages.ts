@@ -10,7 +10,7 @@ const BLOCKED = '; blocked: '
 export const errorOf = (task: Task): string =>
   task.status?.err || (stateOf(task) === TaskState.TASK_COMPLETE ? 'task: exited with status 0' : '')
 
-/** Docker's words for the failure that stops an update, followed by the task's error. */
+/** Docker's message for the failure that stops an update, followed by the task's error. */
 export const failureCause = (taskId: string, error: string): string =>
   `due to failure or early termination of task ${taskId}${error === '' ? '' : `: ${error}`}`
 
@@ -32,7 +32,7 @@ export const pendingReason = (task: Task, keepsOld: boolean): string =>
 export const failingReason = (error: string): string =>
   `new tasks keep failing${error === '' ? '' : `: ${error}`}; the old task keeps running: fix the service, or roll back`
 
-/** Adds the reason why the update under way cannot proceed to its status message. With null it is removed. */
+/** Adds the reason why the update in progress cannot proceed to its status message. With null it is removed. */
 export function reportBlocked(draft: ServiceDraft, reason: string | null): void {
   const status = draft.service.updateStatus
   if (status === null) return

@@ -32,7 +32,7 @@ export function updateRules(config: UpdateConfig | null): UpdateRules {
 export const replacementOrder = (service: Service): UpdateOrder => rulesFor(service, false).order
 
 /**
- * The rules of the update or rollback under way. The old and the new task cannot have the same host port at the same
+ * The rules of the update or rollback in progress. The old and the new task cannot have the same host port at the same
  * time. With fixed host ports, start-first would wait for ever if every node has a task, so the old one is then stopped
  * first.
  */

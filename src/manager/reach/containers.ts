@@ -13,7 +13,7 @@ export interface TaskContainer {
   readonly containerId: string
 }
 
-/** The shortest beginning of an id that is accepted. Docker shows this many digits. */
+/** The shortest id prefix that is accepted. Docker shows this many digits. */
 const ID_DIGITS_MIN = 12
 
 /**

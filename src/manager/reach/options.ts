@@ -4,8 +4,5 @@ export const ANSWER_MS = 10_000
 export const BACK_LOOK_MS = 200
 /** For how long, in ms. After that, the managers count the node as down if it is. */
 export const BACK_MS = 10_000
-/**
- * How many streams into nodes this manager holds open at a time. That is far more than people and nodes need, and far
- * less than would end the process.
- */
+/** The maximum number of open tunnels on this manager: far above normal use, far below what exhausts the process. */
 export const TUNNELS_MAX = 4_096

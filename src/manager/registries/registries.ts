@@ -7,7 +7,6 @@ import type { LeaderLink } from '../leader-link.js'
 import type { Store } from '../store/index.js'
 import { askHelper, checkHelper } from './helper.js'
 
-/** What the logins need of the manager. */
 export interface RegistryModules {
   readonly store: Store
   readonly link: Pick<LeaderLink, 'call' | 'leading'>

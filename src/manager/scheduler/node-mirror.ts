@@ -101,9 +101,7 @@ export class NodeMirror {
     return this.#ports.has(port)
   }
 
-  /**
-   * Notes the task as it is now, also when it no longer holds anything. Idempotent. Returns whether it freed something.
-   */
+  /** Records the task's current usage, which may be none. Idempotent. Returns whether that freed something. */
   note(task: Task): boolean {
     const before = this.#held.get(task.id)
     if (task.nodeId !== this.node.id || !holdsNode(task)) return this.forget(task.id)

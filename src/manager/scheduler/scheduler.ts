@@ -32,7 +32,6 @@ const BURST_MAX_MS = 50
 /** How long freed resources are gathered, in ms, before tasks that found no node are tried again. */
 const RETRY_DEBOUNCE_MS = 50
 
-/** What the scheduler needs of the manager. */
 export interface SchedulerModules {
   readonly store: Store
   readonly clock: Clock
@@ -41,7 +40,7 @@ export interface SchedulerModules {
 
 /**
  * Gives pending tasks a node. Tasks of one service and version are placed together. The first ones are placed at once,
- * and those that come while their write is under way are the next batch. Groups that found no node wait until nodes or
+ * and those that come while their write is in flight are the next batch. Groups that found no node wait until nodes or
  * tasks change.
  */
 export class Scheduler {

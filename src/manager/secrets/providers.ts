@@ -8,7 +8,6 @@ import { checkSize } from '../control/payload-versions.js'
 import { isWanted } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 
-/** What the providers of secrets need of the manager. */
 export interface SecretProviderModules {
   readonly store: Store
   readonly clock: Clock

@@ -2,10 +2,7 @@ import type { Version } from '#proto'
 import { equal } from '../objects/equal.js'
 import type { StoreEvent, Tables } from './contract.js'
 
-/**
- * Kinds whose objects contain, beside the specification that clients write, what managers note: addresses, states,
- * progress.
- */
+/** Kinds whose objects hold, beside the spec that clients write, status that managers write. */
 export type Specified = 'cluster' | 'node' | 'service'
 
 interface Noted {
@@ -21,8 +18,8 @@ const hasSameSpecification = (a: Noted, b: Noted): boolean =>
   equal(a.spec, b.spec) && equal(a.specVersion, b.specVersion)
 
 /**
- * Knows which versions that clients may have read still show the present specification. Clients update by the version
- * that they read, and managers write the same objects all the time. That alone must not make an update fail.
+ * Tracks which versions still have the current spec. Clients update with the version that they read, and managers write
+ * status to the same objects all the time. That alone must not make an update fail.
  */
 export class ReadVersions {
   /**

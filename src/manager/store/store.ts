@@ -14,7 +14,7 @@ import type { Edit } from './tree.js'
 /** Provisional versions start here. No Raft index gets that far, and all of them are exact as doubles. */
 const PROVISIONAL = 2 ** 52
 
-/** A proposal under way. */
+/** A proposal in flight. */
 interface Pending {
   readonly sequence: number
   readonly changes: readonly Change[]
@@ -31,7 +31,7 @@ export interface ReplicatedStore extends Store, StateMachine {
   setLeading(leading: boolean): void
 }
 
-/** Makes an empty store. */
+/** Creates an empty store. */
 export const createStore = (modules: { readonly clock: Clock }, options: Partial<StoreOptions> = {}): ReplicatedStore =>
   new RaftStore(modules.clock, { ...STORE_DEFAULTS, ...options })
 

@@ -142,10 +142,7 @@ export function fromAction(action: StoreAction): Change | null {
   return null
 }
 
-/**
- * Freezes a value with all its parts. A frozen part is taken as completely frozen, so what objects share is looked at
- * only once.
- */
+/** Deep-freezes a value. A frozen part is assumed to be deep-frozen, so shared parts are visited only once. */
 export function freeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value) || ArrayBuffer.isView(value)) return value
   Object.freeze(value)

@@ -8,12 +8,10 @@ import { allVoters } from './tracker.js'
 import type { Message, MessageType, RaftId } from './types.js'
 import { NONE } from './types.js'
 
-/** Why a member campaigns. `transfer`: the leader has ordered it, so leases and the pre-vote are skipped. */
+/** Why a member campaigns. `transfer`: a leadership transfer, which skips leases and the pre-vote. */
 export type CampaignKind = 'preElection' | 'election' | 'transfer'
 
-/**
- * Tries to become leader, if that is possible at all. The reason is the election timeout, an order, or the operator.
- */
+/** Campaigns if possible: after an election timeout, a MsgTimeoutNow, or on request. */
 export function startElection(r: Raft, kind: CampaignKind): void {
   if (r.role === 'leader') {
     r.logger.debug(`${hex(r.id)} ignoring MsgHup because already leader`)
@@ -107,7 +105,7 @@ export function handleVoteRequest(r: Raft, m: Message): void {
   const reply = draft(m.type === 'MsgVote' ? 'MsgVoteResp' : 'MsgPreVoteResp', m.from)
   if (free && r.log.isUpToDate(m.index, m.logTerm)) {
     r.logger.info(`${describeVoter(r)} cast ${describeRequest(m, 'for')} at term ${r.term}`)
-    // A granted pre-vote repeats the future term. The asker would ignore an answer with its present term as stale.
+    // A granted pre-vote repeats the future term. The candidate would ignore an answer with its present term as stale.
     reply.term = m.term
     r.send(reply)
     if (m.type === 'MsgVote') {
@@ -119,7 +117,7 @@ export function handleVoteRequest(r: Raft, m: Message): void {
   }
 }
 
-/** Refuses a request for a vote, and tells the asker this member's term. */
+/** Refuses a request for a vote, and tells the candidate this member's term. */
 export function rejectVote(r: Raft, m: Message): void {
   r.logger.info(`${describeVoter(r)} rejected ${describeRequest(m)} at term ${r.term}`)
   const reply = draft(m.type === 'MsgVote' ? 'MsgVoteResp' : 'MsgPreVoteResp', m.from)
@@ -157,7 +155,7 @@ function poll(r: Raft, from: RaftId, type: MessageType, granted: boolean): VoteR
   return tally.result
 }
 
-/** Campaigns at once, since the leader has ordered it. */
+/** Campaigns at once, for a leadership transfer. */
 export function handleTimeoutNow(r: Raft, m: Message): void {
   if (r.role === 'follower') {
     r.logger.info(

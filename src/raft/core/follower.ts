@@ -57,7 +57,7 @@ export function stepCandidate(r: Raft, m: Message): StepError | null {
       handleFromLeader(r, m)
       return null
     case 'MsgVoteResp':
-      // Answers to the other kind of question belong to an earlier stage.
+      // Responses of the other vote type belong to an earlier stage.
       if (r.role === 'candidate') handleVoteResponse(r, m)
       return null
     case 'MsgPreVoteResp':

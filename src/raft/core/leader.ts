@@ -12,7 +12,7 @@ import { NONE } from './types.js'
 export function stepLeader(r: Raft, m: Message): StepError | null {
   switch (m.type) {
     case 'MsgBeat':
-      // The heartbeat carries the context of the newest waiting read, which also vouches for all older ones.
+      // The heartbeat carries the context of the newest waiting read, which also covers all older ones.
       broadcastHeartbeat(r, r.readOnly.lastContext())
       return null
     case 'MsgCheckQuorum':

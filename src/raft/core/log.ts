@@ -91,7 +91,7 @@ export class RaftLog {
   /**
    * Takes a follower's append (Raft §5.3). It is refused (−1) unless (prevIndex, prevTerm) is in the log; otherwise the
    * result is the index of the last new entry. Only a conflicting tail is dropped, and the commit index never exceeds
-   * what this append vouches for.
+   * what this append covers.
    */
   maybeAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[], leaderCommit: number): number {
     if (!this.matchTerm(prevIndex, prevTerm)) return -1

@@ -34,9 +34,7 @@ export const makeMessage = (fields: Partial<Message> & Pick<Message, 'type'>): M
   ...fields,
 })
 
-/**
- * Whether the id is that of a storage worker. Messages to these are orders to this member's own disk or state machine.
- */
+/** Whether the id is that of a local storage thread: this member's own disk or state machine. */
 export const isStorageThread = (id: RaftId): boolean => id === APPEND_THREAD || id === APPLY_THREAD
 
 /** Whether only this member may send itself such messages. From a peer they would be an attack or a bug. */
@@ -74,9 +72,8 @@ export function isResponseType(type: MessageType): boolean {
   }
 }
 
-/** Marks a request for votes that a leader ordered (leadership transfer). Voters answer it in spite of their lease. */
+/** Marks the vote requests of a leadership transfer. Voters answer them in spite of their lease. */
 export const TRANSFER_CONTEXT = Uint8Array.of(0x74)
 
-/** Whether the request for votes was ordered by a leader. */
 export const isTransferContext = (context: Uint8Array): boolean =>
   context.length === 1 && context[0] === TRANSFER_CONTEXT[0]

@@ -52,7 +52,7 @@ export class Raft {
   /** Ticks since a leader was heard or, on the leader, since the last quorum check. */
   electionElapsed = 0
   heartbeatElapsed = 0
-  /** A number in [electionTick, 2·electionTick), drawn anew at every change of role or term. */
+  /** A number in [electionTick, 2·electionTick), drawn again at every change of role or term. */
   randomizedElectionTimeout = 0
 
   constructor(readonly config: CoreConfig) {
@@ -98,7 +98,7 @@ export class Raft {
     if (m.from === NONE) m.from = this.id
     const type = m.type
     if (type === 'MsgVote' || type === 'MsgVoteResp' || type === 'MsgPreVote' || type === 'MsgPreVoteResp') {
-      // A campaign chooses its term: a pre-vote is about the next one, and an answer repeats that of the question.
+      // A campaign sets its own term: a pre-vote is for the next one, and a response repeats that of the request.
       if (m.term === 0) fail(`raft ${hex(this.id)}: ${type} without a term`)
     } else if (type !== 'MsgProp' && type !== 'MsgReadIndex') {
       // Proposals and reads are forwarded as local messages, since any leader may take them.
@@ -112,7 +112,7 @@ export class Raft {
     }
   }
 
-  /** Passes a proposal, read or order on to the leader, with its original sender. */
+  /** Forwards a proposal, read or transfer request to the leader, with its original sender. */
   forwardToLeader(m: Message): void {
     const copy = { ...m, to: this.lead, term: 0 }
     this.send(copy)

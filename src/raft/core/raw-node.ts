@@ -241,5 +241,5 @@ export class RawNode implements RaftCore {
   }
 }
 
-/** Makes a member of the cluster. @throws CoreConfigError */
+/** Creates a member of the cluster. @throws CoreConfigError */
 export const createCore: CreateCore = (config) => new RawNode(config)

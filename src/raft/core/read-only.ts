@@ -16,7 +16,7 @@ function keyOf(context: Uint8Array): string {
 }
 
 /**
- * Read requests in the order in which they came. An acknowledged heartbeat with a request's context vouches for it and
+ * Read requests in the order in which they came. An acknowledged heartbeat with a request's context covers it and
  * for all before it (Raft thesis §6.4).
  */
 export class ReadOnly {
@@ -24,7 +24,7 @@ export class ReadOnly {
 
   constructor(readonly option: ReadOnlyOption) {}
 
-  /** A context that is known already does not start anew. */
+  /** A context that is known already does not start again. */
   add(index: number, request: Message): void {
     const key = keyOf(request.context)
     if (!this.pending.has(key)) this.pending.set(key, { request, index, acks: new Map() })

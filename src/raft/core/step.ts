@@ -60,7 +60,7 @@ function answerOldTerm(r: Raft, m: Message): void {
     // plain answer with it makes that leader step down, and an election brings the whole cluster to one term.
     r.send(draft('MsgAppResp', m.from))
   } else if (m.type === 'MsgPreVote') {
-    // Without an answer a cluster of members with and without pre-vote can deadlock, so the asker has to learn the
+    // Without an answer a cluster of members with and without pre-vote can deadlock, so the candidate has to learn the
     // term.
     rejectVote(r, m)
   } else if (m.type === 'MsgStorageAppendResp') {

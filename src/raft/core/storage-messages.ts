@@ -10,15 +10,13 @@ export interface Write {
   readonly snapshot: Snapshot | null
 }
 
-/**
- * Whether the core has to hear of the end of a write: entries are being written, now or from before, or a snapshot is.
- */
+/** Whether the core needs a MsgStorageAppendResp: entries are being written, now or from before, or a snapshot is. */
 export const needsStableAnswer = (r: Raft, snapshot: Snapshot | null): boolean =>
   snapshot !== null || r.log.unstable.length > 0
 
 /**
- * Makes the order for the append worker. The promises come first and the answer about stability last, so that a
- * leader's own acknowledgement finds its entries still in memory.
+ * Builds the MsgStorageAppend. The responses that await the write come first and the MsgStorageAppendResp last, so that
+ * a leader's own acknowledgement finds its entries still in memory.
  */
 export function makeStorageAppend(r: Raft, write: Write, promises: readonly Message[]): Message {
   const m = draft('MsgStorageAppend', APPEND_THREAD)
@@ -39,7 +37,7 @@ export function makeStorageAppend(r: Raft, write: Write, promises: readonly Mess
 /**
  * Makes the message that says how far the log is stable once all writes up to this one are done: its end, by index and
  * term. It carries the present term, and an answer with an older one is ignored. The tail that such an answer speaks of
- * may have been replaced, and replaced again by the same (index, term), while the last write of it is still under way.
+ * may have been replaced, and replaced again by the same (index, term), while the last write of it is still in flight.
  */
 export function makeStorageAppendResponse(r: Raft, snapshot: Snapshot | null): Message {
   const m = draft('MsgStorageAppendResp', r.id)
@@ -53,7 +51,7 @@ export function makeStorageAppendResponse(r: Raft, snapshot: Snapshot | null): M
   return m
 }
 
-/** Makes the order to apply committed entries. */
+/** Builds the MsgStorageApply for committed entries. */
 export function makeStorageApply(r: Raft, entries: readonly Entry[]): Message {
   const m = draft('MsgStorageApply', APPLY_THREAD)
   m.from = r.id
@@ -62,7 +60,6 @@ export function makeStorageApply(r: Raft, entries: readonly Entry[]): Message {
   return m
 }
 
-/** Makes the message that says that they are applied. */
 export function makeStorageApplyResponse(r: Raft, entries: readonly Entry[]): Message {
   const m = draft('MsgStorageApplyResp', r.id)
   m.from = APPLY_THREAD

@@ -3,7 +3,7 @@ import type { Progress } from './progress.js'
 import { jointCommitted, jointVote, majorityCommitted, type VoteResult } from './quorum.js'
 import type { ConfState, RaftId } from './types.js'
 
-/** The configuration of a member that has heard of none. */
+/** The configuration of a member that has none yet. */
 export const EMPTY_CONFIG: ConfState = Object.freeze({
   voters: Object.freeze([]) as readonly RaftId[],
   votersOutgoing: Object.freeze([]) as readonly RaftId[],

@@ -190,7 +190,7 @@ export type ReadOnlyOption = 'safe' | 'leaseBased'
 export interface CoreConfig {
   readonly id: RaftId
   /**
-   * How many ticks without a leader cause an election. The real number is drawn anew from [electionTick,
+   * How many ticks without a leader cause an election. The real number is drawn again from [electionTick,
    * 2·electionTick).
    */
   readonly electionTick: number

@@ -39,7 +39,7 @@ export interface FileSource {
 
 /** A small file whose start is overwritten again and again. */
 export interface InPlaceFile {
-  /** Writes without a sync: the content survives the process, but perhaps not the machine. */
+  /** Writes without fsync: the content survives a crash of the process, but perhaps not of the host. */
   write(bytes: Uint8Array): void
   close(): void
 }

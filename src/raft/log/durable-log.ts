@@ -451,7 +451,7 @@ export class DurableLog implements StorageReader {
     }
   }
 
-  /** The current snapshot in clear pieces, with its description from the same moment; null if there is none. */
+  /** The current snapshot in plaintext pieces, with its description from the same moment; null if there is none. */
   currentSnapshot(): (Pointer & { readonly pieces: () => AsyncGenerator<Uint8Array> }) | null {
     const { pointer, epoch } = this
     if (pointer.index === 0) return null
@@ -462,9 +462,8 @@ export class DurableLog implements StorageReader {
   // ------------------------------------------------------------ keys
 
   /**
-   * Encrypts the data key with another key. Turning autolock on also replaces the data key, because the old one was on
-   * disk in clear: everything is encrypted again in a new directory, which counts from the moment when the file of keys
-   * is saved.
+   * Encrypts the data key with another key. Enabling autolock also replaces the data key, since the old one was on disk
+   * in plaintext: everything is re-encrypted into a new directory, which takes effect when keys.json is saved.
    */
   rotateKek(kek: Uint8Array | null): Promise<void> {
     return this.#exclusive(async () => {

@@ -15,7 +15,7 @@ const FORMAT = 1
 interface KeysFile {
   readonly format: number
   readonly epoch: number
-  /** The key in hex: in clear if `nonce` is null, otherwise encrypted. */
+  /** The key in hex: in plaintext if `nonce` is null, otherwise encrypted. */
   readonly dek: string
   readonly salt: string | null
   readonly nonce: string | null
@@ -36,7 +36,7 @@ export const derivedKey = (dek: Uint8Array, purpose: string): Uint8Array =>
   new Uint8Array(hkdfSync('sha256', dek, '', purpose, 32))
 
 /**
- * Saves the current data key, encrypted with `kek` (null: in clear, without autolock). From this moment on, its
+ * Saves the current data key, encrypted with `kek` (null: in plaintext, without autolock). From this moment on, its
  * directory is the one that counts.
  */
 export async function saveDataKey(

@@ -28,7 +28,7 @@ export interface Pointer {
   readonly membership: Membership
   /** The size of the content before encryption. */
   readonly size: number
-  /** The hash of the content in clear, in hex. */
+  /** The hash of the content in plaintext, in hex. */
   readonly sha256: string
   readonly compactedIndex: number
   readonly compactedTerm: number

@@ -25,7 +25,7 @@ export interface RecordHead {
   readonly type: RecordType
   readonly term: number
   readonly index: number
-  /** The tag of the record before this one, so that each tag also vouches for everything before it. */
+  /** The tag of the record before this one, so that each tag also covers everything before it. */
   readonly chain: Uint8Array
 }
 

@@ -93,7 +93,7 @@ export class SnapshotWriter {
 /** The name of the file in `snap/`. */
 export const snapshotName = (term: number, index: number): string => `${term}-${index}`
 
-/** The pieces in clear, each checked before it is returned. The total size is checked at the end. */
+/** The pieces in plaintext, each checked before it is returned. The total size is checked at the end. */
 export async function* readSnapshot(
   disk: Disk,
   directory: string,

@@ -31,7 +31,7 @@ const MESSAGE_TYPES: readonly MessageType[] = [
 const TYPE_NUMBER = new Map(MESSAGE_TYPES.map((type, n) => [type, n]))
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'confChange', 'confChangeV2']
 
-/** The types that members may send each other. All others are orders of a member to itself. */
+/** The types that members may send each other. All others are local messages. */
 const REMOTE = new Set<MessageType>([
   'MsgApp',
   'MsgAppResp',
@@ -126,7 +126,7 @@ export const fromWireMeta = (m: RaftSnapshotMeta): Snapshot => ({
 export const isUrgent = (type: MessageType): boolean =>
   type !== 'MsgApp' && type !== 'MsgAppResp' && type !== 'MsgReadIndexResp'
 
-/** The approximate size in memory and on the way, for the limits of queues. */
+/** The approximate size in memory and on the wire, for the limits of queues. */
 export function messageBytes(m: Message): number {
   let bytes = 64 + m.context.length
   for (const e of m.entries) bytes += 16 + e.data.length
