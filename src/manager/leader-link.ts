@@ -5,18 +5,18 @@ import type { RaftNode } from '../raft/index.js'
 import { noLeader } from './control/errors.js'
 
 /**
- * How long a call waits for a leader, in ms, before it fails with Docker's sentence. If there was none for so long
+ * How long a call waits for a leader, in ms, before it fails with Docker's message. If there was none for so long
  * already, it fails at once.
  */
 export const NO_LEADER_MS = 10_000
-/** How often to look who leads, in ms, apart from Raft's own events. */
+/** How often to poll for the leader, in ms, apart from Raft's own events. */
 const LOOK_MS = 100
-/** How long to wait for a connection, in ms, before the next look. */
+/** The connect timeout, in ms, before the next poll. */
 const CONNECT_MS = 2000
 
 /**
- * The way from this manager to the leader: itself, or a connection. Calls that certainly had no effect (the other side
- * answered `notLeader`, or there was no connection) are repeated until `NO_LEADER_MS` have passed. Others never are.
+ * Routes calls from this manager to the leader: locally, or over a connection. Only calls that certainly had no effect
+ * (`notLeader`, or no connection) are retried, until `NO_LEADER_MS` have passed.
  */
 export class LeaderLink {
   #client: { readonly address: string; readonly client: grpc.Client } | null = null
@@ -44,7 +44,7 @@ export class LeaderLink {
     ]
   }
 
-  /** Says whether the leader's parts run here and may be called. */
+  /** Sets whether the leader's components run here and may be called. */
   setLeading(leading: boolean): void {
     this.#leading = leading
     this.#changed.emit()
@@ -76,7 +76,7 @@ export class LeaderLink {
   }
 
   /**
-   * For calls that change nothing. If leadership moves while one is under way, it is abandoned (its signal fires) and
+   * For calls that change nothing. If leadership moves while one is in flight, it is abandoned (its signal fires) and
    * repeated at the next leader. Otherwise a host that was switched off would hold it until the connection notices.
    */
   read<T>(local: () => Promise<T>, remote: (client: grpc.Client, signal: AbortSignal) => Promise<T>): Promise<T> {
@@ -88,7 +88,7 @@ export class LeaderLink {
       try {
         return await remote(client, gone.signal)
       } catch (e) {
-        if (gone.signal.aborted && !this.#closed) throw unavailable('notLeader', 'another manager leads now')
+        if (gone.signal.aborted && !this.#closed) throw unavailable('notLeader', 'the leader has changed')
         throw e
       } finally {
         off()
@@ -108,7 +108,7 @@ export class LeaderLink {
         if (client && (await this.#reaches(client, Math.min(left, CONNECT_MS)))) return await remote(client)
       } catch (e) {
         // The connection was closed with this link.
-        if (this.#closed && isKind(e, 'cancelled')) throw unavailable('stopping', 'this manager stops')
+        if (this.#closed && isKind(e, 'cancelled')) throw unavailable('stopping', 'this manager is shutting down')
         const code = isKind(e, 'unavailable') ? (e as ShoalError).code : ''
         if (code === 'noLeader') throw this.#noLeader()
         if (code !== 'notLeader') throw e
@@ -122,10 +122,7 @@ export class LeaderLink {
     return noLeader(members.map((m) => ({ ...m, own: raftId })))
   }
 
-  /**
-   * Whether a connection comes about. False as well if the way to the leader has changed by then, so that a dead leader
-   * holds nobody up.
-   */
+  /** Whether the connection succeeds. False as soon as the leader changes, so that a dead leader blocks no caller. */
   async #reaches(client: grpc.Client, ms: number): Promise<boolean> {
     let off = (): void => {}
     const moved = new Promise<boolean>((resolve) => {
@@ -159,7 +156,7 @@ export class LeaderLink {
   #drop(): void {
     const old = this.#client
     this.#client = null
-    // Calls under way may still be answered.
+    // Calls in flight may still be answered.
     old?.client.close()
   }
 

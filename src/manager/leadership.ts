@@ -16,7 +16,6 @@ const READMIT_MS = 24 * 3_600_000
 /** How long to wait, in ms, after the first write has failed. */
 const RETRY_MS = 500
 
-/** What the leader's parts need of the manager. */
 export interface LeadershipModules {
   readonly store: ReplicatedStore
   readonly raft: RaftNode
@@ -25,18 +24,18 @@ export interface LeadershipModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
-  /** Whether the cluster was recovered after its certificates had run out. */
+  /** Whether the cluster was recovered after its certificates had expired. */
   readonly readmits: boolean
   /** What the very first leader writes; null on members of a cluster that exists. */
   readonly create: { readonly init: ClusterInit; readonly root: { readonly cert: string; readonly key: string } } | null
 }
 
 interface LeaderParts {
-  readonly desk: PresenceDesk
+  readonly tracker: PresenceDesk
   stop(): Promise<void>
 }
 
-/** Starts the parts that run only on the leader, and stops them, as Raft reports changes of leadership. */
+/** Starts and stops the components that run only on the leader, as Raft reports changes of leadership. */
 export class Leadership {
   #parts: LeaderParts | null = null
   #wanted = false
@@ -46,8 +45,8 @@ export class Leadership {
 
   constructor(private readonly modules: LeadershipModules) {}
 
-  get desk(): PresenceDesk | null {
-    return this.#wanted ? (this.#parts?.desk ?? null) : null
+  get tracker(): PresenceDesk | null {
+    return this.#wanted ? (this.#parts?.tracker ?? null) : null
   }
 
   start(): void {
@@ -67,14 +66,14 @@ export class Leadership {
     // This is done at once, since no further call may begin here.
     if (!leading) link.setLeading(false)
     store.setLeading(leading)
-    logger.info(leading ? 'this manager leads' : 'this manager leads no more')
+    logger.info(leading ? 'this manager is now the leader' : 'this manager is no longer the leader')
     this.#turn = this.#turn
       .then(() => (this.#wanted ? this.#begin() : this.#end()))
       .catch((e: unknown) => {
-        // A leader without these parts would block the cluster, so it steps down for another one.
-        logger.error('the leader could not start its parts', { error: ShoalError.from(e).message })
+        // A leader without these components would block the cluster, so it steps down.
+        logger.error('failed to start leader components', { error: ShoalError.from(e).message })
         return this.modules.raft.transferLeadership().catch((failed: unknown) => {
-          logger.error('no other manager takes over', { error: ShoalError.from(failed).message })
+          logger.error('failed to transfer leadership', { error: ShoalError.from(failed).message })
         })
       })
   }
@@ -85,18 +84,18 @@ export class Leadership {
     await this.#writeFirst()
     await this.#openForReturn()
     if (!this.#wanted) return
-    const desk = new PresenceDesk(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
+    const tracker = new PresenceDesk(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
     const watch = store.onCommit((commit) => {
-      for (const e of commit.events) if (e.kind === 'node') desk.noteNode(e.object, e.action === 'remove')
+      for (const e of commit.events) if (e.kind === 'node') tracker.noteNode(e.object, e.action === 'remove')
     })
     const orchestration = startOrchestration({ store, clock, rng, logger })
     const roles = new RoleKeeper(store, raft, clock, logger.child({ component: 'roles' }))
     const rotator = new RootRotator(store, clock, logger.child({ component: 'ca' }))
     this.#parts = {
-      desk,
+      tracker,
       async stop() {
         watch()
-        desk.stop()
+        tracker.stop()
         await Promise.all([orchestration.stop(), roles.stop(), rotator.stop()])
       },
     }
@@ -119,7 +118,7 @@ export class Leadership {
       try {
         await store.update((tx) => this.#first(tx, create))
       } catch (e) {
-        logger.warn('the cluster could not be written, tried again', { error: ShoalError.from(e).message })
+        logger.warn('failed to initialize the cluster, retrying', { error: ShoalError.from(e).message })
         await clock.sleep(RETRY_MS)
       }
     }

@@ -47,7 +47,7 @@ const nameOf = (s: { readonly term: number; readonly index: number }): string =>
 export class Snapshots {
   #taking: Promise<void> | null = null
   readonly #sending = new Map<RaftId, { readonly term: number; readonly abort: AbortController }>()
-  /** Complete files that are not installed yet. There can be several if a slow disk keeps their orders waiting. */
+  /** Complete files that are not installed yet. There can be several if a slow disk delays their installation. */
   readonly #received = new Map<string, Received>()
   #receiving: { cancelled: ShoalError | null } | null = null
   #stopped = false
@@ -80,7 +80,7 @@ export class Snapshots {
       (e) => {
         this.#taking = null
         // The log keeps everything that it had. The next applied entry causes another attempt.
-        if (!this.#stopped) logger.error('raft snapshot not taken', { index, error: ShoalError.from(e).message })
+        if (!this.#stopped) logger.error('failed to take raft snapshot', { index, error: ShoalError.from(e).message })
       },
     )
     return this.#taking
@@ -122,10 +122,10 @@ export class Snapshots {
     const ended = (error: unknown): void => {
       unpin()
       if (this.#sending.get(m.to) === transfer) this.#sending.delete(m.to)
-      const fields = { to: m.to, index: meta.index }
+      const fields = { raftId: m.to, index: meta.index }
       if (error === null) this.hooks.logger.info('raft snapshot sent', fields)
       else if (!this.#stopped)
-        this.hooks.logger.warn('raft snapshot not sent', { ...fields, error: ShoalError.from(error).message })
+        this.hooks.logger.warn('failed to send raft snapshot', { ...fields, error: ShoalError.from(error).message })
       if (!this.#stopped) this.hooks.sent(m.to, error === null)
     }
     this.hooks
@@ -148,7 +148,7 @@ export class Snapshots {
     const writer = await log.createSnapshot(term, index)
     let open = true
     const check = (): void => {
-      if (this.#stopped) throw unavailable('stopping', 'this raft member stops')
+      if (this.#stopped) throw unavailable('stopping', 'this raft member is shutting down')
       if (turn.cancelled) throw turn.cancelled
     }
     return {
@@ -199,7 +199,7 @@ export class Snapshots {
 
   /** Ends all transfers, when this member has lost leadership. */
   abortSending(): void {
-    for (const t of this.#sending.values()) t.abort.abort(unavailable('leadershipLost', 'this member leads no more'))
+    for (const t of this.#sending.values()) t.abort.abort(unavailable('leadershipLost', 'this member is no longer the leader'))
   }
 
   async stop(): Promise<void> {
@@ -218,7 +218,7 @@ export async function* readPieces(log: DurableLog, stopped: () => boolean = () =
   if (snapshot === null) return
   let size = 0
   for await (const piece of snapshot.pieces()) {
-    if (stopped()) throw unavailable('stopping', 'this raft member stops')
+    if (stopped()) throw unavailable('stopping', 'this raft member is shutting down')
     size += piece.length
     yield piece
   }

@@ -21,7 +21,6 @@ import { addressesOfVip, isOverlay, planAttachments, planEndpoint } from './plan
 /** Tasks given addresses in one pass. */
 const TASKS_A_PASS = 10_000
 
-/** What the allocator needs of the manager. */
 export interface AllocatorModules {
   readonly store: Store
   readonly clock: Clock
@@ -29,30 +28,30 @@ export interface AllocatorModules {
 }
 
 interface Write extends PlannedWrite {
-  /** Called when the write did not happen: makes the book agree with the store again. */
+  /** Called when the write failed: brings the allocation state back in line with the store. */
   readonly undo: (view: ReadView) => void
 }
 
 /**
- * Lends networks, services, tasks and nodes the addresses, ports and numbers that they need. The book is filled from
- * the store when the leader starts. From then on it is ahead of the store by the writes under way, and is corrected if
- * one of them does not happen.
+ * Allocates addresses, ports and indexes to networks, services, tasks and nodes. Its state is restored from the store
+ * when the leader starts. From then on it is ahead of the store by the writes in flight, and is rolled back if one
+ * fails.
  */
 export class Allocator {
   readonly #modules: AllocatorModules
   readonly #loop: WorkLoop
-  #book = new AllocationBook()
+  #allocations = new AllocationBook()
   readonly #nodes = new Set<string>()
   readonly #networks = new Set<string>()
   readonly #services = new Set<string>()
   readonly #tasks = new Set<string>()
-  /** Tasks and services that wait for something to be returned or to appear, with the reason. */
+  /** Tasks and services that wait for a resource to be released or created, with the reason. */
   readonly #waitingTasks = new Set<string>()
   readonly #waitingServices = new Map<string, string>()
   readonly #waitingNetworks = new Map<string, string>()
   readonly #leavingNetworks = new Set<string>()
   readonly #inFlight = new Set<string>()
-  /** Tasks and services whose write is under way, but whose address has meanwhile gone to another one. */
+  /** Tasks and services with a write in flight whose address has since gone to another owner. */
   readonly #revoked = new Set<string>()
 
   constructor(modules: AllocatorModules) {
@@ -72,10 +71,10 @@ export class Allocator {
     await this.#loop.stop()
   }
 
-  /** Reads everything that is lent from the store, before anything new is lent. */
+  /** Restores all allocations from the store, before anything new is allocated. */
   #rebuild(view: ReadView): void {
-    const book = new AllocationBook()
-    this.#book = book
+    const allocations = new AllocationBook()
+    this.#allocations = allocations
     for (const set of [this.#nodes, this.#networks, this.#services, this.#tasks, this.#waitingTasks, this.#inFlight])
       set.clear()
     this.#revoked.clear()
@@ -83,7 +82,7 @@ export class Allocator {
     this.#waitingNetworks.clear()
     this.#leavingNetworks.clear()
     const cluster = view.cluster()
-    if (cluster) book.noteCluster(cluster)
+    if (cluster) allocations.noteCluster(cluster)
     for (const node of view.list('node')) this.#noteNode(node)
     for (const network of view.list('network')) this.#noteNetwork(network)
     for (const service of view.list('service')) this.#noteService(service)
@@ -104,15 +103,15 @@ export class Allocator {
   #onEvent(event: StoreEvent): void {
     switch (event.kind) {
       case 'cluster':
-        this.#book.noteCluster(event.object)
+        this.#allocations.noteCluster(event.object)
         break
       case 'node':
-        if (event.action === 'remove') this.#book.forgetNode(event.object.id)
+        if (event.action === 'remove') this.#allocations.forgetNode(event.object.id)
         else this.#noteNode(event.object)
         break
       case 'network':
         if (event.action === 'remove') {
-          this.#book.forgetNetwork(event.object.id)
+          this.#allocations.forgetNetwork(event.object.id)
           this.#leavingNetworks.delete(event.object.id)
           this.#waitingNetworks.delete(event.object.id)
         } else this.#noteNetwork(event.object)
@@ -120,8 +119,8 @@ export class Allocator {
         break
       case 'service':
         if (event.action === 'remove') {
-          this.#book.releaseAddresses(event.object.id)
-          this.#book.releasePorts(event.object.id)
+          this.#allocations.releaseAddresses(event.object.id)
+          this.#allocations.releasePorts(event.object.id)
           this.#waitingServices.delete(event.object.id)
           this.#services.delete(event.object.id)
           this.#retryWaiting()
@@ -140,13 +139,13 @@ export class Allocator {
 
   #noteNode(node: Node): void {
     if (node.ingressIndex === 0) this.#nodes.add(node.id)
-    else this.#book.noteNode(node)
+    else this.#allocations.noteNode(node)
   }
 
   #noteNetwork(network: Network): void {
     if (network.pendingDelete) this.#leavingNetworks.add(network.id)
     if (network.driverState === null) this.#networks.add(network.id)
-    else this.#book.noteNetwork(network)
+    else this.#allocations.noteNetwork(network)
   }
 
   #noteService(service: Service): void {
@@ -154,8 +153,8 @@ export class Allocator {
       const vips = (service.endpoint?.virtualIps ?? []).flatMap((v) =>
         addressesOfVip(v).map((address) => [v.networkId, address] as const),
       )
-      this.#revoke(service.id, this.#book.setAddresses(service.id, vips))
-      this.#book.setPorts(service.id, service.endpoint?.ports ?? [])
+      this.#revoke(service.id, this.#allocations.setAddresses(service.id, vips))
+      this.#allocations.setPorts(service.id, service.endpoint?.ports ?? [])
     }
     if (!service.pendingDelete) this.#services.add(service.id)
   }
@@ -166,7 +165,7 @@ export class Allocator {
       return
     }
     if (task.networks.length > 0 && !this.#inFlight.has(task.id))
-      this.#revoke(task.id, this.#book.setAddresses(task.id, addressesOf(task)))
+      this.#revoke(task.id, this.#allocations.setAddresses(task.id, addressesOf(task)))
     if (stateOf(task) === TaskState.TASK_NEW && isWanted(task)) {
       if (!this.#waitingTasks.has(task.id) && !this.#inFlight.has(task.id)) this.#tasks.add(task.id)
     } else {
@@ -176,21 +175,20 @@ export class Allocator {
   }
 
   /**
-   * A write whose outcome was unknown has been applied after all, with an address that was lent again meanwhile. The
-   * write of the later borrower is called off. If that one is in the store already, both keep the address, and the log
-   * says so.
+   * A write with an unknown outcome was applied after all, with an address that has been reallocated since. The later
+   * owner's write is cancelled. If it is in the store already, both keep the address and an error is logged.
    */
   #revoke(owner: string, losers: readonly string[]): void {
     for (const loser of losers) {
       if (this.#inFlight.has(loser)) this.#revoked.add(loser)
-      else this.#modules.logger.error('the store holds one address twice', { owner, loser })
+      else this.#modules.logger.error('address is allocated twice in the store', { owner, loser })
     }
   }
 
   #release(taskId: string): void {
     this.#tasks.delete(taskId)
     this.#waitingTasks.delete(taskId)
-    if (this.#book.releaseAddresses(taskId)) this.#retryWaiting()
+    if (this.#allocations.releaseAddresses(taskId)) this.#retryWaiting()
   }
 
   #retryWaiting(): void {
@@ -239,7 +237,7 @@ export class Allocator {
     this.#revoked.clear()
     const after = store.view()
     for (const { planned, error } of refused) {
-      if (error !== null) logger.warn('an allocation did not apply and is planned anew', { error: error.message })
+      if (error !== null) logger.warn('failed to commit allocation, retrying', { error: error.message })
       planned.undo(after)
     }
     if (refused.length > 0) this.#loop.again()
@@ -250,15 +248,15 @@ export class Allocator {
     for (const id of this.#nodes) {
       const node = view.get('node', id)
       if (node === null || node.ingressIndex !== 0) continue
-      const index = this.#book.takeIndex(id)
+      const index = this.#allocations.takeIndex(id)
       if (index === null) {
-        this.#modules.logger.error('no ingress index is left for a node', { nodeId: id })
+        this.#modules.logger.error('failed to allocate ingress index: none is free', { nodeId: id })
         continue
       }
       const write = change('node', id, {
         to: (present) => (present.ingressIndex === 0 ? { ...present, ingressIndex: index } : null),
         undo: (present) => {
-          this.#book.forgetNode(id)
+          this.#allocations.forgetNode(id)
           if (present) this.#noteNode(present)
         },
       })
@@ -272,22 +270,22 @@ export class Allocator {
     for (const id of this.#networks) {
       const network = view.get('network', id)
       if (network === null || network.driverState !== null) continue
-      const result = this.#book.takeNetwork(network, isOverlay(network))
+      const result = this.#allocations.takeNetwork(network, isOverlay(network))
       if (!result.ok) {
         if (this.#waitingNetworks.get(id) !== result.reason)
-          this.#modules.logger.warn('a network cannot be allocated', { networkId: id, reason: result.reason })
+          this.#modules.logger.warn('failed to allocate network', { networkId: id, reason: result.reason })
         this.#waitingNetworks.set(id, result.reason)
         continue
       }
       this.#waitingNetworks.delete(id)
-      this.#book.noteNetwork(result.value)
+      this.#allocations.noteNetwork(result.value)
       planned.set(id, result.value)
       const { driverState, ipam, vnis } = result.value
       const write = change('network', id, {
         to: (present) => (present.driverState === null ? { ...present, driverState, ipam, vnis } : null),
         undo: (present) => {
-          this.#book.forgetNetwork(id)
-          this.#book.returnNetwork(result.value)
+          this.#allocations.forgetNetwork(id)
+          this.#allocations.returnNetwork(result.value)
           if (present) this.#noteNetwork(present)
         },
       })
@@ -306,12 +304,12 @@ export class Allocator {
     // An update that came while a service was being written may have removed ports. They are free for this pass.
     for (const id of this.#services) {
       const service = view.get('service', id)
-      if (service) this.#book.setPorts(id, service.endpoint?.ports ?? [])
+      if (service) this.#allocations.setPorts(id, service.endpoint?.ports ?? [])
     }
     for (const id of this.#services) {
       const service = view.get('service', id)
       if (service === null || service.pendingDelete) continue
-      const result = planEndpoint(service, reads, this.#book)
+      const result = planEndpoint(service, reads, this.#allocations)
       const wasWaiting = this.#waitingServices.has(id)
       if (!result.ok) {
         this.#waitingServices.set(id, result.reason)
@@ -333,8 +331,8 @@ export class Allocator {
           return { ...present, endpoint: result.value }
         },
         undo: (present) => {
-          this.#book.releaseAddresses(id)
-          this.#book.releasePorts(id)
+          this.#allocations.releaseAddresses(id)
+          this.#allocations.releasePorts(id)
           if (present) this.#noteService(present)
         },
       })
@@ -362,7 +360,7 @@ export class Allocator {
       const blocked = service === null ? undefined : this.#waitingServices.get(service.id)
       const result = blocked
         ? ({ ok: false, reason: blocked } as const)
-        : planAttachments(task, service, reads, this.#book)
+        : planAttachments(task, service, reads, this.#allocations)
       if (!result.ok) {
         this.#waitingTasks.add(id)
         if (task.status?.err !== result.reason)
@@ -392,7 +390,7 @@ export class Allocator {
           }
         },
         undo: (present) => {
-          this.#book.releaseAddresses(id)
+          this.#allocations.releaseAddresses(id)
           if (present) this.#noteTask(present)
         },
       })

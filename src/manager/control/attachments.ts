@@ -15,14 +15,12 @@ import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound } from './errors.js'
 import { lookUp } from './objects.js'
 
-/** How long the allocator may take to give an address, in ms. */
+/** The timeout for allocating an address, in ms. */
 const ALLOCATE_MS = 20_000
-/**
- * How long an address that is in use may take to become free, in ms: a container that has just left may have had it.
- */
+/** How long to wait for an address that is in use, in ms: a container that has just detached may have had it. */
 const REFUSED_MS = 3_000
 
-/** Gives single containers addresses on attachable networks. Each is a task that does nothing but hold an address. */
+/** Allocates addresses on attachable networks to standalone containers. Each is held by an attachment task. */
 export class AttachmentControl {
   constructor(
     private readonly store: Store,
@@ -33,9 +31,9 @@ export class AttachmentControl {
     const id = request.taskId || newObjectId()
     await this.store.update((tx) => {
       const known = tx.get('task', id)
-      // The node asks again, since it lost the answer.
+      // The node retries, since it lost the response.
       if (known?.nodeId === request.nodeId && known.spec?.attachment?.containerId === request.containerId) return
-      if (known || !isObjectId(id)) throw badSpec(`"${id}" is no id for a new task`)
+      if (known || !isObjectId(id)) throw badSpec(`"${id}" is not a valid id for a new task`)
       const network = lookUp(tx, 'network', request.network)
       const name = network.spec?.annotations?.name ?? network.id
       if (!network.spec?.attachable) throw forbidden('notAttachable', `network ${name} not manually attachable`)
@@ -99,10 +97,10 @@ export class AttachmentControl {
       }
       const giveUp = (): void => {
         const view = this.store.view()
-        const message = view.get('task', id)?.status?.err || 'no address was given in time'
+        const message = view.get('task', id)?.status?.err || 'timed out waiting for an address'
         const error = addresses.some((a) => isTaken(view, network, a))
           ? forbidden('addressInUse', `Address already in use: ${message}`, { network })
-          : unavailable('notAllocated', `the network cannot be attached: ${message}`)
+          : unavailable('notAllocated', `failed to attach to the network: ${message}`)
         end(() => reject(error))
       }
       const timer = this.clock.after(ALLOCATE_MS, giveUp)

@@ -2,13 +2,12 @@ import { invalid, notFound, type ShoalError, unavailable } from '../../common/in
 import { NO_LEADER_TEXT } from '../../raft/index.js'
 
 /**
- * This and the following sentences are docker's. Clients and scripts look for them, so the API passes them on
- * unchanged.
+ * This and the following messages are Docker's. Clients and scripts match on them, so the API passes them on unchanged.
  */
 export const NO_LEADER = NO_LEADER_TEXT
 
 /**
- * Docker's sentence, followed by how many managers there are, how many are needed, and how many this one reaches.
+ * Docker's message, followed by how many managers there are, how many are needed, and how many this one reaches.
  * Members that do not vote yet do not count.
  */
 export function noLeader(members: readonly SeenMember[]): ShoalError {
@@ -41,7 +40,7 @@ export interface SeenMember {
   readonly own: number
 }
 
-/** The error for a specification that cannot be. */
+/** The error for an invalid spec. */
 export const badSpec = (message: string, fields?: Readonly<Record<string, unknown>>): ShoalError =>
   invalid('badSpec', message, fields)
 

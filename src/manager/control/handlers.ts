@@ -21,7 +21,6 @@ import { NodeAccess } from './node-access.js'
 /** A header that asks a manager for the logs of only those nodes whose sessions it holds itself (logs/). */
 export const LOCAL_NODES = 'shoal-local-nodes'
 
-/** What the gRPC calls of the cluster's API need of the manager. */
 export interface ControlHandlers {
   /** @throws unless the caller is a manager of this cluster */
   readonly authorise: (peer: Peer | null) => Peer
@@ -29,7 +28,7 @@ export interface ControlHandlers {
   readonly authoriseNode: (peer: Peer | null) => Peer
   readonly isLeader: () => boolean
   readonly control: ControlApi
-  /** Passes calls on to the leader, for callers that do not know who leads. */
+  /** Forwards calls to the leader, for callers that do not know it. */
   readonly forwarding: ControlApi
   readonly localLogs: (
     request: ServiceLogsRequest,
@@ -39,14 +38,14 @@ export interface ControlHandlers {
 }
 
 /**
- * The API for other managers and, within the limits of NodeAccess, for every node. A manager's call is never passed on
- * a second time: if this manager does not lead, the caller looks for the leader again.
+ * The API for other managers and, within the limits of NodeAccess, for every node. A manager's call is never forwarded
+ * twice: if this manager is not the leader, the caller retries.
  */
 export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceImplementation {
   const { control } = options
   const check = (call: Parameters<typeof peerOf>[0]): void => {
     options.authorise(peerOf(call))
-    if (!options.isLeader()) throw unavailable('notLeader', 'this manager does not lead the cluster')
+    if (!options.isLeader()) throw unavailable('notLeader', 'this manager is not the leader')
   }
   const answer = <Q, S>(fn: (request: Q) => Promise<S>) =>
     unary<Q, S>(async (request, call) => {
@@ -99,13 +98,13 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
   } as grpc.UntypedServiceImplementation
 }
 
-/** Sends an iteration as a server's stream, no faster than the reader takes it. */
+/** Sends an async iterable as a server stream, with backpressure. */
 function streaming<Q, S>(
   fn: (request: Q, signal: AbortSignal, call: grpc.ServerWritableStream<Q, S>) => AsyncIterable<S>,
 ): grpc.handleServerStreamingCall<Q, S> {
   return (call) => {
     const end = new AbortController()
-    call.on('cancelled', () => end.abort(new ShoalError('cancelled', 'cancelled', 'the caller hung up')))
+    call.on('cancelled', () => end.abort(new ShoalError('cancelled', 'cancelled', 'the caller cancelled the request')))
     const run = async (): Promise<void> => {
       for await (const message of fn(call.request, end.signal, call)) {
         if (end.signal.aborted) return

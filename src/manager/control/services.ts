@@ -115,7 +115,7 @@ export class ServiceControl {
 
   /**
    * Marks the service as removed. The orchestrator deletes it when its tasks have stopped, so that their addresses are
-   * not lent again too early.
+   * not reallocated too early.
    */
   async remove(id: string): Promise<void> {
     await this.store.update((tx) => {
@@ -126,13 +126,13 @@ export class ServiceControl {
   }
 }
 
-/** What will be done differently than the specification says, or not yet. */
+/** Warnings about parts of the spec that are overridden or deferred. */
 function remarksOn(given: ServiceSpec | null, stored: Service | null): string[] {
   const hasHostPort = given?.endpoint?.ports.some((p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0)
   const name = stored?.spec?.annotations?.name ?? ''
   return [
     ...(hasHostPort && given?.update?.order === UpdateOrder.START_FIRST
-      ? ['two tasks cannot have one port of a host: with host-mode ports the order of updates is stop-first']
+      ? ['two tasks cannot bind the same host port: with host-mode ports the update order is stop-first']
       : []),
     ...(stored?.halt?.all ? [`service ${name} is stopped: its tasks start with: shoal service start ${name}`] : []),
   ]
@@ -147,8 +147,7 @@ function firstIteration(view: ReadView, spec: ServiceSpec, nowMs: number): JobSt
 }
 
 /**
- * An update or rollback of a job runs it anew. A job with a schedule is run only if the update was forced, and what is
- * under way continues.
+ * An update or rollback reruns a job. A scheduled job runs only if the update was forced; a run in progress continues.
  */
 function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, nowMs: number): JobStatus | null {
   if (!isJob(spec.mode)) return service.jobStatus
@@ -166,9 +165,7 @@ const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
   return due === null ? null : timestamp(due)
 }
 
-/**
- * Only tasks made from `nowMs` on tell how the rollback goes, since the specification may have had failures earlier.
- */
+/** Only tasks created from `nowMs` on count for the rollback, since the spec may have had failures earlier. */
 function rolledBack(view: ReadView, service: Service, nowMs: number): Service {
   if (!service.previousSpec)
     throw refused(
@@ -233,10 +230,7 @@ function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): 
   missing('config', container?.configs.map((c) => ({ id: c.configId, name: c.configName })) ?? [])
 }
 
-/**
- * A port of the mesh answers on every node. So only one service can have it, and no other can use it as a port of its
- * host.
- */
+/** An ingress port listens on every node, so no other service can publish it, in either mode. */
 function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): void {
   for (const port of spec.endpoint?.ports ?? []) {
     if (port.publishedPort === 0) continue
@@ -274,8 +268,8 @@ function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endp
 }
 
 /**
- * Docker's clients send back only what they know of a specification. What only Shoal has is kept if it is absent, and
- * removed if it is empty.
+ * Docker's clients send back only the fields that they know. Shoal's extensions are preserved if absent, and removed if
+ * empty.
  */
 function keepOwn(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
   const schedule = given.schedule ?? old?.schedule ?? null

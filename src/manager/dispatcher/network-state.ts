@@ -17,7 +17,7 @@ import { isWanted } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 import { type Availability, TaskAvailability } from './task-availability.js'
 
-/** Settings of the mesh are labels of the service, so that docker's own clients and stack files can set them. */
+/** Settings of the mesh are labels of the service, so that Docker's own clients and stack files can set them. */
 export const AFFINITY = 'shoal.affinity'
 /** The label by which published ports prefer tasks on the host that the client asked. */
 export const PREFER_LOCAL = 'shoal.prefer-local'
@@ -152,7 +152,7 @@ export class NetworkState {
   #availability = new TaskAvailability()
   #dirty = new Set<string>()
 
-  /** Reads everything anew: at the start, and after a snapshot. */
+  /** Rebuilds the state: at the start, and after a snapshot. */
   reset(view: ReadView, version: number): void {
     this.#networks.clear()
     this.#nodes.clear()
@@ -168,7 +168,7 @@ export class NetworkState {
     this.#dirty.clear()
   }
 
-  /** Returns whether nodes have to be told of the event. */
+  /** Returns whether the event has to be sent to nodes. */
   note(event: StoreEvent): boolean {
     if (event.kind === 'task') this.#task(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'service') this.#service(event.old, event.action === 'remove' ? null : event.object)

@@ -13,7 +13,6 @@ import type { ReadView, Store } from '../store/index.js'
 import { ImageBook } from './book.js'
 import { ANSWER_MS, BOOK_MS, PATIENT_MS, PERMIT_MS, PERMITS_MAX } from './options.js'
 
-/** What the directory needs of the manager. */
 export interface DirectoryModules {
   readonly store: Store
   readonly clock: Clock
@@ -24,7 +23,7 @@ export interface DirectoryModules {
   readonly ask: (nodeIds: readonly string[] | null, query: ImageQuery, waitMs: number) => Promise<readonly NodeAnswer[]>
 }
 
-/** The question of a node that looks for an image. */
+/** A node's request to locate an image. */
 export interface Wish {
   readonly nodeId: string
   readonly reference: string
@@ -37,7 +36,7 @@ export interface Wish {
 }
 
 interface Entry {
-  readonly book: ImageBook
+  readonly peers: ImageBook
   /**
    * Whether a registry is known to have the image. Nodes that have it know that, and so do those that get it from them.
    * Null if no node has it, so that it comes from a registry.
@@ -46,7 +45,7 @@ interface Entry {
   usedMs: number
 }
 
-/** Busy nodes are waited for once in each question, so that a node that looks for an image gets an answer in time. */
+/** A lookup waits for busy nodes only once, so that the requesting node gets a response in time. */
 interface Patience {
   isLeft: boolean
 }
@@ -54,7 +53,7 @@ interface Patience {
 /** How often other sources are chosen because the chosen ones do not answer. */
 const ROUNDS_MAX = 8
 
-/** On the leader: knows which nodes have which image, and tells each node whom to ask. */
+/** On the leader: tracks which nodes have which image, and selects the sources for each node. */
 export class ImageDirectory {
   /** The records, by the digest of the manifest or index. */
   readonly #entries = new Map<string, Entry>()
@@ -70,7 +69,7 @@ export class ImageDirectory {
     this.#forgetOld()
     const named = digestIn(wish.reference) || wish.digest
     const patience = { isLeft: true }
-    if (named !== '' && this.#entries.get(named)?.book.hasOthers(wish.nodeId)) {
+    if (named !== '' && this.#entries.get(named)?.peers.hasOthers(wish.nodeId)) {
       const known = await this.#choose(wish, named, patience)
       if (known.digest !== '') return known
     }
@@ -83,7 +82,7 @@ export class ImageDirectory {
     return this.#choose(wish, digest, patience)
   }
 
-  /** What the nodes have under a name, if nobody wants to fetch it. */
+  /** Returns the image that nodes have under a name, without assigning sources. */
   async look(wish: Wish): Promise<FindImageResponse> {
     this.#admit(wish)
     const best = latest(await this.#look(wish.reference, digestIn(wish.reference), { isLeft: true }))
@@ -92,8 +91,8 @@ export class ImageDirectory {
 
   done({ nodeId, digest }: Wish, hasIt: boolean): void {
     const entry = this.#entries.get(digest)
-    if (hasIt) entry?.book.note(nodeId, true)
-    else entry?.book.forget(nodeId)
+    if (hasIt) entry?.peers.note(nodeId, true)
+    else entry?.peers.forget(nodeId)
   }
 
   permit({ reference, nodeIds }: PermitImageRequest): void {
@@ -107,12 +106,12 @@ export class ImageDirectory {
   }
 
   #admit({ nodeId, reference }: Wish): void {
-    if (reference === '') throw invalid('noReference', 'name the image that is looked for')
+    if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.deps.store.view()
     const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.deps.clock.monotonic()
     if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER || needsImage(view, nodeId, reference))
       return
-    throw forbidden('notManager', `node ${nodeId} is no manager, and no task of it needs the image ${reference}`)
+    throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
   }
 
   async #choose({ nodeId, reference, avoid }: Wish, digest: string, patience: Patience): Promise<FindImageResponse> {
@@ -121,7 +120,7 @@ export class ImageDirectory {
     const busy = new Set<string>()
     let waitMs = ANSWER_MS
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      const { sources, spares } = entry.book.assign(nodeId, new Set([...shunned, ...busy]))
+      const { sources, spares } = entry.peers.assign(nodeId, new Set([...shunned, ...busy]))
       if (sources.length === 0) {
         if (busy.size === 0 || !patience.isLeft) break
         patience.isLeft = false
@@ -141,12 +140,12 @@ export class ImageDirectory {
           having.set(id, answer)
           note(entry, id, answer)
         } else {
-          entry.book.forget(id)
+          entry.peers.forget(id)
           shunned.add(id)
         }
       }
       // What the nodes said of their own sources may show that one of them waits for this node.
-      const told = asked.filter((id) => having.has(id) && !entry.book.dependsOn(id, nodeId))
+      const told = asked.filter((id) => having.has(id) && !entry.peers.dependsOn(id, nodeId))
       if (!told.some((id) => sources.includes(id))) continue
       return FindImageResponse.create({
         digest,
@@ -164,11 +163,11 @@ export class ImageDirectory {
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
   }
 
-  /** Simultaneous questions for the same image share the answers. */
+  /** Concurrent queries for the same image share the responses. */
   async #look(reference: string, digest: string, patience: Patience): Promise<readonly NodeAnswer[]> {
     const key = `${reference} ${digest}`
     const before = await this.#looking.get(key)
-    // That question began before this one. What it has found is certain, but not what it has not found.
+    // That query began before this one: its hits are valid, but its misses may be stale.
     if (before && digest !== '' && before.some((a) => a.answer?.digest === digest)) return before
     const known = this.#looking.get(key)
     if (known) return known
@@ -190,7 +189,7 @@ export class ImageDirectory {
 
   #entry(digest: string): Entry {
     const usedMs = this.deps.clock.monotonic()
-    const entry = this.#entries.get(digest) ?? { book: new ImageBook(), isPublished: null, usedMs }
+    const entry = this.#entries.get(digest) ?? { peers: new ImageBook(), isPublished: null, usedMs }
     entry.usedMs = usedMs
     this.#entries.set(digest, entry)
     return entry
@@ -203,8 +202,8 @@ export class ImageDirectory {
 }
 
 function note(entry: Entry, nodeId: string, { isWhole, isPublished, fromIds }: ImageAnswer): void {
-  entry.book.note(nodeId, isWhole, fromIds)
-  // A node that gets the image from others has heard that from them.
+  entry.peers.note(nodeId, isWhole, fromIds)
+  // A node that pulls from peers has this information from them.
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }
 
@@ -217,6 +216,6 @@ function latest(answers: readonly NodeAnswer[]): ImageAnswer | null {
   return all[0] ?? null
 }
 
-/** Whether a task that was given to the node, and is not told to end, is made from the image. */
+/** Whether a task that is assigned to the node, and is not being shut down, uses the image. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>
   view.tasksOfNode(nodeId).some((t) => isWanted(t) && t.spec?.container?.image === reference)

@@ -15,7 +15,7 @@ import { attemptsBefore, endedByItself } from './attempts.js'
 import type { ServiceDraft } from './draft.js'
 import { rulesFor } from './update-rules.js'
 
-/** The delay that docker's clients show as default, in ms. */
+/** The delay that Docker's clients show as default, in ms. */
 export const DEFAULT_RESTART_DELAY_MS = 5_000
 /**
  * How long a replacement waits for its predecessor beyond that one's stop grace period, in ms. A node that hangs must
@@ -51,7 +51,7 @@ export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRule
   return rules.maxAttempts === 0 || attemptsBefore(task, slot) < rules.maxAttempts
 }
 
-/** Tells whether a slot is used up: its newest task has ended, and the policy forbids another one. */
+/** Whether a slot's restarts are exhausted: its newest task is terminal, and the policy forbids another one. */
 export const usedUp = (draft: ServiceDraft) => {
   const job = isJob(draft.service)
   return (task: Task, slot: readonly Task[]): boolean =>

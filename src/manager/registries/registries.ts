@@ -7,7 +7,6 @@ import type { LeaderLink } from '../leader-link.js'
 import type { Store } from '../store/index.js'
 import { askHelper, checkHelper } from './helper.js'
 
-/** What the logins need of the manager. */
 export interface RegistryModules {
   readonly store: Store
   readonly link: Pick<LeaderLink, 'call' | 'leading'>
@@ -66,7 +65,7 @@ export class RegistryLogins {
   }
 
   async #keep(login: RegistryLogin): Promise<Empty> {
-    if (login.registry === '') throw invalid('noRegistry', 'name the registry that the login is for')
+    if (login.registry === '') throw invalid('noRegistry', 'a registry is required')
     return this.#change((all) => [...all.filter((l) => l.registry !== login.registry), login])
   }
 
@@ -86,7 +85,7 @@ export class RegistryLogins {
     const { authorise, link, store } = this.deps
     const leads = (call: Parameters<typeof peerOf>[0]): void => {
       authorise(peerOf(call), 'manager')
-      if (!link.leading) throw unavailable('notLeader', 'this manager does not lead the cluster')
+      if (!link.leading) throw unavailable('notLeader', 'this manager is not the leader')
     }
     return {
       Login: unary(async (login: RegistryLogin, call) => {
@@ -99,9 +98,9 @@ export class RegistryLogins {
       }),
       Credentials: unary(async ({ reference }: CredentialsRequest, call) => {
         const peer = authorise(peerOf(call), 'any')
-        if (reference === '') throw invalid('noReference', 'name the image that is to be fetched')
+        if (reference === '') throw invalid('noReference', 'an image reference is required')
         if (peer.role !== 'manager' && !needsImage(store.view(), peer.nodeId, reference))
-          throw forbidden('notManager', `node ${peer.nodeId} is no manager, and no task of it needs ${reference}`)
+          throw forbidden('notManager', `node ${peer.nodeId} is not a manager, and none of its tasks needs ${reference}`)
         return (await this.credentials(reference)) ?? RegistryLogin.create()
       }),
     } as grpc.UntypedServiceImplementation

@@ -164,7 +164,7 @@ export class DurableLog implements StorageReader {
         `${options.dir} already holds the log of member ${content.meta.raftId}; remove it first`,
       )
     const { meta, pointer, head, tail } = content
-    // The last batch may be missing if nobody was told of it (a torn write). An acknowledged one may not.
+    // The last batch may be missing if it was never acknowledged (a torn write). An acknowledged one may not.
     if (witness !== null && head.sequence < witness.sequence)
       throw damaged(epoch.storePath, `batch ${witness.sequence}`, `is missing: the last one found is ${head.sequence}`)
     if (witness !== null && head.sequence === witness.sequence && !witness.tag.equals(Buffer.from(head.lastTag)))
@@ -342,8 +342,7 @@ export class DurableLog implements StorageReader {
    */
   async receiveSnapshot(writer: SnapshotWriter): Promise<SnapshotDigest> {
     const digest = await writer.commit()
-    // This waits for its turn among the writes: a change of the key that is under way may have looked for files before
-    // this one was there.
+    // This takes the write lock: a key rotation in progress may have listed the files before this one existed.
     if (!(await this.#exclusive(async () => writer.epoch === this.epoch.key.epoch)))
       throw unavailable('staleSnapshot', `the data key was replaced while a snapshot arrived; send it again`)
     return digest
@@ -411,7 +410,7 @@ export class DurableLog implements StorageReader {
     this.#discarding = this.#discarding
       .then(() => store.discard(entryKey(1), entryKey(cut + 1)))
       .catch((e) => {
-        this.options.logger.warn('old raft entries not deleted; the next compaction tries again', { error: String(e) })
+        this.options.logger.warn('failed to delete old raft entries, retrying at the next compaction', { error: String(e) })
       })
     await this.#removeStrays()
   }
@@ -452,7 +451,7 @@ export class DurableLog implements StorageReader {
     }
   }
 
-  /** The current snapshot in clear pieces, with its description from the same moment; null if there is none. */
+  /** The current snapshot in plaintext pieces, with its description from the same moment; null if there is none. */
   currentSnapshot(): (Pointer & { readonly pieces: () => AsyncGenerator<Uint8Array> }) | null {
     const { pointer, epoch } = this
     if (pointer.index === 0) return null
@@ -463,9 +462,8 @@ export class DurableLog implements StorageReader {
   // ------------------------------------------------------------ keys
 
   /**
-   * Encrypts the data key with another key. Turning autolock on also replaces the data key, because the old one was on
-   * disk in clear: everything is encrypted again in a new directory, which counts from the moment when the file of keys
-   * is saved.
+   * Encrypts the data key with another key. Enabling autolock also replaces the data key, since the old one was on disk
+   * in plaintext: everything is re-encrypted into a new directory, which takes effect when keys.json is saved.
    */
   rotateKek(kek: Uint8Array | null): Promise<void> {
     return this.#exclusive(async () => {
@@ -535,7 +533,7 @@ export class DurableLog implements StorageReader {
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
-    // Whoever asked for a write that failed was told.
+    // A failed write has already been reported to its caller.
     await this.#writes.idle()
     await this.#discarding
     await closeEpoch(this.epoch)
@@ -583,7 +581,7 @@ async function openEpoch(options: DurableLog['options'], key: DataKey): Promise<
     const witnessPath = `${base}/witness`
     const witness = await disk.openInPlace(witnessPath).catch(async (e) => {
       await store.close()
-      throw internal('logOpenFailed', `raft log ${witnessPath} cannot be opened: ${String(e)}`, {}, { cause: e })
+      throw internal('logOpenFailed', `failed to open raft log ${witnessPath}: ${String(e)}`, {}, { cause: e })
     })
     return { key, sealer, store, storePath, snapshots, witnessPath, witness }
   } catch (e) {
@@ -598,7 +596,7 @@ async function openEpoch(options: DurableLog['options'], key: DataKey): Promise<
         { cause: e },
       )
     if (/No space left|Permission denied|Too many open files/.test(why))
-      throw internal('logOpenFailed', `raft log ${storePath} cannot be opened: ${why}`, {}, { cause: e })
+      throw internal('logOpenFailed', `failed to open raft log ${storePath}: ${why}`, {}, { cause: e })
     throw damaged(storePath, 'the database', `cannot be opened: ${why}`, e)
   }
 }

@@ -16,7 +16,7 @@ export interface Meta {
   readonly raftId: RaftId
   /** How often this log was started. It makes the numbers of proposals unique over restarts. */
   readonly boots: number
-  /** What a joining member was told. It is used until the member's own addition is applied. */
+  /** The membership from the join response. It is used until the member's own addition is applied. */
   readonly joined: Membership
 }
 
@@ -28,7 +28,7 @@ export interface Pointer {
   readonly membership: Membership
   /** The size of the content before encryption. */
   readonly size: number
-  /** The hash of the content in clear, in hex. */
+  /** The hash of the content in plaintext, in hex. */
   readonly sha256: string
   readonly compactedIndex: number
   readonly compactedTerm: number
