@@ -1,4 +1,4 @@
-/* A large file is read by a thread of its own: to copy it out of the kernel takes half as long as to digest it. */
+/* A large file is read by a separate thread: copying it out of the kernel takes half as long as hashing it. */
 #include "layer.h"
 
 #include <errno.h>
@@ -7,24 +7,24 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PIECE_BYTES ((size_t)1024 * 1024)
-#define PIECES 4
+#define CHUNK_BYTES ((size_t)1024 * 1024)
+#define CHUNKS 4
 
-struct ahead {
+struct readahead {
 	int fd;
-	off_t left; /* what is not read yet */
-	char *pieces[PIECES];
-	ssize_t sizes[PIECES]; /* or an error's number, negative */
+	off_t left; /* bytes not read yet */
+	char *chunks[CHUNKS];
+	ssize_t sizes[CHUNKS]; /* or a negative errno */
 	unsigned n_read, n_taken;
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
 	pthread_t thread;
 };
 
-/* A file that shrinks meanwhile is filled up with zeros. */
-static ssize_t read_piece(struct ahead *a, char *into)
+/* A file that shrinks meanwhile is padded with zeros. */
+static ssize_t read_chunk(struct readahead *a, char *into)
 {
-	size_t want = a->left < (off_t)PIECE_BYTES ? (size_t)a->left : PIECE_BYTES;
+	size_t want = a->left < (off_t)CHUNK_BYTES ? (size_t)a->left : CHUNK_BYTES;
 	ssize_t n;
 	while ((n = read(a->fd, into, want)) < 0 && errno == EINTR)
 		;
@@ -37,16 +37,16 @@ static ssize_t read_piece(struct ahead *a, char *into)
 
 static void *read_ahead(void *data)
 {
-	struct ahead *a = data;
+	struct readahead *a = data;
 	ssize_t n = 0;
 	for (; a->left > 0 && n >= 0; a->left -= n) {
 		pthread_mutex_lock(&a->lock);
-		/* The last piece that was taken is still looked at. */
-		while (a->n_read - a->n_taken == PIECES - 1)
+		/* The consumer still uses the last chunk that it took. */
+		while (a->n_read - a->n_taken == CHUNKS - 1)
 			pthread_cond_wait(&a->changed, &a->lock);
 		pthread_mutex_unlock(&a->lock);
-		unsigned i = a->n_read % PIECES;
-		a->sizes[i] = n = read_piece(a, a->pieces[i]);
+		unsigned i = a->n_read % CHUNKS;
+		a->sizes[i] = n = read_chunk(a, a->chunks[i]);
 		pthread_mutex_lock(&a->lock);
 		a->n_read++;
 		pthread_cond_signal(&a->changed);
@@ -55,33 +55,33 @@ static void *read_ahead(void *data)
 	return NULL;
 }
 
-struct ahead *ahead_start(int fd, off_t size)
+struct readahead *readahead_start(int fd, off_t size)
 {
-	struct ahead *a = xmalloc(sizeof *a);
-	*a = (struct ahead){ .fd = fd, .left = size, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER };
-	for (int i = 0; i < PIECES; i++)
-		a->pieces[i] = xmalloc(PIECE_BYTES);
+	struct readahead *a = xmalloc(sizeof *a);
+	*a = (struct readahead){ .fd = fd, .left = size, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER };
+	for (int i = 0; i < CHUNKS; i++)
+		a->chunks[i] = xmalloc(CHUNK_BYTES);
 	if (pthread_create(&a->thread, NULL, read_ahead, a) != 0)
 		report_fail(EAGAIN, NULL, "cannot start a thread");
 	return a;
 }
 
-ssize_t ahead_next(struct ahead *a, const char **data)
+ssize_t readahead_next(struct readahead *a, const char **data)
 {
 	pthread_mutex_lock(&a->lock);
 	while (a->n_read == a->n_taken)
 		pthread_cond_wait(&a->changed, &a->lock);
-	unsigned i = a->n_taken++ % PIECES;
+	unsigned i = a->n_taken++ % CHUNKS;
 	pthread_cond_signal(&a->changed);
 	pthread_mutex_unlock(&a->lock);
-	*data = a->pieces[i];
+	*data = a->chunks[i];
 	return a->sizes[i];
 }
 
-void ahead_end(struct ahead *a)
+void readahead_end(struct readahead *a)
 {
 	pthread_join(a->thread, NULL);
-	for (int i = 0; i < PIECES; i++)
-		free(a->pieces[i]);
+	for (int i = 0; i < CHUNKS; i++)
+		free(a->chunks[i]);
 	free(a);
 }

@@ -1,7 +1,8 @@
-/* A registry's answer to a request that the daemon has sent, read from the connection itself: so a layer's bytes never pass through the daemon.
- * What does not come this way is written to standard input, beginning with the byte that was told last.
+/*
+ * Reads a registry's response to a request of the daemon directly from the socket, so that layer data never passes
+ * through the daemon. The daemon writes whatever is missing to standard input, from the last reported offset.
  *
- * Standard output gets a line with the blob's bytes that are here, every now and then, and behind the last one " end".
+ * Progress goes to standard output: a line with the blob's offset at intervals, the last one followed by " end".
  */
 #include "layer.h"
 
@@ -16,8 +17,8 @@
 
 #define CONNECTION 3
 #define HEAD_MAX (16 * 1024)
-#define TELL_EVERY_MS 100
-/* Bytes to wake up for. */
+#define PROGRESS_INTERVAL_MS 100
+/* SO_RCVLOWAT, in bytes. */
 #define BATCH (128 * 1024)
 
 static int64_t now_ms(void)
@@ -27,14 +28,14 @@ static int64_t now_ms(void)
 	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-void answer_expect(struct answer *a, uint64_t at, uint64_t size, int idle_ms)
+void response_expect(struct response *a, uint64_t at, uint64_t size, int idle_ms)
 {
-	*a = (struct answer){ .fd = CONNECTION, .at = at, .size = size, .idle_ms = idle_ms };
+	*a = (struct response){ .fd = CONNECTION, .at = at, .size = size, .idle_ms = idle_ms };
 	fcntl(a->fd, F_SETFD, FD_CLOEXEC);
 }
 
-/* 0 when nothing more comes: the end, a broken connection, or one that is silent for too long. Where it waits, it is for `batch` bytes. */
-static size_t receive(const struct answer *a, unsigned char *buffer, size_t size, int batch)
+/* 0 on EOF, a broken connection or the idle timeout. When it blocks, it waits for `batch` bytes. */
+static size_t receive(const struct response *a, unsigned char *buffer, size_t size, int batch)
 {
 	for (bool is_late = false;;) {
 		ssize_t n = recv(a->fd, buffer, size, MSG_DONTWAIT);
@@ -50,7 +51,7 @@ static size_t receive(const struct answer *a, unsigned char *buffer, size_t size
 	}
 }
 
-/* The value of a line of the head, if it has this name. */
+/* The value of a header line, if it has this name. */
 static const char *field(const char *line, const char *name)
 {
 	size_t length = strlen(name);
@@ -59,8 +60,8 @@ static const char *field(const char *line, const char *name)
 	return line + length + 1 + strspn(line + length + 1, " \t");
 }
 
-/* Whether the answer is the blob from the wanted byte to its end, just as it is. */
-static bool is_wanted(const struct answer *a, char *head)
+/* Whether the response is the blob from the requested offset to its end, without any encoding. */
+static bool is_wanted(const struct response *a, char *head)
 {
 	char *rest, *line = strtok_r(head, "\r\n", &rest), *end;
 	unsigned status = 0;
@@ -79,8 +80,8 @@ static bool is_wanted(const struct answer *a, char *head)
 	return has_length && has_range;
 }
 
-/* Reads the head. The bytes behind it are the first of the blob; -1 when the answer is another one. */
-static ssize_t begin(const struct answer *a, unsigned char *buffer, size_t size)
+/* Reads the headers. Returns the number of blob bytes that followed them; -1 for an unexpected response. */
+static ssize_t begin(const struct response *a, unsigned char *buffer, size_t size)
 {
 	size_t have = 0;
 	while (have < HEAD_MAX && have < size) {
@@ -101,15 +102,15 @@ static ssize_t begin(const struct answer *a, unsigned char *buffer, size_t size)
 	return -1;
 }
 
-static void tell(struct answer *a, const char *more)
+static void report_progress(struct response *a, const char *more)
 {
-	a->told_ms = now_ms();
+	a->reported_ms = now_ms();
 	char line[64];
 	int n = snprintf(line, sizeof line, "%llu%s\n", (unsigned long long)a->at, more);
-	write_all(1, line, (size_t)n, "how much there is");
+	write_all(1, line, (size_t)n, "the progress");
 }
 
-size_t answer_read(struct answer *a, unsigned char *buffer, size_t size)
+size_t response_read(struct response *a, unsigned char *buffer, size_t size)
 {
 	if (a->fd < 0)
 		return 0;
@@ -124,12 +125,12 @@ size_t answer_read(struct answer *a, unsigned char *buffer, size_t size)
 	if (n > 0)
 		a->at += (uint64_t)n;
 	if (n > 0 && a->at < a->size) {
-		if (now_ms() - a->told_ms >= TELL_EVERY_MS)
-			tell(a, "");
+		if (now_ms() - a->reported_ms >= PROGRESS_INTERVAL_MS)
+			report_progress(a, "");
 		return (size_t)n;
 	}
 	close(a->fd);
 	a->fd = -1;
-	tell(a, " end");
+	report_progress(a, " end");
 	return n > 0 ? (size_t)n : 0;
 }

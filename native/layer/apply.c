@@ -1,7 +1,8 @@
-/* apply: a tar stream, compressed or not, becomes a directory. The stream is hashed on both sides of the decompressor
- * while it is unpacked, and may be kept as a blob at the same time: each byte passes once.
+/*
+ * apply: unpacks a tar stream, compressed or not, into a directory. The stream is hashed on both sides of the
+ * decompressor, and may be stored as a blob at the same time: each byte passes once.
  *
- *   the kept part of an earlier try, a registry's answer, stdin -> digest, blob -> decompress -> digest -> tar -> tree
+ *   partial blob of an earlier attempt, registry response, stdin -> digest, blob -> decompress -> digest -> tar -> tree
  */
 #include "layer.h"
 
@@ -23,14 +24,14 @@
 #define FLUSH_EVERY (8ULL * 1024 * 1024)
 
 struct source {
-	int blob;          /* -1: not kept */
-	bool replaying;    /* still reading what an earlier try left in the blob */
+	int blob;          /* -1: not stored */
+	bool replaying;    /* still reading the partial blob of an earlier attempt */
 	bool as_is;        /* the blob is the stream itself */
 	bool decided;
 	struct digest digest;
 	unsigned char *buffer;
-	struct answer answer;
-	uint64_t flushed; /* up to here the blob's bytes are on their way to the disk */
+	struct response response;
+	uint64_t flushed; /* writeback has been started up to this offset */
 };
 
 struct directory_time {
@@ -49,7 +50,7 @@ struct apply {
 	struct sink sink; /* hashes the plain tar; writes the blob when it is recompressed */
 	uint64_t unpacked_bytes, entries, checked_bytes, skipped;
 	struct directory_time *times;
-	size_t time_count, time_room;
+	size_t time_count, time_capacity;
 };
 
 static ssize_t read_some(int fd, void *buffer, size_t size)
@@ -61,25 +62,25 @@ static ssize_t read_some(int fd, void *buffer, size_t size)
 	}
 }
 
-/* Gzip and zstd are what registries take as they are (OCI image-spec, layer media types); anything else is packed anew. */
+/* Registries accept gzip and zstd as they are (OCI image-spec, layer media types); anything else is recompressed. */
 static bool keeps_as_is(const unsigned char *b, size_t n)
 {
 	return (n >= 2 && b[0] == 0x1f && b[1] == 0x8b) || (n >= 4 && memcmp(b, "\x28\xb5\x2f\xfd", 4) == 0);
 }
 
-/* Behind the `have` bytes that are in the buffer. */
+/* Appends to the `have` bytes that are in the buffer. */
 static ssize_t read_new(struct source *s, size_t have)
 {
-	size_t n = answer_read(&s->answer, s->buffer + have, READ_BUFFER - have);
+	size_t n = response_read(&s->response, s->buffer + have, READ_BUFFER - have);
 	return n > 0 ? (ssize_t)n : read_some(0, s->buffer + have, READ_BUFFER - have);
 }
 
-static void keep(struct source *s, size_t size)
+static void store_blob(struct source *s, size_t size)
 {
 	write_all(s->blob, s->buffer, size, "the blob");
 	if (s->digest.bytes - s->flushed < FLUSH_EVERY)
 		return;
-	/* Whoever keeps a blob flushes it at the end: the disk begins now, not then. */
+	/* The caller fsyncs the blob at the end; start writeback now. */
 	sync_file_range(s->blob, (off_t)s->flushed, (off_t)(s->digest.bytes - s->flushed), SYNC_FILE_RANGE_WRITE);
 	s->flushed = s->digest.bytes;
 }
@@ -92,7 +93,7 @@ static la_ssize_t source_read(struct archive *a, void *data, const void **out)
 	if (s->replaying) {
 		ssize_t n = read_some(s->blob, s->buffer, READ_BUFFER);
 		if (n < 0) {
-			archive_set_error(a, errno, "cannot read the kept part of the blob");
+			archive_set_error(a, errno, "cannot read the partial blob");
 			return -1;
 		}
 		if (n > 0) {
@@ -120,12 +121,12 @@ static la_ssize_t source_read(struct archive *a, void *data, const void **out)
 	if (n > 0) {
 		digest_add(&s->digest, s->buffer, (size_t)n);
 		if (s->blob >= 0 && s->as_is)
-			keep(s, (size_t)n);
+			store_blob(s, (size_t)n);
 	}
 	return n;
 }
 
-/* What a user sends may lack the padding of its last entry, and an end: the docker command sends contexts so. */
+/* A user's tar may lack the padding of its last entry and the end marker: the docker CLI sends contexts like that. */
 static la_ssize_t fill_block(struct apply *ap, const void **out)
 {
 	static const char zeros[TAR_BLOCK];
@@ -233,13 +234,13 @@ static void set_xattrs(struct apply *ap, struct archive_entry *e, const char *na
 static void set_owner(const struct apply *ap, const char *name, uid_t uid, gid_t gid, const char *path)
 {
 	if (lchown(name, ids_outside(ap->o->uids, uid, path), ids_outside(ap->o->gids, gid, path)) != 0)
-		report_fail(errno, path, "cannot give a file to %u:%u", uid, gid);
+		report_fail(errno, path, "cannot change a file's owner to %u:%u", uid, gid);
 }
 
 /* Owner first: chown clears set-id bits and file capabilities. Times last: everything else changes them. */
 static void set_metadata(struct apply *ap, struct archive_entry *e, const char *name, const char *path)
 {
-	if (ap->o->gives_owner)
+	if (ap->o->has_owner)
 		set_owner(ap, name, ap->o->uid, ap->o->gid, path);
 	else if (ap->o->keep_owner)
 		set_owner(ap, name, (uid_t)archive_entry_uid(e), (gid_t)archive_entry_gid(e), path);
@@ -252,9 +253,9 @@ static void set_metadata(struct apply *ap, struct archive_entry *e, const char *
 	               : (struct timespec){ 0, 0 };
 	times[0] = times[1];
 	if (archive_entry_filetype(e) == AE_IFDIR) {
-		/* What comes later into the directory would change it again. */
-		if (ap->time_count == ap->time_room)
-			ap->times = xrealloc(ap->times, (ap->time_room = ap->time_room * 2 + 64) * sizeof *ap->times);
+		/* Later entries in the directory would change its mtime again. */
+		if (ap->time_count == ap->time_capacity)
+			ap->times = xrealloc(ap->times, (ap->time_capacity = ap->time_capacity * 2 + 64) * sizeof *ap->times);
 		ap->times[ap->time_count++] = (struct directory_time){ xstrdup(path), times[1] };
 	} else if (utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW) != 0)
 		report_fail(errno, path, "cannot set times");
@@ -278,13 +279,13 @@ static void set_directory_times(struct apply *ap)
 }
 
 /* Returns true when the directory is there already and only its metadata changes. */
-static bool make_room(struct apply *ap, struct archive_entry *e, const char *name, const char *path, bool *opaque)
+static bool remove_existing(struct apply *ap, struct archive_entry *e, const char *name, const char *path, bool *opaque)
 {
 	struct stat st;
 	bool is_directory = archive_entry_filetype(e) == AE_IFDIR && !archive_entry_hardlink(e);
 	if (lstat(name, &st) != 0) {
 		if (errno != ENOENT)
-			report_fail(errno, path, "cannot look at what is there");
+			report_fail(errno, path, "cannot stat the existing file");
 		return false;
 	}
 	if (S_ISDIR(st.st_mode) && is_directory)
@@ -297,7 +298,7 @@ static bool make_room(struct apply *ap, struct archive_entry *e, const char *nam
 		                                : "cannot overwrite a non-directory with a directory");
 	*opaque = !ap->o->plain && is_whiteout(&st) && is_directory;
 	if (remove_tree(AT_FDCWD, name) != 0)
-		report_fail(errno, path, "cannot remove what is there");
+		report_fail(errno, path, "cannot remove the existing file");
 	if (S_ISDIR(st.st_mode))
 		tree_forget(&ap->tree);
 	return false;
@@ -317,7 +318,7 @@ static void remove_children(struct apply *ap, const char *path)
 		report_fail(errno, path, "cannot read a directory");
 	for (struct dirent *e; (e = next_entry(d)) != NULL;)
 		if (remove_tree(AT_FDCWD, e->d_name) != 0)
-			report_fail(errno, path, "cannot remove what is hidden");
+			report_fail(errno, path, "cannot remove a whited-out file");
 	if (errno)
 		report_fail(errno, path, "cannot read a directory");
 	closedir(d);
@@ -341,11 +342,11 @@ static bool apply_whiteout(struct apply *ap, const char *name, const char *path)
 		return true;
 	const char *hidden = name + 4;
 	if (!*hidden || strcmp(hidden, ".") == 0 || strcmp(hidden, "..") == 0)
-		report_fail(EINVAL, path, "a whiteout names nothing");
+		report_fail(EINVAL, path, "a whiteout has no valid name");
 	struct stat st;
 	if (ap->o->flatten) {
 		if (lstat(hidden, &st) == 0 && remove_tree(AT_FDCWD, hidden) != 0)
-			report_fail(errno, path, "cannot remove what is hidden");
+			report_fail(errno, path, "cannot remove a whited-out file");
 		tree_forget(&ap->tree);
 		return true;
 	}
@@ -356,7 +357,7 @@ static bool apply_whiteout(struct apply *ap, const char *name, const char *path)
 		return true;
 	}
 	if (errno != ENOENT || mknod(hidden, S_IFCHR, makedev(0, 0)) != 0)
-		report_fail(errno, path, "cannot make a whiteout");
+		report_fail(errno, path, "cannot create a whiteout");
 	return true;
 }
 
@@ -405,7 +406,7 @@ static void apply_entry(struct apply *ap, struct archive_entry *e)
 	if (!ap->o->plain && apply_whiteout(ap, name, clean))
 		goto done;
 	bool opaque = false;
-	bool exists = make_room(ap, e, name, clean, &opaque);
+	bool exists = remove_existing(ap, e, name, clean, &opaque);
 	const char *target = archive_entry_hardlink(e);
 	if (target) {
 		make_link(ap, target, name, dir, clean);
@@ -418,7 +419,7 @@ static void apply_entry(struct apply *ap, struct archive_entry *e)
 		break;
 	case AE_IFDIR:
 		if (!exists && mkdir(name, 0700) != 0)
-			report_fail(errno, clean, "cannot make a directory");
+			report_fail(errno, clean, "cannot create a directory");
 		if (opaque)
 			set_opaque(name, clean);
 		break;
@@ -428,7 +429,7 @@ static void apply_entry(struct apply *ap, struct archive_entry *e)
 			report_fail(EINVAL, clean, "a symbolic link has no target");
 		/* Kept as it is, wherever it points: it is only ever resolved inside the container's root. */
 		if (symlink(to, name) != 0)
-			report_fail(errno, clean, "cannot make a symbolic link");
+			report_fail(errno, clean, "cannot create a symbolic link");
 		break;
 	}
 	case AE_IFCHR:
@@ -437,7 +438,7 @@ static void apply_entry(struct apply *ap, struct archive_entry *e)
 		if (!ap->o->plain && archive_entry_filetype(e) == AE_IFCHR && archive_entry_rdev(e) == makedev(0, 0))
 			report_fail(EINVAL, clean, "a character device 0:0 would be a whiteout");
 		if (mknod(name, archive_entry_filetype(e) | 0600, archive_entry_rdev(e)) != 0)
-			report_fail(errno, clean, "cannot make a device or fifo");
+			report_fail(errno, clean, "cannot create a device or fifo");
 		break;
 	default:
 		report_fail(EINVAL, clean, "the entry is of a type that a layer cannot hold");
@@ -452,7 +453,7 @@ done:
 static void open_blob(struct apply *ap)
 {
 	const struct apply_options *o = ap->o;
-	ap->source.blob = ap->source.answer.fd = -1;
+	ap->source.blob = ap->source.response.fd = -1;
 	if (!o->blob)
 		return;
 	ap->source.blob = open(o->blob, O_RDWR | O_CREAT | O_CLOEXEC | (o->resume ? 0 : O_TRUNC), 0600);
@@ -460,22 +461,22 @@ static void open_blob(struct apply *ap)
 		report_fail(errno, o->blob, "cannot open the blob");
 	ap->source.replaying = o->resume;
 	struct stat st;
-	if (o->answer > 0 && fstat(ap->source.blob, &st) == 0 && (uint64_t)st.st_size < o->answer)
-		answer_expect(&ap->source.answer, (uint64_t)st.st_size, o->answer, o->idle_ms);
+	if (o->response_bytes > 0 && fstat(ap->source.blob, &st) == 0 && (uint64_t)st.st_size < o->response_bytes)
+		response_expect(&ap->source.response, (uint64_t)st.st_size, o->response_bytes, o->idle_ms);
 }
 
 static void open_streams(struct apply *ap)
 {
 	ap->source.buffer = xmalloc(READ_BUFFER);
 	digest_start(&ap->source.digest);
-	/* A replayed blob was kept as it came, so nothing is left to decide. */
+	/* A resumed blob was stored as it came, so it is never recompressed. */
 	if (ap->o->resume) {
 		ap->source.decided = ap->source.as_is = true;
 		sink_start(&ap->sink, -1, false);
 	}
 	struct archive *p = ap->packed = archive_read_new(), *t = ap->tar = archive_read_new();
 	if (!p || !t)
-		report_fail(ENOMEM, NULL, "cannot make an archive reader");
+		report_fail(ENOMEM, NULL, "cannot create an archive reader");
 	/* Named one by one: "all" would also start external programs. */
 	archive_read_support_filter_gzip(p);
 	archive_read_support_filter_bzip2(p);
@@ -499,7 +500,9 @@ static void open_streams(struct apply *ap)
 		report_fail(EINVAL, NULL, "cannot read the tar: %s", archive_error_string(t));
 }
 
-/* What follows the end mark belongs to the digests too; and a stream that goes on for ever must not. */
+/*
+ * Data after the end marker is part of the digests too. It counts towards the size limit, so an endless stream fails.
+ */
 static void drain(struct apply *ap)
 {
 	const void *block;
@@ -514,7 +517,7 @@ static void drain(struct apply *ap)
 		report_fail(EIO, NULL, "cannot read the stream: %s", archive_error_string(ap->packed));
 }
 
-/* Bytes of the list. */
+/* Returns the size of the list. */
 static long write_implied(struct apply *ap)
 {
 	if (!ap->o->implied)
@@ -539,7 +542,7 @@ static void make_root(const char *root)
 	const char *name;
 	path_split(root, &parent, &name);
 	if (mkdir(parent, 0755) != 0 || mkdir(root, 0755) != 0)
-		report_fail(errno, root, "cannot make the tree's root");
+		report_fail(errno, root, "cannot create the tree's root");
 	free(parent);
 }
 
@@ -548,7 +551,7 @@ int command_apply(const struct apply_options *o)
 	struct apply ap = { .o = o };
 	if (o->makes_root)
 		make_root(o->root);
-	ids_act(o->uids, o->gids);
+	ids_set_fsids(o->uids, o->gids);
 	tree_open(&ap.tree, o->root);
 	ap.tree.record = o->implied != NULL;
 	open_blob(&ap);
@@ -570,7 +573,7 @@ int command_apply(const struct apply_options *o)
 			ap.data_end -= TAR_BLOCK - (uint64_t)archive_entry_size(e) % TAR_BLOCK;
 	}
 	uint64_t files_bytes = ap.unpacked_bytes;
-	/* Padding may lack, but no byte of an entry; and an end mark that was cut tells that something else was too. */
+	/* Padding may be missing, but no byte of an entry; a truncated end marker means that the stream was truncated. */
 	if (ap.is_padded && (ap.sink.plain.bytes < ap.data_end || ap.sink.plain.bytes > ap.entries_end))
 		report_fail(EINVAL, NULL, "cannot read the tar: unexpected end in the middle of a block");
 	drain(&ap);
@@ -584,14 +587,14 @@ int command_apply(const struct apply_options *o)
 	uint64_t tar_bytes = ap.sink.plain.bytes;
 	sink_end(&ap.sink, diff_id, packed);
 	uint64_t packed_bytes = ap.sink.packed.bytes;
-	/* Not flushed, which the caller does once, when all layers of an image are there. The disk begins now. */
+	/* The caller fsyncs once, when all layers of an image are there. Start writeback now. */
 	if (ap.source.blob >= 0)
 		sync_file_range(ap.source.blob, (off_t)ap.source.flushed, 0, SYNC_FILE_RANGE_WRITE);
 	if (ap.source.blob >= 0 && close(ap.source.blob) != 0)
 		report_fail(errno, o->blob, "cannot close the blob");
 	const char *kept = as_is ? stream : packed;
 	if (o->keep && o->expect && strcmp(kept, o->expect) == 0 && rename(o->blob, o->keep) != 0)
-		report_fail(errno, o->keep, "cannot put the blob into its place");
+		report_fail(errno, o->keep, "cannot rename the blob");
 	fprintf(stderr,
 	        "{\"diffId\":\"%s\",\"tarBytes\":%llu,\"sizeBytes\":%llu,\"compressedDigest\":\"%s\",\"compressedBytes\":%llu,"
 	        "\"compression\":\"%s\",\"entries\":%llu,\"skippedAttributes\":%llu,\"impliedBytes\":%ld}\n",

@@ -1,10 +1,10 @@
-/* batch: runs the commands that standard input names, each in a process of its own, several at a time. This process is small, so each costs a
+/* batch: runs the commands read from standard input, each in a process of its own, several at a time. This process is small, so each costs a
  * fork of a tenth of a millisecond. A large daemon that starts one by itself is held up for as long as a small layer takes to be unpacked.
  *
  *   request   struct request; the arguments, each with a zero byte at its end; the command's standard input
- *   answer    struct reply; the end of what the command wrote to standard error
+ *   response  struct reply; the end of what the command wrote to standard error
  *
- * Requests wait in the pipe while there is no place. What a command writes to standard output is lost.
+ * Requests wait in the pipe while all slots are busy. What a command writes to standard output is lost.
  */
 #include "layer.h"
 
@@ -20,26 +20,26 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define PLACES_MAX 8
+#define JOBS_MAX 8
 #define WORDS_BYTES_MAX (4 * 1024 * 1024) /* images may have thousands of layers */
-#define PIECE_BYTES (128 * 1024)
+#define CHUNK_BYTES (128 * 1024)
 #define REPORT_BYTES_MAX (64 * 1024)
 
 struct request {
 	uint32_t id, words_bytes, input_bytes;
 };
 struct reply {
-	uint32_t id, status, report_bytes; /* status as a shell has it: 128 and the signal's number */
+	uint32_t id, status, report_bytes; /* status as in a shell: 128 + the signal number */
 };
 
 struct batch {
 	struct job {
-		pid_t pid; /* 0: a free place */
+		pid_t pid; /* 0: a free slot */
 		uint32_t id;
 		int report;
-	} jobs[PLACES_MAX];
-	int places, running;
-	int answers, ended; /* the real standard output; tells of processes that ended */
+	} jobs[JOBS_MAX];
+	int jobs_max, running;
+	int responses, sigchld; /* the real standard output; signalfd for SIGCHLD */
 	command_runner *run;
 };
 
@@ -63,18 +63,18 @@ static int new_memory(void)
 {
 	int fd = memfd_create("shoal-layer", MFD_CLOEXEC);
 	if (fd < 0)
-		report_fail(errno, NULL, "cannot make a file in memory");
+		report_fail(errno, NULL, "cannot create a file in memory");
 	return fd;
 }
 
 static int take_input(uint32_t size)
 {
-	static char piece[PIECE_BYTES];
+	static char chunk[CHUNK_BYTES];
 	int fd = new_memory();
 	for (uint32_t left = size; left > 0;) {
-		size_t n = left < sizeof piece ? left : sizeof piece;
-		read_all(piece, n, false);
-		write_all(fd, piece, n, "a command's input");
+		size_t n = left < sizeof chunk ? left : sizeof chunk;
+		read_all(chunk, n, false);
+		write_all(fd, chunk, n, "a command's input");
 		left -= (uint32_t)n;
 	}
 	lseek(fd, 0, SEEK_SET);
@@ -83,7 +83,7 @@ static int take_input(uint32_t size)
 
 static _Noreturn void run_command(const struct batch *b, char *words, size_t size, int input, int report, pid_t parent)
 {
-	/* b->answers stays open: whoever reads it to the end knows that nobody works any more. */
+	/* b->responses stays open: EOF on it means that all commands have exited. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
 		_exit(1);
@@ -114,7 +114,7 @@ static bool take_request(struct batch *b)
 	char *words = xmalloc(r.words_bytes);
 	read_all(words, r.words_bytes, false);
 	if (words[r.words_bytes - 1])
-		report_fail(EINVAL, NULL, "a request whose last argument has no end");
+		report_fail(EINVAL, NULL, "a request whose last argument is not terminated");
 	int input = take_input(r.input_bytes);
 	struct job *j = b->jobs;
 	while (j->pid)
@@ -132,7 +132,7 @@ static bool take_request(struct batch *b)
 	return true;
 }
 
-static void answer(struct batch *b, struct job *j, int status)
+static void respond(struct batch *b, struct job *j, int status)
 {
 	off_t end = lseek(j->report, 0, SEEK_END), begin = end > REPORT_BYTES_MAX ? end - REPORT_BYTES_MAX : 0;
 	size_t size = (size_t)(end - begin);
@@ -141,7 +141,7 @@ static void answer(struct batch *b, struct job *j, int status)
 		report_fail(EIO, NULL, "cannot read what a command reported");
 	struct reply r = { j->id, WIFEXITED(status) ? (uint32_t)WEXITSTATUS(status) : 128 + (uint32_t)WTERMSIG(status), (uint32_t)size };
 	memcpy(text, &r, sizeof r);
-	write_all(b->answers, text, sizeof r + size, "an answer");
+	write_all(b->responses, text, sizeof r + size, "a response");
 	free(text);
 	close(j->report);
 	j->pid = 0;
@@ -150,32 +150,32 @@ static void answer(struct batch *b, struct job *j, int status)
 
 static void reap(struct batch *b)
 {
-	struct signalfd_siginfo told;
+	struct signalfd_siginfo info;
 	/* One signal may stand for several processes. */
-	while (read(b->ended, &told, sizeof told) > 0)
+	while (read(b->sigchld, &info, sizeof info) > 0)
 		;
 	int status;
 	for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;)
-		for (struct job *j = b->jobs; j < b->jobs + PLACES_MAX; j++)
+		for (struct job *j = b->jobs; j < b->jobs + JOBS_MAX; j++)
 			if (j->pid == pid)
-				answer(b, j, status);
+				respond(b, j, status);
 }
 
 int command_batch(command_runner *run)
 {
-	long processors = sysconf(_SC_NPROCESSORS_ONLN);
-	struct batch b = { .run = run, .places = processors < 2 ? 2 : processors > PLACES_MAX ? PLACES_MAX : (int)processors };
+	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	struct batch b = { .run = run, .jobs_max = cpus < 2 ? 2 : cpus > JOBS_MAX ? JOBS_MAX : (int)cpus };
 	sigset_t children;
 	sigemptyset(&children);
 	sigaddset(&children, SIGCHLD);
 	sigprocmask(SIG_BLOCK, &children, NULL);
-	b.ended = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
-	b.answers = fcntl(1, F_DUPFD_CLOEXEC, 3);
+	b.sigchld = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
+	b.responses = fcntl(1, F_DUPFD_CLOEXEC, 3);
 	int nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
-	if (b.ended < 0 || b.answers < 0 || nowhere < 0 || dup2(nowhere, 1) < 0)
-		report_fail(errno, NULL, "cannot get ready");
+	if (b.sigchld < 0 || b.responses < 0 || nowhere < 0 || dup2(nowhere, 1) < 0)
+		report_fail(errno, NULL, "cannot set up the batch process");
 	for (bool is_open = true; is_open || b.running > 0;) {
-		struct pollfd p[] = { { b.ended, POLLIN, 0 }, { is_open && b.running < b.places ? 0 : -1, POLLIN, 0 } };
+		struct pollfd p[] = { { b.sigchld, POLLIN, 0 }, { is_open && b.running < b.jobs_max ? 0 : -1, POLLIN, 0 } };
 		if (poll(p, 2, -1) < 0 && errno != EINTR)
 			report_fail(errno, NULL, "cannot wait");
 		if (p[0].revents)

@@ -1,4 +1,4 @@
-/* Directories of the layer that `copy` writes: where the tree below has one, it is made like that. */
+/* Directories of the layer that `copy` writes. One that exists in the lower tree is copied up with its metadata. */
 #include "copy.h"
 
 #include <errno.h>
@@ -13,15 +13,15 @@ void enter_fd(int fd, const char *path)
 		report_fail(errno, path, "cannot enter a directory");
 }
 
-void keep_time(struct copying *c, const char *path, struct timespec mtime)
+void defer_mtime(struct copy_state *c, const char *path, struct timespec mtime)
 {
-	if (c->n_times == c->room)
-		c->times = xrealloc(c->times, (c->room = c->room * 2 + 64) * sizeof *c->times);
+	if (c->n_times == c->capacity)
+		c->times = xrealloc(c->times, (c->capacity = c->capacity * 2 + 64) * sizeof *c->times);
 	c->times[c->n_times++] = (struct directory_time){ xstrdup(path), mtime };
 }
 
-/* Making files in a directory changed it. Layers made of the same files are to be the same. */
-void set_times(struct copying *c)
+/* Creating files changed the mtime of their directories. The same files must give the same layer. */
+void set_times(struct copy_state *c)
 {
 	enter_fd(c->upper, ".");
 	for (size_t i = c->n_times; i-- > 0;) {
@@ -31,8 +31,8 @@ void set_times(struct copying *c)
 	}
 }
 
-/* `at.out` and `at.base` become the directory of this name; false: it was not there. Made like the one below, which it hides. */
-bool go_into(struct copying *c, int upper, int base, const char *name, const char *path, struct taken *at)
+/* Opens the directory of this name as `at.out` and `at.base`, copying it up if necessary. False: it did not exist. */
+bool enter_directory(struct copy_state *c, int upper, int base, const char *name, const char *path, struct source_entry *at)
 {
 	struct stat st;
 	bool is_here = fstatat(upper, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
@@ -49,7 +49,7 @@ bool go_into(struct copying *c, int upper, int base, const char *name, const cha
 	enter_fd(upper, path);
 	if (!is_here) {
 		if (mkdir(name, 0755) != 0)
-			report_fail(errno, path, "cannot make a directory");
+			report_fail(errno, path, "cannot create a directory");
 		if (below >= 0) {
 			copy_metadata(below, name);
 			st = there;
@@ -60,24 +60,24 @@ bool go_into(struct copying *c, int upper, int base, const char *name, const cha
 	if (at->out < 0)
 		report_fail(errno, path, "cannot open a directory");
 	if (is_here || below >= 0)
-		keep_time(c, path, st.st_mtim);
+		defer_mtime(c, path, st.st_mtim);
 	return is_here || below >= 0;
 }
 
-/* The directory that a path without links names; those that were not there are 0755 and the new owner's. */
-void open_target(struct copying *c, const char *path, struct timespec mtime)
+/* Opens the directory at a resolved path. Missing ones are created with mode 0755 and the new owner. */
+void open_target(struct copy_state *c, const char *path, struct timespec mtime)
 {
-	struct taken at = { .out = dup(c->upper), .base = c->base < 0 ? -1 : dup(c->base), .layer = -1 };
+	struct source_entry at = { .out = dup(c->upper), .base = c->base < 0 ? -1 : dup(c->base), .layer = -1 };
 	char *done = xstrdup(""), *copy = xstrdup(path), *save = NULL;
 	for (char *name = strtok_r(copy, "/", &save); name; name = strtok_r(NULL, "/", &save)) {
 		char *here = join_path(done, name);
-		struct taken next = { .layer = -1 };
-		if (!go_into(c, at.out, at.base, name, here, &next)) {
+		struct source_entry next = { .layer = -1 };
+		if (!enter_directory(c, at.out, at.base, name, here, &next)) {
 			next.is_new = true;
 			enter_fd(at.out, here);
-			if (lchown(name, c->o->gives_owner ? c->o->uid : 0, c->o->gives_owner ? c->o->gid : 0) != 0 || chmod_here(name, 0755) != 0)
+			if (lchown(name, c->o->has_owner ? c->o->uid : 0, c->o->has_owner ? c->o->gid : 0) != 0 || chmod_here(name, 0755) != 0)
 				report_fail(errno, here, "cannot set up a directory");
-			keep_time(c, here, mtime);
+			defer_mtime(c, here, mtime);
 		}
 		close(at.out);
 		if (at.base >= 0)

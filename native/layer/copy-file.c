@@ -1,4 +1,4 @@
-/* One file of a copy: another name for it where that is as good, else its contents and all that is told of it. */
+/* Copies one file: as a hard link where that is equivalent, else its contents and metadata. */
 #include "copy.h"
 
 #include <ctype.h>
@@ -41,18 +41,18 @@ static mode_t new_mode(const char *spec, mode_t now, bool is_directory)
 	return now;
 }
 
-void set_metadata(const struct copying *c, const struct taken *t, const char *name, const char *path)
+void set_metadata(const struct copy_state *c, const struct source_entry *t, const char *name, const char *path)
 {
 	const struct copy_options *o = c->o;
 	const struct stat *st = &t->st;
-	if (lchown(name, o->gives_owner ? o->uid : st->st_uid, o->gives_owner ? o->gid : st->st_gid) != 0)
-		report_fail(errno, path, "cannot give a file to its owner");
+	if (lchown(name, o->has_owner ? o->uid : st->st_uid, o->has_owner ? o->gid : st->st_gid) != 0)
+		report_fail(errno, path, "cannot set a file's owner");
 	if (!S_ISLNK(st->st_mode) &&
 	    chmod_here(name, o->mode ? new_mode(o->mode, st->st_mode, S_ISDIR(st->st_mode)) : st->st_mode & 07777) != 0)
 		report_fail(errno, path, "cannot set a mode");
 }
 
-void copy_attributes(const struct taken *t, int to, const char *name, const char *path)
+void copy_attributes(const struct source_entry *t, int to, const char *name, const char *path)
 {
 	char names[65536], *value = NULL;
 	enter_fd(t->parent, path);
@@ -70,8 +70,8 @@ void copy_attributes(const struct taken *t, int to, const char *name, const char
 	free(value);
 }
 
-/* In the kernel where it can; holes stay holes. */
-static void copy_data(struct copying *c, const struct taken *t, int out, const char *path)
+/* Uses copy_file_range where possible, and preserves holes. */
+static void copy_data(struct copy_state *c, const struct source_entry *t, int out, const char *path)
 {
 	int in = openat(t->parent, t->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 	if (in < 0)
@@ -101,7 +101,7 @@ static void copy_data(struct copying *c, const struct taken *t, int out, const c
 			if (n < 0)
 				report_fail(errno, t->path, "cannot read a file");
 			if (n == 0)
-				report_fail(EIO, t->path, "a file is shorter than it says");
+				report_fail(EIO, t->path, "a file is shorter than its size");
 			at += n;
 		}
 	}
@@ -110,12 +110,12 @@ static void copy_data(struct copying *c, const struct taken *t, int out, const c
 	close(in);
 }
 
-/* The file itself, in the uppermost layer that has it, under another name. */
-static bool link_from_layer(struct copying *c, const struct taken *t, int to, const char *name)
+/* Hard-links the file from the uppermost layer that has it. */
+static bool link_from_layer(struct copy_state *c, const struct source_entry *t, int to, const char *name)
 {
 	const struct copy_options *o = c->o;
 	const struct stat *st = &t->st;
-	if (!c->can_link || (uint64_t)st->st_size < o->linked_bytes_min || (o->gives_owner && (o->uid != st->st_uid || o->gid != st->st_gid)) ||
+	if (!c->can_link || (uint64_t)st->st_size < o->linked_bytes_min || (o->has_owner && (o->uid != st->st_uid || o->gid != st->st_gid)) ||
 	    (o->mode && new_mode(o->mode, st->st_mode, false) != (st->st_mode & 07777)))
 		return false;
 	if (t->dir && t->dir->layer >= 0)
@@ -124,16 +124,16 @@ static bool link_from_layer(struct copying *c, const struct taken *t, int to, co
 		struct stat found;
 		if (fstatat(o->sources.layers[i], t->path, &found, AT_SYMLINK_NOFOLLOW) != 0)
 			continue;
-		/* A link in a lower layer may have led elsewhere. */
+		/* A symlink in a lower layer may have resolved to another file. */
 		if (found.st_dev != c->dev || found.st_ino != st->st_ino || found.st_size != st->st_size || !S_ISREG(found.st_mode))
 			return false;
-		/* EMLINK: a file has so many names at most. */
+		/* Fails with EMLINK at the limit of hard links. */
 		return linkat(o->sources.layers[i], t->path, to, name, 0) == 0;
 	}
 	return false;
 }
 
-static bool link_to_copy(struct copying *c, const struct taken *t, int to, const char *name, const char *path)
+static bool link_to_copy(struct copy_state *c, const struct source_entry *t, int to, const char *name, const char *path)
 {
 	if (t->st.st_nlink < 2)
 		return false;
@@ -147,8 +147,8 @@ static bool link_to_copy(struct copying *c, const struct taken *t, int to, const
 	return false;
 }
 
-/* With as few calls of the system as can be: a context may have very many of them. False: it is no small file. */
-static bool copy_small(struct copying *c, const struct taken *t, int to, const char *name, const char *path)
+/* Uses as few system calls as possible: a context may have very many small files. False: the file is not small. */
+static bool copy_small(struct copy_state *c, const struct source_entry *t, int to, const char *name, const char *path)
 {
 	const struct copy_options *o = c->o;
 	const struct stat *st = &t->st;
@@ -162,7 +162,7 @@ static bool copy_small(struct copying *c, const struct taken *t, int to, const c
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
-			report_fail(n < 0 ? errno : EIO, t->path, n < 0 ? "cannot read a file" : "a file is shorter than it says");
+			report_fail(n < 0 ? errno : EIO, t->path, n < 0 ? "cannot read a file" : "a file is shorter than its size");
 		at += n;
 	}
 	bool has_attributes = flistxattr(in, NULL, 0) > 0;
@@ -172,8 +172,8 @@ static bool copy_small(struct copying *c, const struct taken *t, int to, const c
 		report_fail(errno, path, "cannot create a file");
 	write_all(out, c->buffer, (size_t)st->st_size, path);
 	struct timespec times[2] = { st->st_mtim, st->st_mtim };
-	uid_t uid = o->gives_owner ? o->uid : st->st_uid;
-	gid_t gid = o->gives_owner ? o->gid : st->st_gid;
+	uid_t uid = o->has_owner ? o->uid : st->st_uid;
+	gid_t gid = o->has_owner ? o->gid : st->st_gid;
 	struct stat made;
 	if (fstat(out, &made) != 0 || ((made.st_uid != uid || made.st_gid != gid) && fchown(out, uid, gid) != 0) ||
 	    fchmod(out, o->mode ? new_mode(o->mode, st->st_mode, false) : st->st_mode & 07777) != 0 || futimens(out, times) != 0)
@@ -185,7 +185,7 @@ static bool copy_small(struct copying *c, const struct taken *t, int to, const c
 	return true;
 }
 
-void make_file(struct copying *c, struct taken *t, const struct taken *into, const char *name, const char *path)
+void make_file(struct copy_state *c, struct source_entry *t, const struct source_entry *into, const char *name, const char *path)
 {
 	struct stat st;
 	int to = into->out, base = into->base;
@@ -194,14 +194,14 @@ void make_file(struct copying *c, struct taken *t, const struct taken *into, con
 		if (S_ISDIR(st.st_mode))
 			report_fail(EISDIR, path, "cannot replace a directory with a file");
 		if (is_here && unlinkat(to, name, 0) != 0)
-			report_fail(errno, path, "cannot remove what is there");
+			report_fail(errno, path, "cannot remove the existing file");
 	}
 	c->entries++;
-	if (!t->is_seen && t->dir->layer >= 0 && linkat(t->dir->layer, t->name, to, name, 0) == 0) {
+	if (!t->has_stat && t->dir->layer >= 0 && linkat(t->dir->layer, t->name, to, name, 0) == 0) {
 		c->linked++;
 		return;
 	}
-	see(t);
+	ensure_stat(t);
 	mode_t type = t->st.st_mode & S_IFMT;
 	if (type == S_IFREG) {
 		if (link_from_layer(c, t, to, name)) {
@@ -223,11 +223,11 @@ void make_file(struct copying *c, struct taken *t, const struct taken *into, con
 			report_fail(errno, t->path, "cannot read a symbolic link");
 		target[n] = 0;
 		if (symlinkat(target, to, name) != 0)
-			report_fail(errno, path, "cannot make a symbolic link");
+			report_fail(errno, path, "cannot create a symbolic link");
 	} else if (type == S_IFSOCK)
 		return;
 	else if (mknodat(to, name, type | 0600, t->st.st_rdev) != 0)
-		report_fail(errno, path, "cannot make a device or fifo");
+		report_fail(errno, path, "cannot create a device or fifo");
 	enter_fd(to, path);
 	set_metadata(c, t, name, path);
 	copy_attributes(t, to, name, path);

@@ -1,5 +1,7 @@
-/* copy: files of one merged tree into the layer that lies on another. The layer is written directly, not through an overlay: so files of
- * layers, which never change, need no copy but another name. */
+/*
+ * copy: copies files of one merged tree into a new layer on top of another. The layer is written directly, not through
+ * overlayfs, so files of layers, which are immutable, can be hard-linked.
+ */
 #include "copy.h"
 
 #include <errno.h>
@@ -9,23 +11,23 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* With `parents`: the directories on the way are made as they are in the source. */
-static void enter_parents(struct copying *c, const char *named)
+/* With `parents`: intermediate directories are created with the metadata that they have in the source. */
+static void enter_parents(struct copy_state *c, const char *named)
 {
 	const char *rest = kept_path(&c->o->sources, named);
 	for (const char *slash; (slash = strchr(rest, '/')) != NULL; rest = slash + 1) {
 		char *name = strndup(rest, (size_t)(slash - rest)), *here = join_path(c->target_path, name);
-		char *above = strndup(named, (size_t)(slash - named)), *path = physical_path(c->o->sources.root, above, true), *dir;
-		struct taken like = { .path = path }, next = { .layer = -1 };
+		char *above = strndup(named, (size_t)(slash - named)), *path = resolve_path(c->o->sources.root, above, true), *dir;
+		struct source_entry like = { .path = path }, next = { .layer = -1 };
 		path_split(path, &dir, &like.name);
 		like.parent = openat(c->o->sources.root, *dir ? dir : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
 		if (like.parent < 0 || fstatat(like.parent, like.name, &like.st, 0) != 0)
-			report_fail(errno, above, "cannot look at a directory");
-		if (!go_into(c, c->target.out, c->target.base, name, here, &next)) {
+			report_fail(errno, above, "cannot stat a directory");
+		if (!enter_directory(c, c->target.out, c->target.base, name, here, &next)) {
 			next.is_new = true;
 			enter_fd(c->target.out, here);
 			set_metadata(c, &like, name, here);
-			keep_time(c, here, like.st.st_mtim);
+			defer_mtime(c, here, like.st.st_mtim);
 		}
 		close(like.parent);
 		close(c->target.out);
@@ -41,13 +43,13 @@ static void enter_parents(struct copying *c, const char *named)
 	}
 }
 
-/* A file goes into a directory, or takes the target's name; of a directory what is in it goes into the target. */
-static void begin_source(struct copying *c, struct taken *t, char **name)
+/* A file goes into a directory, or takes the target's name; a directory's contents go into the target. */
+static void begin_source(struct copy_state *c, struct source_entry *t, char **name)
 {
 	const char *to = c->o->to, *called = strrchr(t->named, '/');
 	called = called ? called + 1 : t->named;
 	bool is_directory = S_ISDIR(t->st.st_mode);
-	char *path = c->base < 0 ? path_clean(to) : physical_path(c->base, to, true);
+	char *path = c->base < 0 ? path_clean(to) : resolve_path(c->base, to, true);
 	struct stat st;
 	bool keeps_parents = c->o->sources.parents >= 0;
 	bool goes_into = keeps_parents || to[strlen(to) - 1] == '/' || (is_directory && c->o->contents) ||
@@ -70,11 +72,11 @@ static void begin_source(struct copying *c, struct taken *t, char **name)
 	free(path);
 }
 
-static void copy_entry(void *data, struct taken *t)
+static void copy_entry(void *data, struct source_entry *t)
 {
-	struct copying *c = data;
+	struct copy_state *c = data;
 	char *name = NULL;
-	struct taken *into = t->dir;
+	struct source_entry *into = t->dir;
 	char *at = NULL;
 	if (!into) {
 		begin_source(c, t, &name);
@@ -92,17 +94,17 @@ static void copy_entry(void *data, struct taken *t)
 			t->out = dup(into->out);
 			t->base = into->base < 0 ? -1 : dup(into->base);
 		} else {
-			bool is_there = go_into(c, into->out, into->base, name, at, t);
+			bool is_there = enter_directory(c, into->out, into->base, name, at, t);
 			t->is_new = !is_there;
-			/* What is in a source replaces what is there; the target itself keeps its own mode. */
+			/* Directories inside a source overwrite existing metadata; the target itself keeps its own mode. */
 			if (!is_there || t->dir) {
 				enter_fd(into->out, at);
 				set_metadata(c, t, name, at);
 				copy_attributes(t, into->out, name, at);
-				keep_time(c, at, t->st.st_mtim);
+				defer_mtime(c, at, t->st.st_mtim);
 			}
 		}
-		t->named = at; /* where it is in the layer; freed when it is left */
+		t->named = at; /* its path in the layer; freed by leave_directory */
 		c->entries++;
 	}
 	if (!t->dir && !S_ISDIR(t->st.st_mode)) {
@@ -113,9 +115,9 @@ static void copy_entry(void *data, struct taken *t)
 	free(name);
 }
 
-static void leave_directory(void *data, struct taken *t)
+static void leave_directory(void *data, struct source_entry *t)
 {
-	struct copying *c = data;
+	struct copy_state *c = data;
 	close(t->out);
 	if (t->base >= 0)
 		close(t->base);
@@ -127,11 +129,11 @@ static void leave_directory(void *data, struct taken *t)
 		close(c->target.base);
 }
 
-/* place: all that a copy to `to` depends on of what lies below: where links lead, and what the directories on the way are like. */
+/* place: what a copy to `to` depends on in the lower layers: the resolved path, and the metadata of its directories. */
 int command_place(const struct copy_options *o)
 {
 	int base = overlay_open(o->base);
-	char *path = physical_path(base, o->to, true), *copy = xstrdup(path), *here = xstrdup(""), *like = xstrdup(""), *save = NULL;
+	char *path = resolve_path(base, o->to, true), *copy = xstrdup(path), *here = xstrdup(""), *like = xstrdup(""), *save = NULL;
 	struct stat st = { 0 };
 	for (char *name = strtok_r(copy, "/", &save); name; name = strtok_r(NULL, "/", &save)) {
 		char *next = join_path(here, name), proc[64];
@@ -139,7 +141,7 @@ int command_place(const struct copy_options *o)
 		if (fd < 0 || fstat(fd, &st) != 0)
 			break;
 		snprintf(proc, sizeof proc, "/proc/self/fd/%d", fd);
-		/* Attributes are not compared: with some it is this very directory or another one. */
+		/* Xattrs are not compared: a directory that has some is identified by its inode. */
 		bool has_more = S_ISDIR(st.st_mode) && listxattr(proc, NULL, 0) > 0;
 		char *longer = xasprintf("%s%o %u %u %llu/", like, st.st_mode, st.st_uid, st.st_gid, has_more ? (unsigned long long)st.st_ino : 0);
 		free(like);
@@ -156,7 +158,7 @@ int command_place(const struct copy_options *o)
 
 int command_copy(struct copy_options *o)
 {
-	struct copying *c = xmalloc(sizeof *c);
+	struct copy_state *c = xmalloc(sizeof *c);
 	memset(c, 0, sizeof *c);
 	c->o = o;
 	c->buffer = xmalloc(COPY_BUFFER);
@@ -170,14 +172,14 @@ int command_copy(struct copy_options *o)
 	c->can_link = o->links && o->sources.n_layers > 0;
 	if (c->can_link && fstat(o->sources.layers[0], &st) == 0)
 		c->dev = st.st_dev;
-	/* Nothing to copy: the directory alone, whose time tells nothing. */
+	/* Nothing to copy: create only the directory, with mtime 0. */
 	if (o->n_names == 0) {
-		char *path = c->base < 0 ? path_clean(o->to) : physical_path(c->base, o->to, true);
+		char *path = c->base < 0 ? path_clean(o->to) : resolve_path(c->base, o->to, true);
 		open_target(c, path, (struct timespec){ 0 });
 	}
-	const struct visitor v = { .enter = copy_entry, .leave = leave_directory, .data = c, .sees_itself = c->can_link && !o->linked_bytes_min && !o->gives_owner && !o->mode };
+	const struct visitor v = { .enter = copy_entry, .leave = leave_directory, .data = c, .lazy_stat = c->can_link && !o->linked_bytes_min && !o->has_owner && !o->mode };
 	for (int i = 0; i < o->n_names; i++)
-		take_sources(&o->sources, o->names[i], &v);
+		walk_sources(&o->sources, o->names[i], &v);
 	set_times(c);
 	fprintf(stderr, "{\"entries\":%llu,\"linked\":%llu}\n", (unsigned long long)c->entries, (unsigned long long)c->linked);
 	return 0;

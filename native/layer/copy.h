@@ -1,4 +1,4 @@
-/* What the parts of `copy` share: copy.c chooses places, copy-directory.c and copy-file.c make what belongs there. */
+/* Shared by the parts of `copy`: copy.c resolves destinations, copy-directory.c and copy-file.c create the files. */
 #ifndef SHOAL_LAYER_COPY_H
 #define SHOAL_LAYER_COPY_H
 #include "layer.h"
@@ -6,7 +6,7 @@
 #define COPY_BUFFER (1024 * 1024)
 #define LINK_BUCKETS 4096
 
-/* A file with several names is one in the copy, too. */
+/* Hard links are preserved in the copy. */
 struct copied {
 	ino_t ino;
 	char *path; /* below the layer's root */
@@ -18,16 +18,16 @@ struct directory_time {
 	struct timespec mtime;
 };
 
-struct copying {
+struct copy_state {
 	const struct copy_options *o;
 	int upper, base;
-	dev_t dev; /* where the layers of `from` lie */
-	struct taken target;            /* where a source goes */
+	dev_t dev; /* the device of the layers of `from` */
+	struct source_entry target;            /* where a source goes */
 	char *target_path;
 	bool can_link;
 	struct copied *links[LINK_BUCKETS];
 	struct directory_time *times;
-	size_t n_times, room;
+	size_t n_times, capacity;
 	char *buffer;
 	uint64_t entries, linked;
 };
@@ -37,15 +37,15 @@ struct copying {
 /* Makes an open directory the working directory. */
 void enter_fd(int fd, const char *path);
 /* Sets the time of a directory of the layer when everything is in it. */
-void keep_time(struct copying *c, const char *path, struct timespec mtime);
-void set_times(struct copying *c);
-bool go_into(struct copying *c, int upper, int base, const char *name, const char *path, struct taken *at);
-void open_target(struct copying *c, const char *path, struct timespec mtime);
+void defer_mtime(struct copy_state *c, const char *path, struct timespec mtime);
+void set_times(struct copy_state *c);
+bool enter_directory(struct copy_state *c, int upper, int base, const char *name, const char *path, struct source_entry *at);
+void open_target(struct copy_state *c, const char *path, struct timespec mtime);
 
 /* ------------------------------------------------------------------ copy-file.c */
 
 /* Owner and mode, as they are or as the options say. */
-void set_metadata(const struct copying *c, const struct taken *t, const char *name, const char *path);
-void copy_attributes(const struct taken *t, int to, const char *name, const char *path);
-void make_file(struct copying *c, struct taken *t, const struct taken *into, const char *name, const char *path);
+void set_metadata(const struct copy_state *c, const struct source_entry *t, const char *name, const char *path);
+void copy_attributes(const struct source_entry *t, int to, const char *name, const char *path);
+void make_file(struct copy_state *c, struct source_entry *t, const struct source_entry *into, const char *name, const char *path);
 #endif

@@ -1,5 +1,7 @@
-/* digest: of what a COPY takes. Contents that were read before are not read again: a file that remembers them has one record for each, and
- * is written anew when something came. */
+/*
+ * digest: the content hash of what a COPY selects. Digests of files are cached in a file with one record for each,
+ * which is rewritten when there are new ones.
+ */
 #include "layer.h"
 
 #include <errno.h>
@@ -16,7 +18,7 @@
 #define PART_BYTES ((off_t)32 * 1024 * 1024)
 #define THREADS_MAX 8
 
-/* A file's inode since it was born: links to it change its other time. */
+/* A file is identified by inode and birth time: hard links to it change its ctime. */
 struct content {
 	uint64_t inode, size, modified, born;
 	unsigned char digest[SHA256_DIGEST_LENGTH];
@@ -26,11 +28,11 @@ struct contents {
 	const struct content *old;
 	size_t n_old, *buckets, n_buckets; /* index + 1 */
 	struct content *all;
-	size_t n, room;
+	size_t n, capacity;
 	bool has_new;
 };
 
-struct digesting {
+struct digest_state {
 	SHA256_CTX sum;
 	struct contents known;
 	uint64_t entries, bytes;
@@ -77,7 +79,7 @@ static const struct content *find_known(const struct contents *c, const struct c
 	return NULL;
 }
 
-/* Another one that reads it meanwhile sees the old file or the new one. What cannot be written is computed again. */
+/* Replaced atomically for concurrent readers. If writing fails, the digests are computed again. */
 static void write_known(const struct contents *c, const char *path)
 {
 	if (!c->has_new)
@@ -97,7 +99,7 @@ static void write_known(const struct contents *c, const char *path)
 struct part {
 	int fd;
 	off_t size;
-	size_t next, count; /* parts; `next` is everybody's */
+	size_t next, count; /* parts; `next` is shared by the threads */
 	unsigned char (*digests)[SHA256_DIGEST_LENGTH];
 	int error;
 };
@@ -126,7 +128,7 @@ static void *digest_parts(void *data)
 	return NULL;
 }
 
-static void digest_content(const struct taken *t, struct content *c)
+static void digest_content(const struct source_entry *t, struct content *c)
 {
 	struct part p = { .size = t->st.st_size };
 	p.fd = openat(t->parent, t->name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -136,8 +138,8 @@ static void digest_content(const struct taken *t, struct content *c)
 	p.digests = xmalloc((p.count + 1) * sizeof *p.digests);
 	pthread_t threads[THREADS_MAX];
 	size_t n = 0;
-	long processors = sysconf(_SC_NPROCESSORS_ONLN);
-	for (; n + 1 < p.count && (long)n + 1 < processors && n < THREADS_MAX; n++)
+	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	for (; n + 1 < p.count && (long)n + 1 < cpus && n < THREADS_MAX; n++)
 		if (pthread_create(&threads[n], NULL, digest_parts, &p) != 0)
 			break;
 	digest_parts(&p);
@@ -157,7 +159,7 @@ static void digest_content(const struct taken *t, struct content *c)
 	free(p.digests);
 }
 
-static void add_content(struct digesting *d, const struct taken *t)
+static void add_content(struct digest_state *d, const struct source_entry *t)
 {
 	const struct stat *st = &t->st;
 	struct content c = { .inode = st->st_ino, .size = (uint64_t)st->st_size, .born = t->born };
@@ -171,13 +173,13 @@ static void add_content(struct digesting *d, const struct taken *t)
 	}
 	SHA256_Update(&d->sum, c.digest, sizeof c.digest);
 	struct contents *k = &d->known;
-	if (k->n == k->room)
-		k->all = xrealloc(k->all, (k->room = k->room * 2 + 64) * sizeof *k->all);
+	if (k->n == k->capacity)
+		k->all = xrealloc(k->all, (k->capacity = k->capacity * 2 + 64) * sizeof *k->all);
 	k->all[k->n++] = c;
 	d->bytes += c.size;
 }
 
-static void add_attributes(struct digesting *d, const struct taken *t)
+static void add_attributes(struct digest_state *d, const struct source_entry *t)
 {
 	char names[65536], value[65536];
 	enter_parent(t);
@@ -191,9 +193,9 @@ static void add_attributes(struct digesting *d, const struct taken *t)
 	}
 }
 
-static void add_entry(void *data, struct taken *t)
+static void add_entry(void *data, struct source_entry *t)
 {
-	struct digesting *d = data;
+	struct digest_state *d = data;
 	const struct stat *st = &t->st;
 	char *head = xasprintf("%s%s%s%c%o %u %u %llu ", t->dir ? "" : t->named, t->dir ? "/" : "", t->below, 0, st->st_mode, st->st_uid, st->st_gid,
 	                       (unsigned long long)(S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode) ? st->st_rdev : 0));
@@ -216,7 +218,7 @@ static void add_entry(void *data, struct taken *t)
 
 int command_digest(struct copy_options *o, const char *known)
 {
-	struct digesting *d = xmalloc(sizeof *d);
+	struct digest_state *d = xmalloc(sizeof *d);
 	memset(d, 0, sizeof *d);
 	SHA256_Init(&d->sum);
 	if (known)
@@ -224,7 +226,7 @@ int command_digest(struct copy_options *o, const char *known)
 	open_sources(&o->sources, o->from);
 	const struct visitor v = { .enter = add_entry, .data = d };
 	for (int i = 0; i < o->n_names; i++)
-		take_sources(&o->sources, o->names[i], &v);
+		walk_sources(&o->sources, o->names[i], &v);
 	if (known)
 		write_known(&d->known, known);
 	unsigned char raw[SHA256_DIGEST_LENGTH];

@@ -1,4 +1,4 @@
-/* What is done to trees and files as a whole: they reach the disk, or go. */
+/* sync, flush, remove: operations on whole trees and files. */
 #include "layer.h"
 
 #include <dirent.h>
@@ -18,14 +18,14 @@ int command_sync(const char *root)
 	return 0;
 }
 
-/* What goes wrong is told once: passed over here, fsync would not know of it. */
+/* A writeback error is reported only once: if it were ignored here, fsync would not see it. */
 static void write_out(int fd, unsigned int how, const char *path)
 {
 	if (sync_file_range(fd, 0, 0, how) != 0 && errno != ENOSYS && errno != ESPIPE)
 		report_fail(errno, path, "cannot write a file to the disk");
 }
 
-/* When a file system writes its books for one file it does so for all whose contents are on the disk: so these come first. */
+/* A journal commit for one file covers all whose data is on disk, so the data of all is written first. */
 static void flush_some(char **paths, int count)
 {
 	int files[FLUSHED_TOGETHER];
@@ -101,7 +101,7 @@ int command_remove(char **roots, int count)
 			empty_directory(roots[i], top);
 			if (rmdir(roots[i]) == 0 || errno == ENOENT)
 				break;
-			/* Somebody may just have put one more file there: the compressor of a log, say. */
+			/* Another process may just have created a file there, such as a log's compressor. */
 			if (errno != ENOTEMPTY || tries == 10)
 				report_fail(errno, roots[i], "cannot remove a directory");
 		}

@@ -1,4 +1,4 @@
-/* Ids of files that a user namespace shows as others, and the question whether this kernel and file system can. */
+/* uid and gid mappings of user namespaces, and a probe for idmapped overlay support in the kernel and file system. */
 #include "layer.h"
 
 #include <errno.h>
@@ -13,7 +13,7 @@
 
 #include "../runtime/userns.h"
 
-/* What the kernel gives to whoever is not in a map (/proc/sys/kernel/overflowuid). */
+/* The id that the kernel shows for unmapped ones (/proc/sys/kernel/overflowuid). */
 #define NOBODY 65534
 
 struct id_map *ids_parse(const char *text)
@@ -48,17 +48,17 @@ uint32_t ids_outside(const struct id_map *map, uint32_t id, const char *path)
 		if (id >= map->range[i].inside && id - map->range[i].inside < map->range[i].count)
 			return map->range[i].outside + (id - map->range[i].inside);
 	if (map)
-		report_fail(EINVAL, path, "the id %u is none of the container's user namespace", id);
+		report_fail(EINVAL, path, "the id %u is not mapped in the container's user namespace", id);
 	return id;
 }
 
-void ids_act(const struct id_map *uids, const struct id_map *gids)
+void ids_set_fsids(const struct id_map *uids, const struct id_map *gids)
 {
 	if (!uids || !gids)
 		return;
-	/* The rights of root over files stay. */
+	/* Keep the file capabilities of root across setfsuid. */
 	if (prctl(PR_SET_SECUREBITS, prctl(PR_GET_SECUREBITS) | SECBIT_NO_SETUID_FIXUP) != 0)
-		report_fail(errno, NULL, "cannot keep the rights of root");
+		report_fail(errno, NULL, "cannot keep the capabilities of root");
 	setfsgid(ids_outside(gids, 0, NULL));
 	setfsuid(ids_outside(uids, 0, NULL));
 }
@@ -89,7 +89,7 @@ static char *make_below(const char *dir, const char *name)
 {
 	char *path = xasprintf("%s/%s", dir, name);
 	if (mkdir(path, 0755) != 0)
-		report_fail(errno, path, "cannot make a directory");
+		report_fail(errno, path, "cannot create a directory");
 	return path;
 }
 
@@ -106,7 +106,7 @@ static void try_overlay(const char *dir, const struct id_map *uids, const struct
 {
 	char *lower = make_below(dir, "lower"), *upper = make_below(dir, "upper"), *work = make_below(dir, "work");
 	int below = open(lower, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	make_file(below, "old", "cannot make a file");
+	make_file(below, "old", "cannot create a file");
 	struct err e = { 0 };
 	const struct id_map *maps[] = { uids, gids };
 	struct overlayfs spec = { .lower = { lower }, .n_lower = 1, .upper = upper, .work = work };
@@ -117,7 +117,7 @@ static void try_overlay(const char *dir, const struct id_map *uids, const struct
 		report_err(&e);
 	setfsgid(ids_outside(gids, 0, dir));
 	setfsuid(ids_outside(uids, 0, dir));
-	make_file(root, "new", "a mapped user cannot make a file");
+	make_file(root, "new", "a mapped user cannot create a file");
 	make_file(root, "old", "a mapped user cannot change a file of the image");
 	setfsuid(0);
 	setfsgid(0);
@@ -136,7 +136,7 @@ int command_ids(const char *root, const struct id_map *uids, const struct id_map
 {
 	char *dir = xasprintf("%s/ids-XXXXXX", root);
 	if (!mkdtemp(dir))
-		report_fail(errno, root, "cannot make a directory");
+		report_fail(errno, root, "cannot create a directory");
 	pid_t pid = fork();
 	if (pid == 0) {
 		try_overlay(dir, uids, gids);
@@ -148,7 +148,7 @@ int command_ids(const char *root, const struct id_map *uids, const struct id_map
 	if (remove_tree(AT_FDCWD, dir) != 0)
 		report_fail(errno, dir, "cannot remove a directory");
 	if (status != 0)
-		return 1; /* it has said why */
+		return 1; /* the child has reported the error */
 	fprintf(stderr, "{}\n");
 	return 0;
 }

@@ -1,4 +1,4 @@
-/* shoal-layer: image layers and file trees as tar streams, and looks into overlay trees. docs/shoal-layer.md has the commands. */
+/* shoal-layer: packs and unpacks image layers and file trees, and inspects overlay trees. See docs/shoal-layer.md. */
 #ifndef SHOAL_LAYER_H
 #define SHOAL_LAYER_H
 #include <archive.h>
@@ -21,7 +21,7 @@
 
 /* The last line on stderr is the result or the error, one JSON object. `path` may be null and may hold any bytes. */
 _Noreturn void report_fail(int errnum, const char *path, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-/* What a function of ../runtime says, which has the reason in its words. */
+/* Reports the error of a function of ../runtime, whose message includes the reason. */
 _Noreturn void report_err(const struct err *e);
 /* Writes `s` as the inside of a JSON string; bytes that are no UTF-8 become \u00XX. */
 void report_string(FILE *out, const char *s);
@@ -32,14 +32,16 @@ char *xasprintf(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /* Writes all of it or fails naming `what`. */
 void write_all(int fd, const void *data, size_t size, const char *what);
 
-/* ------------------------------------------------------------------- ahead.c */
+/* ------------------------------------------------------------------- readahead.c */
 
-/* A file's contents in pieces, each valid until the next one is asked for. A negative size is an error's number, and
- * the last. `ahead_end` when all were taken. */
-struct ahead;
-struct ahead *ahead_start(int fd, off_t size);
-ssize_t ahead_next(struct ahead *a, const char **data);
-void ahead_end(struct ahead *a);
+/*
+ * Reads a file in chunks, each valid until the next call. A negative size is an errno, and ends the file. Call
+ * `readahead_end` after the last chunk.
+ */
+struct readahead;
+struct readahead *readahead_start(int fd, off_t size);
+ssize_t readahead_next(struct readahead *a, const char **data);
+void readahead_end(struct readahead *a);
 
 /* ------------------------------------------------------------------ stream.c */
 
@@ -65,23 +67,23 @@ void sink_start(struct sink *s, int fd, enum packing packing);
 void sink_add(struct sink *s, const void *data, size_t size);
 void sink_end(struct sink *s, char plain[DIGEST_TEXT], char packed[DIGEST_TEXT]);
 
-/* ------------------------------------------------------------------ answer.c */
+/* ------------------------------------------------------------------ http-response.c */
 
-struct answer {
-	int fd; /* -1: there is none, or it is over */
+struct response {
+	int fd; /* -1: there is none, or it is closed */
 	bool has_begun;
-	uint64_t at, size; /* the blob's bytes that are here, and all of them */
+	uint64_t at, size; /* the offset in the blob, and its total size */
 	int idle_ms;
-	int64_t told_ms;
+	int64_t reported_ms;
 };
-/* Descriptor 3 is the connection. `at`: the byte that was asked for. */
-void answer_expect(struct answer *a, uint64_t at, uint64_t size, int idle_ms);
-/* 0 when it is over, whole or not. */
-size_t answer_read(struct answer *a, unsigned char *buffer, size_t size);
+/* Descriptor 3 is the connection. `at`: the requested offset. */
+void response_expect(struct response *a, uint64_t at, uint64_t size, int idle_ms);
+/* 0 at the end, whether the blob is complete or not. */
+size_t response_read(struct response *a, unsigned char *buffer, size_t size);
 
 /* ------------------------------------------------------------------ tree.c */
 
-/* A directory tree that no path, link or name handed in can lead out of. The working directory is the open parent. */
+/* A directory tree that no path, symlink or name can escape. The working directory is the open parent. */
 struct tree {
 	int root;
 	char *cached; /* path of the parent that is the working directory, or null */
@@ -90,7 +92,7 @@ struct tree {
 		char *path; /* null: an entry has described it since */
 		size_t next; /* of the same bucket, index + 1; 0: none */
 	} *implied;
-	size_t implied_count, implied_room; /* as many buckets as room */
+	size_t implied_count, implied_capacity; /* one bucket per slot of capacity */
 	size_t *buckets;
 	bool root_listed;
 };
@@ -118,9 +120,9 @@ extern const char OPAQUE_XATTR[];
 
 /* ------------------------------------------------------------------ xattrs.c */
 
-typedef void xattr_taker(void *data, const char *name, const void *value, size_t length);
+typedef void xattr_callback(void *data, const char *name, const void *value, size_t length);
 /* Hands over each extended attribute of an open file (O_PATH will do), but for the overlay's own. `path` is for messages. */
-void each_xattr(int fd, const char *path, xattr_taker *take, void *data);
+void each_xattr(int fd, const char *path, xattr_callback *take, void *data);
 
 /* ------------------------------------------------------------------ overlay.c */
 
@@ -143,12 +145,12 @@ struct id_map *ids_parse(const char *text);
 /* Without a map an id stays what it is. */
 uint32_t ids_inside(const struct id_map *map, uint32_t id);
 uint32_t ids_outside(const struct id_map *map, uint32_t id, const char *path);
-/* What this process makes from here on belongs to root of the user namespace. */
-void ids_act(const struct id_map *uids, const struct id_map *gids);
+/* Files that this process creates from here on belong to root of the user namespace. */
+void ids_set_fsids(const struct id_map *uids, const struct id_map *gids);
 
 /* ------------------------------------------------------------------ source.c */
 
-/* What COPY takes of a tree. */
+/* What COPY selects from a tree. */
 struct sources {
 	int root;          /* merged */
 	int layers[OVERLAY_LAYERS_MAX], n_layers; /* top first; none where they may lack contents */
@@ -157,44 +159,44 @@ struct sources {
 	struct rule {
 		regex_t fits;
 		bool keeps;
-	} *rules; /* what is left out, in order */
+	} *rules; /* exclude and include patterns, in order */
 	size_t n_rules;
 	bool has_exceptions;
 };
 /* One file or directory of a source. A directory comes before what is in it. */
-struct taken {
-	struct taken *dir;  /* null: the source itself */
+struct source_entry {
+	struct source_entry *dir;  /* null: the source itself */
 	const char *named;  /* of a source: as it was found, with its parents' names */
 	char *path;         /* below the tree's root, without links */
 	char *below;        /* below the source; with `parents` behind the names that are not kept */
 	int parent;         /* the directory that it is in, and its name there */
-	uint64_t place;     /* another one for each directory that was opened */
+	uint64_t place;     /* unique for each opened directory */
 	const char *name;
 	struct stat st;
-	uint64_t born;      /* nanoseconds; 0: not known */
-	bool is_seen;       /* false: of `st` only the type is there, which is that of a file */
-	bool is_told;
-	bool is_new;        /* of who copies: nothing was there before */
-	int out, base;      /* of who copies: the same directory there; -1: none */
+	uint64_t born;      /* birth time in nanoseconds; 0: unknown */
+	bool has_stat;       /* false: `st` has only the type, a regular file */
+	bool is_visited;
+	bool is_new;        /* for copy: it did not exist in the destination */
+	int out, base;      /* for copy: the same directory in the destination; -1: none */
 	int layer;          /* a directory in the only layer that has it; -1: several have */
 	struct timespec mtime;
 };
 struct visitor {
-	void (*enter)(void *data, struct taken *t);
-	void (*leave)(void *data, struct taken *t); /* of directories; may be null */
+	void (*enter)(void *data, struct source_entry *t);
+	void (*leave)(void *data, struct source_entry *t); /* of directories; may be null */
 	void *data;
-	bool sees_itself; /* calls `see` for the files that it has to know more of */
+	bool lazy_stat; /* calls `ensure_stat` itself where it needs more than the type */
 };
 void open_sources(struct sources *s, const struct overlayfs *from);
-void see(struct taken *t);
+void ensure_stat(struct source_entry *t);
 /* The part of a source's path that `parents` keeps. */
 const char *kept_path(const struct sources *s, const char *named);
 void add_rule(struct sources *s, const char *expression, bool keeps);
-/* How many were taken. Fails with ENOENT when a source without wildcards is not there. */
-size_t take_sources(const struct sources *s, const char *pattern, const struct visitor *v);
-/* Where a path lies when links are followed inside the tree; what is not there is taken as it is. */
-char *physical_path(int root, const char *path, bool follow_last);
-void enter_parent(const struct taken *t);
+/* Returns the number of matches. Fails with ENOENT when a source without wildcards does not exist. */
+size_t walk_sources(const struct sources *s, const char *pattern, const struct visitor *v);
+/* Resolves symlinks inside the tree; components that do not exist are left as they are. */
+char *resolve_path(int root, const char *path, bool follow_last);
+void enter_parent(const struct source_entry *t);
 char *join_path(const char *dir, const char *name);
 
 /* ------------------------------------------------------------------ commands */
@@ -202,15 +204,15 @@ char *join_path(const char *dir, const char *name);
 struct apply_options {
 	const char *root, *path, *blob, *implied;
 	bool resume, recompress, plain, keep_owner, no_overwrite_dir;
-	bool contain;     /* a name that leads out begins at the root, as an absolute one does */
+	bool contain;     /* a name that would escape is resolved from the root, like an absolute one */
 	bool flatten;     /* whiteouts remove what is there: the tree is a merged one */
-	bool gives_owner; /* everything to uid and gid, whatever the tar says */
+	bool has_owner; /* everything to uid and gid, whatever the tar says */
 	uid_t uid;
 	gid_t gid;
 	const struct id_map *uids, *gids; /* of the container whose tree it is */
 	uint64_t bytes_max, entries_max;
-	uint64_t answer;  /* bytes of the blob that a connection brings; 0: all comes by standard input */
-	int idle_ms;      /* a connection that is silent for so long is broken */
+	uint64_t response_bytes; /* size of the blob that arrives on the connection; 0: all comes on standard input */
+	int idle_ms;      /* idle timeout of the connection */
 	bool makes_root;  /* and the directory that it is in */
 	const char *expect, *keep; /* a blob with this digest gets that name */
 };
@@ -220,10 +222,10 @@ struct pack_options {
 	const char *root, *path, *name, *blob;
 	bool overlay;
 	enum packing packing;
-	bool no_times; /* all 0: for a digest that tells contents only */
+	bool no_times; /* all 0: for a digest of the contents only */
 	int64_t oldest, newest; /* times before and after count as these, seconds */
 	const struct id_map *uids, *gids;
-	bool is_still; /* nobody writes to the tree: a name stands for the same file each time */
+	bool is_immutable; /* the tree is not modified meanwhile */
 };
 int command_pack(const struct pack_options *o);
 
@@ -233,10 +235,10 @@ struct copy_options {
 	const struct overlayfs *from;
 	struct sources sources;
 	const char *to;                /* a slash at the end: a directory */
-	bool contents;                 /* of a directory what is in it: one that is made for that has nothing of the source's own */
+	bool contents;                 /* copy a directory's contents; a new target does not get the source's metadata */
 	bool links;                    /* the files of `from` never change: a hard link is as good as a copy */
 	uint64_t linked_bytes_min;     /* smaller files are copied all the same */
-	bool gives_owner;
+	bool has_owner;
 	uid_t uid;
 	gid_t gid;
 	const char *mode;              /* octal or symbolic; null: as it is */
@@ -245,9 +247,9 @@ struct copy_options {
 };
 int command_copy(struct copy_options *o);
 int command_place(const struct copy_options *o);
-/* As usage; of files that have names elsewhere, too, their part. */
+/* Like usage, but a file with several hard links counts its size divided by their number. */
 int command_shares(char **roots, int count);
-/* Of names, modes, owners, attributes and contents, without times. `known`: a file that remembers digests of contents. */
+/* Of names, modes, owners, xattrs and contents, without times. `known`: the cache file for digests of contents. */
 int command_digest(struct copy_options *o, const char *known);
 
 int command_probe(const char *root, const char *path);
@@ -262,7 +264,7 @@ int command_mount(const char *source, const char *target, const char *type, cons
 int command_umount(const char *target);
 int command_list(const char *root);
 int command_sync(const char *root);
-/* Files, and directories for the names in them. What is not there is passed over. */
+/* fsyncs files and directories. Those that do not exist are skipped. */
 int command_flush(char **paths, int count);
 int command_remove(char **roots, int count);
 /* What main does with its arguments. */

@@ -1,5 +1,7 @@
-/* list: every entry of a tree, with what tells whether it has changed. A directory comes before what is in it, and names in the order of
- * their bytes. Who reads the list may change what it was told already: only what is gone meanwhile is left out. */
+/*
+ * list: every entry of a tree, with the metadata that shows whether it has changed. Depth first, with names in byte
+ * order. The reader may modify entries that it has received: only those that vanish meanwhile are left out.
+ */
 #include "layer.h"
 
 #include <dirent.h>
@@ -14,7 +16,7 @@
 
 struct names {
 	char **all;
-	size_t count, room;
+	size_t count, capacity;
 };
 
 static int by_bytes(const void *a, const void *b)
@@ -35,8 +37,8 @@ static struct names read_names(int fd, const char *dir)
 	if (!d)
 		report_fail(errno, dir, "cannot read a directory");
 	for (struct dirent *e; (e = next_entry(d)) != NULL;) {
-		if (n.count == n.room)
-			n.all = xrealloc(n.all, (n.room = n.room * 2 + 64) * sizeof *n.all);
+		if (n.count == n.capacity)
+			n.all = xrealloc(n.all, (n.capacity = n.capacity * 2 + 64) * sizeof *n.all);
 		n.all[n.count++] = xstrdup(e->d_name);
 	}
 	if (errno && !is_gone(errno))
@@ -47,7 +49,7 @@ static struct names read_names(int fd, const char *dir)
 	return n;
 }
 
-/* One descriptor at a time: there is no end to how deep directories lie in each other. */
+/* One descriptor at a time: the depth of a tree is unbounded. */
 static unsigned long long list_dir(int root, const char *dir)
 {
 	int fd = open_in_root(root, dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
@@ -59,17 +61,17 @@ static unsigned long long list_dir(int root, const char *dir)
 	unsigned long long entries = 0;
 	for (size_t i = 0; i < names.count; i++) {
 		struct stat st;
-		static char target[PATH_MAX]; /* directories lie in each other a thousandfold */
+		static char target[PATH_MAX]; /* static, since the recursion may be thousands deep */
 		char *name = names.all[i];
 		ssize_t n = 0;
 		if (fd < 0)
 			fd = open_in_root(root, dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
-		int looked = fd < 0 ? -1 : fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW);
-		if (looked == 0 && S_ISLNK(st.st_mode))
-			looked = (n = readlinkat(fd, name, target, sizeof target)) < 0 ? -1 : 0;
-		if (looked != 0 && !is_gone(errno))
-			report_fail(errno, name, "cannot look at an entry");
-		if (looked == 0) {
+		int result = fd < 0 ? -1 : fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW);
+		if (result == 0 && S_ISLNK(st.st_mode))
+			result = (n = readlinkat(fd, name, target, sizeof target)) < 0 ? -1 : 0;
+		if (result != 0 && !is_gone(errno))
+			report_fail(errno, name, "cannot stat an entry");
+		if (result == 0) {
 			char *path = *dir ? xasprintf("%s/%s", dir, name) : xstrdup(name);
 			printf("%u %llu %lld %ld %llu%c%s%c%.*s%c", st.st_mode, (unsigned long long)st.st_size, (long long)st.st_mtim.tv_sec,
 			       st.st_mtim.tv_nsec, (unsigned long long)st.st_ino, 0, path, 0, (int)n, target, 0);

@@ -53,7 +53,7 @@ static void parse_owner(const char *text, struct apply_options *o)
 	*colon = 0;
 	o->uid = (uid_t)parse_number(copy);
 	o->gid = (gid_t)parse_number(colon + 1);
-	o->gives_owner = true;
+	o->has_owner = true;
 	free(copy);
 }
 
@@ -96,7 +96,7 @@ static int run(int argc, char **argv)
 		case NO_OVERWRITE_DIR: apply.no_overwrite_dir = true; break;
 		case BYTES_MAX: apply.bytes_max = parse_number(optarg); break;
 		case ENTRIES_MAX: apply.entries_max = parse_number(optarg); break;
-		case ANSWER: apply.answer = parse_number(optarg); break;
+		case ANSWER: apply.response_bytes = parse_number(optarg); break;
 		case IDLE: apply.idle_ms = (int)parse_number(optarg); break;
 		case MAKE: apply.makes_root = true; break;
 		case EXPECT: apply.expect = optarg; break;
@@ -126,7 +126,7 @@ static int run(int argc, char **argv)
 			copy.linked_bytes_min = optarg ? parse_number(optarg) : 0;
 			break;
 		case CONTENTS: copy.contents = true; break;
-		case STILL: pack.is_still = true; break;
+		case STILL: pack.is_immutable = true; break;
 		case MODE: copy.mode = optarg; break;
 		case KNOWN: known = optarg; break;
 		case UPPER: overlay.upper = optarg; break;
@@ -139,7 +139,7 @@ static int run(int argc, char **argv)
 		}
 	}
 	copy.root = apply.root;
-	copy.gives_owner = apply.gives_owner;
+	copy.has_owner = apply.has_owner;
 	copy.uid = apply.uid;
 	copy.gid = apply.gid;
 	copy.names = argv + optind;
@@ -204,7 +204,7 @@ int main(int argc, char **argv)
 	if (!setlocale(LC_CTYPE, "C.UTF-8"))
 		setlocale(LC_CTYPE, "en_US.UTF-8");
 	signal(SIGPIPE, SIG_IGN);
-	/* The daemon that asked is gone: nobody wants the rest. */
+	/* Exit with the daemon that started this process. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	umask(022);
 	struct rlimit files;

@@ -1,5 +1,7 @@
-/* Looks into merged trees. The kernel does the merging: an overlay made with fsmount belongs to a descriptor only, so
- * nothing is ever left mounted, whoever dies. */
+/*
+ * Inspects merged trees. The kernel does the merging: an overlay created with fsmount is attached to a descriptor only,
+ * so nothing is ever left mounted, whichever process dies.
+ */
 #include "layer.h"
 
 #include <ctype.h>
@@ -25,7 +27,7 @@ int overlay_open(const struct overlayfs *spec)
 	}
 	struct overlayfs how = *spec;
 	struct err e;
-	/* A view of what somebody else writes into is no mistake here. */
+	/* With index=off, a lower directory may be the upper directory of another mount. */
 	if (!how.upper)
 		how.options[how.n_options++] = "index=off";
 	int fd = overlayfs_open(&how, &e);
@@ -48,16 +50,16 @@ static int overlay_view(const struct overlayfs *spec)
 }
 
 /*
- * hold: keeps a merged tree open for the caller, who reaches it as /proc/<pid>/fd/<root>, until stdin ends. Without a work
- * directory it is read-only, and may be held beside somebody who writes: a second mount with the same work directory would take
- * the first one's away, and with it the first one's copies from below.
+ * hold: keeps a merged tree open for the caller, who accesses it as /proc/<pid>/fd/<root>, until EOF on stdin. Without
+ * a work directory it is read-only, and may coexist with a writable mount: a second mount with the same work directory
+ * would clear it, and break the first one's copy-ups.
  */
 int command_hold(const struct overlayfs *spec)
 {
 	int fd = spec->work ? overlay_open(spec) : overlay_view(spec);
 	fprintf(stdout, "{\"root\":%d}\n", fd);
 	if (fflush(stdout) != 0)
-		report_fail(errno, NULL, "cannot answer");
+		report_fail(errno, NULL, "cannot write the result");
 	char c;
 	for (;;) {
 		ssize_t n = read(0, &c, 1);
@@ -79,7 +81,7 @@ int command_cat(const struct overlayfs *spec, const char *path, uint64_t bytes_m
 	char *clean = path_clean(path);
 	if (!clean)
 		report_fail(EINVAL, path, "the path leads out of the tree");
-	/* O_NONBLOCK: a fifo in the image must not hold us. */
+	/* O_NONBLOCK: opening a fifo in the image must not block. */
 	int fd = open_in_root(root, clean, O_RDONLY | O_NONBLOCK | O_NOCTTY);
 	struct stat st;
 	if (fd < 0) {
@@ -124,7 +126,7 @@ static void walk(int dirfd, const char *path, visit_fn *visit, void *data)
 		if (fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 			if (errno == ENOENT)
 				continue;
-			report_fail(errno, path, "cannot look at %s", e->d_name);
+			report_fail(errno, path, "cannot stat %s", e->d_name);
 		}
 		char *child = xasprintf("%s/%s", path, e->d_name);
 		visit(data, fd, e->d_name, child, &st);
@@ -233,14 +235,14 @@ int command_changes(const struct overlayfs *spec)
 	struct changes c = { overlay_open(&below) };
 	walk(open_directory(spec->upper), "", visit_change, &c);
 	if (fflush(stdout) != 0)
-		report_fail(errno, NULL, "cannot answer");
+		report_fail(errno, NULL, "cannot write the result");
 	fprintf(stderr, "{}\n");
 	return 0;
 }
 
-/* ------------------------------------------------------------------ metadata of directories that nobody described */
+/* ------------------------------------------------------------------ metadata of implied directories */
 
-static void give_xattr(void *data, const char *attribute, const void *value, size_t length)
+static void set_xattr(void *data, const char *attribute, const void *value, size_t length)
 {
 	const char *name = data;
 	if (lsetxattr(name, attribute, value, length, 0) != 0 && errno != ENOTSUP)
@@ -252,7 +254,7 @@ void copy_metadata(int source, const char *name)
 	struct stat st;
 	if (fstat(source, &st) != 0 || lchown(name, st.st_uid, st.st_gid) != 0 || chmod_here(name, st.st_mode & 07777) != 0)
 		report_fail(errno, name, "cannot copy a directory's owner and mode");
-	each_xattr(source, name, give_xattr, (void *)name);
+	each_xattr(source, name, set_xattr, (void *)name);
 	struct timespec times[2] = { st.st_atim, st.st_mtim };
 	if (utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW) != 0)
 		report_fail(errno, name, "cannot copy a directory's time");
@@ -285,8 +287,8 @@ static void inherit_list(const struct overlayfs *spec, const char *root, const c
 	if (!f)
 		report_fail(errno, list, "cannot open the list of directories");
 	char *line = NULL;
-	size_t room = 0;
-	while (getdelim(&line, &room, 0, f) >= 0)
+	size_t capacity = 0;
+	while (getdelim(&line, &capacity, 0, f) >= 0)
 		inherit(&t, lower, line);
 	free(line);
 	fclose(f);
@@ -308,7 +310,7 @@ int command_inherit(const struct overlayfs *spec, const char *root, const char *
 	return 0;
 }
 
-/* ------------------------------------------------------------------ places to mount on */
+/* ------------------------------------------------------------------ mount points */
 
 /* Makes the parent of `path` in the tree like the merged one; false when the image has something else than directories there. */
 static bool make_parents(struct tree *t, int lower, const char *dir)
@@ -330,7 +332,7 @@ static bool make_parents(struct tree *t, int lower, const char *dir)
 			else if (chmod(name, 0755) != 0)
 				report_fail(errno, dir, "cannot set a mode");
 		} else if (errno != EEXIST)
-			report_fail(errno, dir, "cannot make a directory");
+			report_fail(errno, dir, "cannot create a directory");
 	}
 	if (source >= 0)
 		close(source);
@@ -351,7 +353,7 @@ int command_mountpoints(const struct overlayfs *spec, const char *root, char **w
 			report_fail(EINVAL, wanted[i], "expected d:, f: or l: and a path");
 		if (kind == 'D' || kind == 'F') {
 			kind = (char)tolower(kind);
-			path = physical_path(lower, path, true);
+			path = resolve_path(lower, path, true);
 		}
 		if (kind == 'l' && (target = strchr(path, '=')) != NULL)
 			*target++ = 0;
@@ -366,7 +368,7 @@ int command_mountpoints(const struct overlayfs *spec, const char *root, char **w
 			tree_enter(&t, dir);
 			int r = kind == 'd' ? mkdir(name, 0755) : kind == 'l' ? symlink(target ? target : "", name) : mknod(name, S_IFREG | 0644, 0);
 			if ((r != 0 && errno != EEXIST) || (r == 0 && kind != 'l' && chmod(name, kind == 'd' ? 0755 : 0644) != 0))
-				report_fail(errno, clean, "cannot make a mount point");
+				report_fail(errno, clean, "cannot create a mount point");
 			/* Making it changed the parent's time, which is the image's. */
 			int source = *dir ? open_in_root(lower, dir, O_PATH | O_DIRECTORY) : -1;
 			if (source >= 0) {

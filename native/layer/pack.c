@@ -17,7 +17,7 @@
 
 static const char NO_BYTES[BLOCK];
 
-/* Files with several names, by inode: the later ones become hard links to the first. */
+/* Hard-linked files, by inode: the later names become links to the first. */
 struct linked {
 	dev_t dev;
 	ino_t ino;
@@ -37,7 +37,7 @@ struct pack {
 	bool has_holes;
 };
 
-/* Most pieces are small, and each would be a call of the system or of the compressor. */
+/* Buffers small writes, each of which would be a system call or a call of the compressor. */
 static void put(struct pack *p, const void *data, size_t size)
 {
 	if (size > GATHER_BYTES - p->n_gathered) {
@@ -66,7 +66,7 @@ static void add_xattr(void *entry, const char *name, const void *value, size_t l
 
 static void read_xattrs(struct archive_entry *e, int fd_link, int data, const char *path)
 {
-	/* Most files have none, which an open file says soonest. */
+	/* Most files have none, which flistxattr on the open file shows fastest. */
 	if (data < 0 || flistxattr(data, NULL, 0) > 0)
 		each_xattr(fd_link, path, add_xattr, e);
 }
@@ -83,7 +83,7 @@ static struct linked **bucket_of(const struct pack *p, dev_t dev, ino_t ino)
 	return &p->links[(ino ^ dev) & (p->n_buckets - 1)];
 }
 
-/* A copied context is nothing but files with several names. */
+/* A copied context consists entirely of hard links. */
 static void grow_links(struct pack *p)
 {
 	struct linked **old = p->links;
@@ -149,7 +149,7 @@ static void write_header(struct pack *p, struct archive_entry *e, const char *pa
 		report_fail(EINVAL, path, "cannot write a tar header: %s", archive_error_string(p->tar));
 }
 
-static void write_piece(struct pack *p, const char *data, ssize_t size, const char *path, bool is_plain)
+static void write_chunk(struct pack *p, const char *data, ssize_t size, const char *path, bool is_plain)
 {
 	if (size < 0)
 		report_fail((int)-size, path, "cannot read a file");
@@ -163,11 +163,11 @@ static void write_piece(struct pack *p, const char *data, ssize_t size, const ch
 static void write_data(struct pack *p, int fd, const struct stat *st, const char *path, bool is_plain)
 {
 	off_t left = st->st_size;
-	struct ahead *ahead = left >= LARGE_BYTES ? ahead_start(fd, left) : NULL;
+	struct readahead *ahead = left >= LARGE_BYTES ? readahead_start(fd, left) : NULL;
 	while (left > 0) {
 		const char *data = p->buffer;
 		size_t want = left < COPY_BUFFER ? (size_t)left : COPY_BUFFER;
-		ssize_t n = ahead ? ahead_next(ahead, &data) : read(fd, p->buffer, want);
+		ssize_t n = ahead ? readahead_next(ahead, &data) : read(fd, p->buffer, want);
 		if (!ahead && n < 0) {
 			if (errno == EINTR)
 				continue;
@@ -177,11 +177,11 @@ static void write_data(struct pack *p, int fd, const struct stat *st, const char
 			memset(p->buffer, 0, want);
 			n = (ssize_t)want;
 		}
-		write_piece(p, data, n, path, is_plain);
+		write_chunk(p, data, n, path, is_plain);
 		left -= n;
 	}
 	if (ahead)
-		ahead_end(ahead);
+		readahead_end(ahead);
 	if (is_plain)
 		put(p, NO_BYTES, (size_t)(-st->st_size & (BLOCK - 1)));
 	p->size_bytes += (uint64_t)st->st_size;
@@ -213,8 +213,10 @@ static void octal(char *into, int digits, uint64_t number)
 	}
 }
 
-/* Most files have nothing to tell that a plain header has no room for. The library takes longer to write one than a small file takes to be read;
- * this gives the same bytes. False: the file needs more. */
+/*
+ * Most files fit a plain ustar header. libarchive takes longer to write one than a small file takes to be read; this
+ * gives the same bytes. False: the file needs an extended header.
+ */
 static bool write_plain(struct pack *p, int data, const char *path, const struct stat *st)
 {
 	uint32_t uid = ids_inside(p->o->uids, st->st_uid), gid = ids_inside(p->o->gids, st->st_gid);
@@ -276,10 +278,10 @@ static void pack_children(struct pack *p, int dir_path, const char *path)
 	if (!d)
 		report_fail(errno, path, "cannot read a directory");
 	char **names = NULL;
-	size_t count = 0, room = 0;
+	size_t count = 0, capacity = 0;
 	for (struct dirent *e; (e = next_entry(d)) != NULL;) {
-		if (count == room)
-			names = xrealloc(names, (room = room * 2 + 32) * sizeof(char *));
+		if (count == capacity)
+			names = xrealloc(names, (capacity = capacity * 2 + 32) * sizeof(char *));
 		names[count++] = xstrdup(e->d_name);
 	}
 	if (errno)
@@ -321,17 +323,17 @@ static void set_link_target(struct archive_entry *e, int fd_path, const char *pa
 	archive_entry_copy_symlink(e, target);
 }
 
-/* What a name stands for. Of a file in a tree that nobody writes to its data, too: one look in place of three. */
+/* Opens an entry. A regular file in an unchanging tree is opened for reading at once: one lookup instead of three. */
 static int open_entry(const struct pack *p, int parent, const char *name, struct stat *st, int *data)
 {
-	if (p->o->is_still && fstatat(parent, name, st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st->st_mode) &&
+	if (p->o->is_immutable && fstatat(parent, name, st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st->st_mode) &&
 	    (*data = openat(parent, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)) >= 0)
 		return *data;
 	int fd = openat(parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
 	return fd < 0 || fstat(fd, st) != 0 ? -1 : fd;
 }
 
-/* The very file that was looked at: under its name there may be a fifo or a device by now. */
+/* Reopens the inode that was stat'ed: its name may be a fifo or a device by now. */
 static int open_data(int fd_path, const char *path)
 {
 	char proc[64];
@@ -342,7 +344,7 @@ static int open_data(int fd_path, const char *path)
 	return data;
 }
 
-/* `first`: of a file with several names the one that has come already. */
+/* `first`: for a hard-linked file, the name that was written earlier. */
 static void write_entry(struct pack *p, int fd, int data, const char *first, const char *path, const struct stat *st)
 {
 	struct archive_entry *e = archive_entry_new();
@@ -359,7 +361,7 @@ static void write_entry(struct pack *p, int fd, int data, const char *first, con
 	write_header(p, e, path);
 	if (data >= 0)
 		write_data(p, data, st, path, false);
-	/* What comes next may not come through the library. */
+	/* The next entry may bypass libarchive. */
 	archive_write_finish_entry(p->tar);
 	archive_entry_free(e);
 }
@@ -369,7 +371,7 @@ static void pack_entry(struct pack *p, int parent, const char *name, const char 
 	struct stat st;
 	int data = -1, fd = open_entry(p, parent, name, &st, &data);
 	if (fd < 0) {
-		/* Gone since the directory was read: the tree of a running container lives. */
+		/* Removed since the directory was read: a running container changes its tree. */
 		if (errno == ENOENT && !is_root)
 			return;
 		report_fail(errno, path, "cannot open");
@@ -429,7 +431,7 @@ int command_pack(const struct pack_options *o)
 	p.tar = archive_write_new();
 	archive_write_set_format_pax_restricted(p.tar);
 	if (archive_write_set_options(p.tar, "xattrheader=SCHILY") < ARCHIVE_WARN ||
-	    archive_write_set_bytes_per_block(p.tar, 0) != ARCHIVE_OK || /* all comes at once */
+	    archive_write_set_bytes_per_block(p.tar, 0) != ARCHIVE_OK || /* no buffering */
 	    archive_write_open(p.tar, &p, NULL, pack_write, NULL) != ARCHIVE_OK)
 		report_fail(EINVAL, NULL, "cannot start a tar: %s", archive_error_string(p.tar));
 	pack_entry(&p, parent, name, o->name ? o->name : clean, true);

@@ -16,7 +16,7 @@ int command_probe(const char *root, const char *path)
 		report_fail(errno, path, "cannot open a file");
 	struct archive *a = archive_read_new();
 	if (!a)
-		report_fail(ENOMEM, NULL, "cannot make an archive reader");
+		report_fail(ENOMEM, NULL, "cannot create an archive reader");
 	/* Named one by one: "all" would also start external programs. */
 	archive_read_support_filter_gzip(a);
 	archive_read_support_filter_bzip2(a);

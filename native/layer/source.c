@@ -1,5 +1,7 @@
-/* What COPY takes of a tree: names and patterns, links that are followed inside the tree only, and what is left out. The tree does not
- * change meanwhile. */
+/*
+ * Selects what COPY takes from a tree: names and wildcards, symlinks resolved inside the tree only, and exclusions. The
+ * tree does not change meanwhile.
+ */
 #include "layer.h"
 
 #include <dirent.h>
@@ -24,7 +26,7 @@ char *join_path(const char *dir, const char *name)
 }
 
 /* With this setting a layer may have a file's metadata alone. */
-static bool has_whole_files(void)
+static bool is_metacopy_off(void)
 {
 	char answer = 'N';
 	int fd = open("/sys/module/overlay/parameters/metacopy", O_RDONLY | O_CLOEXEC);
@@ -39,21 +41,23 @@ static bool has_whole_files(void)
 void open_sources(struct sources *s, const struct overlayfs *from)
 {
 	s->root = overlay_open(from);
-	for (int i = 0; has_whole_files() && i < from->n_lower; i++)
+	for (int i = 0; is_metacopy_off() && i < from->n_lower; i++)
 		if ((s->layers[s->n_layers++] = open(from->lower[i], O_PATH | O_DIRECTORY | O_CLOEXEC)) < 0)
 			report_fail(errno, from->lower[i], "cannot open a layer");
 }
 
-static bool was_moved(int fd_path)
+static bool is_redirected(int fd_path)
 {
 	char proc[64];
 	snprintf(proc, sizeof proc, "/proc/self/fd/%d", fd_path);
 	return getxattr(proc, "trusted.overlay.redirect", NULL, 0) >= 0;
 }
 
-/* The same directory in the only layer that has it: there its files are those of the merged tree, which takes several times as long to look at.
- * One that was moved goes on elsewhere in the layers below. -1: it is to be looked at merged. */
-static int only_layer(const struct sources *s, const struct taken *t)
+/*
+ * The same directory in the only layer that has it: there its files are those of the merged tree, which is several
+ * times slower to access. A redirected directory continues elsewhere in the lower layers. -1: use the merged tree.
+ */
+static int only_layer(const struct sources *s, const struct source_entry *t)
 {
 	const struct open_how how = { .flags = O_PATH | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS };
 	int found = -1;
@@ -73,17 +77,17 @@ static int only_layer(const struct sources *s, const struct taken *t)
 			close(found);
 		return -1;
 	}
-	if (found >= 0 && was_moved(found)) {
+	if (found >= 0 && is_redirected(found)) {
 		close(found);
 		return -1;
 	}
 	return found;
 }
 
-/* Where the working directory is, as far as only this moves it. */
+/* Identifies the working directory, as long as only enter_parent changes it. */
 static uint64_t places, here;
 
-void enter_parent(const struct taken *t)
+void enter_parent(const struct source_entry *t)
 {
 	if (here == t->place)
 		return;
@@ -92,8 +96,8 @@ void enter_parent(const struct taken *t)
 	here = t->place;
 }
 
-/* All that is asked of a file, at once. */
-static bool look_at(struct taken *t)
+/* All metadata of a file, with one statx. */
+static bool stat_entry(struct source_entry *t)
 {
 	struct statx x;
 	if (statx(t->parent, t->name, AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS | STATX_BTIME, &x) != 0)
@@ -101,15 +105,15 @@ static bool look_at(struct taken *t)
 	t->st = (struct stat){ .st_mode = x.stx_mode, .st_uid = x.stx_uid, .st_gid = x.stx_gid, .st_size = (off_t)x.stx_size, .st_ino = x.stx_ino,
 		               .st_nlink = x.stx_nlink, .st_blocks = (blkcnt_t)x.stx_blocks, .st_rdev = makedev(x.stx_rdev_major, x.stx_rdev_minor),
 		               .st_mtim = { x.stx_mtime.tv_sec, x.stx_mtime.tv_nsec } };
-	t->is_seen = true;
+	t->has_stat = true;
 	t->born = x.stx_mask & STATX_BTIME ? (uint64_t)x.stx_btime.tv_sec * 1000000000 + x.stx_btime.tv_nsec : 0;
 	return true;
 }
 
-void see(struct taken *t)
+void ensure_stat(struct source_entry *t)
 {
-	if (!t->is_seen && !look_at(t))
-		report_fail(errno, t->path, "cannot look at a file");
+	if (!t->has_stat && !stat_entry(t))
+		report_fail(errno, t->path, "cannot stat a file");
 }
 
 static void to_parent(char *path)
@@ -118,7 +122,7 @@ static void to_parent(char *path)
 	*(slash ? slash : path) = 0;
 }
 
-char *physical_path(int root, const char *path, bool follow_last)
+char *resolve_path(int root, const char *path, bool follow_last)
 {
 	char *todo = xstrdup(path), *at = xstrdup(""), target[4097];
 	for (int links = 0; *todo;) {
@@ -162,8 +166,8 @@ void add_rule(struct sources *s, const char *expression, bool keeps)
 	s->has_exceptions |= keeps;
 }
 
-/* The last pattern that fits the path, or a directory above it, decides. */
-static bool is_left_out(const struct sources *s, const char *path)
+/* The last pattern that matches the path, or a directory above it, decides. */
+static bool is_excluded(const struct sources *s, const char *path)
 {
 	bool out = false;
 	for (size_t i = 0; i < s->n_rules; i++) {
@@ -189,11 +193,11 @@ static char **list_names(int dir, const char *path)
 	DIR *d = fd < 0 ? NULL : fdopendir(fd);
 	if (!d)
 		report_fail(errno, path, "cannot read a directory");
-	size_t count = 0, room = 32;
-	char **names = xmalloc(room * sizeof *names);
+	size_t count = 0, capacity = 32;
+	char **names = xmalloc(capacity * sizeof *names);
 	for (struct dirent *e; (e = next_entry(d)) != NULL;) {
-		if (count + 1 == room)
-			names = xrealloc(names, (room *= 2) * sizeof *names);
+		if (count + 1 == capacity)
+			names = xrealloc(names, (capacity *= 2) * sizeof *names);
 		names[count++] = xasprintf("%c%s", e->d_type == DT_REG ? 'f' : '?', e->d_name);
 	}
 	if (errno)
@@ -204,24 +208,24 @@ static char **list_names(int dir, const char *path)
 	return names;
 }
 
-static void tell(struct taken *t, const struct visitor *v)
+static void visit(struct source_entry *t, const struct visitor *v)
 {
-	if (t->is_told)
+	if (t->is_visited)
 		return;
-	/* A directory that is left out is there for what is kept of it. */
+	/* An excluded directory is still visited if something in it is included. */
 	if (t->dir)
-		tell(t->dir, v);
-	t->is_told = true;
+		visit(t->dir, v);
+	t->is_visited = true;
 	v->enter(v->data, t);
 }
 
-static void take(const struct sources *s, struct taken *t, const struct visitor *v)
+static void walk_entry(const struct sources *s, struct source_entry *t, const struct visitor *v)
 {
-	bool out = *t->below && s->n_rules > 0 && is_left_out(s, t->below);
+	bool out = *t->below && s->n_rules > 0 && is_excluded(s, t->below);
 	if (out && !(s->has_exceptions && S_ISDIR(t->st.st_mode)))
 		return;
 	if (!out)
-		tell(t, v);
+		visit(t, v);
 	if (!S_ISDIR(t->st.st_mode))
 		return;
 	t->layer = only_layer(s, t);
@@ -231,23 +235,23 @@ static void take(const struct sources *s, struct taken *t, const struct visitor 
 	char **names = list_names(fd, t->path);
 	uint64_t place = ++places;
 	for (char **n = names; *n; n++) {
-		struct taken child = { .dir = t, .name = *n + 1, .parent = fd, .place = place, .out = -1, .base = -1, .layer = -1 };
+		struct source_entry child = { .dir = t, .name = *n + 1, .parent = fd, .place = place, .out = -1, .base = -1, .layer = -1 };
 		child.path = join_path(t->path, *n + 1);
 		child.below = join_path(t->below, *n + 1);
-		if (v->sees_itself && **n == 'f')
+		if (v->lazy_stat && **n == 'f')
 			child.st.st_mode = S_IFREG;
 		else
-			see(&child);
+			ensure_stat(&child);
 		/* The merged tree does not show them. */
 		if (t->layer < 0 || !is_whiteout(&child.st))
-			take(s, &child, v);
+			walk_entry(s, &child, v);
 		free(child.path);
 		free(child.below);
 		free(*n);
 	}
 	free(names);
 	close(fd);
-	if (t->is_told && v->leave)
+	if (t->is_visited && v->leave)
 		v->leave(v->data, t);
 }
 
@@ -259,36 +263,39 @@ const char *kept_path(const struct sources *s, const char *named)
 }
 
 /* `named` is what the source is called, with the names of its parents. */
-static bool take_source(const struct sources *s, const char *named, bool is_found, const struct visitor *v)
+static bool walk_source(const struct sources *s, const char *named, bool is_found, const struct visitor *v)
 {
 	/* With `parents` a link that is named stays one, as those below a directory. */
-	char *path = physical_path(s->root, named, s->parents < 0), *dir;
+	char *path = resolve_path(s->root, named, s->parents < 0), *dir;
 	const char *name, *called = strrchr(named, '/');
 	path_split(path, &dir, &name);
 	int parent = openat(s->root, *dir ? dir : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-	struct taken t = { .path = path, .name = name, .parent = parent, .place = ++places, .named = named, .out = -1, .base = -1, .layer = -1 };
-	if (parent < 0 || !look_at(&t)) {
-		/* A link to nowhere that a pattern found is copied as it is. */
+	struct source_entry t = { .path = path, .name = name, .parent = parent, .place = ++places, .named = named, .out = -1, .base = -1, .layer = -1 };
+	if (parent < 0 || !stat_entry(&t)) {
+		/* A dangling symlink that a wildcard matched is copied as it is. */
 		if (!is_found)
 			report_fail(ENOENT, parent < 0 ? dir : path, parent < 0 ? "no parent" : "not found");
 		free(path);
-		path = physical_path(s->root, named, false);
+		path = resolve_path(s->root, named, false);
 		free(dir);
 		path_split(path, &dir, &name);
 		t.path = path;
 		t.name = name;
 		t.parent = parent = openat(s->root, *dir ? dir : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
 		t.place = ++places;
-		if (parent < 0 || !look_at(&t))
-			report_fail(errno, named, "cannot look at a file");
+		if (parent < 0 || !stat_entry(&t))
+			report_fail(errno, named, "cannot stat a file");
 	}
-	/* Patterns that leave out mean a file by its name, and what is in a directory from there on. With `parents` they mean the path that is kept. */
+	/*
+	 * Exclude patterns match a file by its name, and a directory's contents relative to it. With `parents` they match the
+	 * preserved path.
+	 */
 	bool is_directory = S_ISDIR(t.st.st_mode), keeps_parents = s->parents >= 0;
 	char *below = xstrdup(keeps_parents ? kept_path(s, named) : is_directory ? "" : called ? called + 1 : named);
-	bool out = !keeps_parents && s->n_rules > 0 && (is_found || !is_directory) && is_left_out(s, called ? called + 1 : named);
+	bool out = !keeps_parents && s->n_rules > 0 && (is_found || !is_directory) && is_excluded(s, called ? called + 1 : named);
 	t.below = below;
 	if (!out)
-		take(s, &t, v);
+		walk_entry(s, &t, v);
 	free(below);
 	free(dir);
 	free(path);
@@ -305,17 +312,17 @@ static bool is_any_depth(const struct sources *s, const char *at, const char *pa
 	return s->parents >= 0 && depth >= s->parents && strcmp(part, "**") == 0;
 }
 
-static size_t take_matches(const struct sources *s, const char *at, const char *pattern, const struct visitor *v);
+static size_t walk_matches(const struct sources *s, const char *at, const char *pattern, const struct visitor *v);
 
-/* What fits in a directory, and in those below it. What was taken whole is not searched. */
-static size_t take_at_any_depth(const struct sources *s, const char *at, const char *pattern, const struct visitor *v)
+/* Matches in a directory and in those below it. A directory that matched itself is not searched. */
+static size_t walk_at_any_depth(const struct sources *s, const char *at, const char *pattern, const struct visitor *v)
 {
 	while (strncmp(pattern, "**/", 3) == 0)
 		pattern += 3;
 	if (strcmp(pattern, "**") == 0)
 		pattern = "*";
-	size_t count = take_matches(s, at, pattern, v);
-	char *path = physical_path(s->root, at, true);
+	size_t count = walk_matches(s, at, pattern, v);
+	char *path = resolve_path(s->root, at, true);
 	int fd = openat(s->root, *path ? path : ".", O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	char **names = fd < 0 ? NULL : list_names(fd, path);
 	bool takes_whole = !strchr(pattern, '/');
@@ -323,8 +330,8 @@ static size_t take_at_any_depth(const struct sources *s, const char *at, const c
 		struct stat st;
 		char *named = join_path(at, *n + 1);
 		if (**n != 'f' && fstatat(fd, *n + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode) &&
-		    !(takes_whole && fnmatch(pattern, *n + 1, 0) == 0) && (s->has_exceptions || !is_left_out(s, kept_path(s, named))))
-			count += take_at_any_depth(s, named, pattern, v);
+		    !(takes_whole && fnmatch(pattern, *n + 1, 0) == 0) && (s->has_exceptions || !is_excluded(s, kept_path(s, named))))
+			count += walk_at_any_depth(s, named, pattern, v);
 		free(named);
 		free(*n);
 	}
@@ -335,16 +342,16 @@ static size_t take_at_any_depth(const struct sources *s, const char *at, const c
 	return count;
 }
 
-/* Each part of a pattern fits one name; links on the way are followed. */
-static size_t take_matches(const struct sources *s, const char *at, const char *pattern, const struct visitor *v)
+/* Each component of a pattern matches one name; intermediate symlinks are followed. */
+static size_t walk_matches(const struct sources *s, const char *at, const char *pattern, const struct visitor *v)
 {
 	const char *end = strchrnul(pattern, '/');
 	char *part = strndup(pattern, (size_t)(end - pattern));
 	if (is_any_depth(s, at, part)) {
 		free(part);
-		return take_at_any_depth(s, at, *end ? end + 1 : "*", v);
+		return walk_at_any_depth(s, at, *end ? end + 1 : "*", v);
 	}
-	char *path = physical_path(s->root, at, true);
+	char *path = resolve_path(s->root, at, true);
 	int fd = openat(s->root, *path ? path : ".", O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	size_t count = 0;
 	if (fd >= 0) {
@@ -352,7 +359,7 @@ static size_t take_matches(const struct sources *s, const char *at, const char *
 		for (char **n = names; *n; n++) {
 			if (fnmatch(part, *n + 1, 0) == 0) {
 				char *named = join_path(at, *n + 1);
-				count += *end ? take_matches(s, named, end + 1, v) : take_source(s, named, true, v);
+				count += *end ? walk_matches(s, named, end + 1, v) : walk_source(s, named, true, v);
 				free(named);
 			}
 			free(*n);
@@ -365,10 +372,10 @@ static size_t take_matches(const struct sources *s, const char *at, const char *
 	return count;
 }
 
-size_t take_sources(const struct sources *s, const char *pattern, const struct visitor *v)
+size_t walk_sources(const struct sources *s, const char *pattern, const struct visitor *v)
 {
 	char *clean = path_clean(*pattern == '/' ? pattern : join_path("/", pattern));
-	size_t count = s->has_patterns && strpbrk(clean, "*?[\\") ? take_matches(s, "", clean, v) : take_source(s, clean, false, v);
+	size_t count = s->has_patterns && strpbrk(clean, "*?[\\") ? walk_matches(s, "", clean, v) : walk_source(s, clean, false, v);
 	free(clean);
 	return count;
 }

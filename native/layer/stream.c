@@ -1,4 +1,4 @@
-/* Digests, and the way of tar bytes to a blob. */
+/* Digests, and the sink that hashes and compresses a tar into a blob. */
 #include "layer.h"
 
 #include <errno.h>
@@ -88,7 +88,7 @@ static void sink_deflate(struct sink *s, const void *data, size_t size, int flus
 	} while (z->avail_out == 0 || (flush == Z_FINISH && r != Z_STREAM_END));
 }
 
-static void sink_squeeze(struct sink *s, const void *data, size_t size, bool is_last)
+static void sink_zstd(struct sink *s, const void *data, size_t size, bool is_last)
 {
 	ZSTD_inBuffer in = { data, size, 0 };
 	size_t left;
@@ -108,7 +108,7 @@ void sink_add(struct sink *s, const void *data, size_t size)
 	if (s->packing == PACKED_GZIP)
 		sink_deflate(s, data, size, Z_NO_FLUSH);
 	else if (s->packing == PACKED_ZSTD)
-		sink_squeeze(s, data, size, false);
+		sink_zstd(s, data, size, false);
 	else
 		sink_write(s, data, size);
 }
@@ -120,7 +120,7 @@ void sink_end(struct sink *s, char plain[DIGEST_TEXT], char packed[DIGEST_TEXT])
 		deflateEnd(s->z);
 		free(s->z);
 	} else if (s->packing == PACKED_ZSTD) {
-		sink_squeeze(s, NULL, 0, true);
+		sink_zstd(s, NULL, 0, true);
 		ZSTD_freeCCtx(s->z);
 	} else
 		s->packed.bytes = s->plain.bytes;

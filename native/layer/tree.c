@@ -97,7 +97,7 @@ static size_t *bucket_of(struct tree *t, const char *path)
 	uint64_t hash = 14695981039346656037ULL; /* FNV-1a */
 	for (; *path; path++)
 		hash = (hash ^ (unsigned char)*path) * 1099511628211ULL;
-	return &t->buckets[hash % t->implied_room];
+	return &t->buckets[hash % t->implied_capacity];
 }
 
 static void into_bucket(struct tree *t, size_t index)
@@ -107,16 +107,16 @@ static void into_bucket(struct tree *t, size_t index)
 	*bucket = index + 1;
 }
 
-/* A table, as each entry of the layer is looked up: an image may have a million directories that nobody describes. */
+/* A hash table, as each entry of the layer is looked up: an image may have a million implied directories. */
 static void imply(struct tree *t, const char *path)
 {
 	if (!t->record)
 		return;
-	if (t->implied_count == t->implied_room) {
-		t->implied_room = t->implied_room * 2 + 64;
-		t->implied = xrealloc(t->implied, t->implied_room * sizeof *t->implied);
-		t->buckets = xrealloc(t->buckets, t->implied_room * sizeof *t->buckets);
-		memset(t->buckets, 0, t->implied_room * sizeof *t->buckets);
+	if (t->implied_count == t->implied_capacity) {
+		t->implied_capacity = t->implied_capacity * 2 + 64;
+		t->implied = xrealloc(t->implied, t->implied_capacity * sizeof *t->implied);
+		t->buckets = xrealloc(t->buckets, t->implied_capacity * sizeof *t->buckets);
+		memset(t->buckets, 0, t->implied_capacity * sizeof *t->buckets);
 		for (size_t i = 0; i < t->implied_count; i++)
 			if (t->implied[i].path)
 				into_bucket(t, i);
@@ -172,7 +172,7 @@ static int open_or_make(struct tree *t, const char *dir)
 	close(parent);
 	if (fd < 0)
 		return -1;
-	/* mkdir obeys the umask; directories that nobody described are 0755 whatever it is. */
+	/* mkdir obeys the umask; implied directories are always 0755. */
 	if (fchmod(fd, 0755) != 0 || (covers_whiteout && fsetxattr(fd, OPAQUE_XATTR, "y", 1, 0) != 0))
 		report_fail(errno, dir, "cannot set up a directory");
 	return fd;
@@ -238,7 +238,7 @@ struct dirent *next_entry(DIR *d)
 	return e;
 }
 
-/* The tree is nobody else's meanwhile. Depth is bounded by PATH_MAX: that is how the tree was made. */
+/* Nothing else modifies the tree meanwhile. Depth is bounded by PATH_MAX: that is how the tree was created. */
 int remove_tree(int dirfd, const char *name)
 {
 	if (unlinkat(dirfd, name, 0) == 0 || errno == ENOENT)

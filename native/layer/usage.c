@@ -1,5 +1,7 @@
-/* usage: what trees take on the disk. They live meanwhile, and a container can make one deeper than descriptors, stack or paths reach: one
- * descriptor goes down and up again by "..", which must be where it came from. */
+/*
+ * usage: the disk usage of trees. They may change meanwhile, and a container can make one deeper than the limits of
+ * descriptors, stack or paths: a single descriptor descends, and ascends by "..", which is verified by inode.
+ */
 #include "layer.h"
 
 #include <dirent.h>
@@ -18,16 +20,16 @@ struct inode {
 struct level {
 	dev_t dev;
 	ino_t ino;
-	char **names; /* directories that are still to be looked into */
-	size_t count, room;
+	char **names; /* subdirectories that are still to be visited */
+	size_t count, capacity;
 };
 struct usage {
-	bool by_names; /* of a file with several names, in this tree or others, each has its part */
+	bool by_names; /* divide a file's size by its link count */
 	uint64_t bytes;
 	bool any_seen;
 	struct inode *seen[INODE_BUCKETS];
 	struct level *levels;
-	size_t depth, room;
+	size_t depth, capacity;
 };
 
 /* Sizes as users see them, each inode once; holes count as docker counts them. */
@@ -53,10 +55,10 @@ static void count(struct usage *u, const struct stat *st)
 }
 
 /* Counts what is in the directory, and notes its directories as a level of their own. */
-static void look_into(struct usage *u, int fd, const char *root)
+static void scan_directory(struct usage *u, int fd, const char *root)
 {
-	if (u->depth == u->room)
-		u->levels = xrealloc(u->levels, (u->room = u->room * 2 + 64) * sizeof *u->levels);
+	if (u->depth == u->capacity)
+		u->levels = xrealloc(u->levels, (u->capacity = u->capacity * 2 + 64) * sizeof *u->levels);
 	struct level *l = &u->levels[u->depth++];
 	struct stat st;
 	int listed = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -68,21 +70,21 @@ static void look_into(struct usage *u, int fd, const char *root)
 		if (fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 			if (errno == ENOENT)
 				continue;
-			report_fail(errno, root, "cannot look at %s", e->d_name);
+			report_fail(errno, root, "cannot stat %s", e->d_name);
 		}
 		if (!S_ISDIR(st.st_mode)) {
 			count(u, &st);
 			continue;
 		}
-		if (l->count == l->room)
-			l->names = xrealloc(l->names, (l->room = l->room * 2 + 8) * sizeof(char *));
+		if (l->count == l->capacity)
+			l->names = xrealloc(l->names, (l->capacity = l->capacity * 2 + 8) * sizeof(char *));
 		l->names[l->count++] = xstrdup(e->d_name);
 	}
 	closedir(d);
 }
 
 /* The directory above; -1 when this one was moved meanwhile. */
-static int climb(struct usage *u, int fd)
+static int open_parent(struct usage *u, int fd)
 {
 	const struct level *l = &u->levels[u->depth - 1];
 	int up = openat(fd, "..", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -100,7 +102,7 @@ static void tree_usage(struct usage *u, const char *root)
 	int fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		report_fail(errno, root, "cannot open a directory");
-	look_into(u, fd, root);
+	scan_directory(u, fd, root);
 	while (u->depth > 0) {
 		struct level *l = &u->levels[u->depth - 1];
 		int next = -1;
@@ -111,11 +113,11 @@ static void tree_usage(struct usage *u, const char *root)
 			if (next < 0)
 				continue;
 			close(fd);
-			look_into(u, fd = next, root);
+			scan_directory(u, fd = next, root);
 		} else {
 			free(l->names);
 			u->depth--;
-			next = fd >= 0 && u->depth > 0 ? climb(u, fd) : -1;
+			next = fd >= 0 && u->depth > 0 ? open_parent(u, fd) : -1;
 			if (fd >= 0)
 				close(fd);
 			fd = next;

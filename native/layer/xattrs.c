@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-void each_xattr(int fd, const char *path, xattr_taker *take, void *data)
+void each_xattr(int fd, const char *path, xattr_callback *take, void *data)
 {
 	/* O_PATH descriptors have no f*xattr; the /proc name reaches the very file, links too. */
 	char proc[64];

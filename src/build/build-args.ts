@@ -73,7 +73,7 @@ export class BuildArgs {
     return [...this.values()].filter(([name]) => !environment.has(name)).map(([name, value]) => `${name}=${value}`)
   }
 
-  /** Whether the argument is a part of what identifies a step. */
+  /** Whether the argument is part of a step's cache key. */
   isRemembered(name: string): boolean {
     return this.#declared.has(name) || !PREDEFINED.includes(name)
   }

@@ -32,7 +32,7 @@ export function sameStep(a: ContainerConfig, b: ContainerConfig): boolean {
   )
 }
 
-/** The newest child of an image that this step has made; null if there is none. */
+/** The newest child image that this step produced; null if there is none. */
 export function cachedChild(children: readonly Image[], step: RunConfig): Image | null {
   let newest: Image | null = null
   for (const child of children) {
@@ -50,8 +50,8 @@ export interface HistoryStep {
 }
 
 /**
- * For an image that was not made here: whether it is based on `parent` by layers and history, and its next entry is
- * this step.
+ * For an image that was not built locally: whether it is based on `parent` by layers and history, and its next history
+ * entry is this step.
  */
 export function nextInHistory(target: ImageConfig, parent: ImageConfig | null, step: RunConfig): HistoryStep | null {
   const history = target.history ?? []
@@ -73,5 +73,5 @@ const ENTRY_FIELDS = ['created', 'created_by', 'author', 'comment', 'empty_layer
 const sameEntry = (a: HistoryEntry, b: HistoryEntry): boolean =>
   ENTRY_FIELDS.every((f) => (a[f] || undefined) === (b[f] || undefined))
 
-/** Whether `id` is among the images that a source was made from. The source itself is not. */
+/** Whether `id` is an ancestor of a cache source. The source itself is not. */
 export const leadsTo = (id: Digest, lineage: readonly Digest[]): boolean => lineage.indexOf(id) > 0

@@ -10,7 +10,7 @@ export interface ReceiveOptions {
   readonly followPaths: readonly string[] | null
   readonly includePatterns: readonly string[]
   readonly excludePatterns: readonly string[]
-  /** An empty folder, which becomes a copy. */
+  /** An empty directory that receives the files. */
   readonly into: string
   /** Whether only names and contents matter: the files are read once, and are not the beginning of a later copy. */
   readonly isReadOnce?: boolean
@@ -18,18 +18,18 @@ export interface ReceiveOptions {
   readonly signal: AbortSignal
 }
 
-/** A copy of a client's folder that is brought up to date by each transfer. */
+/** A cached copy of a client's directory, updated by each transfer. */
 export interface KeptCopy {
-  /** The list file that the last transfer has written. Null if there was none: then the folder is empty. */
+  /** The file list written by the last transfer. Null if there was none: then the directory is empty. */
   readonly before: string | null
   /**
-   * Called once, when the first difference shows. Returns the folder as the last transfer left it, and the place for the
-   * new list file, or null if none is wanted.
+   * Called once, at the first difference. Returns the directory as the last transfer left it, and the path for the new
+   * file list, or null if none is wanted.
    */
   open(): Promise<{ readonly into: string; readonly list: string | null }>
 }
 
-/** A folder of the client with blobs by their digests (an OCI image layout). */
+/** A content store on the client (an OCI image layout). */
 export interface ContentStore {
   /** @throws notFound if there is no such blob */
   read(digest: Digest): AsyncIterable<Uint8Array>
@@ -39,7 +39,7 @@ export interface ContentStore {
 
 /** The client of a build, with its files, secrets and credentials. */
 export interface BuildClient {
-  /** The same for the same folder on the same machine. Copies of files are kept under this key. */
+  /** Stable for one directory on one client host. The cache key of copied files. */
   readonly sharedKey: string
   /**
    * Receives files. Modes, links, times and extended attributes are the client's, and everything belongs to 0:0. Names
@@ -65,6 +65,6 @@ export interface BuildClient {
   /** Sends a tree to the client for `--output`. `exporter`: the number of the output. */
   sendTree(exporter: number, root: string, signal: AbortSignal): Promise<void>
   sendFile(exporter: number, content: Readable, signal: AbortSignal): Promise<void>
-  /** A folder of the client with blobs, by the name that the client gave it. */
+  /** A content store on the client, by the name that the client gave it. */
   contentStore(name: string): ContentStore
 }

@@ -50,9 +50,7 @@ export const argv = (line: CommandLine, config: RunConfig): string[] => [
   ...line.words,
 ]
 
-/**
- * The configuration with a command that says what a step has done. The cache looks for it, and the history shows it.
- */
+/** The configuration with a `#(nop)` command that describes the step, for cache lookups and the image history. */
 export const commented = (config: RunConfig, comment: string, form: 'one word' | 'two words'): RunConfig => ({
   ...config,
   Cmd: [...shellOf(config), ...(form === 'one word' ? [`#(nop) ${comment}`] : ['#(nop) ', comment])],

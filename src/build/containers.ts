@@ -16,7 +16,7 @@ export class BuildContainers {
     private readonly print: (text: string) => void,
   ) {}
 
-  /** Makes a container. `image`: null for none. Resolves with the container's id. */
+  /** Creates a container and resolves with its id. `image`: null for none. */
   async create(config: RunConfig, image: string | null): Promise<string> {
     const { id, warnings } = await this.containers.create(
       {
@@ -34,8 +34,8 @@ export class BuildContainers {
   }
 
   /**
-   * Runs the container to its end. If the signal aborts, it is first killed and removed. @throws `commandFailed` with
-   * field `exitCode`; cancelled `cancelled`
+   * Runs the container until it exits. If the signal aborts, it is first killed and removed.
+   * @throws `commandFailed` with field `exitCode`; cancelled `cancelled`
    */
   async run(id: string, command: readonly string[], signal: AbortSignal): Promise<void> {
     const attachment = await this.containers.attach(id, {
@@ -46,7 +46,7 @@ export class BuildContainers {
       stream: true,
       detachKeys: '',
     })
-    const stop = (): void => void this.containers.kill(id, 'KILL').catch(() => {}) // it may have ended by itself
+    const stop = (): void => void this.containers.kill(id, 'KILL').catch(() => {}) // it may have exited already
     const printing = this.#printOutput(attachment.output)
     printing.catch(() => {}) // awaited below, unless the start fails
     try {
@@ -73,7 +73,7 @@ export class BuildContainers {
   async #printOutput(
     output: AsyncIterable<{ readonly stream: 'stdout' | 'stderr'; readonly data: Uint8Array }>,
   ): Promise<void> {
-    // A character may be split between two pieces.
+    // A character may be split across two chunks.
     const decoders = { stdout: new StringDecoder('utf8'), stderr: new StringDecoder('utf8') }
     const show = (stream: 'stdout' | 'stderr', text: string): void => {
       if (text !== '') this.print(stream === 'stderr' ? `${RED}${text}${PLAIN}` : text)

@@ -8,7 +8,7 @@ import type { Digest, ImagePlatform, ProgressMessage, RegistryAuth, SnapshotServ
 export interface BuildRequest {
   /** A git or HTTP URL; "" if the body is the context. */
   readonly remote: string
-  /** A tar, possibly compressed. It is read to its end before anything is answered. */
+  /** A tar, possibly compressed. It is read completely before the response starts. */
   readonly body: Readable
   /** The path of the Dockerfile in the context; "" for Dockerfile or dockerfile. */
   readonly dockerfile: string
@@ -36,14 +36,14 @@ export interface BuildRequest {
   readonly buildId: string
 }
 
-/** One object of the answer. `stream` is text for the user, and `aux` contains a stage's image. */
+/** One message of the response stream. `stream` is text for the user, and `aux` contains a stage's image. */
 export type BuildMessage = ProgressMessage
 
 /** Builds images by the classic builder. */
 export interface Builder {
   /** Removes what a killed daemon has left. It has to run before the first build. */
   start(): Promise<void>
-  /** Ends the builds under way, and waits until nothing of them is left. */
+  /** Cancels the running builds, and waits for their cleanup. */
   stop(): Promise<void>
   /**
    * Resolves with the image's id when the image is durable and has its names. If the signal aborts, the running

@@ -171,7 +171,7 @@ async function copyItem(item: CopyItem, to: Parameters<typeof copyItems>[1], too
   const target = await resolveInRoot(to.root, to.destination)
   const inside = (path: string): string => relative(to.root, path)
   if (item.isDirectory) {
-    // Directories on the way belong to root, and the last one to the new owner.
+    // Intermediate directories belong to root, and the last one to the new owner.
     const isNew = !(await isDirectory(target))
     await makeDirectories(to.root, target, ROOT)
     if (isNew && to.owner) await chown(target, to.owner.uid, to.owner.gid)

@@ -2,7 +2,7 @@ import type { ContainerConfig } from '../engine/index.js'
 import type { Digest, ImageConfig, ImagePlatform } from '../runtime/index.js'
 import type { RunConfig } from './config.js'
 
-/** What the document of a step's image is made of. `container`: how its container was configured. */
+/** The inputs of a step's image config. `container`: the configuration of its container. */
 export interface StepDocument {
   readonly parent: ImageConfig | null
   readonly platform: ImagePlatform
@@ -50,7 +50,7 @@ function written(c: ContainerConfig, image: string) {
 
 const hasKeys = (o: object | null | undefined): boolean => Object.keys(o ?? {}).length > 0
 
-/** Makes the image document of a step. `diffId`: its layer's, null if it has changed no file. */
+/** Builds the image config of a step. `diffId`: that of its layer, null if it changed no file. */
 export function stepDocument(s: StepDocument, diffId: Digest | null): ImageConfig {
   const author = s.author ? { author: s.author } : {}
   return {
@@ -75,7 +75,7 @@ export function stepDocument(s: StepDocument, diffId: Digest | null): ImageConfi
   }
 }
 
-/** Makes the document of the image that one entry of another's history stands for, based on its own parent. */
+/** Builds the config of the intermediate image for one history entry of `target`, on top of `parent`. */
 export function restoredDocument(
   target: ImageConfig,
   parent: ImageConfig | null,

@@ -1,8 +1,8 @@
-// The contract between a frontend, which plans, and the solver, which carries plans out. A plan is data: it can be
-// made, shown and compared without a daemon.
+// The contract between a frontend, which creates plans, and the solver, which executes them. A plan is data: it can be
+// created, printed and compared without a daemon.
 import type { Descriptor, Digest, ImageConfig, ImagePlatform } from '../runtime/index.js'
 
-/** A step's place in `Plan.steps`. A step refers only to earlier ones. */
+/** A step's index in `Plan.steps`. A step refers only to earlier ones. */
 export type StepIndex = number
 
 /** Lines of a build file, the first is 1. */
@@ -43,7 +43,7 @@ export interface ImageStep extends StepBase {
 /** Files of the client. */
 export interface LocalStep extends StepBase {
   readonly kind: 'local'
-  /** The client's name for the folder: "context", "dockerfile", or that of a named context. */
+  /** The client's name for the directory: "context", "dockerfile", or that of a named context. */
   readonly folder: string
   /**
    * The paths and wildcards that the plan reads, without a slash at the beginning; null for everything. The client
@@ -72,7 +72,7 @@ export interface GitStep extends StepBase {
   readonly url: string
   /** A branch, tag or commit; "" for the remote's default. */
   readonly ref: string
-  /** The only folder that becomes the tree; "" for the whole repository. */
+  /** The subdirectory that becomes the tree; "" for the whole repository. */
   readonly folder: string
   readonly keepsGitDir: boolean
   readonly checksum: string | null
@@ -135,7 +135,7 @@ export interface RunStep extends StepBase {
   readonly base: Tree
   readonly args: readonly string[]
   readonly env: readonly string[]
-  /** Proxies. They are in the command's environment, but not in what identifies the step. */
+  /** Proxy variables. They are in the command's environment, but not in the cache key. */
   readonly proxyEnv: readonly string[]
   readonly workingDir: string
   /** "" for root. Names are looked up in the tree's own accounts. */
@@ -156,7 +156,7 @@ export interface CopyStep extends StepBase {
   readonly kind: 'copy'
   readonly base: Tree
   readonly items: readonly CopyItemSpec[]
-  /** An absolute path. A slash at the end means a folder. */
+  /** An absolute path. A trailing slash means a directory. */
   readonly destination: string
   /** "user:group" as numbers or names of the tree's own accounts; null for 0:0. */
   readonly chown: string | null
@@ -190,7 +190,7 @@ export type CopyItemSpec =
   /** A heredoc. */
   | { readonly type: 'content'; readonly name: string; readonly content: string }
 
-/** WORKDIR, which makes a missing folder. */
+/** WORKDIR, which creates a missing directory. */
 export interface WorkdirStep extends StepBase {
   readonly kind: 'workdir'
   readonly base: Tree

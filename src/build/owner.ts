@@ -27,7 +27,7 @@ export async function findOwner(root: string, text: string): Promise<Owner> {
 
 const ID_MAX = 2 ** 32 - 2
 
-/** The first group of a user that has a name, whatever that is. @throws invalid `badOwner`, `unknownOwner` */
+/** The primary group of a named user. @throws invalid `badOwner`, `unknownOwner` */
 export const firstGroupOf = (root: string, user: string): Promise<number> =>
   accountId(root, '/etc/passwd', user, "can't find gid for user", 'no such user', 3)
 

@@ -35,7 +35,7 @@ import { BaseImages } from './images.js'
 import { findOwner } from './owner.js'
 import { StageResults } from './stages.js'
 
-/** dockerd's error, with a page to read. */
+/** dockerd's error message. */
 const needsBuildKit = (flag: string): Error =>
   unimplemented(
     'buildkit',
@@ -55,7 +55,7 @@ interface Current {
   readonly platform: ImagePlatform
   state: StageState
   readonly args: BuildArgs
-  /** Whether a step was not in the cache. The next ones are not either. */
+  /** Whether a step missed the cache, which invalidates it for the following steps. */
   isFresh: boolean
   cacheFrom: readonly Image[]
 }
@@ -154,12 +154,12 @@ export class Session {
       try {
         found.push(await this.deps.engine.images.get(reference))
       } catch (caught) {
-        this.deps.logger.warn('an image of --cache-from is not here', { reference, error: String(caught) })
+        this.deps.logger.warn('--cache-from image not found', { reference, error: String(caught) })
       }
     return found
   }
 
-  /** Carries out the ONBUILD instructions of the base image, as if they followed FROM. */
+  /** Runs the ONBUILD triggers of the base image, as if they followed FROM. */
   async #runTriggers(current: Current): Promise<void> {
     const triggers = current.state.config.OnBuild ?? []
     if (triggers.length === 0) return
@@ -226,10 +226,7 @@ export class Session {
     }))
   }
 
-  /**
-   * Makes the image of a step whose container need not be started. The only file that it may change is a working
-   * directory.
-   */
+  /** Commits a step whose container is never started. It can at most create the working directory. */
   async #commitDescribed(current: Current, container: RunConfig, o = { hasFiles: false }): Promise<void> {
     if (await this.#isCached(current, container)) return
     const id = await this.#containers.create(container, current.image?.id ?? null)
@@ -240,8 +237,7 @@ export class Session {
     const { config } = current.state
     const command = argv(line, config)
     const args = current.args.beside(environment(config.Env))
-    // Arguments are a part of the command, since with other values it is another one. No real command begins with a
-    // bar.
+    // Build args are prepended to the command, so that other values miss the cache. No real command starts with "|".
     const kept = args.filter((a) => current.args.isRemembered(a.split('=', 1)[0]!)).sort()
     const told = args.length > 0 ? [`|${kept.length}`, ...kept, ...command] : command
     // Without a command, the image's own would run.
@@ -318,7 +314,7 @@ export class Session {
     }
   }
 
-  /** Continues with the image that this step has made before. False if there is none, and the step has to be done. */
+  /** Probes the cache for this step and continues with its image. False on a miss: the step has to run. */
   async #isCached(current: Current, step: RunConfig): Promise<boolean> {
     if (current.isFresh) return false
     const found = await this.#cached(current, step)

@@ -2,7 +2,7 @@ import { newHexId, rfc3339 } from '../common/index.js'
 import type { Digest, ImageConfig, LayerTool } from '../runtime/index.js'
 import type { BuildModules } from './contract.js'
 
-/** The document of an image whose own layers were joined. */
+/** The config of an image whose own layers were squashed. */
 export function squashedDocument(
   image: ImageConfig,
   base: ImageConfig | null,

@@ -7,7 +7,7 @@ import { netnsPath } from './kernel.js'
 export interface ProbeCount {
   requests: number
   failures: number
-  /** The longest time without an answer, in milliseconds. */
+  /** The longest time without a response, in milliseconds. */
   longestGapMs: number
   lastFailure: string
 }
@@ -16,7 +16,7 @@ const TIMEOUT_MS = 5000
 
 /**
  * The program that runs inside the namespace. Each line that it reads names a page to fetch, or pages to keep fetching
- * in turn; each line that it prints is an answer.
+ * in turn; each line that it prints is a result.
  */
 const SCRIPT = `
 const http = require('node:http')
@@ -27,7 +27,7 @@ const ask = (url, timeoutMs) => new Promise((resolve) => {
     res.setEncoding('utf8').on('data', (b) => (text += b)).on('error', failed)
     res.on('end', () => resolve(res.statusCode === 200 ? { text } : { failure: url + ': status ' + res.statusCode }))
   })
-  r.on('timeout', () => r.destroy(new Error('no answer in ' + timeoutMs + ' ms')))
+  r.on('timeout', () => r.destroy(new Error('no response in ' + timeoutMs + ' ms')))
   r.on('error', failed)
 })
 const say = (answer) => process.stdout.write(JSON.stringify(answer) + '\\n')
@@ -42,15 +42,13 @@ require('node:readline').createInterface({ input: process.stdin }).on('line', as
 `
 
 interface Answer {
-  /** The request that this answers. Missing for pages that are fetched again and again. */
+  /** The id of the request. Missing for the results of continuous probing. */
   readonly id?: number
   readonly text?: string
   readonly failure?: string
 }
 
-/**
- * A user outside the cluster who fetches pages: a single one, or the same again and again, so that interruptions show.
- */
+/** An HTTP client outside the cluster. It fetches a single page, or probes continuously to detect interruptions. */
 export class Client {
   readonly #child: ChildProcess
   readonly #waiting = new Map<number, (answer: Answer) => void>()
@@ -62,9 +60,9 @@ export class Client {
     this.#child = spawn('nsenter', [`--net=${netnsPath(netns)}`, process.execPath, '-e', SCRIPT], {
       stdio: ['pipe', 'pipe', 'inherit'],
     })
-    this.#child.stdin!.on('error', () => {}) // it has ended, which the waiting callers are told below
+    this.#child.stdin!.on('error', () => {}) // it has exited; pending requests fail below
     this.#child.on('close', () => {
-      for (const tell of this.#waiting.values()) tell({ failure: 'the client has ended' })
+      for (const tell of this.#waiting.values()) tell({ failure: 'the client exited' })
       this.#waiting.clear()
     })
     createInterface({ input: this.#child.stdout! }).on('line', (line) => {

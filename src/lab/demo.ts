@@ -9,7 +9,7 @@ import { type LabHost, labDir } from './plan.js'
 import { WEB_CHANGES, webRootfs } from './web-image.js'
 
 const PORT = 8080
-/** What has not come by then does not come, on a busy machine either. */
+/** The timeout of each wait, long enough for a busy host. */
 const LATE_S = 60
 
 /** Options of `shoal lab demo`. */
@@ -369,7 +369,7 @@ async function until<T>(what: string, attempt: () => Promise<T | null>): Promise
       last = `: ${(e as Error).message}`
     }
     if (clock.monotonic() > deadline)
-      throw new ShoalError('unavailable', 'tooLate', `${what}: not within ${LATE_S} s${last}`)
+      throw new ShoalError('unavailable', 'tooLate', `${what}: timed out after ${LATE_S} s${last}`)
     await clock.sleep(50)
   }
 }

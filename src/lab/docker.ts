@@ -64,7 +64,7 @@ export function call<T = unknown>(
     )
     r.on('timeout', () =>
       r.destroy(
-        new ShoalError('unavailable', 'timeout', `${method} ${path}: no answer in ${options.timeoutMs ?? 60_000} ms`),
+        new ShoalError('unavailable', 'timeout', `${method} ${path}: no response in ${options.timeoutMs ?? 60_000} ms`),
       ),
     )
     r.on('error', reject)

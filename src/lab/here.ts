@@ -15,7 +15,7 @@ export function onPath(program: string): string | null {
   return found.find((file) => existsSync(file)) ?? null
 }
 
-/** How users call this build's command: by its name if PATH leads to it, else by its path. */
+/** How users call this build's command: by its name if it is on PATH, else by its path. */
 export function shoalCommand(): string {
   const installed = onPath('shoal')
   if (installed && realpathSync(installed) === realpathSync(SHOAL)) return 'shoal'

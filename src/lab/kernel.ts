@@ -38,7 +38,7 @@ const MS_NOSUID = 2
 const MS_NODEV = 4
 const MNT_DETACH = 2
 
-/** An empty folder in memory, as /run is on a host that has just booted. */
+/** Mounts an empty tmpfs, as /run is on a host that has just booted. */
 export async function mountRun(dir: string): Promise<void> {
   await mkdir(dir, { recursive: true })
   await native().mount({
@@ -81,7 +81,7 @@ export async function holdIn(cgroup: string, pid: number): Promise<void> {
   try {
     writeFileSync(join(dir, 'cgroup.procs'), String(pid))
   } catch (e) {
-    // It has ended already, which whoever waits for it is told.
+    // It has exited already, which its waiter reports.
     if ((e as NodeJS.ErrnoException).code !== 'ESRCH') throw e
   }
 }
@@ -95,7 +95,7 @@ export function processesIn(cgroup: string): number[] {
         for (const p of readFileSync(join(dir, 'cgroup.procs'), 'utf8').split('\n')) if (p) pids.add(Number(p))
         for (const e of readdirSync(dir, { withFileTypes: true })) if (e.isDirectory()) walk(join(dir, e.name))
       } catch {
-        // The group disappeared while we looked, so nothing of it is left.
+        // The cgroup was removed during the walk, so it has no processes.
       }
     }
     walk(join(root, cgroup))
@@ -113,13 +113,17 @@ export async function killAll(cgroup: string, clock: Clock): Promise<void> {
     const pids = processesIn(cgroup)
     if (pids.length === 0) return
     if (clock.monotonic() > deadline)
-      throw new ShoalError('internal', 'cannotKill', `processes ${pids.join(', ')} of ${cgroup} do not die`)
+      throw new ShoalError(
+        'internal',
+        'cannotKill',
+        `processes ${pids.join(', ')} of ${cgroup} did not exit after SIGKILL`,
+      )
     thaw(cgroup)
     for (const pid of pids) {
       try {
         process.kill(pid, 'SIGKILL')
       } catch {
-        // It has ended by itself.
+        // It has exited already.
       }
     }
     await clock.sleep(20)

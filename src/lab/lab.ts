@@ -69,7 +69,7 @@ export class Lab {
       await mkdir(plan.dir, { recursive: true, mode: 0o700 })
       await lab.#save()
       await cable(plan)
-      progress(`switch ${plan.subnet}.0/24 and ${plan.hosts.length} hosts are cabled`)
+      progress(`switch ${plan.subnet}.0/24 and ${plan.hosts.length} hosts are connected`)
       await lab.#startRegistry()
       progress(`registry answers at ${plan.registry}`)
       await Promise.all(plan.hosts.map((h) => mountRun(h.execRoot).then(() => lab.#boot(h))))
@@ -100,7 +100,7 @@ export class Lab {
     return this.#pids[host.name]?.pid ?? 0
   }
 
-  /** Simulates a power failure: the cable goes dead, then all processes of the host are killed at once. */
+  /** Simulates a power failure: the link goes down, then all processes of the host are killed at once. */
   async kill(host: LabHost): Promise<void> {
     await plug(this.plan, host, false)
     await killAll(host.cgroup, this.clock)
@@ -155,7 +155,7 @@ export class Lab {
     for (const name of await readdir(this.plan.dir).catch(() => []))
       if (name !== RECORD) await rm(join(this.plan.dir, name), { recursive: true, force: true })
     await rm(this.plan.dir, { recursive: true, force: true })
-    await rmdir(dirname(this.plan.dir)).catch(() => {}) // it has another lab's folder
+    await rmdir(dirname(this.plan.dir)).catch(() => {}) // it has another lab's directory
     dropCommonCgroup()
   }
 
@@ -179,10 +179,10 @@ export class Lab {
     await this.#until(
       `registry ${this.plan.registry}`,
       async () => {
-        if (!isListening(pid, address, Number(port))) throw new Error('nobody listens')
+        if (!isListening(pid, address, Number(port))) throw new Error('not listening')
       },
       () => {
-        if (startTicks(pid) === null) throw unavailable('registryEnded', `the registry ended: ${lastLines(log)}`)
+        if (startTicks(pid) === null) throw unavailable('registryEnded', `the registry exited: ${lastLines(log)}`)
       },
     )
   }
@@ -217,7 +217,7 @@ export class Lab {
       () => ping(host.socket),
       () => {
         if (startTicks(pid) === null)
-          throw unavailable('daemonEnded', `the daemon of ${host.name} ended while starting: ${lastLines(host.log)}`)
+          throw unavailable('daemonEnded', `the daemon of ${host.name} exited during startup: ${lastLines(host.log)}`)
       },
     )
   }
@@ -264,7 +264,7 @@ export class Lab {
       } catch (e) {
         check()
         if (this.clock.monotonic() > deadline)
-          throw unavailable('notAnswering', `${what} does not answer: ${(e as Error).message}`)
+          throw unavailable('notAnswering', `${what} does not respond: ${(e as Error).message}`)
         await this.clock.sleep(50)
       }
     }

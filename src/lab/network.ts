@@ -7,7 +7,7 @@ import type { LabHost, LabPlan } from './plan.js'
 
 const cableOf = (host: LabHost): string => `v-${host.name}`
 
-/** Creates the switch and connects each host with a cable of its own. */
+/** Creates the bridge and connects each host to it with a veth pair. */
 export async function cable(plan: LabPlan): Promise<void> {
   await mkdir(NETNS_DIR, { recursive: true })
   const gateway = `${plan.subnet}.254`
@@ -56,7 +56,7 @@ add element inet shoal_lab cut { ${from.address} }
   )
 }
 
-/** Removes what `cutOff` has set up on all hosts. */
+/** Removes the rules of `dropPacketsFrom` on all hosts. */
 export const healAll = async (plan: LabPlan): Promise<void> => {
   for (const h of plan.hosts)
     await native().netNft(netnsPath(h.netns), 'add table inet shoal_lab\ndelete table inet shoal_lab\n')

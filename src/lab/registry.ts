@@ -103,7 +103,7 @@ async function answer(dir: string, request: IncomingMessage, response: ServerRes
       response.writeHead(204).end()
       return
     default:
-      throw new Refusal(405, 'UNSUPPORTED', `${request.method} is not for ${url.pathname}`)
+      throw new Refusal(405, 'UNSUPPORTED', `${request.method} is not supported for ${url.pathname}`)
   }
 }
 
@@ -122,7 +122,7 @@ class Repository {
 
   async blob(digest: string): Promise<string> {
     const hex = DIGEST.exec(digest)?.[1]
-    if (!hex) throw new Refusal(400, 'DIGEST_INVALID', `"${digest}" is no digest: sha256 and 64 hex digits`)
+    if (!hex) throw new Refusal(400, 'DIGEST_INVALID', `"${digest}" is not a digest: expected sha256 and 64 hex digits`)
     if (!existsSync(this.blobFile(hex))) throw new Refusal(404, 'BLOB_UNKNOWN', `no blob ${digest}`)
     return this.blobFile(hex)
   }

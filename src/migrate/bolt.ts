@@ -38,15 +38,15 @@ export interface Bucket {
 /** Opens a database. `path` is for messages. @throws invalid `damagedDatabase`, here or while it is read */
 export function openBolt(file: Buffer, path: string): Bucket {
   const damaged = (why: string): Error =>
-    invalid('damagedDatabase', `${path} is no bolt database or is damaged: ${why}`, { path })
+    invalid('damagedDatabase', `${path} is not a bolt database or is damaged: ${why}`, { path })
   const meta = newestMeta(file)
   if (!meta) throw damaged('neither of its first two pages is valid')
 
   const page = (at: Buffer, what: string): Page => {
-    if (at.length < PAGE_HEADER_BYTES) throw damaged(`${what} is cut off`)
+    if (at.length < PAGE_HEADER_BYTES) throw damaged(`${what} is truncated`)
     const [kind, count] = [at.readUInt16LE(8), at.readUInt16LE(10)]
     if (kind !== BRANCH && kind !== LEAF) throw damaged(`${what} is of the unknown kind ${kind}`)
-    if (PAGE_HEADER_BYTES + count * ELEMENT_BYTES > at.length) throw damaged(`${what} is cut off`)
+    if (PAGE_HEADER_BYTES + count * ELEMENT_BYTES > at.length) throw damaged(`${what} is truncated`)
     return { data: at, kind, count }
   }
   const pageOf = (id: number): Page => {
@@ -57,7 +57,7 @@ export function openBolt(file: Buffer, path: string): Bucket {
     return page(file.subarray(start, start + bytes), `page ${id}`)
   }
   const part = (p: Page, from: number, length: number): Buffer => {
-    if (from + length > p.data.length) throw damaged('an entry is cut off')
+    if (from + length > p.data.length) throw damaged('an entry is truncated')
     return p.data.subarray(from, from + length)
   }
 
@@ -66,7 +66,7 @@ export function openBolt(file: Buffer, path: string): Bucket {
       const at = PAGE_HEADER_BYTES + i * ELEMENT_BYTES
       if (p.kind === BRANCH) {
         const id = Number(p.data.readBigUInt64LE(at + 8))
-        if (seen.has(id)) throw damaged(`two ways lead to page ${id}`)
+        if (seen.has(id)) throw damaged(`page ${id} is referenced twice`)
         yield* entries(pageOf(id), seen.add(id))
       } else {
         const [flags, offset] = [p.data.readUInt32LE(at), p.data.readUInt32LE(at + 4)]
@@ -78,7 +78,7 @@ export function openBolt(file: Buffer, path: string): Bucket {
   }
 
   const bucketOf = (value: Buffer): Bucket => {
-    if (value.length < 16) throw damaged('a bucket is cut off')
+    if (value.length < 16) throw damaged('a bucket is truncated')
     const root = Number(value.readBigUInt64LE(0))
     const top = (): Page => (root === 0 ? page(value.subarray(16), 'a bucket') : pageOf(root))
     const find = (name: string, isBucket: boolean): Buffer | null => {

@@ -3,7 +3,7 @@
  * may change a byte below the engine's data root.
  */
 export const KINDS = ['images', 'volumes', 'networks', 'containers'] as const
-/** The kinds of objects that can be taken over. */
+/** The kinds of objects that can be migrated. */
 export type Kind = (typeof KINDS)[number]
 
 /** `sha256:` and 64 hexadecimal digits. */
@@ -70,7 +70,7 @@ export interface VolumeSource {
   readonly createdMs: number
   /** The directory of its data; null if this host's own disk has none, as for plugins and mounted volumes. */
   readonly data: string | null
-  /** What is not taken over; null if everything is. */
+  /** What is not migrated; null if everything is. */
   readonly note: string | null
 }
 
@@ -160,7 +160,7 @@ export interface ContainerState {
   readonly hasBeenManuallyStopped: boolean
 }
 
-/** What cannot be taken over, and what to do about it. */
+/** An object that cannot be migrated, and what to do about it. */
 export interface Left {
   readonly kind: Kind | 'swarm' | 'plugins' | 'settings'
   readonly name: string

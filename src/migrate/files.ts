@@ -27,7 +27,7 @@ export function parseJson(data: Buffer, path: string): Record<string, unknown> {
   try {
     found = JSON.parse(text)
   } catch (e) {
-    throw invalid('damagedRecord', `${path} is no JSON: ${(e as Error).message}`, { path })
+    throw invalid('damagedRecord', `${path} is not valid JSON: ${(e as Error).message}`, { path })
   }
   if (typeof found !== 'object' || found === null || Array.isArray(found))
     throw invalid('damagedRecord', `${path} holds no JSON object`, { path })

@@ -10,6 +10,6 @@ export function freeName(name: string, rename: boolean, isTaken: (name: string) 
 
 /** The note about a changed name; null if it is the same. */
 export const renamed = (before: string, after: string): string | null => (before === after ? null : `as ${after}`)
-/** The reason why an object cannot be taken over under its name. */
+/** The reason why an object cannot be migrated under its name. */
 export const taken = (what: string, name: string): string =>
   `another ${what} is called ${name} here: remove or rename that one, or use --rename`

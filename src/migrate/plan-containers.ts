@@ -67,7 +67,7 @@ function neededFirst(containers: readonly ContainerSource[]): ContainerSource[] 
   return [...order]
 }
 
-/** The keys of the steps that the container needs, or the reason why it cannot be taken over. */
+/** The keys of the steps that the container needs, or the reason why it cannot be migrated. */
 function needsOf(c: ContainerSource, { all, state, done, steps }: NeedsContext): string[] | string {
   const needs: string[] = []
   const find = (kind: Kind, is: (s: Step) => boolean): Step | undefined => done.find((s) => s.kind === kind && is(s))

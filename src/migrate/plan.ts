@@ -20,7 +20,7 @@ export function makePlan(all: Inventory, state: ShoalState, o: PlanOptions): Ste
   return [...done, ...containers]
 }
 
-/** The objects of other kinds that cannot be taken over. They are only reported with a plan for everything. */
+/** The objects of other kinds that cannot be migrated. They are only reported with a plan for everything. */
 export const leftOf = (all: Inventory, o: Pick<PlanOptions, 'only' | 'names'>): readonly Left[] =>
   o.names.length > 0 ? [] : all.left.filter((l) => o.only.length === 0 || (o.only as string[]).includes(l.kind))
 
@@ -67,7 +67,7 @@ function parentsFirst(images: readonly ImageSource[]): ImageSource[] {
   const order = new Set<ImageSource>()
   const visit = (image: ImageSource, below: number): void => {
     const parent = image.parent === null ? undefined : byId.get(image.parent)
-    // If the records lead in a circle they are damaged, but the images are still good.
+    // A cycle means damaged records, but the images are still usable.
     if (parent && !order.has(parent) && below < images.length) visit(parent, below + 1)
     order.add(image)
   }

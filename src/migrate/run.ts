@@ -11,7 +11,7 @@ interface Sent extends Present {
   readonly blobs: Set<Digest>
 }
 
-/** How to carry out a plan. */
+/** How to execute a plan. */
 export interface RunOptions {
   readonly engine: string
   readonly state: ShoalState
@@ -25,8 +25,8 @@ export interface RunOptions {
 }
 
 /**
- * Carries out a plan, one object after another. Each is taken over completely or not at all. If one fails, this is
- * reported, what needs it is skipped, and the others continue. Returns how many were not taken over.
+ * Executes a plan, one object after another. Each is migrated completely or not at all. If one fails, this is
+ * reported, what needs it is skipped, and the others continue. Returns how many were not migrated.
  */
 export async function runPlan(api: Api, steps: readonly Step[], o: RunOptions): Promise<number> {
   /** The names of failed objects by key. */
@@ -59,7 +59,7 @@ function keyOfStep(s: Step): string {
   }
 }
 
-/** Takes over one object. Returns null, or the reason why it failed. */
+/** Migrates one object. Returns null, or the reason why it failed. */
 async function take(api: Api, step: Step, present: Sent, o: RunOptions): Promise<string | null> {
   const onBytes = (bytes: number): void => o.onBytes(step, bytes)
   try {
@@ -124,7 +124,7 @@ async function loadImage(
   }
 }
 
-/** Reads an answer that consists of JSON objects to its end. */
+/** Reads a response stream of JSON messages to its end. */
 async function finished(answer: Readable, onBytes: (bytes: number) => void): Promise<void> {
   let rest = ''
   for await (const chunk of answer.setEncoding('utf8')) {

@@ -69,7 +69,7 @@ export const knownBody = (known: readonly KnownLayer[]): object => ({
   Layers: known.map((l) => ({ DiffId: l.diffId, Digest: l.digest, Repository: l.repository })),
 })
 
-/** The request that makes a network. */
+/** The request that creates a network. */
 export const networkBody = (n: NetworkSource): object => ({
   Id: n.id,
   Name: n.name,
@@ -93,7 +93,7 @@ export const networkBody = (n: NetworkSource): object => ({
   },
 })
 
-/** The request that makes a volume. */
+/** The request that creates a volume. */
 export const volumeBody = (v: VolumeSource, engine: string): object => ({
   Name: v.name,
   Driver: v.driver,
@@ -122,7 +122,7 @@ const mountBody = (m: MountSource): object => ({
   IsAnonymous: m.isAnonymous,
 })
 
-/** The request that makes a container. */
+/** The request that creates a container. */
 export const containerBody = (c: ContainerSource): object => ({
   ...createBody(c),
   Inherited: {

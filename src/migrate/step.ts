@@ -5,7 +5,7 @@ export interface ShoalState {
   readonly images: ReadonlyMap<Digest, { readonly names: readonly string[] }>
   /** The layers' chain ids. */
   readonly layers: ReadonlySet<Digest>
-  /** `engine` is the one that the volume was taken over from; null if it was created here. */
+  /** `engine` is the one that the volume was migrated from; null if it was created here. */
   readonly volumes: ReadonlyMap<string, { readonly driver: string; readonly engine: string | null }>
   readonly networks: readonly { readonly id: string; readonly name: string; readonly subnets: readonly string[] }[]
   /** The containers' names by id. */
@@ -17,7 +17,7 @@ export interface ShoalState {
 /** What the user has asked for. */
 export interface PlanOptions {
   readonly only: readonly Kind[]
-  /** The objects to take over; all if there are none. */
+  /** The objects to migrate; all if there are none. */
   readonly names: readonly string[]
   /** Whether an object gets another name if its own is taken. */
   readonly rename: boolean

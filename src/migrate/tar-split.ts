@@ -88,7 +88,7 @@ class Files {
       invalid('damagedLayer', `${shown} ${why}: the layer is not as it was unpacked`, { path: shown })
     const found = lstatSync(path, { throwIfNoEntry: false })
     if (!found || !this.#isInside(path)) throw damaged('is missing')
-    if (!found.isFile() || found.size !== size) throw damaged(`is no file of ${size} bytes`)
+    if (!found.isFile() || found.size !== size) throw damaged(`is not a file of ${size} bytes`)
     if (size <= WHOLE_BYTES_MAX) {
       yield readFileSync(path)
       return

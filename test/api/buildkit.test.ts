@@ -103,7 +103,7 @@ test('a build ends when its client dies instead of answering', async (t) => {
   // All that was sent was read, so the engine sees an end and no error, and has nothing more to send that could fail.
   const dies = async (): Promise<void> => void setImmediate(() => socket!.destroy())
   serveCalls(socket!, new Map([[FileSync.DiffCopy.path, () => dies().then(() => new Promise(() => {}))]]))
-  t.regex((await plainBuild(socketPath, 's1')).error, /client of this build has gone/)
+  t.regex((await plainBuild(socketPath, 's1')).error, /build client disconnected/)
 })
 
 test('such a build is cancelled by its id', async (t) => {

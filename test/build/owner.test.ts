@@ -1,4 +1,4 @@
-// COPY --chown=NAME: the names of the image that is built on, which may be a stranger's.
+// COPY --chown=NAME: the names of the image that is built on, which may be untrusted.
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

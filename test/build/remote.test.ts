@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import test from 'ava'
 import { getRemote } from '../../src/build/context/remote.js'
 
-test('a download ends at its limit, whether the server tells the size or not', async (t) => {
+test('a download ends at its limit, whether the server sends the size or not', async (t) => {
   const server = createServer((request, response) => {
     if (request.url === '/told') response.setHeader('content-length', 11)
     response.write('0123456789')
@@ -18,5 +18,5 @@ test('a download ends at its limit, whether the server tells the size or not', a
   }
   t.is(await get('/fits'), '0123456789')
   for (const path of ['/told', '/untold'])
-    await t.throwsAsync(get(path), { message: /is larger than 10 bytes, the most that is downloaded/ })
+    await t.throwsAsync(get(path), { message: /is larger than 10 bytes, the download limit/ })
 })

@@ -333,7 +333,7 @@ test('an image without parents is gone through by its history', (t) => {
   t.deepEqual(nextInHistory(target, null, { ...baseConfig(null), Cmd: ['base'] }), { isLast: false, layers: 1 })
 })
 
-test("a step's document goes on from its parent's", (t) => {
+test("a step's document continues from its parent's", (t) => {
   const config = { ...baseConfig(null), Cmd: ['run'] }
   const o = {
     parent: null,
@@ -421,7 +421,7 @@ test('one source is known by its own digest, several by all of theirs', (t) => {
   t.not(sourcesDigest([item('a'), item('b')]), sourcesDigest([item('b'), item('a')]))
 })
 
-test('git URLs are told from others and taken apart', (t) => {
+test('git URLs are distinguished from others and taken apart', (t) => {
   for (const url of ['git://h/r', 'https://h/r.git', 'http://h/r.git#x:y', 'github.com/a/b', 'git@h:a/b'])
     t.true(isGitUrl(url), url)
   for (const url of ['https://h/r', 'http://h/r.git.tar', 'https://h/r.git#']) t.false(isGitUrl(url), url)

@@ -5,7 +5,7 @@ import { BASE, build, caller, engine, never, startBuild } from './engine.js'
 
 const dockerfile = (...lines: string[]) => ({ path: 'Dockerfile', content: lines.join('\n') })
 
-test('a client that asks for workers is told platforms and the address of this host', async (t) => {
+test('a client that asks for workers gets platforms and the address of this host', async (t) => {
   const client = await caller(t, await engine(t))
   const { records } = await client.ask(Control.ListWorkers, {}, never)
   t.deepEqual(records[0]!.platforms, [{ os: 'linux', architecture: 'amd64', variant: '' }])
@@ -23,7 +23,7 @@ test('a build sends its files, and answers with the image and its names in full 
   t.is(response['containerimage.config.digest'], response['containerimage.digest'])
 })
 
-test('progress is told to a call that came before the build, and to one that comes after it', async (t) => {
+test('progress is sent to a call that came before the build, and to one that comes after it', async (t) => {
   const on = await engine(t)
   const client = await caller(t, on)
   const read = async (): Promise<StatusResponse[]> => {

@@ -27,7 +27,7 @@ const copy = (source: string, contentsOnly: boolean) => (digests: readonly strin
   },
 })
 
-test('a source and a folder of it become steps', (t) => {
+test('a source and a directory of it become steps', (t) => {
   const { steps, target } = planOfGraph(graph(repository, copy('sub', true)), platform)
   t.is(target, 1)
   t.like(steps[0], { kind: 'git', url: 'https://example.com/r', ref: 'main', folder: 'deep', keepsGitDir: true })

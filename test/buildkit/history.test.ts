@@ -108,7 +108,7 @@ test('records are limited, filtered, pinned and removed, and a removed one stays
   )
 })
 
-test('a build that runs is listed, its output is told to everybody, and listeners hear of its end', async (t) => {
+test('a build that runs is listed, its output is sent to everybody, and listeners are notified of its end', async (t) => {
   const on = await engine(t)
   const stop = new AbortController()
   const files = [dockerfile(`FROM ${BASE}`, 'RUN wait')]

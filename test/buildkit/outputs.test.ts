@@ -20,12 +20,12 @@ test('what is asked of an image is read as BuildKit reads it; what cannot be is 
   t.deepEqual(format.annotations.index, { b: '3' })
   const why = (attributes: Record<string, string>): string => t.throws(() => imageOptions(attributes)).message
   t.is(why({ compression: 'lz4' }), 'invalid compression=lz4: use gzip, zstd or uncompressed')
-  t.regex(why({ compression: 'zstd', 'oci-mediatypes': 'false' }), /need the media types of OCI/)
+  t.regex(why({ compression: 'zstd', 'oci-mediatypes': 'false' }), /require OCI media types/)
   t.regex(why({ push: 'maybe' }), /use true or false/)
   t.regex(why({ 'source-date-epoch': 'now' }), /use seconds since 1970/)
 })
 
-test('caches go to registries and folders; others are refused before the build', (t) => {
+test('caches go to registries and directories; others are refused before the build', (t) => {
   const of = (type: string, attributes = {}) => cacheFormat({ type, attributes })
   t.is(of('inline'), null)
   t.like(of('registry', { ref: 'r', mode: 'max' }), { isMax: true, isManifest: true, compression: 'gzip' })
@@ -40,7 +40,7 @@ test('provenance is made when somebody asks, not when a client does so by itself
   t.is(provenanceRequest({ 'attest:provenance': 'mode=min,inline-only=true' }), null)
   t.is(provenanceRequest({ 'attest:provenance': 'type=provenance,disabled=true' }), null)
   t.like(provenanceRequest({ 'attest:provenance': 'type=provenance,disabled=false' }), { isMin: false, version: 'v1' })
-  t.throws(() => provenanceRequest({ 'attest:sbom': 'type=sbom' }), { message: /makes no SBOMs/ })
+  t.throws(() => provenanceRequest({ 'attest:sbom': 'type=sbom' }), { message: /SBOMs are not supported/ })
   t.throws(() => provenanceRequest({ 'attest:provenance': 'mode=most' }), { message: /use min or max/ })
 })
 

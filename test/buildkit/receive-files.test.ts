@@ -76,7 +76,7 @@ test('a copy has names, contents, modes, links and times of the original, and be
   t.is(statSync(join(copy.into, 'same')).ino, statSync(join(copy.into, 'twin')).ino)
 })
 
-test('a second transfer sends what changed, removes what is gone, and keeps the times of folders', async (t) => {
+test('a second transfer sends what changed, removes what is gone, and keeps the times of directories', async (t) => {
   let files: SentFile[] = [
     { path: 'a', mode: FOLDER },
     { path: 'a/one', content: '1' },
@@ -109,7 +109,7 @@ test('a second transfer sends what changed, removes what is gone, and keeps the 
   t.is(lstatSync(join(copy.into, 'a')).mtimeMs, 1_700_000_000_123.4568)
 })
 
-test('a hard link goes with the file that it leads to', async (t) => {
+test('a hard link goes with the file that it points to', async (t) => {
   let content = 'one'
   const copy = await copyOf(t, () => [
     { path: 'a', content },
@@ -183,7 +183,7 @@ test('whatever changes at the client, the copy follows, and no more is asked for
   }
 })
 
-test('what a folder held is not removed through a link that has its place', async (t) => {
+test('what a directory held is not removed through a link that has its place', async (t) => {
   const outside = folder(t)
   writeFileSync(join(outside, 'kept'), 'kept')
   let files: SentFile[] = [

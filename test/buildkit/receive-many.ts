@@ -1,4 +1,4 @@
-// A program: receives the files that whoever listens on a socket sends, with the layer tool and the folder given.
+// A program: receives the files that whoever listens on a socket sends, with the layer tool and the directory given.
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { updateFiles } from '../../src/buildkit/client/receive-files.js'

@@ -75,7 +75,7 @@ test('an agent answers on its own stream, and its end is the end of the connecti
   t.deepEqual(ids, ['default'])
 })
 
-test('patterns that a header cannot hold are escaped, and too many are told in plain words', async (t) => {
+test('patterns that a header cannot hold are escaped, and too many are reported in plain words', async (t) => {
   const sender = sendsFiles(() => [])
   const c = await client(t, { FileSync: { DiffCopy: sender.DiffCopy } })
   const into = folder(t)
@@ -106,8 +106,8 @@ test('what came on standard input can be read again', async (t) => {
   t.is(pulls, 1)
 })
 
-test('a tree goes to the folder that the client has for it', async (t) => {
-  // The client's half asks for each file, as it does when it writes a folder.
+test('a tree goes to the directory that the client has for it', async (t) => {
+  // The client's half asks for each file, as it does when it writes a directory.
   const { received, DiffCopy } = takesFolder()
   const c = await client(t, { FolderSend: { DiffCopy } })
   const root = folder(t)

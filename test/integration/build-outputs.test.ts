@@ -150,5 +150,5 @@ it('provenance is there when it is asked for, without secrets; SBOMs are refused
   t.false(tar.includes('hidden-value'))
   const sbom = await c.build('--sbom=true', '-t', 'no:1')
   t.is(sbom.status, 1)
-  t.regex(sbom.text, /this engine makes no SBOMs/)
+  t.regex(sbom.text, /SBOMs are not supported/)
 })

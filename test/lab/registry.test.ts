@@ -64,7 +64,7 @@ test('nothing is kept under a digest that it does not have', async (t) => {
   t.is((await send('GET', `/v2/wrong/blobs/${digestOf('right')}`)).status, 404)
 })
 
-test('a tag never leads to an image whose layers are not there', async (t) => {
+test('a tag never points to an image whose layers are not there', async (t) => {
   const text = manifest(await push('half', '{}'), digestOf('never pushed'))
   const refused = await send('PUT', '/v2/half/manifests/1', text)
   t.is(refused.status, 400)

@@ -9,7 +9,7 @@ const PAGE = 4096
 const damaged = {
   instanceOf: ShoalError,
   code: 'damagedDatabase',
-  message: /^x\.db is no bolt database or is damaged: /,
+  message: /^x\.db is not a bolt database or is damaged: /,
 }
 
 test('buckets and values are read, also those that fill pages of their own', (t) => {
@@ -55,7 +55,7 @@ test('the later of the two valid first pages counts, and one alone will do', (t)
   t.throws(() => has(file), damaged)
 })
 
-test('whatever is wrong in a file is told, and none makes the reader go on for ever', (t) => {
+test('whatever is wrong in a file is reported, and none makes the reader go on for ever', (t) => {
   const file = readFileSync(join(dataRoot(t, 'layers'), 'network/files/local-kv.db'))
   for (const data of [Buffer.alloc(0), Buffer.from('{}'), Buffer.alloc(100_000), file.subarray(0, 2 * PAGE)])
     t.throws(() => [...(openBolt(data, 'x.db').bucket('libnetwork')?.values() ?? [])], damaged)
@@ -78,7 +78,7 @@ test('whatever is wrong in a file is told, and none makes the reader go on for e
   circle.writeUInt16LE(1, root * PAGE + 8)
   circle.writeUInt16LE(2, root * PAGE + 10)
   for (const i of [0, 1]) circle.writeBigUInt64LE(BigInt(root), root * PAGE + 16 + i * 16 + 8)
-  t.throws(() => openBolt(circle, 'x.db').bucket('libnetwork'), { ...damaged, message: /two ways lead to page/ })
+  t.throws(() => openBolt(circle, 'x.db').bucket('libnetwork'), { ...damaged, message: /is referenced twice/ })
 })
 
 /** Page of the root bucket, by the later meta. */

@@ -18,7 +18,7 @@ function run(...args: string[]): Promise<{ status: number | null; stderr: string
   })
 }
 
-test('a disk that is too small is told before it begins, and so is a daemon elsewhere', async (t) => {
+test('a disk that is too small is reported before it begins, and so is a daemon elsewhere', async (t) => {
   const root = dataRoot(t, 'layers')
   const asked: string[] = []
   const answers: Readonly<Record<string, object>> = {

@@ -239,7 +239,7 @@ run('damaged records leave their object, and what needs it, with the reason', as
   t.regex(left('data'), /_data is missing$/)
   t.regex(left('web'), /^its image .* is damaged or gone$/)
   t.regex(left('beside'), /^its container .* is left$|^its container .* is not here$/)
-  t.regex(left(failed.slice(0, 12)), /config.v2.json is no JSON/)
+  t.regex(left(failed.slice(0, 12)), /config.v2.json is not valid JSON/)
   t.regex(left('fresh'), /gelf/)
   t.is(left('heir'), 'its writable layer is gone')
   t.regex(done.stdout, /taken over {2}container {2}linked/)
@@ -249,7 +249,7 @@ run('damaged records leave their object, and what needs it, with the reason', as
   const foreign = dataRoot(t, 'containerd')
   for (const [args, why] of [
     [['--from', '/nowhere'], /there is no data root of dockerd at \/nowhere: name it with --from DIR/],
-    [['--from', '/proc'], /\/proc is no data root of dockerd/],
+    [['--from', '/proc'], /\/proc is not a data root of dockerd/],
     [['--only', 'pods'], /"pods" is none of images, volumes, networks, containers/],
     [['nothing'], /docker has nothing called nothing/],
   ] as const)
@@ -272,8 +272,11 @@ run('without its databases the data of docker can still be had', async (t) => {
   renameSync(join(root, 'image/overlay2'), join(root, 'image/btrfs'))
   const done = migrate('m3', root, '--dry-run', '--format', '{{.Kind}} {{.Name}} {{.Action}} {{.Note}}')
   t.regex(done.stdout, /^volume data take over without its labels$/m)
-  t.regex(done.stdout, /^volume labels, and volumes of plugins left .*metadata.db is no bolt database or is damaged/m)
-  t.regex(done.stdout, /^network all left .*local-kv.db is no bolt database/m)
+  t.regex(
+    done.stdout,
+    /^volume labels, and volumes of plugins left .*metadata.db is not a bolt database or is damaged/m,
+  )
+  t.regex(done.stdout, /^network all left .*local-kv.db is not a bolt database/m)
   t.regex(
     done.stdout,
     /^image all left dockerd keeps its images with the storage driver "btrfs".*use docker save and docker load$/m,

@@ -329,7 +329,7 @@ test('hard links out of the root, to nothing, or to a directory are refused', as
 
 test('whiteouts of nothing and devices that would be whiteouts are refused', async (t) => {
   for (const name of ['.wh.', '.wh..', '.wh...', 'd/.wh..'])
-    t.regex((await refused(t, [{ name }])).message, /names nothing/)
+    t.regex((await refused(t, [{ name }])).message, /has no valid name/)
   t.regex((await refused(t, [{ name: 'w', type: 'char', device: [0, 0] }])).message, /whiteout/)
 })
 

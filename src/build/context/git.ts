@@ -27,14 +27,14 @@ export function readGitUrl(text: string): GitSource {
   const at = url.indexOf('#')
   const [remote, fragment] = at < 0 ? [url, ''] : [url.slice(0, at), url.slice(at + 1)]
   if (!remote.startsWith('git@') && !URL.canParse(remote))
-    throw invalid('badGitUrl', `"${text}" is no URL of a repository`)
+    throw invalid('badGitUrl', `"${text}" is not a valid repository URL`)
   const colon = fragment.indexOf(':')
   const [ref, directory] = colon < 0 ? [fragment, ''] : [fragment.slice(0, colon), fragment.slice(colon + 1)]
   if (ref.startsWith('-')) throw invalid('badGitUrl', `invalid refspec: ${ref}`)
   return { remote, ref: ref || 'master', directory }
 }
 
-/** Whether the server can send only a part of the history. Servers of plain files cannot. */
+/** Whether the server supports shallow clones. Servers of git's dumb HTTP protocol do not. */
 async function isShallowable(remote: string, signal: AbortSignal): Promise<boolean> {
   if (!isUrl(remote)) return true
   try {

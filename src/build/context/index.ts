@@ -96,7 +96,7 @@ async function readTree(root: string, wanted: string): Promise<BuildContext> {
     if (found) [name, path] = [name.toLowerCase(), lower]
   }
   if (!found) throw invalid('noDockerfile', `Cannot locate specified Dockerfile: ${name}`, { name })
-  if (!found.isFile()) throw invalid('noDockerfile', `cannot read the Dockerfile ${name}: it is no file`, { name })
+  if (!found.isFile()) throw invalid('noDockerfile', `cannot read the Dockerfile ${name}: not a regular file`, { name })
   if (found.size > DOCKERFILE_BYTES_MAX) throw tooLong(name)
   const text = fileText(await readFile(path))
   if (text === '') throw invalid('badDockerfile', `the Dockerfile (${name}) cannot be empty`)

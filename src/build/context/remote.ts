@@ -7,11 +7,11 @@ export interface RemoteFile {
   readonly contentType: string
   /** The name in the URL, or the one that the server gives; "" for neither. */
   readonly name: string
-  /** Milliseconds since 1970; 0 when the server does not tell. */
+  /** Milliseconds since 1970; 0 without a Last-Modified header. */
   readonly modifiedMs: number
-  /** Bytes, or null when the server does not tell. */
+  /** Bytes; null without a Content-Length header. */
   readonly size: number | null
-  /** The server's name for this version of the file; "" for none. */
+  /** "" without an ETag header. */
   readonly etag: string
   /** Whether the file is the version that `headers` refer to. Then there is no body. */
   readonly isUnchanged: boolean
@@ -32,13 +32,13 @@ const REMOTE_BYTES_MAX = 256 * 2 ** 30
 
 /**
  * Downloads a file. @throws `downloadFailed`, with the error of the server or the network; `downloadTooLarge` above
- * `bytesMax`, at once if the server tells the size, and otherwise as soon as more has arrived
+ * `bytesMax`, by Content-Length if there is one, and otherwise as soon as more has arrived
  */
 export async function getRemote(
   url: string,
   signal: AbortSignal,
   bytesMax = REMOTE_BYTES_MAX,
-  /** Headers that ask only for a version other than the one that is here. */
+  /** Headers of a conditional request. */
   headers: Readonly<Record<string, string>> = {},
 ): Promise<RemoteFile> {
   let answer: Response
@@ -62,11 +62,7 @@ export async function getRemote(
   const modifiedMs = Date.parse(answer.headers.get('last-modified') ?? '')
   const length = answer.headers.get('content-length')
   const tooLarge = (): ShoalError =>
-    new ShoalError(
-      'invalid',
-      'downloadTooLarge',
-      `${url} is larger than ${bytesMax} bytes, the most that is downloaded`,
-    )
+    new ShoalError('invalid', 'downloadTooLarge', `${url} is larger than ${bytesMax} bytes, the download limit`)
   if (!isUnchanged && Number(length) > bytesMax) {
     await answer.body?.cancel()
     throw tooLarge()
@@ -85,7 +81,7 @@ export async function getRemote(
     size: length === null ? null : Number(length),
     etag: answer.headers.get('etag') ?? '',
     isUnchanged,
-    // If one side gives up, both end, and the reader gets the error.
+    // If either stream fails, both are destroyed and the reader gets the error.
     body: pipeline(answer.body ? Readable.fromWeb(answer.body as never) : Readable.from([]), limit, () => {}),
   }
 }
@@ -96,7 +92,7 @@ function nameOf(path: string): string {
   try {
     plain = decodeURIComponent(path)
   } catch {
-    // These are no escapes, so the name is used as it is.
+    // Not valid percent-encoding, so the name is used as it is.
   }
   return basename(plain)
 }
@@ -117,7 +113,7 @@ const isText = (bytes: Uint8Array): boolean =>
 
 /**
  * Whether a remote context is a single Dockerfile. Otherwise it is an archive. The body is passed on complete. @throws
- * `badContext` for an empty answer, and for types that are neither
+ * `badContext` for an empty response, and for types that are neither
  */
 export async function sniff(
   file: RemoteFile,

@@ -1,6 +1,6 @@
 import { invalid } from '../../common/index.js'
 
-/** How many characters one build file may come to when it is expanded. Usual files come to some thousand. */
+/** The maximum size of an expanded build file, in characters. Typical files have a few thousand. */
 export const EXPANDED_MAX = 16 * 1024 * 1024
 /** How much an entry of a list or a map counts beside its text. */
 const ENTRY_LENGTH = 16
@@ -18,7 +18,7 @@ export class Budget {
     if (this.#left < 0)
       throw invalid(
         'expansionTooLarge',
-        `the build file comes to more than ${EXPANDED_MAX} characters with its variables, ports and stages expanded`,
+        `the build file exceeds ${EXPANDED_MAX} characters with its variables, ports and stages expanded`,
       )
   }
 

@@ -39,7 +39,7 @@ export abstract class Expansion {
   }
 
   /**
-   * The value of ${NAME...}, read from behind the name up to the closing brace. `value` is undefined if the variable is
+   * The value of ${NAME...}, read from after the name up to the closing brace. `value` is undefined if the variable is
    * not set.
    */
   protected abstract modified(name: string, value: string | undefined): string

@@ -25,7 +25,7 @@ type Time = keyof typeof TIMES
 /** A health check as images have it. */
 type Healthcheck = { Test: string[]; Retries?: number } & { [T in Time]?: number }
 
-/** The flags of HEALTHCHECK, the text behind them, and the command if that is a JSON list. */
+/** The flags of HEALTHCHECK, the text after them, and the command if that is a JSON list. */
 interface Parts {
   readonly flags: readonly string[]
   readonly rest: string

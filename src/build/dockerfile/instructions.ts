@@ -30,7 +30,7 @@ export type CopyInstruction = Written & {
   readonly sources: readonly string[]
   readonly destination: string
   readonly chown: string
-  /** The names of flags that the classic builder does not carry out. */
+  /** The names of flags that the classic builder does not support. */
   readonly laterFlags: readonly string[]
   /** A stage or an image; "" for the context. */
   readonly from: string

@@ -6,7 +6,7 @@ const COMPARISONS_MAX = 50_000_000
 /** One character: null is any. */
 type Characters = readonly (string | null)[]
 
-/** `*` divides the parts; `?` is any character; behind a backslash every character is itself. */
+/** `*` divides the parts; `?` is any character; after a backslash every character is itself. */
 function partsOf(pattern: string): Characters[] {
   const parts: (string | null)[][] = [[]]
   const p = [...pattern]
@@ -17,7 +17,7 @@ function partsOf(pattern: string): Characters[] {
     else if (c !== '\\') parts.at(-1)!.push(c)
     else {
       const escaped = p[++i]
-      if (escaped === undefined) throw bad(`invalid pattern (${pattern}) in substitution: nothing behind '\\'`)
+      if (escaped === undefined) throw bad(`invalid pattern (${pattern}) in substitution: trailing '\\'`)
       parts.at(-1)!.push(escaped)
     }
   }

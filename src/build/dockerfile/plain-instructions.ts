@@ -22,7 +22,7 @@ export interface CommandLine {
 export interface PlainStatement {
   /** The command word in lower case. */
   readonly command: string
-  /** The text behind command word and flags. */
+  /** The text after command word and flags. */
   readonly rest: string
   /** The statement as the file has it. */
   readonly code: string
@@ -47,7 +47,7 @@ const INSTRUCTIONS: readonly string[] = [
   ...['ONBUILD', 'RUN', 'SHELL', 'STOPSIGNAL', 'USER', 'VOLUME', 'WORKDIR'],
 ]
 
-/** The error for a word that is no instruction. For one in small letters, the hint is in small letters too. */
+/** The error for an unknown instruction. The suggestion is lowercase if the word is. */
 export function unknownInstruction(written: string): Error {
   const isSmall = written === written.toLowerCase()
   const hint = didYouMean(written, isSmall ? INSTRUCTIONS.map((i) => i.toLowerCase()) : INSTRUCTIONS)
@@ -120,7 +120,7 @@ function readTrigger({ rest, code }: PlainStatement, refuseFlags: () => void): s
   return code.replace(/^ONBUILD\s*/i, '')
 }
 
-/** Reads `NAME=VALUE ...`, or the old form with one name and everything behind it. @throws invalid `badDockerfile` */
+/** Reads `NAME=VALUE ...`, or the old form with one name and everything after it. @throws invalid `badDockerfile` */
 export function readPairs(rest: string, command: string, escapeWith: string): Pair[] {
   const words = quotedWords(rest, escapeWith)
   if (words.length === 0) return []

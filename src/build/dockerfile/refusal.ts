@@ -1,4 +1,4 @@
 import { invalid, type ShoalError } from '../../common/index.js'
 
-/** The error for a mistake in a build file, still without its place. */
+/** The error for an invalid build file, without a source location yet. */
 export const bad = (message: string): ShoalError => invalid('badDockerfile', message)

@@ -107,7 +107,7 @@ export function jsonStrings(text: string): string[] | null {
 
 /**
  * The JSON list that the text begins with; null if there is none, so that the text is words or a shell's command. As in
- * dockerd, anything behind the list is ignored.
+ * dockerd, anything after the list is ignored.
  *
  * @throws invalid `badDockerfile` for a list with anything but strings
  */

@@ -49,7 +49,7 @@ function fullName(name: string): string {
 
 /** Finds what stages begin with and copy from, and makes steps of it. */
 export class Contexts {
-  /** One question and one step for each, however many stages begin with it. */
+  /** One lookup and one step per image, however many stages are based on it. */
   readonly #images = new Map<string, Promise<LazyOrigin>>()
   readonly #main = once(() => this.#mainTree())
   #excludePatterns: readonly string[] = []
@@ -62,8 +62,8 @@ export class Contexts {
   ) {}
 
   /**
-   * Reads the patterns that the client's folder leaves out. It has to run before `main`. Patterns beside the build file
-   * take precedence over the folder's own.
+   * Reads the .dockerignore patterns. It has to run before `main`. The build file's own ignore file takes precedence
+   * over that of the context.
    */
   async readIgnored(): Promise<void> {
     const { context } = this.scope.options

@@ -22,7 +22,7 @@ export interface FrontendOptions {
    * image of that name.
    */
   readonly contexts: Readonly<Record<string, string>>
-  /** The context: "" for the client's folder `context`, a URL, or `input:KEY`. */
+  /** The context: "" for the client's directory `context`, a URL, or `input:KEY`. */
   readonly context: string
   readonly extraHosts: readonly { readonly host: string; readonly ip: string }[]
   readonly shmSizeBytes: number | null
@@ -46,13 +46,13 @@ export interface ResolvedImage {
   readonly config: ImageConfig
 }
 
-/** What planning has to ask for. */
+/** The lookups that planning needs. */
 export interface FrontendSources {
   /** @param reference As the build file has it. */
   image(reference: string, platform: ImagePlatform): Promise<ResolvedImage>
   /** Finds an image in a layout of the client, as "FOLDER@sha256:..." or "FOLDER:TAG". */
   layout(place: string, platform: ImagePlatform): Promise<ResolvedImage>
-  /** Reads a file of a client's folder, or of a context by URL; null if it does not exist. At most `bytesMax`. */
+  /** Reads a file of a client's directory, or of a remote context; null if it does not exist. At most `bytesMax`. */
   read(folder: string, path: string, bytesMax: number): Promise<Uint8Array | null>
   /** The plan of another target of the same call (`input:KEY`). It becomes a part of this one. */
   input(key: string): Promise<Plan>

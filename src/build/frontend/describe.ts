@@ -8,7 +8,7 @@ import { bad } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 import type { StageState } from './stage-state.js'
 
-/** Instructions that run nothing, copy nothing and make no folder. They only change the configuration. */
+/** Instructions that only change the image configuration. */
 export type Describing = Exclude<Instruction, { kind: 'add' | 'copy' | 'run' | 'workdir' | 'arg' }>
 
 const argv = (state: StageState, line: CommandLine): string[] =>

@@ -41,7 +41,7 @@ const saysNothing: FrontendSources['image'] = async (reference, platform) => {
   return { reference, manifest: null, id: '', config }
 }
 
-/** Answers as if images and other builds said nothing, which is enough for most checks. */
+/** Resolves images and other builds as empty, which is enough for most checks. */
 const withoutImages = (sources: FrontendSources): FrontendSources => ({
   image: saysNothing,
   layout: saysNothing,

@@ -72,7 +72,9 @@ export function splitMarks(line: string): { readonly marks: readonly HeredocMark
 /** The name of the file that a heredoc becomes. @throws invalid `badDockerfile` */
 export function fileNameOf({ name }: HeredocMark): string {
   if (name.includes('/') || name === '.' || name === '..')
-    throw bad(`"${name}" is no name for a file; the heredoc's name is the file's, its folder is the destination`)
+    throw bad(
+      `"${name}" is not a valid file name; a heredoc's name is the file name, and the destination is its directory`,
+    )
   return name
 }
 

@@ -49,8 +49,8 @@ export function parseDockerfile(file: BuildFile, statements: Statements, linter:
 }
 
 /**
- * Reads a single instruction, as ONBUILD keeps it. Its place is that of the FROM that brings it. @throws invalid
- * `badDockerfile`, `unknownInstruction`, without the place
+ * Parses a single instruction, as ONBUILD stores it. Its source location is that of the FROM that triggers it.
+ * @throws invalid `badDockerfile`, `unknownInstruction`, without a location
  */
 export function parseTrigger(text: string, from: From): Instruction {
   const { all, escapeWith } = readTrigger(text)

@@ -16,14 +16,14 @@ function checkMode(text: string): void {
   throw bad(`invalid chmod parameter: '${text}'. it should be octal string and between 0 and 07777`)
 }
 
-/** Absolute; a slash at the end stays: there it means a folder. */
+/** Makes the path absolute. A trailing slash, which means a directory, is preserved. */
 function destinationOf(path: string, workingDir: string): string {
   const isFolder = path === '' || /(?:^|\/)\.?$/.test(path)
   const absolute = posix.resolve('/', workingDir, path)
   return isFolder && absolute !== '/' ? `${absolute}/` : absolute
 }
 
-/** The path below the tree's root. A path that leads out of the tree ends at the root. */
+/** The path relative to the tree's root. ".." cannot escape the root. */
 const belowRoot = (path: string): string => posix.resolve('/', path).slice(1)
 
 /** With --parents a "/./" in the path stays: from there on the path is kept. */

@@ -6,7 +6,7 @@ import { readMount } from './mounts.js'
 import { bad } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 
-/** The folder for a heredoc that is a program of its own. */
+/** The directory for a heredoc that is an executable script. */
 const INLINE_FOLDER = '/dev/pipes'
 const PROXIES = ['HTTP_PROXY', 'HTTPS_PROXY', 'FTP_PROXY', 'NO_PROXY', 'ALL_PROXY']
 
@@ -59,7 +59,7 @@ const proxyEnv = (buildArgs: Readonly<Record<string, string>>): string[] =>
 function networkOf(plan: StagePlan, own: RunInstruction['network']): RunStep['network'] {
   const { network, entitlements = [] } = plan.scope.options
   if (own === 'host' && network !== 'host' && !entitlements.includes('network.host'))
-    throw bad('RUN --network=host is not allowed; say so with "docker buildx build --allow network.host"')
+    throw bad('RUN --network=host is not allowed; allow it with "docker buildx build --allow network.host"')
   return own === 'default' ? network : own
 }
 

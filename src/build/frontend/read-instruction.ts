@@ -28,7 +28,7 @@ import type { Statement } from './statements.js'
 /**
  * The meaning of a statement.
  *
- * @throws invalid `badDockerfile`, without its place
+ * @throws invalid `badDockerfile`, without a location
  */
 export function readInstruction(s: Statement, escapeWith: string): Instruction | From {
   const { command, rest, code, written, range, comments } = s
@@ -99,9 +99,9 @@ function readRun(s: Statement, line: CommandLine): RunInstruction {
   if (network !== 'default' && network !== 'none' && network !== 'host') throw bad(`invalid network mode "${network}"`)
   const security = flags.list('security')[0] ?? 'sandbox'
   if (security === 'insecure')
-    throw bad('RUN --security=insecure is not allowed: this engine runs no command of a build with more rights')
+    throw bad('RUN --security=insecure is not allowed: privileged build commands are not supported')
   if (security !== 'sandbox') throw bad(`security "${security}" is not valid`)
-  if (flags.list('device').length > 0) throw bad('RUN --device is not supported: builds see no devices of the host')
+  if (flags.list('device').length > 0) throw bad('RUN --device is not supported: builds have no access to host devices')
   const { code, written, range, comments, heredocs } = s
   return { ...{ code, written, range, comments }, kind: 'run', line, heredocs, mounts: flags.list('mount'), network }
 }

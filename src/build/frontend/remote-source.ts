@@ -45,7 +45,7 @@ export function readGitUrl(text: string): GitSource {
   const ref = found.get('ref') ?? ''
   // These texts become arguments of git, and the host one of ssh, so none may look like a flag.
   if (ref.startsWith('-')) throw bad(`invalid refspec: ${ref}`)
-  if (/^-|@-|:\/\/-/.test(url)) throw bad(`invalid URL of a repository: ${url}`)
+  if (/^-|@-|:\/\/-/.test(url)) throw bad(`invalid repository URL: ${url}`)
   const keeps = found.get('keep-git-dir')
   return {
     url,

@@ -84,7 +84,7 @@ export class Scope {
         if (familiar(this.expander.expand(from.image, defaults).text) === null)
           this.linter.warn('InvalidDefaultArgInFrom', from, from.image)
     } catch {
-      // A variable that has to be given says so itself: ${TAG:?needed}
+      // A required variable reports its own error: ${TAG:?needed}
     }
   }
 
@@ -129,18 +129,18 @@ export class Scope {
     if (!isNamed) this.linter.warn('FromPlatformFlagConstDisallowed', from, text)
   }
 
-  /** Sets the patterns of what the client's folder leaves out. It has to happen before the stages are planned. */
+  /** Sets the context's .dockerignore patterns. It has to happen before the stages are planned. */
   setIgnored(patterns: readonly string[]): void {
     if (patterns.length === 0) return
     // A pattern that cannot be read is reported here, before the client gets it.
     const isIgnored = ignoreMatcher(patterns)
-    // With exceptions, a folder that is left out may still contain files that are not.
+    // With exceptions, an ignored directory may still contain files that are not ignored.
     if (patterns.some((p) => p.startsWith('!'))) return
     const isAll = patterns.some((p) => ['*', '**', '**/*'].includes(p))
     this.#isIgnored = (path) => (path === '.' || path === '/' ? isAll : isIgnored(path.replace(/^\//, '')))
   }
 
-  /** @param path As COPY or ADD has it, below the client's folder. */
+  /** @param path As written in COPY or ADD, relative to the context. */
   checkIgnored(step: CopyInstruction, path: string): void {
     const clean = posix.normalize(path).replace(/(?<=.)\/$/, '')
     if (this.#isIgnored?.(clean)) this.linter.warn('CopyIgnoredFile', step, step.kind === 'add' ? 'Add' : 'Copy', clean)

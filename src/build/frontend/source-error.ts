@@ -3,7 +3,7 @@ import type { BuildFile, SourceError, SourceRange } from '../graph.js'
 
 export { bad } from '../dockerfile/refusal.js'
 
-/** Adds the file's lines to an error. One that has a place keeps it. */
+/** Adds a source location to an error, unless it has one. */
 export function at(caught: unknown, file: BuildFile, range: SourceRange, before = ''): ShoalError {
   const { kind, code, message, fields } = ShoalError.from(caught)
   if (fields.source) return caught as ShoalError
@@ -20,7 +20,7 @@ export function within<T>(file: BuildFile, range: SourceRange, fn: () => T, befo
   }
 }
 
-/** The error without its place, since what was read is no file that the user has. */
+/** The error without its location, since the parsed text is not in a file of the user. */
 export function unplaced(caught: unknown): ShoalError {
   const { kind, code, message, fields } = ShoalError.from(caught)
   const { source: _, ...rest } = fields

@@ -20,7 +20,7 @@ const beginsWithImage = (node: StageNode): boolean => node.base === null && node
 const countOf = (node: StageNode): number =>
   node.steps.filter((s) => MAKES_STEP.includes(s.instruction.kind)).length + (beginsWithImage(node) ? 1 : 0)
 
-/** A step's place, such as "[build 2/5]". FROM counts as a step if it names an image. */
+/** A step's prefix, such as "[build 2/5]". FROM counts as a step if it names an image. */
 export const placeOf = (node: StageNode, count: number, total = countOf(node)): string =>
   `[${node.label === '' ? '' : `${node.label} `}${String(count).padStart(String(total).length)}/${total}]`
 

@@ -12,7 +12,7 @@ type ContainerConfig = NonNullable<ImageConfig['config']>
 type Collected = 'Env' | 'Labels' | 'ExposedPorts' | 'Volumes' | 'OnBuild'
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
-/** What an image says of its containers. */
+/** The container settings of an image config. */
 type Settings = Mutable<Omit<ContainerConfig, Collected>>
 
 /** Members that many instructions add to. */
@@ -60,7 +60,7 @@ export class StageState {
   readonly env: Map<string, string>
   /** What ARG declared, by name. */
   readonly args: Map<string, string>
-  /** The names of this stage's own ones, as often as each is declared: the history of its commands tells them so. */
+  /** The names of this stage's own ARGs, once per declaration: that is how the history of RUN lists them. */
   readonly ownArgs: string[] = []
   /** Whether this build file has set the working directory. */
   hasWorkdir: boolean
@@ -102,7 +102,7 @@ export class StageState {
   }
 
   /**
-   * The state for a stage that begins with this one. That one carries out ONBUILD instructions, which are not passed on.
+   * The state for a stage that begins with this one. That one executes ONBUILD instructions, which are not passed on.
    * A variable of the image counts again if an ARG had replaced it.
    */
   next(): StageState {
@@ -150,7 +150,7 @@ export class StageState {
     this.#history.push(hasLayer ? entry : { ...entry, empty_layer: true })
   }
 
-  /** The image's document without what exporting adds. */
+  /** The image config, without the fields that the exporter adds. */
   document(platform: ImagePlatform): Omit<ImageConfig, 'rootfs' | 'created'> {
     const { env, labels, ports, volumes } = this.image
     const keys = (names: Iterable<string>): Record<string, object> =>

@@ -72,7 +72,7 @@ export class StageGraph {
     if (from.name !== '') this.#byName.set(from.name, node)
   }
 
-  /** "": the build is for one platform, which need not be told. */
+  /** "" if the build is for a single platform. */
   #platformLabel(own: ImagePlatform | null, base: StageNode | null): string {
     if (!this.scope.options.hasOtherPlatforms) return ''
     let platform = own

@@ -45,7 +45,7 @@ const INSTRUCTIONS_MAX = 10_000
 /** How many lines it may have, including those of heredocs. */
 const LINES_MAX = 500_000
 /** The message about the character NUL, which no program accepts in arguments or paths. */
-const HAS_NUL = 'there is a character NUL in this line; save the file as UTF-8, without it'
+const HAS_NUL = 'line contains a NUL character; save the file as UTF-8, without it'
 
 /**
  * Reads comments of the form name=value before everything else, each at most once. A first line for a shell (`#!`) may

@@ -21,7 +21,7 @@ export function withTrees(step: Step, tree: (old: Tree) => Tree): Step {
 /** A plan's steps while it is made. */
 export class StepList {
   readonly #steps: Step[] = []
-  /** The paths that are read from the client's folders; null for everything. */
+  /** The paths that are read from the client's directories; null for everything. */
   readonly #read = new Map<StepIndex, Set<string> | null>()
 
   add(step: Step): StepIndex {
@@ -30,7 +30,7 @@ export class StepList {
     return this.#steps.push(step) - 1
   }
 
-  /** Adds a folder of the client, of which nothing is read yet. */
+  /** Adds a directory of the client, of which nothing is read yet. */
   addLocal(step: Omit<LocalStep, 'followPaths'>): StepIndex {
     const index = this.add({ ...step, followPaths: null })
     this.#read.set(index, new Set())
@@ -44,7 +44,7 @@ export class StepList {
     else if (paths) this.#read.set(tree!, null)
   }
 
-  /** Adds steps that were planned separately. Returns the new place of their tree. */
+  /** Adds steps that were planned separately. Returns the new index of their tree. */
   append(o: { readonly steps: readonly Step[]; readonly tree: Tree; readonly file?: BuildFile }): Tree {
     const places: StepIndex[] = []
     const moved = (tree: Tree): Tree => (tree === null ? null : places[tree]!)

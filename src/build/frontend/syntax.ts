@@ -21,7 +21,7 @@ export function checkSyntax(image: string): void {
   if (image === '' || image === BUILT_IN || isDockerfileFrontend(image)) return
   throw unimplemented(
     'foreignFrontend',
-    `the syntax ${image} is not supported: this engine reads Dockerfiles itself and runs no frontend images; use docker/dockerfile:1`,
+    `the syntax ${image} is not supported: the builder has a built-in Dockerfile frontend and runs no frontend images; use docker/dockerfile:1`,
     { image },
   )
 }

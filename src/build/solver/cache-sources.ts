@@ -23,7 +23,7 @@ import type { SolverParts } from './parts.js'
 /** A build cache that another host has written, with its steps by their definitions. */
 export interface RemoteCache {
   readonly steps: ReadonlyMap<string, CachedStep>
-  /** Fetches, verifies and unpacks a layer. Its blob is kept as long as the lease. */
+  /** Fetches, verifies and unpacks a layer. The lease protects its blob from garbage collection. */
   unpack(blob: Descriptor): Promise<UnpackedLayer>
 }
 
@@ -65,7 +65,10 @@ export async function readSmall(from: ContentStore, blob: Pick<Descriptor, 'dige
   for await (const chunk of from.read(blob.digest)) {
     bytes += chunk.length
     if (bytes > DOCUMENT_BYTES_MAX)
-      throw invalid('documentTooLarge', `${blob.digest} has more than ${DOCUMENT_BYTES_MAX} bytes: it is no manifest`)
+      throw invalid(
+        'documentTooLarge',
+        `${blob.digest} has more than ${DOCUMENT_BYTES_MAX} bytes: too large for a manifest`,
+      )
     chunks.push(chunk)
   }
   return Buffer.concat(chunks)
@@ -104,7 +107,7 @@ async function atClient(folder: string, digest: Digest, { parts, client }: Sourc
 /**
  * Opens a cache. Null if there is an image instead, which may have a cache in its configuration.
  *
- * @throws invalid `foreignCache` for the cache of another builder, `noCache` if a folder has none
+ * @throws invalid `foreignCache` for the cache of another builder, `noCache` if a directory has none
  */
 export async function openCache(source: CacheSource, o: SourceOptions): Promise<RemoteCache | null> {
   const place =
@@ -119,7 +122,7 @@ export async function openCache(source: CacheSource, o: SourceOptions): Promise<
   if (!steps)
     throw invalid(
       'foreignCache',
-      'this cache is of another builder, whose keys for steps nobody else can compute: write one from here with --cache-to',
+      'this cache was exported by another builder, whose cache keys are incompatible: export a new one with --cache-to',
     )
   return {
     steps,
@@ -137,5 +140,5 @@ export async function intoDraft(parts: SolverParts, unpacked: UnpackedLayer, dra
   await parts.store.layers.discard(unpacked.directory)
 }
 
-/** The line that tells the client that a cache is not used. The build continues without it. */
+/** The warning for the client when a cache is not used. The build continues without it. */
 export const cacheWarning = (caught: unknown): string => `WARNING: not used: ${ShoalError.from(caught).message}\n`

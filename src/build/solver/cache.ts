@@ -2,12 +2,12 @@ import type { Clock } from '../../common/index.js'
 import type { CachedLayers, LayerDraft } from '../../runtime/index.js'
 import type { CacheRecordType } from './contract.js'
 
-/** The note that the builder keeps with each directory of the cache (docs/formats.md). */
+/** The metadata stored with each directory of the cache (docs/formats.md). */
 export interface LayerNote {
   readonly version: 1
   readonly type: CacheRecordType
   readonly description: string
-  /** The key by which the next build looks for it; null if no build looks for it any more. */
+  /** The cache key; null once a newer record has replaced it. */
   readonly key: string | null
   /**
    * A key from the texts of all steps up to this one (definitions.ts). It is known before the results of those steps
@@ -41,7 +41,7 @@ export class BuildCache {
     private readonly clock: Clock,
   ) {}
 
-  /** Reads the notes. Directories with a note of another version are removed, as nobody could find them. */
+  /** Loads the metadata. Directories with metadata of another version are removed, as no lookup could find them. */
   async open(): Promise<void> {
     const unknown: string[] = []
     for (const { id, note } of this.layers.all.values())
@@ -73,7 +73,7 @@ export class BuildCache {
     return id !== undefined && this.#notes.get(id)?.key ? id : null
   }
 
-  /** Gives a layer another definition, after other steps have led to the same result. */
+  /** Sets a layer's definition key, after different steps have produced the same result. */
   define(id: string, definition: string): void {
     const note = this.#notes.get(id)
     if (!note || note.definition === definition) return
@@ -93,7 +93,7 @@ export class BuildCache {
     this.#changed.add(id)
   }
 
-  /** Adds a complete draft to the cache. An older layer with the same key loses it. */
+  /** Commits a complete draft to the cache. It takes over the key from an older layer. */
   async keep(
     draft: LayerDraft,
     what: Pick<LayerNote, 'type' | 'description' | 'key' | 'parents' | 'definition'> &

@@ -25,7 +25,7 @@ export function parentsArgs({ path, keepsParents }: Selection): string[] {
   return ['--parents', String(kept === undefined ? 0 : above.split('/').filter(Boolean).length)]
 }
 
-/** The most digests that are kept in memory for images. Trees that end with a cached layer keep theirs in its note. */
+/** The size of the in-memory digest cache for images. Trees whose top layer is cached use that layer's metadata. */
 const KEPT_CONTENTS = 1000
 const ofImages = new Map<string, string>()
 

@@ -19,9 +19,9 @@ export interface SolveOptions {
 /** A cache that the client names. */
 export interface CacheSource {
   readonly type: 'registry' | 'local'
-  /** An image reference, or a folder of the client. */
+  /** An image reference, or a directory of the client. */
   readonly from: string
-  /** For a folder, the digest of the document to read. */
+  /** For a directory, the digest of the manifest to read. */
   readonly digest?: Digest
 }
 
@@ -83,7 +83,7 @@ export interface PruneOptions {
   readonly onRemoved?: (record: CacheRecord) => void
 }
 
-/** Carries out build plans, and manages the build cache. */
+/** Executes build plans, and manages the build cache. */
 export interface Solver {
   /**
    * Call it after the engine has started and before the first build. It removes what a killed daemon left unfinished.
@@ -91,7 +91,7 @@ export interface Solver {
   start(): Promise<void>
   stop(): Promise<void>
   /**
-   * Carries out a plan. Independent steps run at the same time, and a step that several builds need runs once.
+   * Executes a plan. Independent steps run at the same time, and a step that several builds need runs once.
    *
    * @throws errors with a field `source` (SourceError) for the step; `commandFailed` with `exitCode` if a command fails
    */

@@ -89,7 +89,7 @@ export class Housekeeping {
     this.#timer?.cancel()
     this.#timer = this.deps.clock.after(QUIET_MS, () => {
       this.tidy().catch((caught: unknown) =>
-        this.deps.logger.warn('the build cache could not be brought below its limit', { error: String(caught) }),
+        this.deps.logger.warn('build cache garbage collection failed', { error: String(caught) }),
       )
     })
   }

@@ -81,12 +81,12 @@ export class ImportedLayers {
       const images = await Promise.all(this.o.platforms.map((p) => this.#openImage(source.from, p)))
       const found = images.filter((i) => i !== null)
       if (found.length === 0)
-        progress.log(id, 'stderr', Buffer.from('WARNING: not used: the image has no build cache of this engine\n'))
+        progress.log(id, 'stderr', Buffer.from('WARNING: not used: the image has no compatible inline build cache\n'))
       return found
     } catch (caught) {
       signal.throwIfAborted()
       progress.log(id, 'stderr', Buffer.from(cacheWarning(caught)))
-      this.parts.logger.info('a cache of --cache-from is not used', {
+      this.parts.logger.info('failed to import cache from --cache-from', {
         from: source.from,
         error: ShoalError.from(caught).message,
       })
@@ -136,7 +136,7 @@ export class ImportedLayers {
         this.o.signal.throwIfAborted()
         if (isKind(caught, 'internal')) throw caught
         // The layer existed a moment ago. Without it, the step runs.
-        this.parts.logger.info('a cached layer cannot be had', { error: ShoalError.from(caught).message })
+        this.parts.logger.info('failed to fetch cached layer', { error: ShoalError.from(caught).message })
       }
     return null
   }

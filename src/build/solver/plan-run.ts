@@ -20,16 +20,14 @@ import { basesOf, inputsOf, StepProgress } from './vertices.js'
 export type LayerRuns = SharedRuns<string>
 
 /**
- * Carries out one plan. If the cache has a step by its definition, only the step's base is needed. Otherwise all steps
- * that it reads from are done first, at the same time, and their results decide whether it must run.
+ * Executes one plan. If the cache has a step by its definition key, only the step's base is needed. Otherwise all its
+ * inputs are solved first, concurrently, and their results decide whether it must run.
  */
 export class PlanRun {
   readonly #results = new Map<StepIndex, Promise<Tree>>()
   readonly #done = new Map<StepIndex, Tree>()
   readonly #definitions: Definitions
-  /**
-   * Layers that were created again because the plan demands it, by their keys. Each is only created once in a build.
-   */
+  /** Layers that were rebuilt because of `ignoreCache`, by cache key. Each is rebuilt only once in a build. */
   readonly #anew = new Map<string, Promise<string>>()
   readonly #newCaches = new Set<string>()
   readonly #failing = new AbortController()
@@ -141,7 +139,7 @@ export class PlanRun {
     return id
   }
 
-  /** Adds the place in the build file to an error, so that clients can print those lines. */
+  /** Adds the source location to an error, so that clients can print those lines. */
   #explained(step: Step, caught: unknown): Error {
     const e = ShoalError.from(caught)
     if (!step.range || 'source' in e.fields) return e
@@ -219,7 +217,7 @@ export class PlanRun {
     }
     const made = this.runs.run(step.ignoreCache ? `anew ${key}` : key, stepRun, async (who) => {
       const o = { ...stepRun, ...who }
-      // The lock comes first, so that a step that waits for a cache mount takes no place from others.
+      // Lock first, so that a step that waits for a cache mount does not occupy a concurrency slot.
       const unlock = step.kind === 'run' ? await lockCaches(o, step.mounts) : () => {}
       const what = { key, definition, description: step.name, parents }
       try {

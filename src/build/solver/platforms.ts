@@ -22,7 +22,7 @@ const MACHINES: Readonly<Record<string, string>> = {
 /** The position of e_machine, in hexadecimal digits (elf(5)). */
 const MACHINE_AT = 36
 
-/** Other architectures that the host's processors can run by themselves. */
+/** Other architectures that the host's CPU runs natively. */
 const ALSO: Readonly<Record<string, readonly string[]>> = { amd64: ['386'] }
 
 /**

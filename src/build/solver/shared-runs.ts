@@ -1,6 +1,6 @@
 import { unlessAborted } from '../../common/index.js'
 
-/** Somebody who waits for the result of a run. All participants get its output. */
+/** A caller that waits for the result of a run. All participants get its output. */
 export interface Participant {
   readonly signal: AbortSignal
   readonly onOutput: (stream: 'stdout' | 'stderr', data: Uint8Array) => void
@@ -12,16 +12,16 @@ interface Run<T> {
   readonly result: Promise<T>
   readonly participants: Set<Participant>
   readonly stop: AbortController
-  /** The signal of the participant that started it, whose client answers its questions. */
+  /** The signal of the participant that started it, whose client session it uses. */
   readonly starter: AbortSignal
   readonly said: Parameters<Participant['onOutput']>[]
   saidBytes: number
 }
 
-/** How much output of a run is kept for participants that join later, in bytes. */
+/** How much output of a run is buffered for participants that join later, in bytes. */
 const SAID_BYTES_MAX = 1024 * 1024
 
-/** Runs work once that several builds need at the same time. It is stopped when the last of them gives up. */
+/** Deduplicates work that several builds need concurrently. It is cancelled when the last of them is. */
 export class SharedRuns<T> {
   readonly #runs = new Map<string, Run<T>>()
 

@@ -34,7 +34,7 @@ import { digestOfJson, type Tree } from './tree.js'
 import { WriteAhead } from './write-ahead.js'
 
 export interface SolverOptions {
-  /** The most steps that run at the same time. Default: the number of processors, but at least two. */
+  /** The maximum number of concurrent steps. Default: the number of CPUs, but at least two. */
   readonly stepsMax?: number
 }
 
@@ -47,7 +47,7 @@ export interface SolverModules {
 }
 
 /**
- * How long the list of platforms is kept, in milliseconds. Clients ask for it several times in each build, and it is
+ * How long the list of platforms is cached, in milliseconds. Clients ask for it several times in each build, and it is
  * read from a file for each emulator.
  */
 const PLATFORMS_KEPT_MS = 1000
@@ -127,11 +127,11 @@ class LocalSolver implements Solver {
       this.#housekeeping.wake()
       cache
         .flush()
-        .catch((caught: unknown) => logger.warn('the build cache was not written', { error: String(caught) }))
+        .catch((caught: unknown) => logger.warn('failed to write build cache metadata', { error: String(caught) }))
     }
     try {
       const trees = await run.solve()
-      // The disk works while the digests are calculated.
+      // Writeback overlaps with the calculation of digests.
       if (o.isForImage && trees.some((tree) => this.#isUnflushed(tree))) this.#writeAhead.begin()
       const all = trees.map(async (tree, i): Promise<SolvedPlan> => {
         const [plan, target] = [plans[i]!, targets[i]!]

@@ -5,18 +5,17 @@ import type { ImageStore } from '../../runtime/index.js'
 
 const LOOK_EVERY_MS = 100
 /**
- * The amount of unwritten data, in bytes, from which on writing begins. Less is written quickly, and much of it is
- * deleted before it is needed.
+ * Writeback starts at this many dirty bytes. Less is flushed quickly, and much of it is deleted before it is needed.
  */
 const WAITING_BYTES = 128 * 1024 * 1024
 
-/** The bytes that programs have written and the kernel has not yet put on the disk (proc_meminfo(5)). */
+/** The size of the dirty page cache (proc_meminfo(5)). */
 const waitingBytes = (): number =>
   Number(/^Dirty:\s*(\d+) kB/m.exec(readFileSync('/proc/meminfo', 'latin1'))?.[1] ?? 0) * 1024
 
 /**
- * Writes layers to the disk while commands still create them. An image needs its layers on the disk, and the kernel
- * itself would only begin after half a minute.
+ * Flushes layers to disk while commands still create them. An image needs durable layers, and the kernel's own
+ * writeback would only start after half a minute.
  */
 export class WriteAhead {
   #builds = 0
@@ -46,12 +45,12 @@ export class WriteAhead {
     if (this.#writers === 0 && waitingBytes() >= WAITING_BYTES) this.begin()
   }
 
-  /** Begins to write everything that there is now. */
+  /** Starts a syncfs of the image store. */
   begin(): void {
     this.#writers++
     this.store.tool
       .run('sync', ['--root', this.store.options.root])
-      .catch((caught: unknown) => this.logger.warn('layers were not written ahead', { error: String(caught) }))
+      .catch((caught: unknown) => this.logger.warn('background sync of layers failed', { error: String(caught) }))
       .finally(() => {
         this.#writers--
       })

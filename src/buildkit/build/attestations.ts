@@ -37,7 +37,7 @@ export function provenanceRequest(attributes: Readonly<Record<string, string>>):
   if (sbom && !switchOf(sbom, 'disabled', false))
     throw unimplemented(
       'sbom',
-      'this engine makes no SBOMs (--sbom, --attest type=sbom): build without, and have a scanner make one of the image',
+      'SBOMs are not supported (--sbom, --attest type=sbom): build without, and generate one from the image with a scanner',
     )
   const fields = fieldsOf(attributes, 'provenance')
   if (!fields || switchOf(fields, 'disabled', false)) return null

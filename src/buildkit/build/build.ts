@@ -38,7 +38,7 @@ export interface BuildRequest {
   /** Whether the history of builds leaves it out. */
   readonly isInternal: boolean
   readonly session: string
-  /** What the client asks the frontend for, as far as the opening call says it. */
+  /** The frontend attributes of the initial Solve request. */
   readonly attributes: Readonly<Record<string, string>>
   readonly exporters: readonly ExporterRequest[]
   readonly cacheImports: readonly CacheOption[]
@@ -58,18 +58,18 @@ export interface BuildPlace extends Pick<BuildKitModules, 'frontend' | 'solver' 
   readonly root: string
 }
 
-/** What a client asks of a frontend; its name is "" until it is asked. */
+/** A client's request to a frontend; the name is "" until there is one. */
 export interface Asked {
   readonly frontend: string
   readonly attributes: Readonly<Record<string, string>>
 }
 
-/** What came of a build, and what its exporters said. */
+/** The outcome of a build, with the response of its exporters. */
 export interface Delivered extends BuildOutcome {
   readonly response: ExporterResponse
 }
 
-/** The outcome of planning: results to build, or the answer to a question about the file. */
+/** The outcome of planning: results to build, or the response to a subrequest. */
 export interface Planned {
   readonly outcome: BuildOutcome | null
   readonly metadata: Record<string, Uint8Array>
@@ -221,7 +221,7 @@ export class Build {
     return ids.map((id) => this.result(id)).sort((a, b) => place(a) - place(b))
   }
 
-  /** Builds results and brings them, and their cache, to all places that the client named. */
+  /** Builds the results, and runs all exporters and cache exporters of the request. */
   async finish({ results, isIndex }: BuildOutcome): Promise<ExporterResponse> {
     // Mistakes in the options are reported now, not after hours of building.
     for (const option of this.request.cacheExports) cacheFormat(option)
@@ -280,9 +280,7 @@ export class Build {
     this.#opened ??= (async () => {
       const session = await this.place.sessions.find(this.request.session, this.signal)
       // Without its client a build can neither continue nor deliver its result.
-      void session.connection.closed.then(() =>
-        this.abort(unavailable('clientGone', 'the client of this build has gone')),
-      )
+      void session.connection.closed.then(() => this.abort(unavailable('clientGone', 'the build client disconnected')))
       const dir = await mkdtemp(join(this.place.root, 'buildkit-'))
       return {
         client: new SessionClient(session, {

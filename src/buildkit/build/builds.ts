@@ -10,12 +10,12 @@ import type { BuildOutcome } from './result.js'
  */
 const KEEP_MS = 60_000
 
-/** The client's decision about a build: to cancel it, or what of it to export (null for nothing). */
+/** What the client passes to Return: the outcome to export (null for nothing). An error cancels the build. */
 export interface Verdict {
   readonly outcome: BuildOutcome | null
 }
 
-/** Is told of each build when it begins. The answer is called when nothing of the build runs any more. */
+/** Is notified when a build starts. The returned function is called when the build has stopped completely. */
 export interface Recorder {
   begin(build: Build): (ended: { readonly error: unknown }) => void
 }
@@ -26,7 +26,7 @@ interface Open {
   readonly decide: (verdict: Verdict | Promise<Verdict>) => void
 }
 
-/** The builds under way, by the names that their clients gave them. */
+/** The running builds, by their client-chosen refs. */
 export class Builds {
   readonly #open = new Map<string, Open>()
   readonly #progress = new Map<string, Progress>()
@@ -42,10 +42,10 @@ export class Builds {
     this.#arrivals = new Arrivals(clock)
   }
 
-  /** Runs a build from its opening to its end. `fn` gives the answer to its client. */
+  /** Runs a build from start to end. `fn` produces the response to its client. */
   run<T>(request: BuildRequest, fn: (build: Build, verdict: Promise<Verdict>) => Promise<T>): Promise<T> {
     if (this.#isStopping) throw unavailable('stopping', 'this daemon is stopping')
-    if (this.#open.has(request.ref)) throw conflict('buildExists', `there is a build ${request.ref} already`)
+    if (this.#open.has(request.ref)) throw conflict('buildExists', `build ${request.ref} already exists`)
     let decide: Open['decide'] = () => {}
     const verdict = new Promise<Verdict>((resolve) => {
       // Only the first decision counts. Nobody waits for one that is rejected later, so its error is dropped.
@@ -100,7 +100,7 @@ export class Builds {
     return progress
   }
 
-  /** Drops the progress of a build that never came, when its reader has gone. */
+  /** Drops the progress of a build that never started, when its reader has disconnected. */
   forget(ref: string): void {
     if (!this.#open.has(ref) && this.#progress.get(ref)?.isUntouched) this.#progress.delete(ref)
   }

@@ -22,7 +22,7 @@ export function cacheFormat({ type, attributes }: CacheOption): CacheFormat | nu
   const hasOciTypes = switchOf(attributes, 'oci-mediatypes', true)
   const isManifest = switchOf(attributes, 'image-manifest', hasOciTypes)
   if (isManifest && !hasOciTypes)
-    throw invalid('badCache', 'image-manifest=true needs the media types of OCI: leave oci-mediatypes=false out')
+    throw invalid('badCache', 'image-manifest=true requires OCI media types: remove oci-mediatypes=false')
   return { ...compressionOptions(attributes), isMax: mode === 'max', hasOciTypes, isManifest }
 }
 
@@ -56,7 +56,7 @@ export async function exportCache(
           await cache.fetch(part)
           yield* outputs.read(part)
         })
-      // The client writes the folder's index from this.
+      // The client writes the directory's index from this.
       return { 'cache.manifest': JSON.stringify({ mediaType, digest, size }) }
     } catch (caught) {
       o.signal.throwIfAborted()

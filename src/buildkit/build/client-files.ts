@@ -5,9 +5,9 @@ import { invalid, openPlainFile } from '../../common/index.js'
 import { resolveInRoot } from '../../engine/index.js'
 import type { OwnSteps } from './steps.js'
 
-/** Reads single files of a client's folders, as planning asks for them. */
+/** Reads single files from a client's directories, on demand during planning. */
 export class ClientFiles {
-  /** Copies by folder and names. Each has those of the files that exist. */
+  /** Copies by directory and file names. Each has those of the files that exist. */
   readonly #copies = new Map<string, Promise<string>>()
 
   constructor(
@@ -69,7 +69,7 @@ export class ClientFiles {
 }
 
 /**
- * Reads a file below `root`; links are followed but never lead out of it. Null if there is no such file. With `isCut`
+ * Reads a file below `root`; symlinks are followed but cannot escape it. Null if there is no such file. With `isCut`
  * only the first `bytesMax` bytes of a longer file are read.
  *
  * @throws invalid `fileTooLarge`
@@ -86,8 +86,7 @@ export async function readWithin(
     const s = await file.stat()
     const left = Math.max(0, s.size - from)
     const size = isCut ? Math.min(left, bytesMax) : left
-    if (size > bytesMax)
-      throw invalid('fileTooLarge', `${path} has ${s.size} bytes; the most that is read is ${bytesMax}`)
+    if (size > bytesMax) throw invalid('fileTooLarge', `${path} has ${s.size} bytes; the limit is ${bytesMax}`)
     const data = Buffer.alloc(size)
     const { bytesRead } = await file.read(data, 0, size, from)
     return data.subarray(0, bytesRead)

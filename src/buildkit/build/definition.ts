@@ -28,6 +28,6 @@ export function readOperation(bytes: Uint8Array): Operation {
   try {
     return Operation.decode(bytes)
   } catch (cause) {
-    throw invalid('badGraph', `the client sent a graph that cannot be read: ${(cause as Error).message}`, {}, { cause })
+    throw invalid('badGraph', `failed to decode the client's LLB graph: ${(cause as Error).message}`, {}, { cause })
   }
 }

@@ -29,7 +29,7 @@ export interface BuiltOutcome {
   readonly isIndex: boolean
 }
 
-/** What the client is told, under the names that it expects. */
+/** The exporter's response, with the keys that clients expect. */
 export type ExporterResponse = Readonly<Record<string, string>>
 
 /** The names in full form: "docker.io/library/app:latest". */
@@ -164,8 +164,8 @@ async function push(names: readonly string[], o: ExportPlace): Promise<Digest | 
 }
 
 /**
- * Exports an OCI image layout: one file, or with `tar=false` blobs in a folder of the client, which writes its index
- * itself.
+ * Exports an OCI image layout: one file, or with `tar=false` blobs in a directory of the client, which writes the
+ * index.
  */
 function exportArchive(
   image: WantedImage,
@@ -175,7 +175,7 @@ function exportArchive(
 ): Promise<ExporterResponse> {
   const isDocker = type === 'docker'
   if (isDocker && (image.isIndex || image.members.length > 1 || image.members[0]!.attest))
-    throw invalid('badOutput', 'type=docker has no room for several platforms or attestations: use type=oci')
+    throw invalid('badOutput', 'type=docker does not support multiple platforms or attestations: use type=oci')
   const { outputs } = o.solver
   return o.steps.run(`exporting to ${type} image format`, (step) =>
     written(image, step, o, async (all) => {
@@ -192,10 +192,10 @@ function exportArchive(
   )
 }
 
-/** The folder of one platform's files: "linux_arm64". */
+/** The directory for one platform's files: "linux_arm64". */
 const folderOf = ({ platform }: ImageMember): string => platformText(platform).replaceAll('/', '_')
 
-/** Exports only the files. Several platforms get a folder each. */
+/** Exports only the files. Multiple platforms get a directory each. */
 async function exportFiles(
   { members, isIndex }: BuiltOutcome,
   { type, attributes }: ExporterRequest,

@@ -10,8 +10,8 @@ const OPERATIONS_MAX = 1000
 const OWNER = { mode: 0o600, uid: 0, gid: 0 }
 
 /**
- * The plan for a graph that a client made itself. `bake` does so when build definitions lie in a repository or on a
- * server; such a graph is a source and folders of it.
+ * The plan for an LLB graph that a client created. `bake` sends one when build definitions are in a repository or on a
+ * server; such a graph is a source and subdirectories of it.
  *
  * @throws unimplemented `foreignGraph` for anything else
  */
@@ -90,4 +90,4 @@ function copyStep({ source, destination, contentsOnly }: CopyAction, base: Tree,
 }
 
 const foreign = (): ShoalError =>
-  unimplemented('foreignGraph', 'this engine builds Dockerfiles only: it does not take such a graph of a client')
+  unimplemented('foreignGraph', 'this engine builds Dockerfiles only: this LLB graph is not supported')

@@ -83,12 +83,12 @@ export function imageOptions(attributes: Attributes): ImageOptions {
   const packing = compressionOptions(attributes)
   const hasOciTypes = switchOf(attributes, 'oci-mediatypes', true)
   if (packing.compression === 'zstd' && !hasOciTypes)
-    throw refuse('oci-mediatypes', 'false', 'layers with compression=zstd need the media types of OCI')
+    throw refuse('oci-mediatypes', 'false', 'layers with compression=zstd require OCI media types')
   const annotations = annotationsOf(attributes)
   const isAnnotated = Object.values(annotations).some((a) => Object.keys(a).length > 0)
-  if (isAnnotated && !hasOciTypes) throw refuse('oci-mediatypes', 'false', 'annotations need the media types of OCI')
+  if (isAnnotated && !hasOciTypes) throw refuse('oci-mediatypes', 'false', 'annotations require OCI media types')
   if (switchOf(attributes, 'push-by-digest', false))
-    throw refuse('push-by-digest', 'true', 'an image is pushed by its names here: leave this out')
+    throw refuse('push-by-digest', 'true', 'images are pushed by name only: remove this option')
   return {
     names: (attributes.name ?? '').split(',').filter((name) => name !== ''),
     isPushed: switchOf(attributes, 'push', false),

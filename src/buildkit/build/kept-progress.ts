@@ -14,7 +14,7 @@ const HALF_BYTES = 2 * 1024 * 1024
 const ENTRY_BYTES = 100
 /** The build file comes with each warning. Beyond this many bytes in all, warnings are kept without it. */
 const SOURCE_BYTES_MAX = 1024 * 1024
-const CUT = '[the beginning of the output was left out]\n'
+const CUT = '[the beginning of the output was truncated]\n'
 
 export interface Reported {
   readonly vertexes: readonly VertexRecord[]
@@ -40,7 +40,7 @@ export function statusParts({ vertexes, statuses, logs, warnings }: Reported): S
   return parts
 }
 
-/** What a build reported beside its steps, for those who ask later. */
+/** The statuses, logs and warnings of a build, stored for later readers. */
 export class KeptProgress {
   /** By id, as only the last status of each counts. */
   readonly statuses = new Map<string, VertexStatusRecord>()

@@ -20,7 +20,7 @@ const PLACE = /^(.+?)(?::[\w][\w.-]*)?@(sha256:[0-9a-f]{64})$/
 const file = (digest: Digest): string => `blobs/sha256/${digest.slice('sha256:'.length)}`
 
 /**
- * Imports an image from a folder of the client (`--build-context NAME=oci-layout://DIR`) into this engine's store, for
+ * Imports an image from a directory of the client (`--build-context NAME=oci-layout://DIR`) into the image store, for
  * builds only.
  *
  * @throws invalid `badLayout`, notFound `noPlatform`
@@ -77,7 +77,7 @@ function archive(
         yield chunk
       }
       if (bytes !== blob.size)
-        throw invalid('badLayout', `${blob.digest} in the layout has ${bytes} bytes in place of ${blob.size}`)
+        throw invalid('badLayout', `${blob.digest} in the layout has ${bytes} bytes instead of ${blob.size}`)
       yield tarPadding(blob.size)
     }
     yield Buffer.alloc(1024)

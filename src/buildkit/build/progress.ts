@@ -14,16 +14,16 @@ import { KeptProgress, type Reported, statusParts } from './kept-progress.js'
 
 /** Clients redraw at most ten times a second. */
 const SEND_EVERY_MS = 100
-/** The most output that waits for a slow reader. What comes beyond it is left out, and the reader is told so. */
+/** The most output that is buffered for a slow reader. The rest is dropped, with a notice. */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 const CLIPPED = '\n[output clipped: it came faster than the client reads]\n'
 
-/** Takes one part of the progress, and resolves when there is room for more. */
+/** Receives one progress message, and resolves when it can take more. */
 export type StatusReader = (part: StatusResponse) => Promise<void>
 
 /**
- * Collects what a build reports for its client. It is kept until somebody reads it, since the call for it may come
- * late. A second reader is told what was reported so far, and then what follows.
+ * Collects a build's progress for its client. It is buffered until it is read, since the Status call may come late. A
+ * second reader gets a replay, and then the live updates.
  */
 export class Progress implements BuildProgress {
   readonly #vertices = new Map<string, VertexRecord>()
@@ -141,9 +141,9 @@ export class Progress implements BuildProgress {
     this.#readers.delete(reader)
   }
 
-  /** Tells a later reader what the others know already. */
+  /** Replays to a late reader what the others have received. */
   #catchUp(reader: StatusReader): Promise<void> {
-    // In turn with the parts that are sent, so that each entry is told once.
+    // Serialized with the regular sends, so that each entry is sent once.
     this.#sending = this.#sending.then(async () => {
       const { logs, warnings } = this.#waiting
       const later = new Set(logs)

@@ -10,7 +10,7 @@ import type {
 } from '../../build/index.js'
 import { ShoalError, unimplemented } from '../../common/index.js'
 
-/** Values of `requestid`: questions about a build file that clients ask instead of building it. */
+/** Values of `requestid`: frontend subrequests, which inspect a build file instead of building it. */
 const REQUESTS = [
   ['frontend.lint', 'Lint Dockerfile', 'result.json'],
   ['frontend.outline', 'Outline of a target: its arguments', 'result.json'],
@@ -18,13 +18,10 @@ const REQUESTS = [
   ['frontend.subrequests.describe', 'List of these requests', 'result.json'],
 ] as const
 
-/** The version of the form of each answer. */
+/** The version of the response format. */
 const VERSION = '1.0.0'
 
-/**
- * Answers a question about a build file. The documents by name: one for programs and one for people. @throws
- * unimplemented `request`
- */
+/** Handles a subrequest. Returns its result as JSON and as text, by file name. @throws unimplemented `request` */
 export async function answerRequest(
   id: string,
   frontend: Frontend,
@@ -80,7 +77,7 @@ export async function answerRequest(
     default:
       throw unimplemented(
         'request',
-        `unknown request "${id}": this engine answers ${REQUESTS.map((r) => r[0]).join(', ')}`,
+        `unknown request "${id}": supported requests are ${REQUESTS.map((r) => r[0]).join(', ')}`,
       )
   }
 }

@@ -77,7 +77,8 @@ export class Results {
   /** A result by its id. @throws notFound `noResult` */
   get(id: string): BuildResult {
     const result = this.#all.get(id)
-    if (!result) throw notFound('noResult', `the result ${id} of another build is gone: build both in one call`)
+    if (!result)
+      throw notFound('noResult', `the result ${id} of another build is no longer available: build both in one call`)
     return result
   }
 
@@ -87,9 +88,7 @@ export class Results {
     this.clock.after(KEEP_MS, () => this.#drop(result))
   }
 
-  /**
-   * Drops the results of ended builds at once, so that the cache does not count as in use when somebody looks at it.
-   */
+  /** Drops the results of ended builds at once, so that disk usage and prune do not see their cache as in use. */
   dropLeft(): void {
     for (const result of this.#left) this.#drop(result)
   }

@@ -48,7 +48,7 @@ export class BuildSources implements FrontendSources {
     this.#files = new ClientFiles(o)
   }
 
-  /** Whether the context is the result of another graph (`bake` with a folder of a repository). */
+  /** Whether the context is the result of another graph (`bake` with a subdirectory of a repository). */
   get hasContextInput(): boolean {
     return this.o.inputs.context !== undefined
   }

@@ -8,7 +8,7 @@ export interface OwnStep {
   readonly id: string
 }
 
-/** Makes the lines of this build. Their ids are unique, since a client may show two builds together. */
+/** Creates the internal vertices of this build. Their ids are unique, since a client may show two builds together. */
 export class OwnSteps {
   constructor(
     private readonly ref: string,

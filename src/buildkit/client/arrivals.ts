@@ -1,9 +1,9 @@
 import { type Clock, unlessAborted } from '../../common/index.js'
 
-/** How long to wait for something that a client is about to bring. Its connections and calls arrive in any order. */
+/** How long to wait for a client's session or build. Its connections and calls arrive in any order. */
 const WAIT_MS = 10_000
 
-/** Lets callers wait, by name, for something that a client is about to bring. */
+/** Lets callers wait, by name, for a session or build that a client is about to open. */
 export class Arrivals {
   readonly #waiting = new Map<string, Set<() => void>>()
 
@@ -13,7 +13,7 @@ export class Arrivals {
     for (const wake of this.#waiting.get(name) ?? []) wake()
   }
 
-  /** Waits until `tell` is called for the name or `WAIT_MS` have passed, and returns what `look` finds then. */
+  /** Waits until `notify` is called for the name or `TIMEOUT_MS` have passed, and returns the result of `lookup`. */
   async wait<T>(name: string, look: () => T, signal?: AbortSignal): Promise<T> {
     const waiting = this.#waiting.get(name) ?? new Set()
     this.#waiting.set(name, waiting)

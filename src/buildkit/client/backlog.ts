@@ -6,7 +6,7 @@ import { newObjectId } from '../../common/index.js'
 /** How many items are in memory at each end of the queue. */
 const CHUNK = 4096
 
-/** A queue whose middle lies in a file, so that it can hold any number of items. */
+/** A queue that spills its middle to a file, so that it can hold any number of items. */
 export class Backlog<T> {
   #first: readonly T[] = []
   #at = 0

@@ -16,9 +16,9 @@ type Place = Awaited<ReturnType<KeptCopy['open']>>
 
 /** Brings the copy up to date. */
 export interface ChangeTaker {
-  /** Takes a folder's own properties. Its contents are told separately. */
+  /** Handles a directory's own metadata. Its contents are reported separately. */
   folder(entry: ListedEntry): void
-  /** Takes any other entry. */
+  /** Handles any other entry. */
   other(entry: ListedEntry): Promise<void>
 }
 
@@ -30,7 +30,7 @@ export class Changes {
   readonly #list = new FileList()
   /** The next entry of the earlier list: null after the last one, undefined if it was not read yet. */
   #old: ListedEntry | null | undefined
-  /** A folder of the old copy that is being replaced. Its contents go with it, and must not be removed by name. */
+  /** A directory of the old copy that is being replaced. Its contents go with it, and must not be removed by name. */
   #goneFolder: string | null = null
   readonly #replaced = new Set<string>()
   /** How many bytes of the earlier list the new one begins with. */
@@ -96,7 +96,7 @@ export class Changes {
     this.#isWhole = true
   }
 
-  /** Skips messages that are the same as in the earlier list. They are not decoded. Returns the position behind them. */
+  /** Skips messages that are the same as in the earlier list. They are not decoded. Returns the position after them. */
   async #passSame(messages: readonly Buffer[], from: number): Promise<number> {
     const { before } = this
     if (!before || this.#old !== undefined || this.#goneFolder !== null) return from
@@ -150,7 +150,7 @@ export class Changes {
       this.#old = undefined
       if (isGone) continue
       if (order === 0) return old
-      // The entry lies in a folder that both sides have, so no link can lead its removal elsewhere.
+      // The entry is in a directory that both sides have, so no symlink can redirect its removal.
       if (old.kind === 'folder') this.#goneFolder = `${old.path}/`
       const { into } = await this.open()
       this.#touch(taker)
@@ -158,7 +158,7 @@ export class Changes {
     }
   }
 
-  /** Notes that the contents of the last entry's folder change. */
+  /** Records that the contents of the last entry's directory change. */
   #touch(taker: ChangeTaker): void {
     const { folder } = this.#list
     if (!folder || folder.isWritten) return

@@ -7,7 +7,7 @@ import type { Session } from './sessions.js'
 
 const PIECE_BYTES = 1024 * 1024
 
-/** A folder with blobs that the client offers for one build. */
+/** A content store that the client offers for one build. */
 export class SessionStore implements ContentStore {
   readonly #metadata: CallMetadata
 
@@ -21,7 +21,7 @@ export class SessionStore implements ContentStore {
 
   #check(): void {
     if (!this.session.methods.has(Content.Write.path))
-      throw unimplemented('noStore', `the client offers no folder "${this.name}" with blobs`)
+      throw unimplemented('noStore', `the client offers no content store "${this.name}"`)
   }
 
   async *read(digest: Digest): AsyncGenerator<Uint8Array> {

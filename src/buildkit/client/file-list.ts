@@ -12,14 +12,14 @@ export interface ListedEntry extends FileProperties {
   readonly kind: FileKind
 }
 
-/** A folder above the last entry. */
+/** An ancestor directory of the last entry. */
 export interface ListedFolder {
   readonly entry: ListedEntry
-  /** Whether the folder's own entry was written already, so that later changes in it do not change its time. */
+  /** Whether the directory's own entry was written already, so that later changes in it do not change its mtime. */
   isWritten: boolean
 }
 
-/** A folder above the last entry. Its message is only decoded when something changes in the folder. */
+/** An ancestor directory of the last entry. Its message is only decoded when something changes in it. */
 interface Above {
   readonly depth: number
   readonly raw: Buffer | null
@@ -36,9 +36,7 @@ const LEADS_OUT = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
 
 const SLASH = '/'.charCodeAt(0)
 
-/**
- * Compares two paths by the order of the list: a folder, its contents, and then its neighbours; names by their bytes.
- */
+/** Compares two paths in list order: a directory, its contents, and then its siblings; names by their bytes. */
 export function comparePaths(a: string, b: string): number {
   const length = Math.min(a.length, b.length)
   for (let i = 0; i < length; i++) {
@@ -72,18 +70,17 @@ export const toKeep = ({ path, kind, target }: ListedEntry, raw: Buffer): KeptEn
 })
 
 /**
- * Checks the client's list of files as it arrives. The list is in order, and every entry lies in a folder that was
- * listed before it. So no path leads out, none comes twice, and only the folders above the last entry have to be
- * remembered.
+ * Validates the client's file list as it arrives. The list is sorted, and every entry is in a directory that was listed
+ * before it. So no path escapes, none comes twice, and only the ancestors of the last entry have to be remembered.
  */
 export class FileList {
-  /** The folders above the last entry, the outermost first. */
+  /** The ancestors of the last entry, the outermost first. */
   readonly #above: Above[] = []
   /** The path of the last entry, or its message. */
   #last: string | Buffer = ''
   #count = 0
 
-  /** The folder that the last entry is, or is in; null at the top. */
+  /** The directory that the last entry is, or is in; null at the top. */
   get folder(): ListedFolder | null {
     const above = this.#above.at(-1)
     if (!above) return null
@@ -103,7 +100,7 @@ export class FileList {
     const { id, path, kind, target } = entry
     if (path.length > PATH_BYTES_MAX)
       throw bad(`the name "${shown(path.slice(0, 100))}..." is ${path.length} bytes long`)
-    if (LEADS_OUT.test(path)) throw bad(`"${shown(path)}" is no path below it`)
+    if (LEADS_OUT.test(path)) throw bad(`"${shown(path)}" is not a path inside the directory`)
     const last = typeof this.#last === 'string' ? this.#last : keptEntry(this.#last).path
     const order = id === 0 ? 1 : comparePaths(path, last)
     if (order <= 0) throw bad(`"${shown(path)}" came ${order === 0 ? 'twice' : `after "${shown(last)}"`}`)
@@ -112,13 +109,13 @@ export class FileList {
     while (this.folder && this.folder.entry.path !== parent && !parent.startsWith(`${this.folder.entry.path}/`))
       this.#above.pop()
     if ((this.folder?.entry.path ?? '') !== parent)
-      throw bad(`"${shown(path)}" came, and "${shown(parent)}" is no folder of it`)
+      throw bad(`"${shown(path)}" was sent without its parent directory "${shown(parent)}"`)
     if (kind === 'file' && target !== '' && (LEADS_OUT.test(target) || comparePaths(target, path) >= 0))
       throw bad(`"${shown(path)}" is a hard link to "${shown(target)}", which was not sent`)
     return entry
   }
 
-  /** Notes a folder that the next entries may lie in. */
+  /** Records a directory that may contain the next entries. */
   enter(folder: ListedFolder): void {
     this.#above.push({ depth: folder.entry.path.split('/').length - 1, raw: null, folder })
   }
@@ -139,5 +136,4 @@ export const rawName = (bytes: Uint8Array): string =>
 /** A path to show people: its bytes as UTF-8, which most names are. */
 export const shown = (path: string): string => Buffer.from(path, 'latin1').toString('utf8')
 
-const bad = (why: string): ShoalError =>
-  invalid('badFileList', `the client sent a list of files that cannot be taken: ${why}`)
+const bad = (why: string): ShoalError => invalid('badFileList', `the client sent an invalid file list: ${why}`)

@@ -16,7 +16,7 @@ const KINDS: readonly EntryKind[] = ['other', 'folder', 'hardLink']
 export interface KeptEntry {
   /** The client's message, undecoded. */
   readonly raw: Buffer
-  /** The number of folders above the entry. */
+  /** The number of directories above the entry. */
   readonly depth: number
   readonly kind: EntryKind
 }
@@ -45,7 +45,7 @@ export class KeptList {
     throw noKeptList(path)
   }
 
-  /** The position in the file behind the last entry that was read. */
+  /** The position in the file after the last entry that was read. */
   get passed(): number {
     return this.#from + this.#at
   }
@@ -111,7 +111,7 @@ export class KeptList {
 }
 
 const noKeptList = (what: string, cause?: unknown): ShoalError =>
-  notFound('noKeptList', `the list of a client's files cannot be read: ${what}`, {}, { cause })
+  notFound('noKeptList', `failed to read the cached file list: ${what}`, {}, { cause })
 
 /** Writes the list file for the next transfer. */
 export class KeptListWriter {

@@ -13,7 +13,7 @@ import { SmallTreeWriter } from './small-tree.js'
 import type { TarType } from './tar-writer.js'
 import { TreeWriter } from './tree-writer.js'
 
-/** How many files are requested ahead, so that the client stays busy while an answer is on its way. */
+/** How many file requests are pipelined, so that the client stays busy while a response is in flight. */
 const REQUESTS_MAX = 2000
 const REQUESTED_BYTES_MAX = 8 * 1024 * 1024
 /** The most bytes of small files that are held in memory. Files may have grown a little since they were listed. */
@@ -21,7 +21,7 @@ const HELD_BYTES_MAX = 8 * REQUESTED_BYTES_MAX
 /** Larger files are requested last, one by one, and are written as they arrive. */
 const SMALL_BYTES_MAX = 1024 * 1024
 
-/** How a tar calls files without contents. */
+/** The tar types of files without contents. */
 const SPECIAL: Partial<Record<FileKind, TarType>> = {
   link: 'link',
   pipe: 'pipe',
@@ -38,7 +38,7 @@ type Options = Pick<ReceiveOptions, 'onBytes' | 'signal'> & {
   readonly scratchDir: string
 }
 
-/** Makes an empty folder a copy of one of the client's folders (`FileSync.DiffCopy`). */
+/** Copies one of the client's directories into an empty one (`FileSync.DiffCopy`). */
 export async function receiveFiles(
   connection: ClientConnection,
   metadata: CallMetadata,
@@ -83,12 +83,12 @@ interface Coming {
   bytes: number
 }
 
-/** Requests the contents of changed files and writes them. Memory only holds what is on its way. */
+/** Requests the contents of changed files and writes them. Only data in flight is held in memory. */
 class Transfer implements ChangeTaker {
   readonly #writer: TreeWriter | SmallTreeWriter
   readonly #small: Backlog<ListedEntry>
   readonly #large: Backlog<ListedEntry>
-  /** Hard links are made last, since their targets may still be on the way. */
+  /** Hard links are created last, since their targets may still be in flight. */
   readonly #hardLinks: Backlog<ListedEntry>
   readonly #coming = new Map<number, Coming>()
   #comingBytes = 0
@@ -152,12 +152,12 @@ class Transfer implements ChangeTaker {
         entry,
       )
     const type = SPECIAL[entry.kind]
-    // Overlay file systems take such a device as the sign that a file was deleted.
+    // overlayfs treats such a device as a whiteout.
     const isWhiteout = entry.kind === 'character' && entry.device.major === 0 && entry.device.minor === 0
     if (type && !isWhiteout) this.#writer.special(entry, type)
   }
 
-  /** Requests as many small files as there is room for, and then the large ones. */
+  /** Requests as many small files as the limits allow, and then the large ones. */
   async #ask(): Promise<void> {
     while (this.#coming.size < REQUESTS_MAX) {
       const entry = await this.#small.peek()
@@ -213,7 +213,7 @@ class Transfer implements ChangeTaker {
     if (bytes === 0 && entry.size > 0)
       throw invalid(
         'unreadable',
-        `the client could not read "${shown(entry.path)}": make it readable for who builds, or name it in .dockerignore`,
+        `the client could not read "${shown(entry.path)}": make it readable for the user who runs the build, or name it in .dockerignore`,
       )
     if (entry.size <= SMALL_BYTES_MAX) {
       this.#heldBytes -= bytes

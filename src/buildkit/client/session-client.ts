@@ -48,7 +48,7 @@ export class SessionClient implements BuildClient {
 
   #asked(o: Parameters<BuildClient['update']>[1]): CallMetadata {
     if (!this.session.methods.has(FileSync.DiffCopy.path))
-      throw invalid('noFiles', `the client sends no files: the folder "${o.folder}" cannot be had`)
+      throw invalid('noFiles', `failed to read directory "${o.folder}": the client session does not provide files`)
     return {
       ...header('dir-name', [o.folder]),
       ...header('followpaths', o.followPaths ?? []),
@@ -77,7 +77,7 @@ export class SessionClient implements BuildClient {
     try {
       const { data } = await this.session.connection.ask(Secrets.GetSecret, { id }, this.o.signal)
       if (data.length > SECRET_BYTES_MAX)
-        throw invalid('secretTooLarge', `secret ${id} has ${data.length} bytes; the most is ${SECRET_BYTES_MAX}`)
+        throw invalid('secretTooLarge', `secret ${id} has ${data.length} bytes; the limit is ${SECRET_BYTES_MAX}`)
       return data
     } catch (caught) {
       if (isKind(caught, 'notFound') || isKind(caught, 'unimplemented')) return null
@@ -161,7 +161,7 @@ export class SessionClient implements BuildClient {
 
   #target(exporter: number): CallMetadata {
     if (!this.session.methods.has(FileSend.DiffCopy.path))
-      throw unimplemented('noOutput', 'the client takes no files: give the output a place with dest=')
+      throw unimplemented('noOutput', 'the client session does not accept files: set a destination with dest=')
     return { 'buildkit-attachable-exporter-id': String(exporter) }
   }
 

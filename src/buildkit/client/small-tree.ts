@@ -10,7 +10,7 @@ const BYTES_MAX = 256 * 1024
 type Held = { readonly entry: ListedEntry } & ({ readonly type: TarType } | { readonly pieces: readonly Uint8Array[] })
 
 /**
- * Writes a few files into an empty folder without starting a process, which would take longer than all the rest of
+ * Writes a few files into an empty directory without starting a process, which would take longer than all the rest of
  * reading a build file. It keeps only names and contents. If there is more to write, `large` takes over.
  */
 export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
@@ -24,7 +24,7 @@ export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
   ) {}
 
   special(entry: ListedEntry, type: TarType): void {
-    // The path of a hard link's target might lead out through a link.
+    // A hard link's target path might escape through a symlink.
     if (type === 'folder' || type === 'link') this.#hold({ entry, type })
     else this.#grow().special(entry, type)
   }
@@ -52,7 +52,7 @@ export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
 
   async finish(): Promise<void> {
     if (this.#large) return this.#large.finish()
-    // The folders are those of the list, and nobody else writes here, so no path leads out.
+    // The directories are those of the list, and there is no other writer, so no path escapes.
     for (const held of this.#held) {
       const path = rawPath(this.root, held.entry.path)
       if ('pieces' in held) await writeFile(path, Buffer.concat(held.pieces), { flag: 'wx' })

@@ -6,10 +6,7 @@ import type { SentFiles } from '../wire/send-files.js'
 
 const PIECE_BYTES = 256 * 1024
 
-/**
- * Lists everything below `root` in the order that receivers require: a folder, then its contents, with names by their
- * bytes.
- */
+/** Lists everything below `root` in the order that receivers require: depth first, with names sorted by their bytes. */
 async function* entriesOf(root: string, folder = '', seen = new Map<string, string>()): AsyncGenerator<FileStat> {
   const names = await readdir(folder === '' ? Buffer.from(root) : rawPath(root, folder), { encoding: 'buffer' })
   for (const name of names.sort(Buffer.compare)) {

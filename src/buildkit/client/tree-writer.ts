@@ -5,8 +5,8 @@ import { type TarType, TarWriter } from './tar-writer.js'
 const NO_ATTRIBUTES = {}
 
 /**
- * Writes entries below a folder through the layer tool, a process of its own that replaces what is there and follows no
- * link that leads out. It is only started when something differs. Entries are sent with the next `flush`.
+ * Writes entries below a directory through a shoal-layer process, which replaces existing files and follows no symlink
+ * out of it. It is only started when something differs. Entries are sent with the next `flush`.
  */
 export class TreeWriter {
   #process: LayerProcess | null = null
@@ -15,11 +15,11 @@ export class TreeWriter {
 
   constructor(
     private readonly tool: LayerTool,
-    /** Returns the folder when something has to be written. */
+    /** Returns the directory when something has to be written. */
     private readonly root: () => Promise<string>,
   ) {}
 
-  /** Adds an entry without contents. A folder gets its time at the end, after everything that would change it. */
+  /** Adds an entry without contents. A directory gets its mtime at the end, after everything that would change it. */
   special(entry: ListedEntry, type: TarType): void {
     this.#begin(entry, type)
   }
@@ -44,7 +44,7 @@ export class TreeWriter {
     this.#tar.pad(size)
   }
 
-  /** Sends what was written. Resolves when there is room for more. */
+  /** Sends what was written. Resolves when the process can take more. */
   async flush(): Promise<void> {
     for (const piece of this.#tar.take()) await (await this.#open()).write(piece)
   }

@@ -3,7 +3,7 @@ import { withoutPassword } from '../build/provenance.js'
 
 type Attributes = Readonly<Record<string, string>>
 
-/** What stands in the place of a value that nobody else should see. */
+/** The placeholder for a redacted value. */
 const HIDDEN = 'xxxxx'
 
 const isHidden = (key: string): boolean => namesSecret(key.slice(key.lastIndexOf(':') + 1).replaceAll(/[-.]/g, '_'))

@@ -34,7 +34,7 @@ const BLOB_KEEP_MS = 5000
 /** How many events wait for a slow reader. */
 const EVENTS_MAX = 1000
 
-/** A record, and what belongs to it as long as that is not on the disk. */
+/** A record, with its blobs until they are on disk. */
 interface Entry {
   readonly record: BuildHistoryRecord
   readonly blobs: EndedBuild['blobs'] | null
@@ -45,9 +45,9 @@ const { STARTED, COMPLETE, DELETED } = BuildHistoryEventType
 const newestFirst = (a: BuildHistoryRecord, b: BuildHistoryRecord): number => timeOf(b.created) - timeOf(a.created)
 
 /**
- * The last builds. Their clients wait for nothing here:
+ * The last builds. Builds never wait for it:
  *
- *     begin ──> running ──ended──> fresh ──somebody asks for it, or soon──> an entry ──> a file
+ *     begin ──> running ──ended──> pending ──on request, or after a delay──> an entry ──> a file
  */
 export class History implements Recorder {
   readonly #running = new Map<string, () => BuildHistoryRecord>()
@@ -55,7 +55,6 @@ export class History implements Recorder {
   readonly #entries = new Map<string, Entry>()
   readonly #events = new Emitter<BuildHistoryEvent>()
   readonly #files: RecordFiles
-  /** The disk has one user at a time. */
   readonly #disk = new Mutex()
   #loaded: Promise<void> = Promise.resolve()
   #isPlanned = false
@@ -69,7 +68,7 @@ export class History implements Recorder {
     this.#files = new RecordFiles(dir)
   }
 
-  /** Begins to read the records of earlier daemons. Questions wait for that, and builds do not. */
+  /** Starts to load the records of earlier daemons. Queries wait for that, and builds do not. */
   start(): void {
     const load = async (): Promise<void> => {
       for (const record of await this.#files.load())
@@ -130,7 +129,8 @@ export class History implements Recorder {
   async update({ ref, pinned, delete: isRemoved, finalize }: UpdateBuildHistoryRequest): Promise<void> {
     if (finalize && !isRemoved) return this.#write()
     await this.#all()
-    if (this.#running.has(ref)) throw conflict('buildRuns', `the build ${ref} still runs: wait until it has ended`)
+    if (this.#running.has(ref))
+      throw conflict('buildRuns', `the build ${ref} is still running: wait until it has finished`)
     if (!this.#entries.has(ref))
       throw notFound('noRecord', `there is no record of a build ${ref}: docker buildx history ls lists them`)
     if (isRemoved) return this.#disk.run(() => this.#remove(ref))
@@ -232,7 +232,7 @@ export class History implements Recorder {
   }
 
   #warn(caught: Error): void {
-    this.logger.warn('records of builds cannot be read or written', { error: caught.message })
+    this.logger.warn('failed to read or write build history', { error: caught.message })
   }
 
   #tell(type: BuildHistoryEventType, record: BuildHistoryRecord): void {

@@ -3,7 +3,7 @@ import { timeOf } from '../wire/timestamp.js'
 
 /** The last records stay, whatever their age. */
 const KEPT = 50
-/** Those before them stay as long as this since the end of their builds. */
+/** Older ones stay for this long after their builds completed. */
 const KEPT_MS = 48 * 3600_000
 /** There are never more than this. */
 const KEPT_MAX = 200

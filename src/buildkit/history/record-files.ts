@@ -40,12 +40,12 @@ export class RecordFiles {
     await this.#write({ record, blobs: await Promise.all(kept) })
   }
 
-  /** Changes a record, and leaves what belongs to it. */
+  /** Updates a record, and preserves its blobs. */
   async change(record: BuildHistoryRecord): Promise<void> {
     await this.#write({ ...(await read(this.#path(record.ref))), record })
   }
 
-  /** What belongs to a record; null if it is gone. */
+  /** A blob of a record; null if it is gone. */
   async blob(ref: string, digest: string): Promise<Buffer | null> {
     const kept = await read(this.#path(ref)).catch(() => null)
     const blob = kept?.blobs.find((b) => b.digest === digest)
@@ -70,7 +70,7 @@ export class RecordFiles {
     }
   }
 
-  /** Clients choose references, which may be no names for files. */
+  /** Clients choose refs, which may not be valid file names. */
   #path(ref: string): string {
     return join(this.dir, `${digestOf(ref).slice('sha256:'.length, 39)}${SUFFIX}`)
   }

@@ -77,10 +77,7 @@ export class Control {
 
   async #solve(r: ControlSolveRequest, call: ServerUnaryCall<unknown, unknown>): Promise<ControlSolveResponse> {
     if (r.definition && r.definition.operations.length > 0)
-      throw unimplemented(
-        'foreignGraph',
-        'this engine builds Dockerfiles only: it does not take graphs that a client made',
-      )
+      throw unimplemented('foreignGraph', 'this engine builds Dockerfiles only: LLB graphs are not supported')
     const exporters =
       r.exporters.length === 0 && r.exporter ? [{ type: r.exporter, attributes: r.exporterAttributes }] : r.exporters
     const request = {

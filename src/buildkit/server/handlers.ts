@@ -16,8 +16,7 @@ export function unary<Q, S>(fn: (request: Q, call: ServerUnaryCall<Q, S>) => Pro
 }
 
 /**
- * The same for calls with many answers. `write` resolves when there is room for more, and the signal aborts when the
- * client has gone.
+ * The same for server-streaming calls. `write` applies backpressure, and the signal aborts when the client disconnects.
  */
 export function serverStream<Q, S>(
   fn: (request: Q, write: (message: S) => Promise<void>, signal: AbortSignal) => Promise<void>,

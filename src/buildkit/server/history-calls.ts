@@ -23,7 +23,7 @@ export function historyHandlers(history: History, clock: Clock) {
     history.listen(r, write, signal),
   )
   const ListenBuildHistory: handleServerStreamingCall<BuildHistoryRequest, BuildHistoryEvent> = (call) => {
-    // From this time clients reckon how long a build has been running.
+    // Clients calculate the duration of a running build from this time.
     const metadata = new Metadata()
     metadata.set('buildkit-current-timestamp', rfc3339(clock.now()))
     call.sendMetadata(metadata)

@@ -15,7 +15,7 @@ import { contentHandlers, historyHandlers } from './history-calls.js'
 const STREAMS_MAX = 1000
 const SERVING = 1
 
-/** Serves BuildKit's services on connections that somebody else accepted. */
+/** Serves BuildKit's services on connections that the API server accepted. */
 export class GrpcDoor {
   readonly #server = new Server({
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,

@@ -17,7 +17,7 @@ import { type CallMetadata, type Exchange, receivedOn, sendOn } from './exchange
 const METADATA_BYTES_MAX = 1024 * 1024
 /** Each header counts for this much more than its text (RFC 7540 §6.5.2). */
 const METADATA_ENTRY_BYTES = 32
-/** How many bytes a client may send before they are read: for a call, and for the connection. */
+/** The HTTP/2 flow-control windows: for a call, and for the connection. */
 const CALL_WINDOW_BYTES = 2 * 1024 * 1024
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024
 
@@ -27,7 +27,7 @@ const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024
  */
 export class ClientConnection {
   readonly #session: ClientHttp2Session
-  /** Resolves when the client has gone, or `close` was called. */
+  /** Resolves when the client has disconnected, or `close` was called. */
   readonly closed: Promise<void>
 
   /** Everything written to the socket before must have been sent. */
@@ -76,7 +76,7 @@ export class ClientConnection {
     return new ClientCall(method, stream, signal)
   }
 
-  /** Makes a call with one request and one answer. */
+  /** Makes a unary call. */
   async ask<Q, S>(
     method: Method<Q, S>,
     request: Partial<Q>,
@@ -88,12 +88,12 @@ export class ClientConnection {
     call.end()
     let answer: S | undefined
     for await (const messages of call) answer ??= messages[0]
-    if (answer === undefined) throw unavailable('badAnswer', `the client gave no answer to ${method.path}`)
+    if (answer === undefined) throw unavailable('badAnswer', `the client sent no response to ${method.path}`)
     return answer
   }
 }
 
-const clientGone = (): ShoalError => unavailable('clientGone', 'the client of this build has gone')
+const clientGone = (): ShoalError => unavailable('clientGone', 'the build client disconnected')
 
 /** A call that this side made. */
 export class ClientCall<Q, S> implements Exchange<Q, S> {

@@ -11,18 +11,15 @@ export type CallMetadata = Readonly<Record<string, string | readonly string[]>>
  */
 export interface Exchange<Out, In> extends AsyncIterable<readonly In[]> {
   /**
-   * Resolves when there is room for more. Messages that are sent after the other side has ended are lost; reading tells
-   * why it ended.
+   * Resolves when the stream can take more. Messages sent after the peer has ended the call are lost; reading reports
+   * why.
    */
   send(message: Out): Promise<void>
   end(): void
   cancel(): void
 }
 
-/**
- * For each stream, one promise that resolves when there is room. Otherwise senders that do not wait could add a
- * thousand listeners.
- */
+/** One drain promise per stream. Otherwise senders that do not wait could add a thousand listeners. */
 const waiting = new WeakMap<Http2Stream, Promise<void>>()
 
 function roomOn(stream: Http2Stream): Promise<void> {
@@ -40,7 +37,7 @@ function roomOn(stream: Http2Stream): Promise<void> {
   return room
 }
 
-/** Sends a message, and resolves when there is room for more. */
+/** Sends a message, with backpressure. */
 export async function sendOn<T>(stream: Http2Stream, codec: Codec<T>, message: T): Promise<void> {
   if (!stream.write(framed(codec.encode(message))) && !stream.destroyed) await roomOn(stream)
 }

@@ -14,7 +14,7 @@ export function framed(message: Uint8Array): Buffer {
   return out
 }
 
-/** Splits a stream, which arrives in pieces of any size, into messages. */
+/** Splits a stream, which arrives in chunks of any size, into messages. */
 export class MessageCutter {
   #pieces: Buffer[] = []
   #bytes = 0
@@ -22,7 +22,7 @@ export class MessageCutter {
   #wanted = HEAD_BYTES
 
   /**
-   * Adds a piece and returns the messages that are complete now. They share the memory of `piece`, which must not
+   * Adds a chunk and returns the messages that are complete now. They share the memory of `chunk`, which must not
    * change.
    *
    * @throws invalid `badMessage`
@@ -37,9 +37,10 @@ export class MessageCutter {
     this.#wanted = HEAD_BYTES
     while (all.length - at >= HEAD_BYTES) {
       const size = all.readUInt32BE(at + 1)
-      if (all[at] !== 0) throw invalid('badMessage', 'a compressed message came, which was not agreed on')
+      if (all[at] !== 0)
+        throw invalid('badMessage', 'received a compressed message, but compression was not negotiated')
       if (size > MESSAGE_BYTES_MAX)
-        throw invalid('badMessage', `a message of ${size} bytes came; the most is ${MESSAGE_BYTES_MAX}`)
+        throw invalid('badMessage', `received a message of ${size} bytes; the limit is ${MESSAGE_BYTES_MAX}`)
       this.#wanted = HEAD_BYTES + size
       if (all.length - at < this.#wanted) break
       whole.push(all.subarray(at + HEAD_BYTES, at + this.#wanted))

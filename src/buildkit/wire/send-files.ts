@@ -4,7 +4,7 @@ import { internal, ShoalError } from '../../common/errors.js'
 import type { Exchange } from './exchange.js'
 
 /**
- * The method that sends a folder to a client. The client uses the messages of a receiver, although the service is
+ * The method that sends a directory to a client. The client uses the messages of a receiver, although the service is
  * declared the other way round.
  */
 export const SEND_FOLDER: Method<Packet, Packet> = {
@@ -14,7 +14,7 @@ export const SEND_FOLDER: Method<Packet, Packet> = {
 
 /** Files to send to a receiver. Paths are bytes, each as one character. */
 export interface SentFiles {
-  /** A folder comes before its contents; names are in the order of their bytes. */
+  /** A directory comes before its contents; names are in the order of their bytes. */
   readonly entries: AsyncIterable<FileStat> | Iterable<FileStat>
   /** A file's contents in pieces. There are none for a file that cannot be read. */
   read(path: string): AsyncIterable<Uint8Array> | Iterable<Uint8Array>

@@ -48,7 +48,7 @@ export interface IncomingCall {
 /** Handlers by path. When a handler throws, the caller gets the error; when it returns, the call ends. */
 export type CallHandlers = ReadonlyMap<string, (call: IncomingCall) => Promise<void>>
 
-/** A handler for a method with one request and one answer. */
+/** A handler for a unary method. */
 export const answering =
   <Q, S>(method: Method<Q, S>, answer: (request: Q) => Promise<Partial<S>> | Partial<S>) =>
   async (incoming: IncomingCall): Promise<void> => {

@@ -26,7 +26,7 @@ interface Manifest {
   readonly manifests?: readonly Descriptor[]
 }
 
-/** One image as docker has it, with everything that its names lead to. */
+/** One image as docker has it, with everything that its names refer to. */
 interface Named {
   readonly target: Digest
   readonly names: string[]
@@ -52,7 +52,7 @@ export async function readContainerdStore(
 class ContainerdStore {
   readonly #blobs: string
   readonly #images = new Map<Digest, ImageSource>()
-  /** Digest that a name leads to → digest of the configuration. */
+  /** Digest that a name refers to → digest of the configuration. */
   readonly #ids = new Map<Digest, Digest>()
   readonly #left: Left[] = []
 
@@ -151,7 +151,7 @@ class ContainerdStore {
       return { manifest: { mediaType, digest: target, size: data.length }, config: top.config, layers: top.layers }
     }
     const own = (d: Descriptor): number => (d.platform?.architecture === MACHINES[process.arch] ? 0 : 1)
-    let reason = new Error(`${target} is no manifest`)
+    let reason = new Error(`${target} is not a manifest`)
     // Attestations are listed beside images with the platform "unknown".
     for (const d of [...(top.manifests ?? [])].sort((a, b) => own(a) - own(b)))
       if (d.platform?.os !== 'unknown')
@@ -165,7 +165,7 @@ class ContainerdStore {
 
   async #need(b: Blob): Promise<void> {
     const found = await stat(join(this.#blobs, hexOf(b.digest))).catch(() => null)
-    if (found?.size !== b.size) throw new Error(`its blob ${b.digest} is missing or cut off: pull the image again`)
+    if (found?.size !== b.size) throw new Error(`its blob ${b.digest} is missing or truncated: pull the image again`)
   }
 }
 

@@ -62,7 +62,7 @@ interface Record_ {
   readonly MountPoints?: Readonly<Record<string, MountRecord>> | null
 }
 
-/** The containers that were found, and what cannot be taken over. */
+/** The containers that were found, and what cannot be migrated. */
 export interface FoundContainers {
   readonly containers: ContainerSource[]
   readonly left: Left[]
@@ -96,11 +96,11 @@ export async function readContainers(root: string, layers: ContainerLayers): Pro
 }
 
 function reasonToLeave(r: Record_, host: HostConfig, driver: string | null): string | null {
-  if (stringMap(r.Config.Labels)?.[TASK_LABEL]) return 'a task of a swarm service: deploy the service anew'
+  if (stringMap(r.Config.Labels)?.[TASK_LABEL]) return 'a task of a swarm service: redeploy the service'
   if (r.State.Dead || r.State.RemovalInProgress) return 'docker was removing it'
-  if (host.AutoRemove === true) return 'made with --rm: docker removes it when it starts'
+  if (host.AutoRemove === true) return 'created with --rm: docker removes it when it starts'
   if (driver !== null && r.Driver !== driver)
-    return `of the storage driver "${r.Driver}", and docker uses "${driver}" by now`
+    return `uses the storage driver "${r.Driver}", but docker now uses "${driver}"`
   return null
 }
 

@@ -32,7 +32,7 @@ export async function readDocker(root: DockerRoot): Promise<Inventory & Pick<Fou
 
 type Store = ContainerLayers & { readonly left: readonly Left[] }
 
-/** Stands for image stores that cannot be read. Volumes and networks can still be taken over. */
+/** Stands for image stores that cannot be read. Volumes and networks can still be migrated. */
 const unusable = (reason: string): Store => ({
   images: [],
   left: [{ kind: 'images', name: 'all', reason }],
@@ -71,14 +71,14 @@ async function leftAside(root: DockerRoot): Promise<Left[]> {
     left.push({
       kind: 'swarm',
       name: 'services, secrets, configs',
-      reason: 'a swarm of docker stays what it is: make one with "shoal swarm init" and deploy its services anew',
+      reason: 'a docker swarm is not migrated: create one with "shoal swarm init" and redeploy its services',
     })
   const plugins = (await listIfThere(join(root.path, 'plugins'))).filter((n) => /^[0-9a-f]{64}$/.test(n))
   if (plugins.length > 0)
     left.push({
       kind: 'plugins',
       name: `${plugins.length} installed`,
-      reason: 'install them anew with "shoal plugin install", before the volumes and networks that need them',
+      reason: 'reinstall them with "shoal plugin install", before the volumes and networks that need them',
     })
   return left
 }

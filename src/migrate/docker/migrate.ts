@@ -23,7 +23,7 @@ export interface MigrateOptions {
   readonly isDry: boolean
 }
 
-/** A plan, with everything that is needed to carry it out. */
+/** A plan, with everything that is needed to execute it. */
 export interface Prepared {
   readonly root: DockerRoot
   readonly engine: string
@@ -90,7 +90,7 @@ async function refusalsOf(api: Api, containers: readonly ContainerSource[]): Pro
   return refusals
 }
 
-/** Carries out the plan. Returns how many objects could not be taken over. */
+/** Executes the plan. Returns how many objects could not be migrated. */
 export async function migrate(
   api: Api,
   p: Prepared,

@@ -15,7 +15,7 @@ interface Ipam {
   readonly AuxAddresses?: unknown
 }
 
-/** The networks that were found, and what cannot be taken over. */
+/** The networks that were found, and what cannot be migrated. */
 export interface FoundNetworks {
   readonly networks: NetworkSource[]
   readonly left: Left[]

@@ -39,7 +39,7 @@ export async function findDockerRoot(from: string | null, settings = SETTINGS): 
   if (!names.includes('containers') || !names.some((n) => n === 'image' || n === 'network'))
     throw invalid(
       'noDockerRoot',
-      `${path} is no data root of dockerd: it holds ${names.slice(0, 5).join(', ') || 'nothing'}`,
+      `${path} is not a data root of dockerd: it holds ${names.slice(0, 5).join(', ') || 'nothing'}`,
       {
         path,
       },

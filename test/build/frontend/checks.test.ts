@@ -161,7 +161,7 @@ test('images are asked for only where they can change what is found', async (t) 
   t.deepEqual(images(), ['image golang:1'])
 })
 
-test('an image for another platform is told', async (t) => {
+test('an image for another platform is reported', async (t) => {
   const { warnings } = await planOf(['FROM base:1'], { platform: { os: 'linux', architecture: 'arm64' } })
   t.deepEqual(
     warnings.map((w) => w.text),

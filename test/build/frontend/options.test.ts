@@ -31,7 +31,7 @@ test("a client's options are read by their names", (t) => {
   })
 })
 
-test('without options a build is for this host, with its cache and the folder of the client', (t) => {
+test('without options a build is for this host, with its cache and the directory of the client', (t) => {
   t.like(frontendOptions({}, HOST), { target: '', platform: HOST, noCache: false, context: '', network: 'default' })
   t.is(frontendOptions({ 'no-cache': '' }, HOST).noCache, true)
 })

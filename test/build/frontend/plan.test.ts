@@ -34,7 +34,7 @@ test('only what the target needs is planned, each step after those that it names
   t.like(context, { kind: 'local', folder: 'context', followPaths: ['file'] })
 })
 
-test('of a folder only what is named is asked for, and everything where everything is read', async (t) => {
+test('of a directory only what is named is asked for, and everything where everything is read', async (t) => {
   const follow = async (...lines: string[]): Promise<unknown> => {
     const plan = await planOf(['FROM base:1 AS a', ...lines])
     const local = plan.steps.find((s) => s.kind === 'local')
@@ -63,7 +63,7 @@ test('a file of a server that is a named context keeps its name', async (t) => {
   t.like(steps[0], { kind: 'http', filename: 'tool.tar.gz' })
 })
 
-test('the history of a command tells the arguments of its own stage', async (t) => {
+test('the history of a command lists the arguments of its own stage', async (t) => {
   const { config } = await planOf(['FROM base:1 AS a', 'ARG X=1', 'RUN one', 'FROM a', 'RUN two', 'ARG X', 'RUN three'])
   const told = config.history!.map((h) => h.created_by!).filter((text) => text.startsWith('RUN'))
   t.deepEqual(
@@ -72,7 +72,7 @@ test('the history of a command tells the arguments of its own stage', async (t) 
   )
 })
 
-test('where a stage goes on from another one, variables of the image count again before its arguments', async (t) => {
+test('where a stage continues from another one, variables of the image count again before its arguments', async (t) => {
   const stage = [
     'FROM base:1 AS a',
     'ENV X=image',
@@ -89,7 +89,7 @@ test('where a stage goes on from another one, variables of the image count again
   t.true(config.history!.some((h) => h.created_by!.startsWith('RUN |3 X=own Y=kept X=own ')))
 })
 
-test('of a folder that a stage begins with everything is asked for', async (t) => {
+test('of a directory that a stage begins with everything is asked for', async (t) => {
   const { steps } = await planOf(['FROM rootfs', 'COPY --from=other a /'], {
     contexts: { rootfs: 'local:r', other: 'local:o' },
   })
@@ -100,7 +100,7 @@ test('of a folder that a stage begins with everything is asked for', async (t) =
   ])
 })
 
-test('patterns beside the build file win over those of the folder', async (t) => {
+test('patterns beside the build file win over those of the directory', async (t) => {
   const patterns = async (files: Record<string, string>): Promise<unknown> => {
     const { steps } = await planOf(['FROM scratch', 'COPY . /'], {}, { files })
     return steps[0]!.kind === 'local' && steps[0]!.excludePatterns
@@ -155,7 +155,7 @@ test('ONBUILD of an image and of a stage is done first, and not handed on', asyn
   t.deepEqual(plan.steps[3]!.range, { start: 6, end: 6 })
 })
 
-test('what is wrong with a trigger of an image is told of the FROM that brings it', async (t) => {
+test('what is wrong with a trigger of an image is reported at the FROM that brings it', async (t) => {
   const parent = { ...BASE, config: { ...BASE.config, OnBuild: ['ENV x'] } }
   const caught = await t.throwsAsync(planOf(['', 'FROM parent:1'], {}, { images: { 'parent:1': parent } }))
   t.like(caught, { message: 'ENV must have two arguments' })
@@ -183,7 +183,7 @@ test('ADD takes repositories, downloads and archives', async (t) => {
   t.deepEqual(unpacks, [[false, false], [false], [false], [true], [false, false]])
 })
 
-test('a copy says where it goes: a slash at the end is a folder', async (t) => {
+test('a copy says where it goes: a slash at the end is a directory', async (t) => {
   const to = async (destination: string): Promise<unknown> => {
     const { steps } = await planOf(['FROM scratch', 'WORKDIR /w', `COPY a ${destination}`])
     return (steps.at(-1) as CopyStep).destination
@@ -281,7 +281,7 @@ test('the platforms are known in FROM, and in a stage after ARG', async (t) => {
   t.is((steps[2] as CopyStep).destination, '/')
 })
 
-test('an outline tells what the chosen target takes, with what comments say of it', async (t) => {
+test('an outline lists what the chosen target takes, with what comments say of it', async (t) => {
   const file = fileOf(
     ...['# V is the version', 'ARG V=1', 'ARG UNUSED=2', '# NAME is made of V', 'ARG NAME=base:$V'],
     ...['# build makes it', 'FROM $NAME AS build', 'ARG V', 'ARG W=x', 'RUN --mount=type=secret,id=k$W,required make'],

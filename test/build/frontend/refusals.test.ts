@@ -1,5 +1,5 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: Dockerfiles have such variables too
-// What is wrong with a build file is told with its lines, in the words that users of docker look up.
+// What is wrong with a build file is reported with its lines, in the words that users of docker look up.
 import test from 'ava'
 import type { FrontendOptions } from '../../../src/build/frontend/contract.js'
 import { refusalOf } from './kit.js'
@@ -22,7 +22,7 @@ const ATTEMPTS: readonly (readonly [file: readonly string[], refusal: string, op
   [['FROM base:1', 'ENTRYPOINT', 'CMD ["a", b]', 'ENV x'], '4: ENV must have two arguments'],
   [['FROM base:1'], 'target stage "nowhere" could not be found', { target: 'nowhere' }],
 
-  // Lines that go on are told as a whole.
+  // Lines that go on are reported as a whole.
   [
     ['FROM base:1', 'RUN a \\', '  b', 'COPY \\', ' x'],
     '4-5: dockerfile parse error on line 4: COPY requires at least two arguments, but only one was provided. Destination could not be determined',
@@ -33,16 +33,13 @@ const ATTEMPTS: readonly (readonly [file: readonly string[], refusal: string, op
   ],
   [
     ['FROM base:1', 'COPY <<../e /', '../e'],
-    '2-3: "../e" is no name for a file; the heredoc\'s name is the file\'s, its folder is the destination',
+    '2-3: "../e" is not a valid file name; a heredoc\'s name is the file name, and the destination is its directory',
   ],
-  [['FROM base:1', 'RUN a\0'], '2: there is a character NUL in this line; save the file as UTF-8, without it'],
+  [['FROM base:1', 'RUN a\0'], '2: line contains a NUL character; save the file as UTF-8, without it'],
   [['FROM base:1', 'RUN <<EOF', 'a'], '2-3: unterminated heredoc'],
   [['FROM base:1', 'CMD ["a", 1]'], '2: when using JSON array syntax, arrays must be comprised of strings only'],
   [['ARG SOURCE_DATE_EPOCH=now', 'FROM base:1'], '1: invalid SOURCE_DATE_EPOCH: now; use seconds since 1970'],
-  [
-    ['FROM base:1', 'ADD ssh://-oProxyCommand=x/r.git /'],
-    '2: invalid URL of a repository: ssh://-oProxyCommand=x/r.git',
-  ],
+  [['FROM base:1', 'ADD ssh://-oProxyCommand=x/r.git /'], '2: invalid repository URL: ssh://-oProxyCommand=x/r.git'],
   [['ARG A', 'RUN x'], '2: no build stage in current context'],
   [['ARG A'], '1: dockerfile contains no stages to build'],
   [['FROM ${A}'], '1: base name (${A}) should not be blank'],
@@ -78,11 +75,11 @@ const ATTEMPTS: readonly (readonly [file: readonly string[], refusal: string, op
   [['FROM base:1', 'RUN --mount=type=bind,sise=1 true'], "2: unexpected key 'sise' in 'sise=1' (did you mean size?)"],
   [
     ['FROM base:1', 'RUN --security=insecure true'],
-    '2: dockerfile parse error on line 2: RUN --security=insecure is not allowed: this engine runs no command of a build with more rights',
+    '2: dockerfile parse error on line 2: RUN --security=insecure is not allowed: privileged build commands are not supported',
   ],
   [
     ['FROM base:1', 'RUN --network=host true'],
-    '2: RUN --network=host is not allowed; say so with "docker buildx build --allow network.host"',
+    '2: RUN --network=host is not allowed; allow it with "docker buildx build --allow network.host"',
   ],
   [
     ['FROM base:1', 'COPY --chmod=9 a b'],
@@ -108,7 +105,7 @@ const ATTEMPTS: readonly (readonly [file: readonly string[], refusal: string, op
   [['# escape=x', 'FROM base:1'], "1: invalid escape token 'x' does not match ` or \\"],
   [
     ['# syntax=me/frontend:1', 'FROM base:1'],
-    '1: the syntax me/frontend:1 is not supported: this engine reads Dockerfiles itself and runs no frontend images; use docker/dockerfile:1',
+    '1: the syntax me/frontend:1 is not supported: the builder has a built-in Dockerfile frontend and runs no frontend images; use docker/dockerfile:1',
   ],
   [
     ['# check=skip=all;nonsense=1', 'FROM base:1'],

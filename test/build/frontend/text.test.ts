@@ -68,7 +68,7 @@ test('words come of variables, not of quotes', (t) => {
   t.deepEqual(words('$LIST "a b" c$LIST'), ['80', '443', 'a b', 'c80', '443'])
 })
 
-test('heredocs are told from shifts, here-strings and quotes', (t) => {
+test('heredocs are distinguished from shifts, here-strings and quotes', (t) => {
   const names = (line: string): string[] => splitMarks(line).marks.map((m) => m.name)
   t.deepEqual(names('RUN cat <<EOF > /x'), ['EOF'])
   t.deepEqual(names('COPY <<a 3<<-"b c" <<\'d\' /x'), ['a', 'b c', 'd'])
@@ -119,11 +119,11 @@ test('files of any editor are read alike', async (t) => {
 
 test('a file that explodes by expansion is refused at a limit', async (t) => {
   const doubling = ['FROM scratch', 'ENV A=aaaaaaaaaaaaaaaa', ...Array.from({ length: 60 }, () => 'ENV A=$A$A')]
-  t.regex(await refusalOf(doubling), /^2\d: the build file comes to more than 16777216 characters with/)
+  t.regex(await refusalOf(doubling), /^2\d: the build file exceeds 16777216 characters with/)
   const ports = ['FROM scratch', ...Array.from({ length: 2000 }, () => 'EXPOSE 0-65535')]
-  t.regex(await refusalOf(ports), /^\d+: the build file comes to more than/)
+  t.regex(await refusalOf(ports), /^\d+: the build file exceeds/)
   const stages = ['FROM scratch AS a', ...Array.from({ length: 4500 }, () => 'ENV A=1\nFROM a AS a')]
-  t.regex(await refusalOf(stages), /^\d+: the build file comes to more than/)
+  t.regex(await refusalOf(stages), /^\d+: the build file exceeds/)
   t.is(await refusalOf(['FROM a', 'RUN a\n'.repeat(10_000)]), '10001: more than 10000 instructions')
   t.is(await refusalOf(['#\n'.repeat(500_001)]), '500001: more than 500000 lines')
   t.regex(await refusalOf([`FROM ${'a'.repeat(70_000)}`]), /^1: dockerfile line greater than max allowed size of 65535/)

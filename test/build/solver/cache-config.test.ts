@@ -20,7 +20,7 @@ test('a cache is read as it was written, in the form that BuildKit has for its o
   t.deepEqual([...read!.values()], [step, alone])
 })
 
-test('caches of other builders, and what is none, are told from ours', (t) => {
+test('caches of other builders, and what is none, are distinguished from ours', (t) => {
   const foreign = {
     layers: [{ blob: digest('b'), parent: -1 }],
     records: [{ layers: [{ layer: 0, createdAt: '2024-01-01T00:00:00Z' }], digest: digest('a') }],

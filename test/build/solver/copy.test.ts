@@ -32,7 +32,7 @@ const added = async (context: string, step: CopyStep): Promise<string[]> => {
   return files.filter((f) => !before.includes(f))
 }
 
-it('owners, modes, links on the way, folders that are there: as dockerd has them', async (t) => {
+it('owners, modes, links on the way, directories that are there: as dockerd has them', async (t) => {
   const context = lab.folder('copy', { f: 'f\n', 'd/x': 'x\n', 'd/sub/y': 'y\n' })
   const f = path(2, 'f')
   t.deepEqual(await added(context, copy(1, [f], '/real/f', { chmod: '0640', chown: '33:34' })), ['640 33:34 /real/f'])
@@ -64,7 +64,7 @@ it('owners, modes, links on the way, folders that are there: as dockerd has them
   t.regex((await copied(context, copy(1, [path(2, 'no/ne')], '/'))).error!, /lstat \/no: no such file or directory$/)
 })
 
-it("a folder of WORKDIR belongs to its user and that one's first group", async (t) => {
+it("a directory of WORKDIR belongs to its user and that one's first group", async (t) => {
   const p = plan([
     ...[image('base:1'), run(0, 'echo "own:x:7:8::/:/bin/sh" >> /etc/passwd')],
     ...[workdir(1, '/a', 'own'), workdir(2, '/b', 'unknown'), workdir(3, '/c', ':9'), workdir(4, '/d', '5')],
@@ -102,7 +102,7 @@ it('--parents keeps the path from /./ on; --exclude leaves out by patterns', asy
   t.deepEqual(await files(['*', '!b/*.log']), ['/b/2.log'])
 })
 
-it('with --parents ** stands for any folders, patterns mean the path that is kept, and links stay links', async (t) => {
+it('with --parents ** stands for any directories, patterns mean the path that is kept, and links stay links', async (t) => {
   const names = ['package.json', 'a/package.json', 'a/b/package.json', 'a/b/x', 'node_modules/m/package.json']
   const context = lab.folder('any-depth', Object.fromEntries(names.map((n) => [n, `${n}\n`])))
   symlinkSync('b/x', join(context, 'a/link'))
@@ -182,7 +182,7 @@ it('patterns become expressions that fit the same names', (t) => {
   t.throws(() => toExpression('[a'), { message: /syntax error in the pattern "\[a"/ })
 })
 
-it('files of one COPY with the same name: the last one counts, also in a folder that was just made', async (t) => {
+it('files of one COPY with the same name: the last one counts, also in a directory that was just made', async (t) => {
   const context = lab.folder('twice', { 'a/f': 'a\n', 'b/f': 'b\n', 'c/f/x': 'x\n' })
   const p = (names: string[], over: object = {}) =>
     plan([

@@ -231,7 +231,7 @@ export interface WriteRequest {
   /** SOURCE_DATE_EPOCH with `rewrite-timestamp=true`. */
   readonly epoch?: number
   readonly compression?: ImageFormat['compression']
-  /** A folder for the steps' cache. */
+  /** A directory for the steps' cache. */
   readonly cacheTo?: string
 }
 
@@ -279,7 +279,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
       }
       onSaid()
     }),
-  /** Files of a folder over HTTP, as far as loopback here reaches; resolves with the port. */
+  /** Files of a directory over HTTP, as far as loopback here reaches; resolves with the port. */
   serve: async (root: string) => {
     const server = createServer(async (request, response) => {
       const path = join(root, new URL(request.url!, 'http://x').pathname)

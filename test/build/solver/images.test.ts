@@ -63,7 +63,7 @@ it('with SOURCE_DATE_EPOCH the same files make the same image, whenever they are
   t.is(config.created, '2001-09-09T01:46:40Z')
 })
 
-it('only what changed of a large folder is copied, and old copies do not pile up', async (t) => {
+it('only what changed of a large directory is copied, and old copies do not pile up', async (t) => {
   const context = lab.folder('large', Object.fromEntries([...Array(50).keys()].map((n) => [`f${n}`, `${n}`])))
   const client = { folders: { context }, sharedKey: 'large' }
   const p = plan([local(), copy(null, [path(0, '')], '/')])

@@ -6,7 +6,7 @@ import { named, ran, solverLab } from './solver-lab.js'
 
 const { it, lab } = solverLab()
 
-it('a daemon that is killed at any event of a build leaves nothing but cached steps, and the next build goes on from them', async (t) => {
+it('a daemon that is killed at any event of a build leaves nothing but cached steps, and the next build continues from them', async (t) => {
   const context = lab.folder('killed', { f: 'f\n' })
   const options = { client: { folders: { context } }, image: named('killed:1'), files: ['all'] }
   const cache = join(lab.host.root, 'data/images/cache')

@@ -61,7 +61,7 @@ it('files that the engine brings leave nothing behind where the image has links 
   t.is(built.files['run/resolve/stub.conf'], 'ENOENT')
 })
 
-it('a cache mount outlives builds; a build without the cache begins it anew, once', async (t) => {
+it('a cache mount outlives builds; a build without the cache recreates it, once', async (t) => {
   const log = (n: number) =>
     plan([
       image('base:1'),
@@ -89,7 +89,7 @@ it('a cache mount of one name is another one for each owner', async (t) => {
   t.is(files.owners, '755 0:0\nf\n700 33:33\n755 0:0\nf\n')
 })
 
-it('a cache mount that begins with files begins anew with others', async (t) => {
+it('a cache mount that begins with files is recreated with others', async (t) => {
   for (const text of ['one', 'two']) {
     const p = plan([
       image('base:1'),

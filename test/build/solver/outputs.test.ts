@@ -8,7 +8,7 @@ const { it, lab } = solverLab()
 const everything = { filters: {}, all: true, keepMs: 0, keepBytes: 0 }
 const UUID = 'cat /proc/sys/kernel/random/uuid'
 
-it('a cache in a folder has all steps of another host, and gives the same image', async (t) => {
+it('a cache in a directory has all steps of another host, and gives the same image', async (t) => {
   const p = plan([
     image('base:1'),
     run(0, `${UUID} > /tool; rm /etc/group`),

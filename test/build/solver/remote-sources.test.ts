@@ -46,12 +46,12 @@ it('a file of a server is fetched again only when it has changed there; its chec
     `digest mismatch ${checksum}: ${wrong}`,
   )
   for (const filename of ['../out', 'a/b', '..', '', '/etc/out'])
-    t.regex((await lab.build(plan([http(url, { filename })]))).error?.message ?? '', /is no name for a file of/)
+    t.regex((await lab.build(plan([http(url, { filename })]))).error?.message ?? '', /is not a valid file name for/)
   const gone = await lab.build(plan([http(url.replace('file', 'none'))]))
   t.is(gone.error?.message, 'failed to load cache key: invalid response status 404')
 })
 
-it('a repository is fetched once for each commit; a folder of it, a tag or a branch can be meant', async (t) => {
+it('a repository is fetched once for each commit; a directory of it, a tag or a branch can be meant', async (t) => {
   const work = lab.folder('repository', { 'a.txt': 'one\n', 'sub/b.txt': 'b\n' })
   const git = (...args: string[]): string =>
     execFileSync('git', ['-c', 'user.name=t', '-c', 'user.email=t@example.org', ...args], {

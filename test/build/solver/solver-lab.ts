@@ -17,7 +17,7 @@ export interface BuildOptions {
   readonly cacheFrom?: readonly (string | CacheSource)[]
   /** The daemon dies when so many events were told. */
   readonly killAt?: number
-  /** Paths of the result whose contents are told. */
+  /** Paths of the result whose contents are reported. */
   readonly files?: readonly string[]
 }
 
@@ -35,7 +35,7 @@ export class SolverLab {
     return this.host.call('build', plan, options)
   }
 
-  /** A folder of a client. */
+  /** A directory of a client. */
   folder(name: string, files: Readonly<Record<string, string>>): string {
     const root = join(this.host.root, 'clients', name)
     mkdirSync(root, { recursive: true })

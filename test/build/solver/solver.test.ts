@@ -109,7 +109,7 @@ it('two builds that need the same step at the same time run it once, and both ha
   )
 })
 
-it('a failed command is told with its lines, exit code and output', async (t) => {
+it('a failed command is reported with its lines, exit code and output', async (t) => {
   const { error, vertices } = await lab.build(plan([image('base:1'), run(0, 'echo out; echo err >&2; exit 3')]))
   t.like(error, {
     code: 'commandFailed',
@@ -138,7 +138,7 @@ it('the cache outlives a daemon that is killed, and what was half done is gone',
   t.false(records.some((r) => r.description.includes('half')))
 })
 
-it('programs of another platform are told of with the remedy; other failures to start are too', async (t) => {
+it('programs of another platform are reported with the remedy; other failures to start are too', async (t) => {
   const context = lab.folder('foreign', { program: '' })
   // An ELF header for a machine that nobody has an emulator of (elf(5): EM_PARISC).
   const header = Buffer.alloc(64)

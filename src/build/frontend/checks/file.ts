@@ -18,7 +18,7 @@ export function checkFile(dockerfile: Dockerfile, linter: Linter): void {
 }
 
 /**
- * Checks that all commands are written in capitals or all in small letters. The form that most of them have is right.
+ * Checks that all commands are written in uppercase or all in lowercase. The form that most of them have is right.
  */
 function checkCasing({ stages }: Dockerfile, linter: Linter): void {
   const all = stages.flatMap(({ from, steps }) => [from, ...steps])

@@ -110,7 +110,7 @@ export interface Outputs {
     cache: Pick<WrittenCache, 'top' | 'fetch'>,
     o: { readonly auth: RegistryAuth | null; readonly signal: AbortSignal },
   ): Promise<void>
-  /** Calls `fn` with a directory that has each result in a folder of its name. */
+  /** Calls `fn` with a directory that has each result in a subdirectory of its name. */
   withFolders<T>(results: Readonly<Record<string, Solved>>, fn: (root: string) => Promise<T>): Promise<T>
   /**
    * The image for another platform that a name on this host stands for; null if there is none. Only builds see it. Call

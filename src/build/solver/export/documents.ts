@@ -3,7 +3,7 @@ import type { Annotations, Statement } from './contract.js'
 
 const DOCKER_LAYER = 'application/vnd.docker.image.rootfs.diff.tar'
 const IN_TOTO = 'application/vnd.in-toto+json'
-/** The platform of documents that are no images, so that nobody runs them. */
+/** The platform of attestation manifests, so that no runtime selects them. */
 export const NOWHERE = { architecture: 'unknown', os: 'unknown' }
 
 const SUFFIX = {

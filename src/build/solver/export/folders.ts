@@ -2,9 +2,7 @@ import { selectionArgs } from '../contents.js'
 import type { SolverParts } from '../parts.js'
 import type { SolvedPlan } from '../solved.js'
 
-/**
- * Calls `fn` with a directory that has each result in a folder of its name. The files are hard links and not copies.
- */
+/** Calls `fn` with a directory that has each result in a subdirectory of its name, as hard links. */
 export async function withFolders<T>(
   parts: SolverParts,
   results: Readonly<Record<string, SolvedPlan>>,

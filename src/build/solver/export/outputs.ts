@@ -85,7 +85,7 @@ class LocalOutputs implements Outputs {
     const { store } = this.parts
     if (!(await hasMember(store, name, platform))) return null
     const { id, isNew } = await unpackFor(store, name, platform)
-    return this.#hold(id, isNew, 'unpacked of an image for several platforms')
+    return this.#hold(id, isNew, 'unpacked from a multi-platform image')
   }
 
   async load(tar: Readable, platform: ImagePlatform): Promise<{ readonly id: Digest; release(): void }> {
@@ -95,7 +95,7 @@ class LocalOutputs implements Outputs {
     return this.#hold(id, !before.has(id), 'loaded from an image layout')
   }
 
-  /** Gives an image that was only needed for builds to the cache, which removes it when it is unused. */
+  /** Moves an image that only builds need into the build cache, whose garbage collection removes it when unused. */
   async #hold(id: Digest, isNew: boolean, description: string): ReturnType<Outputs['load']> {
     const { store, cache } = this.parts
     if (!isNew || !(await unlistImage(store, id))) return { id, release: () => {} }

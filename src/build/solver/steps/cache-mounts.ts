@@ -15,13 +15,12 @@ export interface OpenCacheMount {
   readonly close: () => Promise<void>
 }
 
-/** Who has the directory if the build file does not say so. */
+/** Whether the mount has the default owner and mode. */
 const isRoots = ({ uid, gid, mode }: CacheMount): boolean => uid === 0 && gid === 0 && mode === CACHE_MODE
 
 /**
- * The key of a cache mount. Each tree that one begins with has its own, so that other files there are not missed. So
- * has each owner, as a build of another user could not write there. `number` tells private ones apart that are in use at
- * the same time.
+ * The key of a cache mount. It includes the initial tree, so that changed files there are not missed, and the owner, as
+ * a build of another user could not write there. `number` distinguishes private mounts that are in use concurrently.
  */
 const keyOf = (mount: CacheMount, first: Tree, number: number): string => {
   const { id, source, uid, gid, mode } = mount
@@ -74,7 +73,7 @@ async function make(parts: SolverParts, mount: CacheMount, first: Tree, key: str
     // The files are copied, since changes must not affect the original.
     const from = selectionArgs(parts, first, { hasWildcards: false, exclude: [] })
     await parts.store.tool.run('copy', ['--root', draft.path, '--to', '/', ...from, '--', mount.source || '.'])
-    // What is said of a new directory is not meant for one that is there.
+    // The mount's uid, gid and mode apply only to a new directory, not to a copied one.
     const found = await withView(parts, first, async (root) => stat(await resolveInRoot(root, mount.source)))
     if (found.isDirectory()) ({ uid, gid, mode } = found)
   }

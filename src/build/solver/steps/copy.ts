@@ -11,9 +11,8 @@ import type { SolverParts, StepRun } from '../parts.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
 
 /**
- * Files of an image are linked from this size on. Smaller ones are copied, as docker does, because some programs look
- * at their number of links: cron ignores a crontab with more than one, and `cp` refuses to copy a file onto another
- * name of itself.
+ * Files are hard-linked from this size on. Smaller ones are copied, as docker does, because some programs check the
+ * link count: cron ignores a crontab with more than one, and `cp` refuses to copy a file onto a link to itself.
  */
 const LINKS = `--links=${1024 * 1024}`
 
@@ -47,7 +46,7 @@ async function placeOn(parts: SolverParts, base: Tree, destination: string): Pro
   return { path, like }
 }
 
-/** Carries out a COPY or ADD. The draft gets the files. */
+/** Executes a COPY or ADD into the draft. */
 export async function copy(o: StepRun, step: CopyStep, inputs: Inputs, draft: LayerDraft): Promise<void> {
   const { parts } = o
   const base = inputs(step.base)
@@ -95,10 +94,7 @@ async function writeContent(
   }
 }
 
-/**
- * Finds the owner that `--chown` means. A single number stands for both user and group. A single name stands for the
- * user with its first group.
- */
+/** Resolves `--chown`. A single number is both uid and gid. A single name means the user with its primary group. */
 async function ownerOf(parts: SolverParts, base: Tree, text: string): Promise<Owner> {
   const [user = '', group] = text.split(':')
   const isNumeric = /^\d+$/.test(user)
@@ -108,14 +104,14 @@ async function ownerOf(parts: SolverParts, base: Tree, text: string): Promise<Ow
   )
 }
 
-/** The same for COPY, where names that the image does not have mean root, as with docker. A line tells it. */
+/** The same for COPY, where names that the image lacks mean root, as with docker. A warning is printed. */
 async function ownerOrRoot(o: StepRun, base: Tree, text: string): Promise<Owner> {
   try {
     return await ownerOf(o.parts, base, text)
   } catch (caught) {
     const { code, fields } = ShoalError.from(caught)
     if (code !== 'unknownOwner') throw caught
-    o.onOutput('stderr', Buffer.from(`--chown: the image does not know ${fields.name}, so root (0) is taken for it\n`))
+    o.onOutput('stderr', Buffer.from(`--chown: ${fields.name} not found in the image, using root (0)\n`))
     const known = text.split(':').map((name) => (name === fields.name ? '0' : name))
     return ownerOrRoot(o, base, known.join(':'))
   }
@@ -229,13 +225,13 @@ export async function makeFolder(
 
 /** Copies files from a client or server into a layer that can be part of an image. */
 export async function asBase(parts: SolverParts, source: Tree, draft: LayerDraft): Promise<void> {
-  if (!source.isSource) throw internal('noSource', 'only what came from outside is made a base')
+  if (!source.isSource) throw internal('noSource', 'only a source tree can be copied as a base')
   const item = { path: '', hasWildcards: false, exclude: [] }
   const from = selectionArgs(parts, source.layers.length === 0 ? EMPTY : source, item)
   await parts.store.tool.run('copy', ['--root', draft.path, '--to', '/', LINKS, ...from, '--', '.'])
 }
 
-/** Words the error of a COPY as docker does. */
+/** Formats the error of a COPY as docker does. */
 export const copyError = (caught: unknown): unknown => {
   const e = ShoalError.from(caught)
   if (e.code !== 'layerTool') return caught

@@ -33,7 +33,7 @@ async function commitOf(o: StepRun, { url, ref }: GitStep, env: NodeJS.ProcessEn
     .split('\n')
     .map((line) => line.split('\t') as [string, string?])
   const find = (wanted: string): string | undefined => lines.find(([, found]) => found === wanted)?.[0]
-  // An annotated tag is an object of its own, which leads to the commit.
+  // An annotated tag is an object of its own, which points to the commit.
   const commit =
     find(`refs/tags/${name}^{}`) ??
     find(`${name}^{}`) ??

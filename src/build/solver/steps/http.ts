@@ -27,7 +27,7 @@ export async function fetchFile(o: StepRun, step: HttpStep, onBytes: (bytes: num
   const { url, filename, mode, uid, gid, checksum } = step
   // The name may come from a graph that a client has made, so it cannot be trusted.
   if (filename !== basename(filename) || /^\.{0,2}$|\0/.test(filename))
-    throw invalid('badFilename', `"${filename}" is no name for a file of ${url}`, { url })
+    throw invalid('badFilename', `"${filename}" is not a valid file name for ${url}`, { url })
   const upload = UPLOAD.exec(url)
   const key = `http:${digestOfJson([url, filename, mode, uid, gid])}`
   const known = upload || step.ignoreCache ? null : cache.find(key)

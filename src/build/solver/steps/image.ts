@@ -11,7 +11,10 @@ export async function openImage(o: StepRun, step: ImageStep, lease: Lease, onPul
     const wanted = step.layers.join()
     const result = [...results].find((r) => r.diffIds.join() === wanted)
     if (!result)
-      throw notFound('noResult', `the result ${step.reference} of another build is gone: build both in one call`)
+      throw notFound(
+        'noResult',
+        `the result ${step.reference} of another build is no longer available: build both in one call`,
+      )
     return result.tree
   }
   const here = findImage(o, step)
@@ -37,7 +40,7 @@ function findImage({ parts: { store } }: StepRun, { reference, manifest }: Image
 /** The prefix for keys of images in the build cache. Images that were only pulled for builds have such a record. */
 export const IMAGE_KEY = 'image:'
 
-/** Pulls an image for a build. It is in no list afterwards, unless it was there before. */
+/** Pulls an image for a build. It is hidden from image lists, unless it was there before. */
 export async function pull(
   { parts, client, signal }: Pick<StepRun, 'parts' | 'client' | 'signal'>,
   step: Pick<ImageStep, 'reference' | 'platform'>,

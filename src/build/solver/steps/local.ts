@@ -11,8 +11,8 @@ import { withLock } from '../turns.js'
 const CHANGES_MAX = 16
 
 /**
- * Receives files of the client. The last copy of each of its folders is kept, so that only changes are sent. They
- * become a layer on top of the copy, which itself never changes, so other builds can continue to use it.
+ * Receives files of the client. The last copy of each directory is cached, so that only changes are sent. They become a
+ * layer on top of the copy, which is immutable, so other builds can continue to use it.
  */
 export async function receive(o: StepRun, step: LocalStep, onBytes: (bytes: number) => void): Promise<Tree> {
   const { folder, followPaths, excludePatterns } = step

@@ -39,9 +39,7 @@ const bind = (source: string, destination: string, isWritable: boolean): OciMoun
 /** Files that the engine mounts for every command. */
 const OWN_FILES = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf']
 
-/**
- * Those of the engine's files that are symbolic links in the tree. The files that they lead to may have to be created.
- */
+/** The managed files that are symbolic links in the tree. Their targets may have to be created. */
 async function linkedFiles(base: readonly string[]): Promise<string[]> {
   const linked = await Promise.all(
     OWN_FILES.map(async (file) => {
