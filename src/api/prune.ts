@@ -1,6 +1,6 @@
-import { invalid, isKind } from '../common/index.js'
+import { invalid, isKind, parseNonNegativeDuration } from '../common/index.js'
 import type { EngineEvent } from '../engine/index.js'
-import { type Filters, parseDuration, timestamp } from './query.js'
+import { type Filters, timestamp } from './query.js'
 
 /**
  * The time up to which a prune removes objects, in ms since 1970, from the filter `until`; without it there is no
@@ -10,7 +10,7 @@ export function pruneUntil(filters: Filters, nowMs: number): number {
   const v = filters.values('until')
   if (v.length === 0) return Number.POSITIVE_INFINITY
   if (v.length > 1) throw invalid('badFilter', 'more than one until filter specified')
-  const ago = parseDuration(v[0]!)
+  const ago = parseNonNegativeDuration(v[0]!)
   return ago !== null ? nowMs - ago / 1e6 : timestamp({ until: v[0] }, 'until', nowMs)!
 }
 

@@ -1,4 +1,4 @@
-import { invalid, millisOf, nanosOf } from '../common/index.js'
+import { invalid, millisOf, nanosOf, parseNonNegativeDuration } from '../common/index.js'
 import { parseClientJson } from './client-json.js'
 
 /** The query of a request, as it was parsed. */
@@ -44,7 +44,7 @@ export function timestamp(q: Query, name: string, nowMs: number): number | null 
 export function parseTimestamp(v: string, nowMs: number, name: string): number {
   const seconds = /^(\d+)(\.\d+)?$/.exec(v)
   if (seconds) return millisOf(Number(seconds[1]), nanosOf(seconds[2] ?? ''))
-  const ago = parseDuration(v)
+  const ago = parseNonNegativeDuration(v)
   if (ago !== null) return nowMs - ago / 1e6
   const [, whole, fraction, zone] = /^([^.]*)(\.\d+)?(Z|[+-]\d\d:\d\d)?$/.exec(v) ?? []
   const ms = Date.parse(`${whole}${zone ?? ''}`)
@@ -54,17 +54,6 @@ export function parseTimestamp(v: string, nowMs: number, name: string): number {
       `parameter ${name}: "${v}" is not a time; use seconds since 1970, RFC 3339 or a duration such as 10m`,
     )
   return millisOf(ms / 1000, nanosOf(fraction ?? ''))
-}
-
-const UNITS: Record<string, number> = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 }
-
-/** A Go duration ("1h30m", "1.5s") in nanoseconds; null when it is none. */
-export function parseDuration(v: string): number | null {
-  const m = /^(?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h))+$/.exec(v)
-  if (!m) return v === '0' ? 0 : null
-  let sum = 0
-  for (const [, n, unit] of v.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/g)) sum += Number(n) * UNITS[unit!]!
-  return sum
 }
 
 /** The filters of a list, from their names to the accepted values. Both forms that clients send are read. */

@@ -1,10 +1,11 @@
 import { InvalidArgumentError } from 'commander'
+import { parseNonNegativeDuration } from '../common/duration.js'
+import { parseSize } from '../common/size.js'
 import type { Api } from './api.js'
 import { Command } from './flags.js'
 import { fitTable, type Narrowing } from './format/fit.js'
 import { formatList, LABELS, type ListFormat, type Row } from './format/table.js'
 import { compile } from './format/template.js'
-import { parseDuration, parseSize } from './format/units.js'
 
 /** What every command gets: the engine, which is only called when needed, and where its output goes. */
 export interface Cli {
@@ -69,7 +70,7 @@ export const sizeOrUnlimited = (v: string): number => (v === '-1' ? -1 : size(v)
 
 /** A duration in nanoseconds. */
 export function duration(v: string): number {
-  const n = parseDuration(v)
+  const n = parseNonNegativeDuration(v)
   if (n === null) throw new InvalidArgumentError(`time: invalid duration "${v}"`)
   return n
 }

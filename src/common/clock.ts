@@ -78,15 +78,3 @@ export function parseTime(time: string): number {
   if (!m) return Number.NaN
   return millisOf(Date.parse(`${m[1]}${m[3]}`) / 1000, nanosOf(m[2] ?? ''))
 }
-
-/** Nanoseconds as Go prints a duration. */
-export function goDuration(ns: number): string {
-  if (ns === 0) return '0s'
-  if (ns < 1e3) return `${ns}ns`
-  if (ns < 1e6) return `${ns / 1e3}µs`
-  if (ns < 1e9) return `${ns / 1e6}ms`
-  const s = ns / 1e9
-  const h = Math.floor(s / 3600)
-  const m = Math.floor((s % 3600) / 60)
-  return `${h > 0 ? `${h}h` : ''}${h > 0 || m > 0 ? `${m}m` : ''}${Number((s % 60).toFixed(9))}s`
-}

@@ -15,3 +15,55 @@ export function humanDuration(ms: number): string {
   if (h < 24 * 365 * 2) return `${Math.floor(h / 24 / 30)} months`
   return `${Math.floor(h / 24 / 365)} years`
 }
+
+/** The units of Go's durations, in nanoseconds. Microseconds are written with the micro sign or the Greek letter. */
+export const DURATION_UNITS: Readonly<Record<string, number>> = {
+  ns: 1,
+  us: 1e3,
+  µs: 1e3,
+  μs: 1e3,
+  ms: 1e6,
+  s: 1e9,
+  m: 60e9,
+  h: 3600e9,
+}
+
+/** Parses "1h2m3.5s" as Go's time.ParseDuration does. On failure, `unit` is the unknown unit, or "" for a missing one. */
+export function scanDuration(text: string, units = DURATION_UNITS): { nanos: number } | { unit: string | null } {
+  let rest = text.replace(/^[-+]/, '')
+  if (rest === '0') return { nanos: 0 }
+  let nanos = 0
+  do {
+    const [part, whole = '', fraction = '', unit = ''] = /^(\d*)(?:\.(\d*))?([^\d.]*)/.exec(rest)!
+    if (whole === '' && fraction === '') return { unit: null }
+    if (!Object.hasOwn(units, unit)) return { unit }
+    const digits = fraction.slice(0, 18)
+    nanos += Number(whole) * units[unit]! + Math.trunc(Number(digits) * (units[unit]! / 10 ** digits.length))
+    rest = rest.slice(part.length)
+  } while (rest !== '')
+  if (nanos > 2 ** 63) return { unit: null }
+  return { nanos: text.startsWith('-') ? 0 - nanos : nanos }
+}
+
+/** A Go duration in nanoseconds; null if it is invalid. */
+export function parseDuration(text: string, units = DURATION_UNITS): number | null {
+  const result = scanDuration(text, units)
+  return 'nanos' in result ? result.nanos : null
+}
+
+/** A timeout, interval or age in nanoseconds; null if it is invalid or negative. */
+export const parseNonNegativeDuration = (text: string): number | null =>
+  text.startsWith('-') ? null : parseDuration(text)
+
+/** Formats nanoseconds as Go's Duration.String does: "1h0m30s", "1.5s", "250ms", "0s". */
+export function goDuration(ns: number): string {
+  if (ns === 0) return '0s'
+  if (ns < 0) return `-${goDuration(-ns)}`
+  if (ns < 1e3) return `${ns}ns`
+  if (ns < 1e6) return `${ns / 1e3}µs`
+  if (ns < 1e9) return `${ns / 1e6}ms`
+  const hours = Math.floor(ns / 3600e9)
+  const minutes = Math.floor((ns % 3600e9) / 60e9)
+  const seconds = ((ns % 60e9) / 1e9).toFixed(9).replace(/\.?0+$/, '')
+  return `${hours ? `${hours}h` : ''}${hours || minutes ? `${minutes}m` : ''}${seconds}s`
+}

@@ -4,6 +4,7 @@ import {
   checkLength,
   type Environment,
   execute,
+  joinValues,
   parse,
   show,
   TemplateError,
@@ -62,11 +63,7 @@ function spaces(count: unknown): string {
 const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   ...BUILTINS,
   json: (v) => JSON.stringify(v ?? null, (_key, x: unknown) => (typeof x === 'function' ? x() : x)),
-  join: (list, separator) => {
-    const elements = Object.values(typeof list === 'string' ? [list] : (list ?? [])).map(show)
-    checkLength(elements.length * show(separator).length)
-    return elements.join(show(separator))
-  },
+  join: (list, separator) => joinValues(Object.values(typeof list === 'string' ? [list] : (list ?? [])), separator),
   split: (text, separator) => show(text).split(show(separator)),
   upper: (v) => show(v).toUpperCase(),
   lower: (v) => show(v).toLowerCase(),

@@ -3,9 +3,9 @@ import { isUtf8 } from 'node:buffer'
 import { invalid } from './errors.js'
 import {
   BUILTINS,
-  checkLength,
   type Environment,
   execute,
+  joinValues,
   parse,
   show,
   TemplateError,
@@ -24,10 +24,7 @@ type Functions = Environment['functions']
 const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   ...BUILTINS,
   // Unlike the `join` of --format, it takes the separator first, and then the strings themselves.
-  join: (separator, ...strings) => {
-    checkLength(strings.length * show(separator).length)
-    return strings.map(show).join(show(separator))
-  },
+  join: (separator, ...strings) => joinValues(strings, separator),
 }
 
 /** The leader executes the templates of a spec at every update, so they get few steps. */

@@ -1,23 +1,55 @@
-/** The header of one entry in the ustar format (POSIX.1-2001 pax, ustar Interchange Format). Names here are short. */
+/** The fields of a ustar header. Names are latin1 and are truncated to 100 bytes. The owner is root. */
+export interface TarHeaderFields {
+  /** The type flag, such as "0" for a regular file. */
+  readonly type: string
+  readonly name: string
+  readonly size: number
+  readonly mode: number
+  readonly seconds: number
+  readonly target?: string
+  readonly device?: { readonly major: number; readonly minor: number } | undefined
+}
+
+/** Writes a header (POSIX.1-2001 pax, ustar Interchange Format) into the 512 zeroed bytes at offset `at`. */
+export function writeTarHeader(h: Buffer, at: number, e: TarHeaderFields): void {
+  h.write(e.name, at, 100, 'latin1')
+  octal(h, at + 100, e.mode, 7)
+  octal(h, at + 108, 0, 7)
+  octal(h, at + 116, 0, 7)
+  if (e.size < 8 ** 11) octal(h, at + 124, e.size, 11)
+  else {
+    // GNU's base-256 encoding, for sizes that do not fit the octal field.
+    h.writeBigUInt64BE(BigInt(e.size), at + 128)
+    h[at + 124] = 0x80
+  }
+  octal(h, at + 136, e.seconds, 11)
+  h.write(e.type, at + 156, 1, 'latin1')
+  if (e.target) h.write(e.target, at + 157, 100, 'latin1')
+  h.write('ustar\x0000', at + 257, 8, 'latin1')
+  if (e.device) {
+    octal(h, at + 329, e.device.major, 7)
+    octal(h, at + 337, e.device.minor, 7)
+  }
+  // The checksum is computed with spaces in its own field.
+  h.fill(0x20, at + 148, at + 156)
+  let sum = 0
+  for (let i = at; i < at + 512; i++) sum += h[i]!
+  octal(h, at + 148, sum, 6)
+  h[at + 154] = 0
+}
+
+function octal(into: Buffer, at: number, value: number, digits: number): void {
+  let rest = value
+  for (let i = at + digits - 1; i >= at; i--) {
+    into[i] = 0x30 + (rest % 8)
+    rest = Math.floor(rest / 8)
+  }
+}
+
+/** The header of a regular file or directory with a short name and the default mode. */
 export function tarHeader(name: string, size: number, isDirectory: boolean, seconds = 0): Buffer {
   const h = Buffer.alloc(512)
-  h.write(name, 0, 100, 'ascii')
-  h.write(isDirectory ? '0000755' : '0000644', 100, 'ascii')
-  h.write('0000000', 108, 'ascii')
-  h.write('0000000', 116, 'ascii')
-  if (size < 8 ** 11) h.write(size.toString(8).padStart(11, '0'), 124, 'ascii')
-  else {
-    // Sizes that are too large for octal digits are written in binary, big-endian, with the top bit set. This is GNU's
-    // form, which all readers know.
-    h.writeBigUInt64BE(BigInt(size), 128)
-    h[124] = 0x80
-  }
-  h.write(seconds.toString(8).padStart(11, '0'), 136, 'ascii')
-  h.write(isDirectory ? '5' : '0', 156, 'ascii')
-  h.write('ustar\x0000', 257, 'latin1')
-  h.fill(' ', 148, 156)
-  const sum = h.reduce((a, b) => a + b, 0)
-  h.write(`${sum.toString(8).padStart(6, '0')}\0 `, 148, 'latin1')
+  writeTarHeader(h, 0, { type: isDirectory ? '5' : '0', name, size, mode: isDirectory ? 0o755 : 0o644, seconds })
   return h
 }
 

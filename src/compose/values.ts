@@ -1,8 +1,9 @@
+import { goDuration } from '../common/duration.js'
 import { numberText, scalarText } from './scalar.js'
 import { byText, jsonText, kind, naturalOrder, type Shape } from './shape.js'
 import { shellWords } from './shell-words.js'
 import { type At, isMapping, type Tree } from './tree.js'
-import { durationText, parseBytes, parseDuration, singlePrecision } from './units.js'
+import { parseBytes, parseDuration, singlePrecision } from './units.js'
 
 const scalar = <T extends string | number | boolean>(read: (v: Tree, at: At) => T, zero: T): Shape<T> => ({
   read,
@@ -89,8 +90,8 @@ export const duration: Shape<number> = {
     const n = typeof v === 'string' ? parseDuration(v) : null
     return n ?? at.fail(`must be a duration with a unit, such as 90s or 1m30s, not ${kind(v)}`)
   },
-  json: (v) => jsonText(durationText(v)),
-  yaml: durationText,
+  json: (v) => jsonText(goDuration(v)),
+  yaml: goDuration,
   isZero: (v) => v === 0,
 }
 

@@ -1,4 +1,4 @@
-import { invalid } from '../common/index.js'
+import { invalid, parseNonNegativeDuration } from '../common/index.js'
 import type { BuildCacheLimits } from '../runtime/index.js'
 import { bytes } from './settings.js'
 
@@ -36,12 +36,10 @@ function filterList(filter: Filter): readonly string[] {
   })
 }
 
-const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }
-
 function milliseconds(text: string): number {
-  if (!/^(?:\d+(?:\.\d+)?(?:ms|[smh]))+$/.test(text))
-    throw invalid('configuration', `builder.gc: "${text}" is no duration; use one such as 48h`)
-  return [...text.matchAll(/([\d.]+)(ms|[smh])/g)].reduce((sum, [, n, unit]) => sum + Number(n) * UNITS_MS[unit!]!, 0)
+  const nanos = parseNonNegativeDuration(text)
+  if (nanos === null) throw invalid('configuration', `builder.gc: "${text}" is no duration; use one such as 48h`)
+  return nanos / 1e6
 }
 
 /** A size such as "20GB" in bytes; null if there is none. */

@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from 'commander'
+import { parseSize } from '../common/size.js'
 
 /** How a setting is given on the command line and in daemon.json. Both give the same value. */
 interface Kind {
@@ -87,13 +88,11 @@ const pairs: Kind = {
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'fatal']
 
-const UNITS = 'bkmgtp'
-
 /** Reads a size as docker does: 64m, 64MB and 64MiB are the same number of bytes. @throws InvalidArgumentError */
 export function bytes(text: string): number {
-  const m = /^(\d+(?:\.\d+)?) ?([kmgtp]?)(?:i?b)?$/i.exec(text.trim())
-  if (!m) throw bad(text, 'use a size such as 64m')
-  return Math.floor(Number(m[1]) * 1024 ** UNITS.indexOf(m[2]!.toLowerCase() || 'b'))
+  const n = parseSize(text.trim())
+  if (n === null) throw bad(text, 'use a size such as 64m')
+  return n
 }
 
 const size = (initial: number): Kind => ({

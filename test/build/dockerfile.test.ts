@@ -1,9 +1,11 @@
 // Dockerfiles as text: lines, words, instructions, stages. What is refused is refused in dockerd's words.
+
 import test from 'ava'
-import { goDuration, goDurationText, goQuote, goQuoteRune } from '../../src/build/dockerfile/go-text.js'
+import { goDuration, goQuote, goQuoteRune } from '../../src/build/dockerfile/go-text.js'
 import { logicalLines } from '../../src/build/dockerfile/lines.js'
 import { parseDockerfile, parseTrigger, planStages } from '../../src/build/dockerfile/parse.js'
 import { jsonList, quotedWords, splitCommand } from '../../src/build/dockerfile/words.js'
+import { goDuration as goDurationText } from '../../src/common/index.js'
 import { refusal } from '../support/refusal.js'
 
 const texts = (file: string): string[] => logicalLines(file).lines.map((l) => l.text)

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { ShoalError } from '../../src/common/index.js'
+import { parseChallenges } from '../../src/common/registry-auth.js'
 import { familiarString, parseReference } from '../../src/runtime/index.js'
-import { parseChallenges } from '../../src/runtime/registry/auth.js'
 import { isInsecure, leadsToInsecure } from '../../src/runtime/registry/insecure.js'
 import { type ManifestIndex, MEDIA, parseManifest } from '../../src/runtime/registry/media-types.js'
 import { choosePlatform } from '../../src/runtime/registry/platform-match.js'

@@ -3,9 +3,9 @@ import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileS
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import test from 'ava'
-import { ShoalError } from '../../src/common/index.js'
+import { humanSize, ShoalError } from '../../src/common/index.js'
 import { applyChanges } from '../../src/runtime/image/instructions.js'
-import { humanSize, progressBar } from '../../src/runtime/image/progress.js'
+import { progressBar } from '../../src/runtime/image/progress.js'
 import { tarHeader } from '../../src/runtime/image/save.js'
 import { chainIds } from '../../src/runtime/snapshot/layer-store.js'
 import {

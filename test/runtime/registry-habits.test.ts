@@ -1,6 +1,6 @@
 // What registries and the proxies before them do that the specification does not say, and what an engine makes of it.
 import test, { type ExecutionContext } from 'ava'
-import { parseChallenges } from '../../src/runtime/registry/auth.js'
+import { parseChallenges } from '../../src/common/registry-auth.js'
 import { Authorizer, type AuthorizerOptions } from '../../src/runtime/registry/authorizer.js'
 import { statusError } from '../../src/runtime/registry/errors.js'
 import { MEDIA, mediaTypeOf, parseManifest } from '../../src/runtime/registry/media-types.js'

@@ -1,8 +1,7 @@
 // Settings of jobs that are given as labels. Compose files have no keys for them, and Docker's clients no flags.
 import { isDeepStrictEqual } from 'node:util'
 import { Schedule, type ServiceSpec } from '#proto'
-import { invalid } from '../../common/index.js'
-import { parseDuration } from '../query.js'
+import { invalid, parseNonNegativeDuration } from '../../common/index.js'
 import { scheduleFrom } from './service-own.js'
 
 const SCHEDULE = 'shoal.schedule'
@@ -57,7 +56,7 @@ function labelledSchedule(labels: Readonly<Record<string, string>>): Schedule | 
   if (unknown) throw badLabel(unknown, `it is not known: use ${KNOWN.join(', ')}`)
   const cron = labels[SCHEDULE]?.trim()
   if (!cron) throw badLabel(SCHEDULE, 'it is missing or empty: give a cron expression, such as "0 3 * * *"')
-  const catchUp = parseDuration(labels[CATCH_UP] || '0')
+  const catchUp = parseNonNegativeDuration(labels[CATCH_UP] || '0')
   if (catchUp === null) throw badLabel(CATCH_UP, `"${labels[CATCH_UP]}" is not a duration: use one such as 90m or 2h`)
   return scheduleFrom({ Cron: cron, TimeZone: labels[ZONE] ?? '', CatchUp: catchUp, Overlap: labels[OVERLAP] ?? '' })
 }

@@ -1,14 +1,14 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { BuildMessage, BuildRequest } from '../../build/index.js'
-import { invalid } from '../../common/index.js'
+import { invalid, parseNonNegativeDuration } from '../../common/index.js'
 import type { HostConfig } from '../../engine/index.js'
 import { parsePlatform, type RegistryAuth } from '../../runtime/index.js'
 import { parseClientJson } from '../client-json.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
 import { pruneEvent } from '../prune.js'
-import { bool, Filters, int, list, parseDuration, type Query, text } from '../query.js'
+import { bool, Filters, int, list, type Query, text } from '../query.js'
 import { stringList, stringMap, ulimitList } from '../query-json.js'
 import { clientAgent } from '../registry-auth.js'
 import { atLeast, bodyOf } from '../streams.js'
@@ -72,7 +72,7 @@ export function registerBuild(app: FastifyInstance, m: ApiModules): void {
 }
 
 function ageOf(text: string): number {
-  const ns = parseDuration(text)
+  const ns = parseNonNegativeDuration(text)
   if (ns === null) throw invalid('badFilter', `invalid filter 'until=${text}': use a duration such as 24h`)
   return ns / 1e6
 }

@@ -1,5 +1,6 @@
+import { goDuration as goDurationText } from '../../common/index.js'
 import { Flags } from './flags.js'
-import { goDuration, goDurationText, goQuote, goQuoteList, goQuoteRune } from './go-text.js'
+import { goDuration, goQuote, goQuoteList, goQuoteRune } from './go-text.js'
 import { bad } from './refusal.js'
 import { nameAndRest } from './words.js'
 

@@ -1,5 +1,5 @@
 // Parsers for values in the form of docker's flags.
-import { commaFields } from '../../common/index.js'
+import { commaFields, parseSize } from '../../common/index.js'
 import { bad } from './source-error.js'
 
 /** Fields in which every quote that opens one also ends it. */
@@ -18,13 +18,9 @@ export function parseBoolean(key: string, text: string): boolean {
   throw bad(`invalid value for ${key}: ${text}`)
 }
 
-const UNITS = 'kmgtp'
-
 /** Parses "64m", "1.5GiB" or "1024" in units of 1024. */
 export function parseBytes(key: string, text: string): number {
-  const [, number = '', unit = ''] = /^(\d+(?:\.\d+)?) ?([kmgtp]?)(?:i?b)?$/i.exec(text) ?? []
-  const power = unit === '' ? 0 : UNITS.indexOf(unit.toLowerCase()) + 1
-  const bytes = Math.floor(Number(number) * 1024 ** power)
-  if (number === '' || !Number.isSafeInteger(bytes)) throw bad(`invalid value for ${key}: ${text}`)
+  const bytes = parseSize(text)
+  if (bytes === null || !Number.isSafeInteger(bytes)) throw bad(`invalid value for ${key}: ${text}`)
   return bytes
 }

@@ -1,8 +1,9 @@
+import { type TarHeaderFields, writeTarHeader } from '../../common/tar-header.js'
+
 const BLOCK = 512
 const GATHER_BYTES = 256 * 1024
 const NAME_BYTES_MAX = 100
 const SIZE_MAX = 8 ** 11
-const ZERO = 0x30
 
 export type TarType = 'file' | 'hardLink' | 'link' | 'character' | 'block' | 'folder' | 'pipe'
 
@@ -48,16 +49,20 @@ export class TarWriter {
   begin(e: TarEntry): void {
     const records = recordsOf(e)
     if (records !== '') {
-      this.#header('x', 'pax', records.length, 0o644, 0, '')
+      this.#header({ type: 'x', name: 'pax', size: records.length, mode: 0o644, seconds: 0 })
       this.add(Buffer.from(records, 'latin1'))
       this.pad(records.length)
     }
     const seconds = Math.floor(e.modified / 1e9)
-    const at = this.#header(FLAGS[e.type], e.name, e.size, e.mode, seconds, e.target)
-    if (e.type !== 'character' && e.type !== 'block') return
-    octal(this.#room, at + 329, e.device.major, 7)
-    octal(this.#room, at + 337, e.device.minor, 7)
-    addSum(this.#room, at)
+    this.#header({
+      type: FLAGS[e.type],
+      name: e.name,
+      size: e.size,
+      mode: e.mode,
+      seconds: seconds >= 0 && seconds < SIZE_MAX ? seconds : 0,
+      target: e.target,
+      device: e.type === 'character' || e.type === 'block' ? e.device : undefined,
+    })
   }
 
   add(bytes: Uint8Array): void {
@@ -103,38 +108,10 @@ export class TarWriter {
     this.#used = 0
   }
 
-  #header(type: string, name: string, size: number, mode: number, seconds: number, target: string): number {
+  #header(fields: TarHeaderFields): void {
     const at = this.#zeros(BLOCK)
-    const h = this.#room
-    h.write(name, at, NAME_BYTES_MAX, 'latin1')
-    octal(h, at + 100, mode, 7)
-    octal(h, at + 108, 0, 7)
-    octal(h, at + 116, 0, 7)
-    octal(h, at + 124, size < SIZE_MAX ? size : 0, 11)
-    octal(h, at + 136, seconds >= 0 && seconds < SIZE_MAX ? seconds : 0, 11)
-    h.write(type, at + 156, 1, 'latin1')
-    if (target !== '') h.write(target, at + 157, NAME_BYTES_MAX, 'latin1')
-    h.write('ustar\x0000', at + 257, 8, 'latin1')
-    addSum(h, at)
-    return at
+    writeTarHeader(this.#room, at, fields)
   }
-}
-
-function octal(into: Buffer, at: number, value: number, digits: number): void {
-  let rest = value
-  for (let i = at + digits - 1; i >= at; i--) {
-    into[i] = ZERO + (rest % 8)
-    rest = Math.floor(rest / 8)
-  }
-}
-
-/** Writes the checksum: the sum of all bytes of the header, with blanks in place of the sum itself. */
-function addSum(h: Buffer, at: number): void {
-  h.fill(0x20, at + 148, at + 156)
-  let sum = 0
-  for (let i = at; i < at + BLOCK; i++) sum += h[i]!
-  octal(h, at + 148, sum, 6)
-  h[at + 154] = 0
 }
 
 /**

@@ -1,3 +1,4 @@
+import { parseNonNegativeDuration } from '../../common/duration.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment, forEach } from '../command.js'
 import { converse, demux, proxySignals } from '../streams.js'
@@ -232,13 +233,8 @@ function registerLogs(parent: Command, cli: Cli): void {
 export function timestamp(text: string | undefined, now: number = Date.now()): string | undefined {
   if (!text) return undefined
   if (/^\d+(\.\d+)?$/.test(text)) return text
-  const ago = /^(?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h))+$/.test(text)
-  if (ago) {
-    let ms = 0
-    const unit: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1e3, m: 60e3, h: 3600e3 }
-    for (const [, n, u] of text.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/g)) ms += Number(n) * unit[u!]!
-    return ((now - ms) / 1000).toFixed(9)
-  }
+  const ago = parseNonNegativeDuration(text)
+  if (ago !== null) return ((now - ago / 1e6) / 1000).toFixed(9)
   // "2013-01-02", "2013-01-02T13:23" and the rest of RFC 3339. Without a zone it is local time, and nanoseconds are
   // kept.
   const m = /^(\d{4}-\d\d-\d\d)(?:T(\d\d(?::\d\d(?::\d\d)?)?)(\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/.exec(text)

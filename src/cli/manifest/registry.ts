@@ -1,4 +1,5 @@
 import { proxySettingsOf } from '../../common/http-proxy.js'
+import { basicHeader, parseChallenges } from '../../common/registry-auth.js'
 import { Exit } from '../command.js'
 import { credentials, HUB } from '../registry-auth.js'
 
@@ -130,11 +131,10 @@ export class Registry {
    */
   async #authorize(challenge: string, scope: string): Promise<string | null> {
     const known = credentials(this.domain === 'docker.io' ? HUB : this.domain)
-    const basic = known?.username
-      ? `Basic ${Buffer.from(`${known.username}:${known.password}`).toString('base64')}`
-      : null
-    if (!/^bearer /i.test(challenge)) return basic
-    const field = (name: string): string => new RegExp(`${name}="([^"]*)"`).exec(challenge)?.[1] ?? ''
+    const basic = known?.username ? basicHeader({ username: known.username, password: known.password ?? '' }) : null
+    const bearer = parseChallenges(challenge).find((c) => c.scheme === 'bearer')
+    if (!bearer) return basic
+    const field = (name: string): string => bearer.parameters[name] ?? ''
     const url = new URL(field('realm'))
     const service = field('service')
     // An identity token is sent as a form (distribution's token specification).

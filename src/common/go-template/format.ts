@@ -136,3 +136,9 @@ export function typeName(v: unknown): string {
   if (typeof v === 'object') return Array.isArray(v) ? '[]interface {}' : 'map[string]interface {}'
   return typeof v === 'boolean' ? 'bool' : typeof v
 }
+
+/** Joins the printed values, within the limit on a string's length. */
+export function joinValues(values: readonly unknown[], separator: unknown): string {
+  checkLength(values.length * show(separator).length)
+  return values.map(show).join(show(separator))
+}

@@ -2,5 +2,5 @@
 export { BUILTINS, type TemplateFunction } from './builtins.js'
 export { TemplateError } from './error.js'
 export { type Environment, execute } from './execute.js'
-export { checkLength, show } from './format.js'
+export { checkLength, joinValues, show } from './format.js'
 export { parse, type Tree } from './parser.js'

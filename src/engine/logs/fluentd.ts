@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { parseNonNegativeDuration } from '../../common/index.js'
 import {
   extraAttributes,
   type Forwarding,
@@ -79,23 +80,13 @@ function settings(options: Options, bufferBytes: number) {
   }
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ns: 1e-6,
-  us: 1e-3,
-  µs: 1e-3,
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-}
-
 /** Reads a duration as Go writes it, such as "1.5s". A bare number means milliseconds. */
 function milliseconds(name: string, options: Options, fallback: number): number {
   const text = options[name]
   if (!text) return fallback
-  const m = /^(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)?$/.exec(text)
-  if (!m) return refuse(`log opt ${name}: invalid duration "${text}"; use one like 500ms or 2s`)
-  return Math.round(Number(m[1]) * UNIT_MS[m[2] ?? 'ms']!)
+  const nanos = parseNonNegativeDuration(/^[\d.]+$/.test(text) ? `${text}ms` : text)
+  if (nanos === null) return refuse(`log opt ${name}: invalid duration "${text}"; use one like 500ms or 2s`)
+  return Math.round(nanos / 1e6)
 }
 
 /** Reads HOST[:PORT], tcp://, tls:// or unix://PATH. Without an address it is this host's own server. */

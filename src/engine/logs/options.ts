@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises'
-import { invalid, ShoalError } from '../../common/index.js'
+import { invalid, parseSize as parseBytes, ShoalError } from '../../common/index.js'
 import type { ShimForward } from '../../runtime/index.js'
 import type { Container } from '../container.js'
 import { expandTag } from './tag.js'
@@ -31,13 +31,11 @@ export function refuse(message: string, fields: Record<string, unknown> = {}): n
   throw invalid('invalidLogOption', message, fields)
 }
 
-const UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 }
-
 /** Reads a size such as "10m", in bytes. @throws invalid `invalidSize` */
 export function parseSize(text: string): number {
-  const m = /^(\d+(?:\.\d+)?) ?([kmgt]?)(?:i?b)?$/i.exec(text.trim())
-  if (!m) throw invalid('invalidSize', `invalid size: '${text}'`, { size: text })
-  return Math.floor(Number(m[1]) * UNITS[m[2]!.toLowerCase()]!)
+  const bytes = parseBytes(text.trim())
+  if (bytes === null) throw invalid('invalidSize', `invalid size: '${text}'`, { size: text })
+  return bytes
 }
 
 /** Reads a boolean as Go does; null if the option is not given. */

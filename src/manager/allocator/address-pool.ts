@@ -1,6 +1,6 @@
 import type { IPAMConfig } from '#proto'
 import { invalid } from '../../common/index.js'
-import { type Cidr, formatAddress, parseAddress, parseCidr, sizeOf } from './cidr.js'
+import { type Cidr, formatIp, parseCidr, parseIp, sizeOf } from './cidr.js'
 
 /** Addresses above this offset in a subnet are never lent: only IPv6 subnets are that large. */
 const OFFSET_MAX = 0xffff_ffff
@@ -25,12 +25,12 @@ export class AddressPool {
     this.subnet = subnet
     const size = Number(sizeOf(subnet) < BigInt(OFFSET_MAX) ? sizeOf(subnet) : BigInt(OFFSET_MAX))
     const range = config.range === '' ? null : parseCidr(config.range)
-    const from = range === null ? 0 : Number(range.first - subnet.first)
+    const from = range === null ? 0 : Number(range.base - subnet.base)
     const to = range === null ? size - 1 : from + Math.min(Number(sizeOf(range)), size) - 1
     // The subnet's own address and, in IPv4, its broadcast address belong to nobody; /31 and /32 have neither.
     const hasEdges = size > 2
     this.#lowest = Math.max(from, hasEdges ? 1 : 0)
-    this.#highest = Math.min(to, subnet.family === 4 && hasEdges ? size - 2 : size - 1)
+    this.#highest = Math.min(to, subnet.bits === 32 && hasEdges ? size - 2 : size - 1)
     this.gateway = config.gateway === '' ? this.#format(hasEdges ? 1 : 0) : config.gateway
     for (const text of [this.gateway, ...Object.values(config.reserved)]) {
       const offset = this.#offsetOf(text)
@@ -99,17 +99,17 @@ export class AddressPool {
   }
 
   #offsetOf(address: string): number | null {
-    const parsed = parseAddress(address)
-    if (parsed === null || parsed.family !== this.subnet.family) return null
-    const offset = parsed.value - this.subnet.first
+    const parsed = parseIp(address)
+    if (parsed === null || parsed.bits !== this.subnet.bits) return null
+    const offset = parsed.value - this.subnet.base
     return offset < 0n || offset >= sizeOf(this.subnet) || offset > BigInt(OFFSET_MAX) ? null : Number(offset)
   }
 
   #format(offset: number): string {
-    return formatAddress(this.subnet.family, this.subnet.first + BigInt(offset))
+    return formatIp({ bits: this.subnet.bits, value: this.subnet.base + BigInt(offset) })
   }
 
   #cidr(offset: number): string {
-    return `${this.#format(offset)}/${this.subnet.bits}`
+    return `${this.#format(offset)}/${this.subnet.prefix}`
   }
 }

@@ -254,13 +254,13 @@ export class AllocationBook {
     for (const address of asked) {
       const pool = network.pools.find((p) => p.contains(address))
       if (pool === undefined) return undo(`address ${address} is not in a subnet of network ${network.name}`)
-      const cidr = `${address.split('/')[0]}/${pool.subnet.bits}`
+      const cidr = `${address.split('/')[0]}/${pool.subnet.prefix}`
       if (pool.isReserved(address) || !this.#claim(owner, networkId, cidr))
         return undo(`address ${address} is in use in network ${network.name}`)
       taken.push(cidr)
     }
     for (const family of [4, 6] as const) {
-      const pools = network.pools.filter((p) => p.subnet.family === family)
+      const pools = network.pools.filter((p) => p.subnet.bits === (family === 4 ? 32 : 128))
       if (pools.length === 0 || taken.some((a) => pools.some((p) => p.contains(a)))) continue
       const address = firstOf(pools, (p) => p.take(owner))
       if (address === null) {

@@ -29,17 +29,17 @@ export class SubnetPool {
   }
 
   #takeAvoiding(routes: readonly Cidr[]): string | null {
-    const avoided = [...[...this.#used.values()].filter((c) => c.bits < this.#bits), ...routes]
+    const avoided = [...[...this.#used.values()].filter((c) => c.prefix < this.#bits), ...routes]
     for (const pool of this.#pools) {
-      if (pool.bits > this.#bits) continue
-      const step = 1n << BigInt((pool.family === 4 ? 32 : 128) - this.#bits)
-      const end = pool.first + sizeOf(pool)
-      for (let first = pool.first; first < end; first += step) {
+      if (pool.prefix > this.#bits) continue
+      const step = 1n << BigInt(pool.bits - this.#bits)
+      const end = pool.base + sizeOf(pool)
+      for (let first = pool.base; first < end; first += step) {
         if (this.#cuts.has(first)) continue
-        const cut: Cidr = { family: pool.family, first, bits: this.#bits }
+        const cut: Cidr = { bits: pool.bits, base: first, prefix: this.#bits }
         const blocking = avoided.find((c) => overlaps(c, cut))
         if (blocking !== undefined) {
-          const after = blocking.first + sizeOf(blocking)
+          const after = blocking.base + sizeOf(blocking)
           first = after - step > first ? after - step : first
           continue
         }
@@ -58,7 +58,7 @@ export class SubnetPool {
     const prefix = createHash('sha256').update(seed).digest('hex').slice(0, 10)
     const block = BigInt(`0xfd${prefix}`) << 80n
     for (let i = 0n; i < 65_536n; i++) {
-      const subnet = formatCidr({ family: 6, first: block | (i << 64n), bits: 64 })
+      const subnet = formatCidr({ bits: 128, base: block | (i << 64n), prefix: 64 })
       if (!this.isFree(subnet)) continue
       this.use(subnet)
       return subnet
@@ -85,9 +85,9 @@ export class SubnetPool {
   }
 
   #mark(cidr: Cidr, by: 1 | -1): void {
-    if (cidr.bits < this.#bits) return
-    const host = BigInt((cidr.family === 4 ? 32 : 128) - this.#bits)
-    const first = (cidr.first >> host) << host
+    if (cidr.prefix < this.#bits) return
+    const host = BigInt(cidr.bits - this.#bits)
+    const first = (cidr.base >> host) << host
     const count = (this.#cuts.get(first) ?? 0) + by
     if (count > 0) this.#cuts.set(first, count)
     else this.#cuts.delete(first)

@@ -1,8 +1,6 @@
 import type { IPAMConfig, Network } from '#proto'
-import { type Cidr, formatCidr, overlaps, parseCidr } from '../allocator/cidr.js'
+import { covers, formatCidr, parseCidr } from '../allocator/cidr.js'
 import { badSpec } from './errors.js'
-
-const holds = (outer: Cidr, inner: Cidr): boolean => outer.bits <= inner.bits && overlaps(outer, inner)
 
 /**
  * Replaces subnets of the network by wider ones that contain them. Everything that is lent stays, gateways included: a
@@ -18,12 +16,12 @@ export function resized(network: Network, wanted: readonly IPAMConfig[]): IPAMCo
   const blocks = left.map((w) => {
     const block = w.subnet.includes('/') ? parseCidr(w.subnet) : null
     if (!block) throw badSpec(`invalid network config: invalid subnet ${w.subnet}: invalid CIDR block notation`)
-    if (configs.some((c) => holds(block, parseCidr(c.subnet)!))) return block
+    if (configs.some((c) => covers(block, parseCidr(c.subnet)!))) return block
     const has = configs.map((c) => c.subnet).join(', ')
     throw badSpec(`subnet ${w.subnet} does not hold that of network ${name} (${has}), whose addresses are in use`)
   })
   return configs.map((c) => {
-    const wider = blocks.find((b) => holds(b, parseCidr(c.subnet)!))
+    const wider = blocks.find((b) => covers(b, parseCidr(c.subnet)!))
     // A range that left room in the old subnet would leave the new one unused.
     return wider ? { ...c, subnet: formatCidr(wider), range: '' } : c
   })

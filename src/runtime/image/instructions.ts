@@ -1,4 +1,4 @@
-import { invalid } from '../../common/index.js'
+import { invalid, parseNonNegativeDuration } from '../../common/index.js'
 import type { ImageConfig } from '../contract.js'
 
 type Config = NonNullable<ImageConfig['config']>
@@ -97,14 +97,10 @@ function whole(line: string, rest: string, env: readonly string[]): string {
   return text
 }
 
-const DURATION = /^(?:(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h))+$/
-const NANOS: Readonly<Record<string, number>> = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 }
-
 function durationNanos(line: string, text: string): number {
-  if (!DURATION.test(text)) throw bad(line, `"${text}" is no duration`)
-  let sum = 0
-  for (const [, n, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/g)) sum += Number(n) * NANOS[unit!]!
-  return Math.round(sum)
+  const nanos = parseNonNegativeDuration(text)
+  if (nanos === null) throw bad(line, `"${text}" is no duration`)
+  return nanos
 }
 
 function healthcheck(line: string, rest: string): NonNullable<Config['Healthcheck']> {

@@ -1,20 +1,8 @@
-import type { Clock } from '../../common/index.js'
+import { type Clock, humanSize } from '../../common/index.js'
 import type { OnProgress } from '../contract.js'
 
 /** The shortest time between two messages about a layer, in milliseconds. It is dockerd's. */
 const INTERVAL_MS = 100
-
-/** A size with four digits and decimal units, as HumanSize of docker/go-units prints it. */
-export function humanSize(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB']
-  let value = bytes
-  let i = 0
-  while (value >= 1000 && i < units.length - 1) {
-    value /= 1000
-    i++
-  }
-  return `${Number(value.toPrecision(4))}${units[i]}`
-}
 
 /** The progress bar that the daemon draws for clients which print it unchanged. */
 export function progressBar(current: number, total: number): string {

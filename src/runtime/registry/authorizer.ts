@@ -1,6 +1,6 @@
-import { ShoalError } from '../../common/index.js'
+import { basicHeader, parseChallenges, ShoalError } from '../../common/index.js'
 import type { RegistryAuth } from '../contract.js'
-import { basicHeader, credentialsOf, parseChallenges } from './auth.js'
+import { credentialsOf } from './auth.js'
 import { statusError } from './errors.js'
 
 type Parameters = Readonly<Record<string, string>>

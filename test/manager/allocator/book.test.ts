@@ -3,7 +3,7 @@ import { Network, NetworkSpec } from '#proto'
 import { seededRng } from '../../../src/common/index.js'
 import { AddressPool } from '../../../src/manager/allocator/address-pool.js'
 import { AllocationBook } from '../../../src/manager/allocator/book.js'
-import { formatAddress, formatCidr, overlaps, parseAddress, parseCidr } from '../../../src/manager/allocator/cidr.js'
+import { formatCidr, formatIp, overlaps, parseCidr, parseIp } from '../../../src/manager/allocator/cidr.js'
 import { SubnetPool } from '../../../src/manager/allocator/subnet-pool.js'
 
 const pool = (subnet: string, rest: { range?: string; gateway?: string; reserved?: Record<string, string> } = {}) =>
@@ -11,9 +11,9 @@ const pool = (subnet: string, rest: { range?: string; gateway?: string; reserved
 
 test('addresses of both families are read and written alike', (t) => {
   for (const text of ['0.0.0.0', '10.0.1.255', '255.255.255.255', '::', '::1', 'fd00::1:0:0:5', 'fe80:1:2:3:4:5:6:7'])
-    t.is(formatAddress(parseAddress(text)!.family, parseAddress(text)!.value), text)
-  t.is(formatAddress(6, parseAddress('::ffff:1.2.3.4')!.value), '::ffff:102:304')
-  for (const bad of ['', '1.2.3', '1.2.3.256', 'x::y', '::1::']) t.is(parseAddress(bad), null)
+    t.is(formatIp(parseIp(text)!), text)
+  t.is(formatIp(parseIp('::ffff:1.2.3.4')!), '::ffff:102:304')
+  for (const bad of ['', '1.2.3', '1.2.3.256', 'x::y', '::1::']) t.is(parseIp(bad), null)
   t.is(formatCidr(parseCidr('10.1.2.3/16')!), '10.1.0.0/16')
   for (const bad of ['10.0.0.0/33', '10.0.0.0/-1', '10.0.0.0/x', 'fd00::/129']) t.is(parseCidr(bad), null)
   t.true(overlaps(parseCidr('10.0.0.0/8')!, parseCidr('10.9.0.0/24')!))

@@ -1,4 +1,4 @@
-import { parseDuration } from '../../../format/units.js'
+import { parseNonNegativeDuration } from '../../../../common/duration.js'
 import type { HclFunction } from '../evaluate.js'
 import type { Value } from '../syntax.js'
 import { toNumber, toText, ValueError } from '../values.js'
@@ -70,7 +70,7 @@ export const TIMES: Readonly<Record<string, HclFunction>> = {
   formattimestamp: format,
   timeadd: (time = '', duration = '') => {
     const text = toText(duration)
-    const ns = parseDuration(text.replace(/^-/, ''))
+    const ns = parseNonNegativeDuration(text.replace(/^-/, ''))
     if (ns === null) throw new ValueError(`"${text}" is no duration such as 1h30m`)
     const m = momentOf(time)
     return shown({ ...m, ms: m.ms + ((text.startsWith('-') ? -1 : 1) * ns) / 1e6 })

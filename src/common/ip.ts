@@ -1,0 +1,111 @@
+/** An address of either family, as a number with `bits` bits. */
+export interface Ip {
+  readonly bits: 32 | 128
+  readonly value: bigint
+}
+
+/** A block of either family. `base` is its first address. */
+export interface Cidr {
+  readonly bits: 32 | 128
+  readonly base: bigint
+  readonly prefix: number
+}
+
+/** Four decimal numbers without leading zeros, which some programs read as octal. */
+const IPV4 = /^(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})$/
+
+function parseIpv4(text: string): bigint | null {
+  const m = IPV4.exec(text)
+  if (!m) return null
+  let n = 0
+  for (let i = 1; i <= 4; i++) {
+    const part = Number(m[i])
+    if (part > 255) return null
+    n = n * 256 + part
+  }
+  return BigInt(n)
+}
+
+/**
+ * Reads an IPv6 address (RFC 4291, 2.2): eight groups, of which one run of zeros may be "::" and the last two an IPv4
+ * address. Zones are not accepted.
+ */
+function parseIpv6(text: string): bigint | null {
+  const tail = /^(.*:)(\d+\.[\d.]+)$/.exec(text)
+  if (tail) {
+    const v4 = parseIpv4(tail[2]!)
+    return v4 === null ? null : parseIpv6(`${tail[1]}${(v4 >> 16n).toString(16)}:${(v4 & 0xffffn).toString(16)}`)
+  }
+  const halves = text.split('::')
+  if (halves.length > 2) return null
+  const groups = halves.map((h) => (h === '' ? [] : h.split(':')))
+  if (!groups.flat().every((g) => /^[0-9a-fA-F]{1,4}$/.test(g))) return null
+  const missing = 8 - groups.flat().length
+  if (halves.length === 1 ? missing !== 0 : missing < 1) return null
+  const all = [...groups[0]!, ...Array<string>(missing).fill('0'), ...(groups[1] ?? [])]
+  return all.reduce((n, g) => (n << 16n) | BigInt(`0x${g}`), 0n)
+}
+
+/** Reads an address of either family; null if the text is none. */
+export function parseIp(text: string): Ip | null {
+  const bits = text.includes(':') ? 128 : 32
+  const value = bits === 128 ? parseIpv6(text) : parseIpv4(text)
+  return value === null ? null : { bits, value }
+}
+
+/** Whether the text is an IPv4 address. */
+export const isIpv4 = (text: string): boolean => parseIp(text)?.bits === 32
+/** Whether the text is an IPv6 address. */
+export const isIpv6 = (text: string): boolean => parseIp(text)?.bits === 128
+
+/**
+ * The address as text. For IPv6 the longest run of zero groups becomes "::", and groups have no leading zeros (RFC
+ * 5952).
+ */
+export function formatIp({ bits, value }: Ip): string {
+  if (bits === 32) return [24n, 16n, 8n, 0n].map((shift) => (value >> shift) & 255n).join('.')
+  const groups = Array.from({ length: 8 }, (_, i) => ((value >> BigInt(112 - 16 * i)) & 0xffffn).toString(16))
+  let best = { at: 0, length: 1 }
+  for (let at = 0; at < 8; at++) {
+    let length = 0
+    while (groups[at + length] === '0') length++
+    if (length > best.length) best = { at, length }
+  }
+  if (best.length === 1) return groups.join(':')
+  return `${groups.slice(0, best.at).join(':')}::${groups.slice(best.at + best.length).join(':')}`
+}
+
+/** The number of addresses in a block. */
+export const sizeOf = ({ bits, prefix }: Pick<Cidr, 'bits' | 'prefix'>): bigint => 1n << BigInt(bits - prefix)
+
+const baseOf = ({ bits, value }: Ip, prefix: number): bigint =>
+  (value / sizeOf({ bits, prefix })) * sizeOf({ bits, prefix })
+
+/** "10.0.0.5/24" gives the block 10.0.0.0/24 and the address in it. Null if the text has another form. */
+export function parseCidr(text: string): (Cidr & { readonly address: Ip }) | null {
+  const [ip, prefix, ...rest] = text.split('/')
+  const address = parseIp(ip ?? '')
+  if (address === null || rest.length > 0 || !/^(0|[1-9]\d{0,2})$/.test(prefix ?? '')) return null
+  if (Number(prefix) > address.bits) return null
+  return { bits: address.bits, base: baseOf(address, Number(prefix)), prefix: Number(prefix), address }
+}
+
+/** The block as text. */
+export const formatCidr = (c: Cidr): string => `${formatIp({ bits: c.bits, value: c.base })}/${c.prefix}`
+
+/** The address at this distance from the block's first one. */
+export const addressAt = (c: Pick<Cidr, 'bits' | 'base'>, offset: number): string =>
+  formatIp({ bits: c.bits, value: c.base + BigInt(offset) })
+
+/** Whether the address lies in the block. */
+export const contains = (c: Cidr, ip: Ip): boolean => c.bits === ip.bits && baseOf(ip, c.prefix) === c.base
+
+/** Whether two blocks have an address in common. */
+export const overlaps = (a: Cidr, b: Cidr): boolean =>
+  a.prefix <= b.prefix ? contains(a, { ...b, value: b.base }) : contains(b, { ...a, value: a.base })
+
+/** The last address of a block. */
+export const lastOf = (c: Cidr): bigint => c.base + sizeOf(c) - 1n
+
+/** Whether `outer` has all addresses of `inner`. */
+export const covers = (outer: Cidr, inner: Cidr): boolean => outer.prefix <= inner.prefix && overlaps(outer, inner)
