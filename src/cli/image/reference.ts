@@ -1,10 +1,6 @@
-/** Splits "host:5000/a/b:tag" into repository and tag. */
-export function splitTag(reference: string): { repository: string; tag: string } {
-  const i = reference.lastIndexOf(':')
-  return i > reference.lastIndexOf('/')
-    ? { repository: reference.slice(0, i), tag: reference.slice(i + 1) }
-    : { repository: reference, tag: '' }
-}
+import { splitDomain } from '../../common/image-reference.js'
+
+export { splitTag } from '../../common/image-reference.js'
 
 /** A reference as people write it, without docker.io and library. */
 export const familiarName = (reference: string): string =>
@@ -12,8 +8,6 @@ export const familiarName = (reference: string): string =>
 
 /** The full reference, which `pull` prints at its end. */
 export function familiar(reference: string): string {
-  const first = reference.split('/')[0]!
-  const hasHost = reference.includes('/') && (/[.:]/.test(first) || first === 'localhost')
-  if (hasHost) return reference
-  return `docker.io/${reference.includes('/') ? '' : 'library/'}${reference}`
+  const { domain, path } = splitDomain(reference)
+  return `${domain}/${path}`
 }

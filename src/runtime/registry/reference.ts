@@ -1,3 +1,4 @@
+import { splitDomain } from '../../common/image-reference.js'
 import { invalid } from '../../common/index.js'
 import type { Digest } from '../contract.js'
 
@@ -24,17 +25,6 @@ const NAME_LENGTH_MAX = 255
 
 const bad = (text: string, why: string): Error =>
   invalid('badReference', `invalid reference format${why ? `: ${why}` : ''}`, { reference: text })
-
-function splitDomain(name: string): { domain: string; path: string } {
-  const slash = name.indexOf('/')
-  const first = slash < 0 ? '' : name.slice(0, slash)
-  const isDomain = /[.:]/.test(first) || first === 'localhost' || first.toLowerCase() !== first
-  let domain = slash >= 0 && isDomain ? first : HUB
-  let path = slash >= 0 && isDomain ? name.slice(slash + 1) : name
-  if (domain === 'index.docker.io') domain = HUB
-  if (domain === HUB && !path.includes('/')) path = `library/${path}`
-  return { domain, path }
-}
 
 /**
  * Reads a name in any form that users write ("busybox", "me/app:1", "localhost:5000/x@sha256:...").

@@ -1,0 +1,21 @@
+const HUB = 'docker.io'
+
+/** Splits a name into registry and repository path, with the defaults of Docker Hub. */
+export function splitDomain(name: string): { domain: string; path: string } {
+  const slash = name.indexOf('/')
+  const first = slash < 0 ? '' : name.slice(0, slash)
+  const isDomain = /[.:]/.test(first) || first === 'localhost' || first.toLowerCase() !== first
+  let domain = slash >= 0 && isDomain ? first : HUB
+  let path = slash >= 0 && isDomain ? name.slice(slash + 1) : name
+  if (domain === 'index.docker.io') domain = HUB
+  if (domain === HUB && !path.includes('/')) path = `library/${path}`
+  return { domain, path }
+}
+
+/** Splits "host:5000/a/b:tag" into repository and tag. */
+export function splitTag(reference: string): { repository: string; tag: string } {
+  const i = reference.lastIndexOf(':')
+  return i > reference.lastIndexOf('/')
+    ? { repository: reference.slice(0, i), tag: reference.slice(i + 1) }
+    : { repository: reference, tag: '' }
+}
