@@ -8,27 +8,6 @@ import { stillEngine } from './still-engine.mjs'
 
 const BUNDLE = 'build/cli/shoal.cjs'
 
-/** Modules of the bundle's libraries that a short command would load for nothing, and what stands in for them. */
-const LEAN = [
-  // ssh:// hosts are refused before docker-modem would need it; nobody reads its debug output.
-  { module: /^(ssh2|\.\/ssh|debug)$/, of: /docker-modem/, contents: 'module.exports = () => () => {}' },
-  // It prints every request for its debug output, shown or not: a third of a short command's time.
-  {
-    module: /^util$/,
-    of: /docker-modem\/lib\/modem\.js$/,
-    contents: "module.exports = { ...require('node:util'), inspect: () => '' }",
-  },
-  // TLS and its cryptography are loaded by the first request that needs them.
-  {
-    module: /^https$/,
-    of: /docker-modem\/lib\/http\.js$/,
-    contents: "module.exports = { request: (...a) => require('node:https').request(...a) }",
-  },
-  { module: /^readable-stream$/, of: /docker-modem/, contents: "module.exports = require('node:stream')" },
-  // Commands that are programs of their own: there are none.
-  { module: /^node:child_process$/, of: /commander/, contents: 'module.exports = {}' },
-]
-
 /** Parts of Node that take milliseconds to load: each is loaded when something of it is first used. */
 const LATE = /^(?:node:)?(child_process|crypto|dgram|fs\/promises|http|net|os|readline|tls|zlib)$/
 
@@ -41,12 +20,6 @@ async function lateContents(part) {
 const lean = {
   name: 'lean',
   setup(build) {
-    for (const [i, { module, of, contents }] of LEAN.entries()) {
-      build.onResolve({ filter: module }, (a) =>
-        of.test(a.importer) ? { path: a.path, namespace: `lean-${i}` } : undefined,
-      )
-      build.onLoad({ filter: /.*/, namespace: `lean-${i}` }, () => ({ contents, loader: 'js' }))
-    }
     build.onResolve({ filter: LATE }, (a) =>
       a.namespace === 'late' ? { path: a.path, external: true } : { path: LATE.exec(a.path)[1], namespace: 'late' },
     )

@@ -1,10 +1,10 @@
 import { once } from 'node:events'
 import { type Duplex, PassThrough, type Readable, type Writable } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { createWebSocketStream, WebSocket, WebSocketServer } from 'ws'
 import { invalid } from '../common/index.js'
 import type { Attachment, OutputChunk } from '../engine/index.js'
 import type { ApiModules } from './contract.js'
-import { acceptKey, WebSocketStream } from './websocket.js'
 
 /** Docker's frame: stream number, three zeros, big-endian length, then the bytes. */
 export function frame(chunk: OutputChunk): Buffer {
@@ -182,17 +182,36 @@ export function acceptWebSocket(request: FastifyRequest, reply: FastifyReply): D
       'badWebSocket',
       `websocket version "${headers['sec-websocket-version'] ?? ''}" is not spoken here; use 13`,
     )
-  const accept = acceptKey(headers['sec-websocket-key'])
+  if (Buffer.from(headers['sec-websocket-key'] ?? '', 'base64').length !== 16)
+    throw invalid('badWebSocket', 'Sec-WebSocket-Key must be 16 bytes in base64')
   reply.hijack()
   const { socket } = raw
   reply.raw.detachSocket(socket)
-  socket.setNoDelay(true)
-  const protocol = headers['sec-websocket-protocol']?.split(',')[0]?.trim()
-  socket.write(
-    `HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ${accept}\r\n${protocol ? `Sec-WebSocket-Protocol: ${protocol}\r\n` : ''}\r\n`,
-  )
-  return new WebSocketStream(socket, atLeast(request.apiVersion, '1.28'))
+  let stream: Duplex | undefined
+  webSockets.handleUpgrade(raw, socket, Buffer.alloc(0), (ws) => {
+    const binary = atLeast(request.apiVersion, '1.28')
+    stream = createWebSocketStream(ws)
+    stream._write = (chunk: Buffer, _encoding, done) => ws.send(chunk, { binary }, () => done())
+    // Deferred so that the reader first gets the remaining input and its end.
+    ws.once('close', () => setImmediate(() => stream?.destroy()))
+    socket.resume()
+  })
+  // The callback is synchronous. It is not called if the client has disconnected or ws has rejected the handshake.
+  return stream ?? new PassThrough().destroy()
 }
+
+const webSockets = new WebSocketServer({
+  noServer: true,
+  clientTracking: false,
+  maxPayload: 1024 * 1024,
+  skipUTF8Validation: true,
+  // Close frames carry status 1000 (normal closure) where ws would send none.
+  WebSocket: class extends WebSocket {
+    override close(code = 1000, reason?: string | Buffer): void {
+      super.close(code, reason)
+    }
+  } as typeof WebSocket,
+})
 
 /**
  * How often the kernel checks, in ms, whether a silent client still exists. If its host was switched off, its build

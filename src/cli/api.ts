@@ -1,7 +1,6 @@
-import { Agent, type AgentOptions } from 'node:http'
-import type { Duplex, Readable } from 'node:stream'
-import { PassThrough } from 'node:stream'
-import type Modem from 'docker-modem'
+import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
+import { Duplex, type Readable } from 'node:stream'
+import { type Dialer, dialerFor, socketOf } from './dial.js'
 import { getOnce, isPlainPath } from './get-once.js'
 import { resolveTarget, type Target } from './host.js'
 
@@ -32,19 +31,19 @@ const VERSION = '/v1.50'
 /** Statuses that are not errors. 304 means that the object was in the wanted state already. */
 const ACCEPTED: Readonly<Record<number, true>> = { 101: true, 200: true, 201: true, 202: true, 204: true, 304: true }
 
-interface ModemError extends Error {
-  statusCode?: number
-  json?: { message?: string } | null
-  code?: string
-}
-
-/** Calls the Engine API of one host, through docker-modem (the transport of dockerode). */
+/** Calls the Engine API of one host. */
 export class Api {
-  #modem: Promise<Modem> | null = null
+  readonly dialer: Dialer
+  #agent: Agent | null = null
 
   constructor(readonly target: Target) {
-    // Reports a mistake in the host before anything else is done.
-    modemOptions(target)
+    const dialer = dialerFor(target)
+    if (!dialer)
+      throw new ApiError(
+        `unable to parse docker host "${target.host}": use unix://PATH, tcp://ADDRESS:PORT or ssh://[USER@]HOST[:PORT]`,
+        0,
+      )
+    this.dialer = dialer
   }
 
   get host(): string {
@@ -58,26 +57,25 @@ export class Api {
   async get<T>(path: string, query?: CallOptions['query']): Promise<T> {
     const socket = socketOf(this.target)
     const full = requestTarget(path, query)
-    if (socket === null || !isPlainPath(full)) return (await this.#dial('GET', path, { query })) as T
+    if (socket === null || !isPlainPath(full)) return (await this.#call('GET', path, { query })) as T
     const what = `GET ${path}`
-    const { status, body } = await getOnce(socket, full).catch((e: ModemError) => {
+    const { status, body } = await getOnce(socket, full).catch((e: Error) => {
       throw this.#explain(e, what)
     })
-    const answer = parsed(body)
-    if (!ACCEPTED[status]) throw refusal(status, (answer as { message?: string } | null)?.message ?? body, what)
-    return answer as T
+    if (!ACCEPTED[status]) throw refusal(status, body, what)
+    return parsed(body) as T
   }
 
   post<T>(path: string, options: CallOptions = {}): Promise<T> {
-    return this.#dial('POST', path, options) as Promise<T>
+    return this.#call('POST', path, options) as Promise<T>
   }
 
   delete<T>(path: string, query?: CallOptions['query']): Promise<T> {
-    return this.#dial('DELETE', path, { query }) as Promise<T>
+    return this.#call('DELETE', path, { query }) as Promise<T>
   }
 
   put(path: string, options: CallOptions): Promise<unknown> {
-    return this.#dial('PUT', path, options)
+    return this.#call('PUT', path, options)
   }
 
   /** Returns only the answer's headers. */
@@ -89,54 +87,64 @@ export class Api {
 
   /** Returns the answer's body as a stream. */
   stream(method: 'GET' | 'POST' | 'HEAD', path: string, options: CallOptions = {}): Promise<Readable> {
-    return this.#dial(method, path, options, { isStream: true }) as Promise<Readable>
+    return this.#send(method, path, options)
   }
 
   /** Takes over the connection. After the answer, both directions carry raw bytes. */
   hijack(path: string, options: CallOptions & { readonly stdin: boolean }): Promise<Duplex> {
-    return this.#dial('POST', path, options, {
-      isStream: true,
-      hijack: true,
-      // Without this, the modem would hold back a request without a body until something is typed.
-      allowEmpty: true,
-      openStdin: options.stdin,
-    }) as Promise<Duplex>
+    return (
+      this.#send('POST', path, { ...options, headers: { Connection: 'Upgrade', Upgrade: 'tcp', ...options.headers } })
+        // A daemon may answer 200 instead of 101, and stream all the same.
+        .then((r) => (r.statusCode === 101 ? r.socket : Duplex.from({ readable: r, writable: r.socket })))
+    )
   }
 
-  async #dial(method: string, path: string, o: CallOptions, more: object = {}): Promise<unknown> {
-    this.#modem ??= modemFor(this.target)
-    const modem = await this.#modem
+  async #call(method: string, path: string, options: CallOptions): Promise<unknown> {
+    return parsed(await this.#read(await this.#send(method, path, options), `${method} ${path}`))
+  }
+
+  /** Resolves when the response headers have arrived. @throws ApiError */
+  async #send(method: string, path: string, o: CallOptions): Promise<IncomingMessage> {
+    const what = `${method} ${path}`
+    // Without a `servername`, Node compiles a regular expression to find one, which takes 2 ms.
+    this.#agent ??= Object.assign(new Agent({ keepAlive: true, servername: '' } as AgentOptions), {
+      createConnection: this.dialer.dial,
+    })
+    const agent = this.#agent
+    const json = o.body ? JSON.stringify(o.body) : '{}'
+    const type = o.stream ? 'application/tar' : json === '{}' ? null : 'application/json'
+    const headers = { Host: this.dialer.authority, ...(type ? { 'Content-Type': type } : {}), ...o.headers }
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const req = request({ agent, method, path: requestTarget(path, o.query), headers }, resolve)
+      req.on('error', reject)
+      req.on('upgrade', (res, socket, head) => {
+        if (head.length > 0) socket.unshift(head)
+        resolve(res)
+      })
+      if (o.stream) o.stream.on('error', (e) => req.destroy(e)).pipe(req)
+      else req.end(type ? json : undefined)
+    }).catch((e: Error) => {
+      throw this.#explain(e, what)
+    })
+    if (ACCEPTED[response.statusCode!]) return response
+    throw refusal(response.statusCode!, await this.#read(response, what), what)
+  }
+
+  #read(response: IncomingMessage, what: string): Promise<string> {
     return new Promise((resolve, reject) => {
-      modem.dial(
-        {
-          path: requestTarget(path, o.query),
-          method,
-          // Unless both are named, the modem uses the body as query and the query as body.
-          options: { _query: {}, _body: o.body ?? {} },
-          ...(o.stream ? { file: o.stream.pipe(new PassThrough()) } : {}),
-          headers: { ...o.headers },
-          statusCodes: ACCEPTED,
-          ...more,
-        } as never,
-        (error: ModemError | null, answer: unknown) => {
-          if (error) reject(this.#explain(error, `${method} ${path}`))
-          // The modem returns an empty body as an empty buffer.
-          else resolve(Buffer.isBuffer(answer) && answer.length === 0 ? null : answer)
-        },
-      )
+      const chunks: Buffer[] = []
+      response.on('data', (b: Buffer) => chunks.push(b))
+      response.on('end', () => resolve(Buffer.concat(chunks).toString()))
+      response.on('error', () => reject(this.#explain(new Error('the answer was cut short'), what)))
     })
   }
 
-  #explain(error: ModemError, what: string): Error {
+  #explain(error: NodeJS.ErrnoException, what: string): Error {
     if (error.code === 'ECONNREFUSED' || error.code === 'ENOENT')
       return new ApiError(`Cannot connect to the Shoal daemon at ${this.host}. Is shoald running?`, 0)
     if (error.code === 'EACCES')
       return new ApiError(`permission denied while trying to connect to the Shoal daemon socket at ${this.host}`, 0)
-    if (error.statusCode === undefined)
-      return new ApiError(`error during connect: ${what} at ${this.host}: ${error.message}`, 0)
-    // For streams, the modem only gives the message inside a frame of its own.
-    const framed = /^\(HTTP code \d+\) unexpected - (.*) $/s.exec(error.message)?.[1]
-    return refusal(error.statusCode, error.json?.message ?? framed ?? error.message, what)
+    return new ApiError(`error during connect: ${what} at ${this.host}: ${error.message}`, 0)
   }
 }
 
@@ -147,10 +155,10 @@ export const withOwnCommands = (message: string): string =>
     'shoal ',
   )
 
-function refusal(status: number, text: string, what: string): ApiError {
-  const message = text.trim()
+function refusal(status: number, body: string, what: string): ApiError {
+  const message = ((parsed(body) as { message?: string } | null)?.message ?? body).trim()
   return new ApiError(
-    message === '[object Object]' || message === ''
+    message === ''
       ? `request returned ${status} for ${what}`
       : `Error response from daemon: ${withOwnCommands(message)}`,
     status,
@@ -176,47 +184,5 @@ function parsed(body: string): unknown {
     return JSON.parse(body)
   } catch {
     return body
-  }
-}
-
-/** The path of the target's socket; null if it is not a unix socket. */
-export const socketOf = (t: Target): string | null => /^unix:\/\/(.*)$/.exec(t.host)?.[1] ?? null
-
-/** Creates the modem with DOCKER_HOST removed, since it would read that itself and `target` is already decided. */
-async function modemFor(target: Target): Promise<Modem> {
-  const { default: Modem } = await import('docker-modem')
-  const options = { ...modemOptions(target), ...agentOf(target) }
-  const outer = process.env.DOCKER_HOST
-  delete process.env.DOCKER_HOST
-  try {
-    return new Modem(options)
-  } finally {
-    if (outer !== undefined) process.env.DOCKER_HOST = outer
-  }
-}
-
-/**
- * Without a given `servername`, Node finds out by a regular expression that a socket has none, and compiling that takes
- * 2 ms.
- */
-const agentOf = (t: Target): Modem.ConstructorOptions =>
-  socketOf(t) === null ? {} : { agent: new Agent({ keepAlive: true, servername: '' } as AgentOptions) }
-
-function modemOptions(t: Target): Modem.ConstructorOptions {
-  const socketPath = socketOf(t)
-  if (socketPath !== null) return { socketPath }
-  if (t.host.startsWith('ssh://'))
-    throw new ApiError(
-      `docker host "${t.host}": ssh:// is not built in: forward the socket (ssh -L /tmp/shoal.sock:/var/run/shoal/shoal.sock HOST) and use unix:///tmp/shoal.sock`,
-      0,
-    )
-  const tcp = /^(?:tcp|http|https):\/\/\[?([^\]/]*?)\]?(?::(\d+))?\/?$/.exec(t.host)
-  if (!tcp?.[1]) throw new ApiError(`unable to parse docker host "${t.host}": use unix://PATH or tcp://ADDRESS:PORT`, 0)
-  const secure = t.tls !== null || t.host.startsWith('https://')
-  return {
-    host: tcp[1],
-    port: Number(tcp[2] ?? (secure ? 2376 : 2375)),
-    protocol: secure ? 'https' : 'http',
-    ...(t.tls ? { ca: t.tls.ca, cert: t.tls.cert, key: t.tls.key } : {}),
   }
 }

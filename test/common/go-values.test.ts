@@ -2,13 +2,14 @@
 import { BlockList, isIP } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { extract } from 'tar-stream'
-import { seededRng,
+import {
   binarySize,
   goDuration,
   humanSize,
   parseDuration,
   parseNonNegativeDuration,
   parseSize,
+  seededRng,
   tarHeader,
 } from '../../src/common/index.js'
 import { contains, formatCidr, formatIp, lastOf, parseCidr, parseIp } from '../../src/common/ip.js'
@@ -17,10 +18,7 @@ import { commitSeed } from '../support/seed.js'
 const SEED = commitSeed()
 
 /** Checks a property 500 times. `below(n)` returns a seeded integer from 0 to n - 1. */
-function property(
-  title: string,
-  check: (t: ExecutionContext, below: (n: number) => number) => void,
-): void {
+function property(title: string, check: (t: ExecutionContext, below: (n: number) => number) => void): void {
   test(`${title} (seed ${SEED})`, (t) => {
     const rng = seededRng(SEED)
     const below = (n: number): number => Math.floor(rng.random() * n)

@@ -13,11 +13,7 @@ test('every npm package of the product has a permissive licence', (t) => {
   const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8')) as { packages: Record<string, Locked> }
   const shipped = Object.entries(packages).filter(([dir, p]) => dir !== '' && !p.dev)
   t.true(shipped.length > 0)
-  // These have an MIT licence in a format that the lock file does not record.
-  const undeclared = ['buildcheck', 'cpu-features', 'ssh2'].map((name) => `node_modules/${name}`)
-  const others = shipped.filter(([dir, { license }]) =>
-    license === undefined ? !undeclared.includes(dir) : !license.split(/[()]| OR /).some((l) => PERMISSIVE.test(l)),
-  )
+  const others = shipped.filter(([, { license }]) => !license?.split(/[()]| OR /).some((l) => PERMISSIVE.test(l)))
   t.deepEqual(others, [])
 })
 

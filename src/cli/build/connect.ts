@@ -1,7 +1,8 @@
-import { request as plainRequest } from 'node:http'
-import { request as tlsRequest } from 'node:https'
+import { request as httpRequest } from 'node:http'
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { agreedOnHttp2 } from '../../buildkit/wire/agreed.js'
+import { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Target } from '../host.js'
 
@@ -10,22 +11,17 @@ import type { Target } from '../host.js'
  * engine does.
  */
 export function upgraded(
-  { host, tls }: Target,
+  target: Target,
   path: string,
   headers: Readonly<Record<string, string | string[]>> = {},
 ): Promise<Duplex> {
-  const unix = /^unix:\/\/(.*)$/.exec(host)?.[1]
-  const { protocol, hostname, port } = unix ? { protocol: '', hostname: '', port: '' } : new URL(host)
-  const isTls = tls !== null || protocol === 'https:'
+  const { host, dialer } = new Api(target)
   return new Promise((resolve, reject) => {
-    const request = (isTls ? tlsRequest : plainRequest)({
+    const request = httpRequest({
       method: 'POST',
       path,
-      agent: false,
-      ...(unix
-        ? { socketPath: unix }
-        : { host: hostname.replace(/^\[(.*)\]$/, '$1'), port: port || (isTls ? 2376 : 2375), ...tls }),
-      headers: { Connection: 'Upgrade', Upgrade: 'h2c', ...headers },
+      createConnection: () => dialer.dial() as Socket,
+      headers: { Host: dialer.authority, Connection: 'Upgrade', Upgrade: 'h2c', ...headers },
     })
     request.once('upgrade', (_, socket: Duplex, head) => {
       if (head.length > 0) socket.unshift(head)

@@ -1,6 +1,5 @@
-import { createConnection } from 'node:net'
-import { connect } from 'node:tls'
 import { type Cli, type Command, Exit } from '../command.js'
+import { dialerFor } from '../dial.js'
 import { type HostFlags, resolveTarget } from '../host.js'
 
 /**
@@ -13,15 +12,8 @@ export function registerDialStdio(parent: Command, _cli: Cli): void {
     .description('Proxy the stdio stream to the daemon connection. Should not be invoked manually.')
     .action(async () => {
       const t = resolveTarget((parent.parent?.opts() ?? {}) as HostFlags)
-      const unix = /^unix:\/\/(.*)$/.exec(t.host)
-      const tcp = /^(?:tcp|https?):\/\/\[?([^\]/]*?)\]?(?::(\d+))?\/?$/.exec(t.host)
-      if (!unix && !tcp) throw new Exit(1, `unable to dial "${t.host}": use unix://PATH or tcp://ADDRESS:PORT`)
-      const port = Number(tcp?.[2] ?? (t.tls ? 2376 : 2375))
-      const socket = unix
-        ? createConnection({ path: unix[1]!, allowHalfOpen: true })
-        : t.tls
-          ? connect({ host: tcp![1], port, ...t.tls })
-          : createConnection({ host: tcp![1]!, port, allowHalfOpen: true })
+      const socket = dialerFor(t)?.dial()
+      if (!socket) throw new Exit(1, `unable to dial "${t.host}": use unix://PATH or tcp://ADDRESS:PORT`)
       process.stdin.pipe(socket)
       socket.pipe(process.stdout, { end: false })
       await new Promise<void>((resolve, reject) => {
