@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { containerTable } from '../../build/src/overlay/balancer/container-table.js'
-import { renderAnew, renderDifference } from '../../build/src/overlay/firewall/table.js'
+import { renderAnew, renderDifference } from '../../build/src/overlay/firewall/table-model.js'
 import { tableBatch } from '../../build/src/overlay/firewall/table-batch.js'
 import { loadNetNative } from '../../build/src/overlay/native.js'
 import {

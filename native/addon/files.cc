@@ -1,4 +1,5 @@
-// Small files, many steps in one turn of libuv's thread pool: Node's own calls take three turns to write a file, and five to read one.
+// Small file operations, batched into one libuv thread pool job: Node's own calls need three jobs to write a file, and
+// five to read one.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -12,7 +13,7 @@
 
 namespace {
 
-enum Kind { FOLDER, FILE_TEXT, LINK };
+enum Kind { DIRECTORY, FILE_TEXT, LINK };
 
 struct Step {
   Kind kind;
@@ -20,20 +21,20 @@ struct Step {
   mode_t mode;
 };
 
-// With its parents. One that is there already keeps its mode.
-bool MakeFolder(const std::string &path, mode_t mode, Failure &f) {
+// Like mkdir -p. An existing directory keeps its mode.
+bool MakeDirectory(const std::string &path, mode_t mode, Failure &f) {
   if (mkdir(path.c_str(), mode) == 0) return true;
   if (errno == ENOENT) {
     size_t slash = path.find_last_of('/');
     if (slash != std::string::npos && slash > 0) {
-      if (!MakeFolder(path.substr(0, slash), mode, f)) return false;
+      if (!MakeDirectory(path.substr(0, slash), mode, f)) return false;
       if (mkdir(path.c_str(), mode) == 0) return true;
     }
   }
   int eno = errno;
   struct stat st;
   if (eno == EEXIST && stat(path.c_str(), &st) == 0 && S_ISDIR(st.st_mode)) return true;
-  f = Fail("mkdir", path, "cannot make the folder " + path, eno);
+  f = Fail("mkdir", path, "cannot create directory " + path, eno);
   return false;
 }
 
@@ -59,10 +60,10 @@ bool WriteText(const Step &s, Failure &f) {
 }
 
 bool Do(const Step &s, Failure &f) {
-  if (s.kind == FOLDER) return MakeFolder(s.path, s.mode, f);
+  if (s.kind == DIRECTORY) return MakeDirectory(s.path, s.mode, f);
   if (s.kind == FILE_TEXT) return WriteText(s, f);
   if (symlink(s.text.c_str(), s.path.c_str()) == 0 || errno == EEXIST) return true;
-  f = Fail("symlink", s.path, "cannot make the link " + s.path);
+  f = Fail("symlink", s.path, "cannot create symlink " + s.path);
   return false;
 }
 

@@ -25,5 +25,5 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netConntrackDelete", NetConntrackDelete);
   add("netRelay", NetRelay);
   add("localListen", LocalListen);
-  add("localTell", LocalTell);
+  add("localRequest", LocalRequest);
 }

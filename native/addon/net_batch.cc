@@ -1,4 +1,4 @@
-// A finished batch of netfilter's messages, sent in many namespaces: what is the same for all containers is put together once.
+// Sends one prebuilt netfilter batch to many namespaces, so that it is encoded once for all containers.
 #include <memory>
 
 #include "../runtime/errors.h"
@@ -19,7 +19,7 @@ Napi::Value NetBatch(const Napi::CallbackInfo& info) {
       [paths, batch, results] {
         NftChange change(false);
         for (const std::string& path : paths) {
-          change.look();
+          change.checkMissed();
           int failed = 0;
           try {
             WithNetfilter(path, [&](NlSocket& socket) { socket.batch(*batch); });

@@ -19,28 +19,28 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// While nobody listens, others' changes are asked for after so long.
-constexpr auto kPatience = std::chrono::milliseconds(50);
+// While unsubscribed, the ruleset generation is polled at this interval.
+constexpr auto kPollInterval = std::chrono::milliseconds(50);
 
-struct Ears {
+struct NftMonitor {
   std::mutex mutex;
   std::vector<int> sockets;
-  unsigned here = 0, elsewhere = 0;  // changes under way
-  bool open = true;
-  Clock::time_point asked;
+  unsigned host = 0, other = 0;  // changes in progress
+  bool subscribed = true;
+  Clock::time_point polled;
 };
-Ears& TheEars() {
-  static Ears* ears = new Ears;
-  return *ears;
+NftMonitor& Monitor() {
+  static NftMonitor* monitor = new NftMonitor;
+  return *monitor;
 }
 
-bool Join(int socket, bool join) {
+bool SetMembership(int socket, bool join) {
   int group = NFNLGRP_NFTABLES;
   int option = join ? NETLINK_ADD_MEMBERSHIP : NETLINK_DROP_MEMBERSHIP;
   return setsockopt(socket, SOL_NETLINK, option, &group, sizeof group) == 0;
 }
 
-void Ask(int socket, NftAnswer answer) {
+void RequestGeneration(int socket, NftGenRequest seq) {
   struct {
     nlmsghdr header;
     nfgenmsg body;
@@ -48,51 +48,51 @@ void Ask(int socket, NftAnswer answer) {
   m.header.nlmsg_len = sizeof m;
   m.header.nlmsg_type = (NFNL_SUBSYS_NFTABLES << 8) | NFT_MSG_GETGEN;
   m.header.nlmsg_flags = NLM_F_REQUEST;
-  m.header.nlmsg_seq = answer;
+  m.header.nlmsg_seq = seq;
   while (send(socket, &m, sizeof m, 0) < 0 && errno == EINTR) {
   }
 }
 
-// Listens as far as the changes under way allow it.
-void Attend(Ears& ears) {
-  bool open = ears.elsewhere == 0 || ears.here > 0;
+// Leaves NFNLGRP_NFTABLES while only other namespaces are being changed, and rejoins afterwards.
+void UpdateSubscription(NftMonitor& monitor) {
+  bool subscribed = monitor.other == 0 || monitor.host > 0;
   auto now = Clock::now();
-  if (open == ears.open && (open || now - ears.asked < kPatience)) return;
-  for (int socket : ears.sockets) {
-    if (open != ears.open) Join(socket, open);
-    Ask(socket, open ? kNftListening : kNftDeaf);
+  if (subscribed == monitor.subscribed && (subscribed || now - monitor.polled < kPollInterval)) return;
+  for (int socket : monitor.sockets) {
+    if (subscribed != monitor.subscribed) SetMembership(socket, subscribed);
+    RequestGeneration(socket, subscribed ? kSubscribed : kUnsubscribed);
   }
-  ears.open = open;
-  ears.asked = now;
+  monitor.subscribed = subscribed;
+  monitor.polled = now;
 }
 
-void Count(bool here, int by) {
-  Ears& ears = TheEars();
-  std::unique_lock lock(ears.mutex);
-  (here ? ears.here : ears.elsewhere) += by;
-  Attend(ears);
+void Count(bool host, int by) {
+  NftMonitor& monitor = Monitor();
+  std::unique_lock lock(monitor.mutex);
+  (host ? monitor.host : monitor.other) += by;
+  UpdateSubscription(monitor);
 }
 
 }  // namespace
 
-NftChange::NftChange(bool here) : here_(here) { Count(here_, 1); }
-NftChange::~NftChange() { Count(here_, -1); }
-void NftChange::look() { Count(here_, 0); }
+NftChange::NftChange(bool host) : host_(host) { Count(host_, 1); }
+NftChange::~NftChange() { Count(host_, -1); }
+void NftChange::checkMissed() { Count(host_, 0); }
 
-bool NftListen(int socket) {
-  Ears& ears = TheEars();
-  std::unique_lock lock(ears.mutex);
-  if (!Join(socket, true)) return false;
-  Ask(socket, kNftListening);
-  ears.sockets.push_back(socket);
-  if (ears.open) return true;
-  Join(socket, false);
-  Ask(socket, kNftDeaf);
+bool NftSubscribe(int socket) {
+  NftMonitor& monitor = Monitor();
+  std::unique_lock lock(monitor.mutex);
+  if (!SetMembership(socket, true)) return false;
+  RequestGeneration(socket, kSubscribed);
+  monitor.sockets.push_back(socket);
+  if (monitor.subscribed) return true;
+  SetMembership(socket, false);
+  RequestGeneration(socket, kUnsubscribed);
   return true;
 }
 
-void NftUnlisten(int socket) {
-  Ears& ears = TheEars();
-  std::unique_lock lock(ears.mutex);
-  ears.sockets.erase(std::remove(ears.sockets.begin(), ears.sockets.end(), socket), ears.sockets.end());
+void NftUnsubscribe(int socket) {
+  NftMonitor& monitor = Monitor();
+  std::unique_lock lock(monitor.mutex);
+  monitor.sockets.erase(std::remove(monitor.sockets.begin(), monitor.sockets.end(), socket), monitor.sockets.end());
 }

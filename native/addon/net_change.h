@@ -1,31 +1,31 @@
-// Changes of nftables that this process makes, and who listens for those of others.
+// Tracks this process's nftables changes, and pauses the monitor's subscription during them.
 //
-// Who listens makes the kernel describe each element that anybody changes in any namespace: the list of listeners is one for the whole
-// machine. That costs more than the changes themselves. So our own watch does not listen while containers' tables are written. The
-// number of the last change says afterwards whether one of the daemon's own namespace was missed.
+// With any subscriber, the kernel builds a notification for each element changed in any namespace, which costs more
+// than the changes themselves. So the monitor unsubscribes while containers' tables are written. The generation ID
+// shows afterwards whether a change in the daemon's own namespace was missed.
 #pragma once
 #include <stdint.h>
 
-// Lives as long as the process changes rules.
+// A scope guard for one change of the ruleset.
 class NftChange {
  public:
-  // `here`: in the daemon's own namespace. There it is listened all the while, so that this change is not taken for another's.
-  explicit NftChange(bool here);
+  // `host`: in the daemon's own namespace. The monitor stays subscribed then, so that the change is recognized as ours.
+  explicit NftChange(bool host);
   ~NftChange();
   NftChange(const NftChange&) = delete;
   NftChange& operator=(const NftChange&) = delete;
-  // Between the pieces of a long one: has something been missed by now?
-  void look();
+  // Call between the parts of a long change, to check for missed events.
+  void checkMissed();
 
  private:
-  bool here_;
+  bool host_;
 };
 
-// The number of the last change comes to the socket as an answer, in line with the announcements, when nobody listens from here on, or may not
-// have listened until here. This is its sequence number.
-enum NftAnswer : uint32_t { kNftDeaf = 1, kNftListening = 2 };
+// Sequence numbers of the NFT_MSG_GETGEN requests sent when the subscription changes. Replies arrive in order with the
+// notifications.
+enum NftGenRequest : uint32_t { kUnsubscribed = 1, kSubscribed = 2 };
 
-// A bound socket of netfilter that is to hear of changes, until it is closed. False: errno says why not.
-bool NftListen(int socket);
-// Before it is closed.
-void NftUnlisten(int socket);
+// Subscribes a bound netfilter socket to nftables events. Returns false with errno set.
+bool NftSubscribe(int socket);
+// Call before closing the socket.
+void NftUnsubscribe(int socket);

@@ -126,9 +126,9 @@ void Probe(const std::vector<Tuple>& probes, const std::string& netns) {
   }
 }
 
-// What an entry has to match to go.
-struct Doomed {
-  explicit Doomed(const Bag& filter) : protocol(filter.str("protocol")), destination(filter.str("originalDestination")) {
+// Selects the entries to delete.
+struct FlowFilter {
+  explicit FlowFilter(const Bag& filter) : protocol(filter.str("protocol")), destination(filter.str("originalDestination")) {
     auto list = filter.lists.find("replySources");
     any_source = list == filter.lists.end();
     if (!any_source) sources = list->second;
@@ -137,7 +137,7 @@ struct Doomed {
     dnat_only = filter.flag("dnatOnly");
     list = filter.lists.find("originalDestinationPorts");
     any_port = list == filter.lists.end();
-    // One look at the table, however many ports are asked for.
+    // One dump of the table, however many ports are given.
     if (!any_port) ports.resize(65536);
     if (!any_port)
       for (auto& port : list->second) ports[std::stoul(port) & 65535] = true;
@@ -167,8 +167,8 @@ struct Doomed {
   std::vector<bool> ports;
 };
 
-// How many connections a namespace has. Looking through them means looking through those of the whole machine.
-unsigned Tracked(NlSocket& socket) {
+// The number of conntrack entries of a namespace. A dump would walk the hash table of the whole host.
+unsigned CountEntries(NlSocket& socket) {
   struct nfgenmsg g = {AF_UNSPEC, NFNETLINK_V0, 0};
   NlMessage request((NFNL_SUBSYS_CTNETLINK << 8) | IPCTNL_MSG_CT_GET_STATS, 0, &g, sizeof g);
   unsigned count = 0;
@@ -180,10 +180,10 @@ unsigned Tracked(NlSocket& socket) {
   return count;
 }
 
-unsigned Delete(NlSocket& socket, const Doomed& filter, const std::string& netns) {
+unsigned Delete(NlSocket& socket, const FlowFilter& filter, const std::string& netns) {
   struct nfgenmsg g = {AF_UNSPEC, NFNETLINK_V0, 0};
   NlMessage request((NFNL_SUBSYS_CTNETLINK << 8) | IPCTNL_MSG_CT_GET, 0, &g, sizeof g);
-  std::vector<std::unique_ptr<NlMessage>> doomed;
+  std::vector<std::unique_ptr<NlMessage>> deletes;
   std::vector<Tuple> probes;
   socket.dump(request, [&](const struct nlmsghdr* h) {
     auto* m = static_cast<const char*>(NLMSG_DATA(h));
@@ -197,10 +197,10 @@ unsigned Delete(NlSocket& socket, const Doomed& filter, const std::string& netns
     auto del = std::make_unique<NlMessage>((NFNL_SUBSYS_CTNETLINK << 8) | IPCTNL_MSG_CT_DELETE, 0, &family, sizeof family);
     for (int type : {CTA_TUPLE_ORIG, CTA_ZONE, CTA_ID})
       if (at[type]) del->attr(at[type]->rta_type, RTA_DATA(at[type]), RTA_PAYLOAD(at[type]));
-    doomed.push_back(std::move(del));
+    deletes.push_back(std::move(del));
   });
   std::vector<NlMessage*> requests;
-  for (auto& d : doomed) requests.push_back(d.get());
+  for (auto& d : deletes) requests.push_back(d.get());
   NetError first = {0, "ctnetlink", netns, "delete", ""};
   socket.transact(requests, [&](size_t, int err, const char* text) {
     if (err == ENOENT || first.err) return;  // ENOENT: it ended by itself meanwhile
@@ -216,7 +216,7 @@ unsigned Delete(NlSocket& socket, const Doomed& filter, const std::string& netns
 
 // netConntrackDelete(netns or [netns], {protocol?, originalDestination?, originalDestinationPorts?: [text], replySources?: [addresses],
 // removedPeers?: [addresses], dnatOnly?})
-// -> how many entries went. An empty filter matches nothing, so that a slip cannot cut every connection of the host. Of several
+// -> the number of deleted entries. An empty filter matches nothing, so that a bug cannot cut every connection of the host. Of several
 // namespaces those that are gone are passed over.
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info) {
   std::vector<std::string> paths;
@@ -232,12 +232,12 @@ Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info) {
   return RunOnThread(
       info.Env(),
       [paths, several, bag, count] {
-        Doomed filter(bag);
+        FlowFilter filter(bag);
         if (filter.none()) return;
         for (const std::string& netns : paths) {
           try {
             WithNetfilter(netns, [&](NlSocket& socket) {
-              if (Tracked(socket) > 0) *count += Delete(socket, filter, netns);
+              if (CountEntries(socket) > 0) *count += Delete(socket, filter, netns);
             });
           } catch (const NetError& e) {
             if (!several || (e.err != ENOENT && e.err != EINVAL) || e.stage != "namespace") throw;

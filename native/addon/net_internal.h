@@ -21,4 +21,4 @@ Napi::Value NetNftWatch(const Napi::CallbackInfo& info);
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info);
 Napi::Value NetRelay(const Napi::CallbackInfo& info);
 Napi::Value LocalListen(const Napi::CallbackInfo& info);
-Napi::Value LocalTell(const Napi::CallbackInfo& info);
+Napi::Value LocalRequest(const Napi::CallbackInfo& info);

@@ -339,7 +339,7 @@ void Run(const std::string& netns, const std::string& text) {
   struct err e = {};
   const struct json* list = json_parse(&memory, text.data(), text.size(), "operations", &e);
   if (!list) Fail(EINVAL, "rtnetlink", netns, "operations", e.msg);
-  std::deque<Bag> operations;  // each stays where it is: what is under way refers to it
+  std::deque<Bag> operations;  // stable addresses: pending requests point to the elements
   J_EACH(o, list) operations.push_back(BagOf(o));
   EnterNetns(netns);
   Batch batch(netns);

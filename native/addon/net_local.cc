@@ -14,14 +14,14 @@
 
 namespace {
 
-// Longest wait for an answer: the other side does all at once.
-constexpr int kPatienceSeconds = 10;
+// The send and receive timeout. The peer responds immediately.
+constexpr int kTimeoutSeconds = 10;
 
-// Names of sockets are short, paths may be long: the way goes by the directory's descriptor.
-struct Place {
+// sun_path is short and paths may be long, so the address goes through /proc/self/fd of the directory.
+struct UnixAddress {
   Fd directory;
   struct sockaddr_un name = {};
-  explicit Place(const std::string& path) {
+  explicit UnixAddress(const std::string& path) {
     size_t slash = path.rfind('/');
     directory = Fd(open(path.substr(0, slash).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     if (directory.get() < 0) Fail(errno, "open", path, "local socket");
@@ -34,24 +34,24 @@ struct Place {
 };
 
 int Listen(const std::string& path) {
-  Place place(path);
+  UnixAddress target(path);
   Fd fd(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (fd.get() < 0) Fail(errno, "socket", path, "local socket");
   unlink(path.c_str());
   // Nobody else can open it before its mode is set: the mode of a socket's file is that of its descriptor when bound.
-  if (fchmod(fd.get(), 0600) < 0 || bind(fd.get(), place.address(), sizeof place.name) < 0) Fail(errno, "bind", path, "local socket");
+  if (fchmod(fd.get(), 0600) < 0 || bind(fd.get(), target.address(), sizeof target.name) < 0) Fail(errno, "bind", path, "local socket");
   if (chmod(path.c_str(), 0600) < 0 || listen(fd.get(), 64) < 0) Fail(errno, "listen", path, "local socket");
   return fd.release();
 }
 
-std::string Tell(const std::string& path, const std::string& text, const std::vector<Fd>& descriptors) {
-  Place place(path);
+std::string Request(const std::string& path, const std::string& text, const std::vector<Fd>& descriptors) {
+  UnixAddress target(path);
   Fd fd(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (fd.get() < 0) Fail(errno, "socket", path, "local socket");
-  struct timeval patience = {kPatienceSeconds, 0};
-  setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
-  if (connect(fd.get(), place.address(), sizeof place.name) < 0) Fail(errno, "connect", path, "local socket");
+  struct timeval timeout = {kTimeoutSeconds, 0};
+  setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+  if (connect(fd.get(), target.address(), sizeof target.name) < 0) Fail(errno, "connect", path, "local socket");
   uint32_t size = text.size();
   struct iovec v = {&size, sizeof size};
   std::vector<char> control(CMSG_SPACE(descriptors.size() * sizeof(int)));
@@ -97,14 +97,14 @@ Napi::Value LocalListen(const Napi::CallbackInfo& info) {
       info.Env(), [=] { *result = Listen(path); }, [=](Napi::Env env) { return Napi::Number::New(env, *result); });
 }
 
-// localTell(path, text, descriptors) -> what the other side answers. The descriptors stay the caller's.
-Napi::Value LocalTell(const Napi::CallbackInfo& info) {
+// localRequest(path, text, descriptors) -> what the other side answers. The descriptors stay the caller's.
+Napi::Value LocalRequest(const Napi::CallbackInfo& info) {
   std::string path = info[0].ToString(), text = info[1].ToString();
   auto descriptors = std::make_shared<std::vector<Fd>>();
   Napi::Array fds = info[2].As<Napi::Array>();
   for (uint32_t i = 0; i < fds.Length(); i++) descriptors->emplace_back(fcntl(fds.Get(i).ToNumber(), F_DUPFD_CLOEXEC, 3));
   auto answer = std::make_shared<std::string>();
   return RunOnThread(
-      info.Env(), [=] { *answer = Tell(path, text, *descriptors); },
+      info.Env(), [=] { *answer = Request(path, text, *descriptors); },
       [=](Napi::Env env) { return Napi::String::New(env, *answer); });
 }

@@ -8,20 +8,20 @@
 
 namespace {
 
-struct Kept {
+struct CachedSocket {
   dev_t device;
   ino_t inode;  // of the namespace: the same path may be bound to another one later
-  std::mutex turn;
-  bool spoiled = false;  // answers to something that failed may be on their way
+  std::mutex mutex;
+  bool stale = false;  // replies to a failed request may still be queued
   NlSocket socket{NETLINK_NETFILTER};
 };
 
-struct All {
+struct SocketCache {
   std::mutex mutex;
-  std::map<std::string, std::shared_ptr<Kept>> kept;
+  std::map<std::string, std::shared_ptr<CachedSocket>> cached;
 };
-All& TheSockets() {
-  static All* all = new All;
+SocketCache& Cache() {
+  static SocketCache* all = new SocketCache;
   return *all;
 }
 
@@ -31,40 +31,40 @@ struct stat Stat(const std::string& netns) {
   return st;
 }
 
-bool IsOf(const Kept& kept, const struct stat& st) { return kept.device == st.st_dev && kept.inode == st.st_ino; }
+bool IsOf(const CachedSocket& cached, const struct stat& st) { return cached.device == st.st_dev && cached.inode == st.st_ino; }
 
-std::shared_ptr<Kept> Find(const std::string& netns) {
+std::shared_ptr<CachedSocket> Find(const std::string& netns) {
   struct stat st = Stat(netns);
-  All& all = TheSockets();
+  SocketCache& all = Cache();
   {
     std::unique_lock lock(all.mutex);
-    auto it = all.kept.find(netns);
-    if (it != all.kept.end() && IsOf(*it->second, st)) return it->second;
+    auto it = all.cached.find(netns);
+    if (it != all.cached.end() && IsOf(*it->second, st)) return it->second;
   }
   EnterNetns(netns);
-  auto made = std::make_shared<Kept>();
-  made->device = st.st_dev;
-  made->inode = st.st_ino;
-  std::shared_ptr<Kept> old;  // closed when the lock is free again
+  auto created = std::make_shared<CachedSocket>();
+  created->device = st.st_dev;
+  created->inode = st.st_ino;
+  std::shared_ptr<CachedSocket> old;  // closed after the lock is released
   std::unique_lock lock(all.mutex);
-  // Deleted meanwhile, with nobody left to forget this socket?
-  if (!IsOf(*made, Stat(netns))) Fail(ENOENT, "stat", netns, "namespace");
-  std::shared_ptr<Kept>& place = all.kept[netns];
-  old.swap(place);
-  return place = made;
+  // If the namespace was deleted meanwhile, nothing would ever close this socket.
+  if (!IsOf(*created, Stat(netns))) Fail(ENOENT, "stat", netns, "namespace");
+  std::shared_ptr<CachedSocket>& slot = all.cached[netns];
+  old.swap(slot);
+  return slot = created;
 }
 
 }  // namespace
 
 void WithNetfilter(const std::string& netns, const std::function<void(NlSocket&)>& work) {
   for (;;) {
-    std::shared_ptr<Kept> kept = Find(netns);
-    std::unique_lock turn(kept->turn);
-    if (kept->spoiled) continue;
+    std::shared_ptr<CachedSocket> cached = Find(netns);
+    std::unique_lock lock(cached->mutex);
+    if (cached->stale) continue;
     try {
-      return work(kept->socket);
+      return work(cached->socket);
     } catch (...) {
-      kept->spoiled = true;
+      cached->stale = true;
       NetfilterForget(netns);
       throw;
     }
@@ -72,12 +72,12 @@ void WithNetfilter(const std::string& netns, const std::function<void(NlSocket&)
 }
 
 void NetfilterForget(const std::string& netns) {
-  std::shared_ptr<Kept> old;
-  All& all = TheSockets();
+  std::shared_ptr<CachedSocket> old;
+  SocketCache& all = Cache();
   std::unique_lock lock(all.mutex);
-  auto it = all.kept.find(netns);
-  if (it == all.kept.end()) return;
+  auto it = all.cached.find(netns);
+  if (it == all.cached.end()) return;
   old.swap(it->second);
-  all.kept.erase(it);
+  all.cached.erase(it);
   lock.unlock();
 }

@@ -71,22 +71,22 @@ void LoopbackUp() {
 void UnshareAs(const std::string& users, const std::string& path) {
   Fd owner(open(users.c_str(), O_RDONLY | O_CLOEXEC));
   if (owner.get() < 0) Fail(errno, "open", users, "user namespace");
-  int made[2], life[2];
-  if (pipe2(made, O_CLOEXEC) < 0) Fail(errno, "pipe2", path, "namespace");
-  Fd result(made[0]), told(made[1]);
-  if (pipe2(life, O_CLOEXEC) < 0) Fail(errno, "pipe2", path, "namespace");
-  Fd its(life[0]), ours(life[1]);
+  int status[2], alive[2];
+  if (pipe2(status, O_CLOEXEC) < 0) Fail(errno, "pipe2", path, "namespace");
+  Fd result(status[0]), status_write(status[1]);
+  if (pipe2(alive, O_CLOEXEC) < 0) Fail(errno, "pipe2", path, "namespace");
+  Fd alive_read(alive[0]), alive_write(alive[1]);
   pid_t child = clone_process(0, -1, nullptr);
   if (child < 0) Fail(errno, "clone", path, "namespace");
   if (child == 0) {  // nothing here may use what other threads of the parent hold
     char c;
-    close(ours.get());
+    close(alive_write.get());
     int32_t failed = setns(owner.get(), CLONE_NEWUSER) < 0 || unshare(CLONE_NEWNET) < 0 ? errno : 0;
-    // Then until the parent's end, should it be killed in between.
-    bool is_done = write(told.get(), &failed, sizeof failed) == sizeof failed && read(its.get(), &c, 1) == 0;
+    // Then wait for EOF, so that the child exits if the parent is killed.
+    bool is_done = write(status_write.get(), &failed, sizeof failed) == sizeof failed && read(alive_read.get(), &c, 1) == 0;
     _exit(is_done ? 0 : 1);
   }
-  told = Fd();
+  status_write = Fd();
   int32_t failed = ECHILD;
   if (read(result.get(), &failed, sizeof failed) != sizeof failed) failed = ECHILD;
   std::string file = "/proc/" + std::to_string(child) + "/ns/net";
@@ -160,7 +160,7 @@ Napi::Value NetnsDelete(const Napi::CallbackInfo& info) {
         if (umount2(path.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) < 0 && errno != EINVAL && errno != ENOENT)
           Fail(errno, "umount2", path, "unbind");
         if (unlink(path.c_str()) < 0 && errno != ENOENT) Fail(errno, "unlink", path, "file");
-        // Not before: somebody might come for another one.
+        // Only after the unlink: until then another thread could open a new socket.
         NetfilterForget(path);
       },
       [](Napi::Env env) { return env.Undefined(); });

@@ -1,5 +1,5 @@
-// Starts the relay of published ports (native/relay). It ends when the descriptor that is handed back is closed, however that
-// comes about: the daemon's end is one way.
+// Starts the relay of published ports (native/relay). It exits when the returned pipe to its stdin is closed, as when
+// the daemon exits.
 #include <errno.h>
 #include <fcntl.h>
 #include <spawn.h>
@@ -16,13 +16,13 @@ namespace {
 
 struct Relay {
   pid_t pid;
-  int leash;
+  int stdinFd;
 };
 
 Relay Start(const std::string& program, std::vector<std::string> args, const std::vector<Fd>& descriptors) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) < 0) Fail(errno, "pipe2", program, "relay");
-  Fd in(ends[0]), leash(ends[1]);
+  Fd in(ends[0]), stdinFd(ends[1]);
   for (const Fd& fd : descriptors)
     if (fd.get() < 0) Fail(EBADF, "fcntl", program, "relay");
   std::vector<char*> argv = {const_cast<char*>(program.c_str())};
@@ -42,19 +42,19 @@ Relay Start(const std::string& program, std::vector<std::string> args, const std
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
   if (rc) Fail(rc, "posix_spawn", program, "relay");
-  return {pid, leash.release()};
+  return {pid, stdinFd.release()};
 }
 
 }  // namespace
 
-// netRelay(program, arguments, descriptors) -> {pid, leash}; the descriptors become 3, 4, ... there. The caller owns the leash.
+// netRelay(program, arguments, descriptors) -> {pid, stdinFd}; the descriptors become 3, 4, ... there. The caller owns the stdinFd.
 Napi::Value NetRelay(const Napi::CallbackInfo& info) {
   std::string program = info[0].ToString();
   std::vector<std::string> args;
   auto descriptors = std::make_shared<std::vector<Fd>>();
   Napi::Array list = info[1].As<Napi::Array>(), fds = info[2].As<Napi::Array>();
   for (uint32_t i = 0; i < list.Length(); i++) args.push_back(list.Get(i).ToString());
-  // Copied here and now: JavaScript may close its own before a thread comes to it. Away from the numbers that they are to have.
+  // Duplicated now, since JavaScript may close its own before the worker runs, and above the target numbers.
   for (uint32_t i = 0; i < fds.Length(); i++)
     descriptors->emplace_back(fcntl(fds.Get(i).ToNumber(), F_DUPFD_CLOEXEC, 3 + static_cast<int>(fds.Length())));
   auto relay = std::make_shared<Relay>();
@@ -63,7 +63,7 @@ Napi::Value NetRelay(const Napi::CallbackInfo& info) {
       [relay](Napi::Env env) {
         Napi::Object o = Napi::Object::New(env);
         o.Set("pid", relay->pid);
-        o.Set("leash", relay->leash);
+        o.Set("stdinFd", relay->stdinFd);
         return o;
       });
 }

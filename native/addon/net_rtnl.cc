@@ -48,15 +48,15 @@ NlSocket::NlSocket(int family) : fd_(socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC,
   int size = 4 << 20, one = 1;
   setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &size, sizeof size);     // best effort: the default serves small batches
   setsockopt(fd_.get(), SOL_NETLINK, NETLINK_EXT_ACK, &one, sizeof one);     // best effort: only for clearer messages
-  setsockopt(fd_.get(), SOL_NETLINK, NETLINK_CAP_ACK, &one, sizeof one);     // a refusal does not bring the whole message back
-  struct timeval patience = {10, 0};
-  if (setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) < 0)
+  setsockopt(fd_.get(), SOL_NETLINK, NETLINK_CAP_ACK, &one, sizeof one);     // errors do not echo the whole request
+  struct timeval timeout = {10, 0};
+  if (setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) < 0)
     Fail(errno, "setsockopt", "", "netlink");
 }
 
-size_t NlSocket::receive(char* in, size_t room) {
+size_t NlSocket::receive(char* in, size_t capacity) {
   for (;;) {
-    ssize_t n = recv(fd_.get(), in, room, 0);
+    ssize_t n = recv(fd_.get(), in, capacity, 0);
     if (n >= 0) return n;
     if (errno != EINTR) Fail(errno == EAGAIN ? ETIMEDOUT : errno, "recv", "", "netlink");
   }
@@ -143,8 +143,8 @@ void NlSocket::batch(const std::vector<uint8_t>& bytes) {
   for (auto* h = reinterpret_cast<const struct nlmsghdr*>(bytes.data()); NLMSG_OK(h, left); h = NLMSG_NEXT(h, left))
     if (h->nlmsg_flags & NLM_F_ACK) last = h->nlmsg_seq;
   // One datagram takes all of it.
-  int room = 2 * bytes.size() + 4096;
-  if (room > room_ && setsockopt(fd_.get(), SOL_SOCKET, SO_SNDBUFFORCE, &room, sizeof room) == 0) room_ = room;
+  int capacity = 2 * bytes.size() + 4096;
+  if (capacity > sendBuffer_ && setsockopt(fd_.get(), SOL_SOCKET, SO_SNDBUFFORCE, &capacity, sizeof capacity) == 0) sendBuffer_ = capacity;
   if (send(fd_.get(), bytes.data(), bytes.size(), 0) < 0) Fail(errno, "send", "", "netlink");
   alignas(struct nlmsghdr) char in[16384];
   for (;;) {

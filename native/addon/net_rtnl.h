@@ -1,4 +1,4 @@
-// Netlink messages and the socket they go by, for the topics that speak rtnetlink or ctnetlink.
+// Netlink messages and sockets, for rtnetlink and netfilter.
 #pragma once
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
@@ -33,7 +33,7 @@ class NlMessage {
 class NlSocket {
  public:
   explicit NlSocket(int family);
-  // Sends the requests together and waits for each one's acknowledgement; `failed(i, errno)` is told of refusals.
+  // Sends the requests together and waits for each acknowledgement; calls `failed(i, errno)` for each error.
   void transact(std::vector<NlMessage*>& requests, const std::function<void(size_t, int, const char*)>& failed);
   // Sends one dump request and hands out each answer.
   void dump(NlMessage& request, const std::function<void(const struct nlmsghdr*)>& each);
@@ -43,11 +43,11 @@ class NlSocket {
   void batch(const std::vector<uint8_t>& bytes);
 
  private:
-  size_t receive(char* in, size_t room);
+  size_t receive(char* in, size_t capacity);
 
   Fd fd_;
   uint32_t seq_ = 0;
-  int room_ = 0;  // for what is sent, once that was set
+  int sendBuffer_ = 0;  // the send buffer size, once it was set
 };
 
 // Attributes of an answer by type (0..max); absent ones are null.

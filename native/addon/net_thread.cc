@@ -114,7 +114,7 @@ Napi::Value RunOnThread(Napi::Env env, std::function<void()> work, std::function
                                       nullptr, nullptr, Settle, &job->settle);
   if (status != napi_ok) {
     delete job;
-    throw Napi::Error::New(env, "cannot make a thread-safe function for a network job");
+    throw Napi::Error::New(env, "cannot create a thread-safe function for a network job");
   }
   Pool& pool = ThePool();
   std::unique_lock lock(pool.mutex);

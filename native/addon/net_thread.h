@@ -48,7 +48,7 @@ class Fd {
 // Runs `work` on a worker thread, then `value` on the main thread with its result; work reports failure by Fail().
 Napi::Value RunOnThread(Napi::Env env, std::function<void()> work, std::function<Napi::Value(Napi::Env)> value);
 
-// What the worker threads are called, which is how the kernel names who changed its rules: no other process has it.
+// The name of the worker threads, unique to this process. The kernel reports it as the author of nftables changes.
 const std::string& NetThreadName();
 
 // Puts the calling worker thread into the namespace bound at `path`; "" stays in the daemon's own.

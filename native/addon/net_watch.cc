@@ -1,6 +1,5 @@
-// Tells of changes that others make to the nftables rules of the daemon's own namespace, as the kernel announces them
-// (NFNLGRP_NFTABLES). One thread sleeps on the socket; JavaScript is woken for what may concern it, never for what this
-// process changed itself.
+// Reports changes that other processes make to the nftables rules of the daemon's own namespace (NFNLGRP_NFTABLES). One
+// thread blocks on the socket; JavaScript is called only for relevant changes, never for this process's own.
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/netfilter.h>
@@ -38,9 +37,9 @@ struct Watch {
   Fd socket;
   Fd stop;
   uint32_t port = 0;  // the socket's address
-  uint32_t last = 0;  // number of the last change that is known of; 0: of none
-  bool deaf = false;
-  Tables own;  // of these any change counts, of others not what is in sets
+  uint32_t last = 0;  // the last known generation ID; 0: none
+  bool unsubscribed = false;
+  Tables own;  // set element changes are reported only for these tables
   Tables changed;
   napi_threadsafe_function call = nullptr;
   std::thread thread;
@@ -74,29 +73,29 @@ std::string Attribute(const nlmsghdr* header, int type) {
 // All messages about a table name it in their first type.
 std::string TextOf(const nlmsghdr* header, int type) { return Attribute(header, type).c_str(); }
 
-uint32_t NumberOf(const nlmsghdr* header) {
+uint32_t GenerationOf(const nlmsghdr* header) {
   std::string bytes = Attribute(header, NFTA_GEN_ID);
   uint32_t number = 0;
   if (bytes.size() == sizeof number) memcpy(&number, bytes.data(), sizeof number);
   return ntohl(number);
 }
 
-void Tell(Watch& w, const std::string& by) {
+void Notify(Watch& w, const std::string& by) {
   if (w.changed.empty()) return;
   auto* change = new Change{std::move(w.changed), by};
   w.changed.clear();
   if (napi_call_threadsafe_function(w.call, change, napi_tsfn_nonblocking) != napi_ok) delete change;
 }
 
-// What has happened while nobody listened shows by the number alone.
-void Compare(Watch& w, const nlmsghdr* answer) {
-  uint32_t number = NumberOf(answer);
+// Changes made while unsubscribed show only in the generation ID.
+void CheckGeneration(Watch& w, const nlmsghdr* answer) {
+  uint32_t number = GenerationOf(answer);
   bool missed = w.last != 0 && number != w.last;
   w.last = number;
-  w.deaf = answer->nlmsg_seq == kNftDeaf;
+  w.unsubscribed = answer->nlmsg_seq == kUnsubscribed;
   if (!missed) return;
   w.changed = {kUnknown};
-  Tell(w, "");
+  Notify(w, "");
 }
 
 void Read(Watch& w, const nlmsghdr* header) {
@@ -104,12 +103,12 @@ void Read(Watch& w, const nlmsghdr* header) {
   if (NFNL_SUBSYS_ID(header->nlmsg_type) != NFNL_SUBSYS_NFTABLES || header->nlmsg_len < NLMSG_SPACE(sizeof(nfgenmsg))) return;
   // A transaction's changes come first, then who made it.
   if (type == NFT_MSG_NEWGEN) {
-    if (header->nlmsg_pid == w.port) return Compare(w, header);
-    // Until it is sure that all of a transaction was heard, its number must not count as known.
-    if (!w.deaf) w.last = NumberOf(header);
+    if (header->nlmsg_pid == w.port) return CheckGeneration(w, header);
+    // While unsubscribed, part of the transaction may have been missed, so its generation does not count as known.
+    if (!w.unsubscribed) w.last = GenerationOf(header);
     std::string by = TextOf(header, NFTA_GEN_PROC_NAME);
     if (by == NetThreadName()) w.changed.clear();
-    return Tell(w, by);
+    return Notify(w, by);
   }
   int family = static_cast<const nfgenmsg*>(NLMSG_DATA(header))->nfgen_family;
   std::string table = std::string(FamilyName(family)) + " " + TextOf(header, NFTA_TABLE_NAME);
@@ -128,7 +127,7 @@ void Listen(Watch* w) {
     if (n < 0 || n > static_cast<ssize_t>(buffer.size())) {
       w->changed = {kUnknown};
       w->last = 0;
-      Tell(*w, "");
+      Notify(*w, "");
       continue;
     }
     int left = static_cast<int>(n);
@@ -137,10 +136,10 @@ void Listen(Watch* w) {
 }
 
 // Waits for the thread: it must not call an environment that is going away.
-void End(void* data) {
+void Stop(void* data) {
   auto* w = static_cast<Watch*>(data);
   if (!w->thread.joinable()) return;
-  NftUnlisten(w->socket.get());
+  NftUnsubscribe(w->socket.get());
   uint64_t one = 1;
   while (write(w->stop.get(), &one, sizeof one) < 0 && errno == EINTR) {
   }
@@ -177,17 +176,17 @@ Napi::Value NetNftWatch(const Napi::CallbackInfo& info) {
   setsockopt(w->socket.get(), SOL_SOCKET, SO_RCVBUFFORCE, &kReceiveBytes, sizeof kReceiveBytes);
   if (w->socket.get() < 0 || w->stop.get() < 0 ||
       bind(w->socket.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) < 0 ||
-      getsockname(w->socket.get(), reinterpret_cast<sockaddr*>(&address), &size) < 0 || !NftListen(w->socket.get()))
+      getsockname(w->socket.get(), reinterpret_cast<sockaddr*>(&address), &size) < 0 || !NftSubscribe(w->socket.get()))
     throw Napi::Error::New(env, std::string("cannot listen for changes of nftables: ") + strerror(errno));
   if (napi_create_threadsafe_function(env, info[1], nullptr, Napi::String::New(env, "shoal.watch"), 0, 1, nullptr, nullptr,
                                       nullptr, Call, &w->call) != napi_ok) {
-    NftUnlisten(w->socket.get());
-    throw Napi::Error::New(env, "cannot make a thread-safe function for changes of nftables");
+    NftUnsubscribe(w->socket.get());
+    throw Napi::Error::New(env, "cannot create a thread-safe function for changes of nftables");
   }
   napi_unref_threadsafe_function(env, w->call);
   w->port = address.nl_pid;
   w->thread = std::thread(Listen, w.get());
   Watch* watch = w.release();  // a few hundred bytes that live as long as the process, and a daemon makes one
-  napi_add_env_cleanup_hook(env, End, watch);
-  return Napi::Function::New(env, [watch](const Napi::CallbackInfo&) { End(watch); });
+  napi_add_env_cleanup_hook(env, Stop, watch);
+  return Napi::Function::New(env, [watch](const Napi::CallbackInfo&) { Stop(watch); });
 }

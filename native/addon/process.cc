@@ -86,9 +86,9 @@ int ReadOnlyProgram(const std::string &path) {
   mount_attr a{};
   a.attr_set = MOUNT_ATTR_RDONLY;
   if (syscall(SYS_mount_setattr, fd, "", AT_EMPTY_PATH, &a, sizeof a) < 0) {
-    bool younger = errno == ENOSYS;
+    bool old_kernel = errno == ENOSYS;
     close(fd);
-    fd = younger ? ReadOnlyByMount(path.c_str()) : -1;
+    fd = old_kernel ? ReadOnlyByMount(path.c_str()) : -1;
     if (fd < 0) return -1;
   }
   programs[path] = {fd, st.st_dev, st.st_ino, st.st_mtim};
@@ -154,7 +154,8 @@ Napi::Value SpawnShim(const Napi::CallbackInfo &info) {
   return r;
 }
 
-// One thread waits for all processes: an epoll of pidfds. What ends is told to the main thread, which settles the promises.
+// One thread waits for all processes with an epoll of pidfds, and reports exits to the main thread, which settles the
+// promises.
 class Waiter {
  public:
   explicit Waiter(Napi::Env env) {
@@ -211,7 +212,7 @@ class Waiter {
     auto it = entries_.find(id);
     if (it == entries_.end()) return;
     siginfo_t si;
-    // A child of this process leaves a zombie until it is asked for; somebody else's is none of our business (ECHILD).
+    // Reaps the zombie if it is our child; for any other process this fails harmlessly (ECHILD).
     (void)waitid(static_cast<idtype_t>(3 /* P_PIDFD */), static_cast<id_t>(it->second->fd), &si, WEXITED | WNOHANG);
     it->second->deferred.Resolve(env.Undefined());
     Drop(env, id);
@@ -249,7 +250,7 @@ Napi::Value PidfdWait(const Napi::CallbackInfo &info) {
     else now.Reject(ToError(env, Fail("pidfd_open", std::to_string(pid), "cannot wait for process " + std::to_string(pid))));
     return now.Promise();
   }
-  // The number may have gone to another process meanwhile: its start time tells. 0 ticks: do not ask.
+  // The start time detects PID reuse. 0 ticks: skip the check.
   if (ticks && proc_start_ticks(pid) != ticks) {
     close(fd);
     now.Resolve(env.Undefined());

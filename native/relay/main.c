@@ -1,8 +1,8 @@
-// shoal-relay { tcp|udp FD ADDRESS PORT }...: carries what comes to a socket, which it inherits, to an address: published ports
-// where rules of the kernel cannot lead the way (from IPv6 to a container that has only IPv4, and from ::1). A TCP socket must be
-// listening, a UDP socket bound. It ends when its stdin does, which is held by the daemon.
+// shoal-relay { tcp|udp FD ADDRESS PORT }...: a userland proxy from inherited sockets to addresses, for published ports
+// that DNAT cannot redirect (from IPv6 to an IPv4-only container, and from ::1). A TCP socket must be listening, a UDP
+// socket bound. It exits at EOF on stdin, whose other end the daemon holds.
 //
-// One thread, level-triggered epoll. Bytes stay in the kernel as far as it allows (splice through a pipe each way).
+// One thread, level-triggered epoll. TCP data stays in the kernel (splice through one pipe per direction).
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -33,7 +33,7 @@ static bool parse_target(const char *address, const char *port, struct target *t
   return true;
 }
 
-static void until_daemon_ends(struct source *s, uint32_t events) {
+static void exit_on_stdin_eof(struct source *s, uint32_t events) {
   (void)s, (void)events;
   char bytes[64];
   ssize_t n = read(0, bytes, sizeof bytes);
@@ -46,10 +46,10 @@ int main(int argc, char **argv) {
     return 2;
   }
   signal_setup();
-  open_many_files();
+  raise_nofile_limit();
   poller = epoll_create1(EPOLL_CLOEXEC);
   if (poller < 0) die("epoll_create1");
-  static struct source daemon_end = {until_daemon_ends};
+  static struct source daemon_end = {exit_on_stdin_eof};
   watch(0, EPOLLIN, &daemon_end);
   for (int i = 1; i < argc; i += 4) {
     struct target t = {0};
@@ -62,10 +62,10 @@ int main(int argc, char **argv) {
     if (!strcmp(argv[i], "tcp")) tcp_serve(fd, &t);
     else udp_serve(fd, &t);
   }
-  drop_rights();
+  drop_privileges();
   for (;;) {
-    poll_once(udp_patience_ms());
-    tcp_bury();
+    poll_once(udp_timeout_ms());
+    tcp_free_closed();
     udp_expire();
   }
 }

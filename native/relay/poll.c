@@ -1,4 +1,4 @@
-// What programs that only wait for descriptors share: the relay, and the resolver.
+// The epoll event loop of the relay and the resolver.
 #include <errno.h>
 #include <grp.h>
 #include <stdio.h>
@@ -34,7 +34,7 @@ int64_t now_ms(void) {
   return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-void open_many_files(void) {
+void raise_nofile_limit(void) {
   struct rlimit files;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
@@ -42,14 +42,14 @@ void open_many_files(void) {
   }
 }
 
-void drop_rights(void) {
-  if (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(65534) < 0 || setuid(65534) < 0)) die("cannot give up root");
+void drop_privileges(void) {
+  if (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(65534) < 0 || setuid(65534) < 0)) die("failed to drop root privileges");
   if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0) die("prctl");
 }
 
-void poll_once(int patience_ms) {
+void poll_once(int timeout_ms) {
   struct epoll_event events[64];
-  int n = epoll_wait(poller, events, 64, patience_ms);
+  int n = epoll_wait(poller, events, 64, timeout_ms);
   if (n < 0 && errno != EINTR) die("epoll_wait");
   for (int i = 0; i < n; i++) {
     struct source *s = events[i].data.ptr;

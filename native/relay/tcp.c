@@ -11,7 +11,7 @@ enum { CHUNK = 65536 };
 struct listener {
   struct source source;
   int fd;
-  bool resting;  // out of descriptors: asked again when a connection has ended
+  bool paused;  // out of descriptors: resumed when a connection closes
   struct target target;
   struct listener *next;
 };
@@ -26,8 +26,8 @@ struct end {
   int pipe[2];        // what was read here and not yet written to the other end
   size_t held;        // bytes in the pipe
   bool full;          // the pipe may have no room for more
-  bool read_done;     // it has sent its last byte
-  bool write_done;    // it has been told that the other end has
+  bool read_done;     // it has sent EOF
+  bool write_done;    // the other end's EOF was forwarded to it
   bool connecting;
   uint32_t watched;
 };
@@ -55,9 +55,9 @@ static void end_link(struct link *l) {
   dead = l;
 }
 
-// What it waits for now: to read while there is room in the pipe, to write while there is something in the other's. One that waits
-// for neither is not watched at all, or its hang-up would be told again and again.
-static void adjust(struct end *e) {
+// Updates the epoll mask: read while the pipe has space, write while the other end's pipe has data. With neither, the
+// socket is removed from epoll, or its EPOLLHUP would be reported in a busy loop.
+static void update_events(struct end *e) {
   uint32_t want = 0;
   if (e->connecting) want = EPOLLOUT;
   else {
@@ -71,8 +71,8 @@ static void adjust(struct end *e) {
   e->watched = want;
 }
 
-// From this end to the other as far as it goes; false: the connection is broken.
-static bool carry(struct end *from) {
+// Splices from this end to the other until it would block; false: the connection is broken.
+static bool splice_data(struct end *from) {
   struct end *to = from->other;
   for (;;) {
     bool moved = false;
@@ -107,12 +107,12 @@ static void end_ready(struct source *s, uint32_t events) {
     if (getsockopt(e->fd, SOL_SOCKET, SO_ERROR, &why, &size) < 0 || why) return end_link(l);
     e->connecting = false;
   } else if (events & EPOLLERR) return end_link(l);
-  if (!e->other->connecting && (!carry(e) || !carry(e->other))) return end_link(l);
-  // Both have said all, or one is gone altogether and nothing waits for it.
+  if (!e->other->connecting && (!splice_data(e) || !splice_data(e->other))) return end_link(l);
+  // Both sides sent EOF, or one hung up and has no data buffered.
   if (e->write_done && e->other->write_done) return end_link(l);
   if ((events & EPOLLHUP) && e->read_done && e->held == 0) return end_link(l);
-  adjust(e);
-  adjust(e->other);
+  update_events(e);
+  update_events(e->other);
 }
 
 static bool open_end(struct link *l, int i, int fd) {
@@ -121,7 +121,7 @@ static bool open_end(struct link *l, int i, int fd) {
   return fd >= 0 && pipe2(e->pipe, O_NONBLOCK | O_CLOEXEC) == 0;
 }
 
-static void take(struct listener *at, int fd) {
+static void open_link(struct listener *at, int fd) {
   struct link *l = malloc(sizeof *l);
   if (!l) die("malloc");
   int out = socket(at->target.name.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -132,7 +132,7 @@ static void take(struct listener *at, int fd) {
     l->ends[1].connecting = true;
   }
   if (!ok) {
-    // The client is told at once, by a reset.
+    // Reset the client's connection immediately.
     struct linger reset = {1, 0};
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     close_end(&l->ends[0]);
@@ -140,8 +140,8 @@ static void take(struct listener *at, int fd) {
     free(l);
     return;
   }
-  adjust(&l->ends[0]);
-  adjust(&l->ends[1]);
+  update_events(&l->ends[0]);
+  update_events(&l->ends[1]);
 }
 
 static void listener_ready(struct source *s, uint32_t events) {
@@ -150,11 +150,11 @@ static void listener_ready(struct source *s, uint32_t events) {
   for (;;) {
     int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd >= 0) {
-      take(l, fd);
+      open_link(l, fd);
       continue;
     }
     if (errno == EMFILE || errno == ENFILE) {
-      l->resting = true;
+      l->paused = true;
       rewatch(l->fd, 0, &l->source);
     } else if (errno != EAGAIN && errno != ECONNABORTED && errno != EINTR) die("accept");
     return;
@@ -169,8 +169,8 @@ void tcp_serve(int fd, const struct target *t) {
   watch(fd, EPOLLIN, &l->source);
 }
 
-// Frees what ended in the round of events that is over.
-void tcp_bury(void) {
+// Frees the connections that were closed during the last batch of events.
+void tcp_free_closed(void) {
   if (!dead) return;
   while (dead) {
     struct link *l = dead;
@@ -178,8 +178,8 @@ void tcp_bury(void) {
     free(l);
   }
   for (struct listener *l = listeners; l; l = l->next)
-    if (l->resting) {
-      l->resting = false;
+    if (l->paused) {
+      l->paused = false;
       rewatch(l->fd, EPOLLIN, &l->source);
     }
 }

@@ -7,7 +7,7 @@
 
 #include "relay.h"
 
-enum { IDLE_MS = 90000, MAX_SESSIONS = 4096, BUCKETS = 1024, MAX_DATAGRAM = 65536, A_ROUND = 64 };
+enum { IDLE_MS = 90000, MAX_SESSIONS = 4096, BUCKETS = 1024, MAX_DATAGRAM = 65536, READS_PER_EVENT = 64 };
 
 struct port {
   struct source source;
@@ -123,7 +123,7 @@ static void send_reply(struct session *s, size_t size) {
 static void session_ready(struct source *source, uint32_t events) {
   (void)events;
   struct session *s = (struct session *)source;
-  for (int i = 0; i < A_ROUND; i++) {
+  for (int i = 0; i < READS_PER_EVENT; i++) {
     ssize_t n = recv(s->fd, datagram, sizeof datagram, 0);
     if (n < 0) {
       // ECONNREFUSED: nobody listens there yet; the client finds out as with any lost datagram.
@@ -164,7 +164,7 @@ static struct session *session_of(struct port *p, const struct flow *f) {
 static void port_ready(struct source *source, uint32_t events) {
   (void)events;
   struct port *p = (struct port *)source;
-  for (int i = 0; i < A_ROUND; i++) {
+  for (int i = 0; i < READS_PER_EVENT; i++) {
     struct flow flow;
     ssize_t n = receive_datagram(p->fd, &flow);
     if (n < 0) {
@@ -191,7 +191,7 @@ void udp_serve(int fd, const struct target *t) {
   watch(fd, EPOLLIN, &p->source);
 }
 
-int udp_patience_ms(void) {
+int udp_timeout_ms(void) {
   if (!oldest) return -1;
   int64_t left = oldest->used_ms + IDLE_MS - now_ms();
   return left < 0 ? 0 : (int)left + 1;

@@ -1,9 +1,9 @@
-// shoal-resolver: holds the name servers' sockets of this host's containers and answers from tables that the daemon hands it (control.c), so that
-// names go on while the daemon is down, restarts or is upgraded.
-//   shoal-resolver FD PATH    FD: a socket that listens at PATH, for the daemon. It ends when the daemon says so, or when that file is gone
-//   shoal-resolver --resume ...   in the place of an older version, with its sockets
+// shoal-resolver: holds the DNS sockets of this host's containers and answers from tables that the daemon sends
+// (control.c), so that names resolve while the daemon is down, restarts or is upgraded.
+//   shoal-resolver FD PATH        FD: the control socket at PATH. Exits on request, or when PATH is removed
+//   shoal-resolver --resume ...   replaces an older version, with its sockets
 //
-// One thread, level-triggered epoll. It has no rights but its descriptors.
+// One thread, level-triggered epoll. It runs unprivileged.
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -16,15 +16,15 @@
 
 #include "resolver.h"
 
-int socket_file, notes;
+int socket_file, inotify_fd;
 static struct source removal;
 
-// Whoever removes the daemon's directory, and so the socket's file, has no use for this any more.
-static void unless_removed(struct source *s, uint32_t events) {
+// Exits when the control socket's file is removed, as with the daemon's directory.
+static void exit_if_removed(struct source *s, uint32_t events) {
   (void)s, (void)events;
   char buffer[sizeof(struct inotify_event) + NAME_MAX + 1];
   struct stat file;
-  if (read(notes, buffer, sizeof buffer) > 0 && fstat(socket_file, &file) == 0 && file.st_nlink == 0) exit(0);
+  if (read(inotify_fd, buffer, sizeof buffer) > 0 && fstat(socket_file, &file) == 0 && file.st_nlink == 0) exit(0);
 }
 
 int main(int argc, char **argv) {
@@ -37,27 +37,27 @@ int main(int argc, char **argv) {
   signal_setup();
   prctl(PR_SET_NAME, "shoal-resolver");  // an upgrade starts it by a descriptor
   if (chdir("/") < 0) die("chdir");
-  open_many_files();
+  raise_nofile_limit();
   poller = epoll_create1(EPOLL_CLOEXEC);
   if (poller < 0) die("epoll_create1");
   if (resumes) {
     socket_file = atoi(argv[4]);
-    notes = atoi(argv[5]);
+    inotify_fd = atoi(argv[5]);
     state_restore(atoi(argv[3]));
   } else {
     socket_file = open(argv[2], O_PATH | O_CLOEXEC);
-    notes = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
-    if (socket_file < 0 || notes < 0 || inotify_add_watch(notes, argv[2], IN_ATTRIB) < 0) die(argv[2]);
+    inotify_fd = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
+    if (socket_file < 0 || inotify_fd < 0 || inotify_add_watch(inotify_fd, argv[2], IN_ATTRIB) < 0) die(argv[2]);
   }
-  removal.ready = unless_removed;
-  watch(notes, EPOLLIN, &removal);
+  removal.ready = exit_if_removed;
+  watch(inotify_fd, EPOLLIN, &removal);
   control_open(fd);
-  drop_rights();
+  drop_privileges();
   for (;;) {
-    int64_t now = now_ms(), at = questions_expire(now), other = connections_expire(now);
+    int64_t now = now_ms(), at = queries_expire(now), other = connections_expire(now);
     if (other < at) at = other;
     poll_once(at == INT64_MAX ? -1 : at <= now ? 0 : at - now > 60000 ? 60000 : (int)(at - now));
-    serve_bury();
-    forward_bury();
+    serve_free_closed();
+    forward_free_closed();
   }
 }

@@ -120,7 +120,7 @@ size_t name_write(const char *text, uint8_t *out) {
   return at;
 }
 
-bool answer_belongs(const uint8_t *m, size_t size, const uint8_t *sent, size_t sent_size) {
+bool answer_matches(const uint8_t *m, size_t size, const uint8_t *sent, size_t sent_size) {
   if (size < HEADER || memcmp(m, sent, 2) || !(m[2] & 0x80)) return false;
   // A refusal may come without the question.
   if (word(m + 4) == 0) return true;
@@ -129,7 +129,7 @@ bool answer_belongs(const uint8_t *m, size_t size, const uint8_t *sent, size_t s
   return ends && asked && ends + 4 <= size && !strcmp(a, b) && !memcmp(m + ends, sent + asked, 4);
 }
 
-bool answer_is_whole(const uint8_t *m, size_t size) {
+bool answer_is_valid(const uint8_t *m, size_t size) {
   if (size < HEADER) return false;
   size_t at = HEADER;
   char name[NAME_SIZE];
@@ -146,8 +146,8 @@ bool answer_is_whole(const uint8_t *m, size_t size) {
   return true;
 }
 
-// One that fails, refuses, does not understand, or only points elsewhere leaves it to the next one (as glibc's res_send has it).
-bool answer_tells(const uint8_t *m) {
+// After an error, a refusal or a referral, the next server is tried (as in glibc's res_send).
+bool answer_is_final(const uint8_t *m) {
   int rcode = m[3] & 15;
   if (rcode != RCODE_OK) return rcode == RCODE_NO_NAME;
   bool empty = word(m + 6) == 0, own = m[2] & 4, recurses = m[3] & 0x80, cut = m[2] & 2;

@@ -9,7 +9,7 @@ enum { MESSAGE_MAX = 65535, NAME_SIZE = 256 };
 enum { TYPE_A = 1, TYPE_PTR = 12, TYPE_AAAA = 28, TYPE_OPT = 41, TYPE_ANY = 255 };
 enum { RCODE_OK = 0, RCODE_FAILED = 2, RCODE_NO_NAME = 3, RCODE_REFUSED = 5 };
 
-void *need(void *memory);  // ends the program where there is none
+void *check_alloc(void *memory);  // exits if `memory` is NULL
 
 // ---- packet.c: DNS messages (RFC 1035, 6891), as far as a resolver for containers needs them
 struct query {
@@ -28,9 +28,9 @@ bool query_parse(const uint8_t *m, size_t size, struct query *q);  // false: not
 // Records that do not fit into `limit` are left out, and the answer says that it was cut.
 size_t query_answer(const struct query *q, int rcode, const struct record *records, size_t count, uint32_t ttl, size_t limit, uint8_t *out);
 size_t name_write(const char *text, uint8_t *out);            // at most NAME_SIZE bytes
-bool answer_belongs(const uint8_t *m, size_t size, const uint8_t *sent, size_t sent_size);  // id and question are the same
-bool answer_is_whole(const uint8_t *m, size_t size);
-bool answer_tells(const uint8_t *m);  // there is an answer, or none: no other server need be asked
+bool answer_matches(const uint8_t *m, size_t size, const uint8_t *sent, size_t sent_size);  // id and question are the same
+bool answer_is_valid(const uint8_t *m, size_t size);
+bool answer_is_final(const uint8_t *m);  // an answer, NODATA or NXDOMAIN: no other server need be tried
 
 // ---- tables.c: names of networks
 struct address {
@@ -55,10 +55,10 @@ struct network {
 };
 extern struct network *networks;
 struct network *network_find(const char *id);
-struct network *network_make(const char *id, const char *title);
+struct network *network_create(const char *id, const char *title);
 void network_drop(const char *id);
 struct entry *map_find(const struct map *m, const char *key);
-struct entry *map_make(struct map *m, const char *key);  // there already or new; its content is the caller's
+struct entry *map_upsert(struct map *m, const char *key);  // there already or new; its content is the caller's
 void map_drop(struct map *m, const char *key);
 bool address_parse(const char *text, struct address *a);
 void address_key(const struct address *a, char key[33]);
@@ -80,12 +80,12 @@ struct membership {
 };
 struct port {
   struct source source;
-  struct box *box;
+  struct sandbox *sandbox;
   int fd;
 };
 enum outside { INSIDE, HOST_SERVERS, OWN_SERVERS };
-struct box {
-  struct box *next;
+struct sandbox {
+  struct sandbox *next;
   char *id;
   struct port udp, tcp, home[2];  // home: of IPv4, of IPv6
   enum outside outside;
@@ -96,33 +96,33 @@ struct box {
   struct connection *connections;
 };
 struct client {
-  struct box *box;
+  struct sandbox *sandbox;
   struct connection *connection;  // NULL: by UDP
   struct sockaddr_in from;
 };
-extern struct box *boxes;
-struct box *box_find(const char *id);
-struct box *box_make(const char *id);  // or the one that is there, as if it were new but for its sockets
-void box_open(struct box *b, const int fds[4]);
-void box_drop(struct box *b);
+extern struct sandbox *sandboxes;
+struct sandbox *sandbox_find(const char *id);
+struct sandbox *sandbox_create(const char *id);  // resets an existing one, except for its sockets
+void sandbox_open(struct sandbox *b, const int fds[4]);
+void sandbox_drop(struct sandbox *b);
 void reply(const struct client *c, const uint8_t *m, size_t size);
 int64_t connections_expire(int64_t now);  // when the next one may; INT64_MAX: never
-void serve_bury(void);
+void serve_free_closed(void);
 
-// ---- forward.c: questions that others answer
+// ---- forward.c: upstream queries
 struct options {
   uint32_t ttl;
-  unsigned limit;       // questions of one container under way
-  int patience_ms;      // for one server
+  unsigned limit;       // queries in flight per container
+  int timeout_ms;      // for one server
   uint16_t port;        // of servers
   char conf[4096];      // the host's resolv.conf
 };
 extern struct options options;
 void forward(const struct client *c, const struct query *q, const uint8_t *m, size_t size);
 void home_ready(struct source *s, uint32_t events);
-void questions_of(struct box *b, struct connection *c);  // whoever asked is gone: they are dropped
-int64_t questions_expire(int64_t now);
-void forward_bury(void);
+void queries_cancel(struct sandbox *b, struct connection *c);  // drops the queries of a client that is gone
+int64_t queries_expire(int64_t now);
+void forward_free_closed(void);
 
 // ---- servers.c
 enum { SERVERS_MAX = 8 };  // of one container, or of the host
@@ -131,7 +131,7 @@ const struct server *host_servers(unsigned *count);
 void server_note(const struct server *s, bool is_silent);
 bool server_was_silent(const struct server *s, int64_t now);
 
-// ---- control.c: what the daemon says
-extern int socket_file, notes;  // main.c's: the listening socket's file, and what tells of its end
+// ---- control.c: the control protocol
+extern int socket_file, inotify_fd;  // from main.c: the control socket's file, and the inotify instance that watches it
 void control_open(int listener);
 void state_restore(int fd);

@@ -1,4 +1,4 @@
-// The sockets of containers: whoever asks is known by the socket, and answers depend on the networks that the container is on.
+// The containers' DNS sockets. The socket identifies the container, and answers depend on its networks.
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
@@ -9,29 +9,29 @@
 
 #include "resolver.h"
 
-enum { A_ROUND = 64, CONNECTIONS_MAX = 32, IDLE_MS = 10000, RECORDS_MAX = 4096 };
-// Answers that a client by TCP does not read: beyond the first it is neither read nor answered, and beyond the second, by answers to questions that
-// were passed on before, it is given up.
+enum { READS_PER_EVENT = 64, CONNECTIONS_MAX = 32, IDLE_MS = 10000, RECORDS_MAX = 4096 };
+// Limits on unread responses to a TCP client. Above the first, reading pauses; above the second, which only responses
+// to earlier forwarded queries can reach, the connection is closed.
 enum { WAITING_MAX = 128 << 10, WAITING_END = 1 << 20 };
 
-// A client by TCP, which may ask several questions at once.
+// A TCP client, which may pipeline queries.
 struct connection {
   struct source source;
   struct connection *next;
-  struct box *box;
+  struct sandbox *sandbox;
   int fd;
   int64_t used_ms;
   size_t have, waiting;
   uint8_t in[MESSAGE_MAX + 2], *out;  // out: what the socket did not take yet
 };
 
-struct box *boxes;
-static struct box *dead_boxes;
+struct sandbox *sandboxes;
+static struct sandbox *closed_sandboxes;
 static struct connection *dead_connections;
 
 // ---- answers
 
-static uint64_t chance(void) {
+static uint64_t xorshift(void) {
   static uint64_t x;
   while (!x)
     if (getrandom(&x, sizeof x, 0) != sizeof x) x = 0;
@@ -59,7 +59,7 @@ static const struct entry *lookup(const struct network *n, const struct membersh
 }
 
 // The container's stack if it has this name on one of the container's networks, else NULL.
-static const char *stack_with(const struct box *b, const char *name) {
+static const char *stack_with(const struct sandbox *b, const char *name) {
   for (const struct membership *m = b->stack ? b->memberships : NULL; m; m = m->next) {
     const struct network *n = network_find(m->network);
     if (n && lookup(n, m, name, b->stack)) return b->stack;
@@ -80,7 +80,7 @@ static bool reversed(const char *name, char key[33]) {
 }
 
 // False: no name of ours, ask others. The first network that knows it decides. Several addresses come in a random order.
-static bool answer_ours(const struct box *b, const struct query *q, size_t limit, uint8_t *out, size_t *size) {
+static bool answer_ours(const struct sandbox *b, const struct query *q, size_t limit, uint8_t *out, size_t *size) {
   static struct record records[RECORDS_MAX];
   char key[33];
   bool asks_name = q->type == TYPE_PTR;
@@ -105,7 +105,7 @@ static bool answer_ours(const struct box *b, const struct query *q, size_t limit
       if (q->type == type || q->type == TYPE_ANY) records[count++] = (struct record){type, a->size, a->bytes};
     }
     for (size_t i = count; i > 1; i--) {
-      size_t k = chance() % i;
+      size_t k = xorshift() % i;
       struct record r = records[i - 1];
       records[i - 1] = records[k];
       records[k] = r;
@@ -123,9 +123,9 @@ static void serve(const struct client *c, const uint8_t *m, size_t size) {
   size_t n;
   if (!query_parse(m, size, &q)) return;
   size_t limit = c->connection ? MESSAGE_MAX : q.udp_size;
-  if (answer_ours(c->box, &q, limit, out, &n)) reply(c, out, n);
-  else if (c->box->outside == INSIDE) reply(c, out, query_answer(&q, RCODE_NO_NAME, NULL, 0, 0, limit, out));
-  else if (c->box->pending >= options.limit) reply(c, out, query_answer(&q, RCODE_REFUSED, NULL, 0, 0, limit, out));
+  if (answer_ours(c->sandbox, &q, limit, out, &n)) reply(c, out, n);
+  else if (c->sandbox->outside == INSIDE) reply(c, out, query_answer(&q, RCODE_NO_NAME, NULL, 0, 0, limit, out));
+  else if (c->sandbox->pending >= options.limit) reply(c, out, query_answer(&q, RCODE_REFUSED, NULL, 0, 0, limit, out));
   else forward(c, &q, m, size);
 }
 
@@ -135,8 +135,8 @@ static void udp_ready(struct source *s, uint32_t events) {
   (void)events;
   static uint8_t m[MESSAGE_MAX];
   struct port *p = (struct port *)s;
-  for (int i = 0; i < A_ROUND && !s->gone; i++) {
-    struct client c = {p->box, NULL, {0}};
+  for (int i = 0; i < READS_PER_EVENT && !s->gone; i++) {
+    struct client c = {p->sandbox, NULL, {0}};
     socklen_t size = sizeof c.from;
     ssize_t n = recvfrom(p->fd, m, sizeof m, 0, (struct sockaddr *)&c.from, &size);
     if (n < 0 && errno == EINTR) continue;
@@ -149,11 +149,11 @@ static void udp_ready(struct source *s, uint32_t events) {
 
 static void connection_end(struct connection *c) {
   if (c->source.gone) return;
-  struct connection **at = &c->box->connections;
+  struct connection **at = &c->sandbox->connections;
   while (*at != c) at = &(*at)->next;
   *at = c->next;
-  c->box->connection_count--;
-  questions_of(c->box, c);
+  c->sandbox->connection_count--;
+  queries_cancel(c->sandbox, c);
   close(c->fd);
   c->source.gone = true;
   c->next = dead_connections;
@@ -176,7 +176,7 @@ static void answer_all(struct connection *c) {
   while (!c->source.gone && c->waiting <= WAITING_MAX && c->have - at >= 2) {
     size_t size = (size_t)(c->in[at] << 8 | c->in[at + 1]) + 2;
     if (c->have - at < size) break;
-    serve(&(struct client){c->box, c, {0}}, c->in + at + 2, size - 2);
+    serve(&(struct client){c->sandbox, c, {0}}, c->in + at + 2, size - 2);
     at += size;
   }
   memmove(c->in, c->in + at, c->have -= at);
@@ -203,24 +203,24 @@ static void tcp_ready(struct source *s, uint32_t events) {
   struct port *p = (struct port *)s;
   int fd = accept4(p->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
   if (fd < 0) return;
-  if (p->box->connection_count >= CONNECTIONS_MAX) {
+  if (p->sandbox->connection_count >= CONNECTIONS_MAX) {
     close(fd);
     return;
   }
-  struct connection *c = need(calloc(1, sizeof *c));
-  *c = (struct connection){{connection_ready}, p->box->connections, p->box, fd, now_ms()};
-  p->box->connections = c;
-  p->box->connection_count++;
+  struct connection *c = check_alloc(calloc(1, sizeof *c));
+  *c = (struct connection){{connection_ready}, p->sandbox->connections, p->sandbox, fd, now_ms()};
+  p->sandbox->connections = c;
+  p->sandbox->connection_count++;
   watch(fd, EPOLLIN, &c->source);
 }
 
 void reply(const struct client *to, const uint8_t *m, size_t size) {
   struct connection *c = to->connection;
   if (!c) {
-    sendto(to->box->udp.fd, m, size, 0, (struct sockaddr *)&to->from, sizeof to->from);  // may be lost, as any datagram
+    sendto(to->sandbox->udp.fd, m, size, 0, (struct sockaddr *)&to->from, sizeof to->from);  // may be lost, as any datagram
     return;
   }
-  c->out = need(realloc(c->out, c->waiting + size + 2));
+  c->out = check_alloc(realloc(c->out, c->waiting + size + 2));
   c->out[c->waiting] = size >> 8;
   c->out[c->waiting + 1] = size & 255;
   memcpy(c->out + c->waiting + 2, m, size);
@@ -231,7 +231,7 @@ void reply(const struct client *to, const uint8_t *m, size_t size) {
 
 int64_t connections_expire(int64_t now) {
   int64_t next = INT64_MAX;
-  for (struct box *b = boxes; b; b = b->next)
+  for (struct sandbox *b = sandboxes; b; b = b->next)
     for (struct connection *c = b->connections, *after; c; c = after) {
       after = c->next;
       if (c->used_ms + IDLE_MS <= now) connection_end(c);
@@ -242,13 +242,13 @@ int64_t connections_expire(int64_t now) {
 
 // ---- containers
 
-struct box *box_find(const char *id) {
-  for (struct box *b = boxes; b; b = b->next)
+struct sandbox *sandbox_find(const char *id) {
+  for (struct sandbox *b = sandboxes; b; b = b->next)
     if (!strcmp(b->id, id)) return b;
   return NULL;
 }
 
-static void memberships_free(struct box *b) {
+static void memberships_free(struct sandbox *b) {
   while (b->memberships) {
     struct membership *m = b->memberships;
     b->memberships = m->next;
@@ -270,20 +270,20 @@ static void memberships_free(struct box *b) {
   b->outside = INSIDE;
 }
 
-struct box *box_make(const char *id) {
-  struct box *b = box_find(id);
+struct sandbox *sandbox_create(const char *id) {
+  struct sandbox *b = sandbox_find(id);
   if (b) {
     memberships_free(b);
     return b;
   }
-  b = need(calloc(1, sizeof *b));
-  b->id = need(strdup(id));
+  b = check_alloc(calloc(1, sizeof *b));
+  b->id = check_alloc(strdup(id));
   b->udp.fd = b->tcp.fd = b->home[0].fd = b->home[1].fd = -1;
-  b->next = boxes;
-  return boxes = b;
+  b->next = sandboxes;
+  return sandboxes = b;
 }
 
-void box_open(struct box *b, const int fds[4]) {
+void sandbox_open(struct sandbox *b, const int fds[4]) {
   void (*const ready[4])(struct source *, uint32_t) = {udp_ready, tcp_ready, home_ready, home_ready};
   struct port *ports[4] = {&b->udp, &b->tcp, &b->home[0], &b->home[1]};
   for (int i = 0; i < 4; i++) {
@@ -294,33 +294,33 @@ void box_open(struct box *b, const int fds[4]) {
   }
 }
 
-void box_drop(struct box *b) {
-  struct box **at = &boxes;
+void sandbox_drop(struct sandbox *b) {
+  struct sandbox **at = &sandboxes;
   while (*at != b) at = &(*at)->next;
   *at = b->next;
   while (b->connections) connection_end(b->connections);
-  questions_of(b, NULL);
+  queries_cancel(b, NULL);
   memberships_free(b);
   struct port *ports[4] = {&b->udp, &b->tcp, &b->home[0], &b->home[1]};
   for (int i = 0; i < 4; i++) {
     if (ports[i]->fd >= 0) close(ports[i]->fd);
     ports[i]->source.gone = true;
   }
-  b->next = dead_boxes;
-  dead_boxes = b;
+  b->next = closed_sandboxes;
+  closed_sandboxes = b;
 }
 
-// Frees what ended in the round of events that is over.
-void serve_bury(void) {
+// Frees what was closed during the last batch of events.
+void serve_free_closed(void) {
   while (dead_connections) {
     struct connection *c = dead_connections;
     dead_connections = c->next;
     free(c->out);
     free(c);
   }
-  while (dead_boxes) {
-    struct box *b = dead_boxes;
-    dead_boxes = b->next;
+  while (closed_sandboxes) {
+    struct sandbox *b = closed_sandboxes;
+    closed_sandboxes = b->next;
     free(b->id);
     free(b);
   }

@@ -1,4 +1,4 @@
-// Name servers: as texts and files name them, and which were silent of late.
+// Upstream name servers: parsing, the host's resolv.conf, and recent timeouts.
 #include <arpa/inet.h>
 #include <net/if.h>
 #include <stdio.h>

@@ -7,7 +7,7 @@
 
 struct network *networks;
 
-void *need(void *memory) {
+void *check_alloc(void *memory) {
   if (!memory) die("out of memory");
   return memory;
 }
@@ -29,7 +29,7 @@ struct entry *map_find(const struct map *m, const char *key) { return m->size ? 
 static void grow(struct map *m) {
   struct map old = *m;
   m->size = old.size ? old.size * 2 : 16;
-  m->buckets = need(calloc(m->size, sizeof *m->buckets));
+  m->buckets = check_alloc(calloc(m->size, sizeof *m->buckets));
   for (size_t i = 0; i < old.size; i++)
     for (struct entry *e = old.buckets[i], *next; e; e = next) {
       next = e->next;
@@ -40,12 +40,12 @@ static void grow(struct map *m) {
   free(old.buckets);
 }
 
-struct entry *map_make(struct map *m, const char *key) {
+struct entry *map_upsert(struct map *m, const char *key) {
   if (m->count >= m->size) grow(m);
   struct entry **at = place(m, key);
   if (*at) return *at;
-  *at = need(calloc(1, sizeof **at));
-  (*at)->key = need(strdup(key));
+  *at = check_alloc(calloc(1, sizeof **at));
+  (*at)->key = check_alloc(strdup(key));
   m->count++;
   return *at;
 }
@@ -81,16 +81,16 @@ struct network *network_find(const char *id) {
   return NULL;
 }
 
-struct network *network_make(const char *id, const char *title) {
+struct network *network_create(const char *id, const char *title) {
   struct network *n = network_find(id);
   if (!n) {
-    n = need(calloc(1, sizeof *n));
-    n->id = need(strdup(id));
+    n = check_alloc(calloc(1, sizeof *n));
+    n->id = check_alloc(strdup(id));
     n->next = networks;
     networks = n;
   }
   free(n->title);
-  n->title = need(strdup(title));
+  n->title = check_alloc(strdup(title));
   return n;
 }
 

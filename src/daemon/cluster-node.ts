@@ -44,7 +44,7 @@ export interface ClusterNodeOptions {
 
 /** What the node needs of the daemon. */
 export interface ClusterNodeModules extends HostModules {
-  readonly images: Pick<NodeImages, 'bring' | 'has'>
+  readonly images: Pick<NodeImages, 'fetch' | 'has'>
   readonly publish: (event: ClusterEvent) => void
   readonly secretDriver: NonNullable<ManagerModules['secretDriver']>
   readonly ca: CaClient
@@ -219,7 +219,7 @@ export class ClusterNode implements ClusterBackend {
   async bringImage(reference: string, options: Parameters<ClusterBackend['bringImage']>[1]): Promise<void> {
     const { images } = this.deps
     if (await images.has(reference, options.digest)) return
-    await images.bring(reference, options, async () => {
+    await images.fetch(reference, options, async () => {
       throw notFound('noSuchImage', `No such image: ${reference}: no node of the cluster has it, or none can send it`)
     })
   }

@@ -22,9 +22,7 @@ export interface ClusterSide {
   /** Adds the names of the network's services and endpoints to the table. */
   names(networkId: string, into: NameTableBuilder): void
   services(networkId: string): ServiceList
-  /**
-   * The hidden bridge by which containers on cluster networks reach the outside. It is made when it is first needed.
-   */
+  /** The hidden gateway bridge that gives containers on cluster networks external connectivity. Created on demand. */
   egress(): Promise<NetworkRecord>
   /** To be called when a container has left the network. */
   left(networkId: string): Promise<void>

@@ -48,8 +48,8 @@ export interface NetworkRecord extends LocalNetworkSpec {
   /** The VXLAN ids and the like of networks of the cluster. */
   readonly driverState: Readonly<Record<string, string>>
   /**
-   * True for a network of the cluster that may have been removed meanwhile, since managers do not tell this node of it:
-   * no task or container here is on it yet, or none but those that are leaving.
+   * True for a cluster network that may have been removed meanwhile, since this node gets no updates for it: it has no
+   * task or container here yet, or only ones that are leaving.
    */
   readonly isUnsure?: boolean
 }
@@ -182,7 +182,7 @@ export interface NetworkFault {
     | 'virtualAddress'
   /** The network's name; "" if all are concerned. Several are separated by commas. */
   readonly network: string
-  /** The host name of the node at the other end; "" if the fault concerns only this node. */
+  /** The host name of the node at the other end; "" if the problem concerns only this node. */
   readonly peer: string
   readonly cause: string
   /** What the operator can do about it. */
@@ -192,7 +192,7 @@ export interface NetworkFault {
 /**
  * All networking of one host. A sandbox is the networking of one container. Local networks and sandboxes are durable:
  * after a restart of the daemon the same sandboxes are found again (live ones untouched, dead ones of `keep`
- * forgotten). What plugins were asked for is recorded, so that it is given back whatever happens (plugins/debts.ts).
+ * forgotten). Plugin allocations are recorded, so that they are always released (plugins/pending-releases.ts).
  * Errors: conflict `networkNameInUse`, forbidden `networkInUse` | `predefinedNetwork`, conflict `portInUse` naming
  * address, port and protocol, invalid `subnetOverlap`, unavailable `noFreeAddress` naming the network, notFound
  * `noSuchPlugin`, and what plugins say (`pluginFailed`, `pluginUnreachable`, `pluginTimeout`).
@@ -204,8 +204,8 @@ export interface NetworkService {
   stop(): Promise<void>
 
   /**
-   * Makes a network. `sameName`: other networks may have the same name; they are told apart by their ids. `id`: the id
-   * of another engine's network that continues here; if its bridge still exists, it is used.
+   * Creates a network. `sameName`: other networks may have the same name, and differ by id. `id`: the id of a network
+   * migrated from another engine; if its bridge still exists, it is used.
    */
   createNetwork(spec: LocalNetworkSpec, sameName?: boolean, id?: string): Promise<NetworkRecord>
   removeNetwork(id: string): Promise<void>
@@ -266,8 +266,8 @@ export interface NetworkService {
    */
   ensureSwarmNetwork(network: Network): Promise<NetworkRecord>
   /**
-   * Checks whether the cluster's networks on this node do what the managers say; without ids, all of them. `repair`:
-   * first makes what this node can make. Returns an empty list if everything is well.
+   * Checks that the cluster's networks on this node (all, without ids) match the managers' state. `repair`: first
+   * recreates what this node can. Returns an empty list if there is no problem.
    */
   examine(networkIds: readonly string[], repair: boolean): Promise<readonly NetworkFault[]>
 }

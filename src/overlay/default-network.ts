@@ -106,7 +106,7 @@ export class DefaultNetwork {
    */
   async #blockOf(bridge: string, fixedCidr: string | null): Promise<IpamPool> {
     if (!(await this.ctx.native.netLinks(null)).some((l) => l.name === bridge))
-      throw invalid('noSuchBridge', `bridge "${bridge}" does not exist: make it, or leave --bridge off`, { bridge })
+      throw invalid('noSuchBridge', `bridge "${bridge}" does not exist: create it, or omit --bridge`, { bridge })
     return this.#addressOf(bridge, fixedCidr)
   }
 

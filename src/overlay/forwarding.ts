@@ -14,10 +14,9 @@ const SWITCH = {
 const IPV6_INTERFACES = '/proc/sys/net/ipv6/conf'
 
 /**
- * The kernel's forwarding, without which no packet reaches a container. It applies to the whole host. If it was off
- * before, the host's table first closes the way between the host's neighbours (`HostFirewall.close`), and that is
- * remembered while the machine is up. If somebody else had switched it on, the host is a router on purpose, and stays
- * one.
+ * Enables IP forwarding, which containers need and which applies to the whole host. If it was off, the host's table
+ * first blocks all other forwarded traffic (`HostFirewall.close`), and that is remembered until reboot. If it was
+ * already on, the host is a router on purpose, and stays one.
  */
 export class Forwarding {
   readonly #store: RecordStore<{ readonly closed: readonly Family[] }>
@@ -53,9 +52,8 @@ export class Forwarding {
 const isOn = async (family: Family): Promise<boolean> => (await readFile(SWITCH[family].file, 'utf8')).trim() !== '0'
 
 /**
- * The interfaces that have to keep listening to routers. As soon as the kernel forwards, it forgets the routers that it
- * has heard of, unless an interface explicitly wants to hear them. So a host whose own way out comes from there keeps
- * it.
+ * Sets accept_ra=2 where it was 1. Otherwise enabling forwarding would drop the default routes that the host has
+ * learned from router advertisements.
  */
 async function listening(): Promise<Record<string, string>> {
   const sysctls: Record<string, string> = {}

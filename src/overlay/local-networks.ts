@@ -19,7 +19,6 @@ import type { PluginDebts } from './plugins/debts.js'
 import { RemoteIpam } from './plugins/remote-ipam.js'
 import { RecordStore } from './record-store.js'
 
-/** How a network comes to be. */
 export interface CreatedAs {
   /** Whether other networks may have the same name. */
   readonly sameName?: boolean
@@ -143,14 +142,14 @@ export class LocalNetworks {
   }
 
   /**
-   * Tells plugins that forget everything with the daemon again what they have lent. It runs in the background, once
-   * plugins can be asked. `addressesOf`: the addresses of the network's endpoints.
+   * Replays allocations to IPAM plugins that lose their state with the daemon. It runs in the background, once plugins
+   * are available. `addressesOf`: the addresses of the network's endpoints.
    */
   async replay(addressesOf: (id: string) => readonly string[]): Promise<void> {
     for (const n of this.list()) {
       if (n.configOnly || OWN_IPAM.includes(n.ipam.driver)) continue
       await this.#ipam.replay(n, addressesOf(n.id)).catch((error: unknown) =>
-        this.ctx.log.warn('an IPAM plugin was not told again what it lent', {
+        this.ctx.log.warn('failed to replay allocations to IPAM plugin', {
           network: n.name,
           error: String(error),
         }),
@@ -162,7 +161,7 @@ export class LocalNetworks {
   async create(given: LocalNetworkSpec, as: CreatedAs = {}): Promise<NetworkRecord> {
     const id = as.clusterId ?? as.id ?? newHexId()
     if (as.id && (this.#records.has(id) || this.#changing.has(id)))
-      throw conflict('networkExists', `the network ${id} is there already`, { id })
+      throw conflict('networkExists', `network ${id} already exists`, { id })
     try {
       const record = await this.#claim(id, given, as)
       if (!record.configOnly && this.driver(record) === this.remote) await this.remote.createNetwork(record)
@@ -241,13 +240,13 @@ export class LocalNetworks {
     await this.deps.debts.release(id)
   }
 
-  /** Gives a network a wider subnet. `lent`: the addresses of its endpoints, which they keep. */
+  /** Expands a network's subnet. `allocated`: the addresses of its endpoints, which they keep. */
   resize(id: string, subnet: string, lent: readonly string[]): Promise<NetworkRecord> {
     return this.#locked(async () => {
       const old = this.#records.get(id)
       if (!old) throw notFound('noSuchNetwork', `no network ${id}`, { network: id })
       if (PREDEFINED.includes(old.name) || !OWN_IPAM.includes(old.ipam.driver) || !BUILT_IN.includes(old.driver))
-        throw forbidden('notResizable', `the subnet of network ${old.name} is not Shoal's to change: see its settings`)
+        throw forbidden('notResizable', `the subnet of network ${old.name} cannot be changed: it comes from daemon settings or a plugin`)
       const pools = grownPools(old, subnet)
       this.#subnets.admit(old, pools, id)
       if (old.driver === 'bridge') await this.#neighbours.admit(old.name, pools, this.#bridges())
@@ -294,7 +293,7 @@ export class LocalNetworks {
     if (!as.sameName && [...this.list(), ...this.#changing.values()].some((n) => n.name === given.name))
       throw conflict('networkNameInUse', `network with name ${given.name} already exists`, { network: given.name })
     const merged = this.#configured(given)
-    // Without a parent such a network leads nowhere, as with docker.
+    // Without a parent such a network is internal, as with Docker.
     const leadsNowhere = SUB_INTERFACES.includes(merged.driver) && !merged.options.parent && !merged.configOnly
     const configured = leadsNowhere ? { ...merged, internal: true } : merged
     const spec = { ...configured, ipam: { ...configured.ipam, driver: configured.ipam.driver || 'default' } }
@@ -323,7 +322,7 @@ export class LocalNetworks {
     try {
       await this.#destroyBridge(n)
     } catch (e) {
-      this.ctx.log.warn('cannot take back a network that failed', { network: n.name, error: String(e) })
+      this.ctx.log.warn('failed to roll back network creation', { network: n.name, error: String(e) })
     }
   }
 
@@ -360,7 +359,7 @@ export class LocalNetworks {
         await this.subInterface.ensure(n, isNew)
       } catch (e) {
         if (isNew) throw e
-        this.ctx.log.warn('containers cannot join a network: its parent is missing, or the kernel lacks something', {
+        this.ctx.log.warn('failed to set up network: its parent interface or a kernel module is missing', {
           network: n.name,
           parent: parentOf(n),
           error: String(e),

@@ -218,21 +218,21 @@ export interface NetNative {
   /** `netns`: one namespace, or several, of which some may be gone. */
   netConntrackDelete(netns: string | null | readonly string[], filter: ConntrackFilter): Promise<number>
   /**
-   * Starts a program in this process's namespace, with these descriptors as its 3, 4, ... The caller owns `leash`, the
+   * Starts a program in this process's namespace, with these descriptors as its 3, 4, ... The caller owns `stdinFd`, the
    * other end of the program's standard input.
    */
   netRelay(
     program: string,
     args: readonly string[],
     descriptors: readonly number[],
-  ): Promise<{ readonly pid: number; readonly leash: number }>
+  ): Promise<{ readonly pid: number; readonly stdinFd: number }>
   /** Opens a socket that listens at a path, for root only. The caller has to close it. */
   localListen(path: string): Promise<number>
   /**
    * Sends one message with descriptors to the program that listens there; the descriptors remain the caller's. Resolves
    * with the complete answer.
    */
-  localTell(path: string, text: string, descriptors: readonly number[]): Promise<string>
+  localRequest(path: string, text: string, descriptors: readonly number[]): Promise<string>
   /** Resolves when the process has ended. `startTicks`: 0 if it does not matter when the process was started. */
   pidfdWait(pid: number, startTicks: 0): Promise<void>
 }

@@ -8,7 +8,7 @@ import { completePool, type Subnets } from './ipam/subnets.js'
 import type { AddressState, LinkState, RouteState } from './native.js'
 import { programPath } from './programs.js'
 
-/** Kinds of ports that lead to a container or a virtual machine, and not to another host. */
+/** Kinds of bridge ports that connect a container or a virtual machine, and not another host. */
 const INNER_PORTS = ['veth', 'tun', 'vxlan']
 
 /**
@@ -56,8 +56,8 @@ export interface Shared {
 }
 
 /**
- * Other engines on this host. Where dockerd is installed, our names and default subnets differ from its own, so the
- * two do not meet, whoever starts first. This class is for older networks, and for subnets that somebody chose.
+ * Detects conflicts with other engines on this host. Where dockerd is installed, our names and default subnets differ
+ * from its own, whichever starts first. So this concerns older networks, and subnets that a user chose.
  */
 export class Neighbours {
   /** What was reported, so that it is reported once. */
@@ -80,8 +80,8 @@ export class Neighbours {
   }
 
   /**
-   * Whether an older network has to give up one of Docker's device names: dockerd has made the device itself, has taken
-   * ours over, or will do so when it starts.
+   * Whether an older network can keep one of Docker's device names. It cannot if dockerd has created the device, has
+   * taken ours over, or will do so when it starts.
    */
   async leavesName(device: string): Promise<boolean> {
     const links = await this.ctx.native.netLinks(null)
@@ -95,8 +95,7 @@ export class Neighbours {
   }
 
   /**
-   * At the start: the network as it can be beside the neighbours. A subnet that nobody chose is replaced, unless
-   * containers are running on it.
+   * At startup, adjusts the network to avoid conflicts. An automatic subnet is replaced unless containers run on it.
    */
   async fit(n: NetworkRecord, own: readonly string[], subnets: Subnets): Promise<NetworkRecord> {
     if (n.driver !== 'bridge' || n.configOnly) return n
@@ -113,7 +112,7 @@ export class Neighbours {
       const subnet = await subnets.free(n.name, isV6(p.subnet) ? 6 : 4)
       pools.push(completePool(n.name, { isAutomatic: true, subnet }))
     }
-    this.ctx.log.warn('another program has taken the subnet of a network, which gets another one', {
+    this.ctx.log.warn('network subnet is in use by another program, allocating a new one', {
       network: n.name,
       ...shared,
       now: pools.map((p) => p.subnet),
@@ -161,7 +160,7 @@ export class Neighbours {
       if (!shared || this.#told.has(n.id + shared.bridge)) continue
       this.#told.add(n.id + shared.bridge)
       this.ctx.log.error(
-        'another program has taken the subnet of a network: its containers may be unreachable; make the network anew with another subnet, or move the other one',
+        'network subnet is in use by another program: its containers may be unreachable; recreate the network with another subnet, or move the other one',
         { network: n.name, ...shared },
       )
     }

@@ -33,7 +33,7 @@ export function checkDriver(spec: LocalNetworkSpec): void {
 function checkBridge(spec: LocalNetworkSpec): void {
   const source = spec.options[BRIDGE_OPTION.sourceAddress]
   if (source && !isIpv4(source))
-    throw invalid('hostAddress', `network ${spec.name}: ${BRIDGE_OPTION.sourceAddress}=${source} is no IPv4 address`)
+    throw invalid('hostAddress', `network ${spec.name}: ${BRIDGE_OPTION.sourceAddress}=${source} is not an IPv4 address`)
   for (const family of [4, 6] as const)
     if (poolsOf(spec.ipam.pools, family).length > 1)
       throw invalid('severalSubnets', `network ${spec.name}: a bridge network has one IPv${family} subnet`)

@@ -50,8 +50,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   const firewall = new HostFirewall(ctx)
   const forwarding = new Forwarding(ctx, firewall)
   const reservations = new PortReservations(ctx.native)
-  // Each side knows the other by a narrow interface: local networks avoid the cluster's subnets, and the cluster uses a
-  // local network as its way out.
+  // Local and cluster networks see each other through narrow interfaces: the former avoid the cluster's subnets, and
+  // the latter use a local network as their gateway bridge.
   const calls = new PluginCalls(modules.plugins ?? null)
   const debts = new PluginDebts(ctx, calls)
   const local: LocalNetworks = new LocalNetworks(ctx, {
@@ -158,7 +158,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     sandbox: (id) => sandboxes.find(id),
     async join(id, network, request) {
       const endpoint = await sandboxes.join(id, network, request)
-      await keeper.follow() // the first container on a cluster's network also needs the shared way out
+      await keeper.follow() // the first container on a cluster network also creates the gateway bridge
       return endpoint
     },
     leave: (id, network) => sandboxes.leave(id, network),

@@ -6,10 +6,7 @@ import { nativeProgram } from './native.js'
 export interface OverlayOptions {
   /** The directory of what has to last: records of local networks, and the last known state of the cluster's. */
   readonly root: string
-  /**
-   * A directory that lives as long as the machine is up. Namespaces are bound to files in it, and containers'
-   * networking is recorded there.
-   */
+  /** A directory that lasts until reboot, for the bind mounts of namespaces and the records of sandboxes. */
   readonly runDir: string
   /**
    * The name of this daemon's objects in its network namespace: nftables tables, bridges, link aliases. It has 1-6
@@ -49,9 +46,9 @@ export interface OverlayOptions {
   readonly packetRules6: boolean
   /** Whether overlay networks bypass their bridges with eBPF, where the kernel supports it. */
   readonly fastPath: boolean
-  /** The program that carries what rules cannot lead: IPv6 to containers without it, and ::1. Null if nothing does. */
+  /** The userland proxy for what DNAT cannot redirect: IPv6 to containers without it, and ::1. Null for none. */
   readonly relay: string | null
-  /** The program that answers containers' questions for names, even while no daemon runs. */
+  /** The program that answers containers' DNS queries, even while no daemon runs. */
   readonly resolver: string
   /** The address that "host-gateway" in extra hosts stands for; null for the default bridge's. */
   readonly hostGateway: string | null

@@ -4,10 +4,7 @@ import { join } from 'node:path'
 
 const DIRS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin']
 
-/**
- * The path of a program of this host; null if it is not installed. It is looked for anew each time, since packages come
- * and go.
- */
+/** The path of a program of this host; null if it is not installed. Not cached, since packages come and go. */
 export async function programPath(name: string): Promise<string | null> {
   for (const dir of DIRS) {
     const path = join(dir, name)

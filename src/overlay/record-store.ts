@@ -4,19 +4,15 @@ import { join } from 'node:path'
 import { type Logger, syncDirectory } from '../common/index.js'
 
 /**
- * What a record has to survive: a power failure (fsync of file and folder), or only this process, if it describes
- * something in the kernel's memory.
+ * What a record must survive: a power failure (fsync of file and directory), or only a daemon restart (kernel state).
  */
 export type Outlives =
   | 'power'
   | 'process'
-  /**
-   * The same for small records in the exec root. That is usually in memory, where writing takes less time than a turn
-   * through the thread pool.
-   */
+  /** The same for small records in the exec root, usually a tmpfs, where a synchronous write beats the thread pool. */
   | 'process, in memory'
 
-/** A folder of records. Each is a JSON file that is replaced by a rename. */
+/** A directory of records. Each is a JSON file that is replaced by a rename. */
 export class RecordStore<T> {
   constructor(
     private readonly dir: string,
@@ -40,7 +36,7 @@ export class RecordStore<T> {
       try {
         out.set(file.slice(0, -5), JSON.parse(await readFile(path, 'utf8')) as T)
       } catch (e) {
-        this.log.warn('record cannot be read and is left out', { path, error: String(e) })
+        this.log.warn('skipping unreadable record', { path, error: String(e) })
       }
     }
     return out

@@ -110,10 +110,7 @@ export class Sandboxes {
     this.#ports.stop(this.#live.values())
   }
 
-  /**
-   * The files in the folder of namespaces and the outer links of endpoints that belong to a container. Everything else
-   * there is a leftover.
-   */
+  /** The namespace files and host-side links that belong to a container. All others are leftovers. */
   belongings(): { readonly netns: ReadonlySet<string>; readonly links: ReadonlySet<string> } {
     const all = [...this.#live.values()]
     return {
@@ -160,7 +157,7 @@ export class Sandboxes {
           )
         throw unavailable(
           'sandboxSetup',
-          `cannot make the network namespace of ${spec.name}: ${e.message}`,
+          `cannot create the network namespace of ${spec.name}: ${e.message}`,
           {},
           { cause: e },
         )
@@ -327,7 +324,7 @@ export class Sandboxes {
         })
   }
 
-  /** Writes everything anew by which containers on the network find others. */
+  /** Rewrites the service discovery tables of all containers on the network. */
   async repair(networkId: string): Promise<void> {
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
     await Promise.all(on.map((s) => this.#discovery.repair(s)))
@@ -341,7 +338,7 @@ export class Sandboxes {
     this.#discovery.forget(networkId, only)
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
     if (on.length === 0) return
-    // One broken container must not keep the news from the others.
+    // One broken container must not block the update of the others.
     const balanced = Promise.allSettled(
       on.map(async (s) => {
         try {
@@ -354,12 +351,12 @@ export class Sandboxes {
       }),
     )
     if (!only) {
-      // In the second turn the tables are on their way. The kernel works on them meanwhile.
+      // After two event loop iterations the batches are sent. Collect the names while the kernel applies them.
       for (let i = 0; i < 2; i++) await turn()
       this.#discovery.prepare(networkId)
     }
     const results = await balanced
-    // Names are told last, so that a name always leads to a virtual address that works.
+    // DNS records are sent last, so that a name always resolves to a working virtual IP.
     await this.#discovery.tell()
     if (died.length > 0) {
       const places = [...new Set(on.flatMap((s) => s.netns ?? []))]
@@ -406,8 +403,7 @@ export class Sandboxes {
   // ------------------------------------------------------------ what follows from a sandbox's attachments
 
   /**
-   * Brings everything in line with the container's attachments: default route, way out, name server, virtual addresses
-   * and published ports.
+   * Reconciles default route, gateway bridge, DNS, virtual IPs and published ports with the container's attachments.
    */
   async #settle(s: Live): Promise<void> {
     if (s.spec.mode !== 'private') return
@@ -456,7 +452,7 @@ export class Sandboxes {
         await this.#discovery.tidy(s)
       }
     } catch (e) {
-      this.ctx.log.error('a sandbox could not be taken up in full', { sandbox: s.spec.id, error: String(e) })
+      this.ctx.log.error('failed to restore sandbox', { sandbox: s.spec.id, error: String(e) })
     }
   }
 
@@ -470,7 +466,7 @@ export class Sandboxes {
     }
   }
 
-  // ------------------------------------------------------------ small things
+  // ------------------------------------------------------------ helpers
 
   #locked<T>(id: string, work: () => Promise<T>): Promise<T> {
     return this.ctx.locks.run(`sandbox:${id}`, work)

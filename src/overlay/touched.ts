@@ -1,6 +1,4 @@
-/**
- * What a change of a network may have changed. Everything else is as before, so a change costs only what it changes.
- */
+/** The names and addresses that a network update may affect, so that it can be applied incrementally. */
 export interface Touched {
   /** In lower case. */
   readonly names: ReadonlySet<string>
@@ -8,7 +6,6 @@ export interface Touched {
   readonly addresses: ReadonlySet<string>
 }
 
-/** Makes such a change. */
 export const touched = (names: readonly string[], addresses: readonly string[]): Touched => ({
   names: new Set(names.map((n) => n.toLowerCase())),
   addresses: new Set(addresses.filter((a) => a !== '')),

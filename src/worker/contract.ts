@@ -71,18 +71,18 @@ export interface Executor {
   configureNode(node: Node, describeAgain: () => void): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
-  /** Managers tell this node of these networks only. */
+  /** Removes all cluster networks but these, the only ones that managers send updates for. */
   keepNetworks(ids: readonly string[]): Promise<void>
   ensureNetwork(network: Network): Promise<void>
   /** What `shoal network doctor` shows of this node, as JSON. */
   examineNetworks(examination: NetworkExamination): Promise<string>
 }
 
-/** What others can reach on this node, through streams that its agent opens for them. */
+/** The endpoints that this node serves through reverse tunnels opened by its agent. */
 export interface NodeDoors {
   /** Serves the connection until it ends. */
   enter(door: ReachDoor, connection: Duplex, askerId: string): void
-  /** Whether an image is here. The nodes that the question names may fetch it from now on. */
+  /** Reports whether an image is present, and authorizes the nodes in the query to fetch it. */
   image(query: ImageQuery): Promise<ImageAnswer>
 }
 

@@ -56,5 +56,5 @@ export const HANDOVER_MS = 500
 /** The least time between two requests for the complete network state, in ms. Each needs a new session. */
 export const RESYNC_MS = 30_000
 
-/** After how long a state on the way to running is reported to the managers, in ms. */
+/** How long a task stays in a state before RUNNING until that state is reported to the managers, in ms. */
 export const PASSING_MS = 1_000

@@ -81,9 +81,9 @@ test.serial('images go from node to node, and managers reach into tasks on all o
     await running(m1, 'app', 3, 60)
     const given = await ok(m1, 'service', 'inspect', '-f', '{{.Spec.TaskTemplate.ContainerSpec.Image}}', 'app')
     t.regex(given, /^app:latest@sha256:[0-9a-f]{64}$/, 'pinned by the client')
-    t.regex(log(m1), /cannot fetch images here directly/)
-    t.regex(log(w1) + log(m2), /an image came from other nodes.*bytes="\{\\"m1\\"/, 'by way of the managers')
-    t.notRegex(log(w1) + log(m2), /a registry is asked/)
+    t.regex(log(m1), /failed to listen for image requests/)
+    t.regex(log(w1) + log(m2), /fetched image from other nodes.*bytes="\{\\"m1\\"/, 'by way of the managers')
+    t.notRegex(log(w1) + log(m2), /trying the registry/)
 
     // The stock command on one manager, a task on a worker.
     const [id, name] = (await ok(w1, 'ps', '--no-trunc', '--format', '{{.ID}} {{.Names}}')).split(' ') as [
@@ -161,7 +161,7 @@ test.serial('images go from node to node, and managers reach into tasks on all o
     damage(m1, before)
     const brought = await shoal(m2, 'image', 'distribute', 'other')
     t.is(brought.status, 0, brought.stderr + brought.stdout)
-    t.regex(log(w1), /a node sent wrong bytes: its disk may be damaged.*node=m1/)
+    t.regex(log(w1), /node sent corrupt data: its disk may be damaged.*node=m1/)
     t.is(await ok(w1, 'run', '--rm', 'other', 'wc', '-c', '/data'), '300000 /data')
     t.regex((await shoal(m1, 'image', 'distribute', 'none')).stderr, /no node has it/)
 

@@ -342,7 +342,7 @@ run('a network that each node has for itself is made with its first container an
   t.deepEqual((await lab.leftovers(h)).links, ['shoal0'])
 })
 
-run('a program keeps its port against the mesh, and a stranger cannot speak VXLAN', async (t) => {
+run('a program keeps its port against the mesh, and a non-member cannot send VXLAN', async (t) => {
   const lab = await labFor(t, 2)
   const hosts = lab.hosts as [Host, Host]
   const [one, two] = hosts
@@ -365,8 +365,8 @@ run('a program keeps its port against the mesh, and a stranger cannot speak VXLA
   await one.service.ensureSwarmNetwork(net)
   const a = await one.container('a', OVERLAY, { address: '10.0.1.11' })
   await lab.serve(a.netns, 'a', 80)
-  const stranger = endpoint('s', two, '10.0.1.200')
-  await one.service.applyNetworkUpdate(fullUpdate(net, 1, { endpoints: [{ ...stranger, nodeId: 'stranger' }] }))
+  const outsider = endpoint('s', two, '10.0.1.200')
+  await one.service.applyNetworkUpdate(fullUpdate(net, 1, { endpoints: [{ ...outsider, nodeId: 'outsider' }] }))
   const native = loadNetNative()
   await native.netLink(lab.outside, [
     { op: 'linkAdd', name: 'vx', kind: 'vxlan', vni: 4097, port: 4789, mac: '02:42:0a:00:01:c8' },
@@ -377,7 +377,7 @@ run('a program keeps its port against the mesh, and a stranger cannot speak VXLA
   ])
   const withStranger = membersOf(hosts)
   withStranger.members.push(
-    ClusterMember.create({ nodeId: 'stranger', hostname: 's', dataPathAddress: '10.88.0.100', ingressIndex: 9 }),
+    ClusterMember.create({ nodeId: 'outsider', hostname: 's', dataPathAddress: '10.88.0.100', ingressIndex: 9 }),
   )
   t.is((await lab.knock(lab.outside, '10.0.1.11', 80)).error, 'TIMEOUT', 'no member')
   await one.service.applyMembers(withStranger)
@@ -504,7 +504,7 @@ runWithTunnels('an encrypted network is never in plain text on the wire, and new
   t.is((await a.service.examine([], false)).length, 0)
 })
 
-run('a VXLAN id is lent again although this host has not heard that its network is gone', async (t) => {
+run('a VXLAN id is reallocated although this host missed the removal of its network', async (t) => {
   const lab = await labFor(t, 1)
   const h = lab.hosts[0]!
   await joinAll([h])

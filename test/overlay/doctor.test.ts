@@ -12,7 +12,7 @@ if (reason) console.log(`skipped: ${reason}`)
 const run = reason ? test.serial.skip : test.serial
 const native = loadNetNative()
 
-test('that a node is not reached is left out where the reason for it is told', (t) => {
+test('an unreachable node is not reported when its root cause is', (t) => {
   const f = (kind: NetworkFault['kind'], network = '', peer = ''): NetworkFault =>
     fault({ kind, network, peer, cause: '', remedy: '' })
   const cut = f('unreachable', 'app, db', 'h2')
@@ -21,7 +21,7 @@ test('that a node is not reached is left out where the reason for it is told', (
     t.deepEqual(effectsLeftOut([cut, why]), [why])
 })
 
-run('each of eleven faults is named with its cause and remedy, and what a node can mend it mends', async (t) => {
+run('each of eleven problems is named with its cause and remedy, and a node repairs what it can', async (t) => {
   t.timeout(240_000)
   const lab = await Lab.open(4)
   t.teardown(() => lab.close())
@@ -74,11 +74,11 @@ run('each of eleven faults is named with its cause and remedy, and what a node c
   const [one, two] = await Promise.all([found(h1), found(h2)])
   named(
     one,
-    /^ in container c1 the virtual address of web \(10\.0\.1\.100\) does not lead to its tasks: shoal network doctor --repair/,
+    /^ in container c1 the virtual address of web \(10\.0\.1\.100\) does not forward to its tasks: shoal network doctor --repair/,
     /^ container c1 gets no answer from its name server/,
     /^ port 8081\/tcp is not served on this node: .* is in use on this host.*: stop what holds it/,
   )
-  named(two, /^ port 8080\/tcp leads to port 80 of task, where nothing listens: have the program listen there/)
+  named(two, /^ port 8080\/tcp forwards to port 80 of task, where nothing listens: have the program listen there/)
   await holder.stop()
   await native.netNft(own, 'delete table inet planted')
   await h1.service.applyNetworkUpdate(fullUpdate(mesh, 3, { endpoints: onMesh, services: [published(8080)] }))
@@ -90,10 +90,10 @@ run('each of eleven faults is named with its cause and remedy, and what a node c
     await found(h1),
     /virtual address/,
     /^ no published port answers: interface shoal_ingress is down/,
-    /^h2 forwarding entries of c2 are missing or lead elsewhere/,
+    /^h2 forwarding entries of c2 are missing or incorrect/,
   )
   await native.netLink(sandbox, [{ op: 'linkSet', name: 'vxlan0', up: false }])
-  t.deepEqual(await h1.service.examine([], true), [], 'all of it is mended')
+  t.deepEqual(await h1.service.examine([], true), [], 'all of it is repaired')
 
   // What is between nodes; the second one has lost its address besides.
   await drop(hosts[2].netns, 'prerouting', 'udp dport 4789')
@@ -102,9 +102,9 @@ run('each of eleven faults is named with its cause and remedy, and what a node c
   const [between, lost] = await Promise.all([found(h1), found(h2)])
   named(
     between,
-    /^h2 10\.88\.0\.12 does not answer: see whether the node is up/,
+    /^h2 10\.88\.0\.12 does not answer: check that the node is up/,
     /^h3 10\.88\.0\.13 answers, but overlay packets do not get there and back: open UDP port 4789/,
-    /^h4 packets of more than 1400 bytes are lost .*driver\.mtu=1400/,
+    /^h4 packets of more than 1400 bytes are dropped .*driver\.mtu=1400/,
   )
   t.true(
     lost.some((x) => /no interface of this node has 10\.88\.0\.12/.test(x)),

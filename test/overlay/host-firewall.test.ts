@@ -48,7 +48,7 @@ async function hostWithContainers(t: { teardown(f: () => Promise<void>): void })
 type Setup = Awaited<ReturnType<typeof hostWithContainers>>
 
 /** What is open, as soon as all is as wanted; else as it was at last. */
-async function openWays({ lab, h, reaches }: Setup, boxes: Awaited<ReturnType<Setup['fill']>>) {
+async function openPaths({ lab, h, reaches }: Setup, boxes: Awaited<ReturnType<Setup['fill']>>) {
   const ways: Record<string, [netns: string, address: string, port: number]> = {
     'default network, outwards': [boxes.web.netns, '10.88.0.100', 99],
     'own network, outwards': [boxes.own.netns, '10.88.0.100', 99],
@@ -101,7 +101,7 @@ for (const [when, before] of [
     await s.h.start()
     const boxes = await s.fill()
     if (!before) close()
-    t.deepEqual(await openWays(s, boxes), ALL)
+    t.deepEqual(await openPaths(s, boxes), ALL)
     await s.lab.serve(s.lab.outside, 'out', 81)
     t.false(await s.reaches(boxes.web.netns, '10.88.0.100', 81), 'what somebody closes expressly stays closed')
     // What does not concern containers is dropped as before: one rule for each chain, by our mark alone.
@@ -127,7 +127,7 @@ run('what others flush comes back by itself, and isolation with it', async (t) =
   const table = () => nft(h.netns, 'list table inet shoal').split('\n').sort().join('\n')
   const wanted = table()
   nft(h.netns, 'flush ruleset')
-  t.deepEqual(await openWays(s, boxes), ALL)
+  t.deepEqual(await openPaths(s, boxes), ALL)
   t.false(await s.reaches(lab.outside, boxes.own.endpoint.ipv4Address, 81))
   for (const command of [
     'flush chain inet shoal forw',
@@ -146,7 +146,7 @@ const isListening = (pid: number): boolean =>
     .map((line) => line.trim().split(/\s+/))
     .some(([, protocol, , groups]) => protocol === '12' && (Number.parseInt(groups!, 16) & 0x40) !== 0)
 
-run('nobody listens while tables of containers are written, and what others change meanwhile is undone', async (t) => {
+run('the nftables monitor is paused while tables of containers are written, and what others change meanwhile is undone', async (t) => {
   const s = await hostWithContainers(t)
   const { lab, h } = s
   await h.start()

@@ -153,7 +153,7 @@ run("networks from before keep Docker's names and subnets, until a neighbour has
     bridge: ['shoal0', '10.112.0.0/22'],
     docker_gwbridge: ['shoal_gwbridge', '10.112.8.0/22'],
     auto: ['br-auto', '10.112.4.0/22'],
-    // Somebody relies on its addresses: that is told, and left to him.
+    // Somebody relies on its addresses: the conflict is only logged.
     chosen: ['br-chosen', '172.20.0.0/16'],
   })
   t.regex(sh(h.netns, 'ip addr show docker0'), /172\.17\.0\.1\/16/, 'what is dockerd’s stays as it is')

@@ -44,12 +44,12 @@ class Plugin {
     else rmSync(join(this.dir, 'wishes'), { force: true })
   }
 
-  /** What it has lent and not got back. */
+  /** Its outstanding allocations. */
   get state(): Record<keyof typeof NOTHING, Record<string, { readonly lent?: string[] }>> {
     return JSON.parse(this.#read('state.json') || JSON.stringify(NOTHING))
   }
 
-  get lent(): string[] {
+  get allocated(): string[] {
     return Object.values(this.state.pools).flatMap((p) => p.lent ?? [])
   }
 
@@ -89,7 +89,7 @@ const owed = (h: Host): string[] => {
   return existsSync(dir) ? readdirSync(dir) : []
 }
 
-run("a plugin's network carries traffic, and everything that it lent comes back", async (t) => {
+run("a plugin's network carries traffic, and all its allocations are released", async (t) => {
   const [lab, h, plugin] = await open(t)
   const n = await h.network('far', { driver: 'plug', ipv6: true, options: { colour: 'blue' }, ...IPAM })
   t.deepEqual(
@@ -143,7 +143,7 @@ run("a plugin's network carries traffic, and everything that it lent comes back"
   t.deepEqual(Object.keys(plugin.state.endpoints), [b.endpoint.endpointId])
   await h.kill()
   await h.start({}, [a.id, b.id])
-  await plugin.until(() => plugin.calls('RequestPool').length === 4) // told again what it lent
+  await plugin.until(() => plugin.calls('RequestPool').length === 4) // allocations are replayed
   t.is((await h.service.join(a.id, n.id, {})).interfaceName, 'plug0')
   t.is((await lab.get(a.netns, '10.99.0.77', 80)).error, null)
   t.like(await t.throwsAsync(h.service.removeNetwork(n.id)), { code: 'networkInUse' })
@@ -199,7 +199,7 @@ run('the plugin says where the way out is, and publishes what leads there', asyn
   }
 })
 
-run('a refusal is told in the words of the plugin, and leaves nothing', async (t) => {
+run('a rejection has the message of the plugin, and leaks nothing', async (t) => {
   const [, h, plugin] = await open(t)
   for (const method of ['IpamDriver.RequestPool', 'IpamDriver.RequestAddress', 'NetworkDriver.CreateNetwork']) {
     plugin.wish({ fail: method })
@@ -235,7 +235,7 @@ run('a refusal is told in the words of the plugin, and leaves nothing', async (t
   t.is((await h.container('bare', none.id)).endpoint.ipv4Address, '')
 })
 
-run('a plugin that connects beyond the host is told of the nodes', async (t) => {
+run('a plugin that connects beyond the host is notified of the nodes', async (t) => {
   const [, h, plugin] = await open(t)
   const member = (n: number) => ({
     nodeId: `n${n}`,
@@ -261,7 +261,7 @@ run('a plugin that connects beyond the host is told of the nodes', async (t) => 
   await plugin.until(() => told('DiscoverDelete').length === 3)
 })
 
-run('a daemon killed while the plugin works loses nothing that it lent', async (t) => {
+run('a daemon killed while the plugin works leaks no allocation', async (t) => {
   const [, h, plugin] = await open(t)
   plugin.wish({ hang: 'NetworkDriver.CreateNetwork' })
   h.network('far', { driver: 'plug', ...IPAM }).catch(() => {})
@@ -278,20 +278,20 @@ run('a daemon killed while the plugin works loses nothing that it lent', async (
     plugin.wish({ hang: method })
     const before = plugin.calls(method).length
     h.container(`c${method}`.replace('.', ''), n.id, { address: '10.99.0.50' }).catch(() => {})
-    await plugin.until(() => plugin.calls(method).length > before && plugin.lent.includes('10.99.0.50'))
+    await plugin.until(() => plugin.calls(method).length > before && plugin.allocated.includes('10.99.0.50'))
     await h.kill()
     plugin.wish(null)
     await h.start()
     await plugin.until(() => owed(h).length === 1)
     t.deepEqual(plugin.state.endpoints, {})
-    t.is(plugin.lent.length, 1, "the gateway's address")
+    t.is(plugin.allocated.length, 1, "the gateway's address")
     t.deepEqual(owed(h), [`${n.id}.json`])
   }
   await h.service.removeNetwork(n.id)
   t.deepEqual(plugin.state, NOTHING)
 })
 
-run('a plugin that is dead or hangs is in nobody else’s way, and gets back later what it lent', async (t) => {
+run('a plugin that is dead or hangs blocks nothing, and its allocations are released later', async (t) => {
   const [, h, plugin] = await open(t)
   const n = await h.network('far', { driver: 'plug', ...IPAM })
   const a = await h.container('a', n.id)

@@ -11,7 +11,7 @@ export interface BalancedService {
   readonly affinity?: boolean
 }
 
-/** Where questions for names go: the address that containers ask, and the port that its sockets have. */
+/** The embedded DNS server: the address that containers query, and the port that it really listens on. */
 export interface NameServer {
   readonly address: string
   readonly port: number
@@ -31,14 +31,13 @@ export const deadSet = (family: Family): SetModel => ({
   elements: new Map(),
 })
 
-/** So many elements a set may have without room made for them. */
+/** Sets with more elements than this are created with a size hint. */
 const MOST_WITHOUT_ROOM = 600
-/** The least room: the kernel makes a power of two of places, three for four. */
+/** The smallest size hint. The kernel allocates a power of two of buckets, at a load factor of 3/4. */
 const LEAST_ROOM = 768
 
 /**
- * A set that is not told how large it will be grows in steps, each of which costs as much as its elements. So one with many is made with room for them
- * and some more.
+ * Adds a size hint with some headroom to a large set. Without one, the kernel rehashes the set repeatedly as it grows.
  */
 function withRoom(spec: string, count: number): string {
   if (count <= MOST_WITHOUT_ROOM) return spec
@@ -47,16 +46,16 @@ function withRoom(spec: string, count: number): string {
   return `${spec} size ${room};`
 }
 
-/** Elements that a set takes. */
+/** The most elements that a set can hold. */
 const roomOf = ({ spec }: SetModel): number => Number(/ size (\d+);/.exec(spec)?.[1] ?? Number.POSITIVE_INFINITY)
 
 /**
- * The table of one family inside a container's own namespace: its name server and the virtual addresses of services.
+ * The nftables table of one family in a container's namespace: DNS redirection and load balancing for virtual IPs.
  *
- * Services with as many slots share the chain that draws one, which has a number. Virtual addresses lead to such numbers, and backends
- * are one map. That is plain data: with a verdict in it the kernel would look through all services at each change. Verdicts are in `draws`
- * alone, which has a few. A virtual address without backends is answered with a refusal at once. No rule here sees more than the first
- * packet of a connection; the one for tasks that are gone is added while it is needed (refusals.ts).
+ * Services with the same number of slots share a numbered chain that selects a slot. One map takes virtual IPs to chain
+ * numbers, another holds all backends. Both are data maps: with verdicts in them, the kernel would validate all
+ * services on each change. Only the small map `draws` has verdicts. A virtual IP without backends is rejected at once.
+ * These rules see only the first packet of a connection; the one for removed tasks is added on demand (reset-rules.ts).
  *
  * `nat-pre` and `forw` do the same for packets that the container forwards, as a VPN server does for its clients.
  */
@@ -119,7 +118,7 @@ export function containerTable(
   }
 }
 
-/** From a virtual address's number to the chain that draws its slot. */
+/** Maps a chain number to the chain that selects a slot. */
 const drawsOf = (chains: readonly string[]): SetModel => ({
   kind: 'map',
   spec: 'type mark : verdict;',
@@ -130,9 +129,9 @@ const drawsOf = (chains: readonly string[]): SetModel => ({
 const SERVICE_SETS = ['vips', 'be', 'empty'] as const
 
 /**
- * A container's table after some of its services have changed, and the commands that lead there. It takes over the
- * elements of the table before, which must not be used any more. If nothing of its family has changed, it is the same
- * table. If its new elements have no room, it is null, and the table has to be made anew.
+ * A container's table after some services changed, and the commands that apply the change. It reuses the elements of
+ * the previous table, which must not be used any more. Returns the same table if nothing in its family changed, and
+ * null if a set would exceed its capacity, so that the table must be recreated.
  */
 export function changedTable(
   table: TableModel,

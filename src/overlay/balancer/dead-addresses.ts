@@ -2,9 +2,8 @@ import type { Clock } from '../../common/index.js'
 import { DEAD_MS } from './container-table.js'
 
 /**
- * The addresses of a network that tables still refuse (`deadCommands`). Most new addresses were never among them, and
- * then no table has to be changed. What an earlier daemon refused need not be known, since each daemon first writes its
- * tables completely.
+ * Tracks the addresses of a network that tables still reject (`removedSetCommands`). Most new addresses are not among
+ * them, so no table has to change. This is not persisted, since each daemon starts by rewriting its tables.
  */
 export class DeadAddresses {
   /** From an address to when it was removed, in ms of the monotonic clock; the oldest first. */

@@ -5,7 +5,7 @@ import { isV6 } from '../ipam/ip.js'
 import { hasErrno } from '../native.js'
 import { DEAD, DEAD_MS, deadCommands } from './container-table.js'
 
-/** The chain of a container's table that refuses them. */
+/** The chain that resets connections to removed tasks. */
 export const REFUSING = 'outf'
 
 type TableName = Pick<TableModel, 'family' | 'name'>
@@ -39,13 +39,13 @@ export class Refusals {
     return writer.write(table, [...commands, ...writer.additions])
   }
 
-  /** To be called when the container has ended. */
+  /** To be called when the container has exited. */
   forget(writer: TableWriter): void {
     this.#ends.get(writer)?.cancel()
     this.#ends.delete(writer)
   }
 
-  /** The rules stay until the next daemon writes the tables anew. */
+  /** The rules stay until the next daemon rewrites the tables. */
   stop(): void {
     for (const writer of [...this.#ends.keys()]) this.forget(writer)
   }
@@ -56,7 +56,7 @@ export class Refusals {
     try {
       await writer.run([...emptyChain(table), `delete chain ${chainOf(table)}`])
     } catch (e) {
-      // With these, the container has ended.
+      // These errors mean that the container has exited.
       if (!hasErrno(e, 'ENOENT', 'EINVAL'))
         this.deps.log.warn('failed to remove the reset rule for removed tasks', { error: String(e) })
     }

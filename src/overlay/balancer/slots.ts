@@ -3,14 +3,14 @@
  * spread nearly even.
  */
 const EXACT_SLOTS = 64
-/** The number of slots of services whose clients keep to one backend. */
+/** The minimum number of slots of a service with client affinity. */
 const LEAST_KEPT_SLOTS = 256
 /** The same on all nodes, so that all of them send a client to the same backend. */
 const HASH_SEED = '0x5e0a1'
 
-/** The backends of a service, as one map has them: the slot that a connection draws leads to its backend. */
+/** The backends of a service as map entries. Each connection selects a slot, which maps to its backend. */
 export interface Slots {
-  /** The chain that draws a slot. All services with the same number of slots share it. Empty if there is no backend. */
+  /** The chain that selects a slot, shared by all services with as many slots. Empty if there is no backend. */
   readonly chain: string
   readonly backends: readonly string[]
 }
@@ -62,17 +62,17 @@ function hash(text: string): number {
   return (h ^ (h >>> 16)) >>> 0
 }
 
-/** Whether this is the name of a chain that draws a slot. */
+/** Whether this is the name of a chain that selects a slot. */
 export const isDrawing = (chain: string): boolean => /^(lb|keep)\d+$/.test(chain)
 
-/** The numbers of chains that keep clients begin here, above those that draw at random. */
+/** Affinity chains are numbered from here, above those that select at random. */
 const KEEPING = 0x1000000
 
-/** The number by which a service's virtual address leads to the chain. */
+/** The number that maps a service's virtual IP to the chain. */
 export const drawingNumber = (chain: string): number =>
   Number(chain.replace(/^\D+/, '')) + (chain.startsWith('keep') ? KEEPING : 0)
 
-/** The statement that draws a slot, for the chain of that name. `offset`: the first mark. */
+/** The statement that selects a slot, for the chain of that name. `offset`: the first mark. */
 export function drawing(chain: string, family: 'ip' | 'ip6', offset = 0): string {
   const count = chain.replace(/^\D+/, '')
   const by = chain.startsWith('keep') ? `jhash ${family} saddr` : 'numgen random'

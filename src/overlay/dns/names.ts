@@ -4,7 +4,7 @@ import type { Touched } from '../touched.js'
 export interface NameTable {
   readonly network: string
   readonly addresses: ReadonlyMap<string, readonly string[]>
-  /** From an address to the name that PTR questions get. */
+  /** From an address to the name in its PTR record. */
   readonly names: ReadonlyMap<string, string>
 }
 

@@ -11,7 +11,7 @@ export interface Box {
   }[]
   /** The container's stack, whose names are tried first. */
   readonly stack?: string | undefined
-  /** The servers for all other names; null if questions must not leave. `home`: a server inside the container. */
+  /** The upstream servers; null if queries must not be forwarded. `home`: a server inside the container. */
   readonly servers: null | 'host' | readonly { readonly address: string; readonly home: boolean }[]
 }
 

@@ -8,18 +8,18 @@ import { bothTouched, type Touched } from '../touched.js'
 import type { NameTable } from './names.js'
 import { type Box, boxLines, partLines, tableLines } from './resolver-lines.js'
 
-/** The address that containers ask. */
+/** The address that containers query. */
 export const DNS_ADDRESS = '127.0.0.11'
-/** The port in a container's namespace that questions are redirected to. */
+/** The port in a container's namespace that queries are redirected to. */
 export const DNS_PORT = 40053
 
 /** How long answers about containers may be kept, so that a moved service is soon found again. */
 const TTL_SECONDS = 2
-/** How many questions of one container may be under way to other servers. Further ones are refused. */
+/** How many upstream queries of one container may be in flight. Further ones are refused. */
 const FORWARDS_MAX = 128
 /** How long to wait for another server, in ms. */
 const FORWARD_TIMEOUT_MS = 2000
-/** How long to wait, in ms, before a resolver that ended by itself is started again. */
+/** How long to wait, in ms, before a resolver that exited unexpectedly is restarted. */
 const AGAIN_MS = 500
 /** The sockets of this many containers go into one message. The kernel takes 253 descriptors at once. */
 const BOXES_A_MESSAGE = 60
@@ -30,28 +30,27 @@ export const resolverSocket = (runDir: string): string => join(runDir, 'resolver
 interface Held {
   readonly netns: string
   box: Box
-  /** What the resolver is to be told of it. */
+  /** Its configuration in the resolver's protocol. */
   line: string
-  /** The line that the resolver was told last; null if it has no sockets of this container yet. */
+  /** The line that was last sent; null if the resolver has no sockets of this container yet. */
   told: string | null
 }
 
 /**
- * The daemon's side of shoal-resolver (native/resolver). That program holds the sockets of containers' name servers,
- * and answers from what it is told here. It continues while no daemon runs. Changes that belong together are told in
- * one message, which takes effect as a whole or not at all.
+ * Starts and configures shoal-resolver (native/resolver), which holds the containers' DNS sockets and keeps answering
+ * while no daemon runs. Related changes are sent in one message, which is applied atomically.
  */
 export class Resolver {
   readonly #boxes = new Map<string, Held>()
-  /** The lines of each network's table, as they were told last. */
+  /** The lines of each network's table, as last sent. */
   readonly #tables = new Map<string, Map<string, string>>()
   /** Networks whose names have changed; null if any name of the network may have. */
   readonly #changed = new Map<string, Touched | null>()
   /** Names of changed networks, collected ahead of time. */
   readonly #prepared = new Map<string, NameTable>()
-  /** Containers whose sockets the program has, although nobody here wants them. */
+  /** Removed or unknown containers whose sockets the resolver still holds. */
   readonly #strangers = new Set<string>()
-  /** Nothing is told before all containers were set. Until then, what an earlier daemon has said applies. */
+  /** Nothing is sent before all containers were set. Until then, the previous daemon's configuration applies. */
   #isReady = false
   /** The resolver may have tables of an earlier daemon, which only a complete new set can replace. */
   #isFresh = true
@@ -82,7 +81,7 @@ export class Resolver {
     if (found.program !== `${own.ino} ${mtime}`) {
       const fd = openSync(this.ctx.options.resolver, 'r')
       try {
-        await this.ctx.native.localTell(this.#path, 'become\t0\n', [fd])
+        await this.ctx.native.localRequest(this.#path, 'become\t0\n', [fd])
       } finally {
         closeSync(fd)
       }
@@ -139,7 +138,7 @@ export class Resolver {
     return this.#next
   }
 
-  /** `ends`: no container runs on, so nobody needs the resolver. */
+  /** `ends`: no container keeps running, so the resolver is stopped too. */
   async stop(ends: boolean): Promise<void> {
     await this.#running
     this.#isStopping = true
@@ -147,7 +146,7 @@ export class Resolver {
   }
 
   async #run(): Promise<void> {
-    await null // changes of this turn go together
+    await null // batches the changes of this tick
     try {
       await this.#tell().catch(async (e: unknown) => {
         if (!hasErrno(e, 'ENOENT', 'ECONNREFUSED')) throw e
@@ -156,9 +155,9 @@ export class Resolver {
         await this.#tell()
       })
     } catch (e) {
-      this.#isFresh = true // whatever it has, everything is told anew with the next change
+      this.#isFresh = true // its state is unknown, so the next change resends everything
       this.#tables.clear()
-      this.ctx.log.error('names of containers are not up to date', { error: String(e) })
+      this.ctx.log.error('failed to update DNS records of containers', { error: String(e) })
     } finally {
       this.#running = null
     }
@@ -213,7 +212,7 @@ export class Resolver {
         text.push(first!, ...sockets, ...rest)
         told.push([held, said])
       }
-      const answer = await this.ctx.native.localTell(this.#path, `${text.join('\n')}\n`, fds)
+      const answer = await this.ctx.native.localRequest(this.#path, `${text.join('\n')}\n`, fds)
       if (answer !== 'ok\n') throw new Error(answer.trim())
       for (const [held, said] of told) held.told = said
     } finally {
@@ -250,12 +249,12 @@ export class Resolver {
       const of = (address: string): string => numbers.find(({ w }) => w.address === address)?.n ?? '-'
       return [`sockets\t${numbers[0]!.n}\t${numbers[1]!.n}\t${of('0.0.0.0')}\t${of('::')}`]
     } catch (e) {
-      this.ctx.log.error('a container has no name server', { sandbox: id, error: String(e) })
+      this.ctx.log.error('failed to open DNS sockets of container', { sandbox: id, error: String(e) })
       return null
     }
   }
 
-  /** Forgets what the program was told, since it has ended. */
+  /** Forgets what was sent to the resolver, since it has exited. */
   #reset(): void {
     for (const held of this.#boxes.values()) held.told = null
     this.#tables.clear()
@@ -267,23 +266,20 @@ export class Resolver {
     const { native, options } = this.ctx
     const listener = await native.localListen(this.#path)
     try {
-      const { pid, leash } = await native.netRelay(options.resolver, ['3', this.#path], [listener])
-      closeSync(leash) // it does not end with the daemon
+      const { pid, stdinFd } = await native.netRelay(options.resolver, ['3', this.#path], [listener])
+      closeSync(stdinFd) // it outlives the daemon
       void this.#mind(pid)
     } finally {
       closeSync(listener)
     }
   }
 
-  /**
-   * When the resolver ends, all its sockets are gone. Another one is started with new ones, unless a change has done
-   * that already.
-   */
+  /** Restarts the resolver with new sockets when it exits, unless a change has done that already. */
   async #mind(pid: number): Promise<void> {
     this.#pid = pid
     await this.ctx.native.pidfdWait(pid, 0)
     if (this.#isStopping) return
-    this.ctx.log.warn('the resolver of names has ended, starting another', { pid })
+    this.ctx.log.warn('DNS resolver exited, restarting it', { pid })
     await this.ctx.clock.sleep(AGAIN_MS)
     await this.#running
     if (this.#isStopping || this.#pid !== pid) return
@@ -294,7 +290,7 @@ export class Resolver {
   async #list(): Promise<{ readonly pid: number; readonly program: string; readonly boxes: string[] } | null> {
     let answer: string
     try {
-      answer = await this.ctx.native.localTell(this.#path, 'list\n', [])
+      answer = await this.ctx.native.localRequest(this.#path, 'list\n', [])
     } catch (e) {
       if (hasErrno(e, 'ENOENT', 'ECONNREFUSED')) return null
       throw e
@@ -305,10 +301,10 @@ export class Resolver {
   }
 }
 
-/** Ends the program if it runs. Its sockets, and what they kept alive, are gone when this resolves. */
+/** Stops the resolver if it runs. Its sockets, and the namespaces they held, are gone when this resolves. */
 export async function endResolver({ native, options }: Pick<OverlayContext, 'native' | 'options'>): Promise<void> {
   try {
-    const answer = await native.localTell(resolverSocket(options.runDir), 'list\nend\n', [])
+    const answer = await native.localRequest(resolverSocket(options.runDir), 'list\nend\n', [])
     await native.pidfdWait(Number(answer.split('\t')[1]), 0)
   } catch (e) {
     if (!hasErrno(e, 'ENOENT', 'ECONNREFUSED')) throw e

@@ -17,7 +17,7 @@ export async function underlayFaults({ native }: Native, networks: readonly Netw
     return [
       fault({
         kind: 'dataPath',
-        cause: `no interface of this node has ${local}, where the others send its packets`,
+        cause: `no interface of this node has its data path address ${local}`,
         remedy: 'give an interface that address, or leave the swarm and join it with another --data-path-addr',
       }),
     ]
@@ -30,7 +30,7 @@ export async function underlayFaults({ native }: Native, networks: readonly Netw
         kind: 'pathMtu',
         network: n.record.name,
         cause: `its packets have up to ${n.packetMtu + VXLAN_OVERHEAD} bytes, interface ${link.name} carries ${link.mtu}`,
-        remedy: `make the network anew with --opt com.docker.network.driver.mtu=${link.mtu}, or raise the interface's MTU`,
+        remedy: `recreate the network with --opt com.docker.network.driver.mtu=${link.mtu}, or raise the interface's MTU`,
       }),
     )
 }
@@ -61,7 +61,7 @@ export async function deviceFaults(ctx: Native, n: NetworkHere): Promise<Network
       if (!link) faults.push(device(`its ${what} ${name} is gone`))
       else if (!link.up) faults.push(device(`its ${what} ${name} is down`))
       else if (what === 'VXLAN device' && link.master !== `br${index}`)
-        faults.push(device(`its ${what} ${name} is on no bridge`))
+        faults.push(device(`its ${what} ${name} is not attached to its bridge`))
     }
   for (const c of n.containers) {
     const cause = await interfaceFault(ctx, c, links)

@@ -11,10 +11,7 @@ import type { ContainerHere, NetworkHere } from './here.js'
 
 type Context = Pick<OverlayContext, 'native' | 'clock' | 'options'>
 
-/**
- * How many names are asked for in each container. One shows whether its name server answers, three whether it is up to
- * date.
- */
+/** How many names are queried in each container. One shows that DNS responds, three that it is up to date. */
 const NAMES = 3
 /** How many containers of a network are checked. */
 const CONTAINERS = 64
@@ -42,7 +39,7 @@ async function nameFaults(ctx: Context, n: NetworkHere, c: ContainerHere, names:
         ? `container ${container} gets no answer from its name server ${DNS_ADDRESS}`
         : answer.some((a) => addresses.includes(a))
           ? null
-          : `${name} is ${answer.length === 0 ? 'no name' : some(answer)} for container ${container}, and ought to be ${some(addresses)}`
+          : `${name} resolves to ${answer.length === 0 ? 'nothing' : some(answer)} for container ${container}, expected ${some(addresses)}`
     if (cause) return [fault({ kind: 'name', network: n.record.name, cause, remedy: REPAIR })]
   }
   return []
@@ -51,7 +48,7 @@ async function nameFaults(ctx: Context, n: NetworkHere, c: ContainerHere, names:
 /** The IPv4 addresses that a container gets for a name; null if there is no answer. */
 async function addressesFor(ctx: Context, netns: string, name: string): Promise<string[] | null> {
   const labels = name.split('.').flatMap((l) => [Buffer.byteLength(l), ...Buffer.from(l)])
-  const question = [...labels, 0, 0, 1, 0, 1] // its address, in the Internet
+  const question = [...labels, 0, 0, 1, 0, 1] // type A, class IN
   const message = Uint8Array.from([0x5a, 0x0a, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...question])
   const m = await ask(ctx, {
     netns,
@@ -62,14 +59,14 @@ async function addressesFor(ctx: Context, netns: string, name: string): Promise<
     isAnswer: (a) => a[0] === 0x5a && a[1] === 0x0a,
   })
   if (!m || (m[3]! & 0xf) !== 0) return m && []
-  // Ours are after the question, each with a pointer for its name: 12 bytes, then the address.
+  // Our records follow the question section, each with a compressed name: 12 bytes, then the address.
   const out: string[] = []
   for (let at = 12 + question.length, left = (m[6]! << 8) | m[7]!; left > 0 && at + 16 <= m.length; left--, at += 16)
     out.push(m.subarray(at + 12, at + 16).join('.'))
   return out
 }
 
-/** Checks whether the container's table leads each virtual address to the service's ready tasks. */
+/** Checks that the container's table maps each virtual IP to the service's ready tasks. */
 async function addressFaults(ctx: Context, n: NetworkHere, c: ContainerHere): Promise<NetworkFault[]> {
   const services = balancedServices(n.state).filter((s) => s.backends.length > 0 && !s.virtualIp.includes(':'))
   if (services.length === 0) return []
@@ -81,7 +78,7 @@ async function addressFaults(ctx: Context, n: NetworkHere, c: ContainerHere): Pr
   if (lost.length === 0) return []
   const nameOf = (ip: string): string => Object.values(n.state.services).find((s) => s.virtualIp === ip)?.name ?? ip
   const of = some(lost.map((s) => `${nameOf(s.virtualIp)} (${s.virtualIp})`))
-  const cause = `in container ${c.attachment.record.name} the virtual address of ${of} does not lead to its tasks`
+  const cause = `in container ${c.attachment.record.name} the virtual address of ${of} does not forward to its tasks`
   return [fault({ kind: 'virtualAddress', network: n.record.name, cause, remedy: REPAIR })]
 }
 

@@ -16,10 +16,10 @@ export interface DoctorModules {
   readonly repair: (networkId: string) => Promise<void>
 }
 
-/** How long to wait, in ms, between the first check and the second. What is just being changed is no fault. */
+/** The delay between the two rounds of checks, in ms, so that a change in progress is not reported. */
 const SETTLE_MS = 500
 
-/** Checks whether the kernel and the other nodes do what the managers say. */
+/** Checks that the kernel and the other nodes match the managers' state. */
 export class Doctor {
   constructor(
     private readonly ctx: OverlayContext,
@@ -54,7 +54,7 @@ export class Doctor {
 
 const keyOf = (f: NetworkFault): string => `${f.kind} ${f.network} ${f.peer}`
 
-/** Leaves out faults that only follow from another fault of this node. Pure. */
+/** Drops problems that are only symptoms of another problem on this node. Pure. */
 export function effectsLeftOut(faults: readonly NetworkFault[]): readonly NetworkFault[] {
   const isAbout = (f: NetworkFault, network: string): boolean =>
     f.network === '' || f.network.split(', ').includes(network)

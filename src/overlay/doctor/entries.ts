@@ -5,16 +5,13 @@ import type { ForwardingPlan } from '../swarm/forwarding-plan.js'
 import { fault, REPAIR, some } from './fault.js'
 import type { NetworkHere } from './here.js'
 
-/**
- * Checks whether the kernel's entries lead to each endpoint on another node. It reports at most one fault for each
- * node.
- */
+/** Checks the kernel's forwarding entries for each remote endpoint. Reports at most one problem for each node. */
 export async function entryFaults(n: NetworkHere): Promise<NetworkFault[]> {
   let present: ForwardingPlan
   try {
     present = await n.present()
   } catch (e) {
-    if (hasErrno(e, 'ENOENT', 'EINVAL')) return [] // deviceFaults reports this
+    if (hasErrno(e, 'ENOENT', 'EINVAL')) return [] // checkDevices reports this
     throw e
   }
   return wrongEntries(n, present)
@@ -32,7 +29,7 @@ export function wrongEntries(
   const faults = n.peers.flatMap((peer) => {
     const lost = all.filter((e) => e.nodeId === peer.nodeId && isWrong([e]))
     if (lost.length === 0) return []
-    const cause = `forwarding entries of ${some(lost.map((e) => e.name || e.id))} are missing or lead elsewhere`
+    const cause = `forwarding entries of ${some(lost.map((e) => e.name || e.id))} are missing or incorrect`
     return [fault({ kind: 'forwarding', network: n.record.name, peer: peer.hostname, cause, remedy: REPAIR })]
   })
   return faults

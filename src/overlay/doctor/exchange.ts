@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram'
 import type { OverlayContext } from '../context.js'
 import { isV6 } from '../ipam/ip.js'
 
-/** How often a question is sent. Each time, the answer has the same time to come. */
+/** How often a probe is sent, each time with the same timeout. */
 const TRIES = 3
 const APART_MS = 250
 
@@ -18,7 +18,7 @@ interface Question {
   readonly isAnswer: (m: Uint8Array) => boolean
 }
 
-/** Null if no answer came, or if the kernel knows no way there. */
+/** Null if there is no response, or no route. */
 export async function ask(ctx: Pick<OverlayContext, 'native' | 'clock'>, q: Question): Promise<Uint8Array | null> {
   const any = isV6(q.to) ? '::' : '0.0.0.0'
   const fd = await ctx.native.netSocket(q.netns, { protocol: q.protocol, address: q.from ?? any, port: 0 })
@@ -33,7 +33,7 @@ export async function ask(ctx: Pick<OverlayContext, 'native' | 'clock'>, q: Ques
       socket.bind({ fd }, () => {
         const send = async (): Promise<void> => {
           for (let i = 0; i < TRIES && !isOver; i++) {
-            // If the kernel refuses to send (no way there, too large), there is no answer either.
+            // A send error (no route, too large) counts as no response.
             socket.send(q.message, q.port, q.to, () => {})
             await ctx.clock.sleep(APART_MS)
           }

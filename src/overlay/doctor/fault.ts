@@ -1,9 +1,8 @@
 import type { NetworkFault } from '../contract.js'
 
-/** The remedy for faults that the node can repair itself. */
-export const REPAIR = 'shoal network doctor --repair mends it'
+/** The remedy for problems that the node can repair itself. */
+export const REPAIR = 'shoal network doctor --repair fixes it'
 
-/** Makes a fault. */
 export const fault = (
   f: Pick<NetworkFault, 'kind' | 'cause' | 'remedy'> & Partial<Pick<NetworkFault, 'network' | 'peer'>>,
 ): NetworkFault => ({ network: '', peer: '', ...f })

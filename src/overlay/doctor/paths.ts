@@ -31,8 +31,8 @@ interface Source {
 }
 
 /**
- * Checks the way from a container here to some on each other node, and back: first with small packets, then with the
- * largest. Into the mesh it asks from the host itself, as the host's own clients of published ports do.
+ * Pings containers on each other node from a local one: first with small packets, then with the largest. The ingress
+ * network is probed from the host namespace, like the host's own clients of published ports.
  */
 export async function pathFaults(ctx: Context, networks: readonly NetworkHere[]): Promise<NetworkFault[]> {
   const peers = networks[0]?.peers ?? []
@@ -77,8 +77,8 @@ async function cutOrNarrow(
           kind: 'pathMtu',
           network: n.record.name,
           peer: peer.hostname,
-          cause: `packets of more than ${bytes + VXLAN_OVERHEAD} bytes are lost on the way, and its have up to ${n.packetMtu + VXLAN_OVERHEAD}`,
-          remedy: `make the network anew with --opt com.docker.network.driver.mtu=${bytes + VXLAN_OVERHEAD}, or mend the path`,
+          cause: `packets of more than ${bytes + VXLAN_OVERHEAD} bytes are dropped on the path, and the network sends up to ${n.packetMtu + VXLAN_OVERHEAD}`,
+          remedy: `recreate the network with --opt com.docker.network.driver.mtu=${bytes + VXLAN_OVERHEAD}, or fix the path MTU`,
         }),
   )
 }
@@ -123,6 +123,6 @@ async function whyCut(cut: readonly NetworkHere[], peer: ClusterMember): Promise
       }
     : {
         cause: `${at} does not answer`,
-        remedy: `see whether the node is up and a route leads there; open ${ports} between all nodes`,
+        remedy: `check that the node is up and routable; open ${ports} between all nodes`,
       }
 }

@@ -20,7 +20,7 @@ export interface MeshView {
 /** How long a task may take to accept or refuse a connection, ms. */
 const ACCEPT_MS = 1500
 
-/** Checks published ports as this node serves them, and whether its own tasks listen where they lead. */
+/** Checks the published ports on this node, and that its own tasks listen on their target ports. */
 export async function portFaults(
   ctx: Pick<OverlayContext, 'native'>,
   n: NetworkHere,
@@ -45,7 +45,7 @@ export async function portFaults(
       return [published(`port ${name} is not served on this node: ${why}`, 'stop what holds it, or publish another')]
     return p.backends.length === 0 || led.has(`${p.protocol}/${p.publishedPort}`)
       ? []
-      : [published(`port ${name} leads nowhere on this node: its rule is missing`)]
+      : [published(`port ${name} is not forwarded on this node: its rule is missing`)]
   })
   return [...faults, ...(await deafTasks(n, ports)).map((d) => published(d.cause, d.remedy))]
 }
@@ -74,7 +74,7 @@ async function deafTasks(n: NetworkHere, ports: readonly MeshPort[]): Promise<{ 
     .map(({ p, address }) => {
       const name = n.containers.find((c) => c.attachment.record.ipv4Address === address)!.attachment.record.name
       return {
-        cause: `port ${p.publishedPort}/tcp leads to port ${p.targetPort} of ${name}, where nothing listens`,
+        cause: `port ${p.publishedPort}/tcp forwards to port ${p.targetPort} of ${name}, where nothing listens`,
         remedy: 'have the program listen there, on 0.0.0.0 and not 127.0.0.1, or publish the port that it listens on',
       }
     })

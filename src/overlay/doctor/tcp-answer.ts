@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
 
-/** How a port answers a new TCP connection. "silence": not within `timeoutMs`, or there is no way to it. */
+/** The result of a TCP connect. "silence": no response within `timeoutMs`, or no route. */
 export const tcpAnswer = (
   host: string,
   port: number,

@@ -88,9 +88,10 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   /**
-   * The gateways' addresses. Ports published on 127.0.0.1 lead here by route_localnet; the guard in the host's table closes
-   * 127.0.0.0/8 to the outside and to containers, so it is off where that table is not written. No container is believed to be a router. Where endpoints of the default network, the only one with
-   * links, do not reach each other the host answers for all, at once, so that what goes between them meets that table.
+   * Assigns the gateway addresses. Ports published on 127.0.0.1 need route_localnet; the host table's guard closes
+   * 127.0.0.0/8 to the outside and to containers, so it stays off without that table. Router advertisements are
+   * ignored. On the default network (the only one with links) with icc=false, proxy ARP without delay routes traffic
+   * between containers through that table.
    */
   async #setUp(n: NetworkRecord): Promise<void> {
     const name = bridgeName(n)

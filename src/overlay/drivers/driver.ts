@@ -17,14 +17,14 @@ export interface Attachment {
      * The name that the plugin gave the interface in the host's namespace, where it finds it again; "" if it made none.
      */
     readonly sourceName: string
-    /** Whether the plugin provides the way out, or wants none. */
+    /** Whether the plugin provides external connectivity, or disables it. */
     readonly needsNoEgress: boolean
-    /** The ports that it was told to publish, as JSON; absent if it was told of none. */
+    /** The ports that it was asked to publish, as JSON; absent if there were none. */
     readonly programmed?: string
   }
-  /** Whether this is the way out of a container that is only on cluster networks. Users do not see it. */
+  /** Whether this is the gateway bridge endpoint of a container that is only on cluster networks. */
   readonly hidden: boolean
-  /** The endpoint is being made. After a crash nobody has heard of it, and it is removed. */
+  /** The endpoint is being created or deleted. After a crash it is removed. */
   readonly isUnfinished?: true
 }
 
@@ -38,8 +38,8 @@ export interface NetworkDriver {
   /** Removes the interface. Idempotent. The namespace may be gone. */
   detach(network: NetworkRecord, attachment: Attachment, netns: string): Promise<void>
   /**
-   * Silences the endpoint, which is much faster than removing a link: its address is free when this resolves. `detach`
-   * has to follow. It is for endpoints in namespaces without processes.
+   * Removes the endpoint's addresses, which is much faster than deleting a link: they are free when this resolves.
+   * `detach` has to follow. It is for endpoints in namespaces without processes.
    */
   mute?(attachment: Attachment, netns: string): Promise<void>
 }

@@ -12,10 +12,7 @@ export function addressesOf({ record: e, linkLocalAddresses }: Attachment): { ad
   ].filter((a) => a.address !== '')
 }
 
-/**
- * Brings the endpoint's interface up with its addresses. `listens`: whether routers of its network may announce
- * themselves.
- */
+/** Brings the endpoint's interface up with its addresses. `acceptRa`: whether it accepts router advertisements. */
 export async function bringUp(ctx: OverlayContext, a: Attachment, netns: string, listens = false): Promise<void> {
   const dev = a.record.interfaceName
   const addresses = addressesOf(a)
@@ -42,9 +39,8 @@ export const takeAddresses = (ctx: OverlayContext, a: Attachment, netns: string)
   )
 
 /**
- * The settings for IPv6 on an interface. Nobody else has our addresses, so there is no detection of duplicates, which
- * would cost a second. Routers are believed only on networks that are not ours. Otherwise a container could pretend to
- * be one (CVE-2020-13401).
+ * IPv6 sysctls of an interface. Duplicate address detection is off: IPAM prevents duplicates, and it costs a second.
+ * Router advertisements are accepted only on external networks, since a container could spoof them (CVE-2020-13401).
  */
 export function ipv6Sysctls(dev: string, listens: boolean): Record<string, string> {
   const at = `net.ipv6.conf.${dev.replaceAll('.', '/')}`

@@ -26,9 +26,8 @@ const record = (x: unknown): Record<string, unknown> =>
   x !== null && typeof x === 'object' && !Array.isArray(x) ? (x as Record<string, unknown>) : {}
 
 /**
- * Networks of a plugin. For each endpoint, the plugin makes an interface in the host's namespace. It is moved into the
- * container, and back before the plugin is told that the container leaves. Everything that the plugin is asked for has
- * to be returned to it (PluginDebts): the network by its deletion, the endpoint by the calls that end it.
+ * The driver for network plugins. A plugin creates each endpoint's interface in the host namespace. It is moved into
+ * the container, and back before the Leave call. Each create call records its matching delete call (PendingReleases).
  */
 export class RemoteDriver implements NetworkDriver {
   constructor(
@@ -43,7 +42,7 @@ export class RemoteDriver implements NetworkDriver {
     if (Scope !== 'local')
       throw invalid(
         'driverScope',
-        `network ${n.name}: plugin "${n.driver}" keeps networks of scope "${text(Scope)}", only local ones can be made`,
+        `network ${n.name}: plugin "${n.driver}" has scope "${text(Scope)}", only local scope is supported`,
         { driver: n.driver },
       )
     await this.debts.askOwing(
@@ -164,14 +163,14 @@ export class RemoteDriver implements NetworkDriver {
     return link ? { ...moved, record: { ...moved.record, macAddress: link.mac } } : moved
   }
 
-  /** Removes only the interface. The caller returns to the plugin what it has lent. */
+  /** Removes only the interface. The caller releases the plugin's allocations. */
   async detach(_n: NetworkRecord, a: Attachment, netns: string): Promise<void> {
     const sourceName = a.remote?.sourceName ?? ''
     if (sourceName === '') return
     try {
       const { native } = this.ctx
       const names = new Set((await native.netLinks(netns)).map((l) => l.name))
-      // The interface may have got only half-way.
+      // The interface may not have been renamed yet.
       const dev = [a.record.interfaceName, sourceName].find((name) => names.has(name))
       if (dev === undefined) return
       await native.netLink(netns, [
@@ -185,10 +184,7 @@ export class RemoteDriver implements NetworkDriver {
     }
   }
 
-  /**
-   * Tells the plugin whose endpoint has the default route which ports to publish. Resolves with the attachment as it is
-   * then.
-   */
+  /** Has the plugin whose endpoint has the default route publish the ports. Resolves with the updated attachment. */
   async program(n: NetworkRecord, a: Attachment, ports: readonly PortPublication[]): Promise<Attachment> {
     const programmed = JSON.stringify(ports)
     if (a.remote?.programmed === programmed) return a
@@ -252,7 +248,7 @@ function poolData(n: NetworkRecord, p: IpamPool): object {
 }
 
 const broken = (n: NetworkRecord, field: string, value: string): Error =>
-  internal('pluginBroken', `plugin "${n.driver}" answers with the ${field} "${value}", which is none`, {
+  internal('pluginBroken', `plugin "${n.driver}" returned an invalid ${field} "${value}"`, {
     plugin: n.driver,
   })
 

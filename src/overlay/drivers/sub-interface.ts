@@ -27,7 +27,7 @@ export function subInterfaceFault(n: Pick<NetworkRecord, 'driver' | 'options'>):
   return null
 }
 
-/** The interface that the network is based on. Without the option it is one that leads nowhere. */
+/** The network's parent interface. Without the option it is a dummy with no uplink. */
 export const parentOf = (n: Pick<NetworkRecord, 'id' | 'options'>): string =>
   n.options.parent || `dm-${n.id.slice(0, 12)}`
 
@@ -76,7 +76,7 @@ export class SubInterfaceDriver implements NetworkDriver {
       })
     const vlanId = Number(vlan[2])
     if (vlanId < 1 || vlanId > 4094)
-      throw invalid('badVlan', `network ${n.name}: ${name} is no VLAN: its number is 1 to 4094`, { parent: name })
+      throw invalid('badVlan', `network ${n.name}: ${name} has an invalid VLAN id: use 1 to 4094`, { parent: name })
     try {
       await this.ctx.native.netLink(null, [
         { op: 'linkAdd', name, kind: 'vlan', parent: vlan[1]!, vlanId, tolerate: ['EEXIST'] },
@@ -149,7 +149,7 @@ export class SubInterfaceDriver implements NetworkDriver {
       : String(error)
     return unavailable(
       'subInterface',
-      `cannot make a ${n.driver} of network ${n.name} on ${parent}: ${why}`,
+      `failed to create a ${n.driver} link for network ${n.name} on ${parent}: ${why}`,
       { parent },
       { cause: error },
     )

@@ -2,9 +2,8 @@ import { generateKeyPairSync } from 'node:crypto'
 import { addressAt, parseCidr } from '../ipam/ip.js'
 
 /**
- * Every node has two WireGuard keys, each with an interface of its own. All nodes use the same one of the two at a
- * time. The other key is replaced half-way through its pause, so that everybody has the new one long before it is used,
- * and no packet waits for a key.
+ * Every node has two WireGuard keys, each with its own interface. All nodes use the same slot at a time. The other key
+ * is rotated half-way through its idle period, so that all peers have it long before use, and no packet waits for it.
  */
 export type Slot = 0 | 1
 /** Both slots. */
@@ -19,12 +18,11 @@ const TURN_MS = 12 * 3600_000
  */
 export const slotAt = (now: number): Slot => (Math.floor(now / TURN_MS) % 2) as Slot
 
-/** The latest time at which the key of a slot should have been replaced: half-way through its last pause. Pure. */
+/** When the key of a slot was last due for rotation: half-way through its last idle period. Pure. */
 export function dueSince(now: number, slot: Slot): number {
   const half = TURN_MS / 2
   const turn = Math.floor((now - half) / TURN_MS)
-  // `turn` counts from the middle of one turn to the middle of the next. A slot's key is made in the middle of the
-  // other one's turn.
+  // `period` is offset by half a rotation. A slot's key is generated in the middle of the other slot's active period.
   const last = turn % 2 === slot ? turn - 1 : turn
   return last * TURN_MS + half
 }
@@ -40,7 +38,6 @@ export interface Key {
   readonly madeMs: number
 }
 
-/** Makes a new key. */
 export function makeKey(now: number): Key {
   const { x, d } = generateKeyPairSync('x25519').privateKey.export({ format: 'jwk' })
   const base64 = (text: string): string => Buffer.from(text, 'base64url').toString('base64')

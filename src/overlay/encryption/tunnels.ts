@@ -20,7 +20,7 @@ import {
   untilNext,
 } from './keys.js'
 
-/** What makes the tunnels: the kernel, or a program if the kernel has no WireGuard. */
+/** The WireGuard implementation: the kernel's, or else the userspace one. */
 type Maker = 'kernel' | 'wireguard-go'
 
 /** How long such a program may take, in ms. */
@@ -46,7 +46,7 @@ export class Tunnels {
   #timer: Timer | null = null
   #isUp = false
 
-  /** `turned`: called when the other slot is to be used, or when a key is new. */
+  /** `onRotation`: called when the active slot changes, or a key is rotated. */
   constructor(
     private readonly ctx: OverlayContext,
     private readonly turned: () => Promise<void>,
@@ -60,10 +60,7 @@ export class Tunnels {
     return SLOTS.map((slot) => this.#link(slot))
   }
 
-  /**
-   * The name contains this run directory's hash, because programs that make tunnels have one folder of sockets for all
-   * network namespaces.
-   */
+  /** The name contains the run directory's hash, because wireguard-go shares one socket directory among namespaces. */
   #link(slot: Slot): string {
     const own = createHash('sha256').update(this.ctx.options.runDir).digest('hex').slice(0, 5)
     return `${this.ctx.options.instance}wg${own}${slot}`
@@ -136,7 +133,7 @@ export class Tunnels {
     })
   }
 
-  /** Ends only what this process does. The tunnels stay. */
+  /** Stops the rotation timer. The tunnels stay. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = null
@@ -147,7 +144,7 @@ export class Tunnels {
     this.#timer = this.ctx.clock.after(untilNext(this.ctx.clock.now()) + 1000, () => {
       this.#wait()
       void this.turned().catch((error: unknown) =>
-        this.ctx.log.error('tunnels of encrypted networks have not followed their keys', { error: String(error) }),
+        this.ctx.log.error('WireGuard key rotation failed', { error: String(error) }),
       )
     })
   }
@@ -157,7 +154,7 @@ export class Tunnels {
       try {
         this.#keys = JSON.parse(readFileSync(this.#file, 'utf8')) as Key[]
       } catch (error) {
-        this.ctx.log.warn('keys of tunnels cannot be read, others are made', { error: String(error) })
+        this.ctx.log.warn('failed to read WireGuard keys, generating new ones', { error: String(error) })
       }
     const keys = renewed(this.#keys, this.ctx.clock.now())
     if (keys === this.#keys) return keys

@@ -13,12 +13,12 @@ interface Listener {
 
 type Native = Pick<NetNative, 'netNft'> & Partial<Pick<NetNative, 'netBatch'>>
 
-/** The changes of this turn, by their commands. Namespaces that get the same commands share one batch. */
+/** The changes of this event loop iteration, by their commands. Namespaces with the same commands share one batch. */
 const waiting = new Map<string, { readonly batch: Buffer | null; readonly listeners: Listener[] }>()
 
 /**
- * Changes a table of a namespace in one transaction. If many namespaces get the same commands in one turn, the netlink
- * messages are built once for all of them. `sets` has the definitions of the table's sets.
+ * Changes a table of a namespace in one transaction. If many namespaces get the same commands in one event loop
+ * iteration, the netlink messages are built once. `sets` has the definitions of the table's sets.
  */
 export async function tell(native: Native, netns: string | null, commands: string, sets: SetSpecs = {}): Promise<void> {
   if (!native.netBatch || netns === null) return void (await native.netNft(netns, commands, sets))
@@ -47,7 +47,7 @@ function send(native: Native, listeners: readonly Listener[], batch: Buffer): vo
         for (const [k, { netns, resolve, reject }] of share.entries()) {
           const code = codes[k]!
           if (code === '') resolve()
-          else reject(Object.assign(new Error(`a table was refused: ${code}`), { code, syscall: 'nft', path: netns }))
+          else reject(Object.assign(new Error(`failed to apply nftables batch: ${code}`), { code, syscall: 'nft', path: netns }))
         }
       },
       (e: unknown) => {

@@ -13,7 +13,7 @@ import { PortIsolation } from './port-isolation.js'
 import { portRuns } from './port-runs.js'
 import { TableWriter } from './table-writer.js'
 
-/** The addresses of a sandbox to which its published ports lead; "" if it has none of that family. */
+/** The addresses of a sandbox that its published ports are forwarded to; "" if it has none of that family. */
 export interface Target {
   readonly v4: string
   readonly v6: string

@@ -18,7 +18,7 @@ export interface BridgeState {
   readonly interConnected: boolean
 }
 
-/** A published port, or a range of ports on all addresses that lead to the same numbers in the container. */
+/** A published port, or a range of ports on all addresses that map to the same numbers in the container. */
 export interface PortForward extends PortRun {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
   /** "" for all addresses of the host in the target's family. */

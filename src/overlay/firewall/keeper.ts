@@ -28,7 +28,6 @@ const RETRY_MS = 1000
 /** The names of the addon's threads, which are the same in every shoald. */
 const SHOAL_THREAD = /^shoal-net-/
 
-/** The parts that the keeper works with. */
 export interface KeeperModules {
   readonly firewall: HostFirewall
   /** Our tables in the host's network namespace. */
@@ -72,7 +71,7 @@ export class FirewallKeeper {
       const own = [`inet ${instance}`, `inet ${instance}-cluster`, `bridge ${instance}`]
       this.#unwatch = this.ctx.native.netNftWatch(own, (tables, by) => this.#changed(tables, by))
     } catch (e) {
-      this.ctx.log.warn('changes of the firewall are only noticed once a minute', { error: String(e) })
+      this.ctx.log.warn('failed to watch nftables, polling once a minute', { error: String(e) })
     }
     this.#lookLater()
     if (!packetRules) return this.deps.foreign.leave() // removes what a daemon with other settings left
@@ -130,7 +129,7 @@ export class FirewallKeeper {
   #work(): Promise<void> {
     this.#running ??= this.#run()
       .catch((e: unknown) =>
-        this.ctx.log.error('the rules of the firewall could not be put back', { error: String(e) }),
+        this.ctx.log.error('failed to restore firewall rules', { error: String(e) }),
       )
       .finally(() => {
         this.#running = null
@@ -173,7 +172,7 @@ export class FirewallKeeper {
       clock.after(RETRY_MS, () => this.#changed(['*'], ''))
       throw e
     }
-    log.info('rules of the firewall that somebody removed are back', { tables: lost.map((t) => t.table) })
+    log.info('restored firewall rules that another program removed', { tables: lost.map((t) => t.table) })
   }
 
   async #settle(): Promise<void> {

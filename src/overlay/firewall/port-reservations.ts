@@ -200,7 +200,7 @@ export class PortReservations {
     return null
   }
 
-  /** Binds the same port number on all addresses of the wish, or on none. */
+  /** Binds the same port number on all addresses of the request, or on none. */
   async #bindAll({ owner, how, p, hostIps }: Wish, port: number): Promise<void> {
     const bound: PortPublication[] = []
     try {

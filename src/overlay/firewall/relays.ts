@@ -10,7 +10,7 @@ export interface Leg {
   readonly targetPort: number
 }
 
-/** How long to wait before a relay that ended by itself is started again, in milliseconds. */
+/** How long to wait before a relay that exited unexpectedly is restarted, in milliseconds. */
 const AGAIN_MS = 500
 /** How long to wait for a relay to exit, in milliseconds. It normally takes about one. */
 const EXIT_TIMEOUT_MS = 2000
@@ -18,7 +18,7 @@ const EXIT_TIMEOUT_MS = 2000
 interface Relay {
   readonly legs: readonly Leg[]
   /** The relay ends when this file descriptor is closed. Null while the relay is not running yet. */
-  leash: number | null
+  stdinFd: number | null
   /** Resolves when its last process has exited. */
   exited: Promise<void>
 }
@@ -39,10 +39,10 @@ export class Relays {
     if (JSON.stringify(this.#running.get(owner)?.legs ?? []) === JSON.stringify(legs)) return
     this.#end(owner)
     if (legs.length === 0) return
-    const relay: Relay = { legs, leash: null, exited: Promise.resolve() }
+    const relay: Relay = { legs, stdinFd: null, exited: Promise.resolve() }
     this.#running.set(owner, relay)
     relay.exited = this.#keep(owner, relay).catch((error: unknown) =>
-      this.ctx.log.error('cannot start the relay of published ports', { sandbox: owner, error: String(error) }),
+      this.ctx.log.error('failed to start port relay', { sandbox: owner, error: String(error) }),
     )
   }
 
@@ -81,19 +81,19 @@ export class Relays {
     const fds = relay.legs.map((l) => l.fd)
     const isWanted = (): boolean => this.#running.get(owner) === relay
     while (isWanted()) {
-      const { pid, leash } = await native.netRelay(options.relay!, args, fds)
-      relay.leash = leash
+      const { pid, stdinFd } = await native.netRelay(options.relay!, args, fds)
+      relay.stdinFd = stdinFd
       if (!isWanted()) letGo(relay)
       await native.pidfdWait(pid, 0)
       letGo(relay)
       if (!isWanted()) return
-      log.warn('the relay of published ports has ended, starting another', { sandbox: owner })
+      log.warn('port relay exited, restarting it', { sandbox: owner })
       await clock.sleep(AGAIN_MS)
     }
   }
 }
 
 function letGo(relay: Relay): void {
-  if (relay.leash !== null) closeSync(relay.leash)
-  relay.leash = null
+  if (relay.stdinFd !== null) closeSync(relay.stdinFd)
+  relay.stdinFd = null
 }

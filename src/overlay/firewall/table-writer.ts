@@ -17,7 +17,7 @@ export function succeed(from: TableModel, to: TableModel, text: string): void {
   if (from !== to) successors.set(from, { to, text })
 }
 
-/** The last model that replaced `from`, directly or not, and the commands that lead to it. It stops at `end`. */
+/** The last model that replaced `from`, directly or not, and the commands that produce it. It stops at `end`. */
 function followed(from: TableModel, end: TableModel | null): { readonly model: TableModel; readonly text: string } {
   let [model, text] = [from, '']
   for (let next = successors.get(model); next && model !== end; next = successors.get(model)) {
@@ -52,8 +52,7 @@ function comparedOnce(from: TableModel, to: TableModel): string | null {
 }
 
 /**
- * Many namespaces begin with the same model at once, for example after a restart of the daemon, so its text is kept for
- * one turn.
+ * Caches a model's text for one event loop iteration: after a daemon restart, many namespaces start with the same one.
  */
 const begun = new Map<TableModel, string>()
 
@@ -161,7 +160,7 @@ export class TableWriter {
   }
 
   async #run(): Promise<void> {
-    await null // lets the caller set #running before it can be cleared, and collects all changes of this turn
+    await null // lets the caller set #running before it can be cleared, and batches the changes of this tick
     const model = this.#wanted && followed(this.#wanted, null).model
     const commands = this.#commands
     this.#commands = []
@@ -178,7 +177,7 @@ export class TableWriter {
           return
         } catch (e) {
           // Somebody else changed the table, so it is written whole below.
-          this.log.warn('table changed by others, writing it whole', {
+          this.log.warn('incremental nftables update failed, rewriting the table', {
             table: model.name,
             netns: this.netns,
             error: String(e),

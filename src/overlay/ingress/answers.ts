@@ -5,7 +5,7 @@ import { answersTable, RETURN_PRIORITY, RETURN_TABLE } from './ingress-plan.js'
 
 type Context = Pick<OverlayContext, 'native' | 'options'>
 
-/** Sends answers from the ingress address back into the mesh, wherever the container's default route leads. */
+/** Routes replies from the ingress address back into the mesh, regardless of the container's default route. */
 export async function answerIntoMesh(
   { native, options }: Context,
   a: Attachment,
@@ -13,8 +13,7 @@ export async function answerIntoMesh(
   netns: string,
 ): Promise<void> {
   const { interfaceName: dev, ipv4Address: from } = a.record
-  // The check of sources has to be loose, since clients' packets come in by another interface than the one their route
-  // leads to.
+  // Reverse path filtering must be loose, since clients' packets arrive on another interface than the route to them.
   await native.netSysctl(netns, { [`net.ipv4.conf.${dev.replaceAll('.', '/')}.rp_filter`]: '2' })
   await native.netLink(netns, [
     { op: 'ruleAdd', priority: RETURN_PRIORITY, from, table: RETURN_TABLE, tolerate: ['EEXIST'] },

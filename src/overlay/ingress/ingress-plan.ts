@@ -23,7 +23,7 @@ import { mappedAddress } from './host-route.js'
 export const MARK = 0x10000
 /** The routing table of flows that return to another node. */
 export const RETURN_TABLE = 100
-/** The priority of the rules that lead there. */
+/** The priority of the policy routing rules that select that table. */
 export const RETURN_PRIORITY = 100
 /** Stands for "the node that the flow came from". It is replaced by that node's MAC address as the packet leaves. */
 const RETURN_MAC = '02:42:ff:ff:ff:fe'
@@ -96,7 +96,7 @@ export function ingressPlan(
 }
 
 /**
- * The tables of the ingress sandbox. They find out from which node a flow came, and lead its answers back there. Only
+ * The tables of the ingress sandbox. They record which node a flow came from, and route its replies back there. Only
  * one element for each node changes.
  */
 export function sandboxTables(
@@ -159,9 +159,8 @@ export function sandboxTables(
 }
 
 /**
- * A table for a task's own namespace. It makes a server's UDP answer leave with the address that the question came to.
- * A server that is not bound to an address would answer from the one of its default route, and the client would not
- * recognise the answer.
+ * A table for a task's own namespace. It gives a UDP reply the source address that the request was sent to. A server
+ * bound to 0.0.0.0 would use that of its default route, and the client would discard the reply.
  */
 export function answersTable(instance: string, dev: string, address: string): string {
   const spec = 'type ipv4_addr . inet_service . inet_service; flags dynamic,timeout; size 65535; timeout 3m;'
@@ -241,7 +240,7 @@ function frameGuards(dataPathPort: number, s: Secured): Record<'guard' | 'vx-in'
     guard: [
       'type filter hook prerouting priority raw; policy accept;',
       'ip daddr 127.0.0.0/8 iifname != "lo" drop',
-      // The way back is checked only for such links, since hosts may have two uplinks and answer by the other one.
+      // The reverse path is checked only for such links, since hosts with two uplinks may route asymmetrically.
       `${vxlan} ip saddr @nodes meta iifkind { "bridge", "veth", "tun" } fib saddr . iif oif missing drop`,
     ],
     'vx-in': [
@@ -277,7 +276,7 @@ export interface Secured {
 /** A node without encrypted networks. */
 export const NONE_SECURED: Secured = { links: [], vnis: [] }
 
-/** A set that knows how large it may become is looked up faster. The table is written anew when it has to be larger. */
+/** A set with a size hint has faster lookups. The table is recreated when the set has to grow. */
 const roomFor = (members: number): number => 2 ** Math.ceil(Math.log2(Math.max(members, 64) + 1))
 
 /** Resets connections from outside the mesh, which are always translated, to tasks that were removed. */
@@ -286,7 +285,7 @@ export const RESET_REMOVED = 'ct status dnat ip daddr @dead meta l4proto tcp rej
 const interfaces = (names: readonly string[]): string => `{ ${names.map((n) => `"${n}"`).join(', ')} }`
 
 /**
- * The host's table for the cluster: it accepts VXLAN only from members, leads the published ports of services into the
+ * The host's table for the cluster: it accepts VXLAN only from members, forwards the published ports of services into the
  * mesh, and lets nothing else in. As with virtual addresses (balancer/), the verdict for a port depends only on its
  * number of backends. A port without backends is left to the bound socket that reserves it, which refuses connections.
  * `isAlone`: the table of this host's own networks has no rules, and so does not take the mark of passed packets away.

@@ -131,7 +131,7 @@ export class IngressMesh {
     await Promise.all([this.#ip.write(tables.ip), this.#bridge.write(tables.bridge)])
   }
 
-  /** Sets the members that may send VXLAN to this node. They are written with the next `apply` or `followPorts`. */
+  /** Sets the members that may send VXLAN to this node. They are written with the next `apply` or `syncPorts`. */
   setMembers(members: readonly string[], dataPathPort: number): void {
     this.#members = members
     this.#dataPathPort = dataPathPort

@@ -1,13 +1,11 @@
 import { type Cidr, contains, formatCidr, formatIp, lastOf, parseCidr, parseIp, sizeOf } from './ip.js'
 
-/** The address that was lent, or why none was. */
+/** The allocated address, or why allocation failed. */
 export type Allocation =
   | { readonly ok: true; readonly address: string }
   | { readonly ok: false; readonly reason: 'exhausted' | 'outside' | 'inUse' }
 
-/**
- * The addresses of one subnet, each lent once. Pure: after a restart, the pool is filled from the endpoints' records.
- */
+/** Allocates the addresses of one subnet. Pure: after a restart, the pool is filled from the endpoints' records. */
 export class AddressPool {
   readonly subnet: Cidr
   readonly #range: Cidr
@@ -26,7 +24,7 @@ export class AddressPool {
     if (subnet.bits === 32) this.#taken.add(lastOf(subnet))
   }
 
-  /** Lends the wanted address, or the lowest free one of the range. */
+  /** Allocates the requested address, or the lowest free one of the range. */
   allocate(wanted?: string): Allocation {
     if (wanted === undefined) return this.allocateNext()
     const ip = parseIp(wanted)

@@ -30,10 +30,7 @@ export interface AddressRequest {
 
 const NONE: Lent = { ip: '', prefix: 0, gateway: '' }
 
-/**
- * Knows who has which address of this host's networks. The addresses come from our own pools, or from plugins
- * (RemoteIpam).
- */
+/** Allocates the addresses of this host's networks, from the built-in pools or from plugins (RemoteIpam). */
 export class Addresses {
   readonly #pools = new Map<string, AddressPool[]>()
 
@@ -109,12 +106,12 @@ export class Addresses {
     )
   }
 
-  /** Marks an address as lent that was found after a restart. */
+  /** Marks an address that was found after a restart as allocated. */
   claim(n: NetworkRecord, address: string): void {
     for (const pool of this.#pools.get(n.id) ?? []) pool.allocate(address)
   }
 
-  /** Frees an address of our own pools. What a plugin has lent is returned with the endpoint's debts. */
+  /** Releases an address of the built-in pools. Those of plugins are released through PendingReleases. */
   release(networkId: string, address: string): void {
     for (const pool of this.#pools.get(networkId) ?? []) pool.release(address)
   }

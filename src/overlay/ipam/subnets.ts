@@ -22,10 +22,7 @@ export const MESH_LINK = '169.254.254.0/30'
 
 type Family = 4 | 6
 
-/**
- * Decides about the subnets of this host's networks. Given ones are checked, others are cut from the pools around
- * everything that is in use.
- */
+/** Allocates the subnets of this host's networks: validates given ones, or picks free ones from the address pools. */
 export class Subnets {
   /**
    * `inUse`: networks that exist, or are being made or removed; `clusterSubnets`: the blocks of the cluster's networks.
@@ -144,7 +141,7 @@ export function grownPools(n: NetworkRecord, subnet: string): IpamPool[] {
     const has = n.ipam.pools.map((p) => p.subnet).join(', ')
     throw invalid(
       'ipam',
-      `subnet ${subnet} does not hold that of network ${n.name} (${has}), whose addresses are in use`,
+      `subnet ${subnet} does not contain that of network ${n.name} (${has}), whose addresses are in use`,
     )
   }
   return n.ipam.pools.map((p, i) => {

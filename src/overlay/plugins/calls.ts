@@ -29,15 +29,9 @@ export interface PluginCall {
   readonly body: object
 }
 
-/**
- * How long a plugin may take for something that a user waits for, in ms. That is enough for one that is being
- * restarted.
- */
+/** The timeout of a call that a user waits for, in ms. It is enough for a plugin that is restarting. */
 const ASK_MS = 60_000
-/**
- * How long it may take when something is returned to it, in ms. The end of a container does not wait for a plugin that
- * hangs.
- */
+/** The timeout of a release call, in ms. A hung plugin must not block the removal of a container. */
 const TELL_MS = 10_000
 
 /** Calls plugins for networks and addresses. Errors contain the plugin's name and its own message. */
@@ -46,7 +40,7 @@ export class PluginCalls {
 
   constructor(private readonly plugins: NetworkPlugins | null) {}
 
-  /** Ends all waiting for plugins. What was asked for still has to be returned. */
+  /** Aborts all calls in flight. Their allocations still have to be released. */
   stop(): void {
     this.#stop.abort(unavailable('stopping', 'this daemon is stopping'))
   }

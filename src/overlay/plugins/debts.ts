@@ -3,7 +3,7 @@ import type { OverlayContext } from '../context.js'
 import { RecordStore } from '../record-store.js'
 import { isRefusal, type PluginCall, type PluginCalls } from './calls.js'
 
-/** How long to wait, in ms, before something is offered again to a plugin that did not answer. */
+/** The backoff before a release is retried with an unreachable plugin, in ms. */
 const AGAIN_MIN_MS = 1000
 const AGAIN_MAX_MS = 60_000
 
@@ -12,11 +12,10 @@ interface Owed {
 }
 
 /**
- * Everything that plugins have lent, each as the call that returns it. The calls are grouped by owner (the id of a
- * network or endpoint), in the order in which things were lent. A call is on disk before the plugin is asked, if it is
- * known by then, and otherwise as soon as the plugin has answered. It is deleted when it was made; the last one is made
- * first. If a plugin does not answer, the call is repeated in the background, also after a crash. So nobody waits for
- * it, and nothing is lost.
+ * A persistent log of the calls that release plugin allocations, by owner (a network or endpoint id). A release call is
+ * written before the allocating call if it is known by then, otherwise right after the response. Calls run in reverse
+ * order and are deleted when done. If a plugin is unreachable they are retried in the background, also after a crash,
+ * so nothing blocks and nothing leaks.
  */
 export class PluginDebts {
   readonly #owed = new Map<string, readonly PluginCall[]>()
@@ -36,15 +35,13 @@ export class PluginDebts {
     for (const [owner, { calls }] of await this.#store.load()) this.#owed.set(owner, calls)
   }
 
-  /**
-   * From here on plugins can be asked. What owners have left that do not exist any more is returned in the background.
-   */
+  /** To be called once plugins are available. Releases the allocations of deleted owners in the background. */
   open(owners: ReadonlySet<string>): void {
     this.#isOpen = true
     for (const owner of this.#owed.keys()) if (!owners.has(owner)) this.#payLater(owner)
   }
 
-  /** What has not been returned by now is on disk. */
+  /** Releases that are still pending stay on disk. */
   async stop(): Promise<void> {
     this.#stop.abort()
     await Promise.all(this.#paying.values())
@@ -54,9 +51,7 @@ export class PluginDebts {
     await this.#set(owner, [...(this.#owed.get(owner) ?? []), call])
   }
 
-  /**
-   * Deletes a call that is not needed: the plugin has refused the request that it belongs to, or has the thing back.
-   */
+  /** Deletes a release call that is done, or whose allocation the plugin rejected. */
   async strike(owner: string, call: PluginCall): Promise<void> {
     await this.#set(
       owner,
@@ -64,9 +59,7 @@ export class PluginDebts {
     )
   }
 
-  /**
-   * Calls the plugin, and records `debt`, which returns what it lends. If the plugin refuses, that is deleted again.
-   */
+  /** Records `releaseCall`, then calls the plugin. If the plugin rejects the call, the record is deleted. */
   async askOwing(owner: string, call: PluginCall, debt: PluginCall): Promise<Record<string, unknown>> {
     await this.add(owner, debt)
     try {
@@ -89,7 +82,7 @@ export class PluginDebts {
     await this.strike(owner, call)
   }
 
-  /** Returns everything that the owner has. Never fails: what a plugin does not take now is left for later. */
+  /** Releases all allocations of the owner. Never fails: unreachable plugins are retried later. */
   async release(owner: string): Promise<void> {
     if (!this.#isOpen || !this.#owed.has(owner)) return
     if (!(await this.#payAll(owner))) this.#payLater(owner)
@@ -104,7 +97,7 @@ export class PluginDebts {
     const paying = run()
       .catch((error: unknown) => {
         if (!this.#stop.signal.aborted)
-          this.ctx.log.error('what plugins lent was not given back', { owner, error: String(error) })
+          this.ctx.log.error('failed to release plugin allocations', { owner, error: String(error) })
       })
       .finally(() => this.#paying.delete(owner))
     this.#paying.set(owner, paying)
@@ -122,10 +115,10 @@ export class PluginDebts {
       } catch (caught) {
         if (!isRefusal(caught)) {
           silent.add(call.plugin)
-          this.ctx.log.debug('a plugin does not take back now what it lent', { ...call, error: String(caught) })
+          this.ctx.log.debug('plugin unreachable, release will be retried', { ...call, error: String(caught) })
           continue
         }
-        this.ctx.log.warn('a plugin refuses to take back what it lent', { ...call, error: String(caught) })
+        this.ctx.log.warn('plugin rejected a release call', { ...call, error: String(caught) })
       }
       await this.strike(owner, call)
     }

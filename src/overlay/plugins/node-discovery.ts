@@ -4,9 +4,8 @@ import type { PluginCalls } from './calls.js'
 const NODE_DISCOVERY = 1
 
 /**
- * Tells network drivers that connect beyond this host (ConnectivityScope "global") of the cluster's nodes. It does so
- * in the background and in order, and again after a start of the daemon. If a driver refuses, that is logged, and it is
- * told again with the next change.
+ * Notifies multi-host network drivers (ConnectivityScope "global") of the cluster's nodes: in the background, in order,
+ * and again after a daemon restart. A failure is logged, and retried with the next change.
  */
 export class NodeDiscovery {
   /** From a data path address to whether it is this node's. */
@@ -32,7 +31,7 @@ export class NodeDiscovery {
       await Promise.all(
         [...this.drivers()].map((driver) =>
           this.#tellOne(driver).catch((error: unknown) =>
-            this.ctx.log.warn('a network plugin was not told of the nodes', { plugin: driver, error: String(error) }),
+            this.ctx.log.warn('failed to send node discovery to plugin', { plugin: driver, error: String(error) }),
           ),
         ),
       )

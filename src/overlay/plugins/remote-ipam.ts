@@ -19,15 +19,13 @@ export interface PluginAddress {
 
 interface Capabilities {
   readonly needsMac: boolean
-  /** The plugin forgets everything with the daemon, and has to be told again what it has lent. */
+  /** The plugin loses its state with the daemon, so its allocations must be replayed. */
   readonly needsReplay: boolean
 }
 
 const text = (value: unknown): string => (typeof value === 'string' ? value : '')
 
-/**
- * Gets pools and addresses from plugins. Everything that a plugin lends is recorded at once, to be returned (debts.ts).
- */
+/** Allocates pools and addresses from IPAM plugins, and records their release calls (pending-releases.ts). */
 export class RemoteIpam {
   constructor(
     private readonly calls: PluginCalls,
@@ -35,8 +33,8 @@ export class RemoteIpam {
   ) {}
 
   /**
-   * The network's pools, with gateways and reserved addresses. If this fails, what was lent by then is still recorded
-   * for `owner`.
+   * The network's pools, with gateways and reserved addresses. On failure, partial allocations stay recorded for
+   * `owner`.
    */
   async requestPools(spec: LocalNetworkSpec, owner: string): Promise<IpamPool[]> {
     const plugin = spec.ipam.driver
@@ -106,7 +104,7 @@ export class RemoteIpam {
     const { plugin, poolId, owner } = at
     const ask = call(plugin, 'RequestAddress', { PoolID: poolId, Address: address, Options: options })
     const release = (ip: string): PluginCall => call(plugin, 'ReleaseAddress', { PoolID: poolId, Address: ip })
-    // If a particular address is wanted, it is recorded before the question. Any other is known only after the answer.
+    // The release of a static address is recorded before the request. Any other is known only from the response.
     const answer = await (address === '' ? this.calls.ask(ask) : this.debts.askOwing(owner, ask, release(address)))
     const got = parseCidr(text(answer.Address))
     if (!got) throw bad(plugin, 'RequestAddress', 'Address', text(answer.Address))
@@ -115,7 +113,7 @@ export class RemoteIpam {
     return { ip, prefix: got.prefix }
   }
 
-  /** After a start of the daemon, tells a plugin that needs it again what it has lent. */
+  /** After a daemon restart, replays allocations to a plugin that requires it. */
   async replay(n: NetworkRecord, addresses: readonly string[]): Promise<void> {
     const plugin = n.ipam.driver
     if (!(await this.#capabilities(plugin)).needsReplay) return
@@ -155,6 +153,6 @@ const call = (plugin: string, method: string, body: object): PluginCall => ({
 })
 
 const bad = (plugin: string, method: string, field: string, value: string): Error =>
-  internal('pluginBroken', `plugin "${plugin}" answers ${method} with the ${field} "${value}", which is none`, {
+  internal('pluginBroken', `plugin "${plugin}" returned an invalid ${field} "${value}" from ${method}`, {
     plugin,
   })

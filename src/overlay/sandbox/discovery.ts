@@ -40,10 +40,7 @@ interface Tables {
 const hasServices = ({ sets }: TableModel): boolean =>
   [sets.vips, sets.empty].some((s) => s !== undefined && s.elements.size > 0)
 
-/**
- * Lets a container find others: by its name server, and by the table in its namespace with the virtual addresses of
- * services.
- */
+/** Service discovery for a container: its DNS resolver, and the table in its namespace for virtual IPs. */
 export class Discovery {
   /** Tables by what they are made of. Containers on the same networks share one, and its comparison with the next. */
   readonly #models = new Map<string, { readonly parts: readonly ServiceList[]; readonly tables: Tables }>()
@@ -64,12 +61,12 @@ export class Discovery {
     return this.#resolver.start()
   }
 
-  /** To be called when all containers were settled once. */
+  /** To be called when all containers were reconciled once. */
   ready(): Promise<void> {
     return this.#resolver.ready()
   }
 
-  /** `ends`: no container runs on. */
+  /** `ends`: no container keeps running. */
   async stop(ends: boolean): Promise<void> {
     this.#refusals.stop()
     await this.#resolver.stop(ends)
@@ -80,15 +77,12 @@ export class Discovery {
     return this.#resolver.flush()
   }
 
-  /**
-   * Notes that names of the network have changed: only these, or with null any of them. They are collected when they
-   * are told next.
-   */
+  /** Marks names of the network as changed: only these, or with null all. They are collected at the next `flush`. */
   forget(networkId: string, only: Touched | null = null): void {
     this.#resolver.change(networkId, only)
   }
 
-  /** Collects the names of a network of which any may have changed. `tell` has less to do then. */
+  /** Collects the names of a network of which any may have changed. `flush` has less to do then. */
   prepare(networkId: string): void {
     this.#resolver.prepare(networkId)
   }
@@ -109,7 +103,7 @@ export class Discovery {
   }
 
   /**
-   * To be called once after `settle` for a container of an earlier daemon. That one may have been killed before it could
+   * To be called once after `reconcile` for a container of an earlier daemon. That one may have been killed before it could
    * remove tables that the container does not need any more.
    */
   async tidy(s: Live): Promise<void> {
@@ -188,8 +182,7 @@ export class Discovery {
   }
 
   /**
-   * Whether questions may be passed on. They carry data out, which a container without a way out must not be able to do
-   * (CVE-2024-29018).
+   * Whether queries may be forwarded. A container on internal networks could exfiltrate data in them (CVE-2024-29018).
    */
   #hasWayOut = (s: Live): boolean =>
     s.attachments.some((a) => !a.hidden && this.deps.networkOf(a.record.networkId)?.internal === false)
@@ -214,7 +207,7 @@ export class Discovery {
   }
 }
 
-/** null: they have to be made anew. */
+/** Null if the tables must be recreated. */
 function changedTables(tables: Tables | null, { gone, now }: Step): Tables | null {
   const follow = (from: TableModel | undefined): TableModel | null => {
     const changed = from && changedTable(from, gone, now)

@@ -29,8 +29,7 @@ export interface EndpointsModules {
 }
 
 /**
- * Makes and removes the endpoints of containers, with their addresses and interfaces. Each is on disk before the kernel
- * hears of it.
+ * Creates and removes endpoints with their addresses and interfaces. Each is persisted before the kernel is changed.
  */
 export class Endpoints {
   /** The links that are being removed. */
@@ -131,8 +130,8 @@ export class Endpoints {
   }
 
   /**
-   * Removes an endpoint of a container that ends. The kernel takes ten milliseconds and more to remove a link. Nobody
-   * waits for that if the endpoint can be silenced first. A link that a crash leaves is removed at the next start.
+   * Removes an endpoint of a container that has exited. Deleting a link takes the kernel 10 ms or more, so it runs in
+   * the background if the addresses can be removed first. A link that a crash leaves is removed at the next start.
    */
   async letGo(s: Live, a: Attachment): Promise<void> {
     const network = this.networkOrNull(a.record.networkId)
@@ -145,7 +144,7 @@ export class Endpoints {
       ))
     ) {
       const going: Promise<void> = this.#takeDown(s, a)
-        .catch((e) => this.ctx.log.error('a link could not be removed', { link: a.hostLink, error: String(e) }))
+        .catch((e) => this.ctx.log.error('failed to remove link', { link: a.hostLink, error: String(e) }))
         .finally(() => this.#going.delete(going))
       this.#going.add(going)
     } else await this.#takeDown(s, a)
@@ -166,7 +165,7 @@ export class Endpoints {
     await this.deps.debts.release(endpointId)
   }
 
-  /** Marks the endpoints' addresses as lent, after a restart. */
+  /** Marks the endpoints' addresses as allocated, after a restart. */
   claim(s: Live): void {
     for (const a of s.attachments) {
       const n = this.deps.local.get(a.record.networkId)

@@ -8,10 +8,7 @@ export type GatewayChoice =
   | { readonly by: 'egress' }
   | { readonly by: 'none' }
 
-/**
- * Chooses the endpoint whose network leads outside: the one with the highest priority, then by the network's name.
- * Internal networks never do. Pure.
- */
+/** Chooses the endpoint for the default route: by priority, then by network name. Never an internal network. Pure. */
 export function chooseGateway(
   attachments: readonly Attachment[],
   networkOf: (id: string) => NetworkRecord | null,

@@ -9,13 +9,13 @@ export interface SandboxRecord {
   readonly netns: string | null
   attachments: readonly Attachment[]
   ports: readonly PortPublication[]
-  /** What was asked for as `ports`, and the endpoint that they lead to. */
+  /** The requested ports, and the endpoint that they are forwarded to. */
   published?: undefined | { readonly wanted: readonly PortPublication[]; readonly by: string | null }
 }
 
 /** A container's networking, with the parts that live in this process. */
 export interface Live extends SandboxRecord {
-  /** Whether the resolver answers the container's questions. */
+  /** Whether the resolver answers the container's DNS queries. */
   isServed: boolean
   table: TableWriter | null
   /** The same table for IPv6; null if there are no virtual addresses of that family. */

@@ -4,7 +4,7 @@ import { contains, parseCidr, parseIp } from '../ipam/ip.js'
 import { poolsOf } from '../ipam/subnets.js'
 import type { SandboxRecord } from './live.js'
 
-/** From a sandbox's own address on a bridge to those that it is linked to there. */
+/** The rules that let a sandbox reach the ports of its legacy links on the same bridge. */
 export function waysOf(s: SandboxRecord, networkOf: (id: string) => NetworkRecord | null): OpenWay[] {
   return s.attachments.flatMap(({ record: { networkId, ipv4Address } }) => {
     const network = networkOf(networkId)

@@ -27,8 +27,8 @@ const ANY = ['', '0.0.0.0', '::']
 const MESH_RELEASE_TIMEOUT_MS = 3000
 
 /**
- * Publishes the ports of containers on the host. Sockets reserve them, rules lead their packets, and relays carry what
- * rules cannot lead. It also opens the ports of links.
+ * Publishes container ports on the host. Sockets reserve them, DNAT rules redirect their packets, and relays proxy what
+ * DNAT cannot. It also opens the ports of links.
  */
 export class PublishedPorts {
   readonly #relays: Relays
@@ -102,8 +102,8 @@ export class PublishedPorts {
   }
 
   /**
-   * To be called when the container's endpoints have changed. As with dockerd, a port without a fixed number gets
-   * another one when it leads to another endpoint.
+   * To be called when the container's endpoints have changed. As with dockerd, a dynamic port is reallocated when it
+   * moves to another endpoint.
    */
   async follow(s: Live, save: () => Promise<void>): Promise<void> {
     const by = this.way(s)?.record.endpointId ?? null
@@ -111,7 +111,7 @@ export class PublishedPorts {
     else await this.replace(s, s.published.wanted, save)
   }
 
-  /** Resolves when the kernel leads the ports to where they belong now. */
+  /** Resolves when the kernel forwards the ports to their current endpoint. */
   async forward(s: Live): Promise<void> {
     const hadLink = this.deps.firewall.isolation.has(s.spec.id)
     this.lead(s)
@@ -119,7 +119,7 @@ export class PublishedPorts {
     if (hadLink || this.deps.firewall.isolation.has(s.spec.id)) await this.deps.firewall.isolation.apply()
   }
 
-  /** The same without telling the kernel, which hears of it with the next `apply`. */
+  /** The same, but the kernel is only changed by the next `apply`. */
   lead(s: Live): void {
     const target = this.#target(s)
     this.deps.firewall.setForwards(s.spec.id, s.ports, target)
@@ -211,8 +211,7 @@ export class PublishedPorts {
   }
 
   /**
-   * The addresses that published ports lead to. They are those of the endpoints with the default routes, if these are
-   * on a bridge.
+   * The targets of published ports: the addresses of the endpoints with the default routes, if these are on a bridge.
    */
   #target(s: Live): Target {
     const v4 = this.way(s)

@@ -72,7 +72,7 @@ export class ClusterNetworks implements ClusterSide {
   readonly #store: NetworkRecords<SavedNetwork>
   readonly #membership: Membership
   readonly #maker: SandboxMaker
-  /** Look whether a container has joined, by the network's id. */
+  /** Timers that remove a network unless a container has joined, by network id. */
   readonly #unused = new Map<string, Timer>()
   #sandboxes: SandboxSide | null = null
   #egress: Promise<NetworkRecord> | null = null
@@ -140,7 +140,7 @@ export class ClusterNetworks implements ClusterSide {
       try {
         await this.#locked(e, () => (this.#isUnwanted(e) ? this.#forget(e) : this.#realize(e, UNKNOWN)))
       } catch (error) {
-        this.ctx.log.error('a cluster network could not be taken up', { network: e.record.name, error: String(error) })
+        this.ctx.log.error('failed to restore cluster network', { network: e.record.name, error: String(error) })
       }
     }
     await this.#followMembers()
@@ -170,7 +170,7 @@ export class ClusterNetworks implements ClusterSide {
           e.sandbox = null
         })
       } catch (error) {
-        this.ctx.log.warn('a cluster network was left in the kernel', { network: e.record.name, error: String(error) })
+        this.ctx.log.warn('failed to tear down cluster network', { network: e.record.name, error: String(error) })
       }
     }
     await this.tunnels.remove()
@@ -246,7 +246,7 @@ export class ClusterNetworks implements ClusterSide {
     await this.mesh.removeTable()
     this.#membership.leave()
     await rm(join(this.ctx.options.root, 'cluster'), { recursive: true, force: true })
-    await this.#membership.load() // makes the folders again
+    await this.#membership.load() // recreates the directories
     await this.#store.load()
     const bridge = this.local.byName(EGRESS_NETWORK)
     if (bridge) await this.local.remove(bridge.id, () => this.#sandboxes!.attachmentsOf(bridge.id))
@@ -271,7 +271,7 @@ export class ClusterNetworks implements ClusterSide {
       if (!result.ok)
         throw conflict(
           result.reason,
-          `update of network ${u.networkId} from version ${u.fromVersion} does not fit version ${current?.state.version ?? 'none'} here: open the session anew for the full state`,
+          `update of network ${u.networkId} from version ${u.fromVersion} does not fit version ${current?.state.version ?? 'none'} here: a new session is needed for the full state`,
           { network: u.networkId, version: current?.state.version ?? 0 },
         )
       await this.#check(result.state.network)
@@ -383,7 +383,7 @@ export class ClusterNetworks implements ClusterSide {
    * Updates the entries for endpoints on other nodes. `between` runs when the new ones exist and the old ones still do.
    */
   async #follow(e: Entry, between: () => Promise<void>, only?: ReadonlySet<string>): Promise<void> {
-    if (!e.sandbox) return // the mesh's sandbox is made when this node has its number
+    if (!e.sandbox) return // the ingress sandbox is created once this node has its ingress index
     const { segments } = e.sandbox.layout
     // Without IPv4, two endpoints can have the same MAC address.
     if (!only || !e.sandbox.isFollowed || segments.some((s) => isV6(s.subnet)))
@@ -405,8 +405,8 @@ export class ClusterNetworks implements ClusterSide {
   // ------------------------------------------------------------ the doctor
 
   /**
-   * The networks as they should be; without ids, all of them. Networks that each node has for itself are left out, and
-   * so is the mesh's before this node has its number.
+   * The expected state of these networks, or of all. It omits node-local networks, and the ingress network until this
+   * node has its ingress index.
    */
   here(ids: readonly string[]): readonly NetworkHere[] {
     return [...this.#entries.values()].flatMap((e) => {
@@ -448,7 +448,7 @@ export class ClusterNetworks implements ClusterSide {
     })
   }
 
-  // ------------------------------------------------------------ making and removing
+  // ------------------------------------------------------------ creating and removing
 
   /** To be called when the members have changed, or this node's place among them. */
   async #realizeAll(): Promise<void> {
@@ -476,8 +476,8 @@ export class ClusterNetworks implements ClusterSide {
   }
 
   /**
-   * Managers lend a VXLAN id again once its network is removed. This node may not have heard of that yet, or has
-   * containers that are still leaving it. These lose the way to other nodes.
+   * Managers reallocate a VXLAN id once its network is removed. This node may have missed that, or has containers that
+   * are still leaving it. These lose connectivity to other nodes.
    */
   async #takeVnis(n: Network): Promise<void> {
     const taken = new Set(vnisOf(n))
@@ -526,7 +526,7 @@ export class ClusterNetworks implements ClusterSide {
             `address ${taken} is already used on this node in network ${n.name}, by ${here.get(id)}`,
             { network: n.name, container: here.get(id) },
           )
-        // An endpoint whose link could not be removed has left all the same, and managers lend its address again.
+        // The endpoint has left although its link could not be removed, and managers reallocate its address.
         e.locals.delete(id)
       }
       e.locals.set(a.record.endpointId, own)
@@ -536,7 +536,7 @@ export class ClusterNetworks implements ClusterSide {
         if (!e.sandbox)
           throw conflict(
             'ingressNotReady',
-            `network ${n.name} is not usable yet: no manager has told this node its number`,
+            `network ${n.name} is not usable yet: this node has not received its ingress index`,
           )
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await answerIntoMesh(this.ctx, a, segment, netns)
@@ -561,8 +561,8 @@ export class ClusterNetworks implements ClusterSide {
   }
 
   /**
-   * The container that a network was made known for may never join it. No manager would tell this node when the network
-   * is removed, and a new one of its name would not be found.
+   * The container that a network was set up for may never join it. This node would then miss the network's removal, and
+   * not find a new one of the same name.
    */
   #forgetLater(e: Entry): void {
     const { id } = e.state.network
@@ -570,7 +570,7 @@ export class ClusterNetworks implements ClusterSide {
     const timer = this.ctx.clock.after(UNUSED_MS, () => {
       this.#unused.delete(id)
       void this.#locked(e, () => this.#forgetUnwanted(e)).catch((error: unknown) =>
-        this.ctx.log.warn('an unused cluster network was not removed', {
+        this.ctx.log.warn('failed to remove unused cluster network', {
           network: e.record.name,
           error: String(error),
         }),
@@ -588,7 +588,7 @@ export class ClusterNetworks implements ClusterSide {
     return !this.#isUsed(e) && (e.withdrawn || e.state.version === 0)
   }
 
-  // ------------------------------------------------------------ small things
+  // ------------------------------------------------------------ helpers
 
   #locked<T>(e: Entry, work: () => Promise<T>): Promise<T> {
     return this.ctx.locks.run(`net:${e.state.network.id}`, work)
@@ -599,7 +599,7 @@ export class ClusterNetworks implements ClusterSide {
   }
 }
 
-/** Containers need not be told, since only the place of an address has changed. */
+/** Containers need no update, since an address has only moved between nodes. */
 const noMore = async (): Promise<void> => {}
 
 const NONE = serviceList([])

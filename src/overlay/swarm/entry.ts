@@ -17,7 +17,7 @@ export interface Entry {
   withdrawn: boolean
   /** The services with virtual addresses; null if the list has to be made when it is needed. */
   balanced: ServiceList | null
-  /** The addresses of endpoints on this node, by their ids. They need no entry that leads elsewhere. */
+  /** The addresses of endpoints on this node, by their ids. They need no VXLAN forwarding entry. */
   readonly locals: Map<string, readonly string[]>
   readonly dead: DeadAddresses
 }
@@ -33,6 +33,6 @@ export const savedAs = ({ state, wire, withdrawn }: Entry): SavedNetwork => ({ s
 
 export const vnisOf = (n: Network): number[] => segmentsOf(n).flatMap((s) => (s.vni > 0 ? [s.vni] : []))
 
-/** The addresses that the managers have lent the endpoint. */
+/** The addresses that the managers allocated to the endpoint. */
 export const ownAddresses = ({ record }: Attachment): string[] =>
   [record.ipv4Address, record.ipv6Address].filter(Boolean)

@@ -79,8 +79,8 @@ const remove = (e: PlanEntry): LinkOperation =>
       : { op: 'routeDel', to: `${e.key}/32`, dev: e.dev, tolerate: ['ESRCH'] }
 
 /**
- * What leads from one plan to the other, in two steps: `first` is applied before containers are told, `after` once they
- * know. The entry of an endpoint that has moved is replaced, so it is never missing.
+ * The diff between two plans, in two steps: `first` is applied before containers are updated, `after` afterwards. The
+ * entry of an endpoint that has moved is replaced, so it is never missing.
  */
 export function planChanges(
   from: ForwardingPlan,

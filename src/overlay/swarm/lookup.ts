@@ -1,7 +1,4 @@
-/**
- * Finds records of a table by words that belong to them, such as names and addresses, in the table's order. It has to
- * be told of every change of the table, and each costs only what it changes.
- */
+/** Finds records of a table by keys such as names and addresses, in the table's order. It is updated incrementally. */
 export class Lookup<T> {
   /** From an id to its place in the order. */
   readonly #places = new Map<string, number>()

@@ -78,6 +78,6 @@ export class Membership {
 
   /** @throws conflict `notInCluster`, which names what was to be done */
   demand(what: string): void {
-    if (!this.#self) throw conflict('notInCluster', `${what}: this node is in no cluster`, {})
+    if (!this.#self) throw conflict('notInCluster', `${what}: this node is not part of a cluster`, {})
   }
 }

@@ -7,26 +7,25 @@ import type { Logger } from '../../common/index.js'
 import { RecordStore } from '../record-store.js'
 import { advance, type NetworkState } from './network-state.js'
 
-/** How many changes are kept beside a record before it is written anew. */
+/** How many journal entries a record may have before it is compacted. */
 const MOST_CHANGES = 500
 
 interface Saved {
   readonly state: NetworkState
 }
 
-/** The changes beside a record. */
+/** The journal of a record. */
 interface Changes {
   count: number
-  /** The open file; null before the first one. To open and close it for each would take two more turns of a thread. */
+  /** Opened with the first entry and kept open, which saves two thread pool round trips for each. */
   fd: number | null
 }
 
 const append = promisify<number, string>(appendFile)
 
 /**
- * The cluster's networks on disk. Each has a record, and a file beside it with a line for each change since, so that a
- * change costs only what it changes. If a crash has damaged a line, the changes from there on are left out, and the
- * managers send them again.
+ * Persists the cluster's networks. Each has a snapshot and an append-only journal with a line for each change since. If
+ * a crash has damaged a line, the changes from there on are dropped, and the managers resend them.
  */
 export class NetworkRecords<T extends Saved> {
   readonly #store: RecordStore<T>

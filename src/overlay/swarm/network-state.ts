@@ -283,10 +283,7 @@ export function recordOf(s: Pick<NetworkState, 'network'>): NetworkRecord {
   }
 }
 
-/**
- * Whether every node has such a network for itself. Its containers reach those on the same host, or what the parent
- * leads to.
- */
+/** Whether the network is node-local: its containers reach only the same host, or the parent interface's network. */
 export const isNodeLocal = (n: NetworkRecord): boolean => n.driver !== 'overlay'
 
 /** The specification of this node's own network for it. */

@@ -10,7 +10,7 @@ import type { FastPathSubnet } from './fast-path.js'
 import { type ForwardingPlan, type PlanEntry, planChanges, planOf } from './forwarding-plan.js'
 import type { Segment } from './segments.js'
 
-/** What the VXLAN devices were made with. If it changes, they have to be made anew. */
+/** The settings of the VXLAN devices. If they change, the devices must be recreated. */
 export interface Wire {
   readonly port: number
   /** The source of the packets; "" to let the route decide. */
@@ -68,7 +68,7 @@ export class OverlaySandbox {
     readonly layout: Layout = NO_LAYOUT,
   ) {}
 
-  /** Makes what is missing. `fresh`: VXLAN devices are made anew, because they were made with another `Wire`. */
+  /** Creates what is missing. `fresh`: recreates the VXLAN devices, because their `VxlanConfig` has changed. */
   async ensure(fresh: boolean): Promise<void> {
     try {
       if (!(await this.#exists())) {
@@ -152,7 +152,7 @@ export class OverlaySandbox {
     }
   }
 
-  /** Puts the outer end of a container's interface back where it belongs. */
+  /** Reattaches the host end of a container's veth pair to its bridge. */
   async mend(segment: Segment, a: Attachment): Promise<void> {
     const tolerate = ['ENODEV'] // it disappeared with the container's end
     await this.ctx.native.netLink(this.netns, [

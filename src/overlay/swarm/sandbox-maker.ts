@@ -12,7 +12,6 @@ import { OverlaySandbox } from './overlay-sandbox.js'
 import { segmentsOf } from './segments.js'
 import { sameWire, underlayMtu, wireOf } from './underlay.js'
 
-/** What the maker works with. */
 export interface SandboxMakerModules {
   readonly membership: Membership
   readonly tunnels: Tunnels
@@ -22,7 +21,7 @@ export interface SandboxMakerModules {
   readonly save: (e: Entry) => Promise<void>
 }
 
-/** Makes the namespaces of the cluster's networks, and what they need beside them: the mesh, or encrypted ways. */
+/** Creates the namespaces of the cluster's networks, and the routing mesh or WireGuard tunnels that they need. */
 export class SandboxMaker {
   readonly gateways = gateways(INGRESS_GATEWAYS)
 
@@ -40,13 +39,13 @@ export class SandboxMaker {
     return sandbox ?? new OverlaySandbox(this.ctx, this.path(state.network.id), record.name)
   }
 
-  /** Makes what is missing, and replaces what was made for another port, address, MTU or number of this node. */
+  /** Creates what is missing, and recreates what has an outdated port, address, MTU or ingress index. */
   async ensure(e: Entry): Promise<void> {
     const { membership, mesh } = this.deps
     const { nodeId } = membership.self!
     const { ingress, name, id } = e.record
     const index = membership.members.find((m) => m.nodeId === nodeId)?.ingressIndex ?? 0
-    // The mesh needs this node's number, which the managers send with the members.
+    // The mesh needs this node's ingress index, which the managers send with the members.
     if (ingress && index === 0) return
     const mac = ingress ? this.gateways.macOf(index) : null
     if (isEncrypted(e.state.network)) await this.secure()
@@ -75,10 +74,7 @@ export class SandboxMaker {
     return this.#secret().length > 0
   }
 
-  /**
-   * To be called when encrypted networks have come or gone. First ensures that nothing passes in clear, and only then
-   * opens another way.
-   */
+  /** To be called when encrypted networks were added or removed. Blocks clear text first, then sets up the tunnels. */
   async secure(): Promise<void> {
     const { membership, mesh, tunnels } = this.deps
     const vnis = this.#secret().flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))

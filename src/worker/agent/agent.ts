@@ -80,7 +80,7 @@ class SessionAgent implements Agent {
     const { clock, logger } = this.modules
     const giveUp = new AbortController()
     const late = clock.sleep(LEAVE_MAX_MS, giveUp.signal).then(
-      () => logger.warn('not all tasks were removed before the node left', { waitedMs: LEAVE_MAX_MS }),
+      () => logger.warn('timed out removing tasks before leaving the swarm', { waitedMs: LEAVE_MAX_MS }),
       () => {},
     )
     await Promise.race([this.#tasks.removeAll(), late])
@@ -116,11 +116,11 @@ class SessionAgent implements Agent {
         } catch (caught) {
           const error = ShoalError.from(caught)
           if (error.code === 'nodeRemoved') {
-            logger.warn('this node is no part of the cluster any more', { manager: address })
+            logger.warn('this node was removed from the cluster', { manager: address })
             this.modules.onRemoved()
             return
           }
-          logger.warn('no session with this manager', { manager: address, code: error.code, error: error.message })
+          logger.warn('manager session failed', { manager: address, code: error.code, error: error.message })
           this.modules.onFailure?.(address)
         }
       }
@@ -203,10 +203,7 @@ class SessionAgent implements Agent {
     this.modules.onSession(info)
   }
 
-  /**
-   * Waits between half of `ms` and all of it, so that a thousand nodes that have lost one manager do not all come back
-   * at the same time.
-   */
+  /** Waits for 50-100% of `ms`. The jitter avoids a thundering herd when a manager with many nodes fails. */
   async #pause(ms: number): Promise<void> {
     const { clock, rng } = this.modules
     this.#wait = new AbortController()

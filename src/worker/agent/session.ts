@@ -125,7 +125,7 @@ export class Session {
       this.stream.send(AgentMessage.create({ register }))
     } catch (error) {
       if (always) throw error
-      logger.warn('the node could not be described', { error: String(error) })
+      logger.warn('failed to get node description', { error: String(error) })
     }
   }
 
@@ -161,7 +161,7 @@ export class Session {
     try {
       image = await this.modules.doors?.image(query)
     } catch (error) {
-      this.modules.logger.warn('an image that a manager asks for could not be looked up', { error: String(error) })
+      this.modules.logger.warn('failed to look up image for manager', { error: String(error) })
     }
     this.stream.send(AgentMessage.create({ image: image ?? ImageAnswer.create({ query: query.query }) }))
   }
@@ -187,9 +187,9 @@ export class Session {
     if (!assignments.full && assignments.appliesTo !== this.#assignmentVersion)
       throw unavailable(
         'assignmentGap',
-        `assignments for version ${assignments.appliesTo} came at version ${this.#assignmentVersion}: a new session asks for all`,
+        `assignments for version ${assignments.appliesTo} received at version ${this.#assignmentVersion}: resyncing in a new session`,
       )
-    // Managers tell all networks of a node before its complete assignments. Others were removed while it heard nothing.
+    // Managers send all of a node's networks before its full assignments. Any others were removed while it was offline.
     if (assignments.full)
       await this.#tell('networks', () => this.modules.executor.keepNetworks([...this.#networkVersions.keys()]))
     await this.modules.tasks.apply(assignments)
@@ -201,7 +201,7 @@ export class Session {
     if (!update.full && !update.withdrawn && update.fromVersion !== known)
       throw unavailable(
         'networkGap',
-        `an update of network ${update.networkId} from version ${update.fromVersion} came at ${known ?? 'none'}: a new session asks for all`,
+        `an update of network ${update.networkId} from version ${update.fromVersion} received at ${known ?? 'none'}: resyncing in a new session`,
       )
     if (update.withdrawn) this.#networkVersions.delete(update.networkId)
     else this.#networkVersions.set(update.networkId, update.toVersion)
@@ -209,20 +209,20 @@ export class Session {
   }
 
   /**
-   * Passes state on to the executor. A failure must not keep tasks of other networks from starting. So it is logged,
-   * and the complete state is asked for again by a new session, but not over and over.
+   * Passes state to the executor. A failure must not block tasks on other networks, so it is logged, and a rate-limited
+   * new session requests the full state.
    */
   async #tell(what: string, fn: () => Promise<void>): Promise<void> {
     const { clock, logger, memory } = this.modules
     try {
       await fn()
     } catch (error) {
-      logger.error('state from the manager was not applied', { what, error: String(error) })
+      logger.error('failed to apply state from manager', { what, error: String(error) })
       const waitMs = Math.max(0, memory.resyncMs + RESYNC_MS - clock.monotonic())
       this.#timers.push(
         clock.after(waitMs, () => {
           memory.resyncMs = clock.monotonic()
-          this.#fail(unavailable('resync', `${what} was not applied: asking for the whole state again`))
+          this.#fail(unavailable('resync', `failed to apply ${what}: requesting a full resync`))
         }),
       )
     }

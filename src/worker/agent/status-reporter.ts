@@ -3,9 +3,8 @@ import type { Clock, Timer } from '../../common/index.js'
 import { STATUS_GATHER_MS, STATUSES_MAX } from '../options.js'
 
 /**
- * The statuses that no manager has acknowledged yet. Only the last one of each task is kept, so there are never more
- * than tasks. One batch is under way at a time. What is not acknowledged when a session ends goes into the first
- * batches of the next one.
+ * Queues task statuses until a manager acknowledges them, only the latest for each task. One batch is in flight at a
+ * time. Statuses that are unacknowledged when a session ends are resent in the next one.
  */
 export class StatusReporter {
   readonly #unacknowledged = new Map<string, TaskStatus>()

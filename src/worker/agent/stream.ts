@@ -18,10 +18,7 @@ export interface AgentStream {
   writable(): Promise<void>
   /** The messages in order. A slow reader slows the manager down. Throws a ShoalError if the stream breaks. */
   readonly messages: AsyncIterable<ManagerMessage>
-  /**
-   * Opens another connection to the same manager, in answer to its call. It outlives this stream. Missing if nobody may
-   * reach this node.
-   */
+  /** Opens a reverse tunnel to the same manager at its request. It outlives this stream. Absent if not accepted. */
   readonly answer?: (callId: string) => Duplex
   /** Ends both directions at once. Can be called again. */
   close(): void

@@ -15,7 +15,7 @@ export const secretsOfManagers =
   (place: () => NodePlace | null): AskSecret =>
   async (id, taskId) => {
     const at = place()
-    if (!at) throw unavailable('notInSwarm', 'this node is in no swarm: no manager gives it secrets')
+    if (!at) throw unavailable('notInSwarm', 'failed to fetch secret: this node is not part of a swarm')
     const request = ProvideSecretRequest.create({ id, taskId })
     return (await askManagers(at, (client) => callUnary(client, Secrets.Provide, request, { deadlineMs: PROVIDE_MS })))
       .data

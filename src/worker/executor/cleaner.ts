@@ -13,7 +13,7 @@ export interface CleanerModules {
   readonly cleanUpFile?: string
 }
 
-/** Carries out what operators request from all nodes at once. Each request is carried out once. */
+/** Runs a cluster-wide prune on this node, once for each request. */
 export class Cleaner {
   #id = ''
   /** The result of the last clean-up; null if there was none since this daemon started. */
@@ -38,7 +38,7 @@ export class Cleaner {
       if (earlier?.id === id) return earlier
       await this.#record(CleanedUp.create({ id, error: 'the daemon restarted during the prune: run it again' }))
       const reclaimedBytes = await this.deps.cleanUp(wanted)
-      this.deps.logger.info('unused data were removed, as a manager asked', { reclaimedBytes })
+      this.deps.logger.info('cluster prune finished', { reclaimedBytes })
       return await this.#record(CleanedUp.create({ id, reclaimedBytes }))
     } catch (e) {
       return this.#record(CleanedUp.create({ id, error: ShoalError.from(e).message }))

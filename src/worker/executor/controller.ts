@@ -40,7 +40,7 @@ export interface ControllerModules {
   readonly files: TaskFiles
   readonly preferLocalImages: boolean
   /** Missing if images only come from registries. */
-  readonly images?: Pick<NodeImages, 'bring' | 'isBuilt' | 'credentials'>
+  readonly images?: Pick<NodeImages, 'fetch' | 'isBuilt' | 'credentials'>
   /** Missing if no secret has a driver. */
   readonly askSecret?: AskSecret
   /** This node's object, for templates. */
@@ -136,10 +136,10 @@ export class ContainerController implements TaskController {
       return this.engine.images.pull(image, { auth: own || (await images?.credentials(image)), signal })
     }
     try {
-      await (images && !local ? images.bring(image, { signal }, fromRegistry) : fromRegistry())
+      await (images && !local ? images.fetch(image, { signal }, fromRegistry) : fromRegistry())
     } catch (e) {
       if (signal.aborted || !local) throw rejected(e)
-      this.logger.warn('pull failed; going on with the image that is here', { image, error: (e as Error).message })
+      this.logger.warn('pull failed, using the local image', { image, error: (e as Error).message })
     }
   }
 

@@ -8,7 +8,7 @@ import { payloadFor } from '../dependencies/index.js'
 
 /** mount(2): MS_NOSUID | MS_NODEV | MS_NOEXEC. */
 const MOUNT_FLAGS = 2 | 4 | 8
-/** The room that a tmpfs needs: one page for each file and its inode, and some for the file system itself. */
+/** Extra tmpfs space for the file system itself, on top of one page for each file and its inode. */
 const SLACK_BYTES = 64 * 1024
 const SECRETS_DIR = '/run/secrets'
 
@@ -123,7 +123,7 @@ export class TaskFiles {
   #hostId(kind: keyof UserMaps, id: number): number {
     const known = this.users ? hostIdOf(this.users[kind], id) : id
     if (known === null)
-      throw invalid('badFileOwner', `a secret or config is for the id ${id}, which userns-remap gives to no container`)
+      throw invalid('badFileOwner', `a secret or config is owned by id ${id}, which userns-remap does not map`)
     return known
   }
 

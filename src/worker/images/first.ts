@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../common/index.js'
 
 /**
- * The result of the first call that succeeds. The next one begins as soon as one has failed, or if none has succeeded
- * for `patienceMs`. When one succeeds the others are aborted. Rejects with the last error if all fail.
+ * Resolves with the first call that succeeds, and aborts the others. The next call starts when one fails, or after
+ * `hedgeDelayMs` without a success. Rejects with the last error if all fail.
  */
 export function firstOf<T>(
   clock: Clock,

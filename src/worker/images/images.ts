@@ -28,7 +28,7 @@ export interface NodeImagesModules {
 }
 
 /** The part of the server for other nodes that is used here. */
-export type ImageServer = Pick<PeerServer, 'grant' | 'listen' | 'enter' | 'close'>
+export type ImageServer = Pick<PeerServer, 'grant' | 'listen' | 'accept' | 'close'>
 
 /** Connections to managers and other nodes. A simulated cluster has an implementation of its own. */
 export interface ImageWays {
@@ -51,10 +51,10 @@ interface Wish {
   readonly digest: string
 }
 
-/** How many nodes may send wrong bytes. They are skipped, and after this many a registry is used. */
+/** How many nodes may send corrupt data before the pull falls back to a registry. */
 const TRIES_MAX = 8
 
-/** The registry's refusal misleads whoever built the image here and lost it: it says that the nodes were asked, too. */
+/** Adds that no node has the image either. The registry's error alone would mislead a user who built it here. */
 function nowhere(refusal: unknown): ShoalError {
   const e = ShoalError.from(refusal)
   return new ShoalError(e.kind, e.code, `${e.message} (and no node has the image)`, e.fields, { cause: e })
@@ -62,13 +62,13 @@ function nowhere(refusal: unknown): ShoalError {
 
 interface Coming {
   count: number
-  /** Whether bytes may have arrived already. Then other nodes can be sent here without a question. */
+  /** Whether data may have arrived already, so that managers can offer this node as a source without a query. */
   isUnderWay: boolean
   isPublished: boolean
   readonly sources: Set<NodesAsSource>
 }
 
-/** Exchanges images between nodes: what this one gets from others, and what others get from here. */
+/** Peer-to-peer image distribution: fetches images from other nodes and serves images to them. */
 export class NodeImages {
   readonly #coming = new Map<string, Coming>()
   readonly #server: ImageServer
@@ -106,13 +106,13 @@ export class NodeImages {
    * has now, unless a node has built an image of that name. If the registry fails, the image that any node has under
    * that name is used.
    */
-  async bring(reference: string, o: BringOptions, fromRegistry: () => Promise<unknown>): Promise<void> {
+  async fetch(reference: string, o: BringOptions, fromRegistry: () => Promise<unknown>): Promise<void> {
     const place = this.deps.place()
     if (!place) return void (await fromRegistry())
     const digest = /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? o.digest ?? ''
     const wish = { place, reference, digest }
     let got = ''
-    // This is noted while the node still looks for the image, so that a node that asks a moment later is sent here.
+    // Registered before the lookup, so that a node that requests the image a moment later is directed here.
     const coming = this.#begin(digest)
     try {
       got = await this.#fromNodes(wish, digest !== '', o)
@@ -125,7 +125,7 @@ export class NodeImages {
         if (o.signal?.aborted) throw e
         got = await this.#fromNodes(wish, true, o)
         if (got === '') throw nowhere(e)
-        this.deps.logger.warn('the registry did not give an image: another node had it', {
+        this.deps.logger.warn('registry pull failed, fetched image from another node', {
           reference,
           error: String(e),
         })
@@ -148,7 +148,7 @@ export class NodeImages {
     if (--coming.count === 0) this.#coming.delete(digest)
   }
 
-  /** The digest of the image that came; "" if no node has it or can send it. */
+  /** Returns the digest of the fetched image; "" if no node has it or can send it. */
   async #fromNodes({ place, reference, digest }: Wish, isPublishedTaken: boolean, o: BringOptions): Promise<string> {
     const { clock, logger, images } = this.deps
     const find = (avoid: readonly string[]): Promise<FindImageResponse> =>
@@ -174,7 +174,7 @@ export class NodeImages {
         try {
           await images.pullFrom(source, reference, o)
           const ms = Math.round(clock.monotonic() - begunMs)
-          logger.info('an image came from other nodes', { reference, ms, bytes: source.sent })
+          logger.info('fetched image from other nodes', { reference, ms, bytes: source.sent })
           return found.digest
         } catch (e) {
           if (o.signal?.aborted || tries >= TRIES_MAX || !source.blame(e)) throw e
@@ -184,7 +184,7 @@ export class NodeImages {
       o.signal?.throwIfAborted()
       // Managers of earlier versions do not have this call.
       if (!isKind(e, 'unimplemented'))
-        logger.warn('no node gave an image: a registry is asked', { reference, error: ShoalError.from(e).message })
+        logger.warn('failed to fetch image from nodes, trying the registry', { reference, error: ShoalError.from(e).message })
       return ''
     } finally {
       source?.close()
@@ -197,10 +197,10 @@ export class NodeImages {
     return this.#ways.find(place, FindImageRequest.create(request))
   }
 
-  /** Tells the managers whether other nodes may fetch an image from here. */
+  /** Reports to the managers whether other nodes may fetch an image from here. */
   async #tell(place: NodePlace, request: Partial<FindImageRequest>): Promise<void> {
     await this.#find(place, request).catch((e: unknown) =>
-      this.deps.logger.debug('the managers were not told of an image', { error: String(e) }),
+      this.deps.logger.debug('failed to report image to managers', { error: String(e) }),
     )
   }
 
@@ -215,12 +215,12 @@ export class NodeImages {
       return await this.#ways.credentials(place, reference)
     } catch (e) {
       if (!isKind(e, 'unimplemented'))
-        this.deps.logger.warn("the cluster's login at a registry is not known", { reference, error: String(e) })
+        this.deps.logger.warn('failed to get cluster registry credentials', { reference, error: String(e) })
       return undefined
     }
   }
 
-  // ---------------------------------------------------------------- for others
+  // ---------------------------------------------------------------- serving other nodes
 
   async answer(query: ImageQuery): Promise<ImageAnswer> {
     const { reference, digest, askerIds } = query
@@ -243,6 +243,6 @@ export class NodeImages {
   }
 
   enter(connection: Duplex, askerId: string): void {
-    this.#server.enter(connection, askerId)
+    this.#server.accept(connection, askerId)
   }
 }

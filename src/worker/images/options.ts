@@ -7,11 +7,11 @@ export const PEER_PORT = 7946
 export const DIRECT_MS = 2_000
 /** For how long such a node is then reached through the managers, in ms. */
 export const INDIRECT_MS = 5 * 60_000
-/** The size of the pieces into which layers are divided, in bytes. Each piece comes from any node that is free. */
+/** Layers are fetched in chunks of this many bytes, each from any free node. */
 export const PIECE_BYTES = 2 * 1024 * 1024
-/** How many pieces a node sends at a time. */
+/** How many chunks a node sends at a time. */
 export const LANES_PER_SOURCE = 2
-/** How many pieces may wait in memory for an earlier one. */
+/** How many chunks may wait in memory for an earlier one. */
 export const PIECES_AHEAD = 16
 /**
  * After how long without data a node is skipped, in ms. A node that waits for its own source has time to find another.

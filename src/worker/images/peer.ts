@@ -69,7 +69,7 @@ export class Peer implements PeerLink {
     let bytes = 0
     for await (const chunk of response as AsyncIterable<Buffer>) {
       bytes += chunk.length
-      if (bytes > limit) throw unavailable('badPeer', `node ${this.name} sends more than ${limit} bytes as ${digest}`)
+      if (bytes > limit) throw unavailable('badPeer', `node ${this.name} sent more than ${limit} bytes for ${digest}`)
       chunks.push(chunk)
     }
     return Buffer.concat(chunks)
@@ -115,7 +115,7 @@ export class Peer implements PeerLink {
         response.pause()
         if (response.statusCode === (range ? 206 : 200)) return resolve(response)
         response.resume()
-        const why = `node ${this.name} does not send ${digest}: status ${response.statusCode}`
+        const why = `failed to fetch ${digest} from node ${this.name}: status ${response.statusCode}`
         reject(response.statusCode === 404 ? notFound('blobMissing', why) : unavailable('peerRefused', why))
       })
       ask.end()
@@ -129,8 +129,7 @@ export class Peer implements PeerLink {
       try {
         return await this.#direct(address)
       } catch {
-        // There may be a firewall between the two, or another program may have the port. The way through the managers
-        // is always open.
+        // A firewall may block the port, or another program may use it. Fall back to a tunnel through the managers.
         unreachable.set(address, clock.monotonic() + INDIRECT_MS)
       }
     }
@@ -148,7 +147,7 @@ export class Peer implements PeerLink {
         checkServerIdentity: (_host, { subject }) =>
           String(subject.CN) === this.nodeId ? undefined : new Error(`${address} is not node ${this.nodeId}`),
       })
-      const late = this.deps.clock.after(DIRECT_MS, () => socket.destroy(new Error(`${address} does not answer`)))
+      const late = this.deps.clock.after(DIRECT_MS, () => socket.destroy(new Error(`timed out connecting to ${address}`)))
       socket.once('error', reject)
       socket.once('secureConnect', () => {
         late.cancel()

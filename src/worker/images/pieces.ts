@@ -1,6 +1,6 @@
 import { ShoalError } from '../../common/index.js'
 
-/** One source for pieces of a blob. */
+/** One source for chunks of a blob. */
 export interface Lane {
   /** Gets the bytes from `from` to before `to`. Rejects if the source can no longer be used. */
   fetch(from: number, to: number, signal: AbortSignal): Promise<readonly Uint8Array[]>
@@ -11,17 +11,15 @@ export interface PieceOptions {
   readonly from: number
   readonly size: number
   readonly pieceBytes: number
-  /** How many pieces may be on their way or wait in memory. */
+  /** How many chunks may be in flight or buffered. */
   readonly ahead: number
-  /** Called when a lane has failed. Another one may be added before this returns. */
+  /** Called when a fetcher has failed. Another one may be added before this returns. */
   readonly onFailure: (lane: Lane, error: unknown) => void | Promise<void>
 }
 
 /**
- * The bytes of a blob in order. Several lanes bring pieces at the same time, and a quick lane brings more of them. If a
- * lane fails, the others bring its pieces.
- *
- * @throws unavailable `registryBroken` if no lane is left
+ * Streams a blob in order. Fetchers download chunks in parallel, and take over those of a fetcher that fails.
+ * @throws unavailable `registryBroken` if no fetcher is left
  */
 export class PieceStream implements AsyncIterable<Uint8Array> {
   readonly #here = new Map<number, readonly Uint8Array[]>()
@@ -47,7 +45,7 @@ export class PieceStream implements AsyncIterable<Uint8Array> {
     })
   }
 
-  /** Allows free lanes to fetch pieces that are already on their way, because nothing has arrived for a while. */
+  /** Lets idle fetchers duplicate the requests in flight, when the download has stalled. */
   repeat(): void {
     this.#again = [...new Set([...this.#again, ...this.#underWay])]
     this.#ring()
@@ -81,7 +79,7 @@ export class PieceStream implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** The first piece that no lane is fetching; null if there is nothing to do now. */
+  /** The first chunk that is not in flight; null if there is nothing to do now. */
   #take(): number | null {
     this.#again = this.#again.filter((from) => !this.#isHere(from)).sort((a, b) => a - b)
     const again = this.#again.shift()
@@ -103,7 +101,7 @@ export class PieceStream implements AsyncIterable<Uint8Array> {
           this.#out = Math.min(this.#out + this.o.pieceBytes, this.o.size)
           this.#ring()
         } else if (this.#lanes === 0)
-          throw new ShoalError('unavailable', 'registryBroken', 'no node sends the rest of a layer')
+          throw new ShoalError('unavailable', 'registryBroken', 'failed to fetch the rest of a layer from any node')
         else await this.#change()
       }
     } finally {

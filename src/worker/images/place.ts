@@ -14,16 +14,10 @@ export interface NodePlace {
   readonly managers: readonly string[]
 }
 
-/**
- * How long each manager may take to accept a connection, in ms. The first round is short, so that one that is switched
- * off does not delay the others; the second is patient.
- */
+/** Connect timeouts of the two rounds, in ms. The first is short, so that a manager that is down delays little. */
 const CONNECT_MS = [300, 5_000]
 
-/**
- * Asks the first manager that answers. What one refuses, all would refuse. The connection is closed unless `keep` says
- * that it is in use.
- */
+/** Calls the first reachable manager; its rejection is final. `keep` decides when the connection is closed. */
 export async function askManagers<T>(
   place: NodePlace,
   ask: (client: grpc.Client) => Promise<T>,
@@ -36,7 +30,7 @@ export async function askManagers<T>(
       const client = dialGrpc({ address, identity: place.identity })
       try {
         if (!(await connected(client, connectMs)))
-          throw unavailable('managerSilent', `the manager at ${address} took no connection within ${connectMs} ms`)
+          throw unavailable('managerSilent', `timed out connecting to manager ${address} after ${connectMs} ms`)
         asked.add(address)
         const answer = await ask(client)
         keep(answer, () => client.close())

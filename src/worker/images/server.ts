@@ -51,7 +51,7 @@ export class PeerServer {
   }
 
   /** Serves a connection. The other node is known already, from the managers or from its certificate. */
-  enter(connection: Duplex, askerId: string): void {
+  accept(connection: Duplex, askerId: string): void {
     this.#askers.set(connection, askerId)
     this.#connections.add(connection)
     connection.once('close', () => this.#connections.delete(connection))
@@ -75,13 +75,13 @@ export class PeerServer {
     const server = createTlsServer(
       { key, cert, ca, minVersion: 'TLSv1.3', requestCert: true, rejectUnauthorized: true },
       (socket: TLSSocket) => {
-        this.enter(socket, String(socket.getPeerCertificate().subject?.CN ?? ''))
+        this.accept(socket, String(socket.getPeerCertificate().subject?.CN ?? ''))
       },
     )
     server.on('tlsClientError', () => {})
     return new Promise((resolve) => {
       server.once('error', (e) => {
-        this.deps.logger.warn('other nodes cannot fetch images here directly: the managers pass them on', {
+        this.deps.logger.warn('failed to listen for image requests, using tunnels through managers', {
           port: PEER_PORT,
           error: e.message,
         })
@@ -137,7 +137,7 @@ export class PeerServer {
     } catch (e) {
       if (response.headersSent) response.destroy()
       else refuse(isKind(e, 'notFound') ? 404 : 500)
-      if (!gone.signal.aborted) this.deps.logger.info('an image was not sent', { image, blob, error: String(e) })
+      if (!gone.signal.aborted) this.deps.logger.info('failed to send image', { image, blob, error: String(e) })
     }
   }
 }

@@ -23,17 +23,15 @@ export interface SourceModules {
 export class NodesAsSource implements ImageSource {
   readonly isUnpublished: boolean
   readonly #peers = new Map<string, PeerLink>()
-  /** The nodes that sent pieces of each layer, by the layer's digest. */
+  /** The nodes that sent chunks of each layer, by the layer's digest. */
   readonly #senders = new Map<Digest, Set<string>>()
   readonly #sentBytes = new Map<string, number>()
   readonly #avoid = new Set<string>()
-  /** For each layer that is being fetched: its lanes, with their nodes. */
+  /** For each layer that is being fetched: its fetchers, with their nodes. */
   readonly #lanes = new Set<Map<Lane, string>>()
-  /** The layer that its reader gave up because it was damaged. */
+  /** The layer that its reader abandoned as corrupt. */
   #suspect: Digest | null = null
-  /**
-   * Whether wrong bytes arrived when several nodes had sent some. From then on, each layer comes from one node only.
-   */
+  /** Set after corrupt data, so that the next corrupt layer identifies its sender. */
   #isCareful = false
 
   constructor(
@@ -48,7 +46,7 @@ export class NodesAsSource implements ImageSource {
     return Object.fromEntries([...this.#sentBytes].map(([id, bytes]) => [this.#peer(id).name, bytes]))
   }
 
-  /** The nodes from which pieces are being fetched now. */
+  /** The nodes from which chunks are being fetched now. */
   get senders(): readonly string[] {
     return [...new Set([...this.#lanes].flatMap((lanes) => [...lanes.values()]))]
   }
@@ -78,7 +76,7 @@ export class NodesAsSource implements ImageSource {
         const data = await peer.document(digest, DOCUMENT_BYTES_MAX, over)
         if (digestOf(data) === digest) return data
         this.#shun(peer, digest)
-        throw notFound('blobMissing', `node ${peer.name} has wrong bytes as ${digest}`)
+        throw notFound('blobMissing', `node ${peer.name} sent corrupt data for ${digest}`)
       } catch (e) {
         failed.add(peer.nodeId)
         throw e
@@ -126,8 +124,8 @@ export class NodesAsSource implements ImageSource {
       onFailure: async (lane, error) => {
         const nodeId = lanes.get(lane)!
         lanes.delete(lane)
-        this.deps.logger.info('a node stopped sending a layer', {
-          node: nodeId,
+        this.deps.logger.info('failed to fetch layer from node', {
+          node: this.#peer(nodeId).name,
           digest: d.digest,
           error: String(error),
         })
@@ -139,7 +137,7 @@ export class NodesAsSource implements ImageSource {
       },
     })
     const failed = new Set<string>()
-    /** Adds lanes to nodes that are free. If none is and `isNeeded` is set, adds one to a node that is not. */
+    /** Adds fetchers for free nodes. If none is free and `isNeeded` is set, uses one busy node. */
     const add = (isNeeded: boolean): void => {
       const fresh = this.found.sources.filter(
         (s) => !failed.has(s.nodeId) && !this.#avoid.has(s.nodeId) && ![...lanes.values()].includes(s.nodeId),
@@ -207,7 +205,7 @@ export class NodesAsSource implements ImageSource {
   async #look(failed: ReadonlySet<string> = new Set()): Promise<void> {
     const next = await this.deps.find([...this.#avoid, ...failed])
     if (next.digest === this.found.digest) this.found = next
-    else if (next.digest !== '') throw unavailable('imageChanged', 'the image was built anew meanwhile')
+    else if (next.digest !== '') throw unavailable('imageChanged', 'the image was rebuilt during the transfer')
   }
 
   /**
@@ -225,7 +223,7 @@ export class NodesAsSource implements ImageSource {
     if (senders.length === 1) this.#shun(this.#peer(senders[0]!), digest)
     else {
       const nodes = senders.map((id) => this.#peer(id).name)
-      this.deps.logger.warn('one of these nodes sent wrong bytes: each is asked alone now', { nodes, digest })
+      this.deps.logger.warn('one of these nodes sent corrupt data, retrying with one at a time', { nodes, digest })
     }
     this.#isCareful = true
     return true
@@ -233,7 +231,7 @@ export class NodesAsSource implements ImageSource {
 
   #shun(peer: PeerLink, digest: Digest): void {
     this.#avoid.add(peer.nodeId)
-    this.deps.logger.warn('a node sent wrong bytes: its disk may be damaged', {
+    this.deps.logger.warn('node sent corrupt data: its disk may be damaged', {
       node: peer.name,
       nodeId: peer.nodeId,
       digest,

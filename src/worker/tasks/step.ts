@@ -9,7 +9,7 @@ export type Step = 'accept' | 'prepare' | 'adopt' | 'start' | 'wait' | 'stop' | 
  *
  *   ASSIGNED -accept-> ACCEPTED -prepare-> (PREPARING) READY -start-> (STARTING) RUNNING -wait-> COMPLETE | FAILED
  *
- * With desired SHUTDOWN or REMOVE the way from everywhere before the end is -stop-> SHUTDOWN. `isAdopted` is false for
+ * With desired SHUTDOWN or REMOVE every non-terminal state goes -stop-> SHUTDOWN. `isAdopted` is false for
  * a task that an earlier daemon had prepared, until its container was looked up.
  */
 export function nextStep(input: {

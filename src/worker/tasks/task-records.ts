@@ -10,10 +10,10 @@ export interface TaskRecordsOptions {
 }
 
 /**
- * The node's tasks on disk, and how far each has come. What is written survives the end of this process, and a power
- * failure only once the system has flushed it. Only how a task ended by itself is flushed here. A power failure ends
- * every container, so its task has failed whatever was known of it, and managers send again what is assigned. Secrets
- * are never written: their data are not part of a task, and the registry's credentials are taken out.
+ * Persists the node's tasks and their states. Writes survive a daemon crash; only the terminal state of a task that
+ * exited by itself is fsynced. A power failure stops every container, so its task has failed anyway, and managers
+ * resend the assignments. Secrets are never written: their data are not part of a task, and registry credentials are
+ * stripped.
  */
 export class TaskRecords {
   readonly #db: RecordDatabase<Uint8Array>
@@ -29,7 +29,7 @@ export class TaskRecords {
       const { dir } = this.options
       throw unavailable(
         'taskRecords',
-        `the task records in ${dir} cannot be opened: is another daemon using this data root?`,
+        `failed to open the task database in ${dir}: is another daemon using this data root?`,
         { dir },
         { cause },
       )

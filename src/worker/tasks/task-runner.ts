@@ -38,7 +38,7 @@ export class TaskRunner {
   #abort: AbortController | null = null
   #running: Promise<void> | null = null
   #kicked = false
-  /** The time after which the managers are told the state of a task that takes long. */
+  /** Fires when a slow task's transient state is due to be reported. */
   #untold: Timer | null = null
 
   constructor(
@@ -145,7 +145,7 @@ export class TaskRunner {
       // Only writing the records can fail here, on a full disk. What is not on disk must not be acted on or reported.
       if (this.#isReleased) return
       const { clock, logger } = this.modules
-      logger.error('a task cannot go on', { taskId: this.#task.id, error: String(error) })
+      logger.error('failed to persist task state', { taskId: this.#task.id, error: String(error) })
       this.#kicked = false
       clock.after(CLEANUP_MIN_MS, () => this.kick())
     }
@@ -181,8 +181,8 @@ export class TaskRunner {
   }
 
   /**
-   * Whoever hears that a task is starting looks for its container. So that is told when the container runs and only its
-   * health is waited for.
+   * Clients look up the container of a STARTING task, so that state is reported once it runs and awaits its health
+   * check.
    */
   async #start(): Promise<void> {
     await this.#reach(TaskState.TASK_STARTING)
@@ -199,7 +199,7 @@ export class TaskRunner {
     if (isDone && isRunning) await this.#reach(TaskState.TASK_RUNNING, await this.#look())
   }
 
-  /** Handles the end of a container that ended by itself. */
+  /** Handles a container that exited by itself. */
   async #ended({ exitCode, message }: { readonly exitCode: number; readonly message: string }): Promise<void> {
     const seen = await this.#look()
     const container = { ...(seen.container ?? { containerId: '', pid: 0 }), pid: 0, exitCode }
@@ -236,7 +236,7 @@ export class TaskRunner {
     // A container that was half started, or became unhealthy, must not continue beside its replacement.
     if (this.observed >= TaskState.TASK_STARTING)
       await this.controller.shutdown().catch((e: unknown) => {
-        logger.warn('the container of a failed task did not stop', { taskId: this.#task.id, error: String(e) })
+        logger.warn('failed to stop the container of a failed task', { taskId: this.#task.id, error: String(e) })
       })
     // As in Swarm, a task that never got as far as a start is rejected.
     const isRejected = this.observed < TaskState.TASK_STARTING || error.fields.rejected === true
@@ -274,7 +274,7 @@ export class TaskRunner {
       const known: ContainerStatus | null = container ?? this.#task.status?.container ?? null
       return { container: known, ports: [...ports] }
     } catch (error) {
-      this.modules.logger.debug('a task has no container status', { taskId: this.#task.id, error: String(error) })
+      this.modules.logger.debug('failed to get container status of task', { taskId: this.#task.id, error: String(error) })
       return {}
     }
   }
@@ -285,7 +285,7 @@ export class TaskRunner {
       try {
         return await fn()
       } catch (error) {
-        logger.warn(`${what} a task's container failed and is tried again`, {
+        logger.warn(`${what} a task's container failed, retrying`, {
           taskId: this.#task.id,
           error: String(error),
           waitMs,
@@ -304,8 +304,8 @@ export class TaskRunner {
   }
 
   /**
-   * Up to the start nothing is written, since the same steps find what exists after a restart of the daemon. The
-   * managers hear of states on the way only if a task takes long, since each one is a write for them.
+   * States before STARTING are not persisted, since their steps are idempotent. Transient states are reported only if a
+   * task is slow, since each report is a Raft write.
    */
   async #reach(state: TaskState, change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>> = {}): Promise<void> {
     const next = advanced(this.#task, state, change, this.modules.clock.now())

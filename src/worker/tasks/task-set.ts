@@ -44,7 +44,7 @@ export class TaskSet {
     for (const id of known) {
       if (this.#runners.has(id)) continue
       executor.removeTask(id).catch((error: unknown) => {
-        logger.error('the container of an unknown task was not removed', { taskId: id, error: String(error) })
+        logger.error('failed to remove the container of an unknown task', { taskId: id, error: String(error) })
       })
     }
     for (const runner of this.#runners.values()) runner.kick()

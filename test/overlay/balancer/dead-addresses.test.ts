@@ -1,7 +1,7 @@
 import test from 'ava'
 import { DeadAddresses } from '../../../src/overlay/balancer/dead-addresses.js'
 
-test('tables are told only of addresses that they may still refuse', (t) => {
+test('tables are updated only for addresses that they may still reject', (t) => {
   let nowMs = 0
   const dead = new DeadAddresses({ monotonic: () => nowMs })
   t.deepEqual(dead.revived([], ['10.0.1.2', '10.0.1.3']), [])

@@ -90,7 +90,7 @@ test('our rule is known again in every form that it is listed in', (t) => {
   t.deepEqual(followed(parseSaved('ip', base('drop', '-j a', '-i x -j b', '-g c'))[0]!), ['a', 'c'])
 })
 
-test('firewalld is told of subnets, members and ports, and of nothing more', (t) => {
+test('firewalld gets rules for subnets, members and ports, and nothing more', (t) => {
   const bridge = { masquerade: true, sourceAddress: '', internal: false, interConnected: true }
   const rules = policyRules({
     bridges: [

@@ -5,7 +5,7 @@ import type { ForeignFirewalls } from '../../../src/overlay/firewall/foreign/fir
 import type { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
 import { FirewallKeeper } from '../../../src/overlay/firewall/keeper.js'
 
-test('a new network is ready when the firewall has taken it, also if another change is being told meanwhile', async (t) => {
+test('a new network is ready when the firewall has taken it, also if another change is being applied meanwhile', async (t) => {
   let changed = (_tables: string[], _by: string): void => {}
   const netNftWatch = (_: unknown, listener: typeof changed) => {
     changed = listener
@@ -29,21 +29,21 @@ test('a new network is ready when the firewall has taken it, also if another cha
   const open = new Set<string>()
   let answer = Promise.resolve()
   const foreign = {
-    mustBeTold: true,
-    async settle(passes: unknown) {
+    needsExplicitUpdate: true,
+    async reconcile(passes: unknown) {
       const told = (passes as { bridges: string[] }).bridges
       await answer
       for (const n of told) open.add(n)
     },
   }
-  const keeper = new FirewallKeeper(ctx, {
-    firewall: { bridges: [], setNeighbours: () => false } as unknown as HostFirewall,
+  const reconciler = new FirewallKeeper(ctx, {
+    firewall: { bridges: [], setForeignBridges: () => false } as unknown as HostFirewall,
     tables: [],
     foreign: foreign as unknown as ForeignFirewalls,
     passes: () => ({ bridges: [...networks], relayed: [], members: [], dataPathPorts: [] }) as never,
     lookAround: async () => {},
   })
-  await keeper.start()
+  await reconciler.start()
   t.true(open.has('first'))
 
   let free = (): void => {}
@@ -53,7 +53,7 @@ test('a new network is ready when the firewall has taken it, also if another cha
   networks = ['first', 'late']
   changed(['inet firewalld'], 'firewalld')
   for (let i = 0; i < 5; i++) await turn()
-  const ready = keeper.follow().then(() => open.has('late'))
+  const ready = reconciler.follow().then(() => open.has('late'))
   for (let i = 0; i < 5; i++) await turn()
   free()
   t.true(await ready)

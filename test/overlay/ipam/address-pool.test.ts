@@ -49,7 +49,7 @@ test('addresses of both families are read and written exactly', (t) => {
   t.false(contains(cidr('::/0'), parseIp('1.2.3.4')!))
 })
 
-test('an IPv6 pool lends from a subnet of any size', (t) => {
+test('an IPv6 pool allocates from a subnet of any size', (t) => {
   const pool = new AddressPool(cidr('fd00:1::/64'), cidr('fd00:1::ffff:ffff:ffff:fffe/127'))
   t.deepEqual(pool.allocate(), { ok: true, address: 'fd00:1::ffff:ffff:ffff:fffe' })
   t.deepEqual(pool.allocate(), { ok: true, address: 'fd00:1::ffff:ffff:ffff:ffff' })
@@ -62,7 +62,7 @@ test('an IPv6 pool lends from a subnet of any size', (t) => {
   t.deepEqual(pool.allocate('fd00:1::a'), { ok: true, address: 'fd00:1::a' })
 })
 
-test('a pool lends the lowest free address, each once, never its ends, and takes them back', (t) => {
+test('a pool allocates the lowest free address, each once, never its ends, and releases them', (t) => {
   const pool = new AddressPool(cidr('10.0.0.0/29'), null)
   t.deepEqual(pool.allocate('10.0.0.1'), { ok: true, address: '10.0.0.1' })
   const got = Array.from({ length: 5 }, () => pool.allocate())

@@ -6,7 +6,7 @@ import { overlayMtus } from '../../../src/overlay/swarm/mtu.js'
 const MTU = 'com.docker.network.driver.mtu'
 const one = (subnet: string, more: Partial<IpamPool> = {}): string | null => poolFaults([{ subnet, ...more }], true)
 
-test("a subnet that cannot be is told in docker's words", (t) => {
+test("an invalid subnet is rejected with Docker's message", (t) => {
   for (const good of ['10.1.0.0/24', '10.1.0.0/30', '172.16.5.4/16', 'fd00:1::/64']) t.is(one(good), null, good)
   const bad: [string, Partial<IpamPool>, string][] = [
     ['10.0.0.0/33', {}, 'invalid subnet 10.0.0.0/33: invalid CIDR block notation'],

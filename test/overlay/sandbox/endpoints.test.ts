@@ -20,7 +20,7 @@ async function steps(refusal: Error | null): Promise<{ log: string[]; error: Err
     {
       local: { get: () => ({ id: 'n', driver: 'bridge' }), driver: () => driver, addresses: { release: () => {} } },
       cluster: {},
-      debts: { release: async () => {} },
+      releases: { release: async () => {} },
       save: async (s: Live) => void log.push(`on disk: ${state(s)}`),
       changed: () => {},
     } as unknown as EndpointsModules,

@@ -77,7 +77,7 @@ test('the default route goes by priority, then name; cluster networks take the h
   ])
 })
 
-test('servers of the host that a container cannot reach by itself are told apart', (t) => {
+test('servers of the host that a container cannot reach by itself are detected', (t) => {
   for (const server of ['127.0.0.53', '::1', 'fe80::1%eth0']) t.false(isReachable(server, true), server)
   t.true(isReachable('10.0.0.1', false))
   t.true(isReachable('2001:db8::1', true))

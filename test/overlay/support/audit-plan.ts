@@ -1,4 +1,4 @@
-// What the kernel ought to have by a host's records. Where the product has a pure function for it that is asked; the rest is told anew here.
+// The expected kernel state, from the records of a host. It uses the pure functions of the product where they exist.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { KeyedMutex, nullLogger, systemClock, systemRng } from '../../../src/common/index.js'

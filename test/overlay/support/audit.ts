@@ -116,7 +116,7 @@ async function given(netns: string): Promise<string[]> {
 /** The resolver has the sockets of all that have names, and of no others. */
 async function unanswered(r: Records, own: readonly SandboxRecord[]): Promise<string[]> {
   const path = join(r.place.runDir, 'resolver.sock')
-  const text = await native.localTell(path, 'list\n', []).catch(() => '')
+  const text = await native.localRequest(path, 'list\n', []).catch(() => '')
   const held = text
     .split('\n')
     .slice(1)

@@ -63,7 +63,7 @@ type Remote = {
 }
 
 /** What a program must print, it prints by then on a busy machine too. */
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 /** For an answer that is not expected: by then a connection has been asked for twice. */
 const KNOCK_MS = 1500
 
@@ -105,7 +105,7 @@ export class Program {
         if (this.#out.includes(found)) end('')
         else if (this.#hasEnded) end('the program ended without')
       }
-      const late = setTimeout(() => end(`waited ${PATIENCE_MS} ms in vain for`), PATIENCE_MS)
+      const late = setTimeout(() => end(`waited ${TIMEOUT_MS} ms in vain for`), TIMEOUT_MS)
       this.#waiting.add(look)
       look()
     })

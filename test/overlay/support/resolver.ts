@@ -12,7 +12,7 @@ import { freePort } from '../../support/free-port.js'
 
 const native = loadNetNative()
 /** With each name server: as long as it can be without the question being sent again, for busy machines. */
-const PATIENCE_MS = 900
+const TIMEOUT_MS = 900
 
 export interface Running {
   readonly pid: number
@@ -27,12 +27,12 @@ export async function running(
   t: ExecutionContext,
   servers: readonly string[],
   port = 1,
-  patienceMs = PATIENCE_MS,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<Running> {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-dns-'))
   const path = join(dir, 'resolver.sock')
   const listener = await native.localListen(path)
-  const { pid, leash } = await native.netRelay(nativeProgram('shoal-resolver'), ['3', path], [listener])
+  const { pid, stdinFd } = await native.netRelay(nativeProgram('shoal-resolver'), ['3', path], [listener])
   t.teardown(async () => {
     rmSync(dir, { recursive: true })
     await native.pidfdWait(pid, 0) // it ends with its socket's file
@@ -40,7 +40,7 @@ export async function running(
   const at = await freePort()
   const udp = await native.netSocket(null, { protocol: 'udp', address: '127.0.0.1', port: at })
   const tcp = await native.netSocket(null, { protocol: 'tcp', address: '127.0.0.1', port: at, listen: true })
-  const tell = (text: string, fds: readonly number[] = []) => native.localTell(path, text, fds)
+  const tell = (text: string, fds: readonly number[] = []) => native.localRequest(path, text, fds)
   const front = new NameTableBuilder('front')
   for (const a of ['10.0.0.2', '10.0.0.3', 'fd00::2']) front.add('Web', a)
   front.declare('idle')
@@ -57,7 +57,7 @@ export async function running(
     servers: servers.map((address) => ({ address, home: false })),
   }).split('\n')
   const text = [
-    `options\t2\t128\t${patienceMs}\t${port}\t/dev/null`,
+    `options\t2\t128\t${timeoutMs}\t${port}\t/dev/null`,
     ...tableLines('n1', front.build(), null).text,
     ...tableLines('n2', back.build(), null).text,
     box[0],
@@ -65,7 +65,7 @@ export async function running(
     ...box.slice(1),
   ]
   t.is(await tell(`${text.join('\n')}\n`, [udp, tcp]), 'ok\n')
-  for (const fd of [udp, tcp, listener, leash]) closeSync(fd)
+  for (const fd of [udp, tcp, listener, stdinFd]) closeSync(fd)
   return { pid, port: at, tell, ask: (query, way = 'udp') => (way === 'udp' ? byUdp(query, at) : byTcp(query, at)) }
 }
 

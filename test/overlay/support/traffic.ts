@@ -20,19 +20,19 @@ import { vxlanFrame } from './vxlan-frame.js'
 
 const [mode, ...args] = process.argv.slice(2)
 /** For an answer that must come, on a busy machine too. */
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 
 // The test holds the other end of stdin: its end, however it came, ends this program.
 process.stdin.on('end', () => process.exit(0))
 process.stdin.resume()
 
-function once(address: string, port: number, patienceMs: number): Promise<string> {
+function once(address: string, port: number, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const s = connect({ host: address, port })
     const timer = setTimeout(() => {
       s.destroy()
       reject(Object.assign(new Error('no answer'), { code: 'TIMEOUT' }))
-    }, patienceMs)
+    }, timeoutMs)
     s.on('error', (e) => {
       clearTimeout(timer)
       reject(e)
@@ -48,7 +48,7 @@ function once(address: string, port: number, patienceMs: number): Promise<string
 function ask(address: string, port: number): Promise<string> {
   const socket = udpFor(address)
   return new Promise<string>((resolve, reject) => {
-    const timer = setTimeout(() => reject(Object.assign(new Error('no answer'), { code: 'TIMEOUT' })), PATIENCE_MS)
+    const timer = setTimeout(() => reject(Object.assign(new Error('no answer'), { code: 'TIMEOUT' })), TIMEOUT_MS)
     socket.once('message', (d, from) => {
       clearTimeout(timer)
       resolve(`${d}${strange(from, address, port)}`)
@@ -94,7 +94,7 @@ function askByTcp(name: string, server: string): Promise<string> {
   const labels = name.split('.').map((l) => `${String.fromCharCode(l.length)}${l}`)
   const question = Buffer.from(`\0\x07\x01\0\0\x01\0\0\0\0\0\0${labels.join('')}\0\0\x01\0\x01`, 'latin1')
   return new Promise((resolve, reject) => {
-    const s = connect({ host: server, port: 53, timeout: PATIENCE_MS })
+    const s = connect({ host: server, port: 53, timeout: TIMEOUT_MS })
     s.on('timeout', () => s.destroy(Object.assign(new Error('no answer'), { code: 'ETIMEOUT' })))
     s.on('error', reject)
     s.once('data', (d) => {
@@ -139,7 +139,7 @@ async function names(name: string, type = 'A', by = 'udp'): Promise<Replies> {
 const KINDS: Readonly<
   Record<string, (address: string, port: string, count?: string, ms?: string) => Promise<Replies>>
 > = {
-  get: (address, port, count = '1', ms = `${PATIENCE_MS}`) =>
+  get: (address, port, count = '1', ms = `${TIMEOUT_MS}`) =>
     repeat(Number(count), () => once(address, Number(port), Number(ms))),
   udp: (address, port, count = '1') => repeat(Number(count), () => ask(address, Number(port))),
   flood: async (address, port, count = '1') => {

@@ -79,7 +79,7 @@ test('an agent registers as its certificate says, beats, and runs what it is ass
   await until('a beat', () => d.session.messages.some((m) => m.beat !== null))
 })
 
-test('a description that changed is told, one that did not is not', async (t) => {
+test('a description that changed is sent, one that did not is not', async (t) => {
   const d = await dispatcher(t)
   const host = new FakeExecutor(new FakeHost())
   let looks = 0
@@ -93,7 +93,7 @@ test('a description that changed is told, one that did not is not', async (t) =>
   await agent(t, { managers: () => [d.address], executor: host, clock })
   const told = (): object[] =>
     (d.sessions[0]?.messages ?? []).flatMap((m) => (m.register ? [m.register.description!.engineLabels] : []))
-  await until('the change is told', () => told().length === 2)
+  await until('the change is sent', () => told().length === 2)
   t.deepEqual(told(), [{}, { disk: 'ssd' }])
   await until('it was looked at again', () => looks > 8)
   t.is(told().length, 2)
@@ -175,7 +175,7 @@ test('with no manager at all a restarted agent goes on with its tasks', async (t
   t.is(host.containers.get('t1')!.starts, 1)
 })
 
-test('a node that was removed from the cluster is told once and tries no more', async (t) => {
+test('a node that was removed from the cluster is notified once and stops retrying', async (t) => {
   const d = await dispatcher(t)
   d.refuse = forbidden('nodeRemoved', 'node node was removed from the cluster')
   const { removed } = await agent(t, { managers: () => [d.address] })

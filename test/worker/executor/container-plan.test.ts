@@ -35,7 +35,7 @@ test('a container is named and labelled for its task, whatever labels its user g
   t.is(containerBody(task({ slot: 0 }), container, []).Labels?.['com.docker.swarm.task.name'], 'web.n1.t1')
 })
 
-test('generic resources are told in the environment, names of a kind joined by commas', (t) => {
+test('generic resources are passed in the environment, names of a kind joined by commas', (t) => {
   const given = [
     { kind: 'gpu', value: 'a' },
     { kind: 'gpu', value: 'b' },

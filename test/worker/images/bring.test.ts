@@ -13,9 +13,9 @@ test('an image that neither the registry nor a node has: the error names both', 
     ways: { find: async () => FindImageResponse.create({}) } as never,
     server: () => ({ close() {} }) as never,
   })
-  const bring = images.bring(`app@sha256:${'a'.repeat(64)}`, {}, async () => {
+  const fetching = images.fetch(`app@sha256:${'a'.repeat(64)}`, {}, async () => {
     throw notFound('noSuchImage', 'No such image: app')
   })
-  const error = await t.throwsAsync(bring, { message: 'No such image: app (and no node has the image)' })
+  const error = await t.throwsAsync(fetching, { message: 'No such image: app (and no node has the image)' })
   t.like(error, { kind: 'notFound', code: 'noSuchImage' })
 })

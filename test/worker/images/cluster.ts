@@ -194,7 +194,7 @@ export class ImageCluster {
     const { clock } = this
     while (!node.isWhole && node.offSince > clock.now()) {
       try {
-        await this.#images.get(node.id)!.bring(REFERENCE, {}, async () => {
+        await this.#images.get(node.id)!.fetch(REFERENCE, {}, async () => {
           this.registryAsked++
           await clock.sleep(1_000)
           throw unavailable('registryUnreachable', 'there is no way out')
@@ -238,7 +238,7 @@ export class ImageCluster {
         },
         server: (isComing) => {
           node.isComing = isComing
-          return { grant() {}, listen: async () => 1, enter() {}, close() {} }
+          return { grant() {}, listen: async () => 1, accept() {}, close() {} }
         },
       })
       this.#images.set(node.id, images)

@@ -28,7 +28,7 @@ test('pieces of several lanes come out in order, from the offset on', async (t) 
   t.is(log.length, Math.ceil(870 / 64))
 })
 
-test('what a broken lane was about to bring comes by another, also by one that is added only then', async (t) => {
+test('the chunks of a failed fetcher are retried by another, even one added later', async (t) => {
   const log: string[] = []
   const broken: string[] = []
   const stream: PieceStream = new PieceStream({
@@ -44,7 +44,7 @@ test('what a broken lane was about to bring comes by another, also by one that i
   t.deepEqual(log, ['a', 'a', 'a', ...Array(7).fill('b')])
 })
 
-test('without a lane the reader is told, and may come back for the rest', async (t) => {
+test('without a fetcher the reader gets an error, and can resume', async (t) => {
   const stream = new PieceStream({ from: 0, size: 1000, pieceBytes: 100, ahead: 4, onFailure: () => {} })
   stream.add(lane('a', [], (from) => from === 200))
   const got: Uint8Array[] = []

@@ -18,7 +18,7 @@ interface Setup {
   readonly dir: string
 }
 
-/** Every task that is on its way to running takes so long that the managers are told, or none does. */
+/** Every task that is on its way to running takes so long that its state is reported, or none does. */
 const clockOf = (isSlow: boolean): Clock => ({
   ...systemClock,
   after: (ms, fn) =>
@@ -57,7 +57,7 @@ const full = (...tasks: Task[]): Assignments =>
 
 const S = TaskState
 
-test('an assigned task is told to run, and to be complete when its container ends with 0, but not what it passes through', async (t) => {
+test('an assigned task is reported as running, and as complete when its container exits with 0, without transient states', async (t) => {
   const { set, executor, states, last } = await setup(t, { clock: clockOf(false) })
   await set.apply(full(task('t1')))
   await until('running', () => states('t1').includes(S.TASK_RUNNING))
@@ -127,7 +127,7 @@ test('an unhealthy container is stopped before its task is reported as failed', 
   t.deepEqual(last('t1')!.container, { containerId: 'c-t1', pid: 0, exitCode: 143 })
 })
 
-test('a start that goes on is told, with its container once that runs', async (t) => {
+test('a slow start is reported, with its container once that runs', async (t) => {
   const { set, executor, states, last } = await setup(t)
   const forever = (signal: AbortSignal): Promise<void> =>
     new Promise((_, reject) => {

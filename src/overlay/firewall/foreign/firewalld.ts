@@ -126,7 +126,7 @@ export class Firewalld {
       const settings = ['4', 'target', 's', 'CONTINUE', 'priority', 'i', '-1', ...zones]
       await this.#call('config', 'addPolicy', ['sa{sv}', POLICIES[p], ...settings])
     }
-    this.log.info('firewalld has got policies for containers, and is reloaded once for them', { policies: missing })
+    this.log.info('added firewalld policies for containers, reloading firewalld', { policies: missing })
     await this.#call(null, 'reload', [])
     this.#named.clear()
   }
@@ -144,7 +144,7 @@ export class Firewalld {
 
   async #call(part: 'policy' | 'zone' | 'config' | null, method: string, args: readonly string[]): Promise<Answer> {
     const program = await programPath('busctl')
-    if (program === null) throw new Error('firewalld can only be asked by busctl, which is not installed')
+    if (program === null) throw new Error('failed to configure firewalld: busctl is not installed')
     const path = part === 'config' ? `${OBJECT}/config` : OBJECT
     const to = [BUS_NAME, path, part === null ? BUS_NAME : `${BUS_NAME}.${part}`, method]
     const options = ['--auto-start=no', '--json=short', '--', 'call']

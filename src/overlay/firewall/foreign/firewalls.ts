@@ -25,7 +25,7 @@ export class ForeignFirewalls {
   /** Whether iptables-legacy is in use. The kernel does not report changes of its rules. */
   hasLegacy = false
 
-  /** Whether a new network is blocked until `settle` has run again. */
+  /** Whether a new network is blocked until `reconcile` has run again. */
   get mustBeTold(): boolean {
     return this.#asksFirewalld
   }
@@ -94,7 +94,7 @@ export class ForeignFirewalls {
       if (hasErrno(e, 'ENOENT') || this.#told.has(firewall + error)) return
       this.#told.add(firewall + error)
       this.ctx.log.warn(
-        'containers may be cut off: a firewall of this host does not take the rule that accepts their traffic',
+        'failed to add the accept rule to a host firewall: containers may be unreachable',
         {
           firewall,
           error,
