@@ -6,7 +6,7 @@ import type { NetworkRecord } from './contract.js'
  * "network NAME is ambiguous" if several have the name, or if several ids have this beginning.
  *
  * Managers have only one network of a name. If this host knows several of the cluster's, all but the newest were removed
- * and wait for their last containers here. Only their ids lead to them.
+ * and wait for their last containers here. They are found only by id.
  *
  * @throws notFound `noSuchNetwork`, invalid `ambiguousNetwork`
  */

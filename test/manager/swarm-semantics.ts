@@ -19,7 +19,7 @@ const sessions = 'manager/dispatcher/sessions.test.ts'
 const state = 'manager/dispatcher/state.test.ts'
 const agent = 'worker/agent/agent.test.ts'
 const tasks = 'worker/tasks/tasks.test.ts'
-const plan = 'worker/executor/container-plan.test.ts'
+const plan = 'worker/executor/container-config.test.ts'
 const controller = 'worker/executor/controller.test.ts'
 const templates = 'worker/dependencies/template.test.ts'
 const members = 'raft/node/cluster.test.ts'
@@ -171,7 +171,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       ['a new leader makes no task anew', [[sessions, 'a new leader finds the nodes by their reports']]],
       ['availability', [[replicated, 'a drained node is emptied without a delay, and a paused one keeps its tasks']]],
       ['tasks outlive a daemon', [[tasks, 'after a restart of the daemon a running task is adopted']]],
-      ['a description that changed is told', [[agent, 'a description that changed is told']]],
+      ['a description that changed is sent', [[agent, 'a description that changed is sent']]],
       ['after a day tasks of a node that is down are orphaned', [[updates, 'a node that is down for a day']]],
       ['tasks of a node that comes back are stopped there', [[replicated, 'and are stopped where they were']]],
       [
@@ -280,7 +280,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         'generic resources',
         [
           [scheduler, 'named generic resources are given by name'],
-          [plan, 'generic resources are told in the environment'],
+          [plan, 'generic resources are passed in the environment'],
         ],
       ],
       ['waiting tasks are tried again', [[scheduler, 'and a waiting task gets what another gives back']]],

@@ -17,7 +17,7 @@ const EXPOSED_PORTS = 'com.docker.network.endpoint.exposedports'
 const MAC_ADDRESS = 'com.docker.network.endpoint.macaddress'
 /** libnetwork's name for the address space of our own IPAM. */
 const OWN_SPACE = 'LocalDefault'
-/** The type of a static route that leads straight to the link, not to a gateway. */
+/** The type of a static route that is on-link, without a gateway. */
 const CONNECTED = 1
 const PROTOCOL_NUMBERS = { tcp: 6, udp: 17, sctp: 132 } as const
 

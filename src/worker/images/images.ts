@@ -110,7 +110,7 @@ export class NodeImages {
     const place = this.deps.place()
     if (!place) return void (await fromRegistry())
     const digest = /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? o.digest ?? ''
-    const wish = { place, reference, digest }
+    const wish: Wish = { place, reference, digest }
     let got = ''
     // Registered before the lookup, so that a node that requests the image a moment later is directed here.
     const coming = this.#begin(digest)
