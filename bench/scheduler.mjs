@@ -16,7 +16,7 @@ import {
   TaskStatus,
 } from '../build/proto/shoal.js'
 import { nullLogger, systemClock } from '../build/src/common/index.js'
-import { NodeMirror, placeGroup, Scheduler, ServiceCounts } from '../build/src/manager/scheduler/index.js'
+import { NodeInfo, placeGroup, Scheduler, ServiceCounts } from '../build/src/manager/scheduler/index.js'
 import { createStore } from '../build/src/manager/store/index.js'
 
 const [taskCount, nodeCount, serviceCount] = [100_000, 1_000, 100].map((n, i) => Number(process.argv[i + 2] ?? n))
@@ -53,7 +53,7 @@ const report = (what, ms, count = taskCount) => {
 {
   const from = performance.now()
   const counts = new ServiceCounts()
-  const nodes = Array.from({ length: nodeCount }, (_, i) => new NodeMirror(makeNode(i), counts))
+  const nodes = Array.from({ length: nodeCount }, (_, i) => new NodeInfo(makeNode(i), counts))
   const groups = Map.groupBy
     ? Map.groupBy(
         Array.from({ length: taskCount }, (_, i) => makeTask(i)),

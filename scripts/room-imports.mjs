@@ -10,7 +10,7 @@ const rooms = all
   .filter((f) => f.endsWith('/tsconfig.json'))
   .map(dirname)
   .sort((a, b) => b.length - a.length)
-const roomOf = (path) => rooms.find((room) => path.startsWith(`${room}/`))
+const capacityOf = (path) => rooms.find((room) => path.startsWith(`${room}/`))
 const allowed = new Map(
   rooms.map((room) => {
     const { references = [] } = JSON.parse(readFileSync(join(room, 'tsconfig.json'), 'utf8'))
@@ -20,9 +20,9 @@ const allowed = new Map(
 
 const wrong = []
 for (const file of all.filter((f) => /\.c?ts$/.test(f))) {
-  const room = roomOf(file)
+  const room = capacityOf(file)
   for (const [, path] of readFileSync(file, 'utf8').matchAll(/\b(?:from|import)[\s(]*'(\.{1,2}\/[^']+)'/g)) {
-    const from = roomOf(join(dirname(file), path))
+    const from = capacityOf(join(dirname(file), path))
     if (!allowed.get(room)?.has(from))
       wrong.push(`${file} imports ${path}: ${room}/tsconfig.json does not name ${from}`)
   }

@@ -1,5 +1,5 @@
 // A build by BuildKit's protocol from this very process: the same few calls for every engine. What it takes is the engine's own part.
-import { BuildEngine } from '../../build/src/cli/build/engine.js'
+import { BuildKitClient } from '../../build/src/cli/build/engine.js'
 import { showBuild } from '../../build/src/cli/build/progress.js'
 import { readRequest } from '../../build/src/cli/build/request.js'
 import { solve } from '../../build/src/cli/build/solve.js'
@@ -7,7 +7,7 @@ import { solve } from '../../build/src/cli/build/solve.js'
 /** Milliseconds from the first connection to the result. */
 export async function timedBuild(host, context, buildArg) {
   const begun = performance.now()
-  const engine = await BuildEngine.open({ host: `unix://${host.socket}`, tls: null })
+  const engine = await BuildKitClient.open({ host: `unix://${host.socket}`, tls: null })
   const flags = { rm: true, cache: true, network: 'default', tag: ['made'], buildArg }
   const place = { engine: '', stdin: process.stdin, hostGateway: async () => '' }
   const request = await readRequest(context, flags, place)

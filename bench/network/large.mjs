@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { containerTable } from '../../build/src/overlay/balancer/container-table.js'
-import { renderAnew, renderDifference } from '../../build/src/overlay/firewall/table-model.js'
+import { renderReplace, renderDifference } from '../../build/src/overlay/firewall/table-model.js'
 import { tableBatch } from '../../build/src/overlay/firewall/table-batch.js'
 import { loadNetNative } from '../../build/src/overlay/native.js'
 import {
@@ -100,8 +100,8 @@ export async function tables(changes) {
   }
   try {
     for (const path of paths) await native.netnsCreate(path, {})
-    await send(renderAnew(containerTable('shoal', dns, [])))
-    const whole = await send(renderAnew(after(0)))
+    await send(renderReplace(containerTable('shoal', dns, [])))
+    const whole = await send(renderReplace(after(0)))
     await send(renderDifference(after(0), after(1))) // has a chain in it that the others find there
     const single = []
     for (let i = 1; i <= changes; i++) single.push(await send(renderDifference(after(i), after(i + 1))))

@@ -7,7 +7,7 @@ import { errorBody, httpStatus } from './errors.js'
 declare module 'fastify' {
   interface FastifyRequest {
     /** The payload that the plugins authorized; null without plugins, or once the response was authorized. */
-    question: Question | null
+    authzRequest: AuthzRequest | null
     /** Whether the body was read as JSON, whatever its type says. */
     hasJson: boolean
   }
@@ -19,15 +19,15 @@ declare module 'fastify' {
  */
 export interface Authorizer {
   readonly name: string
-  call(method: string, question: object): Promise<Record<string, unknown>>
+  call(method: string, authzRequest: object): Promise<Record<string, unknown>>
 }
 
-const ASK_REQUEST = 'AuthZPlugin.AuthZReq'
-const ASK_RESPONSE = 'AuthZPlugin.AuthZRes'
+const AUTHZ_REQUEST = 'AuthZPlugin.AuthZReq'
+const AUTHZ_RESPONSE = 'AuthZPlugin.AuthZRes'
 /** Larger answers are not shown to plugins, as with dockerd. Of requests they see everything. */
-const ANSWER_BYTES_MAX = 1024 * 1024
+const RESPONSE_BYTES_MAX = 1024 * 1024
 
-type Question = Readonly<Record<string, unknown>>
+type AuthzRequest = Readonly<Record<string, unknown>>
 
 /** Authorizes all routes that are registered after this. A plugin that cannot be reached denies the request. */
 export function guardRoutes(app: FastifyInstance, chain: () => readonly Authorizer[]): void {
@@ -36,16 +36,16 @@ export function guardRoutes(app: FastifyInstance, chain: () => readonly Authoriz
   app.addHook('preHandler', async (request) => {
     const authorizers = chain()
     if (authorizers.length === 0) return
-    const question = requestQuestion(request)
-    await ask(authorizers, ASK_REQUEST, question)
-    request.question = question
+    const authzRequest = requestPayload(request)
+    await authorize(authorizers, AUTHZ_REQUEST, authzRequest)
+    request.authzRequest = authzRequest
   })
   app.addHook('onSend', async (request, reply, payload) => {
-    const { question } = request
-    request.question = null
-    if (!question) return payload
+    const { authzRequest } = request
+    request.authzRequest = null
+    if (!authzRequest) return payload
     try {
-      await ask(chain(), ASK_RESPONSE, responseQuestion(question, reply, payload))
+      await authorize(chain(), AUTHZ_RESPONSE, responsePayload(authzRequest, reply, payload))
       return payload
     } catch (e) {
       // If the request itself is wrong, its error comes first.
@@ -58,14 +58,14 @@ export function guardRoutes(app: FastifyInstance, chain: () => readonly Authoriz
   })
   // A stream was already sent, so the plugins are only notified.
   app.addHook('onResponse', async (request, reply) => {
-    if (request.question)
-      await ask(chain(), ASK_RESPONSE, responseQuestion(request.question, reply, null)).catch(() => {})
+    if (request.authzRequest)
+      await authorize(chain(), AUTHZ_RESPONSE, responsePayload(request.authzRequest, reply, null)).catch(() => {})
   })
 }
 
-async function ask(chain: readonly Authorizer[], method: string, question: Question): Promise<void> {
+async function authorize(chain: readonly Authorizer[], method: string, authzRequest: AuthzRequest): Promise<void> {
   for (const { name, call } of chain) {
-    const answer = await call(method, question).catch((e: unknown) => {
+    const answer = await call(method, authzRequest).catch((e: unknown) => {
       throw internal(
         'authorizationFailed',
         `plugin ${name} failed with error: ${(e as Error).message}`,
@@ -78,21 +78,21 @@ async function ask(chain: readonly Authorizer[], method: string, question: Quest
   }
 }
 
-function requestQuestion(request: FastifyRequest): Question {
+function requestPayload(request: FastifyRequest): AuthzRequest {
   return {
     ...peerOf(request),
     RequestMethod: request.method,
     RequestUri: request.originalUrl,
-    ...shownRequest(request),
-    RequestHeaders: shownHeaders(request.headers),
+    ...requestBodyField(request),
+    RequestHeaders: redactedHeaders(request.headers),
   }
 }
 
-const responseQuestion = (question: Question, reply: FastifyReply, payload: unknown): Question => ({
-  ...question,
+const responsePayload = (authzRequest: AuthzRequest, reply: FastifyReply, payload: unknown): AuthzRequest => ({
+  ...authzRequest,
   ResponseStatusCode: reply.statusCode,
-  ...shownAnswer(reply, payload),
-  ResponseHeaders: shownHeaders(reply.getHeaders()),
+  ...responseBodyField(reply, payload),
+  ResponseHeaders: redactedHeaders(reply.getHeaders()),
 })
 
 /** What is sent to and from /auth contains passwords. */
@@ -102,19 +102,19 @@ const isLogin = (request: FastifyRequest): boolean => request.url.startsWith('/a
  * The request body as the daemon will execute it, whatever its content type and size. It is serialized from the parsed
  * value, so that a duplicate field means the same to plugin and daemon.
  */
-const shownRequest = (request: FastifyRequest): object =>
+const requestBodyField = (request: FastifyRequest): object =>
   !request.hasJson || isLogin(request)
     ? {}
     : { RequestBody: Buffer.from(JSON.stringify(request.body)).toString('base64') }
 
-function shownAnswer(reply: FastifyReply, body: unknown): object {
+function responseBodyField(reply: FastifyReply, body: unknown): object {
   const isJson = String(reply.getHeader('content-type') ?? '').split(';')[0] === 'application/json'
   if (!isJson || isLogin(reply.request) || (typeof body !== 'string' && !Buffer.isBuffer(body))) return {}
   const bytes = Buffer.from(body as string)
-  return bytes.length === 0 || bytes.length > ANSWER_BYTES_MAX ? {} : { ResponseBody: bytes.toString('base64') }
+  return bytes.length === 0 || bytes.length > RESPONSE_BYTES_MAX ? {} : { ResponseBody: bytes.toString('base64') }
 }
 
-const shownHeaders = (headers: Readonly<Record<string, unknown>>): Record<string, string> =>
+const redactedHeaders = (headers: Readonly<Record<string, unknown>>): Record<string, string> =>
   Object.fromEntries(
     Object.entries(headers)
       .filter(([name, value]) => value !== undefined && !/auth|x-registry|unlock-key/i.test(name))

@@ -82,7 +82,7 @@ const folded = (key: string): string => key.toLowerCase().toUpperCase()
  * from "DetachKeys". A field that is there in both spellings is refused: an authorization plugin may have read the
  * other one.
  */
-function spellAsKnown(value: Record<string, unknown>, shape: Shape, path: string): void {
+function normalizeFieldCase(value: Record<string, unknown>, shape: Shape, path: string): void {
   const unknown = Object.keys(value).filter((key) => !Object.hasOwn(shape, key))
   if (unknown.length === 0) return
   const known = new Map(Object.keys(shape).map((field) => [folded(field), field]))
@@ -100,7 +100,7 @@ function check(value: Record<string, unknown>, shape: Shape, path: string): void
   const each = shape['*']
   if (each) for (const [field, v] of Object.entries(value)) checkField(v, each, `${path}.${field}`)
   else {
-    spellAsKnown(value, shape, path)
+    normalizeFieldCase(value, shape, path)
     for (const [field, want] of Object.entries(shape)) checkField(value[field], want, `${path}.${field}`)
   }
 }

@@ -24,17 +24,17 @@ export const namedOrigins = (setting: string): string[] =>
  * name that is not this host's, since a page may give its own name this host's address (DNS rebinding) and then has the
  * same origin
  */
-export function refuseForeignPages(headers: IncomingHttpHeaders, access: WebAccess): void {
+export function rejectCrossOrigin(headers: IncomingHttpHeaders, access: WebAccess): void {
   const origin = headers.origin?.toLowerCase()
   if (origin !== undefined && access.origins.includes(origin)) return
-  if (!isOfBrowser(headers)) return
+  if (!isFromBrowser(headers)) return
   const host = (headers.host ?? '').toLowerCase()
   if (!isOwnName(host, access))
     throw forbidden(
       'foreignHost',
       `a browser asked for this engine as "${host.slice(0, 255)}", which is no name of this host: use its address, or name the page's origin with --api-cors-header`,
     )
-  const isSame = origin === undefined ? !isFromElsewhere(headers) : /^https?:\/\/(.*)$/.exec(origin)?.[1] === host
+  const isSame = origin === undefined ? !isCrossSite(headers) : /^https?:\/\/(.*)$/.exec(origin)?.[1] === host
   if (!isSame)
     throw forbidden(
       'foreignOrigin',
@@ -47,14 +47,14 @@ export function refuseForeignPages(headers: IncomingHttpHeaders, access: WebAcce
  * and no page can remove. Node.js's fetch sends it too, but is recognised by another one that no page can set: browsers
  * send mode and site, or neither.
  */
-const isOfBrowser = (h: IncomingHttpHeaders): boolean =>
+const isFromBrowser = (h: IncomingHttpHeaders): boolean =>
   h.origin !== undefined ||
   h.referer !== undefined ||
   h['sec-fetch-site'] !== undefined ||
   (h['accept-language'] !== undefined && h['sec-fetch-mode'] === undefined)
 
 /** For a GET, which has no `Origin`: whether a page of another site has caused it, and not this site or a person. */
-const isFromElsewhere = (h: IncomingHttpHeaders): boolean =>
+const isCrossSite = (h: IncomingHttpHeaders): boolean =>
   h['sec-fetch-site'] === 'cross-site' || h['sec-fetch-site'] === 'same-site'
 
 function isOwnName(host: string, { names, origins }: WebAccess): boolean {

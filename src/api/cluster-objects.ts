@@ -3,7 +3,7 @@ import type { AnyObject, AnySpec, ListFilter, ObjectKind, UpdateRequest } from '
 import { invalid } from '../common/index.js'
 import type { Shape } from './body.js'
 import type { ApiModules } from './contract.js'
-import { tellIgnored } from './ignored.js'
+import { warnUnknownFields } from './ignored.js'
 import { bool, Filters, int, type Query } from './query.js'
 
 /** The filters of a list for the managers, which apply them. All have to match. */
@@ -74,7 +74,7 @@ export function serveObjects(app: FastifyInstance, m: ApiModules, r: Resource): 
   app.post<P>(`/${r.path}/:id/update`, async (request, reply) => {
     const found = await resolve(request.params.id)
     const spec = r.spec(request.body)
-    tellIgnored(m, reply, request.body as object, r.shape)
+    warnUnknownFields(m, reply, request.body as object, r.shape)
     await control().update(update(r.kind, idOf(found), request.query as Query, spec))
     return reply.code(200).send()
   })
@@ -86,7 +86,7 @@ export function serveObjects(app: FastifyInstance, m: ApiModules, r: Resource): 
   if (r.create) {
     app.post(`/${r.path}/create`, async (request, reply) => {
       const spec = r.spec(request.body)
-      tellIgnored(m, reply, request.body as object, r.shape)
+      warnUnknownFields(m, reply, request.body as object, r.shape)
       const made = await control().create({ spec })
       reply.code(201)
       return { ID: idOf(made.object) }

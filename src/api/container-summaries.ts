@@ -8,7 +8,7 @@ export const summary = (m: ApiModules, c: ContainerView) =>
   containerSummary(c, m.clock.now(), m.engine.images.isCalled(c.image, c.imageReference))
 
 /** The same with the sizes of writable layers. Containers that are removed meanwhile are left out. */
-export async function sized(m: ApiModules, found: readonly ContainerView[]) {
+export async function summariesWithSize(m: ApiModules, found: readonly ContainerView[]) {
   const all = await Promise.all(
     found.map(async (c) => {
       try {

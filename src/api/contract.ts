@@ -4,7 +4,7 @@ import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
-import type { AttachmentClient, ClusterReach, ControlApi } from '../manager/index.js'
+import type { AttachmentClient, NodeProxy, ControlApi } from '../manager/index.js'
 import type { OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
 import type { WebAccess } from './browsers.js'
@@ -83,12 +83,12 @@ export interface ClusterBackend {
   /** The cluster's API. @throws unavailable, with Docker's message, if this node is not a manager */
   control(): ControlApi
   /** The proxy to other nodes; null if this node is not a manager. */
-  reach(): ClusterReach | null
+  reach(): NodeProxy | null
   /**
    * Gets an image from the nodes that have it. `digest`: what the name stands for. @throws notFound `noSuchImage` if no
    * node has it
    */
-  bringImage(
+  fetchImage(
     reference: string,
     options: { readonly digest: string; readonly onProgress: OnProgress; readonly signal: AbortSignal },
   ): Promise<void>
@@ -120,7 +120,7 @@ export interface HostSupport {
 }
 
 /** What `/info` and `/version` say of the host and the daemon. */
-export interface SystemFacts {
+export interface SystemInfo {
   readonly id: string
   readonly name: string
   readonly version: string
@@ -161,7 +161,7 @@ export interface ApiModules {
   readonly buildkit: BuildKit
   readonly plugins: PluginService
   readonly cluster: ClusterBackend
-  readonly facts: SystemFacts
+  readonly facts: SystemInfo
   /** The ids of the images that services need, which a prune keeps. */
   readonly serviceImages?: () => Promise<ReadonlySet<string>>
   /** Finds what keeps containers from working on this host. */

@@ -47,7 +47,7 @@ declare module 'fastify' {
  * If the error was caused by a lack of space, says where space is needed, and what to do. Other errors are returned
  * unchanged.
  */
-export function explainFull(caught: unknown, dataRoot: string): unknown {
+export function explainDiskFull(caught: unknown, dataRoot: string): unknown {
   if (!isOutOfSpace(caught) || (caught instanceof ShoalError && caught.code === 'diskFull')) return caught
   const path = pathOf(caught) ?? dataRoot
   const message = chainOf(caught).find((e) => /space|quota/i.test(e.message))?.message ?? (caught as Error).message

@@ -12,7 +12,7 @@ export const ignoredText = (field: string): string => `${field} is not known to 
  * Reports unknown body fields for responses without a warnings field: in the log, and in a `Warning` header with code
  * 299 (miscellaneous warning).
  */
-export function tellIgnored(m: ApiModules, reply: FastifyReply, body: object, shape: Shape): void {
+export function warnUnknownFields(m: ApiModules, reply: FastifyReply, body: object, shape: Shape): void {
   const fields = unknownFields(body, shape)
   if (fields.length === 0) return
   const names = fields.join(', ').slice(0, NAMES_MAX)

@@ -1,20 +1,20 @@
 import type { Server, Socket } from 'node:net'
 
 /** The response of Go's servers, with the words that people search for. */
-const ANSWER = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
+const RESPONSE = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 /** How long a connection may be silent, in ms. Node.js waits as long for a handshake. */
-const SILENT_MS = 120_000
+const IDLE_TIMEOUT_MS = 120_000
 
 /**
  * Has a TLS server answer clients that do not speak TLS. Otherwise it would only close the connection. The bytes that
  * were read for this are passed on.
  */
-export function answerPlainRequests(server: Server): void {
+export function rejectPlaintextRequests(server: Server): void {
   const secure = server.listeners('connection') as ((socket: Socket) => void)[]
   server.removeAllListeners('connection')
   server.on('connection', (socket: Socket) => {
     const drop = (): void => void socket.destroy()
-    socket.setTimeout(SILENT_MS, drop)
+    socket.setTimeout(IDLE_TIMEOUT_MS, drop)
     socket.on('error', drop)
     socket.once('data', (bytes) => {
       socket.setTimeout(0)
@@ -22,7 +22,7 @@ export function answerPlainRequests(server: Server): void {
       socket.off('error', drop)
       if (/^[A-Z]{3,7} /.test(bytes.toString('latin1', 0, 8))) {
         socket.on('error', drop)
-        socket.end(ANSWER)
+        socket.end(RESPONSE)
         return
       }
       socket.pause()

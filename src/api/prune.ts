@@ -17,7 +17,7 @@ export function pruneUntil(filters: Filters, nowMs: number): number {
 /**
  * Null if somebody else has removed the object since it was listed, or uses it. A prune then leaves it and continues.
  */
-export const unlessTaken = <T>(removal: Promise<T>): Promise<T | null> =>
+export const unlessGoneOrInUse = <T>(removal: Promise<T>): Promise<T | null> =>
   removal.catch((caught: unknown) => {
     if (isKind(caught, 'notFound') || isKind(caught, 'conflict')) return null
     throw caught

@@ -18,14 +18,14 @@ export async function resolveImage(
 ): Promise<RemoteImage> {
   const reach = m.cluster.reach()
   if (!reach || name.includes('@')) return fromRegistry()
-  const look = (): Promise<{ digest: string; isPublished: boolean }> =>
-    reach.lookForImage(name).catch((e: unknown) => {
+  const lookUp = (): Promise<{ digest: string; isPublished: boolean }> =>
+    reach.queryImage(name).catch((e: unknown) => {
       // Without a leader, the service will be refused in a moment, with the reason.
       m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
       return { digest: '', isPublished: false }
     })
-  const found = await look()
-  if (found.digest !== '' && !found.isPublished) return described(m, name, found.digest)
+  const found = await lookUp()
+  if (found.digest !== '' && !found.isPublished) return withPlatform(m, name, found.digest)
   try {
     return await fromRegistry()
   } catch (e) {
@@ -35,12 +35,12 @@ export async function resolveImage(
       digest: found.digest,
       error: String(e),
     })
-    return described(m, name, found.digest)
+    return withPlatform(m, name, found.digest)
   }
 }
 
 /** Adds the platform, which is known if the image is here. */
-async function described(m: Pick<ApiModules, 'engine'>, name: string, digest: string): Promise<RemoteImage> {
+async function withPlatform(m: Pick<ApiModules, 'engine'>, name: string, digest: string): Promise<RemoteImage> {
   const image = await m.engine.images.get(name).catch((e: unknown) => {
     if (isKind(e, 'notFound')) return null
     throw e

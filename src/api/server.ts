@@ -6,30 +6,30 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import { invalid, ShoalError } from '../common/index.js'
 import { guardRoutes } from './authorization.js'
 import { NotJson } from './body.js'
-import { refuseForeignPages } from './browsers.js'
+import { rejectCrossOrigin } from './browsers.js'
 import { parseClientJson } from './client-json.js'
 import { API_VERSION, type ApiModules, MIN_API_VERSION } from './contract.js'
-import { errorBody, explainFull, httpStatus } from './errors.js'
+import { errorBody, explainDiskFull, httpStatus } from './errors.js'
 import { goJsonError } from './json-error.js'
-import { answerPlainRequests } from './plain-request.js'
-import { ManagerDoor } from './reach/door.js'
-import { reachElsewhere } from './reach/elsewhere.js'
+import { rejectPlaintextRequests } from './plain-request.js'
+import { TunnelServer } from './reach/door.js'
+import { registerTaskProxy } from './reach/elsewhere.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
 import { registerComposeState } from './routes/compose-state.js'
 import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
-import { registerDistribute } from './routes/distribute.js'
+import { registerImagePreload } from './routes/distribute.js'
 import { registerDistribution } from './routes/distribution.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
 import { registerImages } from './routes/images.js'
-import { registerInherit } from './routes/inherit.js'
+import { registerMigrate } from './routes/inherit.js'
 import { registerNetworks } from './routes/networks.js'
 import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodes } from './routes/nodes.js'
-import { registerPayloadVersions } from './routes/payload-versions.js'
+import { registerSecretConfigVersions } from './routes/payload-versions.js'
 import { registerPlugins } from './routes/plugins.js'
 import { registerRegistries } from './routes/registries.js'
 import { registerSecrets } from './routes/secrets.js'
@@ -68,7 +68,7 @@ export interface Api {
   /** A call of the daemon itself, without a connection. @throws with the message of a refusal */
   post(path: string, query: Readonly<Record<string, string>>): Promise<unknown>
   /** Serves a manager's connection, as far as it concerns containers of this node's tasks. */
-  enter(connection: Duplex): void
+  serveTunnel(connection: Duplex): void
   close(): Promise<void>
 }
 
@@ -80,7 +80,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
     exposeHeadRoutes: false,
     // The path cannot be parsed. Fastify's own answer would have another form.
     frameworkErrors: (error, request, reply) => {
-      stamp(modules, request as FastifyRequest, reply as FastifyReply)
+      setCommonHeaders(modules, request as FastifyRequest, reply as FastifyReply)
       ;(reply as FastifyReply)
         .code(400)
         .type(JSON_TYPE)
@@ -100,8 +100,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   app.decorateRequest('apiVersion', API_VERSION)
   readBodies(app)
   app.addHook('onRequest', async (request, reply) => {
-    stamp(modules, request, reply)
-    if (isOpenToPages(request.raw.socket)) refuseForeignPages(request.headers, modules.facts.web)
+    setCommonHeaders(modules, request, reply)
+    if (isBrowserReachable(request.raw.socket)) rejectCrossOrigin(request.headers, modules.facts.web)
     const m = VERSION_PREFIX.exec(request.originalUrl)
     if (m) {
       const v = m[1]!
@@ -131,11 +131,11 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   app.addHook('onResponse', async (request) => {
     if (!request.raw.readableEnded) request.raw.unpipe().resume()
   })
-  const door = new ManagerDoor(modules)
-  door.guard(app)
+  const tunnelServer = new TunnelServer(modules)
+  tunnelServer.guard(app)
   guardRoutes(app, modules.authorizers)
-  reachElsewhere(app, modules)
-  app.decorate('explained', (caught: unknown) => explainFull(caught, modules.facts.dataRoot))
+  registerTaskProxy(app, modules)
+  app.decorate('explained', (caught: unknown) => explainDiskFull(caught, modules.facts.dataRoot))
   app.setErrorHandler((caught, request, reply) => {
     const error = app.explained(caught)
     const status = httpStatus(error)
@@ -172,7 +172,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerNetworks(app, modules)
   registerVolumes(app, modules)
   registerComposeState(app, modules)
-  registerInherit(app, modules)
+  registerMigrate(app, modules)
   registerPlugins(app, modules)
   registerSwarm(app, modules)
   registerNodes(app, modules)
@@ -181,11 +181,11 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerServices(app, modules)
   registerTasks(app, modules)
   registerServiceOperations(app, modules)
-  registerPayloadVersions(app, modules)
+  registerSecretConfigVersions(app, modules)
   registerNodeOperations(app, modules)
   registerClusterStats(app, modules)
   registerStackVolumes(app, modules)
-  registerDistribute(app, modules)
+  registerImagePreload(app, modules)
   registerRegistries(app, modules)
   await app.ready()
 
@@ -194,9 +194,9 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   const sockets = new Set<Socket>()
   let inner: Server | null = null
   const api: Api = {
-    enter(connection) {
+    serveTunnel(connection) {
       inner ??= api.listener()
-      door.admit(connection)
+      tunnelServer.admit(connection)
       inner.emit('connection', connection)
     },
     async post(path, query) {
@@ -224,7 +224,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
             minVersion: 'TLSv1.2',
           }) as unknown as Server)
         : createServer(options)
-      if (tls) answerPlainRequests(server)
+      if (tls) rejectPlaintextRequests(server)
       server.on('request', handler!)
       server.on('upgrade', (req: UpgradedMessage, socket: Duplex, head: Buffer) => {
         // Node.js has removed its own listener. A client that goes away before its response must not end the daemon.
@@ -285,10 +285,10 @@ function sendError(request: FastifyRequest, reply: FastifyReply, status: number,
 const pathOf = (request: FastifyRequest): string => request.originalUrl.split('?')[0]!
 
 /** Whether web pages may reach the listener. Browsers open no unix sockets, and have no client certificate of ours. */
-const isOpenToPages = (socket: Socket & { readonly authorized?: boolean }): boolean =>
+const isBrowserReachable = (socket: Socket & { readonly authorized?: boolean }): boolean =>
   socket.remoteAddress !== undefined && socket.authorized !== true
 
-function stamp(modules: ApiModules, request: FastifyRequest, reply: FastifyReply): void {
+function setCommonHeaders(modules: ApiModules, request: FastifyRequest, reply: FastifyReply): void {
   reply.header('Api-Version', API_VERSION)
   reply.header('Docker-Experimental', String(modules.facts.experimental))
   reply.header('Ostype', 'linux')

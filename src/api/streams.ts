@@ -54,10 +54,10 @@ export async function drained(to: Writable): Promise<void> {
   if (to.writableNeedDrain && !to.destroyed) await Promise.race([once(to, 'drain'), once(to, 'close')]).catch(() => {})
 }
 
-const GATHER_BYTES = 64 * 1024
+const COALESCE_BYTES = 64 * 1024
 
 /** Coalesces the small chunks of one event loop iteration into one write. */
-export class Gatherer {
+export class WriteCoalescer {
   #pieces: Uint8Array[] = []
   #bytes = 0
 
@@ -68,7 +68,7 @@ export class Gatherer {
     if (this.#pieces.length === 0) setImmediate(() => void this.#flush())
     this.#pieces.push(piece)
     this.#bytes += piece.length
-    if (this.#bytes < GATHER_BYTES) return !this.to.destroyed
+    if (this.#bytes < COALESCE_BYTES) return !this.to.destroyed
     return this.#flush()
   }
 
@@ -225,7 +225,7 @@ const HEAD_WAIT_MS = 200
  * Waits until the client has read the head of the response, for a fifth of a second at most. Docker's Python client reads the
  * head through a buffer and the rest from the bare socket: output that arrives together with the head would be lost to it.
  */
-export async function headWasRead(m: Pick<ApiModules, 'clock' | 'unreadBytes'>, socket: Duplex): Promise<void> {
+export async function waitForHeadersRead(m: Pick<ApiModules, 'clock' | 'unreadBytes'>, socket: Duplex): Promise<void> {
   const { fd = -1 } = (socket as { _handle?: { fd?: number } | null })._handle ?? {}
   const deadline = m.clock.monotonic() + HEAD_WAIT_MS
   while (fd >= 0 && !socket.destroyed && m.clock.monotonic() < deadline) {
@@ -264,7 +264,7 @@ export async function pump(
   let isFirst = true
   try {
     for await (const chunk of attachment.output) {
-      if (isFirst) await headWasRead(m, socket)
+      if (isFirst) await waitForHeadersRead(m, socket)
       isFirst = false
       if (!(await writeChunk(socket, isFramed ? frame(chunk) : chunk.data))) break
     }

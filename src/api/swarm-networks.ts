@@ -4,13 +4,13 @@ import type { NetworkRecord } from '../overlay/index.js'
 import type { ApiModules } from './contract.js'
 
 /** Poll interval for a new network's allocation. All polls take 20 s, like the wait for a single address. */
-const ALLOCATION_LOOK_MS = 100
-const ALLOCATION_LOOKS = 200
+const ALLOCATION_POLL_INTERVAL_MS = 100
+const ALLOCATION_MAX_POLLS = 200
 
 /** What a new network lacks at first. If its creator named the subnet, it has that from the start. */
 const UNALLOCATED = ['noSubnet', 'noVni']
 
-const isOfHost = (reference: string): boolean =>
+const isHostLocal = (reference: string): boolean =>
   ['', 'default', 'bridge', 'host', 'none'].includes(reference) || reference.startsWith('container:')
 
 /** The networks that a container is to join, as the user named them. */
@@ -25,11 +25,11 @@ export const networksOf = (body: CreateContainerBody): string[] => [
  * knows a network, the engine refuses it. @throws forbidden, with Docker's message, for networks that only services may
  * use
  */
-export async function admitNetworks(m: ApiModules, references: readonly string[]): Promise<void> {
+export async function ensureNetworks(m: ApiModules, references: readonly string[]): Promise<void> {
   for (const reference of new Set(references)) {
-    if (isOfHost(reference)) continue
-    const here = known(m, reference)
-    if (here === null || (here !== 'several' && here.isUnsure)) await admit(m, reference)
+    if (isHostLocal(reference)) continue
+    const here = findLocal(m, reference)
+    if (here === null || (here !== 'several' && here.isUnsure)) await ensureNetwork(m, reference)
     else if (here !== 'several' && here.scope === 'swarm' && !here.attachable) throw notAttachable(here.name)
   }
 }
@@ -39,21 +39,21 @@ export async function admitNetworks(m: ApiModules, references: readonly string[]
  * it, which may happen just before its use. Then it is made known again.
  */
 export async function withNetworks<T>(m: ApiModules, references: readonly string[], use: () => Promise<T>): Promise<T> {
-  await admitNetworks(m, references)
+  await ensureNetworks(m, references)
   try {
     return await use()
   } catch (caught) {
     if (!(caught instanceof ShoalError && caught.code === 'noSuchNetwork')) throw caught
-    await admitNetworks(m, references)
+    await ensureNetworks(m, references)
     // Nobody has this network. `use` is complete, and its own error is the right one.
-    if (references.some((r) => !isOfHost(r) && known(m, r) === null)) throw caught
+    if (references.some((r) => !isHostLocal(r) && findLocal(m, r) === null)) throw caught
     return use()
   }
 }
 
 /** Makes one network known. If it was just created, it has no addresses yet, and this waits for them. */
-async function admit(m: ApiModules, reference: string): Promise<void> {
-  for (let looks = 1; ; looks++) {
+async function ensureNetwork(m: ApiModules, reference: string): Promise<void> {
+  for (let polls = 1; ; polls++) {
     const network = await m.cluster.attachments()?.client.network(reference)
     if (!network) return
     if (!network.spec?.attachable) throw notAttachable(network.spec?.annotations?.name ?? network.id)
@@ -61,15 +61,15 @@ async function admit(m: ApiModules, reference: string): Promise<void> {
       await m.engine.networks.ensureSwarmNetwork(network)
       return
     } catch (caught) {
-      if (!(caught instanceof ShoalError && UNALLOCATED.includes(caught.code)) || looks === ALLOCATION_LOOKS)
+      if (!(caught instanceof ShoalError && UNALLOCATED.includes(caught.code)) || polls === ALLOCATION_MAX_POLLS)
         throw caught
     }
-    await m.clock.sleep(ALLOCATION_LOOK_MS)
+    await m.clock.sleep(ALLOCATION_POLL_INTERVAL_MS)
   }
 }
 
 /** The network of this name. If there are several, the engine takes the one whose id it has, or refuses. */
-function known(m: ApiModules, reference: string): NetworkRecord | 'several' | null {
+function findLocal(m: ApiModules, reference: string): NetworkRecord | 'several' | null {
   try {
     return m.engine.networks.findNetwork(reference)
   } catch (caught) {

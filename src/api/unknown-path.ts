@@ -14,9 +14,9 @@ const NAMED: readonly (readonly [RegExp, (name: string) => string])[] = [
  */
 export function unknownPath(path: string): string {
   const plain = path.replace(/^\/v\d+\.\d+(?=\/)/, '')
-  for (const [pattern, told] of NAMED) {
+  for (const [pattern, message] of NAMED) {
     const name = pattern.exec(plain)?.[1]
-    if (name) return told(name)
+    if (name) return message(name)
   }
   return 'page not found'
 }

@@ -30,7 +30,7 @@ export class BuildArgs {
     private readonly used: Set<string>,
   ) {}
 
-  static of(given: Readonly<Record<string, string | null>>): BuildArgs {
+  static fromRequest(given: Readonly<Record<string, string | null>>): BuildArgs {
     return new BuildArgs(new Map(Object.entries(given)), new Map(), new Set())
   }
 
@@ -69,12 +69,12 @@ export class BuildArgs {
   }
 
   /** NAME=VALUE of the arguments that the environment does not set. The environment takes precedence. */
-  beside(environment: ReadonlyMap<string, string>): string[] {
+  notOverriddenBy(environment: ReadonlyMap<string, string>): string[] {
     return [...this.values()].filter(([name]) => !environment.has(name)).map(([name, value]) => `${name}=${value}`)
   }
 
   /** Whether the argument is part of a step's cache key. */
-  isRemembered(name: string): boolean {
+  isInCacheKey(name: string): boolean {
     return this.#declared.has(name) || !PREDEFINED.includes(name)
   }
 

@@ -5,14 +5,14 @@ import { type Digest, familiarString, LayerTool, parseReference, withDefaultTag 
 import { openContext } from './context/index.js'
 import type { Builder, BuildModules, BuildOptions, BuildRequest } from './contract.js'
 import { parseDockerfile, planStages } from './dockerfile/parse.js'
-import { Session } from './session.js'
+import { Dispatcher } from './session.js'
 import { squash } from './squash.js'
 
 const CONTEXT_BYTES_MAX = 1024 ** 4
 const CONTEXT_ENTRIES_MAX = 10_000_000
 
 /** The names that the image gets, without repetitions, as docker shows them. */
-function namesOf(tags: readonly string[]): string[] {
+function normalizeTags(tags: readonly string[]): string[] {
   const names = tags
     .filter((t) => t !== '')
     .map((t) => {
@@ -66,7 +66,7 @@ class ClassicBuilder implements Builder {
 
   async #build(request: BuildRequest, o: Parameters<Builder['build']>[1]): Promise<Digest> {
     const { onMessage, signal } = o
-    const names = namesOf(request.tags)
+    const names = normalizeTags(request.tags)
     const dir = join(this.options.root, newHexId())
     try {
       const context = await openContext(request, {
@@ -79,7 +79,7 @@ class ClassicBuilder implements Builder {
         signal,
       })
       const file = parseDockerfile(context.dockerfile.text, context.dockerfile.name)
-      const session = new Session({ ...this.modules, tool: this.#tool }, request, context, { dir, onMessage, signal })
+      const session = new Dispatcher({ ...this.modules, tool: this.#tool }, request, context, { dir, onMessage, signal })
       const built = await session.run(file, planStages(file, request))
       let { image } = built
       if (request.squash) {

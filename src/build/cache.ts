@@ -74,4 +74,4 @@ const sameEntry = (a: HistoryEntry, b: HistoryEntry): boolean =>
   ENTRY_FIELDS.every((f) => (a[f] || undefined) === (b[f] || undefined))
 
 /** Whether `id` is an ancestor of a cache source. The source itself is not. */
-export const leadsTo = (id: Digest, lineage: readonly Digest[]): boolean => lineage.indexOf(id) > 0
+export const isAncestor = (id: Digest, lineage: readonly Digest[]): boolean => lineage.indexOf(id) > 0

@@ -19,7 +19,7 @@ export interface ReceiveOptions {
 }
 
 /** A cached copy of a client's directory, updated by each transfer. */
-export interface KeptCopy {
+export interface CachedCopy {
   /** The file list written by the last transfer. Null if there was none: then the directory is empty. */
   readonly before: string | null
   /**
@@ -51,7 +51,7 @@ export interface BuildClient {
    *
    * @throws notFound `noKeptList` if the list file of the last transfer cannot be read
    */
-  update(copy: KeptCopy, options: Omit<ReceiveOptions, 'into' | 'isReadOnce'>): Promise<boolean>
+  update(copy: CachedCopy, options: Omit<ReceiveOptions, 'into' | 'isReadOnce'>): Promise<boolean>
   /** A tar that was given on standard input. `id`: the one in `http://buildkit-session/ID`. */
   upload(id: string): Readable
   /** Null if the client has no credentials for this registry. */

@@ -51,7 +51,7 @@ export const argv = (line: CommandLine, config: RunConfig): string[] => [
 ]
 
 /** The configuration with a `#(nop)` command that describes the step, for cache lookups and the image history. */
-export const commented = (config: RunConfig, comment: string, form: 'one word' | 'two words'): RunConfig => ({
+export const withNopCommand = (config: RunConfig, comment: string, form: 'one word' | 'two words'): RunConfig => ({
   ...config,
   Cmd: [...shellOf(config), ...(form === 'one word' ? [`#(nop) ${comment}`] : ['#(nop) ', comment])],
 })
@@ -75,10 +75,10 @@ export const nextWorkdir = (before: string, path: string): string =>
   posix.isAbsolute(path) ? path : posix.join('/', before, path).replace(/(?<=.)\/$/, '')
 
 /** Steps that run no command, copy no file and make no directory. They only change the configuration. */
-export type Describing = Exclude<Instruction, { kind: 'add' | 'copy' | 'run' | 'workdir' | 'arg' }>
+export type MetadataInstruction = Exclude<Instruction, { kind: 'add' | 'copy' | 'run' | 'workdir' | 'arg' }>
 
 /** The result of such a step. */
-export interface Described {
+export interface MetadataResult {
   readonly state: StageState
   readonly comment: string
   /** A remark for the user, before the step's outcome. */
@@ -89,9 +89,9 @@ export interface Described {
  * What such a step makes of the configuration. Its variables are replaced already. `ports`: the words of EXPOSE.
  * @throws invalid `badPort`, `badSignal`
  */
-export function describe(state: StageState, step: Describing, ports: readonly string[] = []): Described {
+export function applyMetadata(state: StageState, step: MetadataInstruction, ports: readonly string[] = []): MetadataResult {
   const { config } = state
-  const changed = (change: Partial<RunConfig>, comment: string): Described => ({
+  const changed = (change: Partial<RunConfig>, comment: string): MetadataResult => ({
     state: { ...state, config: { ...config, ...change } },
     comment,
   })

@@ -8,7 +8,7 @@ const PLAIN = '\u001b[0m'
 
 /** The containers of one build. The messages about them are exactly dockerd's, since clients cut ids out of them. */
 export class BuildContainers {
-  readonly #made = new Set<string>()
+  readonly #created = new Set<string>()
 
   constructor(
     private readonly containers: ContainerService,
@@ -27,7 +27,7 @@ export class BuildContainers {
       },
       { name: '', onNothing: image === null },
     )
-    this.#made.add(id)
+    this.#created.add(id)
     for (const w of warnings) this.print(` ---> [Warning] ${w}\n`)
     this.print(` ---> Running in ${shortId(id)}\n`)
     return id
@@ -84,7 +84,7 @@ export class BuildContainers {
 
   /** Removes the containers after a step, including those of earlier steps that were kept. */
   async removeAll(): Promise<void> {
-    for (const id of this.#made) {
+    for (const id of this.#created) {
       try {
         await this.#remove(id)
       } catch (caught) {
@@ -97,6 +97,6 @@ export class BuildContainers {
 
   async #remove(id: string): Promise<void> {
     await this.containers.remove(id, { force: true, volumes: true, link: false })
-    this.#made.delete(id)
+    this.#created.delete(id)
   }
 }

@@ -39,7 +39,7 @@ export interface CopyTools {
   readonly onDownload: (text: string) => void
 }
 
-const missing = (caught: unknown): boolean =>
+const isNotFound = (caught: unknown): boolean =>
   ['ENOENT', 'ENOTDIR'].includes((caught as NodeJS.ErrnoException).code ?? '')
 
 /** Finds the sources of COPY or ADD, in the given order. The files of a pattern are sorted by name. */
@@ -55,7 +55,7 @@ export async function findSources(step: CopyInstruction, source: Source | null, 
       }
       if (!source) throw invalid('noContext', 'missing build context')
       const name = text.replace(/^\//, '').replace(/^\.\//, '')
-      const names = hasWildcards(name) ? await namesLike(source.root, name) : [name]
+      const names = hasWildcards(name) ? await expandWildcards(source.root, name) : [name]
       for (const n of names) items.push(await findSource(source, n, o.tool))
     }
     if (items.length === 0) throw invalid('noSource', 'no source files were specified')
@@ -76,7 +76,7 @@ async function findSource(source: Source, name: string, tool: LayerTool): Promis
     throw invalid('outsideContext', `forbidden path outside the build context: ${name} ()`, { name })
   const path = await resolveInRoot(source.root, name)
   const found = await stat(path).catch((caught: unknown) => {
-    if (!missing(caught)) throw caught
+    if (!isNotFound(caught)) throw caught
     const where = source.isContext ? 'file not found in build context or excluded by .dockerignore: ' : ''
     throw invalid('noSource', `${where}stat ${name}: file does not exist`, { name }, { cause: caught })
   })
@@ -97,7 +97,7 @@ async function findSource(source: Source, name: string, tool: LayerTool): Promis
  * The paths that match a pattern. They have as many parts as the pattern: no wildcard matches a slash, and links are
  * not followed.
  */
-async function namesLike(root: string, pattern: string): Promise<string[]> {
+async function expandWildcards(root: string, pattern: string): Promise<string[]> {
   let found = ['']
   const parts = pattern.split('/')
   for (const [i, part] of parts.entries()) {
@@ -202,7 +202,7 @@ async function isDirectory(path: string): Promise<boolean> {
   try {
     return (await lstat(path)).isDirectory()
   } catch (caught) {
-    if (missing(caught)) return false
+    if (isNotFound(caught)) return false
     throw caught
   }
 }
@@ -214,7 +214,7 @@ async function makeDirectories(root: string, path: string, owner: Owner): Promis
     if ((await lstat(path)).isDirectory()) return
     throw internal('notADirectory', `mkdir /${relative(root, path)}: not a directory`)
   } catch (caught) {
-    if (!missing(caught)) throw caught
+    if (!isNotFound(caught)) throw caught
   }
   await makeDirectories(root, join(path, '..'), owner)
   await mkdir(path)

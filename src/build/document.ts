@@ -3,7 +3,7 @@ import type { Digest, ImageConfig, ImagePlatform } from '../runtime/index.js'
 import type { RunConfig } from './config.js'
 
 /** The inputs of a step's image config. `container`: the configuration of its container. */
-export interface StepDocument {
+export interface StepImageInput {
   readonly parent: ImageConfig | null
   readonly platform: ImagePlatform
   readonly config: RunConfig
@@ -21,7 +21,7 @@ const list = (v: readonly string[] | string | null | undefined): string[] | null
   v == null ? null : typeof v === 'string' ? [v] : [...v]
 
 /** A configuration with the members that dockerd writes, in its order. */
-function written(c: ContainerConfig, image: string) {
+function toDockerConfig(c: ContainerConfig, image: string) {
   return {
     Hostname: c.Hostname ?? '',
     Domainname: c.Domainname ?? '',
@@ -51,14 +51,14 @@ function written(c: ContainerConfig, image: string) {
 const hasKeys = (o: object | null | undefined): boolean => Object.keys(o ?? {}).length > 0
 
 /** Builds the image config of a step. `diffId`: that of its layer, null if it changed no file. */
-export function stepDocument(s: StepDocument, diffId: Digest | null): ImageConfig {
+export function stepImageConfig(s: StepImageInput, diffId: Digest | null): ImageConfig {
   const author = s.author ? { author: s.author } : {}
   return {
     architecture: s.parent?.architecture ?? s.platform.architecture,
     ...author,
-    config: written(s.config, s.image) as NonNullable<ImageConfig['config']>,
+    config: toDockerConfig(s.config, s.image) as NonNullable<ImageConfig['config']>,
     ...(s.containerId ? { container: s.containerId } : {}),
-    container_config: written(s.container, s.image),
+    container_config: toDockerConfig(s.container, s.image),
     created: s.created,
     history: [
       ...(s.parent?.history ?? []),
@@ -76,7 +76,7 @@ export function stepDocument(s: StepDocument, diffId: Digest | null): ImageConfi
 }
 
 /** Builds the config of the intermediate image for one history entry of `target`, on top of `parent`. */
-export function restoredDocument(
+export function restoredImageConfig(
   target: ImageConfig,
   parent: ImageConfig | null,
   step: RunConfig,
@@ -87,8 +87,8 @@ export function restoredDocument(
   return {
     architecture: target.architecture,
     ...(target.author ? { author: target.author } : {}),
-    config: written(step, '') as NonNullable<ImageConfig['config']>,
-    container_config: written({}, ''),
+    config: toDockerConfig(step, '') as NonNullable<ImageConfig['config']>,
+    container_config: toDockerConfig({}, ''),
     created: history.at(-1)?.created ?? '0001-01-01T00:00:00Z',
     history,
     os: target.os,

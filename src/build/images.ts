@@ -21,7 +21,7 @@ export function authFor(reference: string, auths: Readonly<Record<string, Regist
   return key === undefined ? {} : auths[key]!
 }
 
-const fits = (image: Image, p: ImagePlatform | null): boolean =>
+const matchesPlatform = (image: Image, p: ImagePlatform | null): boolean =>
   !p ||
   (image.config.os === p.os &&
     image.config.architecture === p.architecture &&
@@ -52,7 +52,7 @@ export class BaseImages {
         if (isKind(caught, 'notFound')) return null
         throw caught
       })
-      if (here && fits(here, platform)) return here
+      if (here && matchesPlatform(here, platform)) return here
     }
     return this.images.pull(reference, {
       auth: {

@@ -1,4 +1,4 @@
-import { invalid, openPlainFile, ShoalError } from '../common/index.js'
+import { invalid, openRegularFile, ShoalError } from '../common/index.js'
 import { resolveInRoot } from '../engine/index.js'
 import type { Owner } from '../runtime/index.js'
 
@@ -28,7 +28,7 @@ export async function findOwner(root: string, text: string): Promise<Owner> {
 const ID_MAX = 2 ** 32 - 2
 
 /** The primary group of a named user. @throws invalid `badOwner`, `unknownOwner` */
-export const firstGroupOf = (root: string, user: string): Promise<number> =>
+export const primaryGroupOf = (root: string, user: string): Promise<number> =>
   accountId(root, '/etc/passwd', user, "can't find gid for user", 'no such user', 3)
 
 /** @param column Where an account's number is in the file. */
@@ -44,7 +44,7 @@ async function accountId(
     if (Number(name) > ID_MAX) throw invalid('badOwner', `${lost} ${name}: value out of range`, { name })
     return Number(name)
   }
-  const opened = await openPlainFile(await resolveInRoot(root, file))
+  const opened = await openRegularFile(await resolveInRoot(root, file))
   if (!opened) throw invalid('badOwner', `${lost} ${name}: open ${file}: no such file or directory`, { name })
   let text: string
   try {

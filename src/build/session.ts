@@ -9,13 +9,13 @@ import {
   parsePlatform,
 } from '../runtime/index.js'
 import { BuildArgs } from './build-args.js'
-import { cachedChild, leadsTo, nextInHistory } from './cache.js'
+import { cachedChild, isAncestor, nextInHistory } from './cache.js'
 import {
   argv,
   baseConfig,
-  commented,
-  type Describing,
-  describe,
+  withNopCommand,
+  type MetadataInstruction,
+  applyMetadata,
   nextWorkdir,
   type RunConfig,
   type StageState,
@@ -24,13 +24,13 @@ import { BuildContainers } from './containers.js'
 import type { BuildContext } from './context/index.js'
 import type { BuildMessage, BuildModules, BuildRequest } from './contract.js'
 import { type CopyItem, copyItems, destinationOf, findSources, type Source, sourcesDigest } from './copy.js'
-import { Budget } from './dockerfile/budget.js'
+import { ExpansionBudget } from './dockerfile/budget.js'
 import { environment } from './dockerfile/environment.js'
 import { Expander } from './dockerfile/expand.js'
 import type { ArgInstruction, CopyInstruction, Instruction } from './dockerfile/instructions.js'
 import { type Dockerfile, parseTrigger, type Stage } from './dockerfile/parse.js'
 import type { CommandLine } from './dockerfile/plain-instructions.js'
-import { restoredDocument, stepDocument } from './document.js'
+import { restoredImageConfig, stepImageConfig } from './document.js'
 import { BaseImages } from './images.js'
 import { findOwner } from './owner.js'
 import { StageResults } from './stages.js'
@@ -44,31 +44,31 @@ const needsBuildKit = (flag: string): Error =>
   )
 
 /** What one build needs of the daemon. */
-export interface SessionModules extends BuildModules {
+export interface DispatcherModules extends BuildModules {
   readonly tool: LayerTool
 }
 
 /** A stage that is being built. */
-interface Current {
+interface DispatchState {
   /** Null if a stage from scratch has no image yet. */
   image: Image | null
   readonly platform: ImagePlatform
   state: StageState
   readonly args: BuildArgs
   /** Whether a step missed the cache, which invalidates it for the following steps. */
-  isFresh: boolean
+  cacheBusted: boolean
   cacheFrom: readonly Image[]
 }
 
 /** One build. The stages are built one after the other, and each step gives an image. */
-export class Session {
+export class Dispatcher {
   readonly #containers: BuildContainers
   readonly #bases: BaseImages
   readonly #stages = new StageResults()
-  readonly #budget = new Budget()
+  readonly #budget = new ExpansionBudget()
 
   constructor(
-    private readonly deps: SessionModules,
+    private readonly deps: DispatcherModules,
     private readonly request: BuildRequest,
     private readonly context: BuildContext,
     private readonly o: {
@@ -99,17 +99,17 @@ export class Session {
     const total = file.globals.length + stages.length + stages.reduce((n, s) => n + s.steps.length, 0)
     let number = 0
     const announce = (code: string): void => this.#print(`Step ${++number}/${total} : ${code}\n`)
-    const args = BuildArgs.of(this.request.buildArgs)
+    const args = BuildArgs.fromRequest(this.request.buildArgs)
     for (const step of file.globals) {
       announce(step.code)
       for (const { name, value } of this.#expandedArgs(step, args.values(), file.escapeWith))
         args.declareGlobal(name, value)
     }
-    let last: { current: Current; base: Digest | null } | null = null
+    let last: { current: DispatchState; base: Digest | null } | null = null
     for (const stage of stages) {
-      this.#stages.checkFree(stage.from.name)
+      this.#stages.checkNameAvailable(stage.from.name)
       announce(stage.from.code)
-      const current = await this.#begin(stage, args, file.escapeWith)
+      const current = await this.#initializeStage(stage, args, file.escapeWith)
       last = { current, base: current.image?.id ?? null }
       await this.#runTriggers(current)
       this.#print(` ---> ${shortId(current.image?.id ?? '')}\n`)
@@ -131,7 +131,7 @@ export class Session {
     return { image: last.current.image.id, base: last.base }
   }
 
-  async #begin({ from }: Stage, args: BuildArgs, escapeWith: string): Promise<Current> {
+  async #initializeStage({ from }: Stage, args: BuildArgs, escapeWith: string): Promise<DispatchState> {
     const values = args.globalValues()
     const platform = parsePlatform(this.#expand(from.platform, values, escapeWith)) ?? this.request.platform
     const name = this.#expand(from.image, values, escapeWith)
@@ -143,7 +143,7 @@ export class Session {
       platform: platform ?? hostPlatform(),
       state: { config: baseConfig(image?.config.config ?? null), author: '', hasOwnCommand: false },
       args: args.forStage(),
-      isFresh: this.request.noCache,
+      cacheBusted: this.request.noCache,
       cacheFrom: await this.#cacheSources(),
     }
   }
@@ -160,7 +160,7 @@ export class Session {
   }
 
   /** Runs the ONBUILD triggers of the base image, as if they followed FROM. */
-  async #runTriggers(current: Current): Promise<void> {
+  async #runTriggers(current: DispatchState): Promise<void> {
     const triggers = current.state.config.OnBuild ?? []
     if (triggers.length === 0) return
     current.state = { ...current.state, config: { ...current.state.config, OnBuild: null } }
@@ -168,7 +168,7 @@ export class Session {
     for (const text of triggers) await this.#dispatch(current, parseTrigger(text), '\\')
   }
 
-  async #dispatch(current: Current, step: Instruction, escapeWith: string): Promise<void> {
+  async #dispatch(current: DispatchState, step: Instruction, escapeWith: string): Promise<void> {
     let isDone = false
     try {
       await this.#step(current, step, escapeWith)
@@ -178,9 +178,9 @@ export class Session {
     }
   }
 
-  async #step(current: Current, step: Instruction, escapeWith: string): Promise<void> {
+  async #step(current: DispatchState, step: Instruction, escapeWith: string): Promise<void> {
     const own = environment(current.state.config.Env)
-    const env = new Map([...own, ...environment(current.args.beside(own))])
+    const env = new Map([...own, ...environment(current.args.notOverriddenBy(own))])
     const word = (text: string): string => this.#expand(text, env, escapeWith)
     switch (step.kind) {
       case 'run':
@@ -188,7 +188,7 @@ export class Session {
         return this.#runCommand(current, step.line)
       case 'add':
       case 'copy': {
-        if (step.laterFlags.length > 0) throw needsBuildKit(step.laterFlags[0]!)
+        if (step.buildKitFlags.length > 0) throw needsBuildKit(step.buildKitFlags[0]!)
         const [sources, destination] = [step.sources.map(word), word(step.destination)]
         return this.#copy(current, { ...step, sources, destination, chown: word(step.chown) })
       }
@@ -197,24 +197,24 @@ export class Session {
         if (path === '') throw invalid('badWorkdir', 'cannot normalize nothing')
         const WorkingDir = nextWorkdir(current.state.config.WorkingDir ?? '', path)
         current.state = { ...current.state, config: { ...current.state.config, WorkingDir } }
-        const container = commented(current.state.config, `WORKDIR ${WorkingDir}`, 'one word')
-        return this.#commitDescribed(current, container, { hasFiles: true })
+        const container = withNopCommand(current.state.config, `WORKDIR ${WorkingDir}`, 'one word')
+        return this.#commitMetadata(current, container, { hasFiles: true })
       }
       case 'arg': {
         const args = this.#expandedArgs(step, env, escapeWith)
         for (const { name, value } of args) current.args.declare(name, value)
         const text = args.map(({ name, value }) => (value === null ? name : `${name}=${value}`)).join(' ')
-        return this.#commitDescribed(current, commented(current.state.config, `ARG ${text}`, 'two words'))
+        return this.#commitMetadata(current, withNopCommand(current.state.config, `ARG ${text}`, 'two words'))
       }
       default: {
         const ports =
           step.kind === 'expose'
             ? step.ports.flatMap((p) => this.#expander(escapeWith).expand(p, env, { asWords: true }).words)
             : []
-        const { state, comment, note } = describe(current.state, expanded(step, word), ports)
+        const { state, comment, note } = applyMetadata(current.state, expanded(step, word), ports)
         current.state = state
         if (note) this.#print(note)
-        return this.#commitDescribed(current, commented(state.config, comment, 'two words'))
+        return this.#commitMetadata(current, withNopCommand(state.config, comment, 'two words'))
       }
     }
   }
@@ -227,22 +227,22 @@ export class Session {
   }
 
   /** Commits a step whose container is never started. It can at most create the working directory. */
-  async #commitDescribed(current: Current, container: RunConfig, o = { hasFiles: false }): Promise<void> {
+  async #commitMetadata(current: DispatchState, container: RunConfig, o = { hasFiles: false }): Promise<void> {
     if (await this.#isCached(current, container)) return
     const id = await this.#containers.create(container, current.image?.id ?? null)
     await this.#commit(current, { snapshot: o.hasFiles ? id : null, containerId: id, container })
   }
 
-  async #runCommand(current: Current, line: CommandLine): Promise<void> {
+  async #runCommand(current: DispatchState, line: CommandLine): Promise<void> {
     const { config } = current.state
     const command = argv(line, config)
-    const args = current.args.beside(environment(config.Env))
+    const args = current.args.notOverriddenBy(environment(config.Env))
     // Build args are prepended to the command, so that other values miss the cache. No real command starts with "|".
-    const kept = args.filter((a) => current.args.isRemembered(a.split('=', 1)[0]!)).sort()
-    const told = args.length > 0 ? [`|${kept.length}`, ...kept, ...command] : command
+    const kept = args.filter((a) => current.args.isInCacheKey(a.split('=', 1)[0]!)).sort()
+    const cacheCommand = args.length > 0 ? [`|${kept.length}`, ...kept, ...command] : command
     // Without a command, the image's own would run.
-    const isOwn = told.length > 0
-    const container: RunConfig = { ...config, Cmd: told, Entrypoint: isOwn ? null : config.Entrypoint }
+    const isOwn = cacheCommand.length > 0
+    const container: RunConfig = { ...config, Cmd: cacheCommand, Entrypoint: isOwn ? null : config.Entrypoint }
     if (await this.#isCached(current, container)) return
     const running: ContainerConfig = { Healthcheck: { Test: ['NONE'] } }
     const id = await this.#containers.create(
@@ -259,7 +259,7 @@ export class Session {
     await this.#commit(current, { snapshot: id, containerId: id, container })
   }
 
-  async #copy(current: Current, step: CopyInstruction): Promise<void> {
+  async #copy(current: DispatchState, step: CopyInstruction): Promise<void> {
     if (step.from === '') {
       const source = this.context.root === null ? null : { root: this.context.root, isContext: true }
       return this.#copyFrom(current, step, source)
@@ -275,7 +275,7 @@ export class Session {
     await this.#withTree(image, (root) => this.#copyFrom(current, step, { root, isContext: false }))
   }
 
-  async #copyFrom(current: Current, step: CopyInstruction, source: Source | null): Promise<void> {
+  async #copyFrom(current: DispatchState, step: CopyInstruction, source: Source | null): Promise<void> {
     const items = await findSources(step, source, {
       tool: this.deps.tool,
       dir: this.o.dir,
@@ -284,7 +284,7 @@ export class Session {
     })
     const chown = step.chown === '' ? '' : `--chown=${step.chown} `
     const comment = `${step.kind.toUpperCase()} ${chown}${sourcesDigest(items)} in ${step.destination} `
-    const container = commented(current.state.config, comment, 'one word')
+    const container = withNopCommand(current.state.config, comment, 'one word')
     if (await this.#isCached(current, container)) return
     await this.#withTree(current.image, async (root, snapshot) => {
       await this.#copyInto(root, items, step, current.state.config.WorkingDir ?? '')
@@ -315,11 +315,11 @@ export class Session {
   }
 
   /** Probes the cache for this step and continues with its image. False on a miss: the step has to run. */
-  async #isCached(current: Current, step: RunConfig): Promise<boolean> {
-    if (current.isFresh) return false
+  async #isCached(current: DispatchState, step: RunConfig): Promise<boolean> {
+    if (current.cacheBusted) return false
     const found = await this.#cached(current, step)
     if (!found) {
-      current.isFresh = true
+      current.cacheBusted = true
       return false
     }
     this.#print(' ---> Using cache\n')
@@ -327,12 +327,12 @@ export class Session {
     return true
   }
 
-  async #cached(current: Current, step: RunConfig): Promise<Image | null> {
+  async #cached(current: DispatchState, step: RunConfig): Promise<Image | null> {
     const { images } = this.deps.engine
     const parent = current.image
     const child = cachedChild(await images.childrenOf(parent?.id ?? null), step)
     if (this.request.cacheFrom.length === 0) return child
-    if (child && current.cacheFrom.some((s) => leadsTo(child.id, images.lineageOf(s.id)))) return child
+    if (child && current.cacheFrom.some((s) => isAncestor(child.id, images.lineageOf(s.id)))) return child
     for (const target of current.cacheFrom) {
       const next = nextInHistory(target.config, parent?.config ?? null, step)
       if (!next) continue
@@ -340,7 +340,7 @@ export class Session {
         if (parent) await images.setParent(target.id, parent.id)
         return target
       }
-      const document = restoredDocument(target.config, parent?.config ?? null, step, next.layers)
+      const document = restoredImageConfig(target.config, parent?.config ?? null, step, next.layers)
       const restored = await images.derive({
         base: target.id,
         layers: next.layers,
@@ -357,7 +357,7 @@ export class Session {
   }
 
   async #commit(
-    current: Current,
+    current: DispatchState,
     step: { readonly snapshot: string | null; readonly containerId: string; readonly container: RunConfig },
   ): Promise<void> {
     const parent = current.image
@@ -366,7 +366,7 @@ export class Session {
       snapshot: step.snapshot,
       parent: parent?.id ?? null,
       config: (diffId) =>
-        stepDocument(
+        stepImageConfig(
           {
             parent: parent?.config ?? null,
             platform: current.platform,
@@ -387,7 +387,7 @@ export class Session {
  * Replaces the variables of a step that only changes the configuration. Those of EXPOSE are replaced elsewhere, and
  * those of a command by its shell.
  */
-function expanded(step: Describing, word: (text: string) => string): Describing {
+function expanded(step: MetadataInstruction, word: (text: string) => string): MetadataInstruction {
   switch (step.kind) {
     case 'env':
       return { ...step, pairs: step.pairs.map((p) => ({ name: word(p.name), value: word(p.value) })) }

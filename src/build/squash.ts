@@ -3,7 +3,7 @@ import type { Digest, ImageConfig, LayerTool } from '../runtime/index.js'
 import type { BuildModules } from './contract.js'
 
 /** The config of an image whose own layers were squashed. */
-export function squashedDocument(
+export function squashedImageConfig(
   image: ImageConfig,
   base: ImageConfig | null,
   o: { readonly diffId: Digest | null; readonly comment: string; readonly created: string },
@@ -42,7 +42,7 @@ export async function squash(
       base: o.base,
       snapshot: target,
       parent: null,
-      config: (diffId) => squashedDocument(image.config, base?.config ?? null, { diffId, comment, created }),
+      config: (diffId) => squashedImageConfig(image.config, base?.config ?? null, { diffId, comment, created }),
     })
     return squashed.id
   } finally {

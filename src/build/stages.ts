@@ -12,12 +12,12 @@ export class StageResults {
   readonly #names = new Map<string, StageResult>()
 
   /** @throws invalid `stageTaken` */
-  checkFree(name: string): void {
+  checkNameAvailable(name: string): void {
     if (name !== '' && this.#names.has(name)) throw invalid('stageTaken', `${name} stage name already used`, { name })
   }
 
   add(name: string, image: Image | null): void {
-    this.checkFree(name)
+    this.checkNameAvailable(name)
     const result = { image }
     this.#all.push(result)
     if (name !== '') this.#names.set(name, result)

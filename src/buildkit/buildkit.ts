@@ -3,22 +3,22 @@ import type { Duplex, Readable } from 'node:stream'
 import type { CacheRecord, PruneOptions } from '../build/index.js'
 import { type Digest, LayerTool } from '../runtime/index.js'
 import { Builds } from './build/builds.js'
-import { PlainBuilds } from './build/plain-builds.js'
+import { HttpBuilds } from './build/plain-builds.js'
 import { Results } from './build/result.js'
 import { Sessions } from './client/sessions.js'
-import type { BuildKit, BuildKitModules, BuildKitOptions, PlainBuild } from './contract.js'
+import type { BuildKit, BuildKitModules, BuildKitOptions, HttpBuild } from './contract.js'
 import { History } from './history/history.js'
 import { Bridge } from './server/bridge.js'
 import { Control } from './server/control.js'
-import { GrpcDoor } from './server/server.js'
+import { GrpcServer } from './server/server.js'
 
 class Service implements BuildKit {
   readonly #sessions: Sessions
   readonly #results: Results
   readonly #history: History
   readonly #builds: Builds
-  readonly #plain: PlainBuilds
-  readonly #door: GrpcDoor
+  readonly #httpBuilds: HttpBuilds
+  readonly #server: GrpcServer
 
   constructor(
     options: BuildKitOptions,
@@ -39,9 +39,9 @@ class Service implements BuildKit {
       clock,
       this.#history,
     )
-    this.#plain = new PlainBuilds(this.#builds)
+    this.#httpBuilds = new HttpBuilds(this.#builds)
     const control = new Control(this.#builds, this, modules.solver, this.#history, options)
-    this.#door = new GrpcDoor(control, new Bridge(this.#builds, () => control.worker()), this.#history, clock)
+    this.#server = new GrpcServer(control, new Bridge(this.#builds, () => control.worker()), this.#history, clock)
   }
 
   start(): Promise<void> {
@@ -52,14 +52,14 @@ class Service implements BuildKit {
   async stop(): Promise<void> {
     await this.#builds.stop()
     await this.#history.flush()
-    this.#results.dropLeft()
+    this.#results.dropExpiring()
     this.#sessions.close()
-    this.#door.close()
+    this.#server.close()
     await this.modules.solver.stop()
   }
 
   serve(socket: Duplex): void {
-    this.#door.accept(socket)
+    this.#server.accept(socket)
   }
 
   checkSession(headers: IncomingHttpHeaders): void {
@@ -70,25 +70,25 @@ class Service implements BuildKit {
     this.#sessions.add(headers, socket)
   }
 
-  build(request: PlainBuild, options: Parameters<BuildKit['build']>[1]): Promise<Digest | null> {
-    return this.#plain.build(request, options)
+  build(request: HttpBuild, options: Parameters<BuildKit['build']>[1]): Promise<Digest | null> {
+    return this.#httpBuilds.build(request, options)
   }
 
   upload(id: string, body: Readable, signal: AbortSignal): Promise<void> {
-    return this.#plain.upload(id, body, signal)
+    return this.#httpBuilds.upload(id, body, signal)
   }
 
   cancel(id: string): void {
-    this.#plain.cancel(id)
+    this.#httpBuilds.cancel(id)
   }
 
   usage(): Promise<readonly CacheRecord[]> {
-    this.#results.dropLeft()
+    this.#results.dropExpiring()
     return this.modules.solver.usage()
   }
 
   prune(options: PruneOptions): Promise<readonly CacheRecord[]> {
-    this.#results.dropLeft()
+    this.#results.dropExpiring()
     return this.modules.solver.prune(options)
   }
 }

@@ -26,7 +26,7 @@ export interface BuildKit {
    * id, or with null if the result went elsewhere. `onStatus` gets encoded `StatusResponse`s.
    */
   build(
-    request: PlainBuild,
+    request: HttpBuild,
     options: { readonly onStatus: (status: Uint8Array) => Promise<void>; readonly signal: AbortSignal },
   ): Promise<Digest | null>
   /** Brings the tar for such a build, which asks for it by `id`. Resolves when the build has taken it. */
@@ -38,7 +38,7 @@ export interface BuildKit {
 }
 
 /** A build for a client that speaks no gRPC to the engine. */
-export interface PlainBuild {
+export interface HttpBuild {
   /** The id for `cancel` and `upload`; "" for none. */
   readonly id: string
   readonly session: string

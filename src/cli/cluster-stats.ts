@@ -77,7 +77,7 @@ export const taskRows = ({ NodeID, Hostname, Tasks = [] }: NodeSample): Row[] =>
     PIDs: String(t.PIDs),
   }))
 
-const declared = (parent: Command, text: string, argument: string): Command =>
+const statsCommand = (parent: Command, text: string, argument: string): Command =>
   parent
     .command('stats')
     .description(text)
@@ -86,7 +86,7 @@ const declared = (parent: Command, text: string, argument: string): Command =>
     .option('--no-stream', 'disable streaming stats and only pull the first result')
 
 export function registerNodeStats(parent: Command, cli: Cli): void {
-  declared(parent, 'Display a live stream of node resource usage statistics', '[node...]').action(
+  statsCommand(parent, 'Display a live stream of node resource usage statistics', '[node...]').action(
     (node: string[], f: Flags) =>
       watch(cli, { node }, f, (samples) => {
         const rows = samples.map(nodeRow)
@@ -97,7 +97,7 @@ export function registerNodeStats(parent: Command, cli: Cli): void {
 }
 
 export function registerServiceStats(parent: Command, cli: Cli): void {
-  declared(
+  statsCommand(
     parent,
     'Display a live stream of task resource usage statistics, for one service or all',
     '[service]',

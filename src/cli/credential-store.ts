@@ -25,7 +25,7 @@ const TOKEN_USER = '<token>'
  * Runs `docker-credential-NAME`, with docker's protocol on standard input and output. Null if it has no such login.
  * Throws with its message if it fails.
  */
-function ask(helper: string, action: 'get' | 'store' | 'erase' | 'list', input: string): string | null {
+function runHelper(helper: string, action: 'get' | 'store' | 'erase' | 'list', input: string): string | null {
   const program = `docker-credential-${helper}`
   const run = spawnSync(program, [action], { input, encoding: 'utf8', stdio: ['pipe', 'pipe', 'inherit'] })
   if (run.error) {
@@ -34,10 +34,10 @@ function ask(helper: string, action: 'get' | 'store' | 'erase' | 'list', input: 
       `credential helper ${program}: ${isMissing ? 'not found in PATH; install it, or remove it from config.json' : run.error.message}`,
     )
   }
-  const said = run.stdout.trim()
-  if (run.status === 0) return said
-  if (NOT_FOUND.test(said)) return null
-  throw new Error(`credential helper ${program} ${action}: ${said || `status ${run.status}`}`)
+  const output = run.stdout.trim()
+  if (run.status === 0) return output
+  if (NOT_FOUND.test(output)) return null
+  throw new Error(`credential helper ${program} ${action}: ${output || `status ${run.status}`}`)
 }
 
 const isInPath = (program: string): boolean =>
@@ -97,9 +97,9 @@ export function findLogin(registry: string): Login | null {
   const config = readConfig()
   const helper = helperOf(config, registry)
   if (!helper) return loginOf(entryOf(config.auths ?? {}, registry))
-  const said = ask(helper, 'get', registry)
-  if (said === null) return null
-  const { Username, Secret } = JSON.parse(said) as { Username?: string; Secret?: string }
+  const output = runHelper(helper, 'get', registry)
+  if (output === null) return null
+  const { Username, Secret } = JSON.parse(output) as { Username?: string; Secret?: string }
   if (!Secret) return null
   return Username === TOKEN_USER
     ? { username: '', password: '', identityToken: Secret }
@@ -109,7 +109,7 @@ export function findLogin(registry: string): Login | null {
 /** All registries for which there is a login. */
 export function knownRegistries(): string[] {
   const config = readConfig()
-  const stored = config.credsStore ? ask(config.credsStore, 'list', '') : null
+  const stored = config.credsStore ? runHelper(config.credsStore, 'list', '') : null
   return [
     ...new Set([
       ...Object.keys(authsOfEnvironment()),
@@ -124,13 +124,13 @@ export function knownRegistries(): string[] {
  * Stores a login in the user's helper or in the file. Returns false if it is in the file, where everyone who may read
  * the file sees it.
  */
-export function keepLogin(config: ConfigFile, registry: string, login: Login): boolean {
+export function storeLogin(config: ConfigFile, registry: string, login: Login): boolean {
   const detected = detectedStore(config)
   if (detected) config.credsStore = detected
   const helper = helperOf(config, registry)
   const { username, password, identityToken } = login
   if (helper)
-    ask(
+    runHelper(
       helper,
       'store',
       JSON.stringify({
@@ -146,9 +146,9 @@ export function keepLogin(config: ConfigFile, registry: string, login: Login): b
 }
 
 /** Removes a login from helper and file, under all names that clients have used. */
-export function forgetLogin(config: ConfigFile, registry: string): void {
+export function eraseLogin(config: ConfigFile, registry: string): void {
   const helper = helperOf(config, registry)
-  if (helper) ask(helper, 'erase', registry)
+  if (helper) runHelper(helper, 'erase', registry)
   const names = [registry, `http://${registry}`, `https://${registry}`]
   config.auths = Object.fromEntries(Object.entries(config.auths ?? {}).filter(([name]) => !names.includes(name)))
 }

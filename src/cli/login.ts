@@ -1,6 +1,6 @@
 import { type Cli, type Command, Exit, readLine } from './command.js'
 import { changeConfig, configDir } from './config-file.js'
-import { findLogin, forgetLogin, HUB, keepLogin } from './credential-store.js'
+import { findLogin, eraseLogin, HUB, storeLogin } from './credential-store.js'
 
 /** The key of a registry. Docker Hub has several names that all mean its index. */
 const registryName = (server: string | undefined): string =>
@@ -81,7 +81,7 @@ export function registerLogin(parent: Command, cli: Cli): void {
       let isHidden = false
       changeConfig((c) => {
         const identityToken = done.IdentityToken || identitytoken
-        isHidden = keepLogin(c, registry, { username: username ?? '', password: password ?? '', identityToken })
+        isHidden = storeLogin(c, registry, { username: username ?? '', password: password ?? '', identityToken })
       })
       if (!isHidden)
         cli.err(
@@ -100,6 +100,6 @@ export function registerLogin(parent: Command, cli: Cli): void {
         return
       }
       cli.out(`Removing login credentials for ${registry}\n`)
-      changeConfig((c) => forgetLogin(c, registry))
+      changeConfig((c) => eraseLogin(c, registry))
     })
 }

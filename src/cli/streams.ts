@@ -84,7 +84,7 @@ export function detachWatch(keys: readonly number[]): (typed: Buffer) => { pass:
  * Connects this terminal with a container's streams, until the other side ends or the detach keys are typed. With a
  * tty, the terminal is put into raw mode and the container's terminal follows its size.
  */
-export async function converse(
+export async function streamTerminal(
   s: Session,
   resize: (width: number, height: number) => Promise<unknown>,
 ): Promise<'ended' | 'detached'> {

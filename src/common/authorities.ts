@@ -15,21 +15,21 @@ const SYSTEM_FILES = [
 ]
 
 /** The system CA bundle (update-ca-certificates): SSL_CERT_FILE, else the first that exists; null if none does. */
-export function systemAuthorities(env: NodeJS.ProcessEnv = process.env, files = SYSTEM_FILES): string | null {
+export function systemCaFile(env: NodeJS.ProcessEnv = process.env, files = SYSTEM_FILES): string | null {
   return [...(env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : []), ...files].find((f) => existsSync(f)) ?? null
 }
 
 /** The certificates in the file. Without a file, Node's own list is used. */
-export const authoritiesIn = (file: string | null): readonly string[] =>
+export const readCaCertificates = (file: string | null): readonly string[] =>
   file === null ? rootCertificates : [readFileSync(file, 'utf8')]
 
-let known: { readonly stamp: string; readonly context: SecureContext } | null = null
+let cached: { readonly stamp: string; readonly context: SecureContext } | null = null
 
 /**
  * The TLS context for the system CAs. Cached until the file changes: parsing some 140 certificates takes tens of ms.
  */
-export function systemContext(file: string | null = systemAuthorities()): SecureContext {
+export function systemContext(file: string | null = systemCaFile()): SecureContext {
   const stamp = file === null ? '' : `${file} ${statSync(file).mtimeMs}`
-  if (known?.stamp !== stamp) known = { stamp, context: createSecureContext({ ca: [...authoritiesIn(file)] }) }
-  return known.context
+  if (cached?.stamp !== stamp) cached = { stamp, context: createSecureContext({ ca: [...readCaCertificates(file)] }) }
+  return cached.context
 }

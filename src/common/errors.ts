@@ -42,7 +42,7 @@ export class ShoalError extends Error {
   }
 }
 
-const of =
+const errorFactory =
   (kind: ErrorKind) =>
   (
     code: string,
@@ -53,21 +53,21 @@ const of =
     new ShoalError(kind, code, message, fields, options)
 
 /** Creates an error that says that something does not exist. */
-export const notFound = of('notFound')
+export const notFound = errorFactory('notFound')
 /** Creates an error about a request that can never succeed. */
-export const invalid = of('invalid')
+export const invalid = errorFactory('invalid')
 /** Creates an error about a request that the present state forbids. */
-export const conflict = of('conflict')
+export const conflict = errorFactory('conflict')
 /** Creates an error about something that may work later. */
-export const unavailable = of('unavailable')
+export const unavailable = errorFactory('unavailable')
 /** Creates an error about a request that the caller may not make. */
-export const forbidden = of('forbidden')
+export const forbidden = errorFactory('forbidden')
 /** Creates an error about a caller who has not proved who it is. */
-export const unauthorized = of('unauthorized')
+export const unauthorized = errorFactory('unauthorized')
 /** Creates an error about something that this version or host cannot do. */
-export const unimplemented = of('unimplemented')
+export const unimplemented = errorFactory('unimplemented')
 /** Creates an error for a bug or a host failure. */
-export const internal = of('internal')
+export const internal = errorFactory('internal')
 
 /** Whether something that was caught is a ShoalError of this kind. */
 export const isKind = (caught: unknown, kind: ErrorKind): boolean =>
@@ -95,7 +95,7 @@ const UNTRUSTED = [
 ]
 
 /** Go's sentences for the errors that OpenSSL and Node report about a server; null for other errors. */
-function tlsRefusal({ code = '', message }: Error & { code?: string }): string | null {
+function tlsErrorMessage({ code = '', message }: Error & { code?: string }): string | null {
   if (/wrong version number|packet length too long/i.test(message))
     return 'http: server gave HTTP response to HTTPS client'
   const why = UNTRUSTED.includes(code)
@@ -115,7 +115,7 @@ function tlsRefusal({ code = '', message }: Error & { code?: string }): string |
 export function connectionFailure(caught: unknown): string {
   const { syscall, hostname, address, port, errno, code, message } = caught as NodeJS.ErrnoException &
     Partial<Record<'hostname' | 'address' | 'port', string>>
-  const refusal = tlsRefusal(caught as Error & { code?: string })
+  const refusal = tlsErrorMessage(caught as Error & { code?: string })
   if (refusal) return refusal
   const reason = getSystemErrorMap().get(errno ?? 0)?.[1] ?? message
   if (syscall === 'getaddrinfo')

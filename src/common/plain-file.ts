@@ -6,7 +6,7 @@ import { type FileHandle, open } from 'node:fs/promises'
  * the path is not followed, and the call neither waits for a pipe's writer nor reads a device, which has no end. The
  * caller closes the file.
  */
-export async function openPlainFile(path: string): Promise<FileHandle | null> {
+export async function openRegularFile(path: string): Promise<FileHandle | null> {
   let file: FileHandle
   try {
     file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW)

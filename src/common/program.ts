@@ -8,22 +8,22 @@ export const EXIT_SOFTWARE = 70
  * it any more, even if an `await` still waits. With this function the process reports that and has another status.
  */
 export async function runToEnd<T>(program: string, work: () => Promise<T>): Promise<T> {
-  const tell = (): void => {
+  const report = (): void => {
     process.exitCode = EXIT_SOFTWARE
     writeSync(
       2,
       `${program}: exited before finishing: the event loop drained while a promise was still pending\n`,
     )
   }
-  process.once('beforeExit', tell)
+  process.once('beforeExit', report)
   try {
     return await work()
   } finally {
-    process.off('beforeExit', tell)
+    process.off('beforeExit', report)
   }
 }
 
 /** Keeps the event loop alive until an explicit exit, whatever the process waits for. Daemons need this. */
-export function stayUp(): void {
+export function keepProcessAlive(): void {
   setInterval(() => {}, 2 ** 30)
 }

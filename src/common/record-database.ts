@@ -128,7 +128,7 @@ export class RecordDatabase<V> {
 
   async #writeAll(): Promise<void> {
     while (this.#waiting.length > 0) {
-      await nextTurn() // batch the other writes of this tick
+      await nextTick() // batch the other writes of this tick
       const group = this.#waiting.splice(0)
       try {
         if (group.every((w) => w.isGrowth)) await this.#writeOnce(group)
@@ -144,8 +144,8 @@ export class RecordDatabase<V> {
 
   async #writeOnce(group: readonly Group<V>[]): Promise<void> {
     if (this.#level.status !== 'open' && !this.#isClosed) await this.#level.open()
-    const kept = [...this.#unwritten].map(([key, value]) => ({ key, value }))
-    const operations = [...kept, ...group.flatMap((w) => w.changes)].map(({ key, value }) =>
+    const unwritten = [...this.#unwritten].map(([key, value]) => ({ key, value }))
+    const operations = [...unwritten, ...group.flatMap((w) => w.changes)].map(({ key, value }) =>
       value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value },
     )
     try {
@@ -198,7 +198,7 @@ export class RecordDatabase<V> {
   }
 }
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 const levelAt = <V>(path: string, { valueEncoding = 'json' }: RecordDatabaseOptions): Level<string, V> =>
   new Level(path, { valueEncoding, writeBufferSize: WRITE_BUFFER_BYTES, cacheSize: 1 << 20 })

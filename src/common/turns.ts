@@ -6,9 +6,9 @@ export class Mutex {
   #tail: Promise<unknown> = Promise.resolve()
 
   run<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#tail.then(work)
-    this.#tail = turn.catch(() => {})
-    return turn
+    const result = this.#tail.then(work)
+    this.#tail = result.catch(() => {})
+    return result
   }
 
   /** Resolves when everything that was requested so far has run. */

@@ -32,7 +32,7 @@ export const writeIdMap = (ranges: readonly IdRange[]): string =>
   ranges.map((r) => `${r.containerID} ${r.hostID} ${r.size}\n`).join('')
 
 /** Maps an id that no image uses to the host's root. */
-const MAKER: IdRange = { containerID: 2 ** 32 - 2, hostID: 0, size: 1 }
+const MOUNTER: IdRange = { containerID: 2 ** 32 - 2, hostID: 0, size: 1 }
 
 /** The maps for an overlay's layers. overlayfs creates internal files as the mounting user, who must be mapped. */
-export const withMaker = ({ uids, gids }: UserMaps): UserMaps => ({ uids: [...uids, MAKER], gids: [...gids, MAKER] })
+export const withMounter = ({ uids, gids }: UserMaps): UserMaps => ({ uids: [...uids, MOUNTER], gids: [...gids, MOUNTER] })

@@ -1,10 +1,10 @@
 import type { Service } from './model.js'
 import type { Project } from './project.js'
-import { At, isMapping, type Key, type Mapping, type Tree } from './tree.js'
+import { DocumentPath, isMapping, type Key, type Mapping, type Tree } from './tree.js'
 
 /** Finds the place in the files of the value at `path`, or of the nearest value above it whose place is known. */
-export function locate(model: Mapping, path: readonly Key[]): At {
-  let at = At.top
+export function locate(model: Mapping, path: readonly Key[]): DocumentPath {
+  let at = DocumentPath.top
   let value: Tree | undefined = model
   for (const key of path) {
     if (!isMapping(value) && !Array.isArray(value)) break
@@ -22,10 +22,10 @@ export function locate(model: Mapping, path: readonly Key[]): At {
 export function checkProject(project: Project, model: Mapping, hasContainerNames: boolean): void {
   for (const [name, s] of Object.entries(project.services)) {
     const fail = (path: readonly Key[], why: string): never => locate(model, ['services', name, ...path]).fail(why)
-    checkAgreement(hasContainerNames ? s : { ...s, container_name: undefined! }, fail)
+    checkConflicts(hasContainerNames ? s : { ...s, container_name: undefined! }, fail)
     checkReferences(project, s, fail)
   }
-  checkCircles(project, model)
+  checkCycles(project, model)
   if (!hasContainerNames) return
   const owner = new Map<string, string>()
   for (const [name, { container_name: own }] of Object.entries(project.services)) {
@@ -67,7 +67,7 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
   }
 }
 
-function checkAgreement(s: Service, fail: Fail): void {
+function checkConflicts(s: Service, fail: Fail): void {
   if (!s.image && !s.build) fail([], 'a service needs an image or a build')
   if (s.build?.dockerfile && s.build.dockerfile_inline)
     fail(['build'], 'dockerfile and dockerfile_inline are mutually exclusive')
@@ -81,9 +81,9 @@ function checkAgreement(s: Service, fail: Fail): void {
   if (s.container_name && (s.scale ?? replicas ?? 1) > 1)
     fail(['container_name'], 'container names must be unique: remove container_name, or scale to 1')
   const { limits, reservations } = s.deploy?.resources ?? {}
-  const agree = (key: keyof Service, own: number | undefined, other: number | undefined, there: string): void => {
+  const agree = (key: keyof Service, own: number | undefined, other: number | undefined, otherKey: string): void => {
     if (own && other !== undefined && own !== other)
-      fail([key], `conflicts with deploy.resources.${there}: set only one of them`)
+      fail([key], `conflicts with deploy.resources.${otherKey}: set only one of them`)
   }
   if (limits) {
     agree('cpus', s.cpus, limits.cpus ?? 0, 'limits.cpus')
@@ -96,17 +96,17 @@ function checkAgreement(s: Service, fail: Fail): void {
       fail(['develop', 'watch', i], `the action ${w.action} needs a target`)
 }
 
-function checkCircles(project: Project, model: Mapping): void {
+function checkCycles(project: Project, model: Mapping): void {
   const done = new Set<string>()
-  const visit = (name: string, way: readonly string[]): void => {
-    if (way.includes(name)) {
-      const circle = [...way.slice(way.indexOf(name)), name]
-      locate(model, ['services', way.at(-1)!, 'depends_on', name]).fail(
-        `dependency cycle detected: ${circle.join(' -> ')}`,
+  const visit = (name: string, chain: readonly string[]): void => {
+    if (chain.includes(name)) {
+      const cycle = [...chain.slice(chain.indexOf(name)), name]
+      locate(model, ['services', chain.at(-1)!, 'depends_on', name]).fail(
+        `dependency cycle detected: ${cycle.join(' -> ')}`,
       )
     }
     if (done.has(name)) return
-    for (const d of Object.keys(project.services[name]?.depends_on ?? {}).sort()) visit(d, [...way, name])
+    for (const d of Object.keys(project.services[name]?.depends_on ?? {}).sort()) visit(d, [...chain, name])
     done.add(name)
   }
   for (const name of Object.keys(project.services).sort()) visit(name, [])

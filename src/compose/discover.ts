@@ -61,7 +61,7 @@ export function findProject(
   const named = lookup('COMPOSE_FILE')
   if (files.length === 0 && named) files = named.split(lookup('COMPOSE_PATH_SEPARATOR') || ':').map(here)
   if (files.length === 0) {
-    files = usualFiles(disk, given ?? r.workingDirectory, warn)
+    files = defaultFiles(disk, given ?? r.workingDirectory, warn)
     if (directoryOf(files) !== directoryOf([])) readVariables(directoryOf(files))
   }
   const profiles = r.profiles.length > 0 ? r.profiles : (lookup('COMPOSE_PROFILES')?.split(',') ?? [])
@@ -79,14 +79,14 @@ export function findProject(
  * The project file in this directory or in the nearest one above, with the override file beside it. Empty if there is
  * none.
  */
-function usualFiles(disk: Files, from: string, warn: (text: string) => void): string[] {
+function defaultFiles(disk: Files, from: string, warn: (text: string) => void): string[] {
   for (let directory = from; ; directory = posix.dirname(directory)) {
-    const there = (names: readonly string[]): string[] =>
+    const existing = (names: readonly string[]): string[] =>
       names.map((n) => posix.join(directory, n)).filter((f) => disk.read(f) !== null)
-    const [main, ...others] = there(NAMES)
+    const [main, ...others] = existing(NAMES)
     if (main) {
       if (others.length > 0) warn(`there are several project files: ${main} is used, not ${others.join(', ')}`)
-      return [main, ...there(OVERRIDES).slice(0, 1)]
+      return [main, ...existing(OVERRIDES).slice(0, 1)]
     }
     if (directory === posix.dirname(directory)) return []
   }

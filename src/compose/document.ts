@@ -11,7 +11,7 @@ import {
 } from 'yaml'
 import { plainScalar, scalarText } from './scalar.js'
 import { decode } from './text.js'
-import { composeError, type Mapping, mapping, type Place, placeText, setPlace, type Tree } from './tree.js'
+import { composeError, type Mapping, mapping, type SourceLocation, locationText, setLocation, type Tree } from './tree.js'
 
 /** The most values in a file. Nobody writes such a project by hand, and reading it would take seconds or all memory. */
 export const MAX_NODES = 100_000
@@ -22,7 +22,7 @@ export const MAX_DEPTH = 200
 export interface Document {
   readonly value: Tree
   /** Where the document begins. */
-  readonly place: Place
+  readonly place: SourceLocation
   /** The paths with !reset or !override, for which the values of earlier files are dropped. */
   readonly forgotten: readonly (readonly string[])[]
 }
@@ -35,14 +35,14 @@ export interface Document {
 export function readDocuments(bytes: Uint8Array, file: string, warn: (text: string) => void): Document[] {
   const text = decode(bytes, file).replaceAll(/\r\n?/g, '\n')
   const lines = new LineCounter()
-  const place = (offset: number): Place => {
+  const place = (offset: number): SourceLocation => {
     const { line, col } = lines.linePos(offset)
     return { file, line: Math.max(line, 1), column: Math.max(col, 1) }
   }
   const deep = tooDeep(text)
   if (deep !== null) {
     const at = { file, line: text.slice(0, deep).split('\n').length, column: deep - text.lastIndexOf('\n', deep - 1) }
-    throw composeError(`${placeText(at)}: lists or mappings are nested more than ${MAX_DEPTH} deep`, at)
+    throw composeError(`${locationText(at)}: lists or mappings are nested more than ${MAX_DEPTH} deep`, at)
   }
   let parsed: ReturnType<typeof parseAllDocuments>
   try {
@@ -62,15 +62,15 @@ export function readDocuments(bytes: Uint8Array, file: string, warn: (text: stri
   return parsed.map((document) => {
     const [error] = document.errors
     if (error) {
-      const odd = oddity(text)
+      const odd = findPasteArtifact(text)
       if (odd) {
         const at = place(odd.offset)
-        throw composeError(`${placeText(at)}: ${odd.why}`, at)
+        throw composeError(`${locationText(at)}: ${odd.why}`, at)
       }
       const at = place(error.pos[0])
-      throw composeError(`${placeText(at)}: ${explain(error.code, error.message, text, error.pos[0])}`, at)
+      throw composeError(`${locationText(at)}: ${explain(error.code, error.message, text, error.pos[0])}`, at)
     }
-    return new Reader(place, warn).read(document.contents as Node | null)
+    return new DocumentReader(place, warn).read(document.contents as Node | null)
   })
 }
 
@@ -96,7 +96,7 @@ function tooDeep(text: string): number | null {
 /**
  * Finds characters that were copied along with a text from a web page. The library's messages for them are misleading.
  */
-function oddity(text: string): { readonly offset: number; readonly why: string } | null {
+function findPasteArtifact(text: string): { readonly offset: number; readonly why: string } | null {
   const space = /^[ \u00a0]*\u00a0|[:-]\u00a0/m.exec(text)
   if (space)
     return {
@@ -113,15 +113,15 @@ function explain(code: string, message: string, text: string, offset: number): s
   return message.split('\n')[0]!.replace(/ at line \d+, column \d+:?$/, '')
 }
 
-class Reader {
+class DocumentReader {
   #nodes = 0
   readonly #anchors = new Map<string, Node>()
   readonly #targets = new Map<Alias, Node>()
   readonly #open = new Set<Node>()
-  readonly #forgotten: (readonly string[])[] = []
+  readonly #resetPaths: (readonly string[])[] = []
 
   constructor(
-    readonly place: (offset: number) => Place,
+    readonly place: (offset: number) => SourceLocation,
     readonly warn: (text: string) => void,
   ) {}
 
@@ -130,18 +130,18 @@ class Reader {
     return {
       value: this.#value(node, []) ?? null,
       place: this.place(node?.range?.[0] ?? 0),
-      forgotten: this.#forgotten,
+      forgotten: this.#resetPaths,
     }
   }
 
-  #at(node: Node): Place {
+  #at(node: Node): SourceLocation {
     return this.place(node.range?.[0] ?? 0)
   }
 
   #fail(node: Node, path: readonly string[], why: string): never {
     const at = this.#at(node)
     const where = path.length > 0 ? `${path.join('.')}: ` : ''
-    throw composeError(`${placeText(at)}: ${where}${why}`, at, path.join('.'))
+    throw composeError(`${locationText(at)}: ${where}${why}`, at, path.join('.'))
   }
 
   /** Finds the anchor for each alias: the last one of that name before it. */
@@ -169,7 +169,7 @@ class Reader {
       this.#fail(node, path, `more than ${MAX_NODES} values, counting each use of an anchor: the project is refused`)
     if (isAlias(node)) return this.#value(this.#targets.get(node)!, path)
     const { tag } = node as { tag?: string }
-    if (tag === '!reset' || tag === '!override') this.#forgotten.push(path)
+    if (tag === '!reset' || tag === '!override') this.#resetPaths.push(path)
     if (tag === '!reset') return undefined
     if (isScalar(node)) return this.#scalar(node, path)
     if (this.#open.has(node)) this.#fail(node, path, 'the anchor contains itself')
@@ -184,10 +184,10 @@ class Reader {
     if (node.type !== YamlScalar.PLAIN || node.tag === 'tag:yaml.org,2002:str') return text
     const value = plainScalar(text)
     // A number loses the form in which it was typed. This only matters where a text is expected.
-    if (typeof value === 'number' && scalarText(value) !== text && wantsText(path)) {
+    if (typeof value === 'number' && scalarText(value) !== text && expectsString(path)) {
       const at = this.#at(node)
       this.warn(
-        `${placeText(at)}: ${path.join('.')}: YAML reads ${text} as the number ${scalarText(value)}: write "${text}" for a string`,
+        `${locationText(at)}: ${path.join('.')}: YAML reads ${text} as the number ${scalarText(value)}: write "${text}" for a string`,
       )
     }
     return value
@@ -198,7 +198,7 @@ class Reader {
     for (const [i, item] of node.items.entries()) {
       const value = this.#value(item as Node, [...path, String(i)])
       if (value === undefined) continue
-      if (item) setPlace(out, out.length, this.#at(item as Node))
+      if (item) setLocation(out, out.length, this.#at(item as Node))
       out.push(value)
     }
     return out
@@ -215,7 +215,7 @@ class Reader {
       if (!isMerge) {
         if (name in out) this.#fail(key as Node, path, `duplicate key ${JSON.stringify(name)}`)
         out[name] = read
-        setPlace(out, name, this.#at(key as Node))
+        setLocation(out, name, this.#at(key as Node))
         continue
       }
       for (const m of Array.isArray(read) ? read : [read]) {
@@ -229,7 +229,7 @@ class Reader {
       for (const [k, v] of Object.entries(m)) {
         if (k in out) continue
         out[k] = v
-        setPlace(out, k, this.#at(node as unknown as Node))
+        setLocation(out, k, this.#at(node as unknown as Node))
       }
     return out
   }
@@ -244,6 +244,6 @@ class Reader {
 }
 
 /** Whether the value is used as a text, as in environments and labels, so that a number becomes a text again. */
-const wantsText = (path: readonly string[]): boolean =>
+const expectsString = (path: readonly string[]): boolean =>
   path.some((p) => ['environment', 'labels', 'args', 'annotations', 'driver_opts', 'sysctls', 'options'].includes(p)) ||
   path.at(-1) === 'published'

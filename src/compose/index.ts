@@ -7,7 +7,7 @@ export type { Network, Service, Volume } from './model.js'
 export type { FileReference } from './parts.js'
 export { imageOf, inOrder, planUp, scaleOf } from './plan.js'
 export { loadProject, type Project, type ProjectOptions, projectName, withoutUnused } from './project.js'
-export type { Containers, Known } from './references.js'
+export type { Containers, ContainerRef } from './references.js'
 export { configHash, projectJson, projectYaml } from './render.js'
 export { selectServices, withDependents } from './select.js'
 export {

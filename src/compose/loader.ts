@@ -6,7 +6,7 @@ import { mergeFiles, mergeService } from './merge.js'
 import { checkResources, resolveEnvironment, setDefaults } from './normalize.js'
 import { absolutePath, resolvePaths } from './paths.js'
 import {
-  At,
+  DocumentPath,
   changeEach,
   clone,
   composeError,
@@ -14,12 +14,12 @@ import {
   type Mapping,
   mapping,
   noFile,
-  placeText,
+  locationText,
   put,
   same,
   type Tree,
 } from './tree.js'
-import { keepLast } from './unique.js'
+import { deduplicate } from './unique.js'
 import { type Lookup, substitute, TemplateError } from './variables.js'
 
 /** The files that can be read from here. All access to the disk goes through this. */
@@ -44,12 +44,12 @@ interface Scope {
   readonly chain: readonly string[]
 }
 
-type Forgotten = Document['forgotten']
+type ResetPaths = Document['forgotten']
 
 /** Reads files, with those that they include and extend, into one document in long forms. */
 export class Loader {
   readonly #documents = new Map<string, Document[]>()
-  readonly #told = new Set<string>()
+  readonly #warned = new Set<string>()
 
   constructor(
     readonly files: Files,
@@ -57,8 +57,8 @@ export class Loader {
   ) {}
 
   #warn(text: string): void {
-    if (!this.#told.has(text)) this.options.warn(text)
-    this.#told.add(text)
+    if (!this.#warned.has(text)) this.options.warn(text)
+    this.#warned.add(text)
   }
 
   /** The documents of a file. Callers must not change them, as they are kept. */
@@ -81,8 +81,8 @@ export class Loader {
     let model = mapping()
     for (const file of files) model = this.#file(file, scope, model)
     setDefaults(model, this.options.isStack)
-    checkResources(model, At.top)
-    if (this.options.resolvesPaths) resolvePaths(model, this.#base(scope.directory), At.top)
+    checkResources(model, DocumentPath.top)
+    if (this.options.resolvesPaths) resolvePaths(model, this.#base(scope.directory), DocumentPath.top)
     resolveEnvironment(model, scope.lookup)
     return model
   }
@@ -95,27 +95,27 @@ export class Loader {
       if (value === null) continue
       if (!isMapping(value))
         throw composeError(
-          `${placeText(place)}: the file must be a mapping with services, not ${Array.isArray(value) ? 'a list' : 'a scalar'}`,
+          `${locationText(place)}: the file must be a mapping with services, not ${Array.isArray(value) ? 'a list' : 'a scalar'}`,
           place,
         )
-      this.#interpolate(value, scope.lookup, At.top)
+      this.#interpolate(value, scope.lookup, DocumentPath.top)
       this.#extend(value, file, scope)
-      forget(model, forgotten)
+      applyResets(model, forgotten)
       this.#include(value, file, scope)
       if ('version' in value) {
         this.#warn(`${file}: the attribute \`version\` is obsolete: it is ignored and can be removed`)
         delete value.version
       }
-      model = mergeFiles(model, value, At.top)
-      keepLast(model, At.top)
-      toLongForms(model, At.top, this.options.isStack)
+      model = mergeFiles(model, value, DocumentPath.top)
+      deduplicate(model, DocumentPath.top)
+      toLongForms(model, DocumentPath.top, this.options.isStack)
       // A short form may have been a range of ports that includes one of an earlier file.
-      keepLast(model, At.top)
+      deduplicate(model, DocumentPath.top)
     }
     return model
   }
 
-  #interpolate(value: Tree, lookup: Lookup, at: At): Tree {
+  #interpolate(value: Tree, lookup: Lookup, at: DocumentPath): Tree {
     if (!this.options.interpolates) return value
     if (typeof value === 'string') {
       if (!value.includes('$')) return value
@@ -135,7 +135,7 @@ export class Loader {
   #extend(model: Mapping, file: string, scope: Scope): void {
     const { services } = model
     if (!isMapping(services)) return
-    const at = At.top.down(model, 'services')
+    const at = DocumentPath.top.down(model, 'services')
     for (const name of Object.keys(services))
       this.#extended(services, name, at, { file, scope, chain: [], forgotten: [] })
   }
@@ -143,8 +143,8 @@ export class Loader {
   #extended(
     services: Mapping,
     name: string,
-    above: At,
-    from: { file: string; scope: Scope; chain: readonly string[]; forgotten: readonly Forgotten[] },
+    above: DocumentPath,
+    from: { file: string; scope: Scope; chain: readonly string[]; forgotten: readonly ResetPaths[] },
   ): Tree {
     const service = services[name]
     if (!isMapping(service) || service.extends === undefined || service.extends === null) return service ?? null
@@ -165,7 +165,7 @@ export class Loader {
       const scope = { ...from.scope, directory: posix.dirname(path) }
       const read = this.#baseFile(path, scope, at)
       among = isMapping(read.model.services) ? read.model.services : at.fail(`${path} has no services`)
-      where = At.top.down(read.model, 'services')
+      where = DocumentPath.top.down(read.model, 'services')
       next = { file: path, scope, chain, forgotten: [...from.forgotten, read.forgotten] }
     }
     if (!(base in among))
@@ -176,7 +176,7 @@ export class Loader {
       return service
     }
     const source = clone(found)
-    for (const f of next.forgotten) forget(mapping({ services: mapping({ [name]: source }) }), f)
+    for (const f of next.forgotten) applyResets(mapping({ services: mapping({ [name]: source }) }), f)
     const merged = mergeService(source, service, above.down(services, name))
     delete merged.extends
     services[name] = merged
@@ -187,19 +187,19 @@ export class Loader {
    * Reads a file from which a service is extended. Its includes are ignored, and of its other services only those that
    * are needed are extended.
    */
-  #baseFile(path: string, scope: Scope, at: At): { model: Mapping; forgotten: Forgotten } {
+  #baseFile(path: string, scope: Scope, at: DocumentPath): { model: Mapping; forgotten: ResetPaths } {
     if (!this.files.read(path)) at.fail(`no such file: ${path}`)
     const model = mapping()
-    let forgotten: Forgotten = []
+    let forgotten: ResetPaths = []
     for (const document of this.#copies(path)) {
       if (!isMapping(document.value)) continue
-      this.#interpolate(document.value, scope.lookup, At.top)
-      mergeFiles(model, document.value, At.top)
+      this.#interpolate(document.value, scope.lookup, DocumentPath.top)
+      mergeFiles(model, document.value, DocumentPath.top)
       ;({ forgotten } = document)
     }
-    keepLast(model, At.top)
-    toLongForms(model, At.top, this.options.isStack)
-    resolvePaths(model, this.#base(scope.directory), At.top)
+    deduplicate(model, DocumentPath.top)
+    toLongForms(model, DocumentPath.top, this.options.isStack)
+    resolvePaths(model, this.#base(scope.directory), DocumentPath.top)
     return { model, forgotten }
   }
 
@@ -207,7 +207,7 @@ export class Loader {
     const { include } = model
     delete model.include
     if (include === undefined || include === null) return
-    const at = At.top.down(model, 'include')
+    const at = DocumentPath.top.down(model, 'include')
     if (!Array.isArray(include)) throw at.error('must be a list')
     for (const [i, entry] of include.entries()) {
       const here = at.down(include, i)
@@ -227,12 +227,12 @@ export class Loader {
       const lookup = this.#includedVariables(paths(one.env_file), directory, scope.lookup, here)
       const imported = this.model([first, ...overrides], { directory, lookup, chain })
       for (const section of ['services', 'volumes', 'networks', 'secrets', 'configs'])
-        adopt(model, imported, section, here)
+        importSection(model, imported, section, here)
     }
   }
 
   /** The variables for an included project. Those from here win over those of its own files. */
-  #includedVariables(given: readonly string[], directory: string, outer: Lookup, at: At): Lookup {
+  #includedVariables(given: readonly string[], directory: string, outer: Lookup, at: DocumentPath): Lookup {
     const own = new Map<string, string>()
     for (const path of given.length > 0 ? given : [posix.join(directory, '.env')]) {
       const bytes = this.files.read(path)
@@ -243,7 +243,7 @@ export class Loader {
   }
 }
 
-function adopt(model: Mapping, imported: Mapping, section: string, at: At): void {
+function importSection(model: Mapping, imported: Mapping, section: string, at: DocumentPath): void {
   const from = imported[section]
   if (!isMapping(from)) return
   const to = isMapping(model[section]) ? model[section] : mapping()
@@ -256,7 +256,7 @@ function adopt(model: Mapping, imported: Mapping, section: string, at: At): void
 }
 
 /** Removes the values for which a later file says !reset or !override. */
-function forget(model: Mapping, forgotten: Forgotten): void {
+function applyResets(model: Mapping, forgotten: ResetPaths): void {
   for (const path of forgotten) {
     let at: Tree | undefined = model
     for (const key of path.slice(0, -1)) at = isMapping(at) ? at[key] : undefined

@@ -1,8 +1,8 @@
 import { below, type Rules, rules } from './rules.js'
 import { scalarText } from './scalar.js'
-import { type At, isMapping, type Mapping, mapping, placeOf, push, put, same, setPlace, type Tree } from './tree.js'
+import { type DocumentPath, isMapping, type Mapping, mapping, locationOf, push, put, same, setLocation, type Tree } from './tree.js'
 
-type Merge = (base: Tree, over: Tree, at: At, inner: Rules<Merge>) => Tree
+type Merge = (base: Tree, over: Tree, at: DocumentPath, inner: Rules<Merge>) => Tree
 
 /**
  * Turns a mapping into a list of KEY=VALUE, so that both forms can be joined. Of equal keys the last one wins later
@@ -19,7 +19,7 @@ function toSequence(value: Tree): Tree[] {
   )
   const out: Tree[] = []
   for (const [k, text] of entries.sort(([, a], [, b]) => (a < b ? -1 : 1))) {
-    setPlace(out, out.length, placeOf(value, k))
+    setLocation(out, out.length, locationOf(value, k))
     out.push(text)
   }
   return out
@@ -39,7 +39,7 @@ function toMapping(value: Tree, each: () => Tree): Mapping {
   if (Array.isArray(value))
     for (const [i, name] of value.entries()) {
       out[String(name)] = each()
-      setPlace(out, String(name), placeOf(value, i))
+      setLocation(out, String(name), locationOf(value, i))
     }
   return out
 }
@@ -101,13 +101,13 @@ const MERGES = rules<Merge>({
  * Merges `over` into `base`, which is changed. Mappings are merged, lists appended and single values replaced, except
  * at the places in MERGES.
  */
-export const mergeFiles = (base: Mapping, over: Mapping, top: At): Mapping => mappings(base, over, top, MERGES)
+export const mergeFiles = (base: Mapping, over: Mapping, top: DocumentPath): Mapping => mappings(base, over, top, MERGES)
 
 /** Merges a service into the one that it extends, which is changed. */
-export const mergeService = (base: Mapping, over: Mapping, at: At): Mapping =>
+export const mergeService = (base: Mapping, over: Mapping, at: DocumentPath): Mapping =>
   mappings(base, over, at, below(below(MERGES, 'services'), '*'))
 
-function merged(base: Tree, over: Tree, at: At, inner: Rules<Merge> | undefined): Tree {
+function merged(base: Tree, over: Tree, at: DocumentPath, inner: Rules<Merge> | undefined): Tree {
   if (inner?.rule) return inner.rule(base, over, at, inner)
   if (over === null) return base
   if (isMapping(base)) {
@@ -121,7 +121,7 @@ function merged(base: Tree, over: Tree, at: At, inner: Rules<Merge> | undefined)
   return over
 }
 
-function mappings(base: Mapping, over: Mapping, at: At, inner: Rules<Merge> | undefined): Mapping {
+function mappings(base: Mapping, over: Mapping, at: DocumentPath, inner: Rules<Merge> | undefined): Mapping {
   for (const [key, value] of Object.entries(over)) {
     const isNew = !(key in base) || key.startsWith('x-')
     put(base, key, over, isNew ? value : merged(base[key]!, value, at.down(over, key), below(inner, key)))
@@ -130,7 +130,7 @@ function mappings(base: Mapping, over: Mapping, at: At, inner: Rules<Merge> | un
 }
 
 /** Merges lists of address pools. Pools with the same subnet are merged. */
-function pools(base: Tree, over: Tree, at: At, inner: Rules<Merge> | undefined): Tree {
+function pools(base: Tree, over: Tree, at: DocumentPath, inner: Rules<Merge> | undefined): Tree {
   if (!Array.isArray(base) || !Array.isArray(over)) return over
   const out: Tree[] = []
   const place = (pool: Mapping, from: Tree[], i: number): void => {

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { type At, type Mapping, mapping } from './tree.js'
+import { type DocumentPath, type Mapping, mapping } from './tree.js'
 
 const PROPAGATION = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave']
 
@@ -9,7 +9,7 @@ const isDrive = (text: string): boolean => /^[A-Za-z]$/.test(text)
 export const isHostPath = (source: string): boolean => /^(?:[./~]|\\\\|[A-Za-z]:)/.test(source)
 
 /** Reads "SOURCE:TARGET:OPTION,OPTION" into the long form. */
-export function parseVolume(text: string, at: At): Mapping {
+export function parseVolume(text: string, at: DocumentPath): Mapping {
   if (text === '') at.fail('a volume needs at least a target')
   const parts: string[] = []
   for (const part of text.split(':')) {
@@ -45,7 +45,7 @@ export function parseVolume(text: string, at: At): Mapping {
 }
 
 /** Reads "/dev/a:/dev/b:rwm" into the long form. */
-export function parseDevice(text: string, at: At): Mapping {
+export function parseDevice(text: string, at: DocumentPath): Mapping {
   const [source, target, permissions, ...more] = text.split(':') as [string, ...string[]]
   if (more.length > 0) at.fail(`${JSON.stringify(text)} has too many colons: use source, target and permissions`)
   return mapping({ source, target: target || source, permissions: permissions ?? 'rwm' })

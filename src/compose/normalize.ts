@@ -1,5 +1,5 @@
 import { scalarText } from './scalar.js'
-import { type At, isMapping, type Mapping, mapping, type Tree } from './tree.js'
+import { type DocumentPath, isMapping, type Mapping, mapping, type Tree } from './tree.js'
 import type { Lookup } from './variables.js'
 
 const each = (v: Tree | undefined): [string, Mapping][] =>
@@ -50,9 +50,9 @@ export function normalize(model: Mapping, name: string, lookup: Lookup): void {
     }
     if (isMapping(s.build)) {
       if (!('dockerfile' in s.build || 'dockerfile_inline' in s.build)) s.build.dockerfile = 'Dockerfile'
-      if (s.build.args !== undefined) s.build.args = known(s.build.args, lookup, false)
+      if (s.build.args !== undefined) s.build.args = resolveBareKeys(s.build.args, lookup, false)
     }
-    if (s.environment !== undefined) s.environment = known(s.environment, lookup, true)
+    if (s.environment !== undefined) s.environment = resolveBareKeys(s.environment, lookup, true)
     implyDependencies(s)
   }
   if (usesDefault) {
@@ -73,7 +73,7 @@ export function normalize(model: Mapping, name: string, lookup: Lookup): void {
   }
 }
 
-function known(value: Tree, lookup: Lookup, keepsUnknown: boolean): Tree {
+function resolveBareKeys(value: Tree, lookup: Lookup, keepsUnknown: boolean): Tree {
   if (Array.isArray(value))
     return value.flatMap((v): Tree[] => {
       if (typeof v !== 'string' || v.includes('=')) return [v]
@@ -111,7 +111,7 @@ function implyDependencies(s: Mapping): void {
  *
  * @throws invalid `composeFile` with the place of the mistake
  */
-export function checkResources(model: Mapping, top: At): void {
+export function checkResources(model: Mapping, top: DocumentPath): void {
   const check = (section: string, key: string, v: Mapping, sources: readonly string[]): void => {
     const at = top.down(model, section).down(model[section] as Mapping, key)
     const isExternal = v.external === true || v.external === 'true'

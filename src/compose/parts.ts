@@ -1,4 +1,4 @@
-import { list, map, type Shape, struct, type TypeOf } from './shape.js'
+import { list, map, type Schema, struct, type TypeOf } from './shape.js'
 import { isMapping } from './tree.js'
 import {
   always,
@@ -12,7 +12,7 @@ import {
   hosts,
   oneOf,
   size,
-  someTexts,
+  stringOrList,
   text,
   textOrNumber,
   texts,
@@ -23,7 +23,7 @@ import {
 // it.
 
 /** A shape that also accepts null, and keeps it. */
-export const nullable = <T>(of: Shape<T>): Shape<T | null> => ({
+export const nullable = <T>(of: Schema<T>): Schema<T | null> => ({
   read: (v, at) => (v === null ? null : of.read(v, at)),
   json: (v) => (v === null ? 'null' : of.json(v)),
   yaml: (v) => (v === null ? null : of.yaml(v)),
@@ -32,7 +32,7 @@ export const nullable = <T>(of: Shape<T>): Shape<T | null> => ({
 
 const single = struct({ soft: whole, hard: whole })
 /** One limit for a container's processes. A single number stands for both the soft and the hard limit. */
-export const ulimit: Shape<{ readonly soft: number; readonly hard: number; readonly isSingle: boolean }> = {
+export const ulimit: Schema<{ readonly soft: number; readonly hard: number; readonly isSingle: boolean }> = {
   read: (v, at) => {
     if (!isMapping(v)) {
       const both = whole.read(v, at)
@@ -54,7 +54,7 @@ export const fileReferences = list(fileReference)
 /** A secret or config as a service uses it. */
 export type FileReference = TypeOf<typeof fileReference>
 
-const gpuCount: Shape<number> = {
+const gpuCount: Schema<number> = {
   ...whole,
   read: (v, at) => (typeof v === 'string' && v.toLowerCase() === 'all' ? -1 : whole.read(v, at)),
 }
@@ -85,8 +85,8 @@ export const build = struct(
     args: environment,
     ssh: sshKeys,
     labels: texts,
-    cache_from: someTexts,
-    cache_to: someTexts,
+    cache_from: stringOrList,
+    cache_to: stringOrList,
     no_cache: flag,
     additional_contexts: texts,
     pull: flag,
@@ -96,9 +96,9 @@ export const build = struct(
     target: text,
     secrets: fileReferences,
     shm_size: size,
-    tags: someTexts,
+    tags: stringOrList,
     ulimits,
-    platforms: someTexts,
+    platforms: stringOrList,
     privileged: flag,
   },
   {
@@ -162,8 +162,8 @@ export const deploy = struct({
   endpoint_mode: text,
 })
 
-const test: Shape<readonly string[]> = {
-  ...someTexts,
+const test: Schema<readonly string[]> = {
+  ...stringOrList,
   read: (v, at) => {
     if (typeof v === 'string') return ['CMD-SHELL', v]
     const words = command.read(v, at)
@@ -244,7 +244,7 @@ const endpoint = struct({
   driver_opts: texts,
 })
 /** The networks of a service, with its settings there; null if it has none. */
-export const endpoints: Shape<Readonly<Record<string, TypeOf<typeof endpoint> | null>>> = map(
+export const endpoints: Schema<Readonly<Record<string, TypeOf<typeof endpoint> | null>>> = map(
   nullable(endpoint),
   () => null,
 )
@@ -260,7 +260,7 @@ export const dependencies = map(
 
 const envFile = struct({ path: text, required: always(flag, false), format: oneOf('raw') })
 /** Files with environment variables. */
-export const envFiles: Shape<readonly TypeOf<typeof envFile>[]> = list({
+export const envFiles: Schema<readonly TypeOf<typeof envFile>[]> = list({
   ...envFile,
   json: (v) => (v.required ? text.json(v.path ?? '') : envFile.json(v)),
   yaml: (v) => (v.required ? v.path : new Map(Object.entries({ path: v.path, required: v.required }))),

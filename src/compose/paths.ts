@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { below, type Rules, rules } from './rules.js'
-import { type At, changeEach, isMapping, type Mapping, type Tree } from './tree.js'
+import { type DocumentPath, changeEach, isMapping, type Mapping, type Tree } from './tree.js'
 
 /** The directory at which relative paths start, and the one that ~ stands for. */
 export interface Base {
@@ -8,7 +8,7 @@ export interface Base {
   readonly home: string
 }
 
-type Resolve = (value: Tree, base: Base, at: At) => Tree
+type Resolve = (value: Tree, base: Base, at: DocumentPath) => Tree
 
 /** Makes a path absolute. "" and Windows paths stay as they are. */
 export function absolutePath(path: string, base: Base): string {
@@ -55,11 +55,11 @@ const PATHS = rules<Resolve>({
 })
 
 /** Makes all paths of a project absolute, in place. */
-export function resolvePaths(value: Mapping, base: Base, top: At): void {
+export function resolvePaths(value: Mapping, base: Base, top: DocumentPath): void {
   resolve(value, base, top, PATHS)
 }
 
-function resolve(value: Tree, base: Base, at: At, here: Rules<Resolve> | undefined): Tree {
+function resolve(value: Tree, base: Base, at: DocumentPath, here: Rules<Resolve> | undefined): Tree {
   if (!here) return value
   if (here.rule) return here.rule(value, base, at)
   changeEach(value, at, (v, inner, key) => resolve(v, base, inner, below(here, key)))

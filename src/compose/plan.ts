@@ -1,8 +1,8 @@
 import { COMPOSE_VERSION, LABEL, SHORT_HASH_VERSION } from './labels.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
-import { type Known, referredServices, resolveReferences } from './references.js'
-import { configHash, isLater } from './render.js'
+import { type ContainerRef, referredServices, resolveReferences } from './references.js'
+import { configHash, usesShortHash } from './render.js'
 import { resources } from './resources.js'
 import {
   type Container,
@@ -25,7 +25,7 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
   const steps: Step[] = []
   const kept: Container[] = []
   const warnings: string[] = []
-  const ground = resources(p, existing, steps, warnings)
+  const resourceSteps = resources(p, existing, steps, warnings)
   const own = existing.containers.filter((c) => !isOneOff(c))
   const orphans = own.filter(
     (c) => !(c.Labels[LABEL.service]! in p.services) && !(c.Labels[LABEL.service]! in p.disabled),
@@ -37,8 +37,8 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
     warnings.push(
       `Found orphan containers (${orphans.map(containerName).join(', ')}) of services that the files no longer have: --remove-orphans removes them`,
     )
-  const made = new Map<string, Known[]>()
-  const containers = (service: string): readonly Known[] => made.get(service) ?? []
+  const planned = new Map<string, ContainerRef[]>()
+  const containers = (service: string): readonly ContainerRef[] => planned.get(service) ?? []
   for (const name of inOrder(p)) {
     if (o.untouched?.includes(name)) continue
     const s = p.services[name]!
@@ -51,7 +51,7 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
         resolved !== null &&
         (configHash(resolved) === text ||
           configHash(resolved, SHORT_HASH_VERSION) === text ||
-          configHash(asked(resolved, c)) === text)
+          configHash(withLabelledDependencies(resolved, c)) === text)
       )
     }
     const image = existing.images[imageOf(p, name)]
@@ -67,10 +67,10 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
       ...(s.volumes ?? []).map((v) => `volume ${v.source}`),
     ]
     const needs = [
-      ...uses.filter((g) => ground.has(g)),
+      ...uses.filter((g) => resourceSteps.has(g)),
       ...referredServices(s).flatMap((r) => containers(r).map((c) => `create ${c.name}`)),
     ]
-    const all: Known[] = []
+    const all: ContainerRef[] = []
     const starts: { name: string; container: Container | null; after: readonly string[] }[] = []
     for (const c of present.slice(wanted))
       steps.push({ id: `remove ${c.Id}`, after: [], do: 'remove', name: containerName(c), container: c })
@@ -106,7 +106,7 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
       all.push({ id: null, name: as })
       starts.push({ name: as, container: null, after: [`create ${as}`] })
     }
-    made.set(name, all)
+    planned.set(name, all)
     if (!o.starts) continue
     const dependencies = Object.entries(s.depends_on ?? {}).filter(([d]) => d in p.services)
     const after = dependencies.flatMap(([d]) => containers(d).map((c) => `start ${c.name}`))
@@ -124,7 +124,7 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
       })
     }
   }
-  const version = own.map((c) => c.Labels[LABEL.version]).find(isLater) ?? o.stockVersion ?? COMPOSE_VERSION
+  const version = own.map((c) => c.Labels[LABEL.version]).find(usesShortHash) ?? o.installedVersion ?? COMPOSE_VERSION
   return { steps, kept, warnings, version }
 }
 
@@ -133,7 +133,7 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
  * lists. Others were missing because of `--no-deps` or of a profile that was not active. Before version 2.30, this
  * changes the hash.
  */
-function asked(s: Service, c: Container): Service {
+function withLabelledDependencies(s: Service, c: Container): Service {
   const label = c.Labels[LABEL.dependencies]
   if (label === undefined || !s.depends_on) return s
   const names = new Set(label.split(',').map((d) => d.split(':')[0]!))

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
-import { type At, type Mapping, mapping } from './tree.js'
+import { type DocumentPath, type Mapping, mapping } from './tree.js'
 
-function range(text: string, what: string, at: At): [number, number] {
+function range(text: string, what: string, at: DocumentPath): [number, number] {
   const m = /^(\d+)(?:-(\d+))?$/.exec(text)
   const [first, last] = [Number(m?.[1]), Number(m?.[2] ?? m?.[1])]
   if (!m || last < first || last > 65535)
@@ -10,7 +10,7 @@ function range(text: string, what: string, at: At): [number, number] {
 }
 
 /** Reads "[HOST_IP:][PUBLISHED:]TARGET[/PROTOCOL]" into the long form. A range gives one entry for each port. */
-export function parsePort(text: string, at: At): Mapping[] {
+export function parsePort(text: string, at: DocumentPath): Mapping[] {
   const [spec = '', protocol = 'tcp', ...more] = text.split('/')
   if (more.length > 0 || !['tcp', 'udp', 'sctp'].includes(protocol.toLowerCase()))
     at.fail(`${JSON.stringify(text)}: the protocol must be tcp, udp or sctp`)

@@ -3,8 +3,8 @@ import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
 import { type Files, Loader } from './loader.js'
 import { type FileObject, type Network, SECTIONS, type Service, type Volume } from './model.js'
 import { normalize } from './normalize.js'
-import type { Shape } from './shape.js'
-import { At, composeError, isMapping, type Key, type Mapping, mapping, noFile } from './tree.js'
+import type { Schema } from './shape.js'
+import { DocumentPath, composeError, isMapping, type Key, type Mapping, mapping, noFile } from './tree.js'
 import { type Lookup, substitute } from './variables.js'
 
 /** A project as its files describe it. */
@@ -28,7 +28,7 @@ export interface Project {
   /** The character between the parts of names. That of docker-compose 1 was "_". */
   readonly separator: '-' | '_'
   /** Adds the source location to a message about the value at `path`. */
-  readonly say: (path: readonly Key[], what: string) => string
+  readonly withLocation: (path: readonly Key[], what: string) => string
 }
 
 /** How a project is read. The steps from `interpolates` to `isChecked` are only left out if their option is false. */
@@ -76,7 +76,7 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const project = assemble(model, name, o)
   if (o.isChecked ?? true) checkProject(project, model, !o.isStack)
   const services = Object.entries(project.services).map(([n, s]): [string, Service] => {
-    const at = At.top.down(model, 'services').down(model.services as Mapping, n)
+    const at = DocumentPath.top.down(model, 'services').down(model.services as Mapping, n)
     const own = (model.services as Mapping)[n] as Mapping
     return [n, withFiles(s, files, lookup, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })]
   })
@@ -109,17 +109,17 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
   for (const [key, v] of Object.entries(model)) {
     if (key.startsWith('x-')) extensions[key] = v
     else if (key === 'models')
-      At.top.down(model, key).fail('models are not supported: run the model as a service of its own')
+      DocumentPath.top.down(model, key).fail('models are not supported: run the model as a service of its own')
     else if (!known.has(key))
-      At.top.down(model, key).fail(`unknown top-level key: use ${[...known].sort().join(', ')} or include`)
+      DocumentPath.top.down(model, key).fail(`unknown top-level key: use ${[...known].sort().join(', ')} or include`)
   }
   const section = <T>(
     key: keyof typeof SECTIONS,
-    shape: Shape<Readonly<Record<string, T>>>,
+    shape: Schema<Readonly<Record<string, T>>>,
   ): Readonly<Record<string, T>> => {
     const v = model[key]
     if (v === undefined || v === null) return {}
-    const at = At.top.down(model, key)
+    const at = DocumentPath.top.down(model, key)
     if (isMapping(v))
       for (const k of Object.keys(v))
         if (!/^[a-zA-Z0-9._-]+$/.test(k)) at.down(v, k).fail('a name may contain only letters, digits, . - and _')
@@ -142,7 +142,7 @@ function assemble(model: Mapping, name: string, o: ProjectOptions): Project {
     profiles: o.profiles,
     separator: o.separator ?? '-',
     platform: o.lookup('DOCKER_DEFAULT_PLATFORM') || undefined,
-    say: (path, what) => locate(model, path).say(what),
+    withLocation: (path, what) => locate(model, path).withLocation(what),
   }
 }
 
@@ -180,7 +180,7 @@ export function withoutUnused(p: Project): Project {
 /**
  * Adds the variables and labels from the files in env_file and label_file. Those of the service itself take precedence.
  */
-function withFiles(s: Service, files: Files, lookup: Lookup, at: { readonly env: At; readonly label: At }): Service {
+function withFiles(s: Service, files: Files, lookup: Lookup, at: { readonly env: DocumentPath; readonly label: DocumentPath }): Service {
   if (!s.env_file?.length && !s.label_file?.length) return s
   const environment = new Map<string, string | null>()
   for (const { path = '', required = true, format } of s.env_file ?? []) {

@@ -1,13 +1,13 @@
 import type { Service } from './model.js'
 
 /** A container of this project that others may refer to. Its id is null if it is yet to be created. */
-export interface Known {
+export interface ContainerRef {
   readonly id: string | null
   readonly name: string
 }
 
 /** Finds the containers of a service, including those that will be created. */
-export type Containers = (service: string) => readonly Known[]
+export type Containers = (service: string) => readonly ContainerRef[]
 
 const PREFIX = 'service:'
 
@@ -24,10 +24,10 @@ export function referredServices(s: Service): string[] {
  */
 export function resolveReferences(s: Service, containers: Containers): Service | null {
   if (!s.network_mode && !s.ipc && !s.pid && !s.volumes_from) return s
-  let isWhole = true
+  let isResolved = true
   const first = (service: string): string => {
     const [found] = [...containers(service)].sort((a, b) => (a.name < b.name ? -1 : 1))
-    if (!found?.id) isWhole = false
+    if (!found?.id) isResolved = false
     return found?.id ?? ''
   }
   const mode = (m: string | undefined): string | undefined =>
@@ -43,5 +43,5 @@ export function resolveReferences(s: Service, containers: Containers): Service |
     ...(s.pid ? { pid: mode(s.pid)! } : {}),
     ...(from ? { volumes_from: from } : {}),
   }
-  return isWhole ? resolved : null
+  return isResolved ? resolved : null
 }

@@ -4,7 +4,7 @@ import { COMPOSE_VERSION } from './labels.js'
 import { SECTIONS, type Service, service } from './model.js'
 import type { Project } from './project.js'
 import { plainScalar } from './scalar.js'
-import { free, jsonText, naturalOrder, type Shape } from './shape.js'
+import { free, jsonText, naturalOrder, type Schema } from './shape.js'
 
 /** Removes contents that must not be shown: those of secrets, and of configs that come from a variable. */
 const files = (all: Project['configs'], isSecret: boolean): Project['configs'] =>
@@ -12,7 +12,7 @@ const files = (all: Project['configs'], isSecret: boolean): Project['configs'] =
     Object.entries(all).map(([k, f]) => [k, isSecret || f.environment ? { ...f, content: undefined } : f]),
   ) as Project['configs']
 
-const sections = (p: Project): [string, Shape<never>, Readonly<Record<string, never>>][] =>
+const sections = (p: Project): [string, Schema<never>, Readonly<Record<string, never>>][] =>
   (
     [
       ['services', SECTIONS.services, p.services],
@@ -20,7 +20,7 @@ const sections = (p: Project): [string, Shape<never>, Readonly<Record<string, ne
       ['volumes', SECTIONS.volumes, p.volumes],
       ['secrets', SECTIONS.secrets, files(p.secrets, true)],
       ['configs', SECTIONS.configs, files(p.configs, false)],
-    ] as unknown as [string, Shape<never>, Readonly<Record<string, never>>][]
+    ] as unknown as [string, Schema<never>, Readonly<Record<string, never>>][]
   ).filter(([key, , v]) => key === 'services' || Object.keys(v).length > 0)
 
 /** The project in its normal form, as `docker compose config` prints it. */
@@ -93,8 +93,8 @@ function indented(json: string): string {
 export function configHash(s: Service, version: string = COMPOSE_VERSION): string {
   const known = hashes.get(s) ?? new Map<boolean, string>()
   hashes.set(s, known)
-  const hash = known.get(isLater(version)) ?? hashOf(s, version)
-  known.set(isLater(version), hash)
+  const hash = known.get(usesShortHash(version)) ?? hashOf(s, version)
+  known.set(usesShortHash(version), hash)
   return hash
 }
 
@@ -104,14 +104,14 @@ function hashOf(s: Service, version: string): string {
   const { build, pull_policy, scale, ...rest } = s
   const { replicas, ...deploy } = s.deploy ?? {}
   const shaping = { ...rest, ...(s.deploy ? { deploy } : {}) } as Service
-  const hashed = isLater(version) ? { ...shaping, depends_on: undefined, profiles: undefined } : shaping
+  const hashed = usesShortHash(version) ? { ...shaping, depends_on: undefined, profiles: undefined } : shaping
   return createHash('sha256')
     .update(service.json(hashed as Service))
     .digest('hex')
 }
 
 /** Whether a version of docker compose is 2.30 or later. */
-export function isLater(version: string | undefined): boolean {
+export function usesShortHash(version: string | undefined): boolean {
   const [major = 0, minor = 0] = (version ?? '').split('.').map(Number)
   return major > 2 || (major === 2 && minor >= 30)
 }

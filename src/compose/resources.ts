@@ -16,7 +16,7 @@ const projectLabels = (p: Project, kind: string, key: string, own: Readonly<Reco
  * ls` finds projects by them, even one whose creation was interrupted.
  */
 export function resources(p: Project, existing: Existing, steps: Step[], warnings: string[]): Set<string> {
-  const ground = new Set<string>()
+  const stepIds = new Set<string>()
   const warnAbout = (
     what: 'network' | 'volume',
     key: string,
@@ -28,12 +28,12 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
       const remedy =
         what === 'network' ? 'run "down" first' : 'remove it first, which deletes the data of a local volume'
       const text = `the ${what} ${name} differs from the file (${changes.join(', ')}) and is used as it is: to apply the change, ${remedy}`
-      if (changes.length > 0) warnings.push(p.say([`${what}s`, key], text))
+      if (changes.length > 0) warnings.push(p.withLocation([`${what}s`, key], text))
       return
     }
     const whose = owner ? `belongs to the project ${owner}` : 'was not created by compose'
     warnings.push(
-      p.say(
+      p.withLocation(
         [`${what}s`, key],
         `the ${what} ${name} ${whose}: it is used as it is; set external: true to use an existing ${what}`,
       ),
@@ -48,14 +48,14 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
     }
     const network = { ...n, labels: projectLabels(p, LABEL.network, key, n.labels) }
     steps.push({ id: `network ${key}`, after: [], do: 'createNetwork', key, network })
-    ground.add(`network ${key}`)
+    stepIds.add(`network ${key}`)
   }
-  const networks = [...ground]
+  const networks = [...stepIds]
   for (const [key, v] of Object.entries(p.volumes)) {
     const found = existing.volumes.find((e) => e.Name === v.name)
     // The engine would create the volume, but nobody asked for that.
     if (v.external && !found)
-      throw composeError(p.say(['volumes', key], `external volume ${v.name} not found: create it, or remove external`))
+      throw composeError(p.withLocation(['volumes', key], `external volume ${v.name} not found: create it, or remove external`))
     if (v.external) continue
     if (found) {
       warnAbout('volume', key, found, volumeChanges(v, found))
@@ -63,7 +63,7 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
     }
     const volume = { ...v, labels: projectLabels(p, LABEL.volume, key, v.labels) }
     steps.push({ id: `volume ${key}`, after: networks, do: 'createVolume', key, volume })
-    ground.add(`volume ${key}`)
+    stepIds.add(`volume ${key}`)
   }
-  return ground
+  return stepIds
 }

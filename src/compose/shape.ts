@@ -1,11 +1,11 @@
-import { type At, isMapping, type Mapping, mapping, quoted, type Tree } from './tree.js'
+import { type DocumentPath, isMapping, type Mapping, mapping, quoted, type Tree } from './tree.js'
 
 /**
  * How a value of the document is checked, read and written. `json` must give exactly the bytes that Go's encoding/json
  * gives for docker's own types, because the hash that tells whether a container is up to date is calculated from them.
  */
-export interface Shape<T> {
-  read(value: Tree, at: At): T
+export interface Schema<T> {
+  read(value: Tree, at: DocumentPath): T
   json(value: T): string
   yaml(value: T): unknown
   /** Whether the value is left out when it is written. */
@@ -18,11 +18,11 @@ export interface Shape<T> {
 
 /** A schema for values of any type. */
 // biome-ignore lint/suspicious/noExplicitAny: a table of shapes of any kind; TypeOf keeps the kinds.
-export type AnyShape = Shape<any>
+export type AnySchema = Schema<any>
 /** The type of the values that a schema reads. */
-export type TypeOf<S> = S extends Shape<infer T> ? T : never
+export type TypeOf<S> = S extends Schema<infer T> ? T : never
 /** The schemas of a mapping's values, by their keys. */
-export type Fields = Readonly<Record<string, AnyShape>>
+export type Fields = Readonly<Record<string, AnySchema>>
 /** The type of a mapping with these fields. */
 export type Struct<F extends Fields> = { [K in keyof F]?: TypeOf<F[K]> } & {
   /** Keys that begin with x-, which are for the user's own purposes. */
@@ -89,17 +89,17 @@ export interface StructOptions {
   readonly isEmbedded?: boolean
   /** Keys of the specification that are not supported, with the reason or an alternative. */
   readonly refused?: Readonly<Record<string, string>>
-  readonly check?: (value: Mapping, at: At) => void
+  readonly check?: (value: Mapping, at: DocumentPath) => void
 }
 
 /** A mapping with known keys. Unknown ones are refused, with the nearest known key as a suggestion. */
-export function struct<F extends Fields>(fields: F, options: StructOptions = {}): Shape<Struct<F>> {
+export function struct<F extends Fields>(fields: F, options: StructOptions = {}): Schema<Struct<F>> {
   const all = Object.entries(fields)
   const known = Object.keys(fields)
   const { jsonKey = (k: string) => k } = options
   type Value = Struct<F> & Record<string, unknown>
   const shape = {
-    read(value: Tree, at: At): Struct<F> {
+    read(value: Tree, at: DocumentPath): Struct<F> {
       if (!isMapping(value)) return at.fail(`must be a mapping, not ${kind(value)}`)
       const out: Record<string, unknown> = {}
       const extensions = mapping()
@@ -154,7 +154,7 @@ export const kind = (v: Tree): string =>
         : `the ${typeof v} ${typeof v === 'string' ? quoted(v) : v}`
 
 /** A list whose entries all have the same schema. */
-export const list = <T>(of: Shape<T>): Shape<readonly T[]> => ({
+export const list = <T>(of: Schema<T>): Schema<readonly T[]> => ({
   read: (v, at) =>
     Array.isArray(v) ? v.map((e, i) => of.read(e, at.down(v, i))) : at.fail(`must be a list, not ${kind(v)}`),
   json: (v) => `[${v.map(of.json).join(',')}]`,
@@ -164,9 +164,9 @@ export const list = <T>(of: Shape<T>): Shape<readonly T[]> => ({
 
 /** A mapping with any keys, whose values all have the same shape. `nothing` gives the value for a key that has none. */
 export const map = <T>(
-  of: Shape<T>,
-  nothing: (at: At) => T = (at) => of.read(mapping(), at),
-): Shape<Readonly<Record<string, T>>> => ({
+  of: Schema<T>,
+  nothing: (at: DocumentPath) => T = (at) => of.read(mapping(), at),
+): Schema<Readonly<Record<string, T>>> => ({
   read: (v, at) => {
     if (!isMapping(v)) return at.fail(`must be a mapping, not ${kind(v)}`)
     const out: Record<string, T> = {}
@@ -188,7 +188,7 @@ export const map = <T>(
 })
 
 /** Any value, as a key with x- may have. */
-export const free: Shape<Tree> = {
+export const free: Schema<Tree> = {
   read: (v) => v,
   json: (v) =>
     Array.isArray(v)

@@ -64,7 +64,7 @@ export type Recreate = 'changed' | 'always' | 'never'
 /** What `up` and similar commands ask for. */
 export interface PlanOptions {
   /** The version of the host's docker compose, if it has one. */
-  readonly stockVersion?: string | undefined
+  readonly installedVersion?: string | undefined
   readonly recreate: Recreate
   /** The same for services that were not named, but that named ones depend on. */
   readonly recreateDependencies: Recreate

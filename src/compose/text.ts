@@ -1,4 +1,4 @@
-import { composeError, placeText } from './tree.js'
+import { composeError, locationText } from './tree.js'
 
 /** The largest size of a file, in bytes. Nobody writes such a project by hand. */
 export const MAX_FILE_BYTES = 2 * 1024 * 1024
@@ -24,13 +24,13 @@ export function decode(bytes: Uint8Array, file: string): string {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
     if (encoding !== 'utf-8') throw composeError(`${file}: the file is not ${encoding.toUpperCase()} text`)
-    const place = { file, ...firstOddity(bytes) }
-    throw composeError(`${placeText(place)}: invalid UTF-8: save the file as UTF-8`, place)
+    const place = { file, ...firstInvalidUtf8(bytes) }
+    throw composeError(`${locationText(place)}: invalid UTF-8: save the file as UTF-8`, place)
   }
 }
 
 /** The position of the first invalid UTF-8 sequence. In a Windows code page, that is the first ü or é. */
-function firstOddity(bytes: Uint8Array): { line: number; column: number } {
+function firstInvalidUtf8(bytes: Uint8Array): { line: number; column: number } {
   let [good, bad] = [0, bytes.length + 1]
   const read = (end: number, fatal: boolean): string =>
     new TextDecoder('utf-8', { fatal }).decode(bytes.subarray(0, end), { stream: true })

@@ -12,20 +12,20 @@ export interface Mapping {
 export type Key = string | number
 
 /** A source location. Lines and columns count from 1. */
-export interface Place {
+export interface SourceLocation {
   readonly file: string
   readonly line: number
   readonly column: number
 }
 
 /** A place as a text: "compose.yaml:3:5". */
-export const placeText = ({ file, line, column }: Place): string => `${file}:${line}:${column}`
+export const locationText = ({ file, line, column }: SourceLocation): string => `${file}:${line}:${column}`
 
 /**
  * The places where the values of a mapping or list were written. They are kept when values are merged and rewritten, so
  * that errors can name them.
  */
-const places = new WeakMap<object, Map<string, Place>>()
+const places = new WeakMap<object, Map<string, SourceLocation>>()
 
 /** Whether a value is a mapping, not a list or a single value. */
 export const isMapping = (v: unknown): v is Mapping => typeof v === 'object' && v !== null && !Array.isArray(v)
@@ -35,7 +35,7 @@ export const mapping = (from: Readonly<Record<string, Tree>> = {}): Mapping =>
   Object.assign(Object.create(null) as Mapping, from)
 
 /** Records where a value was written. */
-export function setPlace(container: object, key: Key, place: Place | undefined): void {
+export function setLocation(container: object, key: Key, place: SourceLocation | undefined): void {
   if (!place) return
   const known = places.get(container)
   if (known) known.set(String(key), place)
@@ -43,17 +43,17 @@ export function setPlace(container: object, key: Key, place: Place | undefined):
 }
 
 /** The place where a value was written, if it is known. */
-export const placeOf = (container: object, key: Key): Place | undefined => places.get(container)?.get(String(key))
+export const locationOf = (container: object, key: Key): SourceLocation | undefined => places.get(container)?.get(String(key))
 
 /** Puts a value into a mapping, with the place that it has in `from`. */
 export function put(to: Mapping, key: string, from: Mapping, value: Tree = from[key] ?? null): void {
   to[key] = value
-  setPlace(to, key, placeOf(from, key))
+  setLocation(to, key, locationOf(from, key))
 }
 
 /** Appends a value to a list, with the place that it has in `from`. */
 export function push(to: Tree[], value: Tree, from: object, key: Key): void {
-  setPlace(to, to.length, placeOf(from, key))
+  setLocation(to, to.length, locationOf(from, key))
   to.push(value)
 }
 
@@ -89,16 +89,16 @@ export function shown(value: Tree): string {
 }
 
 /** The path to a value from the top of the document. Errors include it, with the nearest place that is known. */
-export class At {
-  static readonly top = new At(null, null, '')
+export class DocumentPath {
+  static readonly top = new DocumentPath(null, null, '')
   private constructor(
-    readonly above: At | null,
+    readonly above: DocumentPath | null,
     readonly container: object | null,
     readonly key: Key,
   ) {}
 
-  down(container: object, key: Key): At {
-    return new At(this, container, key)
+  down(container: object, key: Key): DocumentPath {
+    return new DocumentPath(this, container, key)
   }
 
   get path(): string {
@@ -108,18 +108,18 @@ export class At {
     return above ? `${above}.${this.key}` : this.key
   }
 
-  get place(): Place | undefined {
-    return (this.container && placeOf(this.container, this.key)) || this.above?.place
+  get place(): SourceLocation | undefined {
+    return (this.container && locationOf(this.container, this.key)) || this.above?.place
   }
 
   /** Adds place and path to a message: "compose.yaml:3:5: services.web.ports: ..." */
-  say(what: string): string {
+  withLocation(what: string): string {
     const { place, path } = this
-    return `${place ? `${placeText(place)}: ` : ''}${path ? `${path}: ` : ''}${what}`
+    return `${place ? `${locationText(place)}: ` : ''}${path ? `${path}: ` : ''}${what}`
   }
 
   error(why: string): Error {
-    return composeError(this.say(why), this.place, this.path)
+    return composeError(this.withLocation(why), this.place, this.path)
   }
 
   fail(why: string): never {
@@ -128,13 +128,13 @@ export class At {
 }
 
 /** Replaces each value of a mapping or list by what `change` makes of it. Single values have nothing to replace. */
-export function changeEach(value: Tree, at: At, change: (inner: Tree, at: At, key: Key) => Tree): void {
+export function changeEach(value: Tree, at: DocumentPath, change: (inner: Tree, at: DocumentPath, key: Key) => Tree): void {
   if (Array.isArray(value)) for (const [i, v] of value.entries()) value[i] = change(v, at.down(value, i), i)
   else if (isMapping(value)) for (const [k, v] of Object.entries(value)) value[k] = change(v, at.down(value, k), k)
 }
 
 /** An error for an invalid file. Its fields have the location and path. */
-export const composeError = (message: string, place?: Place, path?: string): Error =>
+export const composeError = (message: string, place?: SourceLocation, path?: string): Error =>
   invalid('composeFile', message, { ...place, path })
 
 /** An error for a project whose file does not exist. */

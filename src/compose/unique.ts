@@ -1,9 +1,9 @@
 import { parseVolume } from './mounts.js'
 import { below, type Rules, rules } from './rules.js'
-import { type At, changeEach, isMapping, type Mapping, push, type Tree } from './tree.js'
+import { type DocumentPath, changeEach, isMapping, type Mapping, push, type Tree } from './tree.js'
 
 /** Identifies an entry of a list among the others; null if it is never a duplicate. */
-type Identity = (entry: Tree, at: At) => string | null
+type Identity = (entry: Tree, at: DocumentPath) => string | null
 
 const variable: Identity = (v, at) =>
   typeof v === 'string' ? v.split('=')[0]! : isMapping(v) || Array.isArray(v) ? at.fail('must be a string') : String(v)
@@ -57,11 +57,11 @@ const IDENTITIES = rules<Identity>({
 })
 
 /** Removes duplicates from the lists of a document. The last of them is kept, at the position of the first. */
-export function keepLast(value: Mapping, top: At): void {
+export function deduplicate(value: Mapping, top: DocumentPath): void {
   walk(value, top, IDENTITIES)
 }
 
-function walk(value: Tree, at: At, here: Rules<Identity> | undefined): Tree {
+function walk(value: Tree, at: DocumentPath, here: Rules<Identity> | undefined): Tree {
   if (!here) return value
   if (isMapping(value)) {
     changeEach(value, at, (v, inner, key) => walk(v, inner, below(here, key)))

@@ -1,11 +1,11 @@
 import { goDuration } from '../common/duration.js'
 import { numberText, scalarText } from './scalar.js'
-import { byText, jsonText, kind, naturalOrder, type Shape } from './shape.js'
+import { byText, jsonText, kind, naturalOrder, type Schema } from './shape.js'
 import { shellWords } from './shell-words.js'
-import { type At, isMapping, type Tree } from './tree.js'
+import { type DocumentPath, isMapping, type Tree } from './tree.js'
 import { parseBytes, parseDuration, singlePrecision } from './units.js'
 
-const scalar = <T extends string | number | boolean>(read: (v: Tree, at: At) => T, zero: T): Shape<T> => ({
+const scalar = <T extends string | number | boolean>(read: (v: Tree, at: DocumentPath) => T, zero: T): Schema<T> => ({
   read,
   json: (v) => (typeof v === 'string' ? jsonText(v) : String(v)),
   yaml: (v) => v,
@@ -13,10 +13,10 @@ const scalar = <T extends string | number | boolean>(read: (v: Tree, at: At) => 
 })
 
 /** A field for which a missing value and zero are different: it is written whenever it was given. */
-export const given = <T>(shape: Shape<T>): Shape<T> => ({ ...shape, isZero: () => false })
+export const given = <T>(shape: Schema<T>): Schema<T> => ({ ...shape, isZero: () => false })
 
 /** A field that is always written, with `initial` if the file does not have it. */
-export const always = <T>(shape: Shape<T>, initial: T): Shape<T> => ({
+export const always = <T>(shape: Schema<T>, initial: T): Schema<T> => ({
   ...shape,
   isZero: () => false,
   initial,
@@ -35,7 +35,7 @@ export const text = scalar(
 export const textOrNumber = scalar((v, at) => (typeof v === 'number' ? numberText(v) : text.read(v, at)), '')
 
 /** One of a few words. */
-export const oneOf = (...words: readonly string[]): Shape<string> => ({
+export const oneOf = (...words: readonly string[]): Schema<string> => ({
   ...text,
   read: (v, at) => {
     const word = text.read(v, at)
@@ -72,7 +72,7 @@ export const whole = scalar((v, at): number => {
 }, 0)
 
 /** A size in bytes, such as 512m. -1 means no limit. */
-export const size: Shape<number> = {
+export const size: Schema<number> = {
   read: (v, at) => {
     const n = typeof v === 'string' ? (v === '-1' ? -1 : parseBytes(v)) : v
     return typeof n === 'number' && Number.isFinite(n)
@@ -85,7 +85,7 @@ export const size: Shape<number> = {
 }
 
 /** A duration in nanoseconds, such as 1m30s. */
-export const duration: Shape<number> = {
+export const duration: Schema<number> = {
   read: (v, at) => {
     const n = typeof v === 'string' ? parseDuration(v) : null
     return n ?? at.fail(`must be a duration with a unit, such as 90s or 1m30s, not ${kind(v)}`)
@@ -96,7 +96,7 @@ export const duration: Shape<number> = {
 }
 
 /** The permission bits of a file, such as 0440. */
-export const fileMode: Shape<number> = {
+export const fileMode: Schema<number> = {
   read: (v, at) => {
     const n =
       typeof v === 'string' ? (/^(0o)?[0-7]+$/.test(v) ? Number.parseInt(v.replace('0o', ''), 8) : Number.NaN) : v
@@ -111,7 +111,7 @@ export const fileMode: Shape<number> = {
 
 const sorted = <T>(v: Readonly<Record<string, T>>): string[] => Object.keys(v).sort(naturalOrder)
 
-function pairs<T>(nothing: T, alone: T): Shape<Readonly<Record<string, string | T>>> {
+function pairs<T>(nothing: T, alone: T): Schema<Readonly<Record<string, string | T>>> {
   return {
     read: (v, at) => {
       const out: Record<string, string | T> = {}
@@ -151,7 +151,7 @@ export const texts = pairs<string>('', '')
 export const environment = pairs<string | null>(null, null)
 
 /** A command as a list of words. A single text is split as in a shell. An empty list differs from a missing one. */
-export const command: Shape<readonly string[]> = {
+export const command: Schema<readonly string[]> = {
   read: (v, at) => {
     if (typeof v === 'string')
       return shellWords(v) ?? at.fail(`${JSON.stringify(v)} has an unclosed quote or bracket: use the list form`)
@@ -165,7 +165,7 @@ export const command: Shape<readonly string[]> = {
 }
 
 /** A string or a list of strings. */
-export const someTexts: Shape<readonly string[]> = {
+export const stringOrList: Schema<readonly string[]> = {
   ...command,
   read: (v, at) => (typeof v === 'string' ? [v] : command.read(v, at)),
   isZero: (v) => v.length === 0,
@@ -173,10 +173,10 @@ export const someTexts: Shape<readonly string[]> = {
 }
 
 /** Host names with their addresses, as sorted texts "NAME=ADDRESS". */
-export const hosts: Shape<readonly string[]> = {
+export const hosts: Schema<readonly string[]> = {
   read: (v, at) => {
     const out: string[] = []
-    const add = (name: string, address: string, here: At): void => {
+    const add = (name: string, address: string, here: DocumentPath): void => {
       if (name === '' || /[:=]/.test(name)) here.fail(`${JSON.stringify(name)} is not a valid hostname`)
       for (const one of address.split(',')) out.push(`${name}=${one.replace(/^\[(.+)\]$/, '$1')}`)
     }

@@ -16,7 +16,7 @@ export interface WatchRule {
   readonly isInitial: boolean
   readonly isWanted: (path: string) => boolean
   /** Whether no file below the directory can matter, so that it need not be watched. */
-  readonly isClosed: (directory: string) => boolean
+  readonly isPruned: (directory: string) => boolean
 }
 
 /** A file of the host that was added, changed or removed, and its path in the containers. */
@@ -35,7 +35,7 @@ export interface WatchWork {
 }
 
 /** Temporary and metadata files of editors and tools. */
-const PASSING = [
+const EDITOR_FILES = [
   ...['**/*~', '**/.*.sw?', '**/4913', '**/.#*', '**/#*#', '**/*___jb_???___', '**/.goutputstream-*'],
   ...['**/.idea', '**/.DS_Store', '**/._*', '**/.git'],
 ]
@@ -75,7 +75,7 @@ export function watchRules(
         warn(`${at}: ${path} is mounted at ${mount.target} already: it is not watched`)
         return []
       }
-      const isOut = ignoreMatcher([...PASSING, ...cleaned(w.ignore)])
+      const isOut = ignoreMatcher([...EDITOR_FILES, ...cleaned(w.ignore)])
       const includes = w.include?.length ? ignoreMatcher(cleaned(w.include)) : () => true
       const isLeftOut = (file: string): boolean => {
         const own = inside(path, file)
@@ -95,14 +95,14 @@ export function watchRules(
             const own = inside(path, file)
             return own !== null && !isLeftOut(file) && (own === '' || includes(own))
           },
-          isClosed: (directory) => inside(path, directory) === null || (!hasExceptions && isLeftOut(directory)),
+          isPruned: (directory) => inside(path, directory) === null || (!hasExceptions && isLeftOut(directory)),
         },
       ]
     })
   })
 }
 
-const placeOf = (r: WatchRule, file: string): Change => ({
+const toChange = (r: WatchRule, file: string): Change => ({
   from: file,
   to: posix.join(r.target!, inside(r.path, file)!),
 })
@@ -116,7 +116,7 @@ export function workFor(rules: readonly WatchRule[], files: readonly string[]): 
       .map((r) => ({ r, files: files.filter(r.isWanted) }))
       .filter((m) => m.files.length > 0)
     if (met.length === 0) return []
-    const copied = met.flatMap((m) => (m.r.target === null ? [] : m.files.map((f) => placeOf(m.r, f))))
+    const copied = met.flatMap((m) => (m.r.target === null ? [] : m.files.map((f) => toChange(m.r, f))))
     return [
       {
         service,

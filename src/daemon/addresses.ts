@@ -110,7 +110,7 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
  * The node's state after the address of its host or of its managers has changed. Addresses that were equal to the old
  * one follow it; addresses that the operator chose separately stay.
  */
-export function moved(before: NodeState, request: SwarmMoveRequest): NodeState {
+export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): NodeState {
   const old = splitHostPort(before.advertiseAddress, 2377, 'advertise address')
   const listening = splitHostPort(before.listenAddress, 2377, 'listen address')
   const given = request.advertiseAddress

@@ -19,7 +19,7 @@ const DETACH_MIN_MS = 500
 const DETACH_MAX_MS = 30_000
 
 /** What this needs of the daemon. */
-export interface AttachedNetworksModules {
+export interface NetworkAttacherModules {
   readonly clock: Clock
   readonly logger: Logger
   /** Aborted as soon as the daemon begins to stop. From then on no manager's answer is waited for. */
@@ -43,7 +43,7 @@ export interface AttachedNetworksModules {
  *     held     the container is on the network, or is about to join it
  *     leaving  the container has left; the detach is retried until a manager acknowledges it
  */
-export class AttachedNetworks {
+export class NetworkAttacher {
   /** From "sandbox network" to the id of the attachment's task. */
   readonly #held = new Map<string, string>()
   readonly #leaving = new Set<string>()
@@ -54,16 +54,16 @@ export class AttachedNetworks {
   private constructor(
     dir: string,
     private readonly inner: NetworkService,
-    private readonly deps: AttachedNetworksModules,
+    private readonly deps: NetworkAttacherModules,
   ) {
     this.#file = join(dir, 'attachments.json')
   }
 
-  static wrap(dir: string, inner: NetworkService, modules: AttachedNetworksModules): NetworkService {
-    const attached = new AttachedNetworks(dir, inner, modules)
+  static wrap(dir: string, inner: NetworkService, modules: NetworkAttacherModules): NetworkService {
+    const attached = new NetworkAttacher(dir, inner, modules)
     const overrides: Partial<NetworkService> = {
       start: (keep) => attached.#start(keep),
-      stop: () => attached.#halt(),
+      stop: () => attached.#shutdown(),
       join: (sandboxId, networkId, request) => attached.#join(sandboxId, networkId, request),
       fetchSwarmNetwork: (name) => attached.#fetch(name),
       leave: async (sandboxId, networkId) => {
@@ -76,7 +76,7 @@ export class AttachedNetworks {
       },
       clusterLeft: async () => {
         await inner.clusterLeft()
-        await attached.#forget()
+        await attached.#clear()
       },
     }
     return new Proxy(inner, {
@@ -101,7 +101,7 @@ export class AttachedNetworks {
     })
   }
 
-  async #halt(): Promise<void> {
+  async #shutdown(): Promise<void> {
     this.#stop.abort()
     await this.#saving
     await this.inner.stop()
@@ -154,8 +154,8 @@ export class AttachedNetworks {
         this.#held.set(key, given)
         await this.#save()
       }
-      const of = (isV6: boolean) => attachment?.addresses.find((a) => a.includes(':') === isV6)?.replace(/\/\d+$/, '')
-      const [v4, v6] = [of(false), of(true)]
+      const addressOf = (isV6: boolean) => attachment?.addresses.find((a) => a.includes(':') === isV6)?.replace(/\/\d+$/, '')
+      const [v4, v6] = [addressOf(false), addressOf(true)]
       const addresses = { ...(v4 ? { ipv4Address: v4 } : {}), ...(v6 ? { ipv6Address: v6 } : {}) }
       const join = async (): Promise<EndpointRecord> => {
         if (attachment?.network) await this.inner.ensureSwarmNetwork(attachment.network)
@@ -210,7 +210,7 @@ export class AttachedNetworks {
     await this.#save()
   }
 
-  async #forget(): Promise<void> {
+  async #clear(): Promise<void> {
     this.#held.clear()
     this.#leaving.clear()
     await this.#save()
@@ -219,9 +219,9 @@ export class AttachedNetworks {
   #save(): Promise<void> {
     const write = (): Promise<void> =>
       writeDurable(this.#file, JSON.stringify({ held: Object.fromEntries(this.#held), leaving: [...this.#leaving] }))
-    const turn = this.#saving.then(write)
-    this.#saving = turn.catch(() => {}) // whoever asked for the write gets the error
-    return turn
+    const saved = this.#saving.then(write)
+    this.#saving = saved.catch(() => {}) // whoever asked for the write gets the error
+    return saved
   }
 }
 

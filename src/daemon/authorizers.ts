@@ -6,7 +6,7 @@ import type { Plugins } from '../runtime/index.js'
 /** The capability that authorization plugins declare. */
 const SUBSYSTEM = 'authz'
 /** How long a request waits for a plugin. dockerd has the same limit. */
-const CALL_MS = 30_000
+const CALL_TIMEOUT_MS = 30_000
 
 /** The plugins of the setting `authorization-plugins`, in the form in which the API asks them. */
 export class Authorizers {
@@ -46,9 +46,9 @@ export class Authorizers {
   #authorizer(name: string): Authorizer {
     return {
       name,
-      call: async (method, question) => {
+      call: async (method, payload) => {
         const { client } = await this.plugins.get(name, SUBSYSTEM)
-        return client.call(method, question, { timeoutMs: CALL_MS, retry: true })
+        return client.call(method, payload, { timeoutMs: CALL_TIMEOUT_MS, retry: true })
       },
     }
   }

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } fr
 import { join } from 'node:path'
 import { type Clock, isKind, isOutOfSpace } from '../common/index.js'
 import { cgroupMounts, isSlice, runDirOwners } from '../runtime/index.js'
-import { type CgroupPlace, containersGroup } from './cgroups.js'
+import { type CgroupPaths, containersGroup } from './cgroups.js'
 import { claimCgroup } from './ownership.js'
 
 /** Has the chosen parent. It is in the state directory, which lasts as long as containers can run. */
@@ -16,10 +16,10 @@ export const chosenCgroupParent = (stateDir: string): string | null =>
 
 /** Locks the daemon's cgroup parent. @throws conflict if a flag names one that another daemon has */
 export async function claimCgroups(
-  place: CgroupPlace,
+  place: CgroupPaths,
   o: { readonly isCgroupParentDefault: boolean; readonly dataRoot: string; readonly stateDir: string },
   clock: Clock,
-): Promise<CgroupPlace> {
+): Promise<CgroupPaths> {
   if (o.isCgroupParentDefault) return { ...place, parent: await claimDefaultCgroup(place.parent, o, clock) }
   await claimCgroup(place.parent, clock)
   return place

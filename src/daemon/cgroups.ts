@@ -12,7 +12,7 @@ export interface CgroupPlan {
 }
 
 const DRIVER = /^native\.cgroupdriver=(cgroupfs|systemd)$/i
-const PLAIN = '/shoal'
+const DEFAULT_PARENT = '/shoal'
 /**
  * The group that systemd delegates to this daemon. It belongs to a service that outlives the daemon
  * (native/runtime/delegate.c).
@@ -33,7 +33,7 @@ export function planCgroups(execOptions: readonly string[], cgroupParent: string
   if (DRIVER.exec(execOptions.at(-1) ?? '')?.[1]?.toLowerCase() !== 'systemd')
     return {
       cgroupDriver: 'cgroupfs',
-      cgroupParent: cgroupParent || (root === null ? PLAIN : `${root}${DELEGATED}/containers`),
+      cgroupParent: cgroupParent || (root === null ? DEFAULT_PARENT : `${root}${DELEGATED}/containers`),
     }
   if (root === null)
     throw invalid(
@@ -49,7 +49,7 @@ export function planCgroups(execOptions: readonly string[], cgroupParent: string
 }
 
 /** The final cgroups of containers and shims, after delegation by systemd. */
-export interface CgroupPlace {
+export interface CgroupPaths {
   readonly parent: string
   /** The group for shims that outlive the daemon; null if they stay in the daemon's. */
   readonly shims: string | null
@@ -63,7 +63,7 @@ export function openCgroups(
   o: CgroupPlan & { readonly execRoot: string },
   nativeDir: string,
   logger: Logger,
-): CgroupPlace {
+): CgroupPaths {
   const wantsGroup = o.cgroupParent.endsWith(`${DELEGATED}/containers`)
   if (systemdRoot() === null || !(wantsGroup || isSlice(o.cgroupParent))) return { parent: o.cgroupParent, shims: null }
   try {
@@ -71,7 +71,7 @@ export function openCgroups(
     return { parent: wantsGroup ? `${group}/containers` : o.cgroupParent, shims: `${group}/shims` }
   } catch (e) {
     logger.warn('failed to get a delegated cgroup from systemd', { error: (e as Error).message })
-    return { parent: wantsGroup ? PLAIN : o.cgroupParent, shims: null }
+    return { parent: wantsGroup ? DEFAULT_PARENT : o.cgroupParent, shims: null }
   }
 }
 
@@ -83,7 +83,7 @@ export const containersGroup = (parent: string): string =>
   isSlice(parent) || parent.endsWith('/docker') ? parent : `${parent.replace(/\/$/, '')}/docker`
 
 /** Whether systemd is shutting the host down. If so, no daemon will reattach to running containers. */
-export function isMachineGoingDown(logger: Logger): boolean {
+export function isHostShuttingDown(logger: Logger): boolean {
   if (systemdRoot() === null) return false
   try {
     return native().machineState() === 'stopping'
@@ -97,14 +97,14 @@ export function isMachineGoingDown(logger: Logger): boolean {
  * Programs that serve containers while no daemon runs: shims and their helpers, the resolver, and the tunnels of
  * encrypted networks.
  */
-const STAYS = /^(shoal-|wireguard-go)/
+const LIVE_RESTORE_PROGRAMS = /^(shoal-|wireguard-go)/
 
 /**
  * Moves the shims of running containers, with their helpers, out of the daemon's own unit. Otherwise systemd would find
  * foreign processes in it at the next start. This is done only when the daemon ends, because each move makes all
  * processes of the host wait for a moment before they can start or end.
  */
-export function leaveShims({ shims }: CgroupPlace): void {
+export function moveShimsOutOfUnit({ shims }: CgroupPaths): void {
   const own = /^0::(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1]
   if (own === undefined || shims === null) return
   const home = join('/sys/fs/cgroup', shims)
@@ -112,7 +112,7 @@ export function leaveShims({ shims }: CgroupPlace): void {
   const pids = readFileSync(join('/sys/fs/cgroup', own, 'cgroup.procs'), 'utf8')
   for (const pid of pids.split('\n').filter(Boolean))
     try {
-      if (STAYS.test(readFileSync(`/proc/${pid}/comm`, 'utf8'))) writeFileSync(join(home, 'cgroup.procs'), pid)
+      if (LIVE_RESTORE_PROGRAMS.test(readFileSync(`/proc/${pid}/comm`, 'utf8'))) writeFileSync(join(home, 'cgroup.procs'), pid)
     } catch {
       // The process has ended meanwhile.
     }

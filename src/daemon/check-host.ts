@@ -2,12 +2,12 @@ import { realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemClock } from '../common/index.js'
 import type { ContainerView } from '../engine/index.js'
-import { checkHost, type Finding, findingLines, type SocketMount, type WantedPort } from '../host-check/index.js'
+import { checkHost, type Finding, findingLines, type SocketMount, type RequiredPort } from '../host-check/index.js'
 import { createCaClient, type ManagerTime } from '../manager/index.js'
 import { defaultBridge } from '../overlay/index.js'
 import { splitHostPort } from './addresses.js'
 import { metricsAddress, parseHost } from './check.js'
-import { buildFacts } from './facts.js'
+import { buildInfo } from './facts.js'
 import { NodeStateStore } from './node-state.js'
 import type { DaemonOptions } from './options.js'
 import { knownNetworkName } from './state-dir.js'
@@ -40,11 +40,11 @@ export async function checkThisHost(
     packetRules: o.iptables,
     forwarding: o.ipForward,
     bridge: o.bridge && o.bridge !== 'none' ? o.bridge : defaultBridge(knownNetworkName(o.execRoot)),
-    ports: wantedPorts(o, swarm && { isManager: swarm.identity.role === 'manager', listen: swarm.state.listenAddress }),
+    ports: requiredPorts(o, swarm && { isManager: swarm.identity.role === 'manager', listen: swarm.state.listenAddress }),
     ...(containers && { socketMounts: containers.flatMap(socketMounts) }),
     nowMs: systemClock.now(),
-    builtMs: Date.parse(buildFacts(top).buildTime),
-    managerTime: () => firstTime(managers),
+    builtMs: Date.parse(buildInfo(top).buildTime),
+    managerTime: () => firstManagerTime(managers),
   })
 }
 
@@ -66,13 +66,13 @@ function socketMounts({ name, state, config, mounts }: ContainerView): SocketMou
  * The ports that a daemon with these settings needs; pure. `swarm`: the node's state, null on a host in no swarm, which
  * needs the swarm's ports later or never.
  */
-export function wantedPorts(
+export function requiredPorts(
   o: Pick<DaemonOptions, 'hosts' | 'tls' | 'metricsAddr'>,
   swarm: { readonly isManager: boolean; readonly listen: string } | null,
-): WantedPort[] {
+): RequiredPort[] {
   const tcp = { protocol: 'tcp' as const, isForLater: false }
   return [
-    ...o.hosts.flatMap((host): WantedPort[] => {
+    ...o.hosts.flatMap((host): RequiredPort[] => {
       const where = parseHost(host, o.tls)
       return where.kind === 'tcp' ? [{ ...tcp, port: where.port, use: 'the API', flag: '--host' }] : []
     }),
@@ -97,7 +97,7 @@ export function wantedPorts(
 }
 
 /** The time of the first manager that answers. */
-async function firstTime(managers: readonly string[]): Promise<ManagerTime | null> {
+async function firstManagerTime(managers: readonly string[]): Promise<ManagerTime | null> {
   const ca = createCaClient({ clock: systemClock })
   const answers = managers.map(async (address) => {
     const time = await ca.timeOf(address)

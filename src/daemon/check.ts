@@ -54,7 +54,7 @@ export const listenHost = (host: string, tls: boolean): string => host || (tls ?
 const CIDR4 = /^(\d{1,3}(?:\.\d{1,3}){3})\/(\d{1,2})$/
 
 /** Returns all errors in settings whose types are valid. It reads only the files that they name. */
-export function mistakesOf(o: DaemonOptions): string[] {
+export function validateOptions(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   const attempt = (check: () => void): void => {
     try {
@@ -78,7 +78,7 @@ export function mistakesOf(o: DaemonOptions): string[] {
     if (proxy !== '' && !URL.canParse(/^[a-z\d]+:\/\//i.test(proxy) ? proxy : `http://${proxy}`))
       mistakes.push(`proxy "${shownProxy(proxy)}": use http://[USER:PASSWORD@]HOST:PORT`)
   for (const address of o.dns) if (isIP(address) === 0) mistakes.push(`dns "${address}" is not an IP address`)
-  mistakes.push(...bridgeMistakes(o), ...defaultMistakes(o))
+  mistakes.push(...validateBridge(o), ...validateContainerDefaults(o))
   for (const { base, size } of o.defaultAddressPools) {
     const isBlock = (isBlock4(base) && size <= 30) || (isBlock6(base) && size <= 126)
     if (!isBlock || Number(base.split('/')[1]) > size)
@@ -86,7 +86,7 @@ export function mistakesOf(o: DaemonOptions): string[] {
   }
   if (o.mtu !== 0 && (o.mtu < 68 || o.mtu > 65535)) mistakes.push(`mtu ${o.mtu}: use 68 to 65535, or 0 for the host's`)
   attempt(() => checkLogDriver(o.logDriver, o.logOptions))
-  if (o.tls) mistakes.push(...tlsMistakes(o))
+  if (o.tls) mistakes.push(...validateTls(o))
   if (o.group !== 'docker' && groupId(o.group) === null) mistakes.push(`group "${o.group}": there is no such group`)
   mistakes.push(...o.refused)
   return mistakes
@@ -96,7 +96,7 @@ export function mistakesOf(o: DaemonOptions): string[] {
  * Mistakes in the certificates: files that are missing, that do not belong together, or that no client accepts any
  * more, such as those with SHA-1 signatures.
  */
-function tlsMistakes(o: DaemonOptions): string[] {
+function validateTls(o: DaemonOptions): string[] {
   const files: (readonly [string, string])[] = [
     ['tlscert', o.tlsCert],
     ['tlskey', o.tlsKey],
@@ -129,7 +129,7 @@ const isBlock6 = (text: string): boolean => {
   return rest.length === 0 && isIP(ip) === 6 && /^\d{1,3}$/.test(bits) && Number(bits) <= 128
 }
 
-function bridgeMistakes(o: DaemonOptions): string[] {
+function validateBridge(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   if (o.bip !== '' && (!isBlock4(o.bip) || Number(o.bip.split('/')[1]) > 30))
     mistakes.push(`bip "${o.bip}": use ADDRESS/BITS, e.g. 172.17.0.1/16`)
@@ -152,7 +152,7 @@ function bridgeMistakes(o: DaemonOptions): string[] {
   return mistakes
 }
 
-function defaultMistakes(o: DaemonOptions): string[] {
+function validateContainerDefaults(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   if (!['', 'private', 'shareable'].includes(o.defaultIpcMode))
     mistakes.push(`default IPC mode "${o.defaultIpcMode}" is not supported: use private or shareable`)

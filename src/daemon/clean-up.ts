@@ -2,7 +2,7 @@ import type { CleanUp } from '#proto'
 import type { Api } from '../api/index.js'
 
 /** Does what `shoal system prune --force` does, on this host. Resolves with the number of bytes that it has freed. */
-export async function cleanUp(api: Pick<Api, 'post'>, { all, volumes, filters }: CleanUp): Promise<number> {
+export async function systemPrune(api: Pick<Api, 'post'>, { all, volumes, filters }: CleanUp): Promise<number> {
   const wanted: Record<string, string[]> = {}
   for (const text of filters) {
     const [name = '', value = ''] = text.split(/=(.*)/s)

@@ -25,12 +25,12 @@ const KINDS = [
   ObjectKind.KIND_CONFIG,
 ]
 /** How long to wait, in ms, before a lost watch is opened again. */
-const REOPEN_MS = 1000
+const WATCH_RETRY_MS = 1000
 
 /**
  * Publishes the cluster's events until the signal fires. Changes made while a watch was lost are not reported later.
  */
-export async function followCluster(
+export async function watchClusterEvents(
   control: ControlApi,
   m: { readonly clock: Clock; readonly logger: Logger; readonly publish: (event: ClusterEvent) => void },
   signal: AbortSignal,
@@ -46,7 +46,7 @@ export async function followCluster(
       if (!isKind(caught, 'unavailable')) throw caught
       m.logger.debug('cluster event watch interrupted', { error: String(caught) })
     }
-    await m.clock.sleep(REOPEN_MS, signal).catch(() => {}) // aborted: the loop ends
+    await m.clock.sleep(WATCH_RETRY_MS, signal).catch(() => {}) // aborted: the loop ends
   }
 }
 

@@ -10,7 +10,7 @@ import { conflict, notFound, type ShoalError, unauthorized, unavailable } from '
 import {
   type AttachmentClient,
   type CaClient,
-  type ClusterReach,
+  type NodeProxy,
   type ControlApi,
   formatUnlockKey,
   localAttachments,
@@ -20,15 +20,15 @@ import {
   parseUnlockKey,
   remoteAttachments,
 } from '../manager/index.js'
-import type { Agent, AgentModules, AgentOptions, NodeImages, NodePlace } from '../worker/index.js'
+import type { Agent, AgentModules, AgentOptions, ImageDistribution, SwarmContext } from '../worker/index.js'
 import type { ClusterEvent } from './cluster-events.js'
-import { ManagerSeat } from './manager-seat.js'
+import { ManagerSupervisor } from './manager-seat.js'
 import { Membership } from './membership.js'
-import { NodeCertificate } from './node-certificate.js'
-import { NodeEntry } from './node-entry.js'
-import { type HostModules, managersToAsk, NodeLife } from './node-life.js'
-import { NodeRescue } from './node-rescue.js'
-import { NodeRole } from './node-role.js'
+import { CertificateRenewer } from './node-certificate.js'
+import { SwarmJoin } from './node-entry.js'
+import { type HostModules, managerAddresses, NodeRunner } from './node-life.js'
+import { DisasterRecovery } from './node-rescue.js'
+import { RoleManager } from './node-role.js'
 import { IS_WORKER, LOCKED, NOT_IN_SWARM } from './swarm-words.js'
 
 /** Where the node keeps its state, and how fast its Raft clock ticks. */
@@ -44,7 +44,7 @@ export interface ClusterNodeOptions {
 
 /** What the node needs of the daemon. */
 export interface ClusterNodeModules extends HostModules {
-  readonly images: Pick<NodeImages, 'fetch' | 'has'>
+  readonly images: Pick<ImageDistribution, 'fetch' | 'has'>
   readonly publish: (event: ClusterEvent) => void
   readonly secretDriver: NonNullable<ManagerModules['secretDriver']>
   readonly ca: CaClient
@@ -86,11 +86,11 @@ export interface ClusterNodeModules extends HostModules {
  */
 export class ClusterNode implements ClusterBackend {
   readonly #node: Membership
-  readonly #supervisor: ManagerSeat
-  readonly #certificate: NodeCertificate
-  readonly #runner: NodeLife
-  readonly #swarmJoin: NodeEntry
-  readonly #recovery: NodeRescue
+  readonly #supervisor: ManagerSupervisor
+  readonly #certificate: CertificateRenewer
+  readonly #runner: NodeRunner
+  readonly #swarmJoin: SwarmJoin
+  readonly #recovery: DisasterRecovery
 
   constructor(
     options: ClusterNodeOptions,
@@ -98,29 +98,29 @@ export class ClusterNode implements ClusterBackend {
   ) {
     const node = new Membership(options.dir)
     const { clock, rng, logger, publish, createManager, secretDriver } = deps
-    const supervisor = new ManagerSeat(
+    const supervisor = new ManagerSupervisor(
       { dir: options.dir, tickMs: options.tickMs },
       {
         ...{ clock, rng, logger, publish, createManager, secretDriver },
         sealNodeKey: (secret) => node.store.sealWith(secret),
         place: () => ({ ...node.state!, identity: node.identity! }),
         exclusive: (fn) => node.exclusive(fn),
-        onRemoved: () => role.dropManager(),
-        onWithoutLog: () => role.joinAgain(),
+        onRemoved: () => role.removeManager(),
+        onWithoutLog: () => role.rejoinRaft(),
       },
     )
     const shared = { ...deps, node, supervisor }
-    const certificate = new NodeCertificate({
+    const certificate = new CertificateRenewer({
       ...shared,
       onRenewed: (identity, before) => role.onRenewed(identity, before),
     })
-    const role: NodeRole = new NodeRole({ ...shared, certificate })
+    const role: RoleManager = new RoleManager({ ...shared, certificate })
     this.#node = node
     this.#supervisor = supervisor
     this.#certificate = certificate
-    this.#runner = new NodeLife(options, { ...shared, certificate, role })
-    this.#swarmJoin = new NodeEntry(options, { ...shared, certificate, runner: this.#runner })
-    this.#recovery = new NodeRescue(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
+    this.#runner = new NodeRunner(options, { ...shared, certificate, role })
+    this.#swarmJoin = new SwarmJoin(options, { ...shared, certificate, runner: this.#runner })
+    this.#recovery = new DisasterRecovery(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
   }
 
   /**
@@ -131,21 +131,21 @@ export class ClusterNode implements ClusterBackend {
     await this.#recovery.finishRestore()
     const found = await store.load()
     if (found) {
-      await store.joined()
+      await store.removeJoiningKey()
       this.#node.state = found.state
       this.#node.identity = found.identity
-      await this.#node.exclusive(() => this.#runner.takeUp())
-    } else if (await store.hasRemains()) {
+      await this.#node.exclusive(() => this.#runner.tryResume())
+    } else if (await store.hasLeftovers()) {
       this.deps.logger.warn(
         'swarm init, join or leave was interrupted: removing leftover state; this node is not part of a swarm',
       )
-      await this.#runner.forget()
+      await this.#runner.removeState()
     }
   }
 
   async stop(): Promise<void> {
     this.#node.isStopping = true
-    this.#supervisor.breakOff()
+    this.#supervisor.abortStart()
     await this.#node.exclusive(() => this.#runner.stop()).catch(() => {})
   }
 
@@ -154,13 +154,13 @@ export class ClusterNode implements ClusterBackend {
   state(): ClusterState {
     const { status, identity, state, error } = this.#node
     const manager = this.#supervisor.manager?.isStarted ? this.#supervisor.manager : null
-    const { trouble } = this.#certificate
+    const { validityError: trouble } = this.#certificate
     return {
       localNodeState: status === 'active' && trouble !== '' ? 'error' : status,
       nodeId: identity?.nodeId ?? '',
       nodeAddress: hostOf(state?.advertiseAddress ?? ''),
       controlAvailable: manager !== null,
-      error: error || this.#supervisor.trouble || trouble,
+      error: error || this.#supervisor.failure || trouble,
       remoteManagers: manager
         ? manager
             .status()
@@ -179,14 +179,14 @@ export class ClusterNode implements ClusterBackend {
   }
 
   /** What the exchange of images with other nodes needs to know of this one; null while it is in no swarm. */
-  place(): NodePlace | null {
+  place(): SwarmContext | null {
     const { identity, state, status } = this.#node
     if (!identity || !state || status === 'locked') return null
     return {
       nodeId: identity.nodeId,
       identity,
       listenHost: hostOf(state.listenAddress),
-      managers: managersToAsk(this.#node, this.#supervisor),
+      managers: managerAddresses(this.#node, this.#supervisor),
     }
   }
 
@@ -194,7 +194,7 @@ export class ClusterNode implements ClusterBackend {
 
   control(): ControlApi {
     const { status, error } = this.#node
-    const { manager, trouble } = this.#supervisor
+    const { manager, failure: trouble } = this.#supervisor
     if (manager) return manager.control
     if (status === 'locked') throw unavailable('locked', LOCKED)
     if (trouble) throw unavailable('managerDown', `the manager on this node does not run: ${trouble}`)
@@ -211,11 +211,11 @@ export class ClusterNode implements ClusterBackend {
     return { client, nodeId: identity.nodeId }
   }
 
-  reach(): ClusterReach | null {
-    return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.reach : null
+  reach(): NodeProxy | null {
+    return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.nodeProxy : null
   }
 
-  async bringImage(reference: string, options: Parameters<ClusterBackend['bringImage']>[1]): Promise<void> {
+  async fetchImage(reference: string, options: Parameters<ClusterBackend['fetchImage']>[1]): Promise<void> {
     const { images } = this.deps
     if (await images.has(reference, options.digest)) return
     await images.fetch(reference, options, async () => {
@@ -224,15 +224,15 @@ export class ClusterNode implements ClusterBackend {
   }
 
   async unlockKey(): Promise<string> {
-    const key = await this.#needManager().unlockKey()
+    const key = await this.#requireManager().unlockKey()
     return key.length > 0 ? formatUnlockKey(key) : ''
   }
 
   async backup(): Promise<Iterable<Uint8Array>> {
-    return this.#needManager().backup()
+    return this.#requireManager().backup()
   }
 
-  #needManager(): Manager {
+  #requireManager(): Manager {
     this.control() // throws the explanation if this node is no manager
     return this.#supervisor.manager!
   }

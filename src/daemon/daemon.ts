@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { type GenericResource, ReachDoor } from '#proto'
-import { type Api, createApi, isTaskContainer, type SystemFacts } from '../api/index.js'
+import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
 import { type Builder, createBuilder, createFrontend, createSolver } from '../build/index.js'
 import { type BuildKit, createBuildKit } from '../buildkit/index.js'
 import { readFileText } from '../common/file-text.js'
@@ -29,17 +29,17 @@ import {
   Plugins,
   removeEmptyCgroup,
 } from '../runtime/index.js'
-import { createAgent, createExecutor, listServiceImages, NodeImages, secretsOfManagers } from '../worker/index.js'
-import { AttachedNetworks } from './attached-networks.js'
+import { createAgent, createExecutor, listServiceImages, ImageDistribution, managerSecretFetcher } from '../worker/index.js'
+import { NetworkAttacher } from './attached-networks.js'
 import { Authorizers } from './authorizers.js'
 import { claimCgroups } from './cgroup-parent.js'
-import { type CgroupPlace, containersGroup, isMachineGoingDown, leaveShims, openCgroups } from './cgroups.js'
+import { type CgroupPaths, containersGroup, isHostShuttingDown, moveShimsOutOfUnit, openCgroups } from './cgroups.js'
 import { metricsAddress } from './check.js'
 import { checkThisHost } from './check-host.js'
-import { cleanUp } from './clean-up.js'
+import { systemPrune } from './clean-up.js'
 import { ClusterNode } from './cluster-node.js'
 import { warnWhenFull } from './disk-space.js'
-import { systemFacts } from './facts.js'
+import { systemInfo } from './facts.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
 import { checkInherited, listenAll } from './listen.js'
 import { Metrics } from './metrics.js'
@@ -50,7 +50,7 @@ import { planReload } from './reload.js'
 import { secretDriver } from './secret-driver.js'
 import { serviceImages } from './service-images.js'
 import { networkNameOf, stateDirOf } from './state-dir.js'
-import { takeStopWish } from './stop-wish.js'
+import { takeShutdownPolicy } from './stop-wish.js'
 import { userMapsOf } from './user-remap.js'
 
 /** Swarm stores and shows ticks of one second. Ours are shorter, so that a lost leader is noticed sooner. */
@@ -77,7 +77,7 @@ export class Daemon {
     private readonly cluster: ClusterNode,
     private readonly api: Api,
     private readonly images: LocalImageService,
-    private readonly running: Running,
+    private readonly running: RunningState,
   ) {}
 
   static async start(o: DaemonOptions, top: string, logger: RootLogger): Promise<Daemon> {
@@ -92,7 +92,7 @@ export class Daemon {
     await checkOverlay(o.dataRoot, join(nativeDir, 'shoal-layer'))
     if (users) await checkMappedMounts(o.dataRoot, join(nativeDir, 'shoal-layer'), users)
     const confinement = () => engine.confinement()
-    const facts: Mutable<SystemFacts> = await systemFacts(o, top, clock.now(), pools, confinement, users !== null)
+    const facts: Mutable<SystemInfo> = await systemInfo(o, top, clock.now(), pools, confinement, users !== null)
     const modules = (component: string) => ({ clock, rng, logger: logger.child({ component }) })
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
     const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
@@ -154,7 +154,7 @@ export class Daemon {
     let attachments: ClusterNode['attachments'] = () => null
     let isNodeStarted = false
     const stopping = new AbortController()
-    const networks = AttachedNetworks.wrap(join(o.dataRoot, 'network'), hostNetworks, {
+    const networks = NetworkAttacher.wrap(join(o.dataRoot, 'network'), hostNetworks, {
       ...modules('networks'),
       stopping: stopping.signal,
       managers: () => attachments(),
@@ -242,7 +242,7 @@ export class Daemon {
       users,
       preferLocalImages: process.env.DOCKER_SERVICE_PREFER_OFFLINE_IMAGE === '1',
     }
-    const nodeImages = new NodeImages({ ...modules('images'), images, place: () => cluster.place() })
+    const nodeImages = new ImageDistribution({ ...modules('images'), images, swarm: () => cluster.place() })
     const cluster: ClusterNode = new ClusterNode(
       {
         dir: join(o.dataRoot, 'swarm'),
@@ -259,17 +259,17 @@ export class Daemon {
           mounts: native(),
           clock,
           logger: logger.child({ component: 'executor' }),
-          cleanUp: (wanted) => cleanUp(api, wanted),
+          cleanUp: (wanted) => systemPrune(api, wanted),
           cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
           images: nodeImages,
-          askSecret: secretsOfManagers(() => cluster.place()),
+          fetchSecret: managerSecretFetcher(() => cluster.place()),
           membership: () => cluster.membership(),
         }),
         images: nodeImages,
-        doors: {
-          enter: (door, connection, askerId) =>
-            door === ReachDoor.DOOR_IMAGES ? nodeImages.enter(connection, askerId) : api.enter(connection),
-          image: (query) => nodeImages.answer(query),
+        endpoints: {
+          accept: (endpoint, connection, callerId) =>
+            endpoint === ReachDoor.DOOR_IMAGES ? nodeImages.accept(connection, callerId) : api.serveTunnel(connection),
+          image: (query) => nodeImages.handleQuery(query),
         },
         publish: (event) => engine.events.publish(event),
         secretDriver: secretDriver(plugins),
@@ -279,7 +279,7 @@ export class Daemon {
       },
     )
     attachments = () => cluster.attachments()
-    const keptImages = (): Promise<ReadonlySet<Digest>> =>
+    const protectedImages = (): Promise<ReadonlySet<Digest>> =>
       serviceImages({
         logger,
         images,
@@ -287,7 +287,7 @@ export class Daemon {
         references: () => listServiceImages(cluster.place()),
       })
     const api: Api = await createApi({
-      serviceImages: keptImages,
+      serviceImages: protectedImages,
       engine,
       builder,
       buildkit,
@@ -313,22 +313,22 @@ export class Daemon {
           })
     if (metrics) logger.info('metrics API listening', { address: metrics.address })
     await listenAll(api, o, logger)
-    let kept: ReadonlySet<Digest> = new Set()
+    let protectedIds: ReadonlySet<Digest> = new Set()
     const inUse = (id: Digest) =>
-      engine.containers.userOfImage(id) ?? (kept.has(id) ? { container: 'a service', running: false } : null)
+      engine.containers.userOfImage(id) ?? (protectedIds.has(id) ? { container: 'a service', running: false } : null)
     const imageGc = new ImageGc({
       ...{ clock, logger: logger.child({ component: 'image' }) },
       threshold: () => running.o.imageGcThreshold,
       usedPercent: () => usedPercentAt(o.dataRoot),
       unused: async () => {
-        kept = await keptImages()
+        protectedIds = await protectedImages()
         return (await images.list())
           .filter((i) => inUse(i.id) === null)
           .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs }))
       },
       remove: (name) => images.remove(name, { force: false, prune: true, inUse }),
     })
-    const running: Running = {
+    const running: RunningState = {
       ...{
         o,
         metrics,
@@ -387,9 +387,9 @@ export class Daemon {
   async stop(): Promise<void> {
     const { running } = this
     const { logger, stopping, metrics, imageGc, engineOptions, cgroups } = running
-    const wish = takeStopWish(running.o.execRoot)
-    if (wish === 'keep') engineOptions.liveRestore = true
-    else if (wish === 'end' || isMachineGoingDown(logger)) {
+    const policy = takeShutdownPolicy(running.o.execRoot)
+    if (policy === 'keep') engineOptions.liveRestore = true
+    else if (policy === 'end' || isHostShuttingDown(logger)) {
       logger.info('host shutdown or uninstall: stopping containers')
       Object.assign(engineOptions, { isMachineEnding: true, liveRestore: false, shutdownTimeoutSeconds: -1 })
     }
@@ -413,7 +413,7 @@ export class Daemon {
       await (typeof part === 'function' ? part() : part.stop())
       ms[name] = Math.round(performance.now() - begun)
     }
-    if (engineOptions.liveRestore) leaveShims(cgroups)
+    if (engineOptions.liveRestore) moveShimsOutOfUnit(cgroups)
     else await removeEmptyCgroup(cgroups.parent)
     logger.info('stopped', { ms })
   }
@@ -422,18 +422,18 @@ export class Daemon {
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /** The options and components of the running daemon. A reload changes some of them. */
-interface Running {
-  readonly nodeImages: NodeImages
+interface RunningState {
+  readonly nodeImages: ImageDistribution
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
   o: DaemonOptions
   readonly logger: RootLogger
-  readonly facts: Mutable<SystemFacts>
+  readonly facts: Mutable<SystemInfo>
   readonly engineOptions: Mutable<EngineOptions>
   readonly executorOptions: { labels: Readonly<Record<string, string>> }
   readonly authorizers: Authorizers
   readonly stopping: AbortController
-  readonly cgroups: CgroupPlace
+  readonly cgroups: CgroupPaths
 }
 
 async function disconnectFromSwarm({ containers, networks }: Engine, logger: Logger): Promise<void> {

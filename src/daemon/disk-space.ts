@@ -34,7 +34,7 @@ const diskFull = (dir: string, free: number): ShoalError =>
   )
 
 /** What a manager reports while it waits for space. */
-export async function waitsForSpace(dir: string): Promise<string> {
+export async function diskFullMessage(dir: string): Promise<string> {
   const free = await freeBytesAt(dir)
   return `no space left on device: this manager's log at ${dir} could not be written (${mebibytes(free)} free, ${mebibytes(FREE_BYTES_FLOOR)} needed); free space there, and the manager starts again by itself`
 }

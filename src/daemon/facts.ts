@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { type HostSupport, namedOrigins, type SystemFacts } from '../api/index.js'
+import { type HostSupport, namedOrigins, type SystemInfo } from '../api/index.js'
 import type { Confinement } from '../engine/index.js'
 import { cgroupSupport, missingLimits } from '../host-check/index.js'
 import { joinHostPort } from './addresses.js'
@@ -13,7 +13,7 @@ import type { DaemonOptions } from './options.js'
 import { effectiveProxies } from './proxies.js'
 
 /** Version and commit of this build: package.json, and git where the checkout is one. */
-export function buildFacts(top: string): { version: string; gitCommit: string; buildTime: string } {
+export function buildInfo(top: string): { version: string; gitCommit: string; buildTime: string } {
   const { version } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { version: string }
   let gitCommit = ''
   try {
@@ -38,15 +38,15 @@ function buildTimeOf(top: string): string {
 }
 
 /** The host and daemon fields of `/info` and `/version`. `confinement` is called for each response. */
-export async function systemFacts(
+export async function systemInfo(
   o: DaemonOptions,
   top: string,
   nowMs: number,
   pools: readonly { readonly base: string; readonly size: number }[],
   confinement: () => Promise<Confinement>,
   isRemapped: boolean,
-): Promise<SystemFacts> {
-  const build = buildFacts(top)
+): Promise<SystemInfo> {
+  const build = buildInfo(top)
   return {
     id: await engineId(o.dataRoot),
     name: hostname(),
@@ -101,12 +101,12 @@ async function hostSupport(o: DaemonOptions, confinement: Confinement): Promise<
   const cgroups = cgroupSupport()
   const ipv4Forwarding = readFileSync('/proc/sys/net/ipv4/ip_forward', 'utf8').trim() === '1'
   const warnings = [
-    ...openHosts(o),
+    ...insecureHostWarnings(o),
     ...missingLimits(cgroups),
     ...(ipv4Forwarding ? [] : ['WARNING: IPv4 forwarding is disabled']),
     ...(existsSync('/proc/self/ns/cgroup') ? [] : ['WARNING: No cgroup namespaces']),
     ...(o.seccompProfile === '' ? [] : ['WARNING: daemon is not using the default seccomp profile']),
-    ...confinement.troubles.map((t) => `WARNING: ${t}`),
+    ...confinement.warnings.map((t) => `WARNING: ${t}`),
   ]
   return {
     cgroupVersion: `${cgroups.version}`,
@@ -132,7 +132,7 @@ const listenNames = (o: DaemonOptions): string[] =>
   })
 
 /** The addresses of `--host` where no certificate is asked for, so that every client has the rights of root. */
-function openHosts(o: DaemonOptions): string[] {
+function insecureHostWarnings(o: DaemonOptions): string[] {
   return o.hosts.flatMap((host) => {
     const where = parseHost(host, o.tls)
     if (where.kind !== 'tcp' || o.tlsVerify) return []

@@ -19,20 +19,20 @@ interface FormatFile {
 }
 
 /** Migrates a data root to the next format. It must be idempotent, since it is repeated after a crash. */
-export type Step = (dataRoot: string) => Promise<void>
+export type Migration = (dataRoot: string) => Promise<void>
 
 /** Migrations by source format. */
-const STEPS: Readonly<Record<number, Step>> = {}
+const MIGRATIONS: Readonly<Record<number, Migration>> = {}
 
 /**
  * Runs before anything else of the data root is read. It refuses a later format, and brings an earlier one up to this
  * one. Earlier versions refuse the data root as soon as the first step begins.
  */
-export async function openFormat(
+export async function migrateDataRoot(
   dataRoot: string,
   version: string,
   logger: Logger,
-  { format = FORMAT, steps = STEPS } = {},
+  { format = FORMAT, steps = MIGRATIONS } = {},
 ): Promise<void> {
   const path = join(dataRoot, 'format')
   const text = await readIfPresent(path)

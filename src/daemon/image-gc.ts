@@ -3,9 +3,9 @@ import type { Clock, Timer } from '../common/index.js'
 import { isKind, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 
-const LOOK_MS = 60_000
+const POLL_INTERVAL_MS = 60_000
 /** An image that has just arrived is probably about to be used, so it is kept this long. */
-const YOUNG_MS = 600_000
+const MIN_IMAGE_AGE_MS = 600_000
 
 interface UnusedImage {
   readonly id: string
@@ -39,11 +39,11 @@ export class ImageGc {
   #running: Promise<void> | null = null
 
   constructor(private readonly deps: ImageGcModules) {
-    this.#timer = deps.clock.every(LOOK_MS, () => void this.look())
+    this.#timer = deps.clock.every(POLL_INTERVAL_MS, () => void this.runOnce())
   }
 
   /** Runs one garbage collection pass. Never rejects. */
-  look(): Promise<void> {
+  runOnce(): Promise<void> {
     this.#running ??= this.#collect()
       .catch((e: unknown) =>
         this.deps.logger.warn('image garbage collection failed', { error: ShoalError.from(e).message }),
@@ -64,7 +64,7 @@ export class ImageGc {
     const isFull = async (): Promise<boolean> => threshold() > 0 && (await usedPercent()) > threshold()
     if (!(await isFull())) return
     const old = (await unused())
-      .filter((i) => i.lastTaggedMs <= clock.now() - YOUNG_MS)
+      .filter((i) => i.lastTaggedMs <= clock.now() - MIN_IMAGE_AGE_MS)
       .sort((a, b) => a.lastTaggedMs - b.lastTaggedMs)
     const removed: string[] = []
     for (const image of old) {

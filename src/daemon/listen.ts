@@ -54,7 +54,7 @@ async function listenInherited(api: Api, which: string, o: DaemonOptions, logger
     const inode = /^socket:\[(\d+)\]$/.exec(readlinkSync(`/proc/self/fd/${fd}`))?.[1]
     if (!inode) throw invalid('noInheritedSockets', `--host fd://${which}: descriptor ${fd} is not a socket`)
     const isUnix = new RegExp(` ${inode}(?: |$)`, 'm').test(unix)
-    if (!isUnix) warnOpen(o, logger, `fd ${fd}`)
+    if (!isUnix) warnInsecure(o, logger, `fd ${fd}`)
     await open(isUnix || !o.tls ? api.listener() : api.listener(tlsFiles(o)), { fd })
     logger.info('API listens', { address: `fd://${fd}`, tls: !isUnix && o.tls })
   }
@@ -79,7 +79,7 @@ async function listenUnix(server: Server, path: string, group: string, logger: L
 }
 
 /** Warns about a TCP port without client certificates. `o.tls` alone encrypts, but still lets everybody in. */
-function warnOpen(o: DaemonOptions, logger: Logger, address: string): void {
+function warnInsecure(o: DaemonOptions, logger: Logger, address: string): void {
   if (o.tlsVerify) return
   const lack = o.tls ? 'does not verify client certificates' : 'is without TLS'
   logger.warn(`API on TCP ${lack}: anyone who can connect has root access to this host; use --tlsverify`, { address })
@@ -108,7 +108,7 @@ async function listenTcp(
 ): Promise<void> {
   const where = { host: listenHost(host, o.tls), port }
   const address = `tcp://${joinHostPort(where)}`
-  warnOpen(o, logger, address)
+  warnInsecure(o, logger, address)
   await open(o.tls ? api.listener(tlsFiles(o)) : api.listener(), where)
   logger.info('API listens', { address, tls: o.tls, clientCertificates: o.tlsVerify })
 }

@@ -3,16 +3,16 @@ import { dirname, join } from 'node:path'
 import { isatty } from 'node:tty'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
-import { EXIT_SOFTWARE, runToEnd, ShoalError, stayUp } from '../common/index.js'
+import { EXIT_SOFTWARE, runToEnd, ShoalError, keepProcessAlive } from '../common/index.js'
 import { createLogger, type LogFormat, type Logger } from '../common/log.js'
 import { printCheck } from './check-host.js'
 import { Daemon } from './daemon.js'
-import { buildFacts } from './facts.js'
-import { openFormat } from './format.js'
+import { buildInfo } from './facts.js'
+import { migrateDataRoot } from './format.js'
 import { checkInstallation } from './installation.js'
 import { notifySystemd, withExtendedTimeout } from './notify.js'
 import { type DaemonOptions, parseOptions } from './options.js'
-import { claim } from './ownership.js'
+import { acquireInstanceLocks } from './ownership.js'
 import { tearDown } from './teardown.js'
 
 /** The oldest major version of Node.js that still gets security fixes. */
@@ -22,7 +22,7 @@ const top = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 
 async function main(): Promise<void> {
   const argv = process.argv.slice(2)
-  const { version } = buildFacts(top)
+  const { version } = buildInfo(top)
   const { options, validateOnly, check, teardown } = parseOptions(argv, version)
   if (validateOnly) {
     process.stderr.write('configuration OK\n')
@@ -37,7 +37,7 @@ async function main(): Promise<void> {
     )
   // Some things that the daemon waits for while it starts and stops, such as the end of a shim's process, do not keep
   // Node.js running by themselves.
-  stayUp()
+  keepProcessAlive()
   const logger = createLogger(options.logLevel, logFormat(options))
   for (const w of options.warnings) logger.warn(w)
   if (Number.parseInt(process.versions.node, 10) < NODE_MAINTAINED)
@@ -48,14 +48,14 @@ async function main(): Promise<void> {
   logger.debug('settings', { ...options, logOptions: Object.keys(options.logOptions) })
   // Set before anything starts: a signal that arrives while the daemon starts is handled once all parts can be stopped
   // in order.
-  const stopWanted = stopSignal(logger)
+  const stopRequested = stopSignal(logger)
   checkInstallation(top)
-  await claim(options)
+  await acquireInstanceLocks(options)
   if (teardown) {
     await tearDown(options, logger)
     process.exit(0)
   }
-  await openFormat(options.dataRoot, version, logger)
+  await migrateDataRoot(options.dataRoot, version, logger)
   adjustOomScore(options.oomScoreAdjust, logger)
   // After a broken invariant or an unhandled rejection the state is unknown. The process ends, and its supervisor
   // starts a clean one.
@@ -86,7 +86,7 @@ async function main(): Promise<void> {
   daemon = await withExtendedTimeout(Daemon.start(options, top, logger))
   notifySystemd('READY=1\nSTATUS=Serving the Engine API')
   logger.info('Shoal is ready', { ms: Math.round(performance.now() - begun) })
-  await stopWanted
+  await stopRequested
   notifySystemd('STOPPING=1\nSTATUS=Stopping')
   try {
     await withExtendedTimeout(daemon.stop())
@@ -108,7 +108,7 @@ function adjustOomScore(score: number, logger: Logger): void {
 }
 
 /** After this many signals to stop, the daemon ends at once, as dockerd does. */
-const IMPATIENT_SIGNALS = 3
+const FORCE_EXIT_SIGNALS = 3
 
 /** Resolves at the first signal to stop. */
 function stopSignal(logger: Logger): Promise<void> {
@@ -122,7 +122,7 @@ function stopSignal(logger: Logger): Promise<void> {
         if (++count === 1) {
           logger.info('stopping', { signal })
           resolve()
-        } else if (count === IMPATIENT_SIGNALS) {
+        } else if (count === FORCE_EXIT_SIGNALS) {
           logger.warn('forcing shutdown without cleanup', { signals: count })
           process.exit(128 + number)
         }

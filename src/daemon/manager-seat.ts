@@ -3,10 +3,10 @@ import { type Clock, isOutOfSpace, type Rng, ShoalError } from '../common/index.
 import type { Logger } from '../common/log.js'
 import type { Manager, ManagerModules, ManagerOptions, NodeIdentity } from '../manager/index.js'
 import { forgetRaftState } from '../raft/index.js'
-import { type ClusterEvent, followCluster } from './cluster-events.js'
-import { hasLogSpace, waitsForSpace } from './disk-space.js'
+import { type ClusterEvent, watchClusterEvents } from './cluster-events.js'
+import { hasLogSpace, diskFullMessage } from './disk-space.js'
 
-const SPACE_LOOK_MS = 1000
+const DISK_POLL_INTERVAL_MS = 1000
 /**
  * A restarted member may wait for its quorum for hours. After this time the caller goes on, and the start continues in
  * the background.
@@ -14,14 +14,14 @@ const SPACE_LOOK_MS = 1000
 const START_WAIT_MS = 3000
 
 /** The manager's identity and addresses as they are now. */
-export interface ManagerPlace {
+export interface ManagerEndpoint {
   readonly identity: NodeIdentity
   readonly listenAddress: string
   readonly advertiseAddress: string
 }
 
 /** Where the manager keeps its state, and how fast its Raft clock ticks. */
-export interface ManagerSeatOptions {
+export interface ManagerSupervisorOptions {
   /** <data-root>/swarm */
   readonly dir: string
   /** A tick of Raft, in ms. */
@@ -29,7 +29,7 @@ export interface ManagerSeatOptions {
 }
 
 /** The supervisor's dependencies and callbacks. */
-export interface ManagerSeatModules {
+export interface ManagerSupervisorModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
@@ -37,7 +37,7 @@ export interface ManagerSeatModules {
   readonly createManager: (options: ManagerOptions, modules: ManagerModules) => Manager
   readonly sealNodeKey: ManagerModules['sealNodeKey']
   readonly secretDriver: NonNullable<ManagerModules['secretDriver']>
-  readonly place: () => ManagerPlace
+  readonly place: () => ManagerEndpoint
   /** Runs `fn` when no other operation of this node is under way. */
   readonly exclusive: (fn: () => Promise<void>) => Promise<void>
   /** The other managers have removed this one. Runs exclusively. */
@@ -60,7 +60,7 @@ export interface ManagerSeatModules {
  * holds. So if the disk was full, the manager is stopped, and recreated from disk once there is space. The agent and
  * its containers keep running.
  */
-export class ManagerSeat {
+export class ManagerSupervisor {
   #manager: Manager | null = null
   /** The manager while it starts; it may still be waiting for other managers. */
   #starting: Manager | null = null
@@ -68,11 +68,11 @@ export class ManagerSeat {
   #events: AbortController | null = null
   /** Ends the wait for space; null while no space is waited for. */
   #waiting: AbortController | null = null
-  #trouble = ''
+  #failure = ''
 
   constructor(
-    private readonly options: ManagerSeatOptions,
-    private readonly deps: ManagerSeatModules,
+    private readonly options: ManagerSupervisorOptions,
+    private readonly deps: ManagerSupervisorModules,
   ) {}
 
   /** The running manager. Null if this node is not a manager, or if its manager cannot run now. */
@@ -81,13 +81,13 @@ export class ManagerSeat {
   }
 
   /** Why this node's manager does not run; empty while it does, or when there is none. */
-  get trouble(): string {
-    return this.#trouble
+  get failure(): string {
+    return this.#failure
   }
 
   /** Whether this node has a manager's state, running or not. */
-  get taken(): boolean {
-    return this.#manager !== null || this.#trouble !== ''
+  get hasManagerState(): boolean {
+    return this.#manager !== null || this.#failure !== ''
   }
 
   /** `unlockKeys`: the keys that may have encrypted the data key on disk; empty if none has. */
@@ -100,7 +100,7 @@ export class ManagerSeat {
         return
       } catch (e) {
         if ((e as ShoalError).code === 'wrongUnlockKey' && i < keys.length - 1) continue
-        if (bootstrap.kind === 'restart' && isWithoutLog(e)) return this.#soon('failed to rejoin the Raft cluster', this.deps.onWithoutLog)
+        if (bootstrap.kind === 'restart' && isWithoutLog(e)) return this.#enqueue('failed to rejoin the Raft cluster', this.deps.onWithoutLog)
         if (bootstrap.kind !== 'restart' || !isOutOfSpace(e)) throw e
         await this.#waitForSpace(unlockKeys, e)
         return
@@ -118,14 +118,14 @@ export class ManagerSeat {
     manager.onRemoved(() => {
       logger.warn('this manager was removed from the raft cluster')
       // A member that was removed before it could vote has failed to start, and its state is of no more use.
-      this.#soon('failed to stop removed manager', async () => {
+      this.#enqueue('failed to stop removed manager', async () => {
         if (this.#manager === manager) await this.deps.onRemoved()
       })
     })
-    manager.onFailed((e) => this.#soon('failed to stop manager after an error', () => this.#failed(manager, e)))
+    manager.onFailed((e) => this.#enqueue('failed to stop manager after an error', () => this.#onFailed(manager, e)))
     this.#manager = manager
     const starting = manager.start()
-    this.#tellEvents(manager, starting)
+    this.#publishEvents(manager, starting)
     this.#starting = bootstrap.kind === 'restart' ? null : manager
     try {
       if (bootstrap.kind !== 'restart') await starting
@@ -146,46 +146,46 @@ export class ManagerSeat {
       if (this.#manager !== manager) return
       if (isWithoutLog(e)) {
         this.#manager = null
-        this.#soon('failed to rejoin the Raft cluster', this.deps.onWithoutLog)
+        this.#enqueue('failed to rejoin the Raft cluster', this.deps.onWithoutLog)
         return
       }
-      this.#trouble = (e as Error).message
+      this.#failure = (e as Error).message
       logger.error('manager failed to start', { error: String(e) })
     })
   }
 
   /** Ends a start that waits for other managers, so that a node can stop without them. */
-  breakOff(): void {
+  abortStart(): void {
     void this.#starting?.stop()
   }
 
-  #soon(what: string, fn: () => Promise<void>): void {
+  #enqueue(what: string, fn: () => Promise<void>): void {
     this.deps.exclusive(fn).catch((e: unknown) => this.deps.logger.error(what, { error: String(e) }))
   }
 
   /**
    * Publishes the cluster's events from when this member has caught up. What it reads from the log before that is old.
    */
-  #tellEvents(manager: Manager, starting: Promise<void>): void {
+  #publishEvents(manager: Manager, starting: Promise<void>): void {
     const ending = new AbortController()
     this.#events?.abort()
     this.#events = ending
     const { clock, logger, publish } = this.deps
     const follow = (): Promise<void> =>
-      followCluster(manager.control, { clock, logger, publish }, ending.signal).catch((e: unknown) => {
+      watchClusterEvents(manager.control, { clock, logger, publish }, ending.signal).catch((e: unknown) => {
         if (!ending.signal.aborted) logger.error('cluster event stream failed', { error: String(e) })
       })
     // Whoever started the manager reports that it did not start.
     void starting.then(follow, () => {})
   }
 
-  async #failed(manager: Manager, error: ShoalError): Promise<void> {
+  async #onFailed(manager: Manager, error: ShoalError): Promise<void> {
     if (this.#manager !== manager) return
     const keys = manager.unlockKeys()
     await this.#stopManager()
     if (isOutOfSpace(error)) await this.#waitForSpace(keys, error)
     else {
-      this.#trouble = `${error.message}; repair the disk and restart shoald`
+      this.#failure = `${error.message}; repair the disk and restart shoald`
       this.deps.logger.error('this manager stopped until shoald is restarted', { error: error.message })
     }
   }
@@ -194,21 +194,21 @@ export class ManagerSeat {
     const { dir } = this.options
     const waiting = new AbortController()
     this.#waiting = waiting
-    this.#trouble = await waitsForSpace(dir)
+    this.#failure = await diskFullMessage(dir)
     this.deps.logger.error('disk is full: manager stopped and will restart once there is space', {
       dir,
       error: (error as Error).message,
     })
     void this.#restartWithSpace(unlockKeys, waiting).catch((e: unknown) => {
       if (waiting.signal.aborted) return
-      this.#trouble = (e as Error).message
+      this.#failure = (e as Error).message
       this.deps.logger.error('failed to restart manager', { error: String(e) })
     })
   }
 
   async #restartWithSpace(unlockKeys: readonly Uint8Array[], waiting: AbortController): Promise<void> {
     const { dir } = this.options
-    do await this.deps.clock.sleep(SPACE_LOOK_MS, waiting.signal)
+    do await this.deps.clock.sleep(DISK_POLL_INTERVAL_MS, waiting.signal)
     while (!(await hasLogSpace(dir)))
     await this.deps.exclusive(async () => {
       if (waiting.signal.aborted) return
@@ -235,7 +235,7 @@ export class ManagerSeat {
   #clear(): void {
     this.#waiting?.abort()
     this.#waiting = null
-    this.#trouble = ''
+    this.#failure = ''
   }
 
   async #stopManager(): Promise<void> {

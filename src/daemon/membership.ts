@@ -16,7 +16,7 @@ export class Membership {
   isReady = false
   isStopping = false
   readonly store: NodeStateStore
-  readonly #turns = new Mutex()
+  readonly #mutex = new Mutex()
 
   constructor(dir: string) {
     this.store = new NodeStateStore(dir)
@@ -24,7 +24,7 @@ export class Membership {
 
   /** Operations (init, join, leave, changes of role and certificate) run one after another. */
   exclusive<T>(fn: () => Promise<T>): Promise<T> {
-    return this.#turns.run(fn)
+    return this.#mutex.run(fn)
   }
 
   async saveState(state: NodeState): Promise<void> {

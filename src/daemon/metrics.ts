@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { cpus, release, totalmem } from 'node:os'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
-import type { SystemFacts } from '../api/index.js'
+import type { SystemInfo } from '../api/index.js'
 import type { Engine } from '../engine/index.js'
 import { type HostPort, joinHostPort } from './addresses.js'
 
@@ -13,7 +13,7 @@ export interface MetricSources {
     readonly containers: { list(): readonly { readonly state: { readonly status: string } }[] }
     readonly events: Pick<Engine['events'], 'subscribe'>
   }
-  readonly facts: Pick<SystemFacts, 'id' | 'version' | 'gitCommit' | 'storageDriver'>
+  readonly facts: Pick<SystemInfo, 'id' | 'version' | 'gitCommit' | 'storageDriver'>
   readonly isManager: () => boolean
 }
 
@@ -24,12 +24,12 @@ export interface MetricSources {
 export class Metrics {
   private constructor(
     private readonly server: Server,
-    private readonly gone: AbortController,
+    private readonly stopped: AbortController,
   ) {}
 
   static async start(where: HostPort, sources: MetricSources): Promise<Metrics> {
-    const gone = new AbortController()
-    const registry = registryOf(sources, gone.signal)
+    const stopped = new AbortController()
+    const registry = registryOf(sources, stopped.signal)
     const server = createServer((request, response) => {
       if (request.method !== 'GET' || request.url?.split('?')[0] !== '/metrics') {
         response.writeHead(404).end('page not found\n')
@@ -42,7 +42,7 @@ export class Metrics {
     })
     server.listen(where)
     await once(server, 'listening') // rejects with the server's error
-    return new Metrics(server, gone)
+    return new Metrics(server, stopped)
   }
 
   get address(): string {
@@ -51,13 +51,13 @@ export class Metrics {
   }
 
   async stop(): Promise<void> {
-    this.gone.abort()
+    this.stopped.abort()
     this.server.closeAllConnections()
     await new Promise((resolve) => this.server.close(resolve))
   }
 }
 
-function registryOf({ engine, facts, isManager }: MetricSources, gone: AbortSignal): Registry {
+function registryOf({ engine, facts, isManager }: MetricSources, stopped: AbortSignal): Registry {
   const registry = new Registry()
   const registers = [registry]
   collectDefaultMetrics({ register: registry })
@@ -100,7 +100,7 @@ function registryOf({ engine, facts, isManager }: MetricSources, gone: AbortSign
   })
   const events = new Counter({ name: 'engine_daemon_events_total', help: 'Events since the start', registers })
   void (async () => {
-    for await (const _ of engine.events.subscribe({ sinceMs: null, untilMs: null, signal: gone })) events.inc()
+    for await (const _ of engine.events.subscribe({ sinceMs: null, untilMs: null, signal: stopped })) events.inc()
   })()
   return registry
 }

@@ -1,95 +1,95 @@
 import type { Clock, Rng, Timer } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { CaClient, NodeIdentity } from '../manager/index.js'
-import { CertificateTime, renewalTime } from './certificate-time.js'
-import type { ManagerSeat } from './manager-seat.js'
+import { CertificateValidity, renewalTime } from './certificate-time.js'
+import type { ManagerSupervisor } from './manager-seat.js'
 import type { Membership } from './membership.js'
 
 /** The wall clock may be stepped while a timer runs, so a wait for a date rechecks the clock this often. */
-const LOOK_MS = 3_600_000
+const CLOCK_CHECK_INTERVAL_MS = 3_600_000
 /** Retry interval for a node whose certificate no manager accepts. A clock may have been corrected by then. */
-const REFUSED_MS = 60_000
-const AGAIN_MS = 1000
+const REJECTED_RETRY_MS = 60_000
+const RETRY_MS = 1000
 
 /** What renewals need of the node. */
-export interface NodeCertificateModules {
+export interface CertificateRenewerModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
   readonly ca: CaClient
   readonly node: Membership
-  readonly supervisor: ManagerSeat
+  readonly supervisor: ManagerSupervisor
   /** Called when the new certificate is on disk. Its role may differ from the old one's. Runs exclusively. */
   readonly onRenewed: (identity: NodeIdentity, before: NodeIdentity) => Promise<void>
 }
 
 /** Renews this node's certificate before it expires and on a manager's request. Reports why managers reject it. */
-export class NodeCertificate {
-  readonly #time: CertificateTime
+export class CertificateRenewer {
+  readonly #validity: CertificateValidity
   /** The problem that was logged last, so that each is logged once. */
-  #toldTrouble = ''
+  #lastLoggedError = ''
   #renewal: Timer | null = null
   /** The certificate has expired, and a readmission request is in flight. */
-  #isReturning = false
+  #isReadmitting = false
 
-  constructor(private readonly deps: NodeCertificateModules) {
-    this.#time = new CertificateTime(deps.clock, (address) => deps.ca.timeOf(address))
+  constructor(private readonly deps: CertificateRenewerModules) {
+    this.#validity = new CertificateValidity(deps.clock, (address) => deps.ca.timeOf(address))
   }
 
   /** Whether the certificate is not valid now: it expired while the node was off, or a clock is wrong. */
-  get isOutOfTime(): boolean {
+  get isOutsideValidity(): boolean {
     const { identity } = this.deps.node
-    return identity !== null && !this.#time.isValid(identity)
+    return identity !== null && !this.#validity.isValid(identity)
   }
 
   /** Why no manager accepts this node, if certificates or clocks are the reason; otherwise "". */
-  get trouble(): string {
+  get validityError(): string {
     const { identity, agent } = this.deps.node
     if (!identity) return ''
     // A live session shows that clock skew is tolerable. Once the certificate has expired, the next session fails.
-    const isOver = identity.expiresAtMs <= this.deps.clock.now()
-    return isOver || !agent?.connected ? this.#time.trouble(identity) : ''
+    const isExpired = identity.expiresAtMs <= this.deps.clock.now()
+    return isExpired || !agent?.connected ? this.#validity.diagnose(identity) : ''
   }
 
-  tellTrouble(): void {
-    const { trouble } = this
+  logValidityError(): void {
+    const { validityError } = this
     // The message contains a time, which changes. One line in the log for each kind of problem is enough.
-    const kind = trouble.replace(/\d/g, '')
-    if (trouble !== '' && kind !== this.#toldTrouble)
-      this.deps.logger.error('failed to connect to the swarm', { error: trouble })
-    this.#toldTrouble = kind
+    const kind = validityError.replace(/\d/g, '')
+    if (validityError !== '' && kind !== this.#lastLoggedError)
+      this.deps.logger.error('failed to connect to the swarm', { error: validityError })
+    this.#lastLoggedError = kind
   }
 
   /** To be called when a manager has accepted this node. */
-  inOrder(): void {
-    this.#time.inOrder()
+  onAccepted(): void {
+    this.#validity.reset()
   }
 
   /** To be called when the agent gets no session. */
   async onFailure(): Promise<void> {
     const { node } = this.deps
-    await this.#time.compare(node.state ? node.otherManagers : [])
+    await this.#validity.queryManagerClock(node.state ? node.otherManagers : [])
     if (node.isStopping || node.status !== 'active') return
-    this.tellTrouble()
+    this.logValidityError()
     // The only manager of a cluster can issue its own certificate. One that was recovered admits the others for a
     // while.
-    if (!this.isOutOfTime || this.#isReturning) return
-    this.#isReturning = true
+    if (!this.isOutsideValidity || this.#isReadmitting) return
+    this.#isReadmitting = true
     await this.renewSoon()
-    this.#isReturning = false
+    this.#isReadmitting = false
   }
 
   /** Sets the timer for the next renewal. */
-  plan(): void {
+  scheduleRenewal(): void {
     this.stop()
     const { clock, rng, node } = this.deps
     if (!node.identity) return
     const at = renewalTime(node.identity, rng)
-    const look = (): void => {
-      const ms = Math.min(Math.max(at - clock.now(), AGAIN_MS), LOOK_MS)
-      this.#renewal = clock.after(ms, () => (clock.now() >= at - AGAIN_MS ? this.renewSoon() : look()))
+    const arm = (): void => {
+      const ms = Math.min(Math.max(at - clock.now(), RETRY_MS), CLOCK_CHECK_INTERVAL_MS)
+      this.#renewal = clock.after(ms, () => (clock.now() >= at - RETRY_MS ? this.renewSoon() : arm()))
     }
-    look()
+    arm()
   }
 
   stop(): void {
@@ -103,10 +103,10 @@ export class NodeCertificate {
       .exclusive(() => this.#renew())
       .catch((e: unknown) => {
         if (node.isStopping || node.status !== 'active') return
-        const isRefused = this.isOutOfTime
+        const isRefused = this.isOutsideValidity
         if (!isRefused) logger.warn('failed to renew node certificate; retrying', { error: String(e) })
         this.stop()
-        this.#renewal = clock.after(isRefused ? REFUSED_MS : AGAIN_MS, () => this.renewSoon())
+        this.#renewal = clock.after(isRefused ? REJECTED_RETRY_MS : RETRY_MS, () => this.renewSoon())
       })
   }
 
@@ -114,31 +114,31 @@ export class NodeCertificate {
     const { node, supervisor } = this.deps
     const before = node.identity
     if (node.isStopping || !before || !node.state || node.status !== 'active') return
-    const identity = await this.#renewed(before)
+    const identity = await this.#requestCertificate(before)
     // The key that encrypts the node's private key goes with a manager, and a new manager brings its own.
-    if (identity.role === 'worker' || !supervisor.taken) await node.store.sealWith(null)
+    if (identity.role === 'worker' || !supervisor.hasManagerState) await node.store.sealWith(null)
     await node.saveIdentity(identity)
     await this.deps.onRenewed(identity, before)
     node.agent?.reconnect()
-    this.plan()
+    this.scheduleRenewal()
   }
 
   /**
    * Gets a new certificate from any manager. Managers reject a node with an invalid certificate: a sole manager signs
    * its own with the CA key; any other node waits for a join token, or for a recovered manager.
    */
-  async #renewed(identity: NodeIdentity): Promise<NodeIdentity> {
+  async #requestCertificate(identity: NodeIdentity): Promise<NodeIdentity> {
     const { node, supervisor, ca } = this.deps
     const { manager } = supervisor
-    if (!this.isOutOfTime)
+    if (!this.isOutsideValidity)
       return ca.renew({ remotes: [...new Set([...node.managers, ...(manager ? [node.localAddress] : [])])], identity })
     const others = node.otherManagers
-    if (!manager) return this.#readmitted(identity, others)
+    if (!manager) return this.#requestReadmission(identity, others)
     try {
       return await manager.renewAlone()
     } catch (e) {
       if (others.length === 0) throw e
-      return this.#readmitted(identity, others)
+      return this.#requestReadmission(identity, others)
     }
   }
 
@@ -147,10 +147,10 @@ export class NodeCertificate {
    * cluster. It has to be removed before this node is trusted again. Otherwise two such managers could continue the old
    * cluster.
    */
-  async #readmitted(before: NodeIdentity, remotes: readonly string[]): Promise<NodeIdentity> {
+  async #requestReadmission(before: NodeIdentity, remotes: readonly string[]): Promise<NodeIdentity> {
     const { node, supervisor, ca } = this.deps
     const { identity, remote } = await ca.readmit({ remotes, identity: before })
-    if (supervisor.taken) {
+    if (supervisor.hasManagerState) {
       await node.store.sealWith(null)
       await supervisor.remove()
     }

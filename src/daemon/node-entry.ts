@@ -5,37 +5,37 @@ import { type CaClient, defaultPoolFor, type ManagerOptions, type NodeIdentity }
 import type { NetworkService } from '../overlay/index.js'
 import { chooseAddresses, type NodeAddresses } from './addresses.js'
 import { requireLogSpace } from './disk-space.js'
-import type { ManagerSeat } from './manager-seat.js'
+import type { ManagerSupervisor } from './manager-seat.js'
 import type { Membership } from './membership.js'
-import type { NodeCertificate } from './node-certificate.js'
-import { joinTimeout, type NodeLife } from './node-life.js'
+import type { CertificateRenewer } from './node-certificate.js'
+import { joinTimeout, type NodeRunner } from './node-life.js'
 import type { NodeState } from './node-state.js'
 import { IN_SWARM, LEAVE_LOCKED, leaveWarning, NO_SWARM } from './swarm-words.js'
 
 /** Where the node keeps its state. */
-export interface NodeEntryOptions {
+export interface SwarmJoinOptions {
   /** <data-root>/swarm */
   readonly dir: string
   readonly defaultAdvertiseAddr: string
 }
 
 /** What entering and leaving a swarm needs of the node. */
-export interface NodeEntryModules {
+export interface SwarmJoinModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly ca: CaClient
   readonly networks: Pick<NetworkService, 'hostRoutes'>
   readonly node: Membership
-  readonly supervisor: ManagerSeat
-  readonly certificate: NodeCertificate
-  readonly runner: NodeLife
+  readonly supervisor: ManagerSupervisor
+  readonly certificate: CertificateRenewer
+  readonly runner: NodeRunner
 }
 
 /** Implements swarm init, join and leave. Callers hold the membership mutex. */
-export class NodeEntry {
+export class SwarmJoin {
   constructor(
-    private readonly options: NodeEntryOptions,
-    private readonly deps: NodeEntryModules,
+    private readonly options: SwarmJoinOptions,
+    private readonly deps: SwarmJoinModules,
   ) {}
 
   async init(request: SwarmInitRequest): Promise<string> {
@@ -69,11 +69,11 @@ export class NodeEntry {
 
   async join(request: SwarmJoinRequest): Promise<void> {
     const { node, certificate } = this.deps
-    if (node.status !== 'inactive' && certificate.isOutOfTime) return this.#comeBack(request)
+    if (node.status !== 'inactive' && certificate.isOutsideValidity) return this.#rejoin(request)
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
     const addresses = this.addresses(request)
     const key = await this.deps.node.store.joiningKey()
-    const { identity, remote } = await this.#askForCertificate(request, { key })
+    const { identity, remote } = await this.#requestCertificate(request, { key })
     const state = { ...addresses, remoteManagers: [{ nodeId: '', address: remote }], autolock: false }
     await this.enter(state, identity, identity.role === 'manager' ? { kind: 'join', remotes: [remote] } : null)
   }
@@ -82,19 +82,19 @@ export class NodeEntry {
    * Returns to the cluster under the old id, with what is on disk. The node's tasks were never stopped, and a manager's
    * log is still that of a member.
    */
-  async #comeBack(request: SwarmJoinRequest): Promise<void> {
+  async #rejoin(request: SwarmJoinRequest): Promise<void> {
     const { node, runner } = this.deps
-    const { identity, remote } = await this.#askForCertificate(request, { previous: node.identity! })
+    const { identity, remote } = await this.#requestCertificate(request, { previous: node.identity! })
     await runner.stop()
     await node.saveIdentity(identity)
     await node.saveState({ ...node.state!, remoteManagers: [{ nodeId: '', address: remote }] })
     node.isReady = false
-    await runner.takeUp()
-    if (node.status === 'active') await runner.untilReady()
+    await runner.tryResume()
+    if (node.status === 'active') await runner.waitUntilReady()
   }
 
   /** `previous`: the identity under which the node wants to be admitted again. */
-  async #askForCertificate(
+  async #requestCertificate(
     { remoteAddresses, token, availability }: SwarmJoinRequest,
     as: { readonly previous: NodeIdentity } | { readonly key: string },
   ): Promise<{ identity: NodeIdentity; remote: string }> {
@@ -141,24 +141,24 @@ export class NodeEntry {
       if (bootstrap) await supervisor.start(bootstrap, unlockKeys)
       if (!joins) await node.store.save(state, identity)
       await runner.startAgent()
-      await runner.untilReady()
-      await node.store.joined()
+      await runner.waitUntilReady()
+      await node.store.removeJoiningKey()
     } catch (e) {
       const { code } = e as ShoalError
       if (code === 'joinTimeout') {
         node.status = 'active'
-        await node.store.joined()
+        await node.store.removeJoiningKey()
         throw e
       }
       // The next start of the daemon continues the join.
       if (joins && node.isStopping) throw e
       if (joins && code === 'notSettled') {
         await runner.stop()
-        await runner.takeUp()
+        await runner.tryResume()
         throw joinTimeout()
       }
       await runner
-        .goAway(false)
+        .leave(false)
         .catch((x: unknown) => logger.error('failed to clean up after a failed join', { error: String(x) }))
       throw e
     }
@@ -173,6 +173,6 @@ export class NodeEntry {
       const voters = supervisor.manager.status().members.filter((x) => !x.learner)
       throw unavailable('managerLeaves', leaveWarning(voters.length, voters.filter((x) => x.reachable).length))
     }
-    await runner.goAway(true)
+    await runner.leave(true)
   }
 }

@@ -4,11 +4,11 @@ import { type Clock, type Rng, type ShoalError, unavailable } from '../common/in
 import type { Logger } from '../common/log.js'
 import { openNodeKey } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import type { Agent, AgentModules, AgentOptions, Executor, NodeDoors } from '../worker/index.js'
-import type { ManagerSeat } from './manager-seat.js'
+import type { Agent, AgentModules, AgentOptions, Executor, NodeEndpoints } from '../worker/index.js'
+import type { ManagerSupervisor } from './manager-seat.js'
 import type { Membership } from './membership.js'
-import type { NodeCertificate } from './node-certificate.js'
-import type { NodeRole } from './node-role.js'
+import type { CertificateRenewer } from './node-certificate.js'
+import type { RoleManager } from './node-role.js'
 import { JOIN_TIMEOUT } from './swarm-words.js'
 
 const JOIN_TIMEOUT_MS = 20_000
@@ -17,7 +17,7 @@ const JOIN_TIMEOUT_MS = 20_000
 export const joinTimeout = (): ShoalError => unavailable('joinTimeout', JOIN_TIMEOUT)
 
 /** Where the node keeps its state. */
-export interface NodeLifeOptions {
+export interface NodeRunnerOptions {
   /** <data-root>/swarm */
   readonly dir: string
   /** A directory in memory, for a copy of the database while the disk is full (RecordDatabase). */
@@ -33,29 +33,29 @@ export interface HostModules {
   /** Disconnects the host's running containers from the swarm's networks. */
   readonly disconnect: () => Promise<void>
   readonly executor: Executor
-  readonly doors: NodeDoors
+  readonly endpoints: NodeEndpoints
 }
 
 /** What running a member of a swarm needs of the node. */
-export interface NodeLifeModules extends HostModules {
+export interface NodeRunnerModules extends HostModules {
   readonly createAgent: (options: AgentOptions, modules: AgentModules) => Agent
   readonly node: Membership
-  readonly supervisor: ManagerSeat
-  readonly certificate: NodeCertificate
-  readonly role: NodeRole
+  readonly supervisor: ManagerSupervisor
+  readonly certificate: CertificateRenewer
+  readonly role: RoleManager
 }
 
 /** Starts and stops the agent and, if the certificate has that role, the manager. Callers hold the membership mutex. */
-export class NodeLife {
+export class NodeRunner {
   constructor(
-    private readonly options: NodeLifeOptions,
-    private readonly deps: NodeLifeModules,
+    private readonly options: NodeRunnerOptions,
+    private readonly deps: NodeRunnerModules,
   ) {}
 
   /** Resumes the membership on disk. Never throws: an error is shown in `docker info`. */
-  async takeUp(): Promise<void> {
+  async tryResume(): Promise<void> {
     const { node, logger, certificate } = this.deps
-    certificate.tellTrouble()
+    certificate.logValidityError()
     try {
       await this.resume(null)
     } catch (e) {
@@ -77,7 +77,7 @@ export class NodeLife {
     const { node, supervisor } = this.deps
     try {
       const { key, secret } = await openNodeKey(node.identity!.key, join(this.options.dir, 'raft'), unlockKey)
-      node.store.opened(key, secret)
+      node.store.setDecryptedKey(key, secret)
       const identity = { ...node.identity!, key }
       node.identity = identity
       if (identity.role === 'manager') await supervisor.start({ kind: 'restart' }, unlockKey ? [unlockKey] : [])
@@ -93,7 +93,7 @@ export class NodeLife {
   }
 
   async startAgent(): Promise<void> {
-    const { node, networks, clock, rng, logger, executor, doors, supervisor, certificate } = this.deps
+    const { node, networks, clock, rng, logger, executor, endpoints, supervisor, certificate } = this.deps
     const { nodeId } = node.identity!
     await networks.clusterJoined({ nodeId, dataPathAddress: node.state!.dataPathAddress })
     const agent = this.deps.createAgent(
@@ -104,26 +104,26 @@ export class NodeLife {
         logger: logger.child({ component: 'worker' }),
         executor,
         identity: () => node.identity!,
-        managers: () => managersToAsk(node, supervisor),
-        doors,
+        managers: () => managerAddresses(node, supervisor),
+        endpoints,
         onSession: (info) => this.#onSession(info),
         onFailure: () => void certificate.onFailure(),
         onRemoved: () => {
           logger.warn('this node was removed from the swarm')
           void node
-            .exclusive(() => this.goAway(true))
+            .exclusive(() => this.leave(true))
             .catch((e: unknown) => logger.error('failed to leave the swarm after removal', { error: String(e) }))
         },
       },
     )
     node.agent = agent
     await agent.start()
-    certificate.plan()
+    certificate.scheduleRenewal()
   }
 
   #onSession(info: SessionInfo): void {
     const { node, logger, certificate, role } = this.deps
-    certificate.inOrder()
+    certificate.onAccepted()
     node.isReady = info.node?.status?.state === WrittenState.NODE_READY
     const remoteManagers = info.managers.map((x) => ({ nodeId: x.nodeId, address: x.address }))
     const { state } = node
@@ -138,7 +138,7 @@ export class NodeLife {
    * Resolves when the agent is connected and the cluster has recorded that. From then on this node's own start changes
    * its object no more.
    */
-  async untilReady(): Promise<void> {
+  async waitUntilReady(): Promise<void> {
     const { node, clock } = this.deps
     const deadline = clock.monotonic() + JOIN_TIMEOUT_MS
     while (!node.agent?.connected || !node.isReady) {
@@ -149,24 +149,24 @@ export class NodeLife {
 
   /** Stops agent and manager. Tasks keep running. */
   async stop(): Promise<void> {
-    await this.#endAgent((agent) => agent.stop())
+    await this.#stopAgent((agent) => agent.stop())
     await this.deps.supervisor.stop()
   }
 
   /** Leaves the swarm, even after a partial join. `graceful`: the node's tasks are stopped first. */
-  async goAway(graceful: boolean): Promise<void> {
+  async leave(graceful: boolean): Promise<void> {
     const { node, supervisor, role } = this.deps
-    await this.#endAgent((agent) => (graceful ? agent.leave() : agent.stop()))
+    await this.#stopAgent((agent) => (graceful ? agent.leave() : agent.stop()))
     await supervisor.stop()
-    await this.forget()
+    await this.removeState()
     node.state = null
     node.identity = null
     node.status = 'inactive'
     node.error = ''
-    role.forget()
+    role.reset()
   }
 
-  async #endAgent(end: (agent: Agent) => Promise<void>): Promise<void> {
+  async #stopAgent(end: (agent: Agent) => Promise<void>): Promise<void> {
     const { node, certificate } = this.deps
     certificate.stop()
     const { agent } = node
@@ -175,7 +175,7 @@ export class NodeLife {
   }
 
   /** Removes the node's state, including what an interrupted operation has left. */
-  async forget(): Promise<void> {
+  async removeState(): Promise<void> {
     const { node, disconnect, networks } = this.deps
     await node.store.leave()
     await disconnect()
@@ -185,6 +185,6 @@ export class NodeLife {
 }
 
 /** The managers that the agent may have its session with; the one of its own process comes first. */
-export const managersToAsk = (node: Membership, supervisor: ManagerSeat): string[] => [
+export const managerAddresses = (node: Membership, supervisor: ManagerSupervisor): string[] => [
   ...new Set([...(supervisor.manager ? [node.localAddress] : []), ...node.managers]),
 ]

@@ -2,56 +2,56 @@ import type { SwarmInitRequest, SwarmMoveRequest, SwarmRestoreRequest } from '..
 import { type Clock, type Rng, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
-import { moved } from './addresses.js'
+import { withNewAddresses } from './addresses.js'
 import { requireLogSpace } from './disk-space.js'
-import type { ManagerSeat } from './manager-seat.js'
+import type { ManagerSupervisor } from './manager-seat.js'
 import type { Membership } from './membership.js'
-import type { NodeEntry } from './node-entry.js'
-import type { NodeLife } from './node-life.js'
+import type { SwarmJoin } from './node-entry.js'
+import type { NodeRunner } from './node-life.js'
 import { type NodeState, NodeStateStore } from './node-state.js'
 import { LOCKED, NO_SWARM, NOT_IN_SWARM } from './swarm-words.js'
 
 /** What these operations need of the node. */
-export interface NodeRescueModules {
+export interface DisasterRecoveryModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
   readonly node: Membership
-  readonly supervisor: ManagerSeat
-  readonly runner: NodeLife
-  readonly swarmJoin: NodeEntry
+  readonly supervisor: ManagerSupervisor
+  readonly runner: NodeRunner
+  readonly swarmJoin: SwarmJoin
 }
 
 /** Restore from a backup, --force-new-cluster, and address changes of a node that lost its managers. */
-export class NodeRescue {
+export class DisasterRecovery {
   /** Where a restored manager's state is prepared before it replaces the old one. */
   readonly #staged: NodeStateStore
 
   constructor(
     /** <data-root>/swarm */
     private readonly dir: string,
-    private readonly deps: NodeRescueModules,
+    private readonly deps: DisasterRecoveryModules,
   ) {
     this.#staged = new NodeStateStore(`${dir}.restore`)
   }
 
   /** Finishes or discards an interrupted restore. Runs before anything else is read. */
   finishRestore(): Promise<void> {
-    return this.deps.node.store.takeStaged(this.#staged)
+    return this.deps.node.store.recoverStaged(this.#staged)
   }
 
   /**
    * The new state is made beside the old one, and checked completely before anything of this node changes. A crash
-   * leaves either the old state or the new one (`takeStaged`); with `force` it may also leave a node that has left its
+   * leaves either the old state or the new one (`recoverStaged`); with `force` it may also leave a node that has left its
    * old swarm and holds the new state.
    */
   async restore(request: SwarmRestoreRequest): Promise<string> {
-    this.#mayRestore(request.force)
+    this.#checkCanRestore(request.force)
     const key = request.unlockKey === '' ? null : parseUnlockKey(request.unlockKey)
     const backup = await readBackup(request.file, key)
     const { node, runner, swarmJoin, clock, rng, logger } = this.deps
     return node.exclusive(async () => {
-      this.#mayRestore(request.force)
+      this.#checkCanRestore(request.force)
       const addresses = swarmJoin.addresses(request)
       await requireLogSpace(this.dir)
       const staged = this.#staged
@@ -64,7 +64,7 @@ export class NodeRescue {
         )
         const state: NodeState = { ...addresses, remoteManagers: [], autolock: unlockKey !== null }
         await staged.save(state, identity)
-        if (node.status !== 'inactive') await runner.goAway(true)
+        if (node.status !== 'inactive') await runner.leave(true)
         await node.store.replaceBy(staged)
         logger.warn('restoring swarm from backup', { clusterId: backup.clusterId, madeAt: backup.createdAt })
         await swarmJoin.enter(state, identity, { kind: 'restart' }, unlockKey ? [unlockKey] : [])
@@ -75,7 +75,7 @@ export class NodeRescue {
     })
   }
 
-  #mayRestore(force: boolean): void {
+  #checkCanRestore(force: boolean): void {
     if (this.deps.node.status !== 'inactive' && !force)
       throw unavailable(
         'inSwarm',
@@ -109,19 +109,19 @@ export class NodeRescue {
     const before = node.state
     if (!before || !node.identity) throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
-    const next = moved(before, request)
+    const next = withNewAddresses(before, request)
     const unlockKeys = supervisor.manager?.unlockKeys() ?? []
     await runner.stop()
     try {
-      await this.#goOnAs(next, unlockKeys)
+      await this.#restartWith(next, unlockKeys)
     } catch (e) {
       await runner.stop()
-      await this.#goOnAs(before, unlockKeys)
+      await this.#restartWith(before, unlockKeys)
       throw e
     }
   }
 
-  async #goOnAs(state: NodeState, unlockKeys: readonly Uint8Array[]): Promise<void> {
+  async #restartWith(state: NodeState, unlockKeys: readonly Uint8Array[]): Promise<void> {
     const { node, supervisor, runner } = this.deps
     await node.saveState(state)
     if (node.identity!.role === 'manager') await supervisor.start({ kind: 'restart' }, unlockKeys)

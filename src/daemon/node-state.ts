@@ -23,7 +23,7 @@ const FILES = {
   ca: 'certificates/swarm-root-ca.crt',
 }
 
-const REMAINS = ['certificates', 'raft', 'raft.removed', 'raft-settings.json', 'worker', 'node.json.tmp']
+const LEFTOVER_FILES = ['certificates', 'raft', 'raft.removed', 'raft-settings.json', 'worker', 'node.json.tmp']
 
 /**
  * Reads and writes the node's state, key and certificate. On a locked manager the private key is encrypted
@@ -39,7 +39,7 @@ export class NodeStateStore {
   constructor(readonly dir: string) {}
 
   /** Gives the store a key that was decrypted. It is encrypted with the same secret when it is written next. */
-  opened(key: string, secret: Uint8Array | null): void {
+  setDecryptedKey(key: string, secret: Uint8Array | null): void {
     this.#key = key
     this.#secret = secret
   }
@@ -72,7 +72,7 @@ export class NodeStateStore {
   }
 
   /** Removes that key, since the node has joined. */
-  joined(): Promise<void> {
+  removeJoiningKey(): Promise<void> {
     return removeTree(`${this.dir}.joining`)
   }
 
@@ -105,11 +105,11 @@ export class NodeStateStore {
    */
   saveIdentity(identity: NodeIdentity): Promise<void> {
     return this.#writes.run(async () => {
-      const waiting = waitingKey(identity.cert)
+      const waiting = pendingKeyFile(identity.cert)
       await writeDurable(join(this.dir, FILES.ca), identity.ca, 0o644)
       await this.#writeKey(identity.key, waiting)
       await writeDurable(join(this.dir, FILES.cert), identity.cert, 0o644)
-      await this.#takeKey(waiting)
+      await this.#commitKey(waiting)
       this.#key = identity.key
     })
   }
@@ -118,18 +118,18 @@ export class NodeStateStore {
     return writeDurable(join(this.dir, file), this.#secret === null ? key : sealNodeKey(key, this.#secret))
   }
 
-  async #takeKey(waiting: string): Promise<void> {
+  async #commitKey(waiting: string): Promise<void> {
     await rename(join(this.dir, waiting), join(this.dir, FILES.key))
     await syncDirectory(dirname(join(this.dir, FILES.key)))
   }
 
   /** Finishes a `saveIdentity` that a crash interrupted. The certificate on disk decides which key is kept. */
   async #finishIdentity(): Promise<void> {
-    const waiting = waitingKey((await readIfPresent(join(this.dir, FILES.cert))) ?? '')
+    const waiting = pendingKeyFile((await readIfPresent(join(this.dir, FILES.cert))) ?? '')
     const dir = dirname(waiting)
     const names = await readdir(join(this.dir, dir)).catch((): string[] => [])
     for (const name of names.filter((n) => n.startsWith(`${basename(FILES.key)}-`)))
-      if (join(dir, name) === waiting) await this.#takeKey(waiting)
+      if (join(dir, name) === waiting) await this.#commitKey(waiting)
       else await removeTree(this.dir, dir, name)
   }
 
@@ -148,7 +148,7 @@ export class NodeStateStore {
   }
 
   /** Handles what an interrupted restore has left: if it was complete, it is finished, otherwise it is removed. */
-  async takeStaged(staged: NodeStateStore): Promise<void> {
+  async recoverStaged(staged: NodeStateStore): Promise<void> {
     const [own, other] = await Promise.all([this.dir, staged.dir].map((dir) => readIfPresent(join(dir, FILES.state))))
     if (own === null && other !== null) await this.replaceBy(staged)
     else await removeTree(staged.dir)
@@ -163,9 +163,9 @@ export class NodeStateStore {
   }
 
   /** Whether there are files but no membership: an `init`, `join` or `leave` was interrupted. */
-  async hasRemains(): Promise<boolean> {
+  async hasLeftovers(): Promise<boolean> {
     const names = await readdir(this.dir).catch((): string[] => [])
-    return !names.includes(FILES.state) && names.some((name) => REMAINS.includes(name))
+    return !names.includes(FILES.state) && names.some((name) => LEFTOVER_FILES.includes(name))
   }
 
   async wipe(): Promise<void> {
@@ -174,7 +174,7 @@ export class NodeStateStore {
   }
 }
 
-const waitingKey = (cert: string): string =>
+const pendingKeyFile = (cert: string): string =>
   `${FILES.key}-${createHash('sha256').update(cert).digest('hex').slice(0, 16)}`
 
 const isSame = (a: Uint8Array | null, b: Uint8Array | null): boolean =>

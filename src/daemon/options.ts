@@ -6,7 +6,7 @@ import type { LogLevel } from '../common/log.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
 import { type CgroupPlan, planCgroups } from './cgroups.js'
-import { mistakesOf } from './check.js'
+import { validateOptions } from './check.js'
 import type { CheckOutput } from './check-host.js'
 import { type AddressBlock, FILE_ONLY, type RuntimeSetting, SETTINGS, type Setting, type Ulimit } from './settings.js'
 
@@ -138,7 +138,7 @@ export function daemonCommand(version: string): Command {
   return cmd.allowExcessArguments(false).exitOverride()
 }
 
-function optionOf({ flags, about, kind }: Setting): Option {
+function optionOf({ flags, description: about, kind }: Setting): Option {
   const option = new Option(flags, about).default(kind.initial)
   // commander would take --no-new-privileges for the opposite of --new-privileges.
   option.negate = false
@@ -203,7 +203,7 @@ export function parseOptions(argv: readonly string[], version: string): ParsedOp
   } catch (e) {
     mistakes.push((e as Error).message)
   }
-  mistakes.push(...mistakesOf(options))
+  mistakes.push(...validateOptions(options))
   if (mistakes.length === 1) throw invalid('configuration', mistakes[0]!, { mistakes })
   if (mistakes.length > 1)
     throw invalid(

@@ -14,7 +14,7 @@ import { dirname, join } from 'node:path'
 import { type Clock, conflict, invalid, isOutOfSpace, type ShoalError, systemClock } from '../common/index.js'
 import { cgroupMounts, isSlice, native } from '../runtime/index.js'
 import type { DaemonOptions } from './options.js'
-import { usable } from './usable.js'
+import { withPathErrors } from './usable.js'
 
 /** The daemon that has a data root, and with it everything else that only one daemon may have. */
 export interface Owner {
@@ -35,15 +35,15 @@ const OWNER_FILE = 'owner.json'
  * lock until it executes that program.
  */
 const DEAD_OWNER_MS = 2000
-const LOOK_MS = 20
+const POLL_INTERVAL_MS = 20
 /** An exiting daemon may remove the path to be locked, so creating and locking it is retried this often. */
-const TRIES = 100
+const MAX_ATTEMPTS = 100
 
 /**
  * Makes this process the only owner of data root, exec root and pidfile until it ends, or says who the owner is. The
  * locks are those of flock(2), which a dead process loses.
  */
-export async function claim(
+export async function acquireInstanceLocks(
   o: Pick<DaemonOptions, 'dataRoot' | 'execRoot' | 'pidfile'>,
   clock: Clock = systemClock,
 ): Promise<void> {
@@ -53,11 +53,11 @@ export async function claim(
     { what: 'data root', path: o.dataRoot, flag: '--data-root', mode: 0o710 },
     { what: 'exec root', path: o.execRoot, flag: '--exec-root', mode: 0o711 },
   ])
-    await usable({ what, path, flag }, async () => {
+    await withPathErrors({ what, path, flag }, async () => {
       mkdirSync(path, { recursive: true, mode })
       chmodSync(path, mode)
       const dir = openSync(path, 'r')
-      if (!(await hasLock(dir, clock))) throw inUse(what, path, flag, holderOf(dir) ?? ownerIn(path))
+      if (!(await acquireLock(dir, clock))) throw inUse(what, path, flag, holderOf(dir) ?? ownerIn(path))
       try {
         writeFileSync(join(path, OWNER_FILE), `${JSON.stringify(owner)}\n`)
       } catch (e) {
@@ -78,7 +78,7 @@ export async function claimCgroup(parent: string, clock: Clock): Promise<void> {
   const mount = mounts.find((m) => m.version === 2) ?? mounts.find((m) => !m.controllers.includes('cpuset'))
   if (!mount) return
   const path = join(mount.path, parent)
-  for (let i = 0; i < TRIES; i++) {
+  for (let i = 0; i < MAX_ATTEMPTS; i++) {
     let dir: number
     try {
       mkdirSync(path, { recursive: true })
@@ -87,18 +87,18 @@ export async function claimCgroup(parent: string, clock: Clock): Promise<void> {
       if ((e as NodeJS.ErrnoException).code === 'ENOENT') continue
       return // neither this daemon nor another can make a group here
     }
-    if (!(await hasLock(dir, clock))) throw inUse('cgroup parent', parent, '--cgroup-parent', holderOf(dir))
+    if (!(await acquireLock(dir, clock))) throw inUse('cgroup parent', parent, '--cgroup-parent', holderOf(dir))
     if (isAt(dir, path)) return
   }
 }
 
 /** Takes over the pidfile of a dead process. */
 const claimPidfile = (path: string, clock: Clock): Promise<void> =>
-  usable({ what: 'pidfile', path, flag: '--pidfile' }, async () => {
-    for (let i = 0; i < TRIES; i++) {
+  withPathErrors({ what: 'pidfile', path, flag: '--pidfile' }, async () => {
+    for (let i = 0; i < MAX_ATTEMPTS; i++) {
       mkdirSync(dirname(path), { recursive: true })
       const file = openSync(path, 'a+', 0o644)
-      const isFree = await hasLock(file, clock)
+      const isFree = await acquireLock(file, clock)
       if (isFree && !isAt(file, path)) continue
       const pid = Number(readFileSync(file, 'utf8')) || 0
       // Older versions did not lock the pidfile.
@@ -116,11 +116,11 @@ const isAt = (fd: number, path: string): boolean => {
 }
 
 /** The descriptor stays open until this process ends, and the lock with it. */
-async function hasLock(fd: number, clock: Clock): Promise<boolean> {
+async function acquireLock(fd: number, clock: Clock): Promise<boolean> {
   const deadline = clock.monotonic() + DEAD_OWNER_MS
   while (!native().tryLock(fd)) {
     if (holderOf(fd) !== null || clock.monotonic() > deadline) return false
-    await clock.sleep(LOOK_MS)
+    await clock.sleep(POLL_INTERVAL_MS)
   }
   return true
 }

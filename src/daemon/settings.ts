@@ -19,7 +19,7 @@ export interface Setting {
   /** Key in daemon.json. */
   readonly key: string
   readonly flags: string
-  readonly about: string
+  readonly description: string
   readonly kind: Kind
   /** Why the setting has no effect here. The reason is logged when it is given. */
   readonly ignored?: string
@@ -44,7 +44,7 @@ const choice = (argument: string, values: readonly string[], initial: string): K
 })
 
 /** A switch: --flag, --flag=true, --flag=false, in the spellings that dockerd accepts. */
-const toggle = (initial = false): Kind => ({
+const boolean = (initial = false): Kind => ({
   argument: '[bool]',
   parse: (text: string) => {
     if (/^(1|t|true)$/i.test(text)) return true
@@ -55,7 +55,7 @@ const toggle = (initial = false): Kind => ({
   initial,
 })
 
-const whole = (argument: string, initial = 0): Kind => ({
+const integer = (argument: string, initial = 0): Kind => ({
   argument: `<${argument}>`,
   parse: (text: string) => {
     if (!/^-?\d+$/.test(text)) throw bad(text, 'use a whole number')
@@ -171,9 +171,9 @@ const runtimes: Kind = {
 const NO_CONTAINERD = 'Shoal runs containers itself, without containerd'
 const NO_PROXY = 'the relay of published ports is part of Shoal'
 
-function setting(name: string, kind: Kind, about: string, more: { key?: string; short?: string } = {}): Setting {
+function setting(name: string, kind: Kind, description: string, more: { key?: string; short?: string } = {}): Setting {
   const flags = `${more.short ? `-${more.short}, ` : ''}--${name} ${kind.argument}`
-  return { key: more.key ?? name, flags, about, kind }
+  return { key: more.key ?? name, flags, description, kind }
 }
 
 const ignored = (name: string, kind: Kind, why: string, key = name): Setting => ({
@@ -192,26 +192,26 @@ export const SETTINGS: readonly Setting[] = [
   }),
   setting('group', string('name', 'docker'), 'group of the unix socket', { short: 'G' }),
   setting('api-cors-header', string('origins'), 'origins whose web pages may use the API, comma-separated'),
-  setting('tls', toggle(), 'TLS on TCP sockets'),
-  setting('tlsverify', toggle(), 'TLS, and clients must present a certificate of --tlscacert'),
+  setting('tls', boolean(), 'TLS on TCP sockets'),
+  setting('tlsverify', boolean(), 'TLS, and clients must present a certificate of --tlscacert'),
   setting('tlscacert', string('file'), 'CA of client certificates'),
   setting('tlscert', string('file'), 'server certificate'),
   setting('tlskey', string('file'), 'server key'),
 
-  setting('debug', toggle(), 'debug logging', { short: 'D' }),
+  setting('debug', boolean(), 'debug logging', { short: 'D' }),
   setting('log-level', choice('level', LOG_LEVELS, 'info'), `logging level: ${LOG_LEVELS.join(', ')}`, { short: 'l' }),
   setting('log-format', choice('format', ['text', 'json'], 'text'), 'log format: text or json'),
-  setting('raw-logs', toggle(), 'no colours at a terminal'),
+  setting('raw-logs', boolean(), 'no colours at a terminal'),
   setting('label', list('key=value'), 'label of this engine (repeatable)', { key: 'labels' }),
   setting('node-generic-resource', list('resource'), 'resource offered to the swarm, KIND=VALUE (repeatable)', {
     key: 'node-generic-resources',
   }),
   setting('swarm-default-advertise-addr', string('address'), 'address or interface to advertise in a swarm'),
-  setting('experimental', toggle(), 'experimental features'),
+  setting('experimental', boolean(), 'experimental features'),
   setting('metrics-addr', string('address'), 'serve metrics in the format of Prometheus on ADDRESS[:PORT]'),
-  setting('live-restore', toggle(), 'keep containers running while the daemon is stopped'),
-  setting('shutdown-timeout', whole('seconds', 15), 'time for containers to stop with the daemon'),
-  setting('oom-score-adjust', whole('score'), "the daemon's oom_score_adj"),
+  setting('live-restore', boolean(), 'keep containers running while the daemon is stopped'),
+  setting('shutdown-timeout', integer('seconds', 15), 'time for containers to stop with the daemon'),
+  setting('oom-score-adjust', integer('score'), "the daemon's oom_score_adj"),
 
   setting('insecure-registry', list('host'), 'registry that may be used without TLS (repeatable)', {
     key: 'insecure-registries',
@@ -220,12 +220,12 @@ export const SETTINGS: readonly Setting[] = [
   setting('http-proxy', string('url'), 'proxy for http:// addresses: registries, build sources, plugins'),
   setting('https-proxy', string('url'), 'proxy for https:// addresses'),
   setting('no-proxy', string('hosts'), 'hosts, domains and ranges that need no proxy, comma-separated'),
-  setting('max-concurrent-downloads', whole('n', 3), 'maximum concurrent layer downloads'),
-  setting('max-concurrent-uploads', whole('n', 5), 'maximum concurrent layer uploads'),
-  setting('max-download-attempts', whole('n', 5), 'maximum attempts for a transfer that makes no progress'),
+  setting('max-concurrent-downloads', integer('n', 3), 'maximum concurrent layer downloads'),
+  setting('max-concurrent-uploads', integer('n', 5), 'maximum concurrent layer uploads'),
+  setting('max-download-attempts', integer('n', 5), 'maximum attempts for a transfer that makes no progress'),
   setting(
     'image-gc-threshold',
-    whole('percent'),
+    integer('percent'),
     'remove unused images while disk usage is above this percentage; 0: never',
   ),
   setting('storage-driver', string('name', 'overlay2'), 'storage driver (overlay2)', { short: 's' }),
@@ -236,12 +236,12 @@ export const SETTINGS: readonly Setting[] = [
   setting('exec-opt', list('option'), 'native.cgroupdriver=cgroupfs or =systemd: the cgroup driver', {
     key: 'exec-opts',
   }),
-  setting('init', toggle(), 'an init process in each container'),
+  setting('init', boolean(), 'an init process in each container'),
   setting('default-ulimit', ulimits, 'NAME=SOFT[:HARD] (repeatable)', { key: 'default-ulimits' }),
   setting('default-shm-size', size(64 * 1024 * 1024), 'default size of /dev/shm for containers'),
   setting('default-ipc-mode', string('mode', 'private'), 'default IPC mode for containers: private or shareable'),
   setting('default-cgroupns-mode', string('mode'), 'default cgroup namespace mode for containers: host or private'),
-  setting('no-new-privileges', toggle(), 'set no-new-privileges by default for containers'),
+  setting('no-new-privileges', boolean(), 'set no-new-privileges by default for containers'),
   setting('seccomp-profile', string('file'), 'default seccomp profile for containers; "unconfined": none'),
   setting('log-driver', string('name', 'json-file'), 'default log driver for containers'),
   setting('log-opt', pairs, 'option of the log driver (repeatable)', { key: 'log-opts' }),
@@ -252,17 +252,17 @@ export const SETTINGS: readonly Setting[] = [
   }),
   setting('fixed-cidr', string('cidr'), 'part of the default subnet that containers get addresses from'),
   setting('default-gateway', string('address'), 'gateway of containers on the default network'),
-  setting('ipv6', toggle(), 'the default network has IPv6 too'),
+  setting('ipv6', boolean(), 'the default network has IPv6 too'),
   setting('fixed-cidr-v6', string('cidr'), 'IPv6 subnet of the default network'),
   setting('default-gateway-v6', string('address'), 'IPv6 gateway of containers on the default network'),
-  setting('icc', toggle(true), 'allow inter-container communication on the default network'),
+  setting('icc', boolean(true), 'allow inter-container communication on the default network'),
   setting('ip', string('address', '0.0.0.0'), 'address that ports are published on'),
-  setting('overlay-fast-path', toggle(true), 'overlay networks bypass their bridges with eBPF (Linux 6.7 or later)'),
-  setting('ip-forward', toggle(true), 'set net.ipv4.ip_forward'),
-  setting('ip-masq', toggle(true), 'enable IP masquerading for the default network'),
-  setting('iptables', toggle(true), "manage the host's firewall rules: published ports, masquerading, isolation"),
-  setting('ip6tables', toggle(true), 'manage IPv6 firewall rules too'),
-  setting('mtu', whole('bytes'), 'MTU of container networks; 0: 1500'),
+  setting('overlay-fast-path', boolean(true), 'overlay networks bypass their bridges with eBPF (Linux 6.7 or later)'),
+  setting('ip-forward', boolean(true), 'set net.ipv4.ip_forward'),
+  setting('ip-masq', boolean(true), 'enable IP masquerading for the default network'),
+  setting('iptables', boolean(true), "manage the host's firewall rules: published ports, masquerading, isolation"),
+  setting('ip6tables', boolean(true), 'manage IPv6 firewall rules too'),
+  setting('mtu', integer('bytes'), 'MTU of container networks; 0: 1500'),
   setting('default-address-pool', pools, 'pool for local networks: base=CIDR,size=BITS (repeatable)', {
     key: 'default-address-pools',
   }),
@@ -279,10 +279,10 @@ export const SETTINGS: readonly Setting[] = [
   setting('authorization-plugin', list('name'), 'plugin that each request must be allowed by (repeatable)', {
     key: 'authorization-plugins',
   }),
-  setting('selinux-enabled', toggle(), 'label containers, on a host with SELinux'),
+  setting('selinux-enabled', boolean(), 'label containers, on a host with SELinux'),
   // These are refused. They would leave something open or undone that was asked for, so a daemon that ignored them
   // would mislead.
-  setting('rootless', toggle(), 'not supported: refused'),
+  setting('rootless', boolean(), 'not supported: refused'),
   setting('cluster-store', string('url'), 'not supported: refused'),
   setting('cluster-advertise', string('address'), 'not supported: refused'),
   setting('cluster-store-opt', pairs, 'not supported: refused', { key: 'cluster-store-opts' }),
@@ -290,20 +290,20 @@ export const SETTINGS: readonly Setting[] = [
 
   setting(
     'userland-proxy',
-    toggle(true),
+    boolean(true),
     'proxy published ports where DNAT cannot be used: from IPv6 to IPv4, from ::1',
   ),
   ignored('userland-proxy-path', string('path'), NO_PROXY),
   ignored('containerd', string('socket'), NO_CONTAINERD),
   ignored('containerd-namespace', string('name'), NO_CONTAINERD),
   ignored('containerd-plugins-namespace', string('name'), NO_CONTAINERD, 'containerd-plugin-namespace'),
-  ignored('cri-containerd', toggle(), NO_CONTAINERD),
+  ignored('cri-containerd', boolean(), NO_CONTAINERD),
   ignored('init-path', string('path'), 'Shoal has an init of its own'),
-  ignored('network-control-plane-mtu', whole('bytes', 1500), 'nodes use TCP, not gossip'),
-  ignored('network-diagnostic-port', whole('port'), 'there is no gossip protocol to diagnose'),
+  ignored('network-control-plane-mtu', integer('bytes', 1500), 'nodes use TCP, not gossip'),
+  ignored('network-diagnostic-port', integer('port'), 'there is no gossip protocol to diagnose'),
   ignored('allow-nondistributable-artifacts', list('host'), 'layers are pushed whatever their kind'),
-  ignored('cpu-rt-period', whole('us'), 'the parent cgroup has no real-time share'),
-  ignored('cpu-rt-runtime', whole('us'), 'the parent cgroup has no real-time share'),
+  ignored('cpu-rt-period', integer('us'), 'the parent cgroup has no real-time share'),
+  ignored('cpu-rt-runtime', integer('us'), 'the parent cgroup has no real-time share'),
 ]
 
 const TEXT = { type: 'string' }

@@ -6,20 +6,20 @@ import { isInstanceInUse } from '../overlay/index.js'
 import { type DataRootName, native, type RunDirOwner, runDirOwners } from '../runtime/index.js'
 
 /** Directories in the exec root that belong to data roots which found another one's containers there. */
-const PART = /^data-root-[0-9a-f]{8}$/
-const partOf = (execRoot: string, { id }: DataRootName): string => join(execRoot, `data-root-${id.slice(0, 8)}`)
+const SUBDIR_PATTERN = /^data-root-[0-9a-f]{8}$/
+const subdirOf = (execRoot: string, { id }: DataRootName): string => join(execRoot, `data-root-${id.slice(0, 8)}`)
 
 /**
  * The directory for this data root's state until the next reboot: the exec root, or a subdirectory while the exec root
  * holds containers of another data root. Those keep running, and their own daemon finds them unchanged.
  */
 export async function stateDirOf(execRoot: string, dataRoot: DataRootName, logger: Logger): Promise<string> {
-  const part = partOf(execRoot, dataRoot)
-  const parts = readdirSync(execRoot).filter((name) => PART.test(name) && join(execRoot, name) !== part)
+  const part = subdirOf(execRoot, dataRoot)
+  const parts = readdirSync(execRoot).filter((name) => SUBDIR_PATTERN.test(name) && join(execRoot, name) !== part)
   const here = await runDirOwners(execRoot)
   const inParts = await Promise.all(parts.map((name) => runDirOwners(join(execRoot, name))))
   const isOther = (c: RunDirOwner): boolean => isOfAnother(c, dataRoot)
-  tell([...here, ...inParts.flat()].filter(isOther), logger)
+  warnForeignContainers([...here, ...inParts.flat()].filter(isOther), logger)
   // Once it has a subdirectory, this data root keeps it until the next reboot, since its containers are there.
   if (!existsSync(part) && !(here.length > 0 && here.every(isOther))) return execRoot
   mkdirSync(part, { recursive: true, mode: 0o711 })
@@ -36,7 +36,7 @@ function isSameDirectory(a: string, b: string): boolean {
   return x !== undefined && x.ino === y?.ino && x.dev === y.dev
 }
 
-function tell(others: readonly RunDirOwner[], logger: Logger): void {
+function warnForeignContainers(others: readonly RunDirOwner[], logger: Logger): void {
   const running = others.filter((c) => c.runningPid !== null)
   for (const path of new Set(running.map((c) => c.dataRoot!.path))) {
     const pids = running.filter((c) => c.dataRoot!.path === path).map((c) => c.runningPid)
@@ -52,18 +52,18 @@ function tell(others: readonly RunDirOwner[], logger: Logger): void {
 export const stateDirs = (execRoot: string): string[] => [
   execRoot,
   ...readdirSync(execRoot)
-    .filter((name) => PART.test(name))
+    .filter((name) => SUBDIR_PATTERN.test(name))
     .map((name) => join(execRoot, name)),
 ]
 
 /** The usual name of this daemon's tables, bridges and links in its network namespace. */
-const USUAL_NAME = 'shoal'
+const DEFAULT_NAME = 'shoal'
 const NAME_FILE = 'network-name'
 
 /** The name that the daemon with this state directory has given to its tables, bridges and links. */
 export function knownNetworkName(stateDir: string): string {
   const file = join(stateDir, NAME_FILE)
-  return existsSync(file) ? readFileSync(file, 'utf8') : USUAL_NAME
+  return existsSync(file) ? readFileSync(file, 'utf8') : DEFAULT_NAME
 }
 
 /**
@@ -74,10 +74,10 @@ export function knownNetworkName(stateDir: string): string {
 export async function networkNameOf(stateDir: string): Promise<string> {
   const file = join(stateDir, NAME_FILE)
   const runDir = join(stateDir, 'network')
-  const before = existsSync(file) ? readFileSync(file, 'utf8') : existsSync(runDir) ? USUAL_NAME : ''
-  const isFree = before === USUAL_NAME || (before === '' && !(await isInstanceInUse({ instance: USUAL_NAME, runDir })))
+  const before = existsSync(file) ? readFileSync(file, 'utf8') : existsSync(runDir) ? DEFAULT_NAME : ''
+  const isFree = before === DEFAULT_NAME || (before === '' && !(await isInstanceInUse({ instance: DEFAULT_NAME, runDir })))
   const isOurs = isFree && native().tryLock(openSync('/proc/self/ns/net', 'r'))
-  const name = isOurs ? USUAL_NAME : `s${createHash('sha256').update(stateDir).digest('hex').slice(0, 4)}`
+  const name = isOurs ? DEFAULT_NAME : `s${createHash('sha256').update(stateDir).digest('hex').slice(0, 4)}`
   if (name !== before) writeFileSync(file, name)
   return name
 }

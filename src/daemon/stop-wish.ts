@@ -7,12 +7,12 @@ const FILE = 'when-stopped'
  * What happens to containers at the present stop, whatever `live-restore` says. A package writes `keep` into this file
  * of the exec root before it restarts the daemon as another version, and `end` before it is removed.
  */
-export function takeStopWish(execRoot: string): 'keep' | 'end' | null {
+export function takeShutdownPolicy(execRoot: string): 'keep' | 'end' | null {
   const file = join(execRoot, FILE)
   try {
-    const wish = readFileSync(file, 'utf8').trim()
+    const policy = readFileSync(file, 'utf8').trim()
     rmSync(file)
-    return wish === 'keep' || wish === 'end' ? wish : null
+    return policy === 'keep' || policy === 'end' ? policy : null
   } catch {
     return null // no policy file
   }

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync, rmSync } from 'nod
 import { join } from 'node:path'
 import { type Clock, type Logger, systemClock } from '../common/index.js'
 import { removeNetworks } from '../overlay/index.js'
-import { destroyCgroup, endShims, isSlice, native, systemdRoot } from '../runtime/index.js'
+import { destroyCgroup, stopShims, isSlice, native, systemdRoot } from '../runtime/index.js'
 import { chosenCgroupParent } from './cgroup-parent.js'
 import { planCgroups } from './cgroups.js'
 import type { DaemonOptions } from './options.js'
@@ -20,7 +20,7 @@ const MNT_DETACH = 2
 export async function tearDown(o: DaemonOptions, logger: Logger, clock: Clock = systemClock): Promise<void> {
   for (const dir of stateDirs(o.execRoot)) {
     const roots = [join(dir, 'containers'), join(dir, 'plugin-shims/containers')]
-    const ended = (await Promise.all(roots.map((root) => endShims(root, clock)))).reduce((sum, n) => sum + n, 0)
+    const ended = (await Promise.all(roots.map((root) => stopShims(root, clock)))).reduce((sum, n) => sum + n, 0)
     if (ended > 0) logger.info('stopped containers', { containers: ended })
   }
   const { cgroupParent } = planCgroups(o.execOptions, o.cgroupParent, systemdRoot())

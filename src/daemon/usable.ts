@@ -1,14 +1,14 @@
 import { invalid, isOutOfSpace } from '../common/index.js'
 
 /** A path that the daemon is configured to use, and the flag that sets it. */
-export interface Place {
+export interface ConfiguredPath {
   readonly what: string
   readonly path: string
   readonly flag: string
 }
 
 /** Runs the first writes to a path. A system error becomes one line with cause and remedy. */
-export async function usable<T>(place: Place, steps: () => T | Promise<T>): Promise<T> {
+export async function withPathErrors<T>(place: ConfiguredPath, steps: () => T | Promise<T>): Promise<T> {
   try {
     return await steps()
   } catch (e) {

@@ -72,15 +72,15 @@ const readList = (path: string): Promise<string> =>
   })
 
 /** Creates the user and group that dockerd would make too, with subordinate ids. Idempotent. */
-async function makeDefault(setting: string): Promise<void> {
+async function createDefaultUser(setting: string): Promise<void> {
   const step = async (program: string, ...args: string[]): Promise<void> => {
     try {
       await run(program, args)
     } catch (e) {
-      const said = (e as { stderr?: string }).stderr?.trim() || (e as Error).message
+      const reason = (e as { stderr?: string }).stderr?.trim() || (e as Error).message
       throw refuse(
         setting,
-        `failed to create user ${DEFAULT_USER}: ${said}; create one, with lines in /etc/subuid and /etc/subgid`,
+        `failed to create user ${DEFAULT_USER}: ${reason}; create one, with lines in /etc/subuid and /etc/subgid`,
       )
     }
   }
@@ -110,7 +110,7 @@ async function accountsOf(setting: string): Promise<{ readonly user: Account; re
   return { user, group }
 }
 
-function checked(setting: string, file: string, user: string, ranges: readonly IdRange[]): readonly IdRange[] {
+function validateRanges(setting: string, file: string, user: string, ranges: readonly IdRange[]): readonly IdRange[] {
   if (ranges.length === 0)
     throw refuse(setting, `${file} gives ${user} no ids; add a line such as ${user}:${FIRST_FREE}:${IDS_USUAL}`)
   const bad = ranges.find((r) => r.hostID === 0 || r.hostID + r.size > ID_END)
@@ -127,14 +127,14 @@ function checked(setting: string, file: string, user: string, ranges: readonly I
 /** The mapping that `--userns-remap` asks for; null if it asks for none. @throws invalid `usernsRemap` */
 export async function userMapsOf(setting: string, logger: Logger): Promise<UserMaps | null> {
   if (setting === '') return null
-  if (setting === 'default') await makeDefault(setting)
+  if (setting === 'default') await createDefaultUser(setting)
   const { user, group } = await accountsOf(setting)
   if (user.id === 0) {
     logger.warn('userns-remap: root cannot be mapped to itself; containers have no user namespaces')
     return null
   }
   const ids = async (file: string, names: readonly string[]): Promise<readonly IdRange[]> =>
-    checked(setting, file, user.name, subordinateIds(await readList(file), names))
+    validateRanges(setting, file, user.name, subordinateIds(await readList(file), names))
   const names = [user.name, String(user.id)]
   const gidsOfUser = subordinateIds(await readList('/etc/subgid'), names)
   const maps = {

@@ -23,7 +23,7 @@ export interface AppArmorHost {
 
 /** The profiles under which containers run. On a host without AppArmor, nothing here has an effect. */
 export class AppArmor {
-  #trouble = ''
+  #warning = ''
   #loading: Promise<boolean> | null = null
 
   constructor(
@@ -32,8 +32,8 @@ export class AppArmor {
   ) {}
 
   /** Why containers that should have the default profile run without it; "" while they have it. */
-  get trouble(): string {
-    return this.#trouble
+  get warning(): string {
+    return this.#warning
   }
 
   /** Whether AppArmor is enabled on this host. Synchronous, since securityfs does no I/O. */
@@ -47,17 +47,17 @@ export class AppArmor {
   }
 
   /** The profile to start a container under; "" on a host without AppArmor. `requested`: the user's choice, or "". */
-  async profileFor(named: string, privileged: boolean): Promise<string> {
+  async profileFor(requested: string, privileged: boolean): Promise<string> {
     if (!this.isEnabled) return ''
-    if (named === '' && privileged) return UNCONFINED
-    return this.present(named === '' || named === DOCKER_DEFAULT ? DEFAULT_PROFILE : named)
+    if (requested === '' && privileged) return UNCONFINED
+    return this.ensureLoaded(requested === '' || requested === DOCKER_DEFAULT ? DEFAULT_PROFILE : requested)
   }
 
   /**
    * Reloads the profile if it is missing, and returns it. Other programs unload profiles (package upgrades,
    * `aa-teardown`), and ours is not in a policy directory from which it would be reloaded.
    */
-  async present(profile: string): Promise<string> {
+  async ensureLoaded(profile: string): Promise<string> {
     if (profile !== DEFAULT_PROFILE || (await this.#isLoaded()) || (await this.#load())) return profile
     return UNCONFINED
   }
@@ -81,7 +81,7 @@ export class AppArmor {
         () => false,
       )
       await this.host.load(profileText({ daemon: await ownProfile(), abi }))
-      this.#trouble = ''
+      this.#warning = ''
       return true
     } catch (caught) {
       const { code, message } = caught as NodeJS.ErrnoException
@@ -89,10 +89,10 @@ export class AppArmor {
         code === 'ENOENT'
           ? 'apparmor_parser not found; install the package apparmor'
           : `apparmor_parser failed: ${message.trim().replaceAll('\n', '; ')}`
-      const trouble = `containers run without an AppArmor profile: ${reason}`
+      const warning = `containers run without an AppArmor profile: ${reason}`
       // Logged once, not at each container start.
-      if (trouble !== this.#trouble) this.logger.warn(trouble)
-      this.#trouble = trouble
+      if (warning !== this.#warning) this.logger.warn(warning)
+      this.#warning = warning
       return false
     }
   }
@@ -107,10 +107,10 @@ const HOST: AppArmorHost = {
       const args = ['--replace', '--skip-cache']
       // The parser is in /sbin, which a user's PATH may lack.
       const env = { ...process.env, PATH: `${process.env.PATH ?? ''}:/usr/sbin:/sbin` }
-      const parser = execFile('apparmor_parser', args, { env, timeout: PARSER_TIMEOUT_MS }, (error, _out, said) => {
+      const parser = execFile('apparmor_parser', args, { env, timeout: PARSER_TIMEOUT_MS }, (error, _out, stderr) => {
         if (!error) resolve()
         else if ((error as NodeJS.ErrnoException).code === 'ENOENT') reject(error)
-        else reject(new Error(said || error.message))
+        else reject(new Error(stderr || error.message))
       })
       // Ignore EPIPE: a parser that exits early reports the cause on stderr.
       parser.stdin!.on('error', () => {})

@@ -10,7 +10,7 @@ import type { EngineContext } from './context.js'
 import type { PathStat } from './contract.js'
 import { resolveInRoot, resolveLinks } from './in-root.js'
 import type { MountRecord } from './record.js'
-import { usersOf } from './users.js'
+import { idMapsOf } from './users.js'
 
 /** The bits of Go's os.FileMode, which docker's clients expect. */
 const GO_MODE = {
@@ -45,7 +45,7 @@ export function goFileMode(mode: number): number {
 const NETWORK_FILES = new Set(['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'])
 
 /** A path inside a container's file system, resolved to a host path. */
-interface Place {
+interface ResolvedPath {
   /** The tree that `path` must not leave. */
   readonly root: string
   readonly path: string
@@ -66,7 +66,7 @@ const mountAt = ({ record }: Container, inside: string): MountRecord | undefined
 const isWritable = (container: Container, inside: string): boolean =>
   mountAt(container, inside)?.rw ?? container.record.hostConfig.ReadonlyRootfs !== true
 
-interface Way {
+interface PathLookup {
   readonly path: string
   readonly followLast: boolean
 }
@@ -75,57 +75,57 @@ interface Way {
  * Runs `fn` for reading. A running container is read through /proc/PID/root, any other through its snapshot and the
  * sources of its volumes and bind mounts.
  */
-const withPlace = <T>(
+const withResolvedPath = <T>(
   ctx: EngineContext,
   container: Container,
-  way: Way,
-  fn: (place: Place) => Promise<T>,
+  lookup: PathLookup,
+  fn: (place: ResolvedPath) => Promise<T>,
 ): Promise<T> =>
   container.live
-    ? inProcesses(ctx, container, container.live, way, fn)
-    : ctx.snapshots.withView(container.id, (root) => inLayers(ctx, container, root, way, fn))
+    ? viaProcRoot(ctx, container, container.live, lookup, fn)
+    : ctx.snapshots.withView(container.id, (root) => viaSnapshot(ctx, container, root, lookup, fn))
 
 /** The same for writing. If the container is not running, this blocks its start. */
-async function withWritablePlace(
+async function withWritablePath(
   ctx: EngineContext,
   container: Container,
-  way: Way,
-  fn: (place: Place) => Promise<void>,
+  lookup: PathLookup,
+  fn: (place: ResolvedPath) => Promise<void>,
 ): Promise<void> {
   const live =
     container.live ??
-    (await container.tree.run(async () => {
+    (await container.rootfsLock.run(async () => {
       if (container.live) return container.live // it was started while this waited
-      await ctx.snapshots.withMounted(container.id, (root) => inLayers(ctx, container, root, way, fn))
+      await ctx.snapshots.withMounted(container.id, (root) => viaSnapshot(ctx, container, root, lookup, fn))
       return null
     }))
-  if (live) await inProcesses(ctx, container, live, way, fn)
+  if (live) await viaProcRoot(ctx, container, live, lookup, fn)
 }
 
-async function inProcesses<T>(
+async function viaProcRoot<T>(
   ctx: EngineContext,
   container: Container,
   live: LiveContainer,
-  way: Way,
-  fn: (place: Place) => Promise<T>,
+  lookup: PathLookup,
+  fn: (place: ResolvedPath) => Promise<T>,
 ): Promise<T> {
   const root = `/proc/${live.pid}/root`
-  const path = await resolveInRoot(root, way.path, way.followLast)
+  const path = await resolveInRoot(root, lookup.path, lookup.followLast)
   const inside = posix.join('/', relative(root, path))
   const isMounted = mountAt(container, inside) !== undefined
-  const place = { root, path, isWritable: isWritable(container, inside), isMounted, users: await usersOf(live.pid) }
+  const place = { root, path, isWritable: isWritable(container, inside), isMounted, users: await idMapsOf(live.pid) }
   return withSources(ctx, container, () => fn(place)) // they stay mounted even if the container exits
 }
 
-const inLayers = <T>(
+const viaSnapshot = <T>(
   ctx: EngineContext,
   container: Container,
   root: string,
-  way: Way,
-  fn: (place: Place) => Promise<T>,
+  lookup: PathLookup,
+  fn: (place: ResolvedPath) => Promise<T>,
 ): Promise<T> =>
   withSources(ctx, container, async (sources) => {
-    const placeOf = (inside: string): { readonly root: string; readonly path: string } => {
+    const hostPathOf = (inside: string): { readonly root: string; readonly path: string } => {
       const mount = mountAt(container, inside)
       const source = sources.get(mount?.destination ?? '')
       if (mount && source !== undefined)
@@ -134,9 +134,9 @@ const inLayers = <T>(
       if (!mount && NETWORK_FILES.has(inside) && existsSync(own)) return { root: container.dir, path: own }
       return { root, path: join(root, inside) }
     }
-    const inside = await resolveLinks(way.path, (p) => placeOf(p).path, way.followLast)
+    const inside = await resolveLinks(lookup.path, (p) => hostPathOf(p).path, lookup.followLast)
     const isMounted = mountAt(container, inside) !== undefined
-    return fn({ ...placeOf(inside), isWritable: isWritable(container, inside), isMounted, users: null })
+    return fn({ ...hostPathOf(inside), isWritable: isWritable(container, inside), isMounted, users: null })
   })
 
 interface Source {
@@ -153,25 +153,25 @@ async function withSources<T>(
 ): Promise<T> {
   const user = `${container.id}:copy ${newHexId()}` // the container may start meanwhile, and use them too
   const sources = new Map<string, Source>()
-  const held: string[] = []
+  const pinned: string[] = []
   try {
     for (const m of container.record.mounts) {
       if (m.type === 'bind') sources.set(m.destination, { root: m.source, path: m.source })
       if (m.type !== 'volume') continue
       const root = await ctx.volumes.mount(m.name, user)
-      held.push(m.name)
+      pinned.push(m.name)
       sources.set(m.destination, { root, path: await resolveInRoot(root, m.subpath) })
     }
     return await fn(sources)
   } finally {
-    for (const name of held) await ctx.volumes.unmount(name, user)
+    for (const name of pinned) await ctx.volumes.unmount(name, user)
   }
 }
 
 const missing = (container: Container, path: string, cause: unknown): Error =>
   notFound('noSuchPath', `Could not find the file ${path} in container ${container.id}`, { path }, { cause })
 
-async function statPlace(container: Container, place: Place, path: string): Promise<PathStat> {
+async function statResolved(container: Container, place: ResolvedPath, path: string): Promise<PathStat> {
   let stats: Awaited<ReturnType<typeof lstat>>
   let target = ''
   try {
@@ -201,11 +201,11 @@ function nameOf(path: string): string {
 
 /** Whether a link at the end is followed: "/link/" and "/link/." mean what the link points to. */
 const followsLast = (path: string): boolean => /\/\.?$/.test(path)
-const wayOf = (path: string): Way => ({ path, followLast: followsLast(path) })
+const lookupOf = (path: string): PathLookup => ({ path, followLast: followsLast(path) })
 
 /** @throws notFound `noSuchPath` */
 export async function statPath(ctx: EngineContext, container: Container, path: string): Promise<PathStat> {
-  return withPlace(ctx, container, wayOf(path), (place) => statPlace(container, place, path))
+  return withResolvedPath(ctx, container, lookupOf(path), (place) => statResolved(container, place, path))
 }
 
 const layerTool = (ctx: EngineContext): LayerTool => new LayerTool(join(ctx.options.nativeDir, 'shoal-layer'))
@@ -220,8 +220,8 @@ export async function getArchive(
   path: string,
 ): Promise<{ readonly stat: PathStat; readonly tar: Readable }> {
   const result = await streamed<{ readonly stat: PathStat }>((use) =>
-    withPlace(ctx, container, wayOf(path), async (place) => {
-      const stats = await statPlace(container, place, path)
+    withResolvedPath(ctx, container, lookupOf(path), async (place) => {
+      const stats = await statResolved(container, place, path)
       await use(
         { stat: stats },
         layerTool(ctx).packTree(
@@ -254,7 +254,7 @@ function streamed<T extends object>(
   hold: (use: (extra: T, packer: ReturnType<LayerTool['packTree']>) => Promise<void>) => Promise<void>,
 ): Promise<T & { readonly tar: Readable }> {
   return new Promise((resolve, reject) => {
-    const held = hold(async (extra, packer) => {
+    const pinned = hold(async (extra, packer) => {
       // Hold back the last chunk until the rootfs is unmounted, so that a client that has read to EOF finds nothing in
       // use.
       let last: Buffer | undefined
@@ -263,7 +263,7 @@ function streamed<T extends object>(
           done(null, last)
           last = part
         },
-        flush: (done) => void held.catch(() => {}).then(() => done(null, last)),
+        flush: (done) => void pinned.catch(() => {}).then(() => done(null, last)),
       })
       // If the client disconnects, kill the packer, since it holds the mount.
       pipeline(packer.stdout, tar, () => void packer.kill())
@@ -274,7 +274,7 @@ function streamed<T extends object>(
         if (!tar.destroyed) tar.destroy(caught as Error)
       }
     })
-    held.catch(reject)
+    pinned.catch(reject)
   })
 }
 
@@ -291,7 +291,7 @@ export async function putArchive(
   options: { readonly noOverwriteDirNonDir: boolean; readonly copyUidGid: boolean },
 ): Promise<void> {
   if (container.record.status === 'removing') throw conflict('removing', `container ${container.id} is being removed`)
-  await withWritablePlace(ctx, container, { path, followLast: true }, async (place) => {
+  await withWritablePath(ctx, container, { path, followLast: true }, async (place) => {
     let isDirectory: boolean
     try {
       isDirectory = (await stat(place.path)).isDirectory()

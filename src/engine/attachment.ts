@@ -7,7 +7,7 @@ import { DetachFilter, parseDetachKeys } from './detach-keys.js'
  * Attaches a client to streams that may come later. `before` is delivered first: the log so far. Detaching by keys
  * closes only the client's streams.
  */
-export function makeAttachment(options: {
+export function createAttachment(options: {
   readonly tty: boolean
   readonly wantsStdin: boolean
   /** Whether EOF from the client closes the process's stdin. */

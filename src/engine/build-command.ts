@@ -16,7 +16,7 @@ import type { OciMount } from './spec/mounts.js'
 import { resolveUser } from './spec/user.js'
 import { buildCommandError } from './start-error.js'
 import { UndoList } from './undo.js'
-import { type ContainerUsers, checkMapped, newUsers } from './users.js'
+import { type UserNamespace, checkMapped, createUserNamespace } from './users.js'
 
 /** BuildKit's name, which users see in their prompts and logs. */
 const HOSTNAME = 'buildkitsandbox'
@@ -62,10 +62,10 @@ export async function runBuildCommand(
   }
 }
 
-type Place = { readonly id: string; readonly dir: string; readonly undo: UndoList }
+type CommandContext = { readonly id: string; readonly dir: string; readonly undo: UndoList }
 
 /** Starts the command; with `userns-remap` in a user namespace, as containers. */
-async function start(ctx: EngineContext, command: BuildCommand, place: Place): Promise<LiveContainer> {
+async function start(ctx: EngineContext, command: BuildCommand, place: CommandContext): Promise<LiveContainer> {
   const { users } = ctx.options
   if (!users) return startAs(ctx, command, place, null)
   if (command.network === 'host')
@@ -73,7 +73,7 @@ async function start(ctx: EngineContext, command: BuildCommand, place: Place): P
       'hostNetwork',
       "cannot share the host's network namespace when user namespaces are enabled (userns-remap): leave --network=host out",
     )
-  const own = await newUsers(ctx, users)
+  const own = await createUserNamespace(ctx, users)
   try {
     return await startAs(ctx, command, place, own)
   } finally {
@@ -85,7 +85,7 @@ async function start(ctx: EngineContext, command: BuildCommand, place: Place): P
  * Files on disk get an idmapped mount. Those that the engine created for this command are on tmpfs, which cannot be
  * idmapped before Linux 6.3, so they are chowned to the mapped ids.
  */
-async function mountFor(mount: OciMount, users: ContainerUsers, execRoot: string): Promise<OciMount> {
+async function mountFor(mount: OciMount, users: UserNamespace, execRoot: string): Promise<OciMount> {
   if (mount.type === 'overlay')
     throw unimplemented(
       'writableBind',
@@ -111,8 +111,8 @@ async function mountFor(mount: OciMount, users: ContainerUsers, execRoot: string
 async function startAs(
   ctx: EngineContext,
   command: BuildCommand,
-  { id, dir, undo }: Place,
-  users: ContainerUsers | null,
+  { id, dir, undo }: CommandContext,
+  users: UserNamespace | null,
 ): Promise<LiveContainer> {
   const { options, facts } = ctx
   undo.add('network', () => ctx.networks.deleteSandbox(id))
@@ -141,7 +141,7 @@ async function startAs(
       },
       users?.path,
     ),
-    ctx.accounts.of(command.rootfs),
+    ctx.accounts.get(command.rootfs),
     ctx.seccomp.filter(security.seccomp, capabilities),
     ctx.apparmor.profileFor('', false),
     runtimeProgram(options.defaultRuntime, options),
@@ -219,7 +219,7 @@ async function startAs(
 }
 
 /** Kills build commands left over from a killed daemon. */
-export async function endBuildCommands(ctx: EngineContext): Promise<void> {
+export async function killBuildCommands(ctx: EngineContext): Promise<void> {
   const root = filesRoot(ctx.options)
   const ids = await readdir(root).catch((caught: NodeJS.ErrnoException) => {
     if (caught.code === 'ENOENT') return []

@@ -4,7 +4,7 @@ import type { Container } from './container.js'
 import { containerEvent } from './container-events.js'
 import type { EngineContext } from './context.js'
 import type { ContainerService } from './contract.js'
-import { hasEnded } from './exec.js'
+import { isExitedError } from './exec.js'
 import { mergeConfig } from './merge-config.js'
 import type { ContainerConfig } from './types.js'
 
@@ -20,7 +20,7 @@ export async function commitContainer(
     const config = applyChanges(options.config ? imageConfig(mergeConfig(options.config, own)) : own, options.changes)
     const pauses = options.pause && live !== null && record.status === 'running'
     if (pauses) {
-      await unlessGone(live.pause())
+      await ignoreExited(live.pause())
       containerEvent(ctx, container, 'pause')
     }
     try {
@@ -42,7 +42,7 @@ export async function commitContainer(
       return image.id
     } finally {
       if (pauses) {
-        await unlessGone(live.resume())
+        await ignoreExited(live.resume())
         containerEvent(ctx, container, 'unpause')
       }
     }
@@ -50,9 +50,9 @@ export async function commitContainer(
 }
 
 /** Ignores the error if the container has just exited: its files no longer change. */
-const unlessGone = (asked: Promise<void>): Promise<void> =>
-  asked.catch((caught: unknown) => {
-    if (!hasEnded(caught)) throw caught
+const ignoreExited = (request: Promise<void>): Promise<void> =>
+  request.catch((caught: unknown) => {
+    if (!isExitedError(caught)) throw caught
   })
 
 /** The part of a container's configuration that belongs to an image. */

@@ -1,14 +1,14 @@
 import type { Container } from './container.js'
 import type { EngineContext } from './context.js'
-import { checkJoined, mountsOfOthers } from './create.js'
+import { resolveNamespaceContainers, volumesFromMounts } from './create.js'
 import { labelsFor } from './labels.js'
-import { wantedMounts } from './mount-spec.js'
-import { wantedEndpoints } from './network.js'
+import { requestedMounts } from './mount-spec.js'
+import { requestedEndpoints } from './network.js'
 import type { MountRecord } from './record.js'
 import type { HostConfig } from './types.js'
 import { UndoList } from './undo.js'
 import { checkConfig, withDefaults } from './validate.js'
-import { keepAnonymousVolumes, populateVolumes, removeAnonymousVolumes, resolveMounts } from './volumes.js'
+import { commitAnonymousVolumes, populateVolumes, removeAnonymousVolumes, resolveMounts } from './volumes.js'
 
 /**
  * Replaces the host configuration of a stopped container. Clients before API 1.24 send it with the start request.
@@ -25,28 +25,28 @@ export async function configureContainer(ctx: EngineContext, container: Containe
     const endpoints =
       host.NetworkMode === record.networkMode
         ? record.endpoints
-        : wantedEndpoints(ctx, id, record.config, host, undefined)
-    checkJoined(ctx, host)
+        : requestedEndpoints(ctx, id, record.config, host, undefined)
+    resolveNamespaceContainers(ctx, host)
     const labels = labelsFor(ctx, host)
-    const wanted = wantedMounts(record.config, host, mountsOfOthers(ctx, host))
-    const kept = new Map(record.mounts.filter((m) => m.isAnonymous).map((m) => [m.destination, m]))
-    const isKept = (m: { readonly type: string; readonly source: string; readonly destination: string }): boolean =>
-      m.type === 'volume' && m.source === '' && kept.has(m.destination)
+    const wanted = requestedMounts(record.config, host, volumesFromMounts(ctx, host))
+    const anonymous = new Map(record.mounts.filter((m) => m.isAnonymous).map((m) => [m.destination, m]))
+    const isReused = (m: { readonly type: string; readonly source: string; readonly destination: string }): boolean =>
+      m.type === 'volume' && m.source === '' && anonymous.has(m.destination)
     const undo = new UndoList(ctx.logger, { containerId: id })
     const before = record.mounts
     try {
       const { mounts, toPopulate } = await resolveMounts(
         ctx,
         id,
-        wanted.filter((m) => !isKept(m)),
+        wanted.filter((m) => !isReused(m)),
         undo,
       )
       await populateVolumes(ctx, id, toPopulate)
-      const stay = wanted.filter(isKept).map((m): MountRecord => kept.get(m.destination)!)
+      const stay = wanted.filter(isReused).map((m): MountRecord => anonymous.get(m.destination)!)
       const next = { hostConfig: host, labels, networkMode: host.NetworkMode!, endpoints, mounts: [...mounts, ...stay] }
       await ctx.store.put({ ...record, ...next })
       Object.assign(record, next)
-      await keepAnonymousVolumes(ctx, mounts)
+      await commitAnonymousVolumes(ctx, mounts)
       ctx.registry.unclaim(id)
     } catch (caught) {
       ctx.registry.unclaim(id)

@@ -2,7 +2,7 @@ import type { Container } from './container.js'
 import type { EngineContext } from './context.js'
 
 /** The events that dockerd sends before `die`. Everything else about the container follows it. */
-const BEFORE_END: ReadonlySet<string> = new Set(['kill', 'stop', 'die', 'oom'])
+const BEFORE_DIE: ReadonlySet<string> = new Set(['kill', 'stop', 'die', 'oom'])
 
 /** Publishes an event of a container with docker's attributes: its labels, image and name, and those of the action. */
 export function containerEvent(
@@ -12,7 +12,7 @@ export function containerEvent(
   attributes: Readonly<Record<string, string>> = {},
 ): void {
   const { record } = container
-  if (!BEFORE_END.has(action)) container.endTold()
+  if (!BEFORE_DIE.has(action)) container.flushDieEvent()
   ctx.hub.publish({
     type: 'container',
     action,

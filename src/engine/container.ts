@@ -5,13 +5,13 @@ import type { LiveContainer, RootfsPlan } from '../runtime/index.js'
 import type { ContainerView, MountPoint } from './contract.js'
 import type { ExecInstance } from './exec.js'
 import type { HealthMonitor } from './health.js'
-import { keepsFile } from './logs/drivers.js'
+import { hasLocalLog } from './logs/drivers.js'
 import type { PendingAttachment } from './pending-attachment.js'
 import type { ContainerRecord, MountRecord } from './record.js'
 import type { ContainerState } from './types.js'
 
 /** How the container's process exited. */
-export interface Ending {
+export interface ExitStatus {
   readonly exitCode: number
   readonly error: string
 }
@@ -21,7 +21,7 @@ export class Container {
   /** Held while the state changes: start, the handling of an exit, pause, connect, rename, remove. */
   readonly lock = new Mutex()
   /** Held while the container starts and while the daemon writes to its rootfs; both at once would mount it twice. */
-  readonly tree = new Mutex()
+  readonly rootfsLock = new Mutex()
   live: LiveContainer | null = null
   sandbox: Sandbox | null = null
   health: HealthMonitor | null = null
@@ -32,15 +32,15 @@ export class Container {
   isStopRequested = false
   #holds = 0
   /** Emits the deferred `die` event; null if none is pending. */
-  #tellEnd: (() => void) | null = null
+  #pendingDieEvent: (() => void) | null = null
   /** The container was removed: its record is off the disk, and must not be written again. */
-  isGone = false
+  isRemoved = false
   #stateBefore: ContainerState | null = null
   readonly execs = new Map<string, ExecInstance>()
   readonly pendingAttachments = new Set<PendingAttachment>()
   /** Emitted after each exit of the process, once it is recorded. */
-  readonly ended = new Emitter<Ending>()
-  readonly removed = new Emitter<Ending>()
+  readonly ended = new Emitter<ExitStatus>()
+  readonly removed = new Emitter<ExitStatus>()
 
   /** The log in the driver's own format, and the files that are mounted over those of the image. */
   readonly logPath: string
@@ -64,33 +64,33 @@ export class Container {
    * Called when the process has exited. Until `ended` is emitted the previous state is reported, since the container's
    * ports and names are still in use.
    */
-  beginEnd(): void {
+  beginExit(): void {
     this.#stateBefore = this.#state()
   }
 
   /** Called when everything that others could wait for has been released. */
-  end(ending: Ending): void {
+  end(ending: ExitStatus): void {
     this.#stateBefore = null
     this.ended.emit(ending)
   }
 
-  get isEnding(): boolean {
+  get isExiting(): boolean {
     return this.#stateBefore !== null
   }
 
   /** Calls `emit` after `delay`, or earlier if another event of the container is due (`flushDieEvent`). */
-  tellEndLater(tell: () => void, delay: (fn: () => void) => void): void {
-    this.endTold()
-    this.#tellEnd = tell
+  deferDieEvent(emit: () => void, delay: (fn: () => void) => void): void {
+    this.flushDieEvent()
+    this.#pendingDieEvent = emit
     delay(() => {
-      if (this.#tellEnd === tell) this.endTold()
+      if (this.#pendingDieEvent === emit) this.flushDieEvent()
     })
   }
 
-  endTold(): void {
-    const tell = this.#tellEnd
-    this.#tellEnd = null
-    tell?.()
+  flushDieEvent(): void {
+    const emit = this.#pendingDieEvent
+    this.#pendingDieEvent = null
+    emit?.()
   }
 
   /**
@@ -99,7 +99,7 @@ export class Container {
    */
   locked<T>(critical: () => Promise<T>): Promise<T> {
     return this.lock.run(() => {
-      if (this.isGone) throw notFound('noSuchContainer', `No such container: ${this.id}`, { reference: this.id })
+      if (this.isRemoved) throw notFound('noSuchContainer', `No such container: ${this.id}`, { reference: this.id })
       return critical()
     })
   }
@@ -132,7 +132,7 @@ export class Container {
 
   get hasReadableLog(): boolean {
     const { Type, Config } = this.record.hostConfig.LogConfig ?? {}
-    return keepsFile(Type || 'json-file', Config ?? {})
+    return hasLocalLog(Type || 'json-file', Config ?? {})
   }
 
   #state(): ContainerState {

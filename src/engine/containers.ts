@@ -2,7 +2,7 @@ import type { Readable } from 'node:stream'
 import { conflict, invalid, notFound, ShoalError, unimplemented } from '../common/index.js'
 import type { Digest } from '../runtime/index.js'
 import { changesOf, exportTree, getArchive, putArchive, sizeOf, statPath } from './archive.js'
-import { makeAttachment } from './attachment.js'
+import { createAttachment } from './attachment.js'
 import { commitContainer } from './commit.js'
 import { configureContainer } from './configure.js'
 import type { Container } from './container.js'
@@ -24,15 +24,15 @@ import type {
 } from './contract.js'
 import { createContainer } from './create.js'
 import { parseDetachKeys } from './detach-keys.js'
-import { keepDockerFiles } from './docker-files.js'
+import { updateDockerFiles } from './docker-files.js'
 import { checkRunning, Execs } from './exec.js'
-import { checkInherited } from './inherit.js'
+import { checkMigrated } from './inherit.js'
 import { pauseContainer, restartContainer, startContainer } from './lifecycle.js'
 import { aliasOf, refreshLinks, renameInLinks } from './links.js'
 import { maxLogFiles } from './logs/drivers.js'
 import { readLog } from './logs/reader.js'
 import { connect, disconnect } from './network.js'
-import { attachUnlessEnding, PendingAttachment } from './pending-attachment.js'
+import { attachUnlessExited, PendingAttachment } from './pending-attachment.js'
 import { removeContainer } from './removal.js'
 import { mergedUlimits } from './spec/ulimits.js'
 import { readStats } from './stats/index.js'
@@ -52,12 +52,12 @@ export class Containers implements ContainerService {
   }
 
   /** Runs `work` on a container's files. If the container is removed meanwhile, any error of `work` becomes "No such container". */
-  async #ofTree<T>(reference: string, work: (container: Container) => Promise<T>): Promise<T> {
+  async #withRootfs<T>(reference: string, work: (container: Container) => Promise<T>): Promise<T> {
     const container = this.#find(reference)
     try {
       return await work(container)
     } catch (caught) {
-      if (!container.isGone) throw caught
+      if (!container.isRemoved) throw caught
       throw notFound('noSuchContainer', `No such container: ${reference}`, { reference }, { cause: caught })
     }
   }
@@ -70,8 +70,8 @@ export class Containers implements ContainerService {
     return createContainer(this.ctx, body, options)
   }
 
-  checkInherited(body: CreateContainerBody): void {
-    checkInherited(this.ctx, body)
+  checkMigrated(body: CreateContainerBody): void {
+    checkMigrated(this.ctx, body)
   }
 
   async start(reference: string): Promise<void> {
@@ -86,7 +86,7 @@ export class Containers implements ContainerService {
     reference: string,
     options: { readonly signal?: string; readonly timeoutSeconds?: number } = {},
   ): Promise<void> {
-    await stopContainer(this.ctx, this.#find(reference), { ...options, byHand: true })
+    await stopContainer(this.ctx, this.#find(reference), { ...options, isManual: true })
   }
 
   async restart(
@@ -110,18 +110,18 @@ export class Containers implements ContainerService {
 
   async rename(reference: string, name: string): Promise<void> {
     const container = this.#find(reference)
-    const newName = allocated(() => checkName(name))
+    const newName = withNameError(() => checkName(name))
     await container.locked(async () => {
       const { record } = container
       const oldName = record.name
       if (newName === oldName)
         throw invalid('sameName', 'Renaming a container with the same name as its current name', { name })
-      allocated(() => this.ctx.registry.reserve(newName, container.id))
+      withNameError(() => this.ctx.registry.reserve(newName, container.id))
       try {
         record.name = newName
         if (container.isRunning) await this.ctx.networks.rename(container.id, newName)
         await this.ctx.store.put(record)
-        await keepDockerFiles(this.ctx, container)
+        await updateDockerFiles(this.ctx, container)
       } catch (caught) {
         record.name = oldName
         this.ctx.registry.release(newName, container.id)
@@ -186,7 +186,7 @@ export class Containers implements ContainerService {
   }
 
   async size(reference: string): Promise<{ readonly rw: number; readonly rootFs: number }> {
-    return this.#ofTree(reference, (c) => sizeOf(this.ctx, c))
+    return this.#withRootfs(reference, (c) => sizeOf(this.ctx, c))
   }
 
   async *logs(reference: string, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {
@@ -225,14 +225,14 @@ export class Containers implements ContainerService {
     let pending: PendingAttachment | null = null
     let streams: Promise<Awaited<ReturnType<NonNullable<Container['live']>['attach']>> | null>
     if (!options.stream) streams = Promise.resolve(null)
-    else if (container.live) streams = Promise.resolve(await attachUnlessEnding(container.live, request))
+    else if (container.live) streams = Promise.resolve(await attachUnlessExited(container.live, request))
     else {
       pending = new PendingAttachment(request)
       container.pendingAttachments.add(pending)
       streams = pending.streams
     }
     containerEvent(this.ctx, container, 'attach')
-    return makeAttachment({
+    return createAttachment({
       tty,
       wantsStdin,
       closesStdin: config.StdinOnce === true,
@@ -284,19 +284,19 @@ export class Containers implements ContainerService {
   }
 
   async changes(reference: string) {
-    return this.#ofTree(reference, (c) => changesOf(this.ctx, c))
+    return this.#withRootfs(reference, (c) => changesOf(this.ctx, c))
   }
 
   async export(reference: string): Promise<Readable> {
-    return this.#ofTree(reference, (c) => exportTree(this.ctx, c))
+    return this.#withRootfs(reference, (c) => exportTree(this.ctx, c))
   }
 
   async statPath(reference: string, path: string): Promise<PathStat> {
-    return this.#ofTree(reference, (c) => statPath(this.ctx, c, path))
+    return this.#withRootfs(reference, (c) => statPath(this.ctx, c, path))
   }
 
   async getArchive(reference: string, path: string) {
-    return this.#ofTree(reference, (c) => getArchive(this.ctx, c, path))
+    return this.#withRootfs(reference, (c) => getArchive(this.ctx, c, path))
   }
 
   async putArchive(
@@ -305,7 +305,7 @@ export class Containers implements ContainerService {
     tar: Readable,
     options: { readonly noOverwriteDirNonDir: boolean; readonly copyUidGid: boolean },
   ): Promise<void> {
-    await this.#ofTree(reference, (c) => putArchive(this.ctx, c, path, tar, options))
+    await this.#withRootfs(reference, (c) => putArchive(this.ctx, c, path, tar, options))
   }
 
   async execCreate(reference: string, config: ExecConfig): Promise<string> {
@@ -347,7 +347,7 @@ export class Containers implements ContainerService {
 }
 
 /** Adds Docker's prefix to an error about a container's new name. */
-function allocated<T>(take: () => T): T {
+function withNameError<T>(take: () => T): T {
   try {
     return take()
   } catch (caught) {

@@ -1,14 +1,14 @@
 import type { ContainerRuntime } from '../runtime/index.js'
-import type { AccountFiles } from './account-files.js'
+import type { PasswdCache } from './account-files.js'
 import type { AppArmor } from './apparmor.js'
 import type { ContainerIndex } from './container-index.js'
 import type { EngineModules, EngineOptions } from './contract.js'
 import type { EventHub } from './events.js'
-import type { HostFacts } from './host.js'
+import type { HostInfo } from './host.js'
 import type { RecordStore } from './record.js'
 import type { SeccompFilters } from './seccomp-filters.js'
 import type { Selinux } from './selinux.js'
-import type { Sweeper } from './sweeper.js'
+import type { GarbageCollector } from './sweeper.js'
 
 /** The addon's calls that the engine needs. */
 export interface HostMounts {
@@ -34,13 +34,13 @@ export interface EngineContext extends EngineModules {
   readonly store: RecordStore
   readonly registry: ContainerIndex
   readonly hub: EventHub
-  readonly facts: HostFacts
+  readonly facts: HostInfo
   readonly seccomp: SeccompFilters
   readonly apparmor: AppArmor
   readonly selinux: Selinux
-  readonly accounts: AccountFiles
+  readonly accounts: PasswdCache
   readonly mounts: HostMounts
-  readonly sweeper: Sweeper
+  readonly sweeper: GarbageCollector
   /** True once stop() has begun. From then on exits are recorded, but nothing is restarted. */
   readonly isStopping: () => boolean
 }

@@ -186,7 +186,7 @@ export interface StatsSample {
 export type WaitCondition = 'not-running' | 'next-exit' | 'removed'
 
 /** A stopped container migrated from another engine. It becomes visible once it is completely on disk. */
-export interface InheritedContainer {
+export interface MigratedContainer {
   readonly id: string
   readonly image: Digest
   readonly createdMs: number
@@ -220,13 +220,13 @@ export interface ContainerService {
       readonly name: string
       readonly platform?: string
       readonly onNothing?: boolean
-      readonly inherited?: InheritedContainer
+      readonly inherited?: MigratedContainer
       /** Another container replaces this one after a power failure, so nothing of it has to be flushed to the disk. */
       readonly isReplaceable?: boolean
     },
   ): Promise<{ readonly id: string; readonly warnings: readonly string[] }>
   /** @throws if a migrated container needs anything that this engine does not support, regardless of current state */
-  checkInherited(body: CreateContainerBody): void
+  checkMigrated(body: CreateContainerBody): void
   /**
    * @throws notModified if it runs already; invalid with fields {exitCode: 126 | 127} and docker's words if the program
    * cannot be run
@@ -413,7 +413,7 @@ export interface BuildCommand {
 export interface Confinement {
   readonly modules: readonly ('apparmor' | 'selinux')[]
   /** Why containers that should be confined are not. */
-  readonly troubles: readonly string[]
+  readonly warnings: readonly string[]
 }
 
 /** The container engine of one host. */

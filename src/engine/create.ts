@@ -8,28 +8,28 @@ import { Container } from './container.js'
 import { containerEvent } from './container-events.js'
 import type { EngineContext } from './context.js'
 import type { ContainerService } from './contract.js'
-import { keepDockerFiles, removeDockerFiles } from './docker-files.js'
+import { updateDockerFiles, removeDockerFiles } from './docker-files.js'
 import { resolveInRoot } from './in-root.js'
-import { copyInherited, inheritedMounts } from './inherit.js'
+import { copyMigrated, migratedMounts } from './inherit.js'
 import { labelsFor } from './labels.js'
 import { parseLink } from './links.js'
 import { commandOf, mergeConfig } from './merge-config.js'
-import { dropMissingLimits } from './missing-limits.js'
-import { parseVolumesFrom, takenMount, type WantedMount, wantedMounts } from './mount-spec.js'
+import { dropUnsupportedLimits } from './missing-limits.js'
+import { parseVolumesFrom, copyMount, type RequestedMount, requestedMounts } from './mount-spec.js'
 import { generateName } from './names.js'
-import { isUserDefined, wantedEndpoints } from './network.js'
+import { isUserDefined, requestedEndpoints } from './network.js'
 import { type ContainerRecord, sharedWith } from './record.js'
-import { parseSecurity, withoutEffect } from './security.js'
+import { parseSecurity, ineffectiveOptionWarnings } from './security.js'
 import type { ContainerConfig, CreateContainerBody, HostConfig } from './types.js'
 import { UndoList } from './undo.js'
 import { checkConfig, checkName, HOST_NETWORK_AND_LINKS, withDefaults } from './validate.js'
-import { keepAnonymousVolumes, populateVolumes, resolveMounts } from './volumes.js'
+import { commitAnonymousVolumes, populateVolumes, resolveMounts } from './volumes.js'
 
 /** The directory with the container's log and files. */
 export const containerDir = (dataRoot: string, id: string): string => join(dataRoot, 'containers', id)
 
 /** What a builder's container is based on before the first layer. */
-const NOTHING: Pick<Image, 'id'> & { config: Pick<ImageConfig, 'os' | 'architecture' | 'config'> } = {
+const SCRATCH_IMAGE: Pick<Image, 'id'> & { config: Pick<ImageConfig, 'os' | 'architecture' | 'config'> } = {
   id: '',
   config: { ...hostPlatform(), config: {} },
 }
@@ -56,7 +56,7 @@ export async function createContainer(
   // Another image may have the name by now.
   const platform = parsePlatform(options.platform ?? '')
   const image = options.onNothing
-    ? NOTHING
+    ? SCRATCH_IMAGE
     : platform && !inherited
       ? await ctx.images.unpacked(reference, platform)
       : await ctx.images.get(inherited?.image ?? reference)
@@ -66,19 +66,19 @@ export async function createContainer(
   const config = inherited ? { ...userConfig } : mergeConfig(userConfig, image.config.config)
   if (config.NetworkDisabled) host.NetworkMode = 'none'
   const warnings = checkConfig(config, host, ctx.options, inherited ? {} : userConfig)
-  warnings.push(...dropMissingLimits(host, cgroupSupport))
+  warnings.push(...dropUnsupportedLimits(host, cgroupSupport))
   const confined = { apparmor: ctx.apparmor.isEnabled, selinux: ctx.selinux.isEnabled }
-  warnings.push(...withoutEffect(parseSecurity(host), confined))
+  warnings.push(...ineffectiveOptionWarnings(parseSecurity(host), confined))
   const [path, ...args] = commandOf(config)
   if (path === undefined) throw invalid('noCommand', 'no command specified', { image: reference })
-  nameHost(config, host, id)
-  const endpoints = wantedEndpoints(ctx, id, config, host, NetworkingConfig)
+  setDefaultHostname(config, host, id)
+  const endpoints = requestedEndpoints(ctx, id, config, host, NetworkingConfig)
   if (isUserDefined(host.NetworkMode!)) host.Links = null
-  checkJoined(ctx, host)
+  resolveNamespaceContainers(ctx, host)
   const labels = labelsFor(ctx, host)
   const wanted = inherited
-    ? inheritedMounts(config, host, inherited)
-    : wantedMounts(config, host, mountsOfOthers(ctx, host))
+    ? migratedMounts(config, host, inherited)
+    : requestedMounts(config, host, volumesFromMounts(ctx, host))
 
   const undo = new UndoList(ctx.logger, { containerId: id })
   const finalName = name ?? generateName(ctx.rng, (n) => ctx.registry.isTaken(n))
@@ -89,19 +89,19 @@ export async function createContainer(
     const dir = containerDir(ctx.options.dataRoot, id)
     undo.add('directory', () => rm(dir, { recursive: true, force: true }))
     undo.add('layer', () => ctx.snapshots.remove(id))
-    const [prepared, made] = await Promise.allSettled([
+    const [prepared, created] = await Promise.allSettled([
       ctx.snapshots.prepare(id, options.onNothing ? null : image.id, { isSynced: !options.isReplaceable }),
       writeSmallFiles([{ folder: dir, mode: 0o710 }]),
     ])
     // Both have settled by now; otherwise the rollback could miss what one of them creates.
     if (prepared.status === 'rejected') throw prepared.reason
-    if (made.status === 'rejected') throw made.reason
+    if (created.status === 'rejected') throw created.reason
     const rootfs = prepared.value
     const { mounts, toPopulate } = await resolveMounts(ctx, id, wanted, undo)
     await populateVolumes(ctx, id, toPopulate)
-    if (inherited) await copyInherited(ctx, inherited, { upper: rootfs.upper, dir })
+    if (inherited) await copyMigrated(ctx, inherited, { upper: rootfs.upper, dir })
     else if (userConfig.WorkingDir && config.WorkingDir !== image.config.config?.WorkingDir)
-      await makeWorkingDir(ctx, id, config.WorkingDir!)
+      await createWorkingDir(ctx, id, config.WorkingDir!)
     const record: ContainerRecord = {
       version: 1,
       id,
@@ -133,8 +133,8 @@ export async function createContainer(
     }
     const container = new Container(record, rootfs, dir)
     undo.add('files for monitoring', () => removeDockerFiles(ctx.options.dataRoot, id))
-    await Promise.all([ctx.store.put(record), keepDockerFiles(ctx, container)])
-    await keepAnonymousVolumes(ctx, mounts)
+    await Promise.all([ctx.store.put(record), updateDockerFiles(ctx, container)])
+    await commitAnonymousVolumes(ctx, mounts)
     ctx.registry.add(container)
     ctx.registry.unclaim(id)
     containerEvent(ctx, container, 'create')
@@ -150,7 +150,7 @@ export async function createContainer(
  * Creates the working directory before the first start, since files may be copied into it. Fails early if a file is in
  * its place.
  */
-async function makeWorkingDir(ctx: EngineContext, id: string, dir: string): Promise<void> {
+async function createWorkingDir(ctx: EngineContext, id: string, dir: string): Promise<void> {
   await ctx.snapshots.withMounted(id, async (root) => {
     const path = await resolveInRoot(root, dir)
     try {
@@ -163,31 +163,31 @@ async function makeWorkingDir(ctx: EngineContext, id: string, dir: string): Prom
   })
 }
 
-function nameHost(config: ContainerConfig, host: HostConfig, id: string): void {
+function setDefaultHostname(config: ContainerConfig, host: HostConfig, id: string): void {
   if (sharedWith(host.NetworkMode!) !== null) return
   // In the host's network, the container has the host's name.
   if (!config.Hostname) config.Hostname = host.NetworkMode === 'host' ? hostname() : shortId(id)
 }
 
 /** Replaces the names of containers whose namespaces are to be joined by their ids, since names may change. */
-export function checkJoined(ctx: EngineContext, host: HostConfig): void {
+export function resolveNamespaceContainers(ctx: EngineContext, host: HostConfig): void {
   for (const field of ['NetworkMode', 'PidMode', 'IpcMode'] as const) {
     const mode = host[field] ?? ''
     if (!mode.startsWith('container:')) continue
     const reference = mode.slice('container:'.length)
     // For the network, the other container is looked up when this one starts, and may be made later.
     if (field === 'NetworkMode' && !ctx.registry.has(reference)) continue
-    host[field] = `container:${named(() => ctx.registry.find(reference)).id}`
+    host[field] = `container:${notFoundAsInvalid(() => ctx.registry.find(reference)).id}`
   }
   for (const link of host.Links ?? []) {
     const { reference } = parseLink(link)
-    const other = named(() => ctx.registry.find(reference), `could not get container for ${reference}: `)
+    const other = notFoundAsInvalid(() => ctx.registry.find(reference), `could not get container for ${reference}: `)
     if (other.record.networkMode === 'host') throw invalid('linkToHost', HOST_NETWORK_AND_LINKS, { link })
   }
 }
 
 /** Converts a missing container to an invalid parameter, since on "not found" the Docker CLI would pull the image. */
-function named<T>(find: () => T, prefix = ''): T {
+function notFoundAsInvalid<T>(find: () => T, prefix = ''): T {
   try {
     return find()
   } catch (caught) {
@@ -197,14 +197,14 @@ function named<T>(find: () => T, prefix = ''): T {
 }
 
 /** The mounts that `--volumes-from` brings: those of the other containers, without their tmpfs. */
-export function mountsOfOthers(ctx: EngineContext, host: HostConfig): WantedMount[] {
+export function volumesFromMounts(ctx: EngineContext, host: HostConfig): RequestedMount[] {
   return (host.VolumesFrom ?? []).flatMap((text) => {
     const { container, rw } = parseVolumesFrom(text)
-    return named(() => ctx.registry.find(container))
+    return notFoundAsInvalid(() => ctx.registry.find(container))
       .record.mounts.filter((m) => m.type !== 'tmpfs')
       .map(
-        (m): WantedMount => ({
-          ...takenMount(m),
+        (m): RequestedMount => ({
+          ...copyMount(m),
           rw: rw === null ? m.rw : rw && m.rw,
           propagation: m.propagation,
           recursive: m.recursive,

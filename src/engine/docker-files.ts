@@ -38,7 +38,7 @@ export async function openContainersDir(dataRoot: string): Promise<void> {
 }
 
 /** Creates or updates these files. No container depends on them, so a failure is only logged. */
-export async function keepDockerFiles(ctx: EngineContext, container: Container): Promise<void> {
+export async function updateDockerFiles(ctx: EngineContext, container: Container): Promise<void> {
   await writeDockerFiles(ctx.options.dataRoot, container).catch((caught) =>
     ctx.logger.warn('failed to write container metadata for monitoring tools', {
       containerId: container.id,

@@ -1,27 +1,27 @@
 import { join } from 'node:path'
 import { type ContainerRuntime, removeEmptyCgroup } from '../runtime/index.js'
-import { AccountFiles } from './account-files.js'
+import { PasswdCache } from './account-files.js'
 import { AppArmor } from './apparmor.js'
-import { endBuildCommands, runBuildCommand } from './build-command.js'
+import { killBuildCommands, runBuildCommand } from './build-command.js'
 import { ContainerIndex } from './container-index.js'
 import { Containers } from './containers.js'
 import type { EngineContext, HostMounts } from './context.js'
 import type { Engine, EngineModules, EngineOptions } from './contract.js'
 import { openContainersDir } from './docker-files.js'
 import { EventHub } from './events.js'
-import { readHostFacts } from './host.js'
+import { readHostInfo } from './host.js'
 import { prepareRootDir } from './launch.js'
 import { RecordStore } from './record.js'
 import { recover } from './recovery.js'
 import { sweepRemoved } from './removal.js'
 import { type CompileSeccomp, SeccompFilters } from './seccomp-filters.js'
 import { Selinux } from './selinux.js'
-import { endContainers } from './shutdown.js'
-import { Sweeper } from './sweeper.js'
+import { shutdownContainers } from './shutdown.js'
+import { GarbageCollector } from './sweeper.js'
 import { guardVolumes } from './volume-guard.js'
 
 /** The native parts of the engine. They are passed in, so that tests can replace them. */
-export interface EngineParts {
+export interface NativeDeps {
   readonly runtime: ContainerRuntime
   readonly compileSeccomp: CompileSeccomp
   readonly mounts: HostMounts
@@ -30,7 +30,7 @@ export interface EngineParts {
 }
 
 /** Wires up the engine. Containers work only after `start`. */
-export function assembleEngine(options: EngineOptions, modules: EngineModules, parts: EngineParts): Engine {
+export function assembleEngine(options: EngineOptions, modules: EngineModules, native: NativeDeps): Engine {
   const logger = modules.logger.child({ component: 'engine' })
   const hub = new EventHub(modules.clock)
   let isStopping = false
@@ -38,15 +38,15 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, p
     ...modules,
     logger,
     options,
-    runtime: parts.runtime,
+    runtime: native.runtime,
     store: new RecordStore({ path: join(options.dataRoot, 'engine'), scratchDir: options.execRoot }),
     registry: new ContainerIndex(),
     hub,
-    facts: readHostFacts(),
-    accounts: new AccountFiles(modules.snapshots),
-    mounts: parts.mounts,
-    sweeper: new Sweeper(modules.clock, (removed) => sweepRemoved(ctx, removed)),
-    seccomp: new SeccompFilters(join(options.dataRoot, 'cache', 'seccomp'), parts.seccompVersion, parts.compileSeccomp),
+    facts: readHostInfo(),
+    accounts: new PasswdCache(modules.snapshots),
+    mounts: native.mounts,
+    sweeper: new GarbageCollector(modules.clock, (removed) => sweepRemoved(ctx, removed)),
+    seccomp: new SeccompFilters(join(options.dataRoot, 'cache', 'seccomp'), native.seccompVersion, native.compileSeccomp),
     apparmor: new AppArmor(logger),
     selinux: new Selinux(options.selinux === true, modules.rng),
     isStopping: () => isStopping,
@@ -63,10 +63,10 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, p
 
     async confinement() {
       const { apparmor, selinux } = ctx
-      const hasProfile = apparmor.isEnabled && apparmor.trouble === ''
+      const hasProfile = apparmor.isEnabled && apparmor.warning === ''
       return {
         modules: [...(hasProfile ? (['apparmor'] as const) : []), ...(selinux.isEnabled ? (['selinux'] as const) : [])],
-        troubles: [apparmor.trouble, selinux.trouble].filter((t) => t !== ''),
+        warnings: [apparmor.warning, selinux.warning].filter((t) => t !== ''),
       }
     },
 
@@ -77,7 +77,7 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, p
       state = 'started'
       await Promise.all([openContainersDir(options.dataRoot), prepareRootDir(options.execRoot)])
       const records = await ctx.store.open()
-      await endBuildCommands(ctx)
+      await killBuildCommands(ctx)
       offImages = modules.images.onEvent(({ action, id, name, labels }) =>
         hub.publish({
           type: 'image',
@@ -87,10 +87,10 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, p
           scope: 'local',
         }),
       )
-      offVolumes = modules.volumes.onMade(({ name, driver }) =>
+      offVolumes = modules.volumes.onCreate(({ name, driver }) =>
         hub.publish({ type: 'volume', action: 'create', actorId: name, attributes: { driver }, scope: 'local' }),
       )
-      if (ctx.selinux.trouble !== '') logger.warn(ctx.selinux.trouble)
+      if (ctx.selinux.warning !== '') logger.warn(ctx.selinux.warning)
       // Containers that start meanwhile wait for the profile.
       await Promise.all([recover(ctx, records), ctx.apparmor.start()])
     },
@@ -99,10 +99,10 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, p
       if (state !== 'started') return
       state = 'stopped'
       isStopping = true
-      await endContainers(ctx)
+      await shutdownContainers(ctx)
       offImages?.()
       offVolumes?.()
-      await ctx.sweeper.idle()
+      await ctx.sweeper.flush()
       await removeEmptyCgroup(options.cgroupParent)
       await modules.networks.stop()
       await ctx.store.close()

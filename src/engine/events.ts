@@ -3,14 +3,14 @@ import type { EventService } from './contract.js'
 import type { EngineEvent } from './types.js'
 
 /** How many events are kept for `since`. dockerd keeps as many. */
-const KEPT_EVENTS = 256
+const MAX_BUFFERED_EVENTS = 256
 /** How many events a reader may fall behind before its stream is ended. */
 const READER_LIMIT = 16_384
 
 /** Publishes events in order, each with a later time than the one before. */
 export class EventHub implements EventService {
-  readonly #kept: EngineEvent[] = []
-  readonly #bell = new Emitter<EngineEvent>()
+  readonly #buffer: EngineEvent[] = []
+  readonly #emitter = new Emitter<EngineEvent>()
   #lastMs = 0
   /**
    * The wall clock's time when the monotonic clock was zero. Fractions of a millisecond come from the monotonic clock.
@@ -22,7 +22,7 @@ export class EventHub implements EventService {
   }
 
   get readers(): number {
-    return this.#bell.size
+    return this.#emitter.size
   }
 
   publish(event: Omit<EngineEvent, 'timeMs'>): void {
@@ -32,9 +32,9 @@ export class EventHub implements EventService {
     const now = Math.abs(fine - wall) < 2 ? fine : wall
     this.#lastMs = Math.max(now, this.#lastMs + 0.001)
     const stamped = { ...event, timeMs: this.#lastMs }
-    this.#kept.push(stamped)
-    if (this.#kept.length > KEPT_EVENTS) this.#kept.shift()
-    this.#bell.emit(stamped)
+    this.#buffer.push(stamped)
+    if (this.#buffer.length > MAX_BUFFERED_EVENTS) this.#buffer.shift()
+    this.#emitter.emit(stamped)
   }
 
   async *subscribe(options: {
@@ -45,8 +45,8 @@ export class EventHub implements EventService {
     const { sinceMs, untilMs, signal } = options
     const queue = new BoundedQueue<EngineEvent>(READER_LIMIT)
     // As in dockerd, `until` without `since` also returns past events.
-    const past = sinceMs === null && untilMs === null ? [] : this.#kept.filter((e) => e.timeMs >= (sinceMs ?? 0))
-    const off = this.#bell.on((event) => queue.push(event))
+    const past = sinceMs === null && untilMs === null ? [] : this.#buffer.filter((e) => e.timeMs >= (sinceMs ?? 0))
+    const off = this.#emitter.on((event) => queue.push(event))
     const end = (): void => queue.close()
     signal.addEventListener('abort', end, { once: true })
     const timer = untilMs === null ? null : this.clock.after(Math.max(0, untilMs - this.clock.now()), end)

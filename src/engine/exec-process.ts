@@ -7,7 +7,7 @@ import { hostnameOf } from './network.js'
 import { parseSecurity } from './security.js'
 import { effectiveCapabilities } from './spec/capabilities.js'
 import { mergeEnvironment, processEnvironment } from './spec/environment.js'
-import { processDocument } from './spec/index.js'
+import { processSpec } from './spec/index.js'
 import { rlimits } from './spec/ulimits.js'
 
 /**
@@ -28,7 +28,7 @@ export async function execProcess(
     env: config.Env ?? [],
     home: user.home,
   })
-  return processDocument({
+  return processSpec({
     tty: exec.tty,
     user,
     args: exec.cmd,
@@ -41,7 +41,7 @@ export async function execProcess(
       bounding: ctx.facts.boundingCapabilities,
     }),
     noNewPrivileges: parseSecurity(hostConfig, ctx.options.defaults).noNewPrivileges,
-    apparmor: await ctx.apparmor.present(container.record.appArmorProfile ?? ''),
+    apparmor: await ctx.apparmor.ensureLoaded(container.record.appArmorProfile ?? ''),
     selinux: hostConfig.Privileged ? '' : (container.record.labels?.process ?? ''),
     rlimits: rlimits(hostConfig, ctx.options.defaultUlimits),
     oomScoreAdj: hostConfig.OomScoreAdj ?? 0,

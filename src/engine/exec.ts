@@ -1,6 +1,6 @@
 import { conflict, newHexId, notFound, ShoalError } from '../common/index.js'
 import type { AttachedStreams, ExecHandle } from '../runtime/index.js'
-import { makeAttachment } from './attachment.js'
+import { createAttachment } from './attachment.js'
 import type { Container } from './container.js'
 import { containerEvent } from './container-events.js'
 import type { EngineContext } from './context.js'
@@ -11,7 +11,7 @@ import { SIGKILL } from './signals.js'
 import { execError } from './start-error.js'
 
 /** Number of finished execs whose exit code can still be inspected. Docker discards them after some minutes. */
-const KEPT_ENDED_EXECS = 512
+const MAX_FINISHED_EXECS = 512
 
 /** One `docker exec`. */
 export class ExecInstance {
@@ -29,7 +29,7 @@ export class ExecInstance {
   ) {}
 
   /** The container's init process has exited. An exec that was not started by then never will be. */
-  containerEnded(): void {
+  onContainerExit(): void {
     if (!this.hasBeenStarted) this.isLost = true
   }
 
@@ -118,10 +118,10 @@ export class Execs {
       await whileRunning(container, handle.start())
       exec.isRunning = true
       containerEvent(this.ctx, container, `exec_start: ${config.cmd.join(' ')}`, { execID: exec.id })
-      const ended = handle.exited.then((exitCode) => this.#whenEnded(exec, exitCode))
+      const ended = handle.exited.then((exitCode) => this.#onExit(exec, exitCode))
       return (
         streams &&
-        makeAttachment({
+        createAttachment({
           tty: config.tty,
           wantsStdin: config.attachStdin,
           closesStdin: true,
@@ -160,7 +160,7 @@ export class Execs {
     )
   }
 
-  #whenEnded(exec: ExecInstance, exitCode: number): void {
+  #onExit(exec: ExecInstance, exitCode: number): void {
     this.#end(exec, exitCode)
     containerEvent(this.ctx, exec.container, 'exec_die', { execID: exec.id, exitCode: String(exitCode) })
   }
@@ -170,7 +170,7 @@ export class Execs {
     exec.exitCode = exitCode
     exec.container.execs.delete(exec.id)
     this.#ended.push(exec.id)
-    if (this.#ended.length > KEPT_ENDED_EXECS) this.#byId.delete(this.#ended.shift()!)
+    if (this.#ended.length > MAX_FINISHED_EXECS) this.#byId.delete(this.#ended.shift()!)
   }
 
   /** Forgets the execs of a container that is removed. */
@@ -184,13 +184,13 @@ export class Execs {
  * Whether a call failed because the shim or process is gone: the container has just exited, and the exit is about to be
  * handled.
  */
-export const hasEnded = (caught: unknown): boolean =>
+export const isExitedError = (caught: unknown): boolean =>
   caught instanceof ShoalError && (caught.code === 'shimGone' || caught.fields.errno === 'ESRCH')
 
 /** Rejects with a conflict if the container has just ended. */
-export function whileRunning<T>(container: Container, asked: Promise<T>): Promise<T> {
-  return asked.catch((caught: unknown) => {
-    if (!hasEnded(caught)) throw caught
+export function whileRunning<T>(container: Container, request: Promise<T>): Promise<T> {
+  return request.catch((caught: unknown) => {
+    if (!isExitedError(caught)) throw caught
     throw conflict('notRunning', `container ${container.id} is not running`, { id: container.id }, { cause: caught })
   })
 }

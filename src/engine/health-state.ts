@@ -26,7 +26,7 @@ export interface HealthState {
 
 /** The state before the first check. */
 export const INITIAL_HEALTH: HealthState = { status: 'starting', failingStreak: 0, log: [] }
-const KEPT_RESULTS = 5
+const MAX_LOG_ENTRIES = 5
 
 /** Null if there is no health check, or if it was switched off (`NONE`). */
 export function healthPlan(
@@ -55,7 +55,7 @@ export function afterProbe(
   plan: HealthPlan,
   sinceStartMs: number,
 ): HealthState {
-  const log = [...state.log, result].slice(-KEPT_RESULTS)
+  const log = [...state.log, result].slice(-MAX_LOG_ENTRIES)
   if (result.exitCode === 0) return { status: 'healthy', failingStreak: 0, log }
   if (state.status === 'starting' && sinceStartMs < plan.startPeriodMs) return { ...state, log }
   const failingStreak = state.failingStreak + 1

@@ -105,25 +105,25 @@ export class HealthMonitor {
     const streams = await handle.attach({ stdin: false, stdout: true, stderr: true })
     await handle.start()
     containerEvent(ctx, container, `exec_start: ${command}`, { execID: execId })
-    const kept: Uint8Array[] = []
+    const chunks: Uint8Array[] = []
     let bytes = 0
     const reading = (async () => {
       for await (const { data } of streams.output) {
-        if (bytes < MAX_OUTPUT_BYTES) kept.push(data)
+        if (bytes < MAX_OUTPUT_BYTES) chunks.push(data)
         bytes += data.length
       }
     })()
-    let isLate = false
+    let timedOut = false
     const timer = ctx.clock.after(plan.timeoutMs, () => {
-      isLate = true
+      timedOut = true
       handle.signal(9).catch(() => {}) // it may have just ended
     })
     const exitCode = await handle.exited
     timer.cancel()
     await reading
     containerEvent(ctx, container, 'exec_die', { execID: execId, exitCode: String(exitCode) })
-    if (isLate) return { exitCode: -1, output: `Health check exceeded timeout (${goDuration(plan.timeoutMs * 1e6)})` }
-    const output = Buffer.concat(kept).subarray(0, MAX_OUTPUT_BYTES).toString('utf8')
+    if (timedOut) return { exitCode: -1, output: `Health check exceeded timeout (${goDuration(plan.timeoutMs * 1e6)})` }
+    const output = Buffer.concat(chunks).subarray(0, MAX_OUTPUT_BYTES).toString('utf8')
     return { exitCode, output: bytes > MAX_OUTPUT_BYTES ? `${output}...` : output }
   }
 }

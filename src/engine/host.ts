@@ -8,7 +8,7 @@ import type { DeviceNumber } from './spec/resources.js'
 import type { DeviceMapping } from './types.js'
 
 /** The features of this host that are available to the daemon. */
-export interface HostFacts {
+export interface HostInfo {
   readonly cgroupVersion: 1 | 2
   /** Whether the host has a /dev/mqueue to share. */
   readonly hasMqueue: boolean
@@ -17,7 +17,7 @@ export interface HostFacts {
 }
 
 /** Read once, when the engine is made. */
-export function readHostFacts(): HostFacts {
+export function readHostInfo(): HostInfo {
   const status = readFileSync('/proc/self/status', 'utf8')
   return {
     hasMqueue: existsSync('/dev/mqueue'),

@@ -17,7 +17,7 @@ export const resolveInRoot = async (root: string, path: string, followLast = tru
 /** The same for a tree of several mounts. `hostPathOf` maps an absolute, symlink-free path to the host. */
 export async function resolveLinks(
   path: string,
-  placeOf: (inside: string) => string,
+  hostPathOf: (inside: string) => string,
   followLast: boolean,
 ): Promise<string> {
   const todo = posix.normalize(`/${path}`).split('/').filter(Boolean)
@@ -30,7 +30,7 @@ export async function resolveLinks(
       continue
     }
     if (name === '.') continue
-    const here = placeOf(posix.join('/', ...at, name))
+    const here = hostPathOf(posix.join('/', ...at, name))
     let target: string | null = null
     if (todo.length > 0 || followLast)
       try {

@@ -8,7 +8,7 @@ import {
 } from '../runtime/index.js'
 import type { Engine, EngineModules, EngineOptions } from './contract.js'
 import { assembleEngine } from './engine.js'
-import { readHostFacts } from './host.js'
+import { readHostInfo } from './host.js'
 import { PluginService, type PluginServiceModules } from './plugins/plugins.js'
 import { PluginProcesses } from './plugins/process.js'
 import { CAPABILITIES } from './spec/capabilities.js'
@@ -17,10 +17,10 @@ export type { HostMounts } from './context.js'
 export * from './contract.js'
 export { parseDetachKeys } from './detach-keys.js'
 export { resolveInRoot } from './in-root.js'
-export { linkNames, shownLinks } from './links.js'
+export { linkNames, formatLinks } from './links.js'
 export { checkLogDriver, LOG_DRIVERS } from './logs/drivers.js'
 export { generateName } from './names.js'
-export { manyEndpoints } from './network.js'
+export { multipleEndpointsMessage } from './network.js'
 export { BUILT_IN_RUNTIMES, runtimeProgram } from './other-runtime.js'
 export type { PluginPrivilege } from './plugins/config.js'
 export { PluginService, type PluginView } from './plugins/plugins.js'
@@ -67,7 +67,7 @@ export function createPlugins(
         logger: modules.logger,
         runtime,
         mounts: calls,
-        facts: readHostFacts(),
+        facts: readHostInfo(),
       }),
     },
   )

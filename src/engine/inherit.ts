@@ -1,7 +1,7 @@
 import { copyFileInto, copyTree } from '../runtime/index.js'
 import type { EngineContext } from './context.js'
-import type { InheritedContainer } from './contract.js'
-import { takenMount, type WantedMount, wantedMounts } from './mount-spec.js'
+import type { MigratedContainer } from './contract.js'
+import { copyMount, type RequestedMount, requestedMounts } from './mount-spec.js'
 import { parseSecurity } from './security.js'
 import type { ContainerConfig, CreateContainerBody, HostConfig } from './types.js'
 import { checkConfig, withDefaults } from './validate.js'
@@ -10,13 +10,13 @@ import { checkConfig, withDefaults } from './validate.js'
  * The container keeps its mounts even if the containers of its `--volumes-from` are gone. Its volumes hold user data by
  * now, even if empty, so they are not populated from the image.
  */
-export function inheritedMounts(
+export function migratedMounts(
   config: ContainerConfig,
   host: HostConfig,
-  { mounts }: InheritedContainer,
-): readonly WantedMount[] {
-  const had = mounts.map(takenMount)
-  return wantedMounts(config, host, had).map((m) => ({
+  { mounts }: MigratedContainer,
+): readonly RequestedMount[] {
+  const had = mounts.map(copyMount)
+  return requestedMounts(config, host, had).map((m) => ({
     ...m,
     copy: false,
     source: m.source || (had.find((h) => h.type === m.type && h.destination === m.destination)?.source ?? ''),
@@ -24,9 +24,9 @@ export function inheritedMounts(
 }
 
 /** Copies the writable layer and the logs. */
-export async function copyInherited(
+export async function copyMigrated(
   ctx: EngineContext,
-  from: InheritedContainer,
+  from: MigratedContainer,
   to: { readonly upper: string; readonly dir: string },
 ): Promise<void> {
   const o = { clock: ctx.clock, ...(from.signal ? { signal: from.signal } : {}) }
@@ -35,7 +35,7 @@ export async function copyInherited(
 }
 
 /** @throws for what cannot work here */
-export function checkInherited(
+export function checkMigrated(
   ctx: EngineContext,
   { HostConfig, NetworkingConfig: _, ...config }: CreateContainerBody,
 ): void {

@@ -7,7 +7,7 @@ import type { HostConfig } from './types.js'
 /**
  * The SELinux labels for a new container. It also adds to `host` the options that dockerd adds if the user names none:
  * no confinement for a container that sees the host's processes, and the same labels for containers that share
- * processes or memory. `checkJoined` has to run before.
+ * processes or memory. `resolveNamespaceContainers` has to run before.
  */
 export function labelsFor(ctx: EngineContext, host: HostConfig): Labels {
   const isNamed = parseSecurity(host).labels.length > 0

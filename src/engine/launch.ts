@@ -18,9 +18,9 @@ import { effectiveCapabilities } from './spec/capabilities.js'
 import { generateSpec, type NamespaceSource, type SpecDevice } from './spec/index.js'
 import type { ContainerConfig } from './types.js'
 import { UndoList } from './undo.js'
-import { type ContainerUsers, checkMapped, openUsers } from './users.js'
-import { releaseParts } from './volume-parts.js'
-import { mountAll, tellMounts, unmountAll } from './volumes.js'
+import { type UserNamespace, checkMapped, openUserNamespace } from './users.js'
+import { releaseSubpaths } from './volume-parts.js'
+import { mountAll, emitMountEvents, unmountAll } from './volumes.js'
 
 /**
  * Prepares and starts a container: volumes, networks, seccomp filter, OCI spec, shim, pending attachments, start. If a
@@ -37,9 +37,9 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     privileged: hostConfig.Privileged === true,
     bounding: ctx.facts.boundingCapabilities,
   })
-  let users: ContainerUsers | null = null
+  let users: UserNamespace | null = null
   try {
-    users = await openUsers(ctx, container)
+    users = await openUserNamespace(ctx, container)
     undo.add('volumes', () => unmountAll(ctx, container))
     undo.add('shared memory', () => releaseShm(ctx, container))
     undo.add('networks', () => disconnectNetworks(ctx, container))
@@ -131,7 +131,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       joinNetworks(ctx, container),
     ])
     container.sandbox = joined
-    tellMounts(ctx, container)
+    emitMountEvents(ctx, container)
     await refreshLinks(
       ctx,
       ctx.registry.all().filter((c) => c !== container && c.record.hostConfig.Links?.length),
@@ -146,7 +146,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     throw caught
   } finally {
     await users?.close()
-    if (record.mounts.some((m) => m.subpath !== '')) await releaseParts(ctx, container.id)
+    if (record.mounts.some((m) => m.subpath !== '')) await releaseSubpaths(ctx, container.id)
   }
 }
 

@@ -7,7 +7,7 @@ import { whileRunning } from './exec.js'
 import { startHealth } from './health.js'
 import { connectPending, launch } from './launch.js'
 import { disconnectNetworks } from './network.js'
-import { removeLater } from './removal.js'
+import { autoRemove } from './removal.js'
 import { decideRestart, policyOf, RESTART_DELAY_MIN_MS, WAIT_DELAY_MAX_MS } from './restart-policy.js'
 import { releaseShm } from './shared-memory.js'
 import { EXIT_START_FAILED, startError } from './start-error.js'
@@ -35,13 +35,13 @@ export async function startContainer(ctx: EngineContext, container: Container): 
 
 /** Starts the process. The caller holds the lock, and has checked the state. */
 const run = (ctx: EngineContext, container: Container): Promise<void> =>
-  container.tree.run(() => runTree(ctx, container))
+  container.rootfsLock.run(() => runLocked(ctx, container))
 
-async function runTree(ctx: EngineContext, container: Container): Promise<void> {
+async function runLocked(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
   container.isStopRequested = false
   record.isStartAsked = false
-  container.endTold() // the previous run's `die` must precede this run's network events
+  container.flushDieEvent() // the previous run's `die` must precede this run's network events
   let live: LiveContainer
   try {
     live = await launch(ctx, container)
@@ -59,7 +59,7 @@ async function runTree(ctx: EngineContext, container: Container): Promise<void> 
     container.pendingAttachments.clear()
     // The caller gets the error. Waiters would only repeat it.
     container.ended.emit({ exitCode: record.exitCode, error: '' })
-    if (record.hostConfig.AutoRemove && !container.isHeld) void removeLater(ctx, container)
+    if (record.hostConfig.AutoRemove && !container.isHeld) void autoRemove(ctx, container)
     throw error
   }
   record.status = 'running'
@@ -70,7 +70,7 @@ async function runTree(ctx: EngineContext, container: Container): Promise<void> 
   record.oomKilled = false
   record.hasBeenStartedBefore = true
   // The shim records that it runs. Only containers that restart after a power failure need an fsync now.
-  await (policyOf(record).name === 'no' ? ctx.store.putSoon(record) : ctx.store.putState(record))
+  await (policyOf(record).name === 'no' ? ctx.store.putNoSync(record) : ctx.store.putState(record))
   watch(ctx, container, live)
   await connectPending(container, live)
   containerEvent(ctx, container, 'start')
@@ -87,7 +87,7 @@ export function watch(ctx: EngineContext, container: Container, live: LiveContai
   void live.exited.then((exit) =>
     container.lock
       .run(async () => {
-        if (container.live === live && !container.isGone) await handleExit(ctx, container, exit)
+        if (container.live === live && !container.isRemoved) await handleExit(ctx, container, exit)
       })
       .catch((caught) => {
         ctx.logger.error('failed to handle container exit', { containerId: container.id, error: String(caught) })
@@ -113,10 +113,10 @@ export async function handleExit(
   { later = false } = {},
 ): Promise<void> {
   const { record } = container
-  container.beginEnd()
+  container.beginExit()
   container.live = null
   container.health?.stop()
-  for (const exec of container.execs.values()) exec.containerEnded()
+  for (const exec of container.execs.values()) exec.onContainerExit()
   const ranMs = Math.max(0, exit.finishedAtMs - record.startedAtMs)
   record.pid = 0
   record.exitCode = exit.exitCode
@@ -135,10 +135,10 @@ export async function handleExit(
           lastDelayMs: container.restartDelayMs,
         })
   record.status = decision.restart ? 'restarting' : 'exited'
-  const isLeaving =
+  const willAutoRemove =
     !decision.restart && record.hostConfig.AutoRemove === true && !container.isHeld && !record.isStartAsked
   const recorded = attempt(ctx, container, 'record', () =>
-    isLeaving ? ctx.store.putSoon(record) : ctx.store.putState(record),
+    willAutoRemove ? ctx.store.putNoSync(record) : ctx.store.putState(record),
   )
   const shim = attempt(ctx, container, 'shim', () => ctx.runtime.delete(container.id, recorded))
   const networks = attempt(ctx, container, 'networks', () => disconnectNetworks(ctx, container))
@@ -148,14 +148,14 @@ export async function handleExit(
     attempt(ctx, container, 'volumes', () => unmountAll(ctx, container, networks)),
     attempt(ctx, container, 'shared memory', () => releaseShm(ctx, container)),
   ])
-  if (decision.restart) restartLater(ctx, container, decision.delayMs)
+  if (decision.restart) scheduleRestart(ctx, container, decision.delayMs)
   container.end({ exitCode: exit.exitCode, error: exit.error })
   const attributes = { exitCode: String(exit.exitCode), execDuration: String(Math.floor(ranMs / 1000)) }
-  container.tellEndLater(
+  container.deferDieEvent(
     () => containerEvent(ctx, container, 'die', attributes),
-    (tell) => ctx.clock.after(DIE_DELAY_MS, tell),
+    (emit) => ctx.clock.after(DIE_DELAY_MS, emit),
   )
-  if (isLeaving) void removeLater(ctx, container)
+  if (willAutoRemove) void autoRemove(ctx, container)
   await shim
 }
 
@@ -181,15 +181,15 @@ async function attempt(
  * Restarts the container after a delay. `waits`: the last attempt did not get as far as running it, so the next one
  * does not count as a restart.
  */
-function restartLater(ctx: EngineContext, container: Container, delayMs: number, { waits = false } = {}): void {
+function scheduleRestart(ctx: EngineContext, container: Container, delayMs: number, { waits = false } = {}): void {
   container.restartDelayMs = delayMs
   container.restartTimer = ctx.clock.after(delayMs, () => {
     container.restartTimer = null
     void container.lock
       .run(async () => {
-        if (container.record.status !== 'restarting' || ctx.isStopping() || container.isGone) return
+        if (container.record.status !== 'restarting' || ctx.isStopping() || container.isRemoved) return
         if (!waits) container.record.restartCount++
-        await runByPolicy(ctx, container)
+        await startByPolicy(ctx, container)
       })
       .catch((caught) => {
         ctx.logger.warn('failed to restart container', { containerId: container.id, error: String(caught) })
@@ -201,32 +201,32 @@ function restartLater(ctx: EngineContext, container: Container, delayMs: number,
 export async function startWithDaemon(ctx: EngineContext, container: Container, restartCount: number): Promise<void> {
   await container.lock.run(async () => {
     const { record } = container
-    if (container.isRunning || container.restartTimer || container.isGone) return
+    if (container.isRunning || container.restartTimer || container.isRemoved) return
     record.restartCount = restartCount
     record.hasBeenManuallyStopped = false
-    await runByPolicy(ctx, container)
+    await startByPolicy(ctx, container)
   })
 }
 
 /** Errors of a start that disappear once another container runs. */
-const ANOTHER_IS_NEEDED: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning'])
+const DEPENDENCY_ERRORS: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning'])
 
 /**
  * Starts a container by its restart policy. It retries while a dependency is unavailable: a swarm network until a
  * manager responds, or a container whose namespace it joins. Any other error is final, as in dockerd.
  */
-async function runByPolicy(ctx: EngineContext, container: Container): Promise<void> {
+async function startByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
   const lastMs = container.restartDelayMs
   try {
     await run(ctx, container)
   } catch (caught) {
-    const isWaiting = isKind(caught, 'unavailable') || ANOTHER_IS_NEEDED.has(ShoalError.from(caught).code)
+    const isWaiting = isKind(caught, 'unavailable') || DEPENDENCY_ERRORS.has(ShoalError.from(caught).code)
     if (!isWaiting || ctx.isStopping()) throw caught
     ctx.logger.info('container is waiting for a dependency', { containerId: container.id, error: record.error })
     record.status = 'restarting'
     await ctx.store.putState(record)
-    restartLater(ctx, container, Math.min(Math.max(lastMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS), {
+    scheduleRestart(ctx, container, Math.min(Math.max(lastMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS), {
       waits: true,
     })
   }
@@ -243,17 +243,17 @@ export async function restartContainer(
       // This is on disk before the stop, so that the next daemon starts the container if this one dies in between.
       await container.locked(async () => {
         container.record.isStartAsked = true
-        await ctx.store.putSoon(container.record)
+        await ctx.store.putNoSync(container.record)
       })
-      await unlessDone(stopContainer(ctx, container, { ...options, byHand: false }))
+      await ignoreNotModified(stopContainer(ctx, container, { ...options, isManual: false }))
     }
-    await unlessDone(startContainer(ctx, container))
+    await ignoreNotModified(startContainer(ctx, container))
     containerEvent(ctx, container, 'restart')
   })
 }
 
 /** Ignores that the container is already in the desired state, by another request or by its own exit. */
-const unlessDone = (step: Promise<void>): Promise<void> =>
+const ignoreNotModified = (step: Promise<void>): Promise<void> =>
   step.catch((caught: unknown) => {
     if (!isKind(caught, 'notModified')) throw caught
   })
@@ -267,7 +267,7 @@ export async function pauseContainer(ctx: EngineContext, container: Container, p
     if (pause && record.status === 'paused') throw conflict('paused', `Container ${container.id} is already paused`)
     await whileRunning(container, pause ? live.pause() : live.resume())
     record.status = pause ? 'paused' : 'running'
-    await ctx.store.putSoon(record)
+    await ctx.store.putNoSync(record)
     container.health?.setPaused(pause)
     containerEvent(ctx, container, pause ? 'pause' : 'unpause')
   })

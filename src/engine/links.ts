@@ -42,7 +42,7 @@ function linksOf(ctx: EngineContext, container: Container): Link[] {
  * The containers that have to start first: those that the container is linked to, shares a namespace with, or has
  * volumes from.
  */
-export function neededBy(ctx: EngineContext, { record }: Container): Container[] {
+export function dependenciesOf(ctx: EngineContext, { record }: Container): Container[] {
   const { Links, PidMode = '', IpcMode = '', VolumesFrom } = record.hostConfig
   const direct = [
     ...[record.networkMode, PidMode, IpcMode].flatMap((mode) => /^container:(.*)$/.exec(mode)?.[1] ?? []),
@@ -96,12 +96,12 @@ export async function refreshLinks(ctx: EngineContext, containers: readonly Cont
 
 /** Reads "name:alias", "name", or the form that inspect shows, "/name:/container/alias". */
 export function parseLink(link: string): { readonly reference: string; readonly alias: string } {
-  const [reference = '', alias = reference] = plainLink(link).split(':')
+  const [reference = '', alias = reference] = normalizeLink(link).split(':')
   return { reference, alias }
 }
 
 /** Makes "name:alias" of "/name:/container/alias" and "name:/alias". */
-export const plainLink = (link: string): string => link.replace(/^\//, '').replace(/:.*\//, ':')
+export const normalizeLink = (link: string): string => link.replace(/^\//, '').replace(/:.*\//, ':')
 
 /** The name by which the link makes the other container known. */
 export const aliasOf = (link: string): string => parseLink(link).alias
@@ -119,10 +119,10 @@ export async function renameInLinks(ctx: EngineContext, oldName: string, newName
 }
 
 /** Removes links to a removed container. A link is to one container, not to a later one with the same name. */
-export async function dropLinksTo(ctx: EngineContext, gone: Container): Promise<void> {
+export async function dropLinksTo(ctx: EngineContext, removed: Container): Promise<void> {
   for (const { record } of ctx.registry.all()) {
     const links = record.hostConfig.Links ?? []
-    const rest = links.filter((link) => linked(ctx, link.split(':')[0]!) !== gone)
+    const rest = links.filter((link) => linked(ctx, link.split(':')[0]!) !== removed)
     if (rest.length === links.length) continue
     record.hostConfig.Links = rest.length > 0 ? rest : null
     await ctx.store.put(record)
@@ -144,7 +144,7 @@ export function linkNames(
 }
 
 /** The links as inspect shows them: "/name:/container/alias". */
-export const shownLinks = (name: string, links: readonly string[]): string[] =>
+export const formatLinks = (name: string, links: readonly string[]): string[] =>
   links.map((text) => {
     const { reference, alias } = parseLink(text)
     return `/${reference}:/${name}/${alias}`

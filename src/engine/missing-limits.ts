@@ -67,27 +67,27 @@ const NO_SWAP =
   'Your kernel does not support swap limit capabilities or the cgroup is not mounted. Memory limited without swap.'
 
 /** How "no limit" is written for fields where it is not 0, "" or []. */
-const NOTHING: Partial<Record<Field, unknown>> = { PidsLimit: null, MemorySwappiness: null, OomKillDisable: false }
+const UNSET_VALUES: Partial<Record<Field, unknown>> = { PidsLimit: null, MemorySwappiness: null, OomKillDisable: false }
 
-const isAsked = (v: unknown): boolean =>
+const isSet = (v: unknown): boolean =>
   Array.isArray(v) ? v.length > 0 : v !== undefined && v !== null && v !== false && v !== 0 && v !== ''
 
 /**
  * Removes from `host` the limits that this host's control groups lack. The container runs without them, and its creator
  * gets the returned warnings.
  */
-export function dropMissingLimits(host: HostConfig, supportOf: () => CgroupSupport): string[] {
-  const asked = LIMITS.filter(
-    ([field]) => isAsked(host[field]) && !(field === 'MemorySwappiness' && host[field] === -1),
+export function dropUnsupportedLimits(host: HostConfig, supportOf: () => CgroupSupport): string[] {
+  const requested = LIMITS.filter(
+    ([field]) => isSet(host[field]) && !(field === 'MemorySwappiness' && host[field] === -1),
   )
-  if (asked.length === 0) return []
+  if (requested.length === 0) return []
   const support = supportOf()
   const warnings = new Set<string>()
   const limits = host as Record<string, unknown>
-  for (const [field, need, warning] of asked) {
+  for (const [field, need, warning] of requested) {
     if (support[need]) continue
     warnings.add(warning)
-    if (field in NOTHING) limits[field] = NOTHING[field]
+    if (field in UNSET_VALUES) limits[field] = UNSET_VALUES[field]
     else limits[field] = Array.isArray(limits[field]) ? [] : typeof limits[field] === 'string' ? '' : 0
   }
   if (host.Memory && host.Memory > 0 && host.MemorySwap !== -1 && !support.swap) warnings.add(NO_SWAP)

@@ -4,7 +4,7 @@ import type { MountPoint } from './contract.js'
 import type { ContainerConfig, HostConfig, MountSpec } from './types.js'
 
 /** A requested mount, in any of the syntaxes. */
-export interface WantedMount {
+export interface RequestedMount {
   readonly type: 'bind' | 'volume' | 'tmpfs'
   /** A path on the host, or the volume's name ("" for an anonymous volume). */
   readonly source: string
@@ -35,7 +35,7 @@ const EXCLUSIVE_MODES = [['rw', 'ro'], ['z', 'Z'], PROPAGATIONS, ['nocopy'], CON
 const MODES = EXCLUSIVE_MODES.flat()
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/
 
-const plain = (type: WantedMount['type'], source: string, destination: string): WantedMount => ({
+const plain = (type: RequestedMount['type'], source: string, destination: string): RequestedMount => ({
   type,
   source,
   isAnonymous: type === 'volume' && source === '',
@@ -54,9 +54,9 @@ const plain = (type: WantedMount['type'], source: string, destination: string): 
 })
 
 /** A mount that a container has or had, for another container. */
-export const takenMount = (
+export const copyMount = (
   m: Pick<MountPoint, 'type' | 'name' | 'source' | 'destination' | 'mode' | 'rw'> & { readonly isAnonymous: boolean },
-): WantedMount => ({
+): RequestedMount => ({
   ...plain(m.type, m.type === 'volume' ? m.name : m.source, m.destination),
   isAnonymous: m.isAnonymous,
   rw: m.rw,
@@ -100,7 +100,7 @@ function isMode(text: string): boolean {
 }
 
 /** Reads "src:dst[:mode]" or "dst" of `-v`. @throws invalid `invalidMount` */
-export function parseBind(text: string, volumeDriver: string): WantedMount {
+export function parseBind(text: string, volumeDriver: string): RequestedMount {
   const bad = (why: string): never => refuse(`invalid volume specification: '${text}'${why}`, { mount: text })
   const parts = text.split(':')
   if (parts.length > 3 || parts.some((p) => p === '')) bad('')
@@ -129,7 +129,7 @@ export function parseBind(text: string, volumeDriver: string): WantedMount {
 }
 
 /** Reads an entry of HostConfig.Mounts (`--mount`). @throws invalid `invalidMount` */
-export function fromMountSpec(spec: MountSpec): WantedMount {
+export function fromMountSpec(spec: MountSpec): RequestedMount {
   const bad = (why: string): never =>
     refuse(`invalid mount config for type "${spec.Type ?? ''}": ${why}`, { target: spec.Target })
   if (!spec.Target) bad('field Target must not be empty')
@@ -204,18 +204,18 @@ export function parseVolumesFrom(text: string): { readonly container: string; re
  * All requested mounts, one per destination. Duplicates among the user's mounts are rejected. The user's take
  * precedence over `--volumes-from`, and those over the image's volumes.
  */
-export function wantedMounts(
+export function requestedMounts(
   config: ContainerConfig,
   host: HostConfig,
-  fromOthers: readonly WantedMount[],
-): readonly WantedMount[] {
-  const byDestination = new Map<string, WantedMount>()
+  fromOthers: readonly RequestedMount[],
+): readonly RequestedMount[] {
+  const byDestination = new Map<string, RequestedMount>()
   for (const mount of fromOthers) byDestination.set(mount.destination, mount)
   const own = [
     ...(host.Binds ?? []).map((b) => parseBind(b, host.VolumeDriver ?? '')),
     ...(host.Mounts ?? []).map(fromMountSpec),
     ...Object.entries(host.Tmpfs ?? {}).map(
-      ([target, options]): WantedMount => ({
+      ([target, options]): RequestedMount => ({
         ...plain('tmpfs', '', checkDestination(target, target)),
         options: options.split(',').filter(Boolean),
       }),

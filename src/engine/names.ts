@@ -1,6 +1,6 @@
 import { intBetween, type Rng } from '../common/index.js'
 
-const TEMPERS = [
+const ADJECTIVES = [
   'agile',
   'amber',
   'brave',
@@ -65,7 +65,7 @@ const TEMPERS = [
   'young',
   'zesty',
 ] as const
-const SWIMMERS = [
+const NOUNS = [
   'anchovy',
   'angelfish',
   'barracuda',
@@ -142,7 +142,7 @@ export function generateName(rng: Rng, isTaken: (name: string) => boolean): stri
   const pick = (list: readonly string[]): string => list[intBetween(rng, 0, list.length - 1)]!
   let name = ''
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    name = `${pick(TEMPERS)}_${pick(SWIMMERS)}`
+    name = `${pick(ADJECTIVES)}_${pick(NOUNS)}`
     if (!isTaken(name)) return name
   }
   for (let number = 1; ; number++) if (!isTaken(`${name}${number}`)) return `${name}${number}`

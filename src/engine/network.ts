@@ -28,14 +28,14 @@ function networkIfKnown(ctx: EngineContext, reference: string): NetworkRecord | 
 }
 
 /** dockerd's message for more than one endpoint at creation, which its API accepts since 1.44. */
-export const manyEndpoints = (names: readonly string[]): string =>
+export const multipleEndpointsMessage = (names: readonly string[]): string =>
   `Container cannot be connected to network endpoints: ${names.join(', ')}`
 
 /**
  * The endpoints of a new container, by network name. A single network may be created later: the start looks it up
  * again, and fails without it.
  */
-export function wantedEndpoints(
+export function requestedEndpoints(
   ctx: EngineContext,
   id: string,
   config: ContainerConfig,
@@ -58,7 +58,7 @@ export function wantedEndpoints(
     if (!network && given.length > 1)
       throw invalid(
         'noSuchNetwork',
-        `${manyEndpoints(given.map(([name]) => name))}: network ${reference} not found`, // on notFound clients would pull
+        `${multipleEndpointsMessage(given.map(([name]) => name))}: network ${reference} not found`, // on notFound clients would pull
       )
     const name = network?.name ?? reference
     if ((mode === 'host' || mode === 'none') && name !== mode)
@@ -261,12 +261,12 @@ function networkEvent(
   })
 }
 
-const sharesNetwork = (): Error =>
+const sharedNetworkError = (): Error =>
   invalid(
     'sharedNetwork',
     'container sharing network namespace with another container or host cannot be connected to any other network',
   )
-const ofHost = (): Error =>
+const hostNetworkError = (): Error =>
   invalid('hostNetwork', 'cannot disconnect container from host network - container was created in host network mode')
 
 /**
@@ -281,8 +281,8 @@ export async function connect(
 ): Promise<void> {
   const network = ctx.networks.findNetwork(networkReference)
   const { record } = container
-  if (sharedWith(record.networkMode) !== null) throw sharesNetwork()
-  if (record.networkMode === 'host') throw sharesNetwork()
+  if (sharedWith(record.networkMode) !== null) throw sharedNetworkError()
+  if (record.networkMode === 'host') throw sharedNetworkError()
   const wanted = endpointSettings(container.id, network, settings)
   if (network.name === 'host')
     throw invalid(
@@ -314,7 +314,7 @@ export async function connect(
  * Reconciles the sandbox's endpoints with the record after the daemon was killed during a connect or disconnect.
  * Removed networks stay in the record, as usual.
  */
-export async function agreeOnNetworks(ctx: EngineContext, container: Container): Promise<void> {
+export async function reconcileNetworks(ctx: EngineContext, container: Container): Promise<void> {
   const { record, sandbox } = container
   if (!sandbox || sharedWith(record.networkMode) !== null) return
   const names = new Map(ctx.networks.networks().map((n) => [n.id, n.name]))
@@ -349,7 +349,7 @@ export async function disconnect(
   const network = force ? networkIfKnown(ctx, networkReference) : ctx.networks.findNetwork(networkReference)
   const name = network?.name ?? networkReference
   const { record } = container
-  if (record.networkMode === 'host' || name === 'host') throw ofHost()
+  if (record.networkMode === 'host' || name === 'host') throw hostNetworkError()
   if (!record.endpoints[name])
     throw conflict('notConnected', `container ${container.id} is not connected to network ${name}`)
   if (container.isRunning && network) {

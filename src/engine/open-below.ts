@@ -13,7 +13,7 @@ const O_PATH = 0o10000000
  *
  * @throws conflict `pathChanged` if a symlink replaced a directory during the walk, and the errors of open(2).
  */
-export async function openBelow(root: string, path: string): Promise<FileHandle> {
+export async function openInRoot(root: string, path: string): Promise<FileHandle> {
   const names = (await resolveInRoot(root, path)).slice(root.length).split('/').filter(Boolean)
   let at = await open(root, O_PATH | constants.O_DIRECTORY)
   for (const name of names) {

@@ -16,7 +16,7 @@ export class PendingAttachment {
 
   async connect(live: LiveContainer): Promise<void> {
     if (this.#isCancelled) return
-    const streams = await attachUnlessEnding(live, this.request)
+    const streams = await attachUnlessExited(live, this.request)
     if (this.#isCancelled) streams?.close()
     else this.#settle(streams)
   }
@@ -29,7 +29,7 @@ export class PendingAttachment {
 }
 
 /** Null if the process has just ended, and its end is about to be handled. */
-export const attachUnlessEnding = (live: LiveContainer, request: AttachRequest): Promise<AttachedStreams | null> =>
+export const attachUnlessExited = (live: LiveContainer, request: AttachRequest): Promise<AttachedStreams | null> =>
   live.attach(request).catch((caught: unknown) => {
     if (isKind(caught, 'unavailable')) return null
     throw caught

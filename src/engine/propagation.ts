@@ -1,6 +1,6 @@
 import { readFile, realpath } from 'node:fs/promises'
 import { invalid } from '../common/index.js'
-import type { WantedMount } from './mount-spec.js'
+import type { RequestedMount } from './mount-spec.js'
 import type { MountRecord } from './record.js'
 
 interface HostMount {
@@ -39,7 +39,7 @@ const holdsDataRoot = (dataRoot: string, source: string): boolean =>
  * The default propagation of a bind mount. Unmounts below the data root must propagate to containers that mount it, or
  * they would keep the mounts busy. @throws invalid `holdsDataRoot`, with Docker's message
  */
-export function bindPropagation(dataRoot: string, { source, propagation }: WantedMount): string {
+export function bindPropagation(dataRoot: string, { source, propagation }: RequestedMount): string {
   if (!holdsDataRoot(dataRoot, source)) return propagation || 'rprivate'
   if (['', 'rslave', 'rshared'].includes(propagation)) return propagation || 'rslave'
   throw invalid(

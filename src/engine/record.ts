@@ -115,7 +115,7 @@ export class RecordStore {
    * Like `putState` without fsync: the record survives a SIGKILL of the daemon, but perhaps not a power failure. For
    * state that is rediscovered, or obsolete, after a reboot.
    */
-  putSoon(record: ContainerRecord): Promise<void> {
+  putNoSync(record: ContainerRecord): Promise<void> {
     return this.#db.writeState(record.id, record, false)
   }
 

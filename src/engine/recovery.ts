@@ -11,33 +11,33 @@ import {
 import { Container } from './container.js'
 import type { EngineContext } from './context.js'
 import { containerDir } from './create.js'
-import { keepDockerFiles, listDockerFiles, removeDockerFiles } from './docker-files.js'
+import { updateDockerFiles, listDockerFiles, removeDockerFiles } from './docker-files.js'
 import { cgroupPath } from './launch.js'
 import { handleExit, restartContainer, startWithDaemon, watch } from './lifecycle.js'
-import { neededBy } from './links.js'
-import { agreeOnNetworks } from './network.js'
+import { dependenciesOf } from './links.js'
+import { reconcileNetworks } from './network.js'
 import { forEach } from './parallel.js'
 import type { ContainerRecord } from './record.js'
 import { finishRemoval, removeDirectory } from './removal.js'
 import { policyOf, startsWithDaemon } from './restart-policy.js'
 import { sweepShm } from './shared-memory.js'
-import { sweepParts } from './volume-parts.js'
+import { sweepSubpaths } from './volume-parts.js'
 
 /**
  * How long the daemon's start waits for those of containers, in ms. Its first clients then see them running, as with
  * dockerd.
  */
-const CONTAINER_STARTS_MS = 5000
+const STARTUP_WAIT_MS = 5000
 
 /** The state found in the run directories. */
-interface Found {
+interface RunDirScan {
   readonly live: ReadonlyMap<string, LiveContainer>
   readonly exits: ReadonlyMap<string, ExitRecord>
   /**
    * Containers that run and have no record here. A start writes the record before anything else, so these belong to
    * another data root, and are left alone.
    */
-  readonly strangers: ReadonlySet<string>
+  readonly foreign: ReadonlySet<string>
 }
 
 /**
@@ -47,8 +47,8 @@ interface Found {
 export async function recover(ctx: EngineContext, records: readonly ContainerRecord[]): Promise<void> {
   const { logger } = ctx
   const ids = new Set(records.map((r) => r.id))
-  const { live, exits, strangers } = await lookAround(ctx, ids)
-  await ctx.networks.start(new Set([...live.keys(), ...strangers]))
+  const { live, exits, foreign } = await scanRunDirs(ctx, ids)
+  await ctx.networks.start(new Set([...live.keys(), ...foreign]))
 
   await forEach(records, async (record) => {
     let rootfs: RootfsPlan = { lower: [], upper: '', work: '' }
@@ -63,16 +63,16 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
     ctx.registry.reserve(record.name, record.id)
     ctx.registry.add(container)
   })
-  await removeStrays(ctx, ids)
+  await removeOrphans(ctx, ids)
   const used = new Set(records.flatMap((r) => r.mounts.map((m) => m.name)))
   await ctx.volumes.sweep((name) => used.has(name))
   const shown = new Set(await listDockerFiles(ctx.options.dataRoot))
   await forEach(
     ctx.registry.all().filter((c) => !shown.has(c.id) && c.record.status !== 'dead'),
-    (c) => keepDockerFiles(ctx, c),
+    (c) => updateDockerFiles(ctx, c),
   )
-  await sweepParts(ctx)
-  await sweepShm(ctx, (id) => live.has(id) || strangers.has(id))
+  await sweepSubpaths(ctx)
+  await sweepShm(ctx, (id) => live.has(id) || foreign.has(id))
 
   await forEach(ctx.registry.all(), async (container) => {
     try {
@@ -101,13 +101,13 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
       })
 }
 
-async function lookAround(ctx: EngineContext, ids: ReadonlySet<string>): Promise<Found> {
+async function scanRunDirs(ctx: EngineContext, ids: ReadonlySet<string>): Promise<RunDirScan> {
   const live = new Map<string, LiveContainer>()
   const exits = new Map<string, ExitRecord>()
-  const strangers = new Set<string>()
+  const foreign = new Set<string>()
   await forEach(await ctx.runtime.list(), async (id) => {
     if (!ids.has(id) && (await ctx.runtime.isRunning(id))) {
-      strangers.add(id)
+      foreign.add(id)
       return
     }
     const found = ids.has(id) ? await ctx.runtime.adopt(id) : null
@@ -119,12 +119,12 @@ async function lookAround(ctx: EngineContext, ids: ReadonlySet<string>): Promise
       await ctx.runtime.delete(id)
     }
   })
-  if (strangers.size > 0)
+  if (foreign.size > 0)
     ctx.logger.warn('ignoring running containers that have no record in this data root', {
-      containerIds: [...strangers],
+      containerIds: [...foreign],
       remedy: 'start shoald with the data root they were created in, or kill their processes',
     })
-  return { live, exits, strangers }
+  return { live, exits, foreign }
 }
 
 /** Starts the containers that should run and do not. Each one comes after those that it needs. */
@@ -133,9 +133,9 @@ async function startInOrder(ctx: EngineContext, restartCount: (c: Container) => 
     if (isRunning || record.status !== 'exited') return false
     return record.isStartAsked || startsWithDaemon({ ...record, policy: policyOf(record) })
   })
-  const needs = (c: Container): Container[] => neededBy(ctx, c)
+  const needs = (c: Container): Container[] => dependenciesOf(ctx, c)
   const begun = new Map<Container, Promise<void>>()
-  const starts = forEach(neededFirst(toStart, needs), (container) => {
+  const starts = forEach(sortByDependencies(toStart, needs), (container) => {
     const start = async (): Promise<void> => {
       await Promise.all(needs(container).map((c) => begun.get(c)))
       await startWithDaemon(ctx, container, restartCount(container))
@@ -151,13 +151,13 @@ async function startInOrder(ctx: EngineContext, restartCount: (c: Container) => 
   })
   // A container that hangs must not delay the daemon for ever.
   const enough = new AbortController()
-  const late = ctx.clock.sleep(CONTAINER_STARTS_MS, enough.signal).catch(() => {})
+  const late = ctx.clock.sleep(STARTUP_WAIT_MS, enough.signal).catch(() => {})
   await Promise.race([starts, late])
   enough.abort()
 }
 
 /** Topological sort: each container comes after its dependencies. Cycles are ordered arbitrarily. Pure. */
-export function neededFirst<T>(all: readonly T[], needs: (one: T) => readonly T[]): T[] {
+export function sortByDependencies<T>(all: readonly T[], needs: (one: T) => readonly T[]): T[] {
   const order: T[] = []
   const seen = new Set<T>()
   const visit = (one: T): void => {
@@ -187,11 +187,11 @@ async function recoverOne(
     record.startedAtMs = live.startedAtMs
     record.hasBeenStartedBefore = true
     container.sandbox = ctx.networks.sandbox(container.id)
-    await agreeOnNetworks(ctx, container)
+    await reconcileNetworks(ctx, container)
     for (const mount of record.mounts) if (mount.type === 'volume') await ctx.volumes.mount(mount.name, container.id)
     watch(ctx, container, live)
     container.health?.setPaused(live.isPaused)
-    await ctx.store.putSoon(record)
+    await ctx.store.putNoSync(record)
     return
   }
   const wasRunning = container.isRunning
@@ -232,7 +232,7 @@ async function recoverOne(
 }
 
 /** Removes layers and directories of containers that never got a record, or whose record was removed first. */
-async function removeStrays(ctx: EngineContext, ids: ReadonlySet<string>): Promise<void> {
+async function removeOrphans(ctx: EngineContext, ids: ReadonlySet<string>): Promise<void> {
   const dir = join(ctx.options.dataRoot, 'containers')
   const isOurs = (name: string): boolean => /^[0-9a-f]{64}$/.test(name) && !ids.has(name)
   const [layers, dirs] = await Promise.all([ctx.snapshots.list(), readdir(dir)])

@@ -7,7 +7,7 @@ import { dockerFiles } from './docker-files.js'
 import { dropLinksTo } from './links.js'
 import { releaseShm } from './shared-memory.js'
 import { cancelRestart, killContainer } from './stop.js'
-import type { Removed } from './sweeper.js'
+import type { RemovedContainer } from './sweeper.js'
 import { removeAnonymousVolumes, unmountAll } from './volumes.js'
 
 /**
@@ -24,7 +24,7 @@ export async function removeContainer(
     throw conflict('removing', `removal of container ${container.id} is already in progress`, { id: container.id })
   if (container.isRunning || record.status === 'restarting') {
     if (!options.force)
-      throw stillRuns(
+      throw runningError(
         container,
         record.status === 'paused'
           ? 'container is paused and must be unpaused first'
@@ -38,14 +38,14 @@ export async function removeContainer(
         })
   }
   await container.lock.run(async () => {
-    if (container.isGone) return // it was removed while this waited
+    if (container.isRemoved) return // it was removed while this waited
     if ((container.isRunning || container.isHeld) && !options.force)
-      throw stillRuns(container, `it was ${container.isRunning ? '' : 'to be '}started just now`)
+      throw runningError(container, `it was ${container.isRunning ? '' : 'to be '}started just now`)
     cancelRestart(container)
     record.status = 'removing'
     record.removesVolumes = options.volumes
     try {
-      await ctx.store.putSoon(record)
+      await ctx.store.putNoSync(record)
       await finishRemoval(ctx, container, options.volumes)
     } catch (caught) {
       // It may be partly removed. The only operation allowed now is another removal.
@@ -55,7 +55,7 @@ export async function removeContainer(
   })
 }
 
-const stillRuns = (container: Container, why: string): Error =>
+const runningError = (container: Container, why: string): Error =>
   conflict('running', `cannot remove container "${container.name}": ${why}`, { id: container.id })
 
 /** Removes a container's directory. It is repeated if the compressor of the log has just made a file there. */
@@ -67,7 +67,7 @@ export const removeDirectory = (dir: string): Promise<void> => rm(dir, { recursi
  */
 export async function sweepRemoved(
   { snapshots, logger, options }: Pick<EngineContext, 'snapshots' | 'logger' | 'options'>,
-  removed: readonly Removed[],
+  removed: readonly RemovedContainer[],
 ): Promise<void> {
   await Promise.all(
     removed.flatMap(({ id, dir }) => {
@@ -91,7 +91,7 @@ export async function finishRemoval(ctx: EngineContext, container: Container, vo
   await ctx.runtime.delete(container.id)
   if (ctx.networks.sandbox(container.id)) await ctx.networks.deleteSandbox(container.id)
   if (wasLive) await Promise.all([unmountAll(ctx, container), releaseShm(ctx, container)])
-  container.endTold() // `die` must precede the `destroy` events
+  container.flushDieEvent() // `die` must precede the `destroy` events
   if (volumes) await removeAnonymousVolumes(ctx, container)
   await dropLinksTo(ctx, container).catch((caught) => {
     if (!isOutOfSpace(caught)) throw caught // a removal has to succeed on a full disk
@@ -103,7 +103,7 @@ export async function finishRemoval(ctx: EngineContext, container: Container, vo
     await ctx.snapshots.remove(container.id)
     await ctx.store.remove(record)
   })
-  container.isGone = true
+  container.isRemoved = true
   // Without a record, the layer and the directory are leftovers. If they are not removed in time, the next start does
   // it.
   ctx.sweeper.add({ id: container.id, dir: container.dir })
@@ -115,7 +115,7 @@ export async function finishRemoval(ctx: EngineContext, container: Container, vo
 }
 
 /** Removes a container that was made with `--rm`, after its end. */
-export function removeLater(ctx: EngineContext, container: Container): Promise<void> {
+export function autoRemove(ctx: EngineContext, container: Container): Promise<void> {
   return removeContainer(ctx, container, { force: true, volumes: true }).catch((caught) => {
     if (caught instanceof ShoalError && caught.code === 'removing') return // somebody else is removing it
     ctx.logger.error('failed to auto-remove container', { containerId: container.id, error: String(caught) })

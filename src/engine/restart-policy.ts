@@ -48,10 +48,10 @@ export function decideRestart(options: {
       exitCode !== 0 &&
       (policy.maximumRetryCount <= 0 || restartCount < policy.maximumRetryCount))
   if (!wants) return { restart: false }
-  const isWell = options.ranMs >= RESTART_RESET_AFTER_MS || options.lastDelayMs === 0
+  const resetsBackoff = options.ranMs >= RESTART_RESET_AFTER_MS || options.lastDelayMs === 0
   return {
     restart: true,
-    delayMs: isWell ? RESTART_DELAY_MIN_MS : Math.min(options.lastDelayMs * 2, RESTART_DELAY_MAX_MS),
+    delayMs: resetsBackoff ? RESTART_DELAY_MIN_MS : Math.min(options.lastDelayMs * 2, RESTART_DELAY_MAX_MS),
   }
 }
 

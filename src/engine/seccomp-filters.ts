@@ -7,14 +7,14 @@ import { writeSynced } from '../common/index.js'
 export type CompileSeccomp = (profile: 'default' | object, capabilities: readonly string[]) => Promise<Uint8Array>
 
 /** How many filters are kept in memory, about 4 KiB each. */
-const KEPT_FILTERS = 32
+const MAX_CACHED_FILTERS = 32
 
 /**
  * Compiled filters by profile and capabilities. They are looked for in memory, then on disk, and otherwise compiled (10
  * ms). Nearly all containers of a host share one.
  */
 export class SeccompFilters {
-  readonly #kept = new Map<string, Promise<Uint8Array>>()
+  readonly #cache = new Map<string, Promise<Uint8Array>>()
 
   constructor(
     private readonly dir: string,
@@ -28,18 +28,18 @@ export class SeccompFilters {
     const key = createHash('sha256')
       .update(JSON.stringify([this.version, profile, [...capabilities].sort()]))
       .digest('hex')
-    const kept = this.#kept.get(key)
-    if (kept) {
+    const cached = this.#cache.get(key)
+    if (cached) {
       // Move it to the end, so that the first entry is the least recently used.
-      this.#kept.delete(key)
-      this.#kept.set(key, kept)
-      return kept
+      this.#cache.delete(key)
+      this.#cache.set(key, cached)
+      return cached
     }
-    const made = this.#load(key, profile, capabilities)
-    this.#kept.set(key, made)
-    made.catch(() => this.#kept.delete(key))
-    if (this.#kept.size > KEPT_FILTERS) this.#kept.delete(this.#kept.keys().next().value!)
-    return made
+    const loading = this.#load(key, profile, capabilities)
+    this.#cache.set(key, loading)
+    loading.catch(() => this.#cache.delete(key))
+    if (this.#cache.size > MAX_CACHED_FILTERS) this.#cache.delete(this.#cache.keys().next().value!)
+    return loading
   }
 
   async #load(key: string, profile: 'default' | object, capabilities: readonly string[]): Promise<Uint8Array> {

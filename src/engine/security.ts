@@ -64,14 +64,14 @@ function seccompOf(value: string): SecurityOptions['seccomp'] {
 }
 
 /** What was asked for and has no effect on this host. dockerd leaves it out too, without saying so. */
-export function withoutEffect(
-  asked: SecurityOptions,
+export function ineffectiveOptionWarnings(
+  requested: SecurityOptions,
   host: { readonly apparmor: boolean; readonly selinux: boolean },
 ): string[] {
   const warnings: string[] = []
-  if (!host.apparmor && !['', 'unconfined'].includes(asked.apparmor))
-    warnings.push(`The AppArmor profile "${asked.apparmor}" has no effect: AppArmor is not enabled on this host.`)
-  const labels = asked.labels.filter((l) => l !== 'disable')
+  if (!host.apparmor && !['', 'unconfined'].includes(requested.apparmor))
+    warnings.push(`The AppArmor profile "${requested.apparmor}" has no effect: AppArmor is not enabled on this host.`)
+  const labels = requested.labels.filter((l) => l !== 'disable')
   if (!host.selinux && labels.length > 0)
     warnings.push(
       `The label "${labels.join(' ')}" has no effect: SELinux is not enabled on this host, or the daemon runs without --selinux-enabled.`,

@@ -92,12 +92,12 @@ export function sameLabels(process: string): string[] {
 }
 
 /** Relabeling these could prevent the host from booting or users from logging in. */
-const OF_THE_HOST =
+const SYSTEM_PATHS =
   /^\/(|bin|boot|dev|etc|etc\/(passwd|pki|shadow)|home|lib|lib64|media|opt|proc|root|run|sbin|srv|sys|tmp|usr|var|var\/(lib|log))$/
 
 /** @throws invalid if the path is one of the host's own */
 export function checkRelabel(path: string): void {
-  if (OF_THE_HOST.test(path.replace(/\/+$/, '')) || path === '/')
+  if (SYSTEM_PATHS.test(path.replace(/\/+$/, '')) || path === '/')
     throw invalid(
       'relabelRefused',
       `SELinux relabeling of ${path} is not allowed: the host needs the labels that it has; leave :z and :Z off, or mount a directory below it`,

@@ -22,12 +22,12 @@ export class Selinux {
   readonly #policy: PolicyContexts | null
 
   constructor(
-    private readonly isWanted: boolean,
+    private readonly isRequested: boolean,
     private readonly rng: Rng,
     /** Where the file system with the policy is. */
     root = '/',
   ) {
-    this.#policy = isWanted ? readPolicy(root) : null
+    this.#policy = isRequested ? readPolicy(root) : null
   }
 
   get isEnabled(): boolean {
@@ -35,8 +35,8 @@ export class Selinux {
   }
 
   /** Why wanted labels are not used; "" if they are used, or not wanted. */
-  get trouble(): string {
-    return this.isWanted && !this.#policy
+  get warning(): string {
+    return this.isRequested && !this.#policy
       ? 'selinux-enabled has no effect: SELinux is not enabled on this host, or has no policy for containers'
       : ''
   }

@@ -8,7 +8,7 @@ import { DEFAULT_STOP_TIMEOUT_SECONDS, stopContainer } from './stop.js'
  * Handles containers at daemon shutdown: they keep running with live-restore, and are stopped otherwise. Resolves when
  * their exits are recorded and published. `ctx.isStopping()` is true by then, so none is restarted.
  */
-export async function endContainers(ctx: EngineContext): Promise<void> {
+export async function shutdownContainers(ctx: EngineContext): Promise<void> {
   for (const container of ctx.registry.all()) {
     container.restartTimer?.cancel()
     container.health?.stop()
@@ -16,13 +16,13 @@ export async function endContainers(ctx: EngineContext): Promise<void> {
   if (!ctx.options.liveRestore) await stopAll(ctx)
   // Wait for exit handling: cleanup and auto-remove.
   await Promise.all(ctx.registry.all().map((c) => c.lock.run(async () => {})))
-  for (const container of ctx.registry.all()) container.endTold()
+  for (const container of ctx.registry.all()) container.flushDieEvent()
 }
 
 /** Stops all containers at once. Each gets its own stop signal and timeout, within that of the daemon. */
 async function stopAll(ctx: EngineContext): Promise<void> {
   const all = ctx.registry.all()
-  const most = ctx.options.shutdownTimeoutSeconds
+  const maxSeconds = ctx.options.shutdownTimeoutSeconds
   await forEach(
     all,
     async (container) => {
@@ -31,8 +31,8 @@ async function stopAll(ctx: EngineContext): Promise<void> {
       if (!container.isRunning) return
       try {
         await stopContainer(ctx, container, {
-          byHand: false,
-          timeoutSeconds: shutdownSeconds(container.record.config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_SECONDS, most),
+          isManual: false,
+          timeoutSeconds: shutdownSeconds(container.record.config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_SECONDS, maxSeconds),
         })
       } catch (caught) {
         const error = ShoalError.from(caught)
@@ -58,5 +58,5 @@ async function markUnfinished(ctx: EngineContext, { lock, record }: Container): 
  * How long a container may take to stop, in seconds: its own time, but no longer than the daemon's. Negative means
  * without end.
  */
-export const shutdownSeconds = (own: number, most: number): number =>
-  most < 0 ? own : Math.min(own < 0 ? most : own, most)
+export const shutdownSeconds = (own: number, maxSeconds: number): number =>
+  maxSeconds < 0 ? own : Math.min(own < 0 ? maxSeconds : own, maxSeconds)

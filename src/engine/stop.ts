@@ -1,5 +1,5 @@
 import { conflict, internal, ShoalError } from '../common/index.js'
-import type { Container, Ending } from './container.js'
+import type { Container, ExitStatus } from './container.js'
 import { containerEvent } from './container-events.js'
 import type { EngineContext } from './context.js'
 import { parseSignal, SIGKILL, SIGTERM } from './signals.js'
@@ -20,7 +20,7 @@ export function cancelRestart(container: Container): void {
 }
 
 /** Waits for the next exit of the process, from the moment of the call. Null on timeout. */
-function nextEnd(ctx: EngineContext, container: Container, timeoutMs: number | null): Promise<Ending | null> {
+function nextExit(ctx: EngineContext, container: Container, timeoutMs: number | null): Promise<ExitStatus | null> {
   return new Promise((resolve) => {
     const off = container.ended.on((ending) => {
       timer?.cancel()
@@ -46,16 +46,16 @@ function nextEnd(ctx: EngineContext, container: Container, timeoutMs: number | n
 export async function stopContainer(
   ctx: EngineContext,
   container: Container,
-  options: { readonly signal?: string; readonly timeoutSeconds?: number; readonly byHand: boolean },
+  options: { readonly signal?: string; readonly timeoutSeconds?: number; readonly isManual: boolean },
 ): Promise<void> {
   const { record } = container
   const signal = parseSignal(options.signal || record.config.StopSignal || 'SIGTERM')
   const waiting = await container.locked(async () => {
-    if (options.byHand && (container.isRunning || record.status === 'restarting')) {
+    if (options.isManual && (container.isRunning || record.status === 'restarting')) {
       record.hasBeenManuallyStopped = true
-      await (container.isRunning ? ctx.store.putSoon(record) : Promise.resolve())
+      await (container.isRunning ? ctx.store.putNoSync(record) : Promise.resolve())
     }
-    if (await endRestarts(ctx, container)) return true
+    if (await cancelPendingRestart(ctx, container)) return true
     if (!container.isRunning || !container.live) return false
     container.isStopRequested = true
     return null
@@ -63,10 +63,10 @@ export async function stopContainer(
   if (waiting === true) return
   if (waiting === false) throw notModified(`container ${container.id} is not running`)
   const seconds = options.timeoutSeconds ?? record.config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_SECONDS
-  const first = nextEnd(ctx, container, seconds < 0 ? null : seconds * 1000)
+  const first = nextExit(ctx, container, seconds < 0 ? null : seconds * 1000)
   await signalLive(ctx, container, signal, { thaw: true })
   if ((await first) === null) {
-    const second = nextEnd(ctx, container, KILL_TIMEOUT_MS)
+    const second = nextExit(ctx, container, KILL_TIMEOUT_MS)
     await signalLive(ctx, container, SIGKILL, { thaw: true })
     if ((await second) === null && container.isRunning)
       throw internal(
@@ -83,7 +83,7 @@ export async function stopContainer(
 /**
  * Cancels the next run of a container that was between two runs, and returns whether it was. The caller holds the lock.
  */
-async function endRestarts(ctx: EngineContext, container: Container): Promise<boolean> {
+async function cancelPendingRestart(ctx: EngineContext, container: Container): Promise<boolean> {
   const { record } = container
   if (record.status !== 'restarting') return false
   cancelRestart(container)
@@ -127,15 +127,15 @@ export async function killContainer(ctx: EngineContext, container: Container, si
     throw conflict('notRunning', `container ${container.id} is not running`, {
       id: container.id,
     })
-  const isEnd = signal === SIGKILL || signal === parseSignal(record.config.StopSignal || String(SIGTERM))
-  if (isEnd) {
+  const isStop = signal === SIGKILL || signal === parseSignal(record.config.StopSignal || String(SIGTERM))
+  if (isStop) {
     container.isStopRequested = true
     record.hasBeenManuallyStopped = true
-    await ctx.store.putSoon(record)
-    if (record.status === 'restarting' && (await container.locked(() => endRestarts(ctx, container)))) return
+    await ctx.store.putNoSync(record)
+    if (record.status === 'restarting' && (await container.locked(() => cancelPendingRestart(ctx, container)))) return
   }
-  const ended = signal === SIGKILL && container.live ? nextEnd(ctx, container, KILL_TIMEOUT_MS) : null
-  await signalLive(ctx, container, signal, { thaw: isEnd })
+  const ended = signal === SIGKILL && container.live ? nextExit(ctx, container, KILL_TIMEOUT_MS) : null
+  await signalLive(ctx, container, signal, { thaw: isStop })
   // Like dockerd, answers a SIGKILL when the process is gone.
   if (ended && (await ended) === null && container.isRunning)
     throw internal(

@@ -1,12 +1,12 @@
 import type { Clock, Timer } from '../common/index.js'
 
 /** Collection is debounced by this time, in ms, so that it does not slow down a series of short-lived containers. */
-const QUIET_MS = 100
+const DEBOUNCE_MS = 100
 /** With this many containers waiting, it does not wait any longer. */
-const WAITING_MAX = 64
+const MAX_PENDING = 64
 
 /** What is left of a container on the disk after its record was removed. */
-export interface Removed {
+export interface RemovedContainer {
   readonly id: string
   readonly dir: string
 }
@@ -15,27 +15,27 @@ export interface Removed {
  * Deletes layers and directories of removed containers in batches, after the removal has been acknowledged. After a
  * crash, the next daemon start does it.
  */
-export class Sweeper {
-  #waiting: Removed[] = []
+export class GarbageCollector {
+  #pending: RemovedContainer[] = []
   #timer: Timer | null = null
   #running: Promise<void> | null = null
 
   constructor(
     private readonly clock: Clock,
     /** Must never reject. */
-    private readonly sweep: (all: readonly Removed[]) => Promise<void>,
+    private readonly sweep: (all: readonly RemovedContainer[]) => Promise<void>,
   ) {}
 
-  add(one: Removed): void {
-    this.#waiting.push(one)
+  add(one: RemovedContainer): void {
+    this.#pending.push(one)
     this.#timer?.cancel()
     this.#timer = null
-    if (this.#waiting.length > WAITING_MAX) void this.idle()
-    else this.#timer = this.clock.after(QUIET_MS, () => void this.idle())
+    if (this.#pending.length > MAX_PENDING) void this.flush()
+    else this.#timer = this.clock.after(DEBOUNCE_MS, () => void this.flush())
   }
 
   /** Removes what is waiting now. Resolves when all of it is gone. */
-  idle(): Promise<void> {
+  flush(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = null
     this.#running ??= this.#run().finally(() => {
@@ -45,6 +45,6 @@ export class Sweeper {
   }
 
   async #run(): Promise<void> {
-    while (this.#waiting.length > 0) await this.sweep(this.#waiting.splice(0))
+    while (this.#pending.length > 0) await this.sweep(this.#pending.splice(0))
   }
 }

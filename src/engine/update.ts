@@ -5,7 +5,7 @@ import { containerEvent } from './container-events.js'
 import type { EngineContext } from './context.js'
 import { whileRunning } from './exec.js'
 import { deviceNumber } from './host.js'
-import { dropMissingLimits } from './missing-limits.js'
+import { dropUnsupportedLimits } from './missing-limits.js'
 import { limits } from './spec/resources.js'
 import type { HostConfig } from './types.js'
 import { checkResources, checkRestartPolicy } from './validate.js'
@@ -87,7 +87,7 @@ export async function updateContainer(
         )
       checkRestartPolicy(merged)
     }
-    const warnings = [...checkResources(merged), ...dropMissingLimits(merged, cgroupSupport)]
+    const warnings = [...checkResources(merged), ...dropUnsupportedLimits(merged, cgroupSupport)]
     for (const field of RESOURCE_FIELDS) if (field in wanted && !merged[field]) delete wanted[field]
     if (container.live && Object.keys(wanted).length > 0)
       await whileRunning(

@@ -11,14 +11,14 @@ import type { HostConfig } from './types.js'
 const closeFd = promisify(close)
 
 /** The user namespace that a container starts in. */
-export interface ContainerUsers extends UserMaps {
+export interface UserNamespace extends UserMaps {
   /** Valid until `close` is called. */
   readonly path: string
   close(): Promise<void>
 }
 
 /** Options that need the host's root, with dockerd's messages. */
-const OF_HOST: readonly (readonly [(host: HostConfig) => boolean, string])[] = [
+const HOST_ONLY_OPTIONS: readonly (readonly [(host: HostConfig) => boolean, string])[] = [
   [
     (h) => h.Privileged === true,
     'privileged mode is incompatible with user namespaces.  You must run the container in the host namespace when running privileged mode',
@@ -28,10 +28,10 @@ const OF_HOST: readonly (readonly [(host: HostConfig) => boolean, string])[] = [
 ]
 
 /** @throws invalid `usernsNeedsHost` */
-export function checkUsers(host: HostConfig, maps: UserMaps | null | undefined): void {
+export function checkUsernsMode(host: HostConfig, maps: UserMaps | null | undefined): void {
   if (!maps || host.UsernsMode === 'host') return
-  for (const [needsHost, sentence] of OF_HOST)
-    if (needsHost(host)) throw invalid('usernsNeedsHost', `${sentence}: use --userns=host`)
+  for (const [needsHost, message] of HOST_ONLY_OPTIONS)
+    if (needsHost(host)) throw invalid('usernsNeedsHost', `${message}: use --userns=host`)
 }
 
 /**
@@ -39,7 +39,7 @@ export function checkUsers(host: HostConfig, maps: UserMaps | null | undefined):
  * host's root, keeps it.
  */
 const isMapped = (host: HostConfig): boolean =>
-  host.UsernsMode !== 'host' && !OF_HOST.some(([needsHost]) => needsHost(host))
+  host.UsernsMode !== 'host' && !HOST_ONLY_OPTIONS.some(([needsHost]) => needsHost(host))
 
 const isGone = (caught: unknown): boolean => ['ENOENT', 'ESRCH'].includes((caught as NodeJS.ErrnoException).code ?? '')
 
@@ -49,7 +49,7 @@ const namespaceAt = (pid: number | 'self'): Promise<string> => readlink(`/proc/$
  * The ids of a running container's namespace, whatever the daemon's present settings are. Null if it is the host's, or
  * if the container has ended meanwhile.
  */
-export async function usersOf(pid: number): Promise<UserMaps | null> {
+export async function idMapsOf(pid: number): Promise<UserMaps | null> {
   const read = async (file: string): Promise<string> =>
     readFile(`/proc/${pid}/${file}`, 'utf8').catch((caught) => {
       if (isGone(caught)) return ''
@@ -64,7 +64,7 @@ export async function usersOf(pid: number): Promise<UserMaps | null> {
  * capabilities over a namespace belong to its owning user namespace. Null for the host's. The caller closes it once the
  * container exists.
  */
-export async function openUsers(ctx: EngineContext, container: Container): Promise<ContainerUsers | null> {
+export async function openUserNamespace(ctx: EngineContext, container: Container): Promise<UserNamespace | null> {
   const { hostConfig } = container.record
   const { users } = ctx.options
   if (!users || !isMapped(hostConfig)) return null
@@ -90,13 +90,13 @@ export async function openUsers(ctx: EngineContext, container: Container): Promi
   if (joined.size > 1)
     throw conflict('otherUsers', 'cannot join namespaces of containers that have different user namespaces')
   const [pid] = joined.values()
-  const maps = pid === undefined ? null : await usersOf(pid)
+  const maps = pid === undefined ? null : await idMapsOf(pid)
   if (maps) return { ...maps, path: `/proc/${pid}/ns/user`, close: async () => {} }
-  return newUsers(ctx, users)
+  return createUserNamespace(ctx, users)
 }
 
 /** Creates a new user namespace. */
-export async function newUsers(ctx: EngineContext, users: UserMaps): Promise<ContainerUsers> {
+export async function createUserNamespace(ctx: EngineContext, users: UserMaps): Promise<UserNamespace> {
   const namespace = await ctx.mounts.usernsOpen({ uid_map: writeIdMap(users.uids), gid_map: writeIdMap(users.gids) })
   return { ...users, path: `/proc/${process.pid}/fd/${namespace}`, close: () => closeFd(namespace) }
 }

@@ -4,7 +4,7 @@ import { cpus } from 'node:os'
 import { invalid } from '../common/index.js'
 import type { EngineOptions } from './contract.js'
 import { deviceNumber } from './host.js'
-import { plainLink } from './links.js'
+import { normalizeLink } from './links.js'
 import { checkLogDriver } from './logs/drivers.js'
 import { checkRuntime } from './other-runtime.js'
 import { parsePortKey, publications } from './ports.js'
@@ -14,7 +14,7 @@ import { normalizeCapability } from './spec/capabilities.js'
 import { DEFAULT_SHM_BYTES, MASKED_PATHS, READONLY_PATHS } from './spec/mounts.js'
 import { parseDeviceRule } from './spec/resources.js'
 import type { ContainerConfig, HostConfig } from './types.js'
-import { checkUsers } from './users.js'
+import { checkUsernsMode } from './users.js'
 
 /** In bytes (sethostname(2)). */
 const HOSTNAME_MAX = 64
@@ -191,7 +191,7 @@ export function checkConfig(
     if (value && value < 1_000_000) refuse(`${field} in Healthcheck cannot be less than 1ms`)
   if (health?.Retries != null && health.Retries < 0) refuse('Retries in Healthcheck cannot be negative')
   checkNamespaceModes(own, host)
-  checkUsers(host, options.users)
+  checkUsernsMode(host, options.users)
   if (host.NetworkMode === 'host' && (Object.keys(host.PortBindings ?? {}).length > 0 || host.PublishAllPorts))
     warnings.push('Published ports are discarded when using host network mode')
   if (host.Isolation && host.Isolation !== 'default')
@@ -264,7 +264,7 @@ export function withDefaults(host: HostConfig, options: EngineOptions, cgroupVer
     ...host,
     // Zero and negative numbers mean that there is no limit.
     PidsLimit: host.PidsLimit && host.PidsLimit > 0 ? host.PidsLimit : null,
-    ...(host.Links ? { Links: host.Links.map(plainLink) } : {}),
+    ...(host.Links ? { Links: host.Links.map(normalizeLink) } : {}),
     NetworkMode: ['', 'default', 'bridge'].includes(host.NetworkMode ?? '')
       ? (defaults.network ?? 'bridge')
       : host.NetworkMode!,

@@ -21,7 +21,7 @@ export function guardVolumes(volumes: VolumeService, registry: ContainerIndex): 
     create: (spec) => volumes.create({ ...spec, isHeld: (name) => users(name).length > 0 }),
     keep: (name) => volumes.keep(name),
     sweep: (isUsed) => volumes.sweep(isUsed),
-    onMade: (listener) => volumes.onMade(listener),
+    onCreate: (listener) => volumes.onCreate(listener),
     get: (name) => volumes.get(name),
     has: (name) => volumes.has(name),
     list: (onWarning) => volumes.list(onWarning),

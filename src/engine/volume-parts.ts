@@ -1,29 +1,29 @@
 import { mkdir, readdir, rmdir, unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { EngineContext } from './context.js'
-import { openBelow, pathOf } from './open-below.js'
+import { openInRoot, pathOf } from './open-below.js'
 
 /** From mount.h. */
 const MS_BIND = 0x1000
 const MS_REC = 0x4000
 const MNT_DETACH = 2
 
-const partsDir = (ctx: EngineContext): string => join(ctx.options.execRoot, 'parts')
+const subpathsDir = (ctx: EngineContext): string => join(ctx.options.execRoot, 'parts')
 
 /**
  * Bind-mounts a volume's subpath to a private staging directory until the runtime has mounted it into the container.
  * With the plain path, another container could swap in a symlink (TOCTOU). @throws as `openInRoot`
  */
-export async function holdPart(
+export async function pinSubpath(
   ctx: EngineContext,
   containerId: string,
   index: number,
-  part: { readonly volume: string; readonly path: string },
+  subpath: { readonly volume: string; readonly path: string },
 ): Promise<string> {
-  const handle = await openBelow(part.volume, part.path)
+  const handle = await openInRoot(subpath.volume, subpath.path)
   try {
-    const target = join(partsDir(ctx), containerId, String(index))
-    await mkdir(join(partsDir(ctx), containerId), { recursive: true, mode: 0o700 })
+    const target = join(subpathsDir(ctx), containerId, String(index))
+    await mkdir(join(subpathsDir(ctx), containerId), { recursive: true, mode: 0o700 })
     if ((await handle.stat()).isDirectory()) await mkdir(target)
     else await writeFile(target, '')
     await ctx.mounts.mount({ source: pathOf(handle), target, type: '', flags: MS_BIND | MS_REC, data: '' })
@@ -34,8 +34,8 @@ export async function holdPart(
 }
 
 /** Unmounts the staged subpaths of a container, if any. */
-export async function releaseParts(ctx: EngineContext, containerId: string): Promise<void> {
-  const dir = join(partsDir(ctx), containerId)
+export async function releaseSubpaths(ctx: EngineContext, containerId: string): Promise<void> {
+  const dir = join(subpathsDir(ctx), containerId)
   for (const name of await namesIn(dir)) {
     const target = join(dir, name)
     await ctx.mounts.umount(target, MNT_DETACH).catch(ignoreNoMount)
@@ -49,8 +49,8 @@ export async function releaseParts(ctx: EngineContext, containerId: string): Pro
 }
 
 /** Unmounts subpaths left by a daemon that was killed during a start. */
-export async function sweepParts(ctx: EngineContext): Promise<void> {
-  for (const containerId of await namesIn(partsDir(ctx))) await releaseParts(ctx, containerId)
+export async function sweepSubpaths(ctx: EngineContext): Promise<void> {
+  for (const containerId of await namesIn(subpathsDir(ctx))) await releaseSubpaths(ctx, containerId)
 }
 
 const namesIn = (dir: string): Promise<string[]> =>

@@ -5,18 +5,18 @@ import { LayerTool, type VolumeRecord } from '../runtime/index.js'
 import type { Container } from './container.js'
 import type { EngineContext } from './context.js'
 import { resolveInRoot } from './in-root.js'
-import type { WantedMount } from './mount-spec.js'
+import type { RequestedMount } from './mount-spec.js'
 import { bindPropagation, usablePropagation } from './propagation.js'
 import type { MountRecord } from './record.js'
 import type { SpecMount } from './spec/mounts.js'
 import type { UndoList } from './undo.js'
-import { holdPart } from './volume-parts.js'
+import { pinSubpath } from './volume-parts.js'
 
 /** Resolves requested mounts: creates volumes and checks bind sources. What it creates is added to the undo list. */
 export async function resolveMounts(
   ctx: EngineContext,
   containerId: string,
-  wanted: readonly WantedMount[],
+  wanted: readonly RequestedMount[],
   undo: UndoList,
 ): Promise<{ readonly mounts: readonly MountRecord[]; readonly toPopulate: readonly MountRecord[] }> {
   const mounts: MountRecord[] = []
@@ -38,7 +38,7 @@ export async function resolveMounts(
       const propagation = bindPropagation(ctx.options.dataRoot, want)
       mounts.push({ ...base, propagation, type: 'bind', name: '', source: want.source, driver: '' })
     } else {
-      const volume = await makeVolume(ctx, containerId, want, undo)
+      const volume = await createVolume(ctx, containerId, want, undo)
       const mount: MountRecord = {
         ...base,
         type: 'volume',
@@ -53,7 +53,7 @@ export async function resolveMounts(
   return { mounts, toPopulate }
 }
 
-async function checkBindSource(want: WantedMount): Promise<void> {
+async function checkBindSource(want: RequestedMount): Promise<void> {
   if (want.createSource) return // made at the start, as by dockerd
   try {
     await stat(want.source)
@@ -67,10 +67,10 @@ async function checkBindSource(want: WantedMount): Promise<void> {
   }
 }
 
-async function makeVolume(
+async function createVolume(
   ctx: EngineContext,
   containerId: string,
-  want: WantedMount,
+  want: RequestedMount,
   undo: UndoList,
 ): Promise<VolumeRecord> {
   // The volume is claimed before it is looked up. So a removal that is asked for now is either refused, or done before
@@ -121,7 +121,7 @@ export async function populateVolumes(
         if ((await readdir(to)).length > 0) continue
         // Another container may use the volume too, and put links there meanwhile. The layer tool never leaves the
         // volume.
-        const users = (await isPlain(ctx, mount.name)) ? null : (ctx.options.users ?? null)
+        const users = (await isPlainLocalVolume(ctx, mount.name)) ? null : (ctx.options.users ?? null)
         if ((await readdir(from)).length > 0)
           await tool.copyTree({ root, path: relative(root, from), name: '' }, { root: to, path: '', users })
         await chown(to, hostId(users?.uids, source.uid), hostId(users?.gids, source.gid))
@@ -144,23 +144,23 @@ export async function mountAll(ctx: EngineContext, container: Container): Promis
     if (mount.type === 'volume') {
       source = await ctx.volumes.mount(mount.name, container.id)
       if (mount.subpath)
-        source = await holdPart(ctx, container.id, index, { volume: source, path: mount.subpath }).catch((cause) => {
+        source = await pinSubpath(ctx, container.id, index, { volume: source, path: mount.subpath }).catch((cause) => {
           throw cause.code === 'ENOENT' ? noSubpath(mount, cause) : cause
         })
     } else if (mount.type === 'bind') {
-      await makeBindSource(mount)
+      await createBindSource(mount)
       await relabel(ctx, container, mount, mount.source)
       specs.push({ ...mount, propagation: await usablePropagation(ctx.options.dataRoot, mount) })
       continue
     }
     await relabel(ctx, container, mount, source)
-    specs.push({ ...mount, source, isMapped: mount.type === 'volume' && (await isPlain(ctx, mount.name)) })
+    specs.push({ ...mount, source, isMapped: mount.type === 'volume' && (await isPlainLocalVolume(ctx, mount.name)) })
   }
   return specs
 }
 
 /** Sends the events of the mounts when the container is on its networks, as dockerd does. */
-export function tellMounts(ctx: EngineContext, container: Container): void {
+export function emitMountEvents(ctx: EngineContext, container: Container): void {
   for (const mount of container.record.mounts)
     if (mount.type === 'volume')
       ctx.hub.publish({
@@ -182,7 +182,7 @@ export function tellMounts(ctx: EngineContext, container: Container): void {
  * Whether the volume is a plain directory in the data root. Any other belongs to the host, like a bind mount, and is
  * not idmapped.
  */
-async function isPlain(ctx: EngineContext, name: string): Promise<boolean> {
+async function isPlainLocalVolume(ctx: EngineContext, name: string): Promise<boolean> {
   const { driver, options } = await ctx.volumes.get(name)
   return driver === 'local' && Object.keys(options ?? {}).length === 0
 }
@@ -205,7 +205,7 @@ const noSubpath = ({ name, subpath }: MountRecord, cause: unknown): Error =>
     { cause },
   )
 
-async function makeBindSource(mount: MountRecord): Promise<void> {
+async function createBindSource(mount: MountRecord): Promise<void> {
   try {
     await stat(mount.source)
   } catch (caught) {
@@ -231,7 +231,7 @@ export async function unmountAll(ctx: EngineContext, container: Container, befor
 }
 
 /** Called once the container's record is written. From then on its anonymous volumes persist like any other. */
-export const keepAnonymousVolumes = async (ctx: EngineContext, mounts: readonly MountRecord[]): Promise<void> =>
+export const commitAnonymousVolumes = async (ctx: EngineContext, mounts: readonly MountRecord[]): Promise<void> =>
   void (await Promise.all(mounts.filter((m) => m.isAnonymous).map((m) => ctx.volumes.keep(m.name))))
 
 /** Removes the anonymous volumes of a removed container, unless another container uses them (volumes-from). */

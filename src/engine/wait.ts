@@ -1,16 +1,16 @@
-import type { Container, Ending } from './container.js'
+import type { Container, ExitStatus } from './container.js'
 import type { WaitCondition } from './contract.js'
 
 /**
  * Waits for a container, from the moment of the call. `removed` answers when the container is removed. `not-running`
  * answers at once if it does not run, and otherwise at its next end, even if the restart policy starts it again.
  */
-export function waitFor(container: Container, condition: WaitCondition, signal: AbortSignal): Promise<Ending> {
+export function waitFor(container: Container, condition: WaitCondition, signal: AbortSignal): Promise<ExitStatus> {
   const { record } = container
-  if (condition === 'not-running' && !container.isRunning && !container.isEnding && record.status !== 'restarting')
+  if (condition === 'not-running' && !container.isRunning && !container.isExiting && record.status !== 'restarting')
     return Promise.resolve({ exitCode: record.exitCode, error: record.error })
   return new Promise((resolve, reject) => {
-    const done = (ending: Ending): void => {
+    const done = (ending: ExitStatus): void => {
       off()
       resolve(ending)
     }

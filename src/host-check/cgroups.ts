@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type Look, lookAt } from './look.js'
+import { type HostReader, createHostReader } from './look.js'
 
 /** What the control groups of this host can limit. */
 export interface CgroupSupport {
@@ -22,19 +22,19 @@ export interface CgroupSupport {
 }
 
 /** Finds out what this host's control groups can limit. Nothing is cached. */
-export function cgroupSupport(look: Look = lookAt()): CgroupSupport {
-  const controllers = look.text('/sys/fs/cgroup/cgroup.controllers')
+export function cgroupSupport(reader: HostReader = createHostReader()): CgroupSupport {
+  const controllers = reader.text('/sys/fs/cgroup/cgroup.controllers')
   // On a host with both versions, v2 is mounted elsewhere and has no controllers.
-  return controllers === null ? support1(look) : support2(look, controllers)
+  return controllers === null ? support1(reader) : support2(reader, controllers)
 }
 
-function support2(look: Look, controllers: string): CgroupSupport {
+function support2(reader: HostReader, controllers: string): CgroupSupport {
   const has = (name: string): boolean => controllers.split(/\s+/).includes(name)
   const io = has('io')
   return {
     version: 2,
     memory: has('memory'),
-    swap: has('memory') && hasFile(look, 'memory.max', ['memory.swap.max']),
+    swap: has('memory') && hasFile(reader, 'memory.max', ['memory.swap.max']),
     swappiness: false,
     oomKillDisable: false,
     cpuQuota: has('cpu'),
@@ -42,7 +42,7 @@ function support2(look: Look, controllers: string): CgroupSupport {
     cpuset: has('cpuset'),
     pids: has('pids'),
     // Not every kernel has the schedulers that use weights.
-    ioWeight: io && hasFile(look, 'io.max', ['io.weight', 'io.bfq.weight']),
+    ioWeight: io && hasFile(reader, 'io.max', ['io.weight', 'io.bfq.weight']),
     ioReadBps: io,
     ioWriteBps: io,
     ioReadIops: io,
@@ -54,21 +54,21 @@ function support2(look: Look, controllers: string): CgroupSupport {
  * Whether control groups have one of these files. Every group but the root has it; if the process is in the root there
  * is no other to look at, and kernels have it by default.
  */
-function hasFile(look: Look, always: string, wanted: readonly string[]): boolean {
-  const own = /^0::(.+)$/m.exec(look.text('/proc/self/cgroup') ?? '')?.[1] ?? '/'
-  const has = (file: string): boolean => look.text(join('/sys/fs/cgroup', own, file)) !== null
+function hasFile(reader: HostReader, always: string, wanted: readonly string[]): boolean {
+  const own = /^0::(.+)$/m.exec(reader.text('/proc/self/cgroup') ?? '')?.[1] ?? '/'
+  const has = (file: string): boolean => reader.text(join('/sys/fs/cgroup', own, file)) !== null
   return own === '/' || !has(always) || wanted.some(has)
 }
 
-function support1(look: Look): CgroupSupport {
+function support1(reader: HostReader): CgroupSupport {
   const mounts = new Map<string, string>()
-  for (const line of (look.text('/proc/self/mountinfo') ?? '').split('\n')) {
+  for (const line of (reader.text('/proc/self/mountinfo') ?? '').split('\n')) {
     const [left = '', right = ''] = line.split(' - ')
     const [type, , options = ''] = right.split(' ')
     if (type === 'cgroup') for (const o of options.split(',')) mounts.set(o, left.split(' ')[4]!)
   }
   const has = (controller: string, file: string): boolean =>
-    mounts.has(controller) && look.list(mounts.get(controller)!).includes(file)
+    mounts.has(controller) && reader.list(mounts.get(controller)!).includes(file)
   return {
     version: 1,
     memory: mounts.has('memory'),
@@ -106,5 +106,5 @@ export function missingLimits(s: CgroupSupport): string[] {
     [s.ioReadIops, s.version === 2 ? 'io.max (riops)' : 'blkio throttle.read_iops_device'],
     [s.ioWriteIops, s.version === 2 ? 'io.max (wiops)' : 'blkio throttle.write_iops_device'],
   ]
-  return wanted.flatMap(([isThere, what]) => (isThere ? [] : [`WARNING: No ${what} support`]))
+  return wanted.flatMap(([isSupported, what]) => (isSupported ? [] : [`WARNING: No ${what} support`]))
 }

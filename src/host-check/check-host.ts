@@ -1,15 +1,15 @@
 import { type Finding, findings } from './finding.js'
-import { type Look, lookAt } from './look.js'
-import { judgeAppArmor, readAppArmor } from './rules/apparmor.js'
-import { judgeCgroups, readCgroups } from './rules/cgroups.js'
-import { type ClockFacts, isSynchronised, judgeClock } from './rules/clock.js'
-import { judgeDisk, readDisk } from './rules/disk.js'
-import { judgeEngines, readEngines } from './rules/engines.js'
-import { judgeFirewall, readFirewall } from './rules/firewall.js'
-import { judgeKernel, readKernel } from './rules/kernel.js'
-import { judgeNameServers, readNameServers } from './rules/names.js'
-import { judgePorts, readPorts, type WantedPort } from './rules/ports.js'
-import { judgeSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
+import { type HostReader, createHostReader } from './look.js'
+import { checkAppArmor, readAppArmor } from './rules/apparmor.js'
+import { checkCgroups, readCgroups } from './rules/cgroups.js'
+import { type ClockFacts, isSynchronised, checkClock } from './rules/clock.js'
+import { checkDisk, readDisk } from './rules/disk.js'
+import { checkEngines, readEngines } from './rules/engines.js'
+import { checkFirewall, readFirewall } from './rules/firewall.js'
+import { checkKernel, readKernel } from './rules/kernel.js'
+import { checkNameServers, readNameServers } from './rules/names.js'
+import { checkPorts, readPorts, type RequiredPort } from './rules/ports.js'
+import { checkSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
 
 /** The daemon's settings and its role in a swarm, which decide what a host needs. */
 export interface CheckOptions {
@@ -20,7 +20,7 @@ export interface CheckOptions {
   readonly forwarding: boolean
   /** The bridge of the default network. */
   readonly bridge: string
-  readonly ports: readonly WantedPort[]
+  readonly ports: readonly RequiredPort[]
   /** The sockets that running containers mount. Absent without a running daemon, and then not checked. */
   readonly socketMounts?: readonly SocketMount[]
   readonly nowMs: number
@@ -33,24 +33,24 @@ export interface CheckOptions {
  * Checks everything that containers need from this host, and changes nothing. The findings are in the order of the
  * rules.
  */
-export async function checkHost(o: CheckOptions, look: Look = lookAt()): Promise<Finding[]> {
+export async function checkHost(o: CheckOptions, reader: HostReader = createHostReader()): Promise<Finding[]> {
   const rules: Readonly<Record<string, () => Promise<Finding[]>>> = {
-    kernel: async () => judgeKernel(readKernel(look)),
-    cgroups: async () => judgeCgroups(await readCgroups(look)),
-    disk: async () => judgeDisk(await readDisk(look, o.dataRoot)),
+    kernel: async () => checkKernel(readKernel(reader)),
+    cgroups: async () => checkCgroups(await readCgroups(reader)),
+    disk: async () => checkDisk(await readDisk(reader, o.dataRoot)),
     firewall: async () => {
       const settings = { isManaged: o.packetRules, setsForwarding: o.forwarding, bridge: o.bridge }
-      return judgeFirewall(await readFirewall(look, settings))
+      return checkFirewall(await readFirewall(reader, settings))
     },
-    'name servers': async () => judgeNameServers(readNameServers(look, o.dns)),
+    'name servers': async () => checkNameServers(readNameServers(reader, o.dns)),
     clock: async () => {
-      const [synchronised, manager] = await Promise.all([isSynchronised(look), o.managerTime()])
-      return judgeClock({ nowMs: o.nowMs, builtMs: o.builtMs, isSynchronised: synchronised, manager })
+      const [synchronised, manager] = await Promise.all([isSynchronised(reader), o.managerTime()])
+      return checkClock({ nowMs: o.nowMs, builtMs: o.builtMs, isSynchronised: synchronised, manager })
     },
-    ports: async () => judgePorts(readPorts(look, o.ports)),
-    sockets: async () => (o.socketMounts ? judgeSockets(readStaleSockets(look, o.socketMounts)) : []),
-    apparmor: async () => judgeAppArmor(await readAppArmor(look)),
-    'other engines': async () => judgeEngines(readEngines(look)),
+    ports: async () => checkPorts(readPorts(reader, o.ports)),
+    sockets: async () => (o.socketMounts ? checkSockets(readStaleSockets(reader, o.socketMounts)) : []),
+    apparmor: async () => checkAppArmor(await readAppArmor(reader)),
+    'other engines': async () => checkEngines(readEngines(reader)),
   }
   const all = await Promise.all(
     Object.entries(rules).map(([name, rule]) =>

@@ -6,7 +6,7 @@ import { gunzipSync } from 'node:zlib'
 /**
  * How rules read the facts of a host. What cannot be read is null or empty, so that a missing file makes no rule fail.
  */
-export interface Look {
+export interface HostReader {
   /** The text of a file. If its name ends with .gz it is unpacked. */
   readonly text: (path: string) => string | null
   readonly list: (dir: string) => readonly string[]
@@ -18,7 +18,7 @@ export interface Look {
 const PROGRAM_TIMEOUT_MS = 5000
 
 /** Reads this host's facts. `root` is the directory where its file system begins. */
-export const lookAt = (root = '/'): Look => ({
+export const createHostReader = (root = '/'): HostReader => ({
   text: (path) =>
     orNull(() => {
       const bytes = readFileSync(join(root, path))

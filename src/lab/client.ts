@@ -41,7 +41,7 @@ require('node:readline').createInterface({ input: process.stdin }).on('line', as
 }).on('close', () => process.exit())
 `
 
-interface Answer {
+interface ProbeResponse {
   /** The id of the request. Missing for the results of continuous probing. */
   readonly id?: number
   readonly text?: string
@@ -49,10 +49,10 @@ interface Answer {
 }
 
 /** An HTTP client outside the cluster. It fetches a single page, or probes continuously to detect interruptions. */
-export class Client {
+export class ProbeClient {
   readonly #child: ChildProcess
-  readonly #waiting = new Map<number, (answer: Answer) => void>()
-  #asked = 0
+  readonly #pending = new Map<number, (answer: ProbeResponse) => void>()
+  #lastId = 0
   #count: ProbeCount = { requests: 0, failures: 0, longestGapMs: 0, lastFailure: '' }
   #lastOk = 0
 
@@ -62,32 +62,32 @@ export class Client {
     })
     this.#child.stdin!.on('error', () => {}) // it has exited; pending requests fail below
     this.#child.on('close', () => {
-      for (const tell of this.#waiting.values()) tell({ failure: 'the client exited' })
-      this.#waiting.clear()
+      for (const settle of this.#pending.values()) settle({ failure: 'the client exited' })
+      this.#pending.clear()
     })
     createInterface({ input: this.#child.stdout! }).on('line', (line) => {
-      const answer = JSON.parse(line) as Answer
-      if (answer.id === undefined) return this.#probed(answer)
-      this.#waiting.get(answer.id)?.(answer)
-      this.#waiting.delete(answer.id)
+      const answer = JSON.parse(line) as ProbeResponse
+      if (answer.id === undefined) return this.#recordProbe(answer)
+      this.#pending.get(answer.id)?.(answer)
+      this.#pending.delete(answer.id)
     })
   }
 
   /** The page's text. Throws if the status is not 200. */
   async get(url: string): Promise<string> {
-    const id = ++this.#asked
-    const answer = await new Promise<Answer>((resolve) => {
-      this.#waiting.set(id, resolve)
-      this.#tell({ id, url, timeoutMs: TIMEOUT_MS })
+    const id = ++this.#lastId
+    const answer = await new Promise<ProbeResponse>((resolve) => {
+      this.#pending.set(id, resolve)
+      this.#send({ id, url, timeoutMs: TIMEOUT_MS })
     })
     if (answer.failure !== undefined) throw unavailable('noPage', answer.failure)
     return answer.text ?? ''
   }
 
   /** Fetches from each address in turn, one request at a time, until `stop`. */
-  keepFetching(urls: readonly string[], options: { readonly pauseMs: number; readonly timeoutMs: number }): void {
+  startProbing(urls: readonly string[], options: { readonly pauseMs: number; readonly timeoutMs: number }): void {
     this.#lastOk = performance.now()
-    this.#tell({ urls, ...options })
+    this.#send({ urls, ...options })
   }
 
   /** Returns what was counted since the last call. */
@@ -107,11 +107,11 @@ export class Client {
     await gone
   }
 
-  #tell(what: object): void {
+  #send(what: object): void {
     this.#child.stdin!.write(`${JSON.stringify(what)}\n`)
   }
 
-  #probed({ failure }: Answer): void {
+  #recordProbe({ failure }: ProbeResponse): void {
     this.#count.requests++
     if (failure === undefined) {
       const now = performance.now()

@@ -8,21 +8,21 @@ import { Lab } from './lab.js'
 import type { LabOptions } from './plan.js'
 import { serveRegistry } from './registry.js'
 
-type Say = (line: string) => void
+type Print = (line: string) => void
 
 const open = (name: string): Lab => Lab.open(name, systemClock)
 
 /** Creates a lab and prints how to begin a swarm in it. */
-export async function up(options: Omit<LabOptions, 'engineFlags'>, say: Say): Promise<void> {
-  const lab = await Lab.up({ ...options, engine: options.engine || SHOALD, engineFlags: [] }, systemClock, say)
-  ls(options.name, say)
+export async function up(options: Omit<LabOptions, 'engineFlags'>, print: Print): Promise<void> {
+  const lab = await Lab.up({ ...options, engine: options.engine || SHOALD, engineFlags: [] }, systemClock, print)
+  ls(options.name, print)
   const m1 = lab.host('m1')
-  say('\nThese hosts reach nothing but each other: bring images to them with "shoal load".')
-  say(`${shoalCommand()} -H unix://${m1.socket} swarm init --advertise-addr ${m1.address}`)
+  print('\nThese hosts reach nothing but each other: bring images to them with "shoal load".')
+  print(`${shoalCommand()} -H unix://${m1.socket} swarm init --advertise-addr ${m1.address}`)
 }
 
 /** Prints the hosts of a lab with their addresses and states. */
-export function ls(name: string, say: Say): void {
+export function ls(name: string, print: Print): void {
   const lab = open(name)
   const rows = [
     ['HOST', 'ADDRESS', 'ROLE', 'STATE', 'PID', 'SOCKET'],
@@ -34,7 +34,7 @@ export function ls(name: string, say: Say): void {
   ]
   const widths = rows[0]!.map((_, i) => Math.max(...rows.map((r) => r[i]!.length)))
   for (const r of rows)
-    say(
+    print(
       r
         .map((cell, i) => cell.padEnd(widths[i]!))
         .join('  ')
@@ -59,36 +59,36 @@ export async function exec(name: string, hostName: string, command: readonly str
 }
 
 /** Switches a host off, as a power failure would. */
-export async function kill(name: string, host: string, say: Say): Promise<void> {
+export async function kill(name: string, host: string, print: Print): Promise<void> {
   const lab = open(name)
   await lab.kill(lab.host(host))
-  say(`${host} is off`)
+  print(`${host} is off`)
 }
 
 /** Switches a host on again. */
-export async function start(name: string, host: string, say: Say): Promise<void> {
+export async function start(name: string, host: string, print: Print): Promise<void> {
   const lab = open(name)
   await lab.start(lab.host(host))
-  say(`${host} answers`)
+  print(`${host} answers`)
 }
 
 /** Blocks the packets between two hosts, or with `oneWay` only those from `a` to `b`. */
-export async function partition(name: string, a: string, b: string, oneWay: boolean, say: Say): Promise<void> {
+export async function partition(name: string, a: string, b: string, oneWay: boolean, print: Print): Promise<void> {
   const lab = open(name)
   await lab.partition(lab.host(a), lab.host(b), { oneWay })
-  say(oneWay ? `nothing passes from ${a} to ${b}` : `nothing passes between ${a} and ${b}`)
+  print(oneWay ? `nothing passes from ${a} to ${b}` : `nothing passes between ${a} and ${b}`)
 }
 
 /** Removes all partitions. */
-export async function heal(name: string, say: Say): Promise<void> {
+export async function heal(name: string, print: Print): Promise<void> {
   await open(name).heal()
-  say('all hosts reach each other')
+  print('all hosts reach each other')
 }
 
 /** Removes a lab with everything that belongs to it. */
-export async function down(name: string, say: Say): Promise<void> {
+export async function down(name: string, print: Print): Promise<void> {
   await open(name).down()
-  say(`lab "${name}" is gone`)
+  print(`lab "${name}" is gone`)
 }
 
 /** Serves the images below a directory until the process is stopped. */

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { systemClock as clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
-import { Client } from './client.js'
+import { ProbeClient } from './client.js'
 import { call } from './docker.js'
 import { onPath, SHOALD, shoalCommand } from './here.js'
 import { Lab } from './lab.js'
@@ -10,7 +10,7 @@ import { WEB_CHANGES, webRootfs } from './web-image.js'
 
 const PORT = 8080
 /** The timeout of each wait, long enough for a busy host. */
-const LATE_S = 60
+const TIMEOUT_S = 60
 
 /** Options of `shoal lab demo`. */
 export interface DemoOptions {
@@ -21,7 +21,7 @@ export interface DemoOptions {
   readonly once: boolean
 }
 
-type Say = (line: string) => void
+type Print = (line: string) => void
 
 interface NodeJson {
   ID: string
@@ -48,9 +48,9 @@ interface ServiceJson {
  * Shows the cluster at work: five hosts, three of them managers, run a web service and lose a manager and a worker.
  * Resolves to whether every step succeeded.
  */
-export async function demo(options: DemoOptions, say: Say): Promise<boolean> {
+export async function demo(options: DemoOptions, print: Print): Promise<boolean> {
   const begun = clock.monotonic()
-  const steps = new Steps(say)
+  const steps = new Steps(print)
   const stopped = new Promise<true>((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => resolve(true))
   })
@@ -58,12 +58,12 @@ export async function demo(options: DemoOptions, say: Say): Promise<boolean> {
     Lab.up(
       { name: options.name, managers: 3, workers: 2, subnet: options.subnet, engine: SHOALD, engineFlags: [] },
       clock,
-      (l) => say(`    ${l}`),
+      (l) => print(`    ${l}`),
     ),
   )
-  const job = lab.then((l) => new Demo(l, steps, say).run(!options.once))
+  const job = lab.then((l) => new Demo(l, steps, print).run(!options.once))
   const takeDown = async (): Promise<void> => {
-    say('\ntaking the lab down')
+    print('\ntaking the lab down')
     // A lab that is still being created fails when its parts are removed, and then removes itself.
     if (existsSync(labDir(options.name))) await Lab.open(options.name, clock).down()
     await lab.catch(() => {})
@@ -74,14 +74,14 @@ export async function demo(options: DemoOptions, say: Say): Promise<boolean> {
       return false
     }
   } catch (e) {
-    say(`\nstep ${steps.count} failed: ${ShoalError.from(e).message}`)
+    print(`\nstep ${steps.count} failed: ${ShoalError.from(e).message}`)
     // If the lab was not created there is nothing to remove. One of the same name belongs to another demo.
     if (!process.env.SHOAL_KEEP_LAB && (await lab.catch(() => null))) await takeDown()
     return false
   }
-  say(`\nAll ${steps.count} steps succeeded in ${((clock.monotonic() - begun) / 1000).toFixed(1)} s.`)
+  print(`\nAll ${steps.count} steps succeeded in ${((clock.monotonic() - begun) / 1000).toFixed(1)} s.`)
   if (!options.once) {
-    say('Ctrl-C takes the lab down.')
+    print('Ctrl-C takes the lab down.')
     const alive = setInterval(() => {}, 2 ** 30)
     await stopped
     clearInterval(alive)
@@ -92,14 +92,14 @@ export async function demo(options: DemoOptions, say: Say): Promise<boolean> {
 
 class Steps {
   count = 0
-  constructor(private readonly say: Say) {}
+  constructor(private readonly print: Print) {}
 
   async run<T>(title: string, fn: () => Promise<T>): Promise<T> {
     this.count++
     const begun = clock.monotonic()
-    this.say(`\n[${this.count}] ${title}`)
+    this.print(`\n[${this.count}] ${title}`)
     const value = await fn()
-    this.say(`    done in ${seconds(begun)}`)
+    this.print(`    done in ${seconds(begun)}`)
     return value
   }
 }
@@ -110,20 +110,20 @@ class Demo {
   readonly #hosts: readonly LabHost[]
   readonly #m1: LabHost
   readonly #image: string
-  readonly #client: Client
+  readonly #client: ProbeClient
 
   constructor(
     private readonly lab: Lab,
     private readonly steps: Steps,
-    private readonly say: Say,
+    private readonly print: Print,
   ) {
     this.#hosts = lab.plan.hosts
     this.#m1 = lab.host('m1')
     this.#image = `${lab.plan.registry}/web:1`
-    this.#client = new Client(lab.plan.switchNetns)
+    this.#client = new ProbeClient(lab.plan.switchNetns)
   }
 
-  async run(goesOn: boolean): Promise<void> {
+  async run(staysUp: boolean): Promise<void> {
     try {
       await this.steps.run(`image: a web page and its server, imported on m1 and pushed as ${this.#image}`, () =>
         this.#push(),
@@ -137,18 +137,18 @@ class Demo {
       const scaled = await this.steps.run('scale: web to 10', () => this.#scale(first))
       const leader = this.lab.host(await this.#leader(this.#m1))
       const alive = this.#hosts.filter((h) => h !== leader)
-      const asked = alive.find((h) => h.role === 'manager')!
-      this.#client.keepFetching(
+      const apiHost = alive.find((h) => h.role === 'manager')!
+      this.#client.startProbing(
         alive.map((h) => `http://${h.address}:${PORT}/`),
         { pauseMs: 20, timeoutMs: 2000 },
       )
       await this.steps.run(`leader: ${leader.name} is switched off while a client keeps fetching the page`, () =>
-        this.#loseLeader(leader, asked, scaled),
+        this.#killLeader(leader, apiHost, scaled),
       )
       const worker = this.lab.host('w2')
-      await this.steps.run(`worker: ${worker.name} is switched off`, () => this.#loseWorker(worker, asked))
-      await this.steps.run('the cluster now', () => this.#showNodes(asked))
-      if (goesOn) this.#goOn(leader, asked)
+      await this.steps.run(`worker: ${worker.name} is switched off`, () => this.#killWorker(worker, apiHost))
+      await this.steps.run('the cluster now', () => this.#showNodes(apiHost))
+      if (staysUp) this.#printNextSteps(leader, apiHost)
     } finally {
       await this.#client.stop()
     }
@@ -166,7 +166,7 @@ class Demo {
     await call(this.#m1.socket, 'POST', `/images/${repository}/push?tag=1`, { headers: { 'X-Registry-Auth': 'e30=' } })
     const path = `/distribution/${this.#image}/json`
     const pushed = await call<{ Descriptor: { digest: string } }>(this.lab.host('w1').socket, 'GET', path)
-    this.say(`    the registry has ${pushed.Descriptor.digest}`)
+    this.print(`    the registry has ${pushed.Descriptor.digest}`)
   }
 
   async #swarm(): Promise<void> {
@@ -182,7 +182,7 @@ class Demo {
           JoinToken: h.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
         },
       })
-      this.say(`    ${h.name} joined`)
+      this.print(`    ${h.name} joined`)
     }
     await until('five nodes are ready', async () =>
       (await nodesOf(this.#m1)).filter((n) => n.Status.State === 'ready').length === 5 ? true : null,
@@ -218,7 +218,7 @@ class Demo {
     return this.#client.get(`http://${host.address}:${PORT}${path}`)
   }
 
-  #served(host: LabHost): Promise<true> {
+  #waitUntilServed(host: LabHost): Promise<true> {
     return until(`${host.name} serves the page`, async () =>
       (await this.#fetch(host)).includes('It swims') ? true : null,
     )
@@ -226,12 +226,12 @@ class Demo {
 
   async #page(): Promise<void> {
     for (const h of this.#hosts) {
-      await this.#served(h)
-      this.say(`    http://${h.address}:${PORT}/ on ${h.name}: It swims`)
+      await this.#waitUntilServed(h)
+      this.print(`    http://${h.address}:${PORT}/ on ${h.name}: It swims`)
     }
     const who = new Set<string>()
     for (let i = 0; i < 40; i++) who.add((await this.#fetch(this.#hosts[i % 5]!, '/cgi-bin/who')).trim())
-    this.say(`    40 requests were answered by ${who.size} tasks`)
+    this.print(`    40 requests were answered by ${who.size} tasks`)
     if (who.size < 2) throw new ShoalError('internal', 'noSpread', 'all requests went to one task')
   }
 
@@ -244,55 +244,55 @@ class Demo {
     return tasks
   }
 
-  async #leader(asked: LabHost): Promise<string> {
-    return (await nodesOf(asked)).find((n) => n.ManagerStatus?.Leader)?.Description.Hostname ?? ''
+  async #leader(apiHost: LabHost): Promise<string> {
+    return (await nodesOf(apiHost)).find((n) => n.ManagerStatus?.Leader)?.Description.Hostname ?? ''
   }
 
-  async #loseLeader(leader: LabHost, asked: LabHost, before: readonly TaskJson[]): Promise<void> {
+  async #killLeader(leader: LabHost, apiHost: LabHost, before: readonly TaskJson[]): Promise<void> {
     await until('the client is served', async () => (this.#client.take().requests > 0 ? true : null))
     const off = clock.monotonic()
     await this.lab.kill(leader)
     const next = await until('another manager leads', async () => {
-      const name = await this.#leader(asked)
+      const name = await this.#leader(apiHost)
       return name !== '' && name !== leader.name ? name : null
     })
     const led = seconds(off)
     await until('a write is accepted', async () => {
-      await updateService(asked, ({ Labels }) => ({ Labels: { ...Labels, after: 'leader loss' } }))
+      await updateService(apiHost, ({ Labels }) => ({ Labels: { ...Labels, after: 'leader loss' } }))
       return true
     })
-    this.say(`    ${next} leads after ${led}; a write was accepted after ${seconds(off)}`)
+    this.print(`    ${next} leads after ${led}; a write was accepted after ${seconds(off)}`)
     await clock.sleep(2000)
     const count = this.#client.take()
-    this.say(
+    this.print(
       `    the client: ${count.requests} requests, ${count.failures} failed, longest gap ${count.longestGapMs} ms`,
     )
-    mustInclude(await running(asked, 10), before, 'tasks were restarted because of a leader change')
-    this.say('    the same 10 tasks run on')
+    mustInclude(await running(apiHost, 10), before, 'tasks were restarted because of a leader change')
+    this.print('    the same 10 tasks run on')
     if (count.failures > 0)
       throw new ShoalError('internal', 'interrupted', `the page was interrupted: ${count.lastFailure}`)
   }
 
-  async #loseWorker(worker: LabHost, asked: LabHost): Promise<void> {
+  async #killWorker(worker: LabHost, apiHost: LabHost): Promise<void> {
     const off = clock.monotonic()
     await this.lab.kill(worker)
     const node = await until(
       `${worker.name} is down`,
       async () =>
-        (await nodesOf(asked)).find((n) => n.Description.Hostname === worker.name && n.Status.State === 'down') ?? null,
+        (await nodesOf(apiHost)).find((n) => n.Description.Hostname === worker.name && n.Status.State === 'down') ?? null,
     )
-    this.say(`    ${worker.name} is down after ${seconds(off)}`)
+    this.print(`    ${worker.name} is down after ${seconds(off)}`)
     const tasks = await until('all 10 tasks run elsewhere', async () => {
-      const all = await running(asked, 10)
+      const all = await running(apiHost, 10)
       return all.every((t) => t.NodeID !== node.ID) ? all : null
     })
-    this.say(`    all 10 run again after ${seconds(off)}`)
-    await this.#showTasks(asked, tasks)
-    await this.#served(asked)
+    this.print(`    all 10 run again after ${seconds(off)}`)
+    await this.#showTasks(apiHost, tasks)
+    await this.#waitUntilServed(apiHost)
   }
 
-  async #showNodes(asked: LabHost): Promise<void> {
-    const nodes = await nodesOf(asked)
+  async #showNodes(apiHost: LabHost): Promise<void> {
+    const nodes = await nodesOf(apiHost)
     for (const n of nodes.sort((a, b) => (a.Description.Hostname < b.Description.Hostname ? -1 : 1))) {
       const manager = n.ManagerStatus ? (n.ManagerStatus.Leader ? 'Leader' : n.ManagerStatus.Reachability) : ''
       const columns = [
@@ -301,30 +301,30 @@ class Demo {
         n.Spec.Availability.padEnd(7),
         manager,
       ]
-      this.say(`    ${columns.join(' ').trimEnd()}`)
+      this.print(`    ${columns.join(' ').trimEnd()}`)
     }
   }
 
-  async #showTasks(asked: LabHost, tasks: readonly TaskJson[]): Promise<void> {
-    const names = new Map((await nodesOf(asked)).map((n) => [n.ID, n.Description.Hostname]))
+  async #showTasks(apiHost: LabHost, tasks: readonly TaskJson[]): Promise<void> {
+    const names = new Map((await nodesOf(apiHost)).map((n) => [n.ID, n.Description.Hostname]))
     const byNode = new Map<string, string[]>()
     for (const t of tasks) {
       const node = names.get(t.NodeID) ?? t.NodeID
       byNode.set(node, [...(byNode.get(node) ?? []), `web.${t.Slot}`])
     }
     for (const [node, slots] of [...byNode].sort())
-      this.say(`    ${node.padEnd(4)} ${slots.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).join(' ')}`)
+      this.print(`    ${node.padEnd(4)} ${slots.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).join(' ')}`)
   }
 
-  #goOn(leader: LabHost, asked: LabHost): void {
+  #printNextSteps(leader: LabHost, apiHost: LabHost): void {
     const shoal = shoalCommand()
     const docker = onPath('docker') ? 'docker' : shoal
     const lab = this.lab.plan.name
-    this.say(`
+    this.print(`
 The cluster stays up. Go on by hand:
-    ${shoal} -H unix://${asked.socket} node ls
-    ${shoal} -H unix://${asked.socket} service ps web
-    ${docker} -H unix://${asked.socket} service scale web=20
+    ${shoal} -H unix://${apiHost.socket} node ls
+    ${shoal} -H unix://${apiHost.socket} service ps web
+    ${docker} -H unix://${apiHost.socket} service scale web=20
     ${shoal} lab ls --name ${lab}
     ${shoal} lab start ${leader.name} --name ${lab}`)
   }
@@ -359,7 +359,7 @@ function mustInclude(now: readonly TaskJson[], before: readonly TaskJson[], othe
 }
 
 async function until<T>(what: string, attempt: () => Promise<T | null>): Promise<T> {
-  const deadline = clock.monotonic() + LATE_S * 1000
+  const deadline = clock.monotonic() + TIMEOUT_S * 1000
   let last = ''
   for (;;) {
     try {
@@ -369,7 +369,7 @@ async function until<T>(what: string, attempt: () => Promise<T | null>): Promise
       last = `: ${(e as Error).message}`
     }
     if (clock.monotonic() > deadline)
-      throw new ShoalError('unavailable', 'tooLate', `${what}: timed out after ${LATE_S} s${last}`)
+      throw new ShoalError('unavailable', 'tooLate', `${what}: timed out after ${TIMEOUT_S} s${last}`)
     await clock.sleep(50)
   }
 }

@@ -69,14 +69,14 @@ export function cgroupRoots(): string[] {
 }
 
 /** The hierarchy that keeps a lab's processes together: v2 if it is the only one, else v1's pids. */
-function holder(): string {
+function trackingHierarchy(): string {
   const roots = cgroupRoots()
   return roots.find((r) => /\/pids$/.test(r)) ?? roots.find((r) => r === '/sys/fs/cgroup') ?? roots[0]!
 }
 
 /** Moves a process into a control group, which is created if necessary. Its later children are in the group too. */
-export async function holdIn(cgroup: string, pid: number): Promise<void> {
-  const dir = join(holder(), cgroup)
+export async function addToCgroup(cgroup: string, pid: number): Promise<void> {
+  const dir = join(trackingHierarchy(), cgroup)
   await mkdir(dir, { recursive: true })
   try {
     writeFileSync(join(dir, 'cgroup.procs'), String(pid))

@@ -8,7 +8,7 @@ import { conflict, notFound, ShoalError, unavailable } from '../common/errors.js
 import { onPath, SHOAL, shoalCommand } from './here.js'
 import {
   cgroupRoots,
-  holdIn,
+  addToCgroup,
   isListening,
   killAll,
   mountRun,
@@ -18,7 +18,7 @@ import {
   startTicks,
   unmountBelow,
 } from './kernel.js'
-import { cable, cutOff, healAll, plug, removeNetworks } from './network.js'
+import { createNetworks, dropPacketsFrom, healAll, setLinkUp, removeNetworks } from './network.js'
 import { type LabHost, type LabOptions, type LabPlan, labDir, planLab } from './plan.js'
 
 const RECORD = 'lab.json'
@@ -68,7 +68,7 @@ export class Lab {
       await rm(plan.dir, { recursive: true, force: true }) // what a `down` left that was killed
       await mkdir(plan.dir, { recursive: true, mode: 0o700 })
       await lab.#save()
-      await cable(plan)
+      await createNetworks(plan)
       progress(`switch ${plan.subnet}.0/24 and ${plan.hosts.length} hosts are connected`)
       await lab.#startRegistry()
       progress(`registry answers at ${plan.registry}`)
@@ -102,7 +102,7 @@ export class Lab {
 
   /** Simulates a power failure: the link goes down, then all processes of the host are killed at once. */
   async kill(host: LabHost): Promise<void> {
-    await plug(this.plan, host, false)
+    await setLinkUp(this.plan, host, false)
     await killAll(host.cgroup, this.clock)
     delete this.#pids[host.name]
     await this.#save()
@@ -128,14 +128,14 @@ export class Lab {
 
   /** Starts only the daemon, after `killDaemon`. Containers and /run are unchanged. */
   async startDaemon(host: LabHost): Promise<void> {
-    await plug(this.plan, host, true)
+    await setLinkUp(this.plan, host, true)
     await this.#boot(host)
   }
 
   /** Blocks all packets between two hosts, or with `oneWay` only those from `a` to `b`. */
   async partition(a: LabHost, b: LabHost, options: { readonly oneWay?: boolean } = {}): Promise<void> {
-    await cutOff(b, a)
-    if (!options.oneWay) await cutOff(a, b)
+    await dropPacketsFrom(b, a)
+    if (!options.oneWay) await dropPacketsFrom(a, b)
   }
 
   async heal(): Promise<void> {
@@ -175,7 +175,7 @@ export class Lab {
       command = ['docker-registry', 'serve', config]
     }
     const pid = this.#spawn(this.plan.switchNetns, 'registry', log, command)
-    await holdIn(`/shoal-lab/${this.plan.name}/registry`, pid)
+    await addToCgroup(`/shoal-lab/${this.plan.name}/registry`, pid)
     await this.#until(
       `registry ${this.plan.registry}`,
       async () => {
@@ -209,7 +209,7 @@ export class Lab {
       this.plan.registry,
       ...this.engine.flags,
     ])
-    await holdIn(`${host.cgroup}/daemon`, pid)
+    await addToCgroup(`${host.cgroup}/daemon`, pid)
     this.#pids[host.name] = { pid, startTicks: startTicks(pid) ?? 0 }
     await this.#save()
     await this.#until(

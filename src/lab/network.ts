@@ -5,10 +5,10 @@ import { NETNS_DIR, netnsPath } from './kernel.js'
 import { native } from './native.js'
 import type { LabHost, LabPlan } from './plan.js'
 
-const cableOf = (host: LabHost): string => `v-${host.name}`
+const vethName = (host: LabHost): string => `v-${host.name}`
 
 /** Creates the bridge and connects each host to it with a veth pair. */
-export async function cable(plan: LabPlan): Promise<void> {
+export async function createNetworks(plan: LabPlan): Promise<void> {
   await mkdir(NETNS_DIR, { recursive: true })
   const gateway = `${plan.subnet}.254`
   for (const name of [plan.switchNetns, ...plan.hosts.map((h) => h.netns)]) {
@@ -27,8 +27,8 @@ export async function cable(plan: LabPlan): Promise<void> {
   for (const h of plan.hosts) {
     const host = netnsPath(h.netns)
     await native().netLink(sw, [
-      { op: 'linkAdd', name: cableOf(h), kind: 'veth', peerName: 'eth0', peerNetns: host },
-      { op: 'linkSet', name: cableOf(h), master: 'br0', up: true },
+      { op: 'linkAdd', name: vethName(h), kind: 'veth', peerName: 'eth0', peerNetns: host },
+      { op: 'linkSet', name: vethName(h), master: 'br0', up: true },
     ])
     await native().netLink(host, [
       { op: 'addrAdd', dev: 'eth0', address: h.address, prefix: 24 },
@@ -39,11 +39,11 @@ export async function cable(plan: LabPlan): Promise<void> {
 }
 
 /** Connects a host to the switch, or disconnects it. */
-export const plug = (plan: LabPlan, host: LabHost, up: boolean): Promise<void> =>
-  native().netLink(netnsPath(plan.switchNetns), [{ op: 'linkSet', name: cableOf(host), up }])
+export const setLinkUp = (plan: LabPlan, host: LabHost, up: boolean): Promise<void> =>
+  native().netLink(netnsPath(plan.switchNetns), [{ op: 'linkSet', name: vethName(host), up }])
 
 /** Drops packets from `from` as they arrive. That is enough to interrupt both UDP and TCP. */
-export async function cutOff(host: LabHost, from: LabHost): Promise<void> {
+export async function dropPacketsFrom(host: LabHost, from: LabHost): Promise<void> {
   await native().netNft(
     netnsPath(host.netns),
     `add table inet shoal_lab

@@ -17,8 +17,8 @@ import { pipeline } from 'node:stream/promises'
 export async function serveRegistry(dir: string, host: string, port: number): Promise<Server> {
   for (const d of ['blobs', 'repositories', 'uploads']) await mkdir(join(dir, d), { recursive: true })
   const server = createServer((request, response) => {
-    answer(dir, request, response).catch((caught: unknown) => {
-      const refused = caught instanceof Refusal ? caught : new Refusal(500, 'UNKNOWN', (caught as Error).message)
+    handleRequest(dir, request, response).catch((caught: unknown) => {
+      const refused = caught instanceof RegistryError ? caught : new RegistryError(500, 'UNKNOWN', (caught as Error).message)
       if (response.headersSent) {
         response.destroy()
         return
@@ -34,7 +34,7 @@ export async function serveRegistry(dir: string, host: string, port: number): Pr
   return server
 }
 
-class Refusal extends Error {
+class RegistryError extends Error {
   constructor(
     readonly status: number,
     readonly code: string,
@@ -52,12 +52,12 @@ const PATH =
   /^\/v2\/([a-z0-9]+(?:[._/-]+[a-z0-9]+)*)\/(manifests|blobs\/uploads|blobs|tags\/list|referrers)(?:\/([^/]*))?$/
 const TAG = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$/
 
-async function answer(dir: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function handleRequest(dir: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const url = new URL(request.url ?? '/', 'http://registry')
   response.setHeader('docker-distribution-api-version', 'registry/2.0')
   if (/^\/v2\/?$/.test(url.pathname)) return sendJson(response, {})
   const [, name, what, rest = ''] = PATH.exec(url.pathname) ?? []
-  if (!name || !what) throw new Refusal(404, 'NAME_UNKNOWN', `no such path: ${url.pathname}`)
+  if (!name || !what) throw new RegistryError(404, 'NAME_UNKNOWN', `no such path: ${url.pathname}`)
   const repository = new Repository(dir, name)
   const verb = `${request.method === 'HEAD' ? 'GET' : request.method} ${what}`
   switch (verb) {
@@ -97,13 +97,13 @@ async function answer(dir: string, request: IncomingMessage, response: ServerRes
     case 'PATCH blobs/uploads':
     case 'PUT blobs/uploads':
     case 'GET blobs/uploads':
-      return goOnWithUpload(repository, rest, url.searchParams, request, response)
+      return continueUpload(repository, rest, url.searchParams, request, response)
     case 'DELETE blobs/uploads':
       await rm(repository.upload(rest))
       response.writeHead(204).end()
       return
     default:
-      throw new Refusal(405, 'UNSUPPORTED', `${request.method} is not supported for ${url.pathname}`)
+      throw new RegistryError(405, 'UNSUPPORTED', `${request.method} is not supported for ${url.pathname}`)
   }
 }
 
@@ -122,8 +122,8 @@ class Repository {
 
   async blob(digest: string): Promise<string> {
     const hex = DIGEST.exec(digest)?.[1]
-    if (!hex) throw new Refusal(400, 'DIGEST_INVALID', `"${digest}" is not a digest: expected sha256 and 64 hex digits`)
-    if (!existsSync(this.blobFile(hex))) throw new Refusal(404, 'BLOB_UNKNOWN', `no blob ${digest}`)
+    if (!hex) throw new RegistryError(400, 'DIGEST_INVALID', `"${digest}" is not a digest: expected sha256 and 64 hex digits`)
+    if (!existsSync(this.blobFile(hex))) throw new RegistryError(404, 'BLOB_UNKNOWN', `no blob ${digest}`)
     return this.blobFile(hex)
   }
 
@@ -135,27 +135,27 @@ class Repository {
 
   /** Replaces the file atomically, so that readers get the old or the new one. */
   async #write(file: string, data: string | Buffer): Promise<void> {
-    const beside = join(this.dir, 'uploads', randomUUID())
-    await writeFile(beside, data)
+    const temporary = join(this.dir, 'uploads', randomUUID())
+    await writeFile(temporary, data)
     await mkdir(dirname(file), { recursive: true })
-    await rename(beside, file)
+    await rename(temporary, file)
   }
 
   upload(id: string): string {
     const file = join(this.dir, 'uploads', id)
     if (!/^[0-9a-f-]{36}$/.test(id) || !existsSync(file))
-      throw new Refusal(404, 'BLOB_UPLOAD_UNKNOWN', `no upload "${id}"`)
+      throw new RegistryError(404, 'BLOB_UPLOAD_UNKNOWN', `no upload "${id}"`)
     return file
   }
 
   tags(): string[] {
     const dir = join(this.#own, 'tags')
-    if (!existsSync(dir)) throw new Refusal(404, 'NAME_UNKNOWN', `no repository "${this.name}"`)
+    if (!existsSync(dir)) throw new RegistryError(404, 'NAME_UNKNOWN', `no repository "${this.name}"`)
     return readdirSync(dir).sort()
   }
 
   async manifest(reference: string): Promise<{ digest: string; type: string; bytes: Buffer }> {
-    const unknown = new Refusal(404, 'MANIFEST_UNKNOWN', `no manifest ${this.name}:${reference}`)
+    const unknown = new RegistryError(404, 'MANIFEST_UNKNOWN', `no manifest ${this.name}:${reference}`)
     let digest = reference
     if (!DIGEST.test(reference)) {
       const tag = join(this.#own, 'tags', reference)
@@ -173,18 +173,18 @@ class Repository {
     const digest = `sha256:${hex}`
     const isTag = !DIGEST.test(reference)
     if (isTag ? !TAG.test(reference) : reference !== digest)
-      throw new Refusal(400, isTag ? 'TAG_INVALID' : 'DIGEST_INVALID', `"${reference}" is not the manifest's ${digest}`)
-    let manifest: ManifestParts
+      throw new RegistryError(400, isTag ? 'TAG_INVALID' : 'DIGEST_INVALID', `"${reference}" is not the manifest's ${digest}`)
+    let manifest: ManifestJson
     try {
-      manifest = JSON.parse(bytes.toString('utf8')) as ManifestParts
+      manifest = JSON.parse(bytes.toString('utf8')) as ManifestJson
     } catch {
-      throw new Refusal(400, 'MANIFEST_INVALID', 'the manifest is not JSON')
+      throw new RegistryError(400, 'MANIFEST_INVALID', 'the manifest is not JSON')
     }
     // A tag is refused if a part of its image is missing, so that every tag can be pulled.
     for (const part of [manifest.config, ...(manifest.layers ?? []), ...(manifest.manifests ?? [])]) {
       const needed = DIGEST.exec(part?.digest ?? '')?.[1]
       if (needed && !existsSync(this.blobFile(needed)))
-        throw new Refusal(400, 'MANIFEST_BLOB_UNKNOWN', `${part!.digest} was not pushed`)
+        throw new RegistryError(400, 'MANIFEST_BLOB_UNKNOWN', `${part!.digest} was not pushed`)
     }
     await this.#write(this.blobFile(hex), bytes)
     await this.#write(join(this.#own, 'manifests', hex), type || manifest.mediaType || 'application/json')
@@ -201,7 +201,7 @@ class Repository {
   }
 }
 
-interface ManifestParts {
+interface ManifestJson {
   mediaType?: string
   config?: { digest: string }
   layers?: { digest: string }[]
@@ -217,7 +217,7 @@ async function beginUpload(
   const mounted = DIGEST.exec(query.get('mount') ?? '')
   if (mounted && existsSync(repository.blobFile(mounted[1]!))) return created(repository, mounted[0], response)
   const id = await repository.newUpload()
-  if (query.has('digest')) return goOnWithUpload(repository, id, query, request, response, 'PUT')
+  if (query.has('digest')) return continueUpload(repository, id, query, request, response, 'PUT')
   response.writeHead(202, {
     location: `/v2/${repository.name}/blobs/uploads/${id}`,
     'docker-upload-uuid': id,
@@ -227,7 +227,7 @@ async function beginUpload(
 }
 
 /** PATCH adds bytes, PUT adds the last ones and gives the digest of all, and GET asks how many have arrived. */
-async function goOnWithUpload(
+async function continueUpload(
   repository: Repository,
   id: string,
   query: URLSearchParams,
@@ -240,7 +240,7 @@ async function goOnWithUpload(
     const { size } = await stat(file)
     const from = /^(\d+)-/.exec(request.headers['content-range'] ?? '')?.[1]
     if (from !== undefined && Number(from) !== size)
-      throw new Refusal(416, 'BLOB_UPLOAD_INVALID', `bytes from ${from} were sent, and ${size} are here`)
+      throw new RegistryError(416, 'BLOB_UPLOAD_INVALID', `bytes from ${from} were sent, and ${size} are here`)
     await pipeline(request, createWriteStream(file, { flags: 'a' }))
   }
   const { size } = await stat(file)
@@ -251,7 +251,7 @@ async function goOnWithUpload(
     const found = `sha256:${hash.digest('hex')}`
     if (found !== digest) {
       await rm(file)
-      throw new Refusal(400, 'DIGEST_INVALID', `what was sent is ${found}, not "${digest}"`)
+      throw new RegistryError(400, 'DIGEST_INVALID', `what was sent is ${found}, not "${digest}"`)
     }
     await rename(file, repository.blobFile(DIGEST.exec(digest)![1]!))
     return created(repository, digest, response)
@@ -275,7 +275,7 @@ async function sendBlob(file: string, request: IncomingMessage, response: Server
   const [, from, to] = /^bytes=(\d+)-(\d*)$/.exec(request.headers.range ?? '') ?? []
   const start = Number(from ?? 0)
   const end = to ? Math.min(Number(to), size - 1) : size - 1
-  if (from !== undefined && start > end) throw new Refusal(416, 'BLOB_UNKNOWN', `the blob has ${size} bytes`)
+  if (from !== undefined && start > end) throw new RegistryError(416, 'BLOB_UNKNOWN', `the blob has ${size} bytes`)
   response.writeHead(from === undefined ? 200 : 206, {
     ...headers,
     'content-length': end - start + 1,
@@ -296,7 +296,7 @@ async function read(request: IncomingMessage): Promise<Buffer> {
   for await (const part of request as AsyncIterable<Buffer>) {
     bytes += part.length
     if (bytes > MANIFEST_BYTES_MAX)
-      throw new Refusal(413, 'SIZE_INVALID', `a manifest has ${MANIFEST_BYTES_MAX} bytes at the most`)
+      throw new RegistryError(413, 'SIZE_INVALID', `a manifest has ${MANIFEST_BYTES_MAX} bytes at the most`)
     parts.push(part)
   }
   return Buffer.concat(parts)

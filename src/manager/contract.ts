@@ -143,16 +143,16 @@ export interface SecretQuery {
 export type SecretDriver = (plugin: string, query: SecretQuery) => Promise<Uint8Array>
 
 /** A manager's access to other nodes: their containers and images, and the registry logins. */
-export interface ClusterReach {
+export interface NodeProxy {
   /** Finds a task by its container's id or name, or in short as "web.1"; null if no task has such a container. */
   task(reference: string): TaskContainer | null
   /**
    * Connects to the node's Engine API, for containers of its tasks. @throws unavailable if the node is unreachable.
    * With `signal`, waits for a node that is switching managers until the signal aborts.
    */
-  connect(nodeId: string, gone?: AbortSignal): Promise<Duplex>
+  connect(nodeId: string, signal?: AbortSignal): Promise<Duplex>
   /** The image that nodes have under this name; `digest` is empty if none has one. */
-  lookForImage(reference: string): Promise<FindImageResponse>
+  queryImage(reference: string): Promise<FindImageResponse>
   readonly registries: {
     /** The logins without their passwords. */
     list(): readonly RegistryLogin[]
@@ -173,7 +173,7 @@ export interface ClusterReach {
 /** A running manager of the cluster. */
 export interface Manager {
   readonly control: ControlApi
-  readonly reach: ClusterReach
+  readonly nodeProxy: NodeProxy
   /** Starts to listen, and joins or creates the cluster. Resolves when this member may vote and a leader is known. */
   start(): Promise<void>
   /** Stops the manager. A leader transfers leadership first. */

@@ -5,7 +5,7 @@ export {
   type ManagerTime,
   parseJoinToken,
   readIdentity,
-  timeTrouble,
+  diagnoseCertificateTime,
 } from './ca/index.js'
 export * from './contract.js'
 export { CLUSTER_DEFAULTS, localAttachments, NO_LEADER, remoteAttachments } from './control/index.js'

@@ -10,7 +10,7 @@ import { noLeader } from './control/errors.js'
  */
 export const NO_LEADER_MS = 10_000
 /** How often to poll for the leader, in ms, apart from Raft's own events. */
-const LOOK_MS = 100
+const POLL_INTERVAL_MS = 100
 /** The connect timeout, in ms, before the next poll. */
 const CONNECT_MS = 2000
 
@@ -18,7 +18,7 @@ const CONNECT_MS = 2000
  * Routes calls from this manager to the leader: locally, or over a connection. Only calls that certainly had no effect
  * (`notLeader`, or no connection) are retried, until `NO_LEADER_MS` have passed.
  */
-export class LeaderLink {
+export class LeaderConnection {
   #client: { readonly address: string; readonly client: grpc.Client } | null = null
   readonly #changed = new Emitter<void>()
   readonly #stops: (() => void)[]
@@ -97,15 +97,15 @@ export class LeaderLink {
   }
 
   async call<T>(local: () => Promise<T>, remote: (client: grpc.Client) => Promise<T>): Promise<T> {
-    const giveUp = this.clock.monotonic() + NO_LEADER_MS
+    const deadlineMs = this.clock.monotonic() + NO_LEADER_MS
     for (;;) {
       const now = this.clock.monotonic()
-      const left = (this.#known ? giveUp : Math.min(giveUp, this.#leaderSeenAt + NO_LEADER_MS)) - now
+      const left = (this.#known ? deadlineMs : Math.min(deadlineMs, this.#leaderSeenAt + NO_LEADER_MS)) - now
       if (left <= 0 || this.#closed) throw this.#noLeader()
       try {
         if (this.#leading) return await local()
         const client = this.connection()
-        if (client && (await this.#reaches(client, Math.min(left, CONNECT_MS)))) return await remote(client)
+        if (client && (await this.#connects(client, Math.min(left, CONNECT_MS)))) return await remote(client)
       } catch (e) {
         // The connection was closed with this link.
         if (this.#closed && isKind(e, 'cancelled')) throw unavailable('stopping', 'this manager is shutting down')
@@ -113,7 +113,7 @@ export class LeaderLink {
         if (code === 'noLeader') throw this.#noLeader()
         if (code !== 'notLeader') throw e
       }
-      await this.#nextChange(LOOK_MS)
+      await this.#nextChange(POLL_INTERVAL_MS)
     }
   }
 
@@ -123,7 +123,7 @@ export class LeaderLink {
   }
 
   /** Whether the connection succeeds. False as soon as the leader changes, so that a dead leader blocks no caller. */
-  async #reaches(client: grpc.Client, ms: number): Promise<boolean> {
+  async #connects(client: grpc.Client, ms: number): Promise<boolean> {
     let off = (): void => {}
     const moved = new Promise<boolean>((resolve) => {
       off = this.#changed.on(() => {

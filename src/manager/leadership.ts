@@ -5,10 +5,10 @@ import type { RaftNode } from '../raft/index.js'
 import { newNode, RootRotator, timestamp } from './ca/index.js'
 import type { ClusterInit, NodeIdentity } from './contract.js'
 import { firstSubnet, ingressNetwork, newCluster } from './control/index.js'
-import { PresenceDesk } from './dispatcher/index.js'
-import type { LeaderLink } from './leader-link.js'
+import { NodeLivenessTracker } from './dispatcher/index.js'
+import type { LeaderConnection } from './leader-link.js'
 import { startOrchestration } from './orchestrator/index.js'
-import { RoleKeeper } from './role-keeper.js'
+import { RoleManager } from './role-keeper.js'
 import type { ReplicatedStore, Transaction } from './store/index.js'
 
 /** How long nodes can return without a token after a recovery, in ms: time enough to switch them on. */
@@ -19,7 +19,7 @@ const RETRY_MS = 500
 export interface LeadershipModules {
   readonly store: ReplicatedStore
   readonly raft: RaftNode
-  readonly link: LeaderLink
+  readonly link: LeaderConnection
   readonly identity: () => NodeIdentity
   readonly clock: Clock
   readonly rng: Rng
@@ -30,36 +30,36 @@ export interface LeadershipModules {
   readonly create: { readonly init: ClusterInit; readonly root: { readonly cert: string; readonly key: string } } | null
 }
 
-interface LeaderParts {
-  readonly tracker: PresenceDesk
+interface LeaderComponents {
+  readonly tracker: NodeLivenessTracker
   stop(): Promise<void>
 }
 
 /** Starts and stops the components that run only on the leader, as Raft reports changes of leadership. */
 export class Leadership {
-  #parts: LeaderParts | null = null
+  #components: LeaderComponents | null = null
   #wanted = false
-  #turn: Promise<void> = Promise.resolve()
+  #transitions: Promise<void> = Promise.resolve()
   #stopRaft: () => void = () => {}
   #hasOpened = false
 
   constructor(private readonly modules: LeadershipModules) {}
 
-  get tracker(): PresenceDesk | null {
-    return this.#wanted ? (this.#parts?.tracker ?? null) : null
+  get tracker(): NodeLivenessTracker | null {
+    return this.#wanted ? (this.#components?.tracker ?? null) : null
   }
 
   start(): void {
-    this.#stopRaft = this.modules.raft.onLeadership(({ leading }) => this.#lead(leading))
+    this.#stopRaft = this.modules.raft.onLeadership(({ leading }) => this.#setLeader(leading))
   }
 
   async stop(): Promise<void> {
     this.#stopRaft()
-    this.#lead(false)
-    await this.#turn
+    this.#setLeader(false)
+    await this.#transitions
   }
 
-  #lead(leading: boolean): void {
+  #setLeader(leading: boolean): void {
     if (leading === this.#wanted) return
     this.#wanted = leading
     const { link, store, logger } = this.modules
@@ -67,8 +67,8 @@ export class Leadership {
     if (!leading) link.setLeading(false)
     store.setLeading(leading)
     logger.info(leading ? 'this manager is now the leader' : 'this manager is no longer the leader')
-    this.#turn = this.#turn
-      .then(() => (this.#wanted ? this.#begin() : this.#end()))
+    this.#transitions = this.#transitions
+      .then(() => (this.#wanted ? this.#becomeLeader() : this.#becomeFollower()))
       .catch((e: unknown) => {
         // A leader without these components would block the cluster, so it steps down.
         logger.error('failed to start leader components', { error: ShoalError.from(e).message })
@@ -78,20 +78,20 @@ export class Leadership {
       })
   }
 
-  async #begin(): Promise<void> {
-    if (this.#parts) return
+  async #becomeLeader(): Promise<void> {
+    if (this.#components) return
     const { store, raft, link, identity, clock, rng, logger } = this.modules
-    await this.#writeFirst()
-    await this.#openForReturn()
+    await this.#initCluster()
+    await this.#openRejoinWindow()
     if (!this.#wanted) return
-    const tracker = new PresenceDesk(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
+    const tracker = new NodeLivenessTracker(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
     const watch = store.onCommit((commit) => {
-      for (const e of commit.events) if (e.kind === 'node') tracker.noteNode(e.object, e.action === 'remove')
+      for (const e of commit.events) if (e.kind === 'node') tracker.observeNode(e.object, e.action === 'remove')
     })
     const orchestration = startOrchestration({ store, clock, rng, logger })
-    const roles = new RoleKeeper(store, raft, clock, logger.child({ component: 'roles' }))
+    const roles = new RoleManager(store, raft, clock, logger.child({ component: 'roles' }))
     const rotator = new RootRotator(store, clock, logger.child({ component: 'ca' }))
-    this.#parts = {
+    this.#components = {
       tracker,
       async stop() {
         watch()
@@ -102,21 +102,21 @@ export class Leadership {
     link.setLeading(true)
   }
 
-  async #end(): Promise<void> {
-    const parts = this.#parts
-    this.#parts = null
-    await parts?.stop()
+  async #becomeFollower(): Promise<void> {
+    const components = this.#components
+    this.#components = null
+    await components?.stop()
   }
 
   /**
    * Writes the cluster, the first node and the routing mesh in one transaction. It is repeated until it succeeds or
    * leadership ends.
    */
-  async #writeFirst(): Promise<void> {
+  async #initCluster(): Promise<void> {
     const { store, create, clock, logger } = this.modules
     while (create && this.#wanted && !store.view().cluster()) {
       try {
-        await store.update((tx) => this.#first(tx, create))
+        await store.update((tx) => this.#createInitialObjects(tx, create))
       } catch (e) {
         logger.warn('failed to initialize the cluster, retrying', { error: ShoalError.from(e).message })
         await clock.sleep(RETRY_MS)
@@ -124,7 +124,7 @@ export class Leadership {
     }
   }
 
-  async #openForReturn(): Promise<void> {
+  async #openRejoinWindow(): Promise<void> {
     const { store, clock } = this.modules
     if (!this.modules.readmits || this.#hasOpened) return
     this.#hasOpened = true
@@ -134,7 +134,7 @@ export class Leadership {
     })
   }
 
-  #first(tx: Transaction, { init, root }: NonNullable<LeadershipModules['create']>): void {
+  #createInitialObjects(tx: Transaction, { init, root }: NonNullable<LeadershipModules['create']>): void {
     const self = this.modules.identity()
     if (tx.cluster()) return
     const cluster = newCluster(self.clusterId, init, root)

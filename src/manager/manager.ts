@@ -48,22 +48,22 @@ import {
   authorise,
   CertificateAuthority,
   caHandlers,
-  ExternalAuthority,
+  ExternalCaClient,
   newSigningRequest,
   readIdentity,
-  refusalLog,
+  rejectedCertificateLogger,
 } from './ca/index.js'
-import type { ClusterReach, ControlApi, Manager, ManagerModules, ManagerOptions, NodeIdentity } from './contract.js'
+import type { NodeProxy, ControlApi, Manager, ManagerModules, ManagerOptions, NodeIdentity } from './contract.js'
 import { controlHandlers, ForwardingControl, LeaderControl } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
-import { ImageDesk } from './images/index.js'
-import { AutolockKeeper } from './keys/index.js'
-import { LeaderLink } from './leader-link.js'
+import { ImageLocator } from './images/index.js'
+import { AutolockReconciler } from './keys/index.js'
+import { LeaderConnection } from './leader-link.js'
 import { Leadership } from './leadership.js'
 import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
 import { RaftSettings } from './raft-settings.js'
-import { clusterReach, ReachDesk } from './reach/index.js'
+import { createNodeProxy, TunnelBroker } from './reach/index.js'
 import { RegistryLogins } from './registries/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
 import { createStore, type ReplicatedStore } from './store/index.js'
@@ -90,16 +90,16 @@ function leaderIn(e: unknown): string | null {
 }
 
 /** The components that exist once this member has its Raft id. */
-interface Parts {
+interface Components {
   readonly raft: RaftNode
-  readonly link: LeaderLink
+  readonly link: LeaderConnection
   readonly leadership: Leadership
   readonly reporter: Reporter
   readonly dispatcher: Dispatcher
-  readonly autolock: AutolockKeeper
+  readonly autolock: AutolockReconciler
   readonly authority: CertificateAuthority
   readonly control: ControlApi
-  readonly reach: ClusterReach
+  readonly reach: NodeProxy
   readonly services: Readonly<
     Record<
       'control' | 'ca' | 'dispatcher' | 'reach' | 'images' | 'registries' | 'secrets',
@@ -124,14 +124,14 @@ class SwarmManager implements Manager {
   readonly #settings: RaftSettings
   #identity: NodeIdentity
   #server: GrpcServer | null = null
-  #parts: Parts | null = null
+  #components: Components | null = null
   #stopping: Promise<void> | null = null
   #raftRuns = false
   /** Why this member will never be able to vote. */
   #failure: ShoalError | null = null
   /** Ends waits and calls when the manager stops. */
-  readonly #ending = new AbortController()
-  #correcting: Promise<void> = Promise.resolve()
+  readonly #shutdown = new AbortController()
+  #updatingAddress: Promise<void> = Promise.resolve()
   #catchingUp: Promise<void> = Promise.resolve()
   /** Whether the store has caught up since the start: before, it is in an earlier state of the cluster. */
   #isCurrent = false
@@ -165,14 +165,14 @@ class SwarmManager implements Manager {
     try {
       // The leader calls a new member back before it accepts it, so the member has to listen first.
       await this.#listen()
-      const raft = await this.#member(bootstrap)
+      const raft = await this.#createRaftNode(bootstrap)
       this.#assemble(raft)
       await raft.start()
       this.#raftRuns = true
       this.#hub.attach(raft)
       this.#catchingUp = this.#catchUp(raft)
-      if (bootstrap.kind !== 'join') this.#correcting = this.#correctAddress(raft)
-      await this.#settled(raft)
+      if (bootstrap.kind !== 'join') this.#updatingAddress = this.#updateAddress(raft)
+      await this.#waitUntilReady(raft)
     } catch (e) {
       await this.stop()
       throw e
@@ -180,7 +180,7 @@ class SwarmManager implements Manager {
   }
 
   stop(): Promise<void> {
-    this.#ending.abort(unavailable('stopping', 'this manager is shutting down'))
+    this.#shutdown.abort(unavailable('stopping', 'this manager is shutting down'))
     this.#stopping ??= this.#stop()
     return this.#stopping
   }
@@ -192,26 +192,26 @@ class SwarmManager implements Manager {
    * reconciler is last: a key rotation in progress ends when Raft stops.
    */
   async #stop(): Promise<void> {
-    const parts = this.#parts
-    if (parts) {
-      const { raft } = parts
-      if (this.#raftRuns && raft.status().leading) await this.#handOver(raft)
-      parts.dispatcher.stop()
-      parts.reporter.stop()
-      parts.link.close()
-      await parts.leadership.stop()
-      await this.#correcting
+    const components = this.#components
+    if (components) {
+      const { raft } = components
+      if (this.#raftRuns && raft.status().leading) await this.#transferLeadership(raft)
+      components.dispatcher.stop()
+      components.reporter.stop()
+      components.link.close()
+      await components.leadership.stop()
+      await this.#updatingAddress
       await this.#catchingUp
       this.#hub.attach(null)
       await raft.stop()
-      await parts.autolock.stop()
+      await components.autolock.stop()
     }
     await this.#settings.stop()
     await this.#server?.close()
   }
 
   /** Hands leadership over to the member that Raft finds best. Does nothing if no other member is reachable. */
-  async #handOver(raft: RaftNode): Promise<void> {
+  async #transferLeadership(raft: RaftNode): Promise<void> {
     const others = raft.status().members.filter((m) => m.raftId !== raft.raftId && !m.learner && m.reachable)
     if (others.length === 0) return
     const late = new AbortController()
@@ -226,7 +226,7 @@ class SwarmManager implements Manager {
   }
 
   get isStarted(): boolean {
-    return this.#parts !== null
+    return this.#components !== null
   }
 
   status(): RaftNodeStatus {
@@ -236,7 +236,7 @@ class SwarmManager implements Manager {
   setIdentity(identity: NodeIdentity): void {
     this.#identity = identity
     this.#server?.setIdentity(identity)
-    this.#parts?.link.reconnect()
+    this.#components?.link.reconnect()
   }
 
   onRemoved(listener: () => void): () => void {
@@ -267,10 +267,10 @@ class SwarmManager implements Manager {
   }
 
   unlockKeys(): readonly Uint8Array[] {
-    return this.#parts?.autolock.keys() ?? (this.#unlockKey ? [this.#unlockKey] : [])
+    return this.#components?.autolock.keys() ?? (this.#unlockKey ? [this.#unlockKey] : [])
   }
 
-  get reach(): ClusterReach {
+  get nodeProxy(): NodeProxy {
     return this.#started().reach
   }
 
@@ -279,7 +279,7 @@ class SwarmManager implements Manager {
   }
 
   leaderAddress(): string | null {
-    return this.#parts?.raft.leaderAddress() ?? null
+    return this.#components?.raft.leaderAddress() ?? null
   }
 
   async unlockKey(): Promise<Uint8Array> {
@@ -306,9 +306,9 @@ class SwarmManager implements Manager {
     return writeBackup(about, manifest, this.#store.snapshot())
   }
 
-  #started(): Parts {
-    if (!this.#parts) throw unavailable('starting', 'this manager is starting; try again')
-    return this.#parts
+  #started(): Components {
+    if (!this.#components) throw unavailable('starting', 'this manager is starting; try again')
+    return this.#components
   }
 
   // ---------------------------------------------------------------- the listener
@@ -321,16 +321,16 @@ class SwarmManager implements Manager {
       port: Number(at[2]),
       identity: this.#identity,
       register: (server) => this.#register(server),
-      onOutOfTime: refusalLog(this.modules),
+      onCertificateOutsideValidity: rejectedCertificateLogger(this.modules),
     })
   }
 
   #register(server: grpc.Server): void {
     server.addService(serviceDefinition(Raft), { ...this.#hub.handlers, Join: this.#guardedJoin() })
-    const late = (definition: grpc.ServiceDefinition, pick: (p: Parts) => grpc.UntypedServiceImplementation): void =>
+    const late = (definition: grpc.ServiceDefinition, pick: (p: Components) => grpc.UntypedServiceImplementation): void =>
       server.addService(
         definition,
-        Object.fromEntries(Object.keys(definition).map((name) => [name, this.#late(name, pick)])),
+        Object.fromEntries(Object.keys(definition).map((name) => [name, this.#whenReady(name, pick)])),
       )
     late(serviceDefinition(Control), (p) => p.services.control)
     late(serviceDefinition(CA), (p) => p.services.ca)
@@ -345,12 +345,12 @@ class SwarmManager implements Manager {
    * Callers get a retryable error until this member has started. Then they wait until the store has caught up, since
    * authorization and responses must not rest on stale state.
    */
-  #late(name: string, pick: (p: Parts) => grpc.UntypedServiceImplementation): grpc.UntypedHandleCall {
+  #whenReady(name: string, pick: (p: Components) => grpc.UntypedServiceImplementation): grpc.UntypedHandleCall {
     return (async (call: { emit(event: string, e: unknown): void }, callback?: (e: unknown) => void) => {
       try {
-        const parts = this.#started()
-        if (!this.#isCurrent) await parts.raft.readBarrier(this.#ending.signal)
-        const handler = pick(parts)[name] as (call: unknown, callback: unknown) => void
+        const components = this.#started()
+        if (!this.#isCurrent) await components.raft.readBarrier(this.#shutdown.signal)
+        const handler = pick(components)[name] as (call: unknown, callback: unknown) => void
         handler(call, callback)
       } catch (e) {
         if (callback) callback(toServiceError(e))
@@ -366,7 +366,7 @@ class SwarmManager implements Manager {
       try {
         const peer = this.#authorise(peerOf(call), 'manager')
         const node = this.#store.view().get('node', peer.nodeId)
-        if (this.#parts?.raft.status().leading && node?.role !== 1)
+        if (this.#components?.raft.status().leading && node?.role !== 1)
           throw forbidden('notManager', `node ${peer.nodeId} does not have the manager role`)
       } catch (e) {
         callback(toServiceError(e))
@@ -387,7 +387,7 @@ class SwarmManager implements Manager {
 
   // ---------------------------------------------------------------- the member
 
-  async #member(bootstrap: ManagerOptions['bootstrap']): Promise<RaftNode> {
+  async #createRaftNode(bootstrap: ManagerOptions['bootstrap']): Promise<RaftNode> {
     const settings = await this.#settings.load()
     const joining = bootstrap.kind === 'join' ? await this.#join(bootstrap.remotes) : null
     const joined = joining?.answer
@@ -442,22 +442,22 @@ class SwarmManager implements Manager {
   async #join(
     remotes: readonly string[],
   ): Promise<{ readonly answer: RaftJoinResponse; readonly unlockKey: Uint8Array | null }> {
-    const giveUp = this.#clock.monotonic() + JOIN_DEADLINE_MS
+    const deadlineMs = this.#clock.monotonic() + JOIN_DEADLINE_MS
     const incarnation = newObjectId()
     let address = remotes[0]!
     for (let asked = 1; ; ) {
-      this.#ending.signal.throwIfAborted()
+      this.#shutdown.signal.throwIfAborted()
       try {
-        const answer = await this.#askToJoin(address, incarnation)
+        const answer = await this.#requestJoin(address, incarnation)
         return { answer, unlockKey: await this.#unlockKeyOf(address) }
       } catch (e) {
         const error = ShoalError.from(e)
         const leader = leaderIn(e)
         const moved = leader !== null && leader !== address
-        if (!isKind(e, 'unavailable') || this.#clock.monotonic() > giveUp) throw e
+        if (!isKind(e, 'unavailable') || this.#clock.monotonic() > deadlineMs) throw e
         address = moved ? leader : remotes[asked++ % remotes.length]!
         this.#logger.debug('failed to join raft cluster, retrying', { address, error: error.message })
-        if (!moved) await this.#clock.sleep(JOIN_RETRY_MS, this.#ending.signal)
+        if (!moved) await this.#clock.sleep(JOIN_RETRY_MS, this.#shutdown.signal)
       }
     }
   }
@@ -467,7 +467,7 @@ class SwarmManager implements Manager {
     const clock = this.#clock
     const identity = (): NodeIdentity => this.#identity
     const { bootstrap } = this.options
-    const link = new LeaderLink(raft, identity, clock)
+    const link = new LeaderConnection(raft, identity, clock)
     const leadership = new Leadership({
       store,
       raft,
@@ -490,22 +490,22 @@ class SwarmManager implements Manager {
     const catchUp = (signal: AbortSignal): Promise<void> => raft.readBarrier(signal)
     const dispatcher = new Dispatcher({ store, clock, logger, reporter, authorise: check, self, tracker, catchUp })
     const managerOf = (nodeId: string): string | null => leadership.tracker?.managerOf(nodeId) ?? null
-    const ways = { store, clock, logger, dispatcher, link, managerOf, identity, authorise: check }
-    const reach = new ReachDesk(ways)
-    const images = new ImageDesk(ways)
-    const registries = new RegistryLogins(ways)
+    const shared = { store, clock, logger, dispatcher, link, managerOf, identity, authorise: check }
+    const reach = new TunnelBroker(shared)
+    const images = new ImageLocator(shared)
+    const registries = new RegistryLogins(shared)
     const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
-    const external = new ExternalAuthority({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
+    const external = new ExternalCaClient({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
     const local = new LeaderControl({ store, clock, raft, external, logs: (r, s) => broker.logs(r, s) })
     const forwarding = new ForwardingControl(link, local)
     const authority = new CertificateAuthority(store, clock, external)
-    this.#parts = {
+    this.#components = {
       raft,
       link,
       leadership,
       reporter,
       dispatcher,
-      autolock: new AutolockKeeper(
+      autolock: new AutolockReconciler(
         store,
         raft,
         this.modules.sealNodeKey,
@@ -514,7 +514,7 @@ class SwarmManager implements Manager {
       ),
       authority,
       control: forwarding,
-      reach: clusterReach({ store, reach, images, registries }, () => this.#identity.nodeId),
+      reach: createNodeProxy({ store, reach, images, registries }, () => this.#identity.nodeId),
       services: {
         control: controlHandlers({
           authorise: (peer) => check(peer, 'manager'),
@@ -529,7 +529,7 @@ class SwarmManager implements Manager {
         reach: reach.handlers(),
         images: images.handlers(),
         registries: registries.handlers(),
-        secrets: new SecretProviders({ ...ways, secretDriver: this.modules.secretDriver ?? noDrivers }).handlers(),
+        secrets: new SecretProviders({ ...shared, secretDriver: this.modules.secretDriver ?? noDrivers }).handlers(),
       },
     }
     raft.onRemoved(() => {
@@ -545,7 +545,7 @@ class SwarmManager implements Manager {
 
   /** Starts persisting the cluster's settings on this host once the store has caught up. */
   async #catchUp(raft: RaftNode): Promise<void> {
-    const { signal } = this.#ending
+    const { signal } = this.#shutdown
     while (!this.#isCurrent) {
       try {
         await raft.readBarrier(signal)
@@ -557,7 +557,7 @@ class SwarmManager implements Manager {
       }
     }
     this.#settings.follow(this.#store)
-    this.#parts!.autolock.start()
+    this.#components!.autolock.start()
   }
 
   /**
@@ -565,9 +565,9 @@ class SwarmManager implements Manager {
    * leader. So it calls each known member, which redirects it to the leader. Its streams announce the new address too,
    * so that a cluster of two, which has no quorum without this member, elects one.
    */
-  async #correctAddress(raft: RaftNode): Promise<void> {
+  async #updateAddress(raft: RaftNode): Promise<void> {
     const { advertiseAddress: address } = this.options
-    while (!this.#ending.signal.aborted) {
+    while (!this.#shutdown.signal.aborted) {
       const { members } = raft.membership()
       const own = members.find((m) => m.raftId === raft.raftId)
       if (own?.address === address) return
@@ -577,24 +577,24 @@ class SwarmManager implements Manager {
         // reach it.
         if (!own) this.#logger.debug('this member is not in its own raft log yet')
         else if (raft.status().leading) await raft.updateAddress(address)
-        else await this.#askInTurn(others)
+        else await this.#joinThroughAny(others)
       } catch (e) {
         this.#logger.debug('failed to update raft member address, retrying', { error: ShoalError.from(e).message })
       }
       // An aborted wait ends the loop.
-      await this.#clock.sleep(ADDRESS_RETRY_MS, this.#ending.signal).catch(() => {})
+      await this.#clock.sleep(ADDRESS_RETRY_MS, this.#shutdown.signal).catch(() => {})
     }
   }
 
-  async #askInTurn(addresses: readonly string[]): Promise<void> {
+  async #joinThroughAny(addresses: readonly string[]): Promise<void> {
     for (const address of addresses) {
       try {
-        await this.#askToJoin(address)
+        await this.#requestJoin(address)
         return
       } catch (e) {
         const leader = leaderIn(e)
         if (leader !== null && leader !== address) {
-          await this.#askToJoin(leader)
+          await this.#requestJoin(leader)
           return
         }
       }
@@ -605,12 +605,12 @@ class SwarmManager implements Manager {
    * Asks the leader to make this node a member. Without `incarnation`, the node is a member already and only changes
    * its address.
    */
-  async #askToJoin(at: string, incarnation = ''): Promise<RaftJoinResponse> {
+  async #requestJoin(at: string, incarnation = ''): Promise<RaftJoinResponse> {
     const { nodeId } = this.#identity
     const request = RaftJoinRequest.create({ nodeId, address: this.options.advertiseAddress, incarnation })
     const client = dialGrpc({ address: at, identity: this.#identity })
     try {
-      return await callUnary(client, Raft.Join, request, { deadlineMs: JOIN_CALL_MS, signal: this.#ending.signal })
+      return await callUnary(client, Raft.Join, request, { deadlineMs: JOIN_CALL_MS, signal: this.#shutdown.signal })
     } finally {
       client.close()
     }
@@ -619,7 +619,7 @@ class SwarmManager implements Manager {
   async #unlockKeyOf(at: string): Promise<Uint8Array | null> {
     const client = dialGrpc({ address: at, identity: this.#identity })
     try {
-      const { signal } = this.#ending
+      const { signal } = this.#shutdown
       const answer = await callUnary(client, CA.GetUnlockKey, Empty.create(), { deadlineMs: JOIN_CALL_MS, signal })
       return answer.unlockKey.length > 0 ? answer.unlockKey : null
     } finally {
@@ -628,41 +628,41 @@ class SwarmManager implements Manager {
   }
 
   /** Resolves when this member may vote, knows a leader, and has the cluster's state. */
-  async #settled(raft: RaftNode): Promise<void> {
-    const isSettled = (): boolean => {
+  async #waitUntilReady(raft: RaftNode): Promise<void> {
+    const isReady = (): boolean => {
       const status = raft.status()
       const self = status.members.find((m) => m.nodeId === this.#identity.nodeId)
       const ready = status.leader !== 0 && this.#store.view().cluster() !== null
-      return ready && self !== undefined && !self.learner && (!status.leading || this.#parts!.link.leading)
+      return ready && self !== undefined && !self.learner && (!status.leading || this.#components!.link.leading)
     }
     // An old member starts without its quorum too, since the others may come later.
     if (this.options.bootstrap.kind === 'restart') return
     const { link } = this.#started()
-    const { signal } = this.#ending
+    const { signal } = this.#shutdown
     const stops: (() => void)[] = []
     try {
       await new Promise<void>((resolve, reject) => {
-        const look = (): void => {
+        const onChange = (): void => {
           if (signal.aborted) reject(signal.reason)
           else if (this.#failure) reject(this.#failure)
-          else if (isSettled()) resolve()
+          else if (isReady()) resolve()
         }
         const late = this.#clock.after(SETTLE_DEADLINE_MS, () =>
           reject(
             unavailable('notSettled', `this manager found no leader within ${SETTLE_DEADLINE_MS} ms of its start`),
           ),
         )
-        signal.addEventListener('abort', look)
+        signal.addEventListener('abort', onChange)
         stops.push(
           () => late.cancel(),
-          () => signal.removeEventListener('abort', look),
-          raft.onStatus(look),
-          raft.onRemoved(look),
-          raft.onFailed(look),
-          this.#store.onCommit(look),
-          link.onChange(look),
+          () => signal.removeEventListener('abort', onChange),
+          raft.onStatus(onChange),
+          raft.onRemoved(onChange),
+          raft.onFailed(onChange),
+          this.#store.onCommit(onChange),
+          link.onChange(onChange),
         )
-        look()
+        onChange()
       })
     } finally {
       for (const stop of stops) stop()

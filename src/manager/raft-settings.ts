@@ -55,7 +55,7 @@ export class RaftSettings {
 
   /** To be called when the store has caught up: older settings must not replace newer ones. */
   follow(store: Store): void {
-    const look = (): void => {
+    const sync = (): void => {
       const raft = store.view().cluster()?.spec?.raft
       const text = raft ? JSON.stringify(raft) : null
       if (text === null || text === this.#saved) return
@@ -67,9 +67,9 @@ export class RaftSettings {
         })
     }
     this.#stop = store.onCommit((c) => {
-      if (c.reset || c.events.some((e) => e.kind === 'cluster')) look()
+      if (c.reset || c.events.some((e) => e.kind === 'cluster')) sync()
     })
-    look()
+    sync()
   }
 
   async stop(): Promise<void> {

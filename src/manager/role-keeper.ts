@@ -17,7 +17,7 @@ const RETRY_MS = 1_000
  * the node first leaves Raft, then its role changes, and then the agent renews its certificate. A leader that is
  * demoted first hands leadership over, and the next leader continues.
  */
-export class RoleKeeper {
+export class RoleManager {
   readonly #stops: (() => void)[]
   readonly #retry: Timer
   #running: Promise<void> | null = null
@@ -59,8 +59,8 @@ export class RoleKeeper {
     while (this.#again && !this.#stopped) {
       this.#again = false
       try {
-        await this.#roles()
-        await this.#statuses()
+        await this.#reconcileRoles()
+        await this.#reconcileManagerStatuses()
       } catch (e) {
         // Leadership moves, or the quorum does not permit the change now. The next event or the retry continues.
         const error = ShoalError.from(e)
@@ -72,7 +72,7 @@ export class RoleKeeper {
     }
   }
 
-  async #roles(): Promise<void> {
+  async #reconcileRoles(): Promise<void> {
     for (const node of this.store.view().list('node')) {
       if (this.#stopped) return
       const wanted = node.spec?.desiredRole ?? NodeRole.WORKER
@@ -91,7 +91,7 @@ export class RoleKeeper {
     }
   }
 
-  async #statuses(): Promise<void> {
+  async #reconcileManagerStatuses(): Promise<void> {
     const status = this.raft.status()
     const wanted = (node: Node): ManagerStatus | null => statusOf(node.id, status)
     const stale = this.store

@@ -161,7 +161,7 @@ export interface ContainerState {
 }
 
 /** An object that cannot be migrated, and what to do about it. */
-export interface Left {
+export interface Skipped {
   readonly kind: Kind | 'swarm' | 'plugins' | 'settings'
   readonly name: string
   readonly reason: string
@@ -175,5 +175,5 @@ export interface Inventory {
   readonly volumes: readonly VolumeSource[]
   readonly networks: readonly NetworkSource[]
   readonly containers: readonly ContainerSource[]
-  readonly left: readonly Left[]
+  readonly left: readonly Skipped[]
 }

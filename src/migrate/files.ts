@@ -6,14 +6,14 @@ import { type Bucket, openBolt } from './bolt.js'
 const isMissing = (e: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes((e as NodeJS.ErrnoException).code ?? '')
 
 /** Reads a file; null if it does not exist. */
-export const readIfThere = (path: string): Promise<Buffer | null> =>
+export const readIfExists = (path: string): Promise<Buffer | null> =>
   readFile(path).catch((e: unknown) => {
     if (isMissing(e)) return null
     throw e
   })
 
 /** The names in a directory; empty if it does not exist. */
-export const listIfThere = (path: string): Promise<string[]> =>
+export const listIfExists = (path: string): Promise<string[]> =>
   readdir(path).catch((e: unknown) => {
     if (isMissing(e)) return []
     throw e
@@ -36,13 +36,13 @@ export function parseJson(data: Buffer, path: string): Record<string, unknown> {
 
 /** Reads a JSON object; null if the file does not exist. @throws invalid `damagedRecord` */
 export async function readJson(path: string): Promise<Record<string, unknown> | null> {
-  const data = await readIfThere(path)
+  const data = await readIfExists(path)
   return data && parseJson(data, path)
 }
 
 /** Reads a bbolt database; null if the file does not exist. */
 export async function readBolt(path: string): Promise<Bucket | null> {
-  const data = await readIfThere(path)
+  const data = await readIfExists(path)
   return data && openBolt(data, path)
 }
 

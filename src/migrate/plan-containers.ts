@@ -1,6 +1,6 @@
 import type { ContainerSource, HostConfig, Inventory, Kind, MountSource } from './contract.js'
-import { freeName, renamed, taken } from './names.js'
-import { containersNamedBy, isCalled } from './references.js'
+import { freeName, renameNote, nameConflict } from './names.js'
+import { referencedContainers, matchesReference } from './references.js'
 import { keyOf, type PlanOptions, type ShoalState, type Step } from './step.js'
 
 const PREDEFINED = ['bridge', 'default', 'host', 'none', '']
@@ -15,25 +15,25 @@ export function planContainers(
 ): Step[] {
   const names = new Map([...state.containers].map(([id, name]) => [name, id]))
   const steps = new Map<string, Step>()
-  const context: NeedsContext = { all, state, done, steps }
-  for (const container of neededFirst(containers)) {
+  const context: DependencyContext = { all, state, done, steps }
+  for (const container of dependenciesFirst(containers)) {
     const step = { kind: 'containers' as const, name: container.name, container }
     const own = state.containers.get(container.id)
     if (own !== undefined) {
-      const note = renamed(container.name, own)
+      const note = renameNote(container.name, own)
       steps.set(container.id, { ...step, action: 'there', note, needs: [], container: { ...container, name: own } })
       continue
     }
     const left = (note: string): Step => ({ ...step, action: 'left', note, needs: [] })
     const refusal = o.refusals.get(container.id)
     const name = freeName(container.name, o.rename, (n) => names.has(n))
-    const needs = needsOf(container, context)
+    const needs = dependenciesOf(container, context)
     if (refusal !== undefined) steps.set(container.id, left(refusal))
     else if (typeof needs === 'string') steps.set(container.id, left(needs))
-    else if (name === null) steps.set(container.id, left(taken('container', container.name)))
+    else if (name === null) steps.set(container.id, left(nameConflict('container', container.name)))
     else {
       names.set(name, container.id)
-      const notes = [renamed(container.name, name), container.note].filter((n) => n !== null)
+      const notes = [renameNote(container.name, name), container.note].filter((n) => n !== null)
       steps.set(container.id, {
         ...step,
         action: 'take',
@@ -46,7 +46,7 @@ export function planContainers(
   return [...steps.values()]
 }
 
-interface NeedsContext {
+interface DependencyContext {
   readonly all: Inventory
   readonly state: ShoalState
   readonly done: readonly Step[]
@@ -54,11 +54,11 @@ interface NeedsContext {
 }
 
 /** Sorts containers so that those that others link to, or whose namespaces they join, come first. */
-function neededFirst(containers: readonly ContainerSource[]): ContainerSource[] {
+function dependenciesFirst(containers: readonly ContainerSource[]): ContainerSource[] {
   const order = new Set<ContainerSource>()
   const visit = (c: ContainerSource, path: readonly ContainerSource[]): void => {
-    for (const reference of containersNamedBy(c)) {
-      const other = containers.find((x) => isCalled(x, reference))
+    for (const reference of referencedContainers(c)) {
+      const other = containers.find((x) => matchesReference(x, reference))
       if (other && !order.has(other) && !path.includes(other)) visit(other, [...path, other])
     }
     order.add(c)
@@ -68,7 +68,7 @@ function neededFirst(containers: readonly ContainerSource[]): ContainerSource[] 
 }
 
 /** The keys of the steps that the container needs, or the reason why it cannot be migrated. */
-function needsOf(c: ContainerSource, { all, state, done, steps }: NeedsContext): string[] | string {
+function dependenciesOf(c: ContainerSource, { all, state, done, steps }: DependencyContext): string[] | string {
   const needs: string[] = []
   const find = (kind: Kind, is: (s: Step) => boolean): Step | undefined => done.find((s) => s.kind === kind && is(s))
   /** The reason why a needed object is not available; null if it is. */
@@ -104,8 +104,8 @@ function needsOf(c: ContainerSource, { all, state, done, steps }: NeedsContext):
           `network ${name}`,
         )
       }),
-    ...containersNamedBy(c).map((reference) => {
-      const other = all.containers.find((x) => isCalled(x, reference))
+    ...referencedContainers(c).map((reference) => {
+      const other = all.containers.find((x) => matchesReference(x, reference))
       const id = other?.id ?? reference
       return need('containers', id, steps.get(id), state.containers.has(id), `container ${other?.name ?? reference}`)
     }),
@@ -114,7 +114,7 @@ function needsOf(c: ContainerSource, { all, state, done, steps }: NeedsContext):
 }
 
 /** Replaces the names of objects that get a new name. */
-function withNewNames(c: ContainerSource, { done, steps }: NeedsContext): ContainerSource {
+function withNewNames(c: ContainerSource, { done, steps }: DependencyContext): ContainerSource {
   const volume = (name: string): string =>
     done.flatMap((s) => (s.kind === 'volumes' && s.name === name ? [s.volume.name] : []))[0] ?? name
   const network = (name: string): string =>

@@ -1,6 +1,6 @@
 import { BlockList, isIPv6 } from 'node:net'
-import type { ImageSource, Inventory, Kind, Left, NetworkSource, VolumeSource } from './contract.js'
-import { freeName, RENAMED, renamed, taken } from './names.js'
+import type { ImageSource, Inventory, Kind, Skipped, NetworkSource, VolumeSource } from './contract.js'
+import { freeName, RENAME_SUFFIX, renameNote, nameConflict } from './names.js'
 import { planContainers } from './plan-containers.js'
 import { select } from './select.js'
 import type { PlanOptions, ShoalState, Step } from './step.js'
@@ -21,7 +21,7 @@ export function makePlan(all: Inventory, state: ShoalState, o: PlanOptions): Ste
 }
 
 /** The objects of other kinds that cannot be migrated. They are only reported with a plan for everything. */
-export const leftOf = (all: Inventory, o: Pick<PlanOptions, 'only' | 'names'>): readonly Left[] =>
+export const skippedOf = (all: Inventory, o: Pick<PlanOptions, 'only' | 'names'>): readonly Skipped[] =>
   o.names.length > 0 ? [] : all.left.filter((l) => o.only.length === 0 || (o.only as string[]).includes(l.kind))
 
 // ------------------------------------------------------------------------------------------------------------ images
@@ -30,12 +30,12 @@ function planImages(images: readonly ImageSource[], state: ShoalState, rename: b
   const owners = new Map([...state.images].flatMap(([id, i]) => i.names.map((n) => [n, id] as const)))
   const layers = new Set(state.layers)
   return parentsFirst(images).map((image): Step => {
-    const kept: string[] = []
+    const conflicting: string[] = []
     const tags = image.tags.flatMap((tag) => {
       if ((owners.get(tag) ?? image.id) === image.id) return [tag]
-      const other = `${tag}${RENAMED}`
+      const other = `${tag}${RENAME_SUFFIX}`
       if (rename && (owners.get(other) ?? image.id) === image.id) return [other]
-      kept.push(tag)
+      conflicting.push(tag)
       return []
     })
     const names = [...tags, ...image.digests.filter((d) => (owners.get(d) ?? image.id) === image.id)]
@@ -51,8 +51,8 @@ function planImages(images: readonly ImageSource[], state: ShoalState, rename: b
       note:
         [
           ...(moved.length > 0 ? [`as ${moved.join(', ')}`] : []),
-          ...(kept.length > 0
-            ? [`without the name ${kept.join(', ')}, which another image has here (see --rename)`]
+          ...(conflicting.length > 0
+            ? [`without the name ${conflicting.join(', ')}, which another image has here (see --rename)`]
             : []),
         ].join(', ') || null,
       needs: [],
@@ -88,22 +88,22 @@ function planNetworks(networks: readonly NetworkSource[], state: ShoalState, ren
         ...step,
         name: network.name,
         action: 'there',
-        note: renamed(network.name, same.name),
+        note: renameNote(network.name, same.name),
         network: { ...network, name: same.name },
       }
     if (!state.networkDrivers.includes(network.driver) && !network.configOnly)
       return left(`there is no network driver "${network.driver}": install its plugin first`)
     const name = freeName(network.name, rename, (n) => here.some((x) => x.name === n))
-    if (name === null) return left(taken('network', network.name))
-    const clash = network.configOnly ? null : clashOf(network, here)
-    if (clash && !clash.isAutomatic)
-      return left(`its subnet ${clash.subnet} overlaps that of network ${clash.other}: remove that network first`)
+    if (name === null) return left(nameConflict('network', network.name))
+    const overlap = network.configOnly ? null : findOverlap(network, here)
+    if (overlap && !overlap.isAutomatic)
+      return left(`its subnet ${overlap.subnet} overlaps that of network ${overlap.other}: remove that network first`)
     // A subnet that docker chose itself may be replaced by another.
-    const pools = clash ? [] : network.ipam.pools
+    const pools = overlap ? [] : network.ipam.pools
     here.push({ id: network.id, name, subnets: pools.map((p) => p.subnet) })
     const notes = [
-      renamed(network.name, name),
-      clash && `with another subnet: ${clash.subnet} overlaps that of network ${clash.other}`,
+      renameNote(network.name, name),
+      overlap && `with another subnet: ${overlap.subnet} overlaps that of network ${overlap.other}`,
     ]
     return {
       ...step,
@@ -115,7 +115,7 @@ function planNetworks(networks: readonly NetworkSource[], state: ShoalState, ren
   })
 }
 
-function clashOf(
+function findOverlap(
   network: NetworkSource,
   here: ShoalState['networks'],
 ): { readonly subnet: string; readonly other: string; readonly isAutomatic: boolean } | null {
@@ -147,10 +147,10 @@ function planVolumes(volumes: readonly VolumeSource[], state: ShoalState, engine
       const here = state.volumes.get(name)
       return here?.engine === engine || (volume.driver !== 'local' && here?.driver === volume.driver)
     }
-    const other = `${volume.name}${RENAMED}`
+    const other = `${volume.name}${RENAME_SUFFIX}`
     for (const name of [volume.name, other])
       if (isOurs(name))
-        return { ...step, action: 'there', note: renamed(volume.name, name), volume: { ...volume, name } }
+        return { ...step, action: 'there', note: renameNote(volume.name, name), volume: { ...volume, name } }
     if (!state.volumeDrivers.includes(volume.driver))
       return {
         ...step,
@@ -159,8 +159,8 @@ function planVolumes(volumes: readonly VolumeSource[], state: ShoalState, engine
       }
     // A volume with another name would be another volume for its plugin.
     const name = freeName(volume.name, rename && volume.driver === 'local', (n) => state.volumes.has(n))
-    if (name === null) return { ...step, action: 'left', note: taken('volume', volume.name) }
-    const notes = [renamed(volume.name, name), volume.note].filter((n) => n !== null)
+    if (name === null) return { ...step, action: 'left', note: nameConflict('volume', volume.name) }
+    const notes = [renameNote(volume.name, name), volume.note].filter((n) => n !== null)
     return { ...step, action: 'take', note: notes.join(', ') || null, volume: { ...volume, name } }
   })
 }

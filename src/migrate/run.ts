@@ -41,7 +41,7 @@ export async function runPlan(api: Api, steps: readonly Step[], o: RunOptions): 
     await o.check()
     o.onBegin(step)
     const lacks = step.needs.flatMap((key) => failed.get(key) ?? [])[0]
-    const reason = lacks ? `${lacks} could not be taken over` : await take(api, step, present, o)
+    const reason = lacks ? `${lacks} could not be taken over` : await migrateObject(api, step, present, o)
     if (reason !== null) failed.set(keyOfStep(step), `its ${step.kind.slice(0, -1)} ${step.name}`)
     o.onEnd(step, reason)
   }
@@ -60,18 +60,18 @@ function keyOfStep(s: Step): string {
 }
 
 /** Migrates one object. Returns null, or the reason why it failed. */
-async function take(api: Api, step: Step, present: Sent, o: RunOptions): Promise<string | null> {
+async function migrateObject(api: Api, step: Step, present: Sent, o: RunOptions): Promise<string | null> {
   const onBytes = (bytes: number): void => o.onBytes(step, bytes)
   try {
     if (step.kind === 'images') await loadImage(api, step, present, onBytes)
     else if (step.kind === 'networks') await api.post('/shoal/networks/create', { body: networkBody(step.network) })
     else if (step.kind === 'volumes')
-      await finished(
+      await readProgress(
         await api.stream('POST', '/shoal/volumes/create', { body: volumeBody(step.volume, o.engine) }),
         onBytes,
       )
     else
-      await finished(
+      await readProgress(
         await api.stream('POST', '/shoal/containers/create', {
           query: { name: step.container.name },
           body: containerBody(step.container),
@@ -108,12 +108,12 @@ async function loadImage(
       broken = e
     }
   }
-  const answer = await api.stream('POST', '/images/load', {
+  const response = await api.stream('POST', '/images/load', {
     stream: Readable.from(counted(), { objectMode: false }),
     headers: { 'Content-Type': 'application/x-tar' },
   })
   try {
-    await finished(answer, () => {})
+    await readProgress(response, () => {})
   } catch (e) {
     throw broken ?? e
   }
@@ -125,9 +125,9 @@ async function loadImage(
 }
 
 /** Reads a response stream of JSON messages to its end. */
-async function finished(answer: Readable, onBytes: (bytes: number) => void): Promise<void> {
+async function readProgress(response: Readable, onBytes: (bytes: number) => void): Promise<void> {
   let rest = ''
-  for await (const chunk of answer.setEncoding('utf8')) {
+  for await (const chunk of response.setEncoding('utf8')) {
     const lines = (rest + (chunk as string)).split('\n')
     rest = lines.pop()!
     for (const line of lines) {

@@ -1,6 +1,6 @@
 import { notFound } from '../common/errors.js'
 import type { ContainerSource, ImageSource, Inventory } from './contract.js'
-import { containersNamedBy, isCalled } from './references.js'
+import { referencedContainers, matchesReference } from './references.js'
 
 /** The objects that the user has chosen. */
 export type Selection = Pick<Inventory, 'images' | 'volumes' | 'networks' | 'containers'>
@@ -25,8 +25,8 @@ export function select(all: Inventory, names: readonly string[]): Selection {
     for (const i of all.images) if (i.id === c.image) images.add(i)
     for (const m of c.mounts) volumes.add(m.name)
     for (const n of Object.keys(c.endpoints)) networks.add(n)
-    for (const reference of containersNamedBy(c))
-      for (const other of all.containers) if (isCalled(other, reference)) add(other)
+    for (const reference of referencedContainers(c))
+      for (const other of all.containers) if (matchesReference(other, reference)) add(other)
   }
   for (const name of names) {
     const tag = /[:@][^/]*$/.test(name) ? name : `${name}:latest`

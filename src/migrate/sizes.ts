@@ -1,6 +1,6 @@
 import { constants, copyFile, lstat, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { listIfThere } from './files.js'
+import { listIfExists } from './files.js'
 import type { Step } from './step.js'
 
 /**
@@ -19,7 +19,7 @@ export async function bytesOf(path: string, seen = new Set<string>()): Promise<n
     seen.add(inode)
   }
   let bytes = own.blocks * 512
-  if (own.isDirectory()) for (const name of await listIfThere(path)) bytes += await bytesOf(join(path, name), seen)
+  if (own.isDirectory()) for (const name of await listIfExists(path)) bytes += await bytesOf(join(path, name), seen)
   return bytes
 }
 

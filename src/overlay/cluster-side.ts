@@ -2,7 +2,7 @@ import type { ServiceList } from './balancer/service-list.js'
 import type { NetworkRecord } from './contract.js'
 import type { NameTableBuilder } from './dns/names.js'
 import type { NetworkDriver } from './drivers/driver.js'
-import type { Touched } from './touched.js'
+import type { ChangeScope } from './touched.js'
 
 /** A change of a network that its containers have to learn. */
 export interface NetworkChange {
@@ -11,11 +11,11 @@ export interface NetworkChange {
   /** Addresses that have an endpoint now and had none before. */
   readonly revived: readonly string[]
   /** What may have changed; null if that can be anything. */
-  readonly touched: Touched | null
+  readonly touched: ChangeScope | null
 }
 
 /** What sandboxes need to know of the cluster's networks. */
-export interface ClusterSide {
+export interface ClusterNetworkProvider {
   readonly driver: NetworkDriver
   list(): readonly NetworkRecord[]
   get(id: string): NetworkRecord | null

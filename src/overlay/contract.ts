@@ -167,7 +167,7 @@ export interface InterfaceStats {
 }
 
 /** What `shoal network doctor` found on one node. */
-export interface NetworkFault {
+export interface NetworkProblem {
   readonly kind:
     | 'dataPath'
     | 'device'
@@ -258,7 +258,7 @@ export interface NetworkService {
   /** The IPv4 ranges that overlay networks should avoid: the host's own routes, and subnets of its bridges. */
   hostRoutes(): Promise<string[]>
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */
-  subnetConflicts(): readonly NetworkFault[]
+  subnetConflicts(): readonly NetworkProblem[]
   /** @throws notFound `noSuchPlugin` if the driver is neither built in nor a plugin of this host */
   requireDriver(driver: string): Promise<void>
   /** Applies a complete or incremental update. Resolves when the kernel has it. */
@@ -274,5 +274,5 @@ export interface NetworkService {
    * Checks that the cluster's networks on this node (all, without ids) match the managers' state. `repair`: first
    * recreates what this node can. Returns an empty list if there is no problem.
    */
-  examine(networkIds: readonly string[], repair: boolean): Promise<readonly NetworkFault[]>
+  examine(networkIds: readonly string[], repair: boolean): Promise<readonly NetworkProblem[]>
 }

@@ -2,11 +2,11 @@ import { invalid } from '../common/index.js'
 import type { OverlayContext } from './context.js'
 import type { IpamPool, NetworkRecord } from './contract.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, defaultBridge } from './drivers/bridge-options.js'
-import { isOfShoal } from './drivers/link-alias.js'
+import { isShoalLink } from './drivers/link-alias.js'
 import { GATEWAY_OF_ENDPOINTS } from './ipam/addresses.js'
 import { formatCidr, isIpv4, overlaps, parseCidr } from './ipam/ip.js'
-import { completePool, poolsOf, type Subnets } from './ipam/subnets.js'
-import type { Neighbours } from './neighbours.js'
+import { completePool, poolsOf, type SubnetAllocator } from './ipam/subnets.js'
+import type { BridgeConflicts } from './neighbours.js'
 import { DEFAULT_ADDRESS_POOLS } from './options.js'
 import { programPath } from './programs.js'
 
@@ -17,16 +17,16 @@ const DOCKER_SUBNET = '172.17.0.0/16'
 export class DefaultNetwork {
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly subnets: Subnets,
-    private readonly neighbours: Neighbours,
+    private readonly subnets: SubnetAllocator,
+    private readonly neighbours: BridgeConflicts,
   ) {}
 
   /** `old`: the network at the last start; `plain`: makes an empty record with that name. */
   async wanted(old: NetworkRecord | null, plain: () => NetworkRecord): Promise<NetworkRecord> {
     const { bridge, icc, masquerade, mtu, publishAddress, fixedCidr, defaultGateway, ipv6 } = this.ctx.options
-    const name = bridge || (await this.#usualName(old))
+    const name = bridge || (await this.#deviceName(old))
     const pool = completePool('bridge', {
-      ...(await this.#block(
+      ...(await this.#ipv4Pool(
         name,
         old && [name, ...DOCKERS_BRIDGES].includes(bridgeName(old)) ? old : null,
         old === null,
@@ -37,7 +37,7 @@ export class DefaultNetwork {
     return {
       ...(old ?? plain()),
       ipv6,
-      ipam: { driver: 'default', options: {}, pools: [pool, ...(ipv6 ? [await this.#block6(old)] : [])] },
+      ipam: { driver: 'default', options: {}, pools: [pool, ...(ipv6 ? [await this.#ipv6Pool(old)] : [])] },
       options: {
         [BRIDGE_OPTION.isDefault]: 'true',
         [BRIDGE_OPTION.icc]: String(icc),
@@ -50,19 +50,19 @@ export class DefaultNetwork {
   }
 
   /** Without a default network, removes the bridge that an earlier daemon has left for it, unless it is in use. */
-  async dropLeftBridge(): Promise<void> {
+  async removeLeftoverBridge(): Promise<void> {
     const links = await this.ctx.native.netLinks(null)
     for (const name of [defaultBridge(this.ctx.options.instance), DOCKERS_BRIDGES[0]!]) {
       const link = links.find((l) => l.name === name)
-      if (link && isOfShoal(this.ctx, link.alias) && !links.some((l) => l.master === name))
+      if (link && isShoalLink(this.ctx, link.alias) && !links.some((l) => l.master === name))
         await this.ctx.native.netLink(null, [{ op: 'linkDel', name, tolerate: ['ENODEV'] }])
     }
   }
 
   /** The usual name is our own. An older network keeps Docker's name, unless dockerd wants it. */
-  async #usualName(old: NetworkRecord | null): Promise<string> {
+  async #deviceName(old: NetworkRecord | null): Promise<string> {
     const former = old && bridgeName(old)
-    const isKept = former && DOCKERS_BRIDGES.includes(former) && (await this.neighbours.leavesName(former))
+    const isKept = former && DOCKERS_BRIDGES.includes(former) && (await this.neighbours.canKeepName(former))
     return isKept ? former : defaultBridge(this.ctx.options.instance)
   }
 
@@ -70,17 +70,17 @@ export class DefaultNetwork {
    * Chooses subnet and gateway: those of the existing bridge that the settings name, of `bip`, the earlier ones, or a
    * free subnet. `isNew`: the data root has no default network yet.
    */
-  async #block(name: string, old: NetworkRecord | null, isNew: boolean): Promise<IpamPool> {
+  async #ipv4Pool(name: string, old: NetworkRecord | null, isNew: boolean): Promise<IpamPool> {
     const { bip, bridge, fixedCidr } = this.ctx.options
-    if (bridge !== '') return this.#blockOf(bridge, fixedCidr)
+    if (bridge !== '') return this.#poolOfBridge(bridge, fixedCidr)
     if (bip) return { subnet: formatCidr(parseCidr(bip)!), gateway: bip.split('/')[0]! }
     const pool = old && poolsOf(old.ipam.pools, 4)[0]
     if (isNew && (await this.#takesDockerSubnet(name))) return { subnet: DOCKER_SUBNET }
     // If there is no record, a bridge that an earlier daemon has left keeps its address, and does not get another one.
     if (!pool) return this.#addressOf(name, null)
     const isUp = (await this.ctx.native.netLinks(null)).some((l) => l.name === name)
-    if (isUp || !(await this.neighbours.sharing([pool], [name]))) return { subnet: pool.subnet, gateway: pool.gateway! }
-    return { subnet: await this.subnets.free('bridge', 4) }
+    if (isUp || !(await this.neighbours.findConflict([pool], [name]))) return { subnet: pool.subnet, gateway: pool.gateway! }
+    return { subnet: await this.subnets.findFree('bridge', 4) }
   }
 
   /** Whether a new bridge gets dockerd's subnet: no dockerd is here, the subnet is free, and no pools are configured. */
@@ -91,11 +91,11 @@ export class DefaultNetwork {
     return (await programPath(dockerProgram)) === null && (await this.subnets.isFree(DOCKER_SUBNET))
   }
 
-  async #block6(old: NetworkRecord | null): Promise<IpamPool> {
+  async #ipv6Pool(old: NetworkRecord | null): Promise<IpamPool> {
     const { fixedCidr6, defaultGateway6 } = this.ctx.options
     const before = old && poolsOf(old.ipam.pools, 6)[0]?.subnet
     return completePool('bridge', {
-      subnet: fixedCidr6 ?? before ?? (await this.subnets.free('bridge', 6)),
+      subnet: fixedCidr6 ?? before ?? (await this.subnets.findFree('bridge', 6)),
       ...(defaultGateway6 ? { reserved: { [GATEWAY_OF_ENDPOINTS[6]]: defaultGateway6 } } : {}),
     })
   }
@@ -104,7 +104,7 @@ export class DefaultNetwork {
    * The address of a bridge that the user has made. If it has several, it is the one that contains the containers'
    * range.
    */
-  async #blockOf(bridge: string, fixedCidr: string | null): Promise<IpamPool> {
+  async #poolOfBridge(bridge: string, fixedCidr: string | null): Promise<IpamPool> {
     if (!(await this.ctx.native.netLinks(null)).some((l) => l.name === bridge))
       throw invalid('noSuchBridge', `bridge "${bridge}" does not exist: create it, or omit --bridge`, { bridge })
     return this.#addressOf(bridge, fixedCidr)
@@ -119,6 +119,6 @@ export class DefaultNetwork {
     const chosen = own.find((a) => range && overlaps(a.block, range)) ?? own[0]
     return chosen
       ? { subnet: formatCidr(chosen.block), gateway: chosen.gateway }
-      : { subnet: await this.subnets.free('bridge', 4) }
+      : { subnet: await this.subnets.findFree('bridge', 4) }
   }
 }

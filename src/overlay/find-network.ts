@@ -24,8 +24,8 @@ export function findNetwork(
   const named = all
     .filter((n) => n.name === reference)
     .filter((n, _, same) => n.scope === 'local' || !same.some((o) => o.scope === 'swarm' && o.createdMs > n.createdMs))
-  const begun = reference === '' ? [] : all.filter((n) => n.id.startsWith(reference))
-  const network = only(named, ambiguous.name) ?? only(begun, ambiguous.id)
+  const byPrefix = reference === '' ? [] : all.filter((n) => n.id.startsWith(reference))
+  const network = only(named, ambiguous.name) ?? only(byPrefix, ambiguous.id)
   if (!network) throw notFound('noSuchNetwork', `network ${reference} not found`, { network: reference })
   return network
 }

@@ -6,7 +6,7 @@ import { RecordStore } from './record-store.js'
 
 type Family = 'ipv4' | 'ipv6'
 
-const SWITCH = {
+const FORWARDING_SYSCTL = {
   ipv4: { file: '/proc/sys/net/ipv4/ip_forward', key: 'net.ipv4.ip_forward' },
   ipv6: { file: '/proc/sys/net/ipv6/conf/all/forwarding', key: 'net.ipv6.conf.all.forwarding' },
 } as const
@@ -36,7 +36,7 @@ export class Forwarding {
   }
 
   /** Switches forwarding on. Idempotent. Resolves when the kernel forwards. */
-  async open(family: Family): Promise<void> {
+  async enable(family: Family): Promise<void> {
     if (!this.ctx.options.forwarding || (await isOn(family))) return
     if (!this.#closed.includes(family)) {
       this.#closed = [...this.#closed, family]
@@ -44,18 +44,18 @@ export class Forwarding {
       this.firewall.close(this.#closed)
       await this.firewall.apply()
     }
-    const sysctls = family === 'ipv6' ? await listening() : {}
-    await this.ctx.native.netSysctl(null, { ...sysctls, [SWITCH[family].key]: '1' })
+    const sysctls = family === 'ipv6' ? await acceptRaSysctls() : {}
+    await this.ctx.native.netSysctl(null, { ...sysctls, [FORWARDING_SYSCTL[family].key]: '1' })
   }
 }
 
-const isOn = async (family: Family): Promise<boolean> => (await readFile(SWITCH[family].file, 'utf8')).trim() !== '0'
+const isOn = async (family: Family): Promise<boolean> => (await readFile(FORWARDING_SYSCTL[family].file, 'utf8')).trim() !== '0'
 
 /**
  * Sets accept_ra=2 where it was 1. Otherwise enabling forwarding would drop the default routes that the host has
  * learned from router advertisements.
  */
-async function listening(): Promise<Record<string, string>> {
+async function acceptRaSysctls(): Promise<Record<string, string>> {
   const sysctls: Record<string, string> = {}
   for (const dev of await readdir(IPV6_INTERFACES)) {
     const accepts = await readFile(`${IPV6_INTERFACES}/${dev}/accept_ra`, 'utf8').catch(() => '') // it is gone

@@ -1,6 +1,6 @@
 import type { OverlayContext } from './context.js'
-import type { NetworkFault, NetworkRecord } from './contract.js'
-import { isOfShoal } from './drivers/link-alias.js'
+import type { NetworkProblem, NetworkRecord } from './contract.js'
+import { isShoalLink } from './drivers/link-alias.js'
 import { type Cidr, formatCidr, isIpv4, overlaps, parseCidr } from './ipam/ip.js'
 
 /** An IPv4 range that this host reaches through an interface that is not Shoal's. */
@@ -36,7 +36,7 @@ export class HostRoutes {
     const [addresses, routes] = await Promise.all([native.netAddresses(null), native.netRoutes(null)])
     // Links are read last, so that a bridge that is just being created is known as ours.
     const links = await native.netLinks(null)
-    const foreign = new Set(['', ...links.filter((l) => !isOfShoal(this.ctx, l.alias)).map((l) => l.name)])
+    const foreign = new Set(['', ...links.filter((l) => !isShoalLink(this.ctx, l.alias)).map((l) => l.name)])
     const all = [
       ...addresses.map((a) => ({ subnet: `${a.address}/${a.prefix}`, dev: a.dev, isOnLink: true })),
       ...routes.map((r) => ({ subnet: r.to, dev: r.dev, isOnLink: r.via === '' && r.dev !== '' })),
@@ -48,7 +48,7 @@ export class HostRoutes {
   }
 
   /** The overlay networks that overlap a route, as of the last `read`. */
-  conflicts(networks: readonly NetworkRecord[]): NetworkFault[] {
+  conflicts(networks: readonly NetworkRecord[]): NetworkProblem[] {
     return networks.flatMap((n) => subnetConflict(n, this.#routes) ?? [])
   }
 
@@ -80,7 +80,7 @@ export function condense(routes: readonly HostRoute[]): HostRoute[] {
 }
 
 /** Null if the network overlaps none of the routes. A /8 behind a gateway says nothing about which addresses exist. Pure. */
-export function subnetConflict(n: NetworkRecord, routes: readonly HostRoute[]): NetworkFault | null {
+export function subnetConflict(n: NetworkRecord, routes: readonly HostRoute[]): NetworkProblem | null {
   for (const { subnet } of n.ipam.pools) {
     const own = parseCidr(subnet)
     const route = routes.find((r) => {

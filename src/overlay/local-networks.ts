@@ -10,16 +10,16 @@ import { RemoteDriver } from './drivers/remote.js'
 import { parentOf, SUB_INTERFACES, SubInterfaceDriver } from './drivers/sub-interface.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
 import type { Forwarding } from './forwarding.js'
-import { Addresses } from './ipam/addresses.js'
-import { grownPools, poolsOf, Subnets } from './ipam/subnets.js'
-import { Neighbours } from './neighbours.js'
+import { AddressAllocator } from './ipam/addresses.js'
+import { expandPools, poolsOf, SubnetAllocator } from './ipam/subnets.js'
+import { BridgeConflicts } from './neighbours.js'
 import { checkBridgeName, checkDriver, checkName, checkRemoval, PREDEFINED } from './network-checks.js'
 import type { PluginCalls } from './plugins/calls.js'
-import type { PluginDebts } from './plugins/debts.js'
+import type { PendingReleases } from './plugins/debts.js'
 import { RemoteIpam } from './plugins/remote-ipam.js'
 import { RecordStore } from './record-store.js'
 
-export interface CreatedAs {
+export interface CreateNetworkOptions {
   /** Whether other networks may have the same name. */
   readonly sameName?: boolean
   /** The network's id; by default a new one. */
@@ -36,7 +36,7 @@ export interface LocalNetworksModules {
   readonly firewall: HostFirewall
   readonly forwarding: Forwarding
   readonly calls: PluginCalls
-  readonly debts: PluginDebts
+  readonly releases: PendingReleases
   /** The blocks of the cluster's networks, which this host's networks avoid. */
   clusterSubnets(): readonly string[]
 }
@@ -47,11 +47,11 @@ export class LocalNetworks {
   /** Networks that are being made or removed, perhaps by a slow plugin. Their names and blocks are not free. */
   readonly #changing = new Map<string, NetworkRecord>()
   readonly #store: RecordStore<NetworkRecord>
-  readonly #subnets: Subnets
+  readonly #subnets: SubnetAllocator
   readonly #ipam: RemoteIpam
   readonly #default: DefaultNetwork
-  readonly #neighbours: Neighbours
-  readonly addresses: Addresses
+  readonly #conflicts: BridgeConflicts
+  readonly addresses: AddressAllocator
   readonly bridge: BridgeDriver
   readonly subInterface: SubInterfaceDriver
   readonly remote: RemoteDriver
@@ -61,39 +61,39 @@ export class LocalNetworks {
     private readonly deps: LocalNetworksModules,
   ) {
     this.#store = new RecordStore(join(ctx.options.root, 'local'), 'power', ctx.log)
-    this.#subnets = new Subnets(ctx, () => [...this.#records.values(), ...this.#changing.values()], deps.clusterSubnets)
-    this.#ipam = new RemoteIpam(deps.calls, deps.debts)
-    this.#neighbours = new Neighbours(ctx)
-    this.#default = new DefaultNetwork(ctx, this.#subnets, this.#neighbours)
-    this.addresses = new Addresses(this.#ipam)
+    this.#subnets = new SubnetAllocator(ctx, () => [...this.#records.values(), ...this.#changing.values()], deps.clusterSubnets)
+    this.#ipam = new RemoteIpam(deps.calls, deps.releases)
+    this.#conflicts = new BridgeConflicts(ctx)
+    this.#default = new DefaultNetwork(ctx, this.#subnets, this.#conflicts)
+    this.addresses = new AddressAllocator(this.#ipam)
     this.bridge = new BridgeDriver(ctx)
     this.subInterface = new SubInterfaceDriver(ctx)
-    this.remote = new RemoteDriver(ctx, deps.calls, deps.debts)
+    this.remote = new RemoteDriver(ctx, deps.calls, deps.releases)
   }
 
   /** Loads the records, makes the predefined networks, and restores every bridge that is missing. */
   async start(): Promise<void> {
-    for (const [id, record] of await this.#store.load()) this.#admit(id, record)
+    for (const [id, record] of await this.#store.load()) this.#register(id, record)
     for (const name of ['host', 'none'])
       if (!this.byName(name)) {
-        const record = this.#plain(name)
+        const record = this.#emptyRecord(name)
         await this.#store.put(record.id, record)
-        this.#admit(record.id, record)
+        this.#register(record.id, record)
       }
     await this.#ensureDefault()
     const own = this.#bridges()
     for (const n of this.list()) {
-      const fitting = n.name === 'bridge' ? n : await this.#neighbours.fit(n, own, this.#subnets)
+      const fitting = n.name === 'bridge' ? n : await this.#conflicts.resolveConflicts(n, own, this.#subnets)
       if (fitting === n) continue
       await this.#store.put(n.id, fitting)
-      this.#admit(n.id, fitting)
+      this.#register(n.id, fitting)
     }
-    for (const n of this.#records.values()) await this.#realize(n, false)
+    for (const n of this.#records.values()) await this.#setUp(n, false)
   }
 
   /** Checks whether another program has taken something of ours since. */
-  lookAround(): Promise<void> {
-    return this.#neighbours.look(this.list())
+  checkSubnetConflicts(): Promise<void> {
+    return this.#conflicts.logConflicts(this.list())
   }
 
   #bridges(): string[] {
@@ -108,12 +108,12 @@ export class LocalNetworks {
 
   /** Switches on the forwarding that bridges need, after the host's table was written. */
   async forward(): Promise<void> {
-    await this.deps.forwarding.open('ipv4')
+    await this.deps.forwarding.enable('ipv4')
     if (this.list().some(routesIpv6)) await this.#forwardIpv6()
   }
 
   async #forwardIpv6(): Promise<void> {
-    if (this.ctx.kernelIpv6) await this.deps.forwarding.open('ipv6')
+    if (this.ctx.kernelIpv6) await this.deps.forwarding.enable('ipv6')
   }
 
   list(): NetworkRecord[] {
@@ -158,7 +158,7 @@ export class LocalNetworks {
   }
 
   /** Makes a network. If a step fails, everything is undone. */
-  async create(given: LocalNetworkSpec, as: CreatedAs = {}): Promise<NetworkRecord> {
+  async create(given: LocalNetworkSpec, as: CreateNetworkOptions = {}): Promise<NetworkRecord> {
     const id = as.clusterId ?? as.id ?? newHexId()
     if (as.id && (this.#records.has(id) || this.#changing.has(id)))
       throw conflict('networkExists', `network ${id} already exists`, { id })
@@ -167,7 +167,7 @@ export class LocalNetworks {
       if (!record.configOnly && this.driver(record) === this.remote) await this.remote.createNetwork(record)
       return await this.#locked(() => this.#add(record))
     } catch (e) {
-      await this.deps.debts.release(id)
+      await this.deps.releases.release(id)
       throw e
     } finally {
       this.#changing.delete(id)
@@ -175,12 +175,12 @@ export class LocalNetworks {
   }
 
   /** Reserves name and blocks of a new network, so that nobody else can take them. */
-  async #claim(id: string, given: LocalNetworkSpec, as: CreatedAs): Promise<NetworkRecord> {
-    const spec = this.#checked(given, as)
+  async #claim(id: string, given: LocalNetworkSpec, as: CreateNetworkOptions): Promise<NetworkRecord> {
+    const spec = this.#validate(given, as)
     // Plugins are asked without the lock, so that one that hangs delays nobody else.
-    const lent = spec.configOnly || OWN_IPAM.includes(spec.ipam.driver) ? null : await this.#ipam.requestPools(spec, id)
+    const allocated = spec.configOnly || OWN_IPAM.includes(spec.ipam.driver) ? null : await this.#ipam.requestPools(spec, id)
     return this.#locked(async () => {
-      this.#checked(given, as)
+      this.#validate(given, as)
       const record: NetworkRecord = {
         ...spec,
         id,
@@ -190,7 +190,7 @@ export class LocalNetworks {
         driverState: {},
         ipam: {
           ...spec.ipam,
-          pools: await this.#pools(spec, lent),
+          pools: await this.#pools(spec, allocated),
           ...(spec.ipv6 || spec.configOnly ? {} : { idlePools: poolsOf(spec.ipam.pools, 6) }),
         },
       }
@@ -200,18 +200,18 @@ export class LocalNetworks {
     })
   }
 
-  async #pools(spec: LocalNetworkSpec, lent: readonly IpamPool[] | null): Promise<readonly IpamPool[]> {
+  async #pools(spec: LocalNetworkSpec, allocated: readonly IpamPool[] | null): Promise<readonly IpamPool[]> {
     if (spec.configOnly) return spec.ipam.pools
     if (spec.ipam.driver === 'null') return [{ subnet: '0.0.0.0/0' }, ...(spec.ipv6 ? [{ subnet: '::/0' }] : [])]
-    if (!lent) {
+    if (!allocated) {
       const pools = await this.#subnets.plan(spec)
       const device = spec.options[BRIDGE_OPTION.name]
       if (spec.driver === 'bridge')
-        await this.#neighbours.admit(spec.name, pools, [...this.#bridges(), ...(device ? [device] : [])])
+        await this.#conflicts.checkOverlap(spec.name, pools, [...this.#bridges(), ...(device ? [device] : [])])
       return pools
     }
-    if (BUILT_IN.includes(spec.driver)) this.#subnets.admit(spec, lent)
-    return lent
+    if (BUILT_IN.includes(spec.driver)) this.#subnets.checkOverlap(spec, allocated)
+    return allocated
   }
 
   #locked<T>(work: () => Promise<T>): Promise<T> {
@@ -230,32 +230,32 @@ export class LocalNetworks {
           throw caught
         }),
       )
-      this.addresses.drop(id)
+      this.addresses.removeNetwork(id)
       if (n.driver === 'bridge' && !n.configOnly) await this.#locked(() => this.#destroyBridge(n))
       if (SUB_INTERFACES.includes(n.driver) && !n.configOnly)
         await this.#locked(() => this.subInterface.destroy(n, this.list()))
     } finally {
       this.#changing.delete(id)
     }
-    await this.deps.debts.release(id)
+    await this.deps.releases.release(id)
   }
 
   /** Expands a network's subnet. `allocated`: the addresses of its endpoints, which they keep. */
-  resize(id: string, subnet: string, lent: readonly string[]): Promise<NetworkRecord> {
+  resize(id: string, subnet: string, allocated: readonly string[]): Promise<NetworkRecord> {
     return this.#locked(async () => {
       const old = this.#records.get(id)
       if (!old) throw notFound('noSuchNetwork', `no network ${id}`, { network: id })
       if (PREDEFINED.includes(old.name) || !OWN_IPAM.includes(old.ipam.driver) || !BUILT_IN.includes(old.driver))
         throw forbidden('notResizable', `the subnet of network ${old.name} cannot be changed: it comes from daemon settings or a plugin`)
-      const pools = grownPools(old, subnet)
-      this.#subnets.admit(old, pools, id)
-      if (old.driver === 'bridge') await this.#neighbours.admit(old.name, pools, this.#bridges())
+      const pools = expandPools(old, subnet)
+      this.#subnets.checkOverlap(old, pools, id)
+      if (old.driver === 'bridge') await this.#conflicts.checkOverlap(old.name, pools, this.#bridges())
       const network = { ...old, ipam: { ...old.ipam, pools } }
       await this.#store.put(id, network)
-      this.#admit(id, network)
-      for (const address of lent) this.addresses.claim(network, address)
-      await this.#realize(network, false)
-      if (old.driver === 'bridge') await this.bridge.narrow(old, network)
+      this.#register(id, network)
+      for (const address of allocated) this.addresses.claim(network, address)
+      await this.#setUp(network, false)
+      if (old.driver === 'bridge') await this.bridge.removeOldAddresses(old, network)
       await this.deps.firewall.apply()
       return network
     })
@@ -288,14 +288,14 @@ export class LocalNetworks {
    * Checks a new network as far as that is possible without asking anybody. Returns it with the settings that it takes
    * from a config-only network.
    */
-  #checked(given: LocalNetworkSpec, as: CreatedAs): LocalNetworkSpec {
+  #validate(given: LocalNetworkSpec, as: CreateNetworkOptions): LocalNetworkSpec {
     checkName(given.name)
     if (!as.sameName && [...this.list(), ...this.#changing.values()].some((n) => n.name === given.name))
       throw conflict('networkNameInUse', `network with name ${given.name} already exists`, { network: given.name })
-    const merged = this.#configured(given)
+    const merged = this.#applyConfigFrom(given)
     // Without a parent such a network is internal, as with Docker.
-    const leadsNowhere = SUB_INTERFACES.includes(merged.driver) && !merged.options.parent && !merged.configOnly
-    const configured = leadsNowhere ? { ...merged, internal: true } : merged
+    const hasNoUplink = SUB_INTERFACES.includes(merged.driver) && !merged.options.parent && !merged.configOnly
+    const configured = hasNoUplink ? { ...merged, internal: true } : merged
     const spec = { ...configured, ipam: { ...configured.ipam, driver: configured.ipam.driver || 'default' } }
     checkDriver(spec)
     return spec
@@ -304,19 +304,19 @@ export class LocalNetworks {
   async #add(record: NetworkRecord): Promise<NetworkRecord> {
     await this.#store.put(record.id, record)
     try {
-      await this.#realize(record, true)
+      await this.#setUp(record, true)
       await this.deps.firewall.apply()
       if (routesIpv6(record)) await this.#forwardIpv6()
     } catch (e) {
-      await this.#undo(record)
+      await this.#rollBack(record)
       throw e
     }
     // From here on the network can be found and joined, since everything that an endpoint needs exists.
-    this.#admit(record.id, record)
+    this.#register(record.id, record)
     return record
   }
 
-  async #undo(n: NetworkRecord): Promise<void> {
+  async #rollBack(n: NetworkRecord): Promise<void> {
     await this.#store.delete(n.id)
     if (n.driver !== 'bridge' || n.configOnly) return
     try {
@@ -327,7 +327,7 @@ export class LocalNetworks {
   }
 
   /** Adds the settings of a config-only network to the given ones, which take precedence. */
-  #configured(spec: LocalNetworkSpec): LocalNetworkSpec {
+  #applyConfigFrom(spec: LocalNetworkSpec): LocalNetworkSpec {
     if (spec.configFrom === null || spec.configFrom === '') return spec
     const base = this.byName(spec.configFrom)
     if (!base?.configOnly)
@@ -343,16 +343,16 @@ export class LocalNetworks {
     }
   }
 
-  #admit(id: string, n: NetworkRecord): void {
+  #register(id: string, n: NetworkRecord): void {
     this.#records.set(id, n)
-    this.addresses.admit(n)
+    this.addresses.addNetwork(n)
   }
 
   /**
    * Makes the network in the kernel. `isNew`: something that the host lacks refuses the creation; at a later start it
    * is only reported.
    */
-  async #realize(n: NetworkRecord, isNew: boolean): Promise<void> {
+  async #setUp(n: NetworkRecord, isNew: boolean): Promise<void> {
     if (n.configOnly) return
     if (SUB_INTERFACES.includes(n.driver)) {
       try {
@@ -371,7 +371,7 @@ export class LocalNetworks {
     await this.bridge.ensure(n)
   }
 
-  #plain(name: string): NetworkRecord {
+  #emptyRecord(name: string): NetworkRecord {
     return {
       id: newHexId(),
       name,
@@ -395,8 +395,8 @@ export class LocalNetworks {
   async #ensureDefault(): Promise<void> {
     const old = this.byName('bridge')
     const isWanted = this.ctx.options.bridge !== 'none'
-    const wanted = isWanted ? await this.#default.wanted(old, () => this.#plain('bridge')) : null
-    if (!wanted) await this.#default.dropLeftBridge()
+    const wanted = isWanted ? await this.#default.wanted(old, () => this.#emptyRecord('bridge')) : null
+    if (!wanted) await this.#default.removeLeftoverBridge()
     if (JSON.stringify(wanted) === JSON.stringify(old)) return
     const place = (n: NetworkRecord): string =>
       JSON.stringify([bridgeName(n), n.ipam.pools.map((p) => [p.subnet, p.gateway])])
@@ -404,11 +404,11 @@ export class LocalNetworks {
     if (!wanted) {
       await this.#store.delete(old!.id)
       this.#records.delete(old!.id)
-      this.addresses.drop(old!.id)
+      this.addresses.removeNetwork(old!.id)
       return
     }
     await this.#store.put(wanted.id, wanted)
-    this.#admit(wanted.id, wanted)
+    this.#register(wanted.id, wanted)
   }
 }
 

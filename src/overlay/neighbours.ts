@@ -2,22 +2,22 @@ import { forbidden } from '../common/index.js'
 import type { OverlayContext } from './context.js'
 import type { IpamPool, NetworkRecord } from './contract.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, EGRESS_NETWORK, egressBridge } from './drivers/bridge-options.js'
-import { isOfShoal, linkAlias } from './drivers/link-alias.js'
+import { isShoalLink, linkAlias } from './drivers/link-alias.js'
 import { contains, isIpv4, isV6, overlaps, parseCidr, parseIp } from './ipam/ip.js'
-import { completePool, type Subnets } from './ipam/subnets.js'
+import { completePool, type SubnetAllocator } from './ipam/subnets.js'
 import type { AddressState, LinkState, RouteState } from './native.js'
 import { programPath } from './programs.js'
 
 /** Kinds of bridge ports that connect a container or a virtual machine, and not another host. */
-const INNER_PORTS = ['veth', 'tun', 'vxlan']
+const GUEST_PORT_KINDS = ['veth', 'tun', 'vxlan']
 
 /**
  * Bridges of other programs for networks inside this host, such as docker0 of dockerd and virbr0 of libvirt. `own`: the
  * names of our bridges; `ownAlias`: the beginning of the alias of everything that this daemon has made, since the
  * bridge of a removed network exists for a moment longer. Pure.
  */
-export function neighbourBridges(links: readonly LinkState[], own: ReadonlySet<string>, ownAlias: string): string[] {
-  const outer = new Set(links.filter((l) => l.master !== '' && !INNER_PORTS.includes(l.kind)).map((l) => l.master))
+export function foreignBridges(links: readonly LinkState[], own: ReadonlySet<string>, ownAlias: string): string[] {
+  const outer = new Set(links.filter((l) => l.master !== '' && !GUEST_PORT_KINDS.includes(l.kind)).map((l) => l.master))
   return links
     .filter((l) => l.kind === 'bridge' && !own.has(l.name) && !l.alias.startsWith(ownAlias) && !outer.has(l.name))
     .map((l) => l.name)
@@ -50,7 +50,7 @@ export function displacedBy(
 }
 
 /** A block that one of our networks and a bridge of another program both have. */
-export interface Shared {
+export interface SubnetConflict {
   readonly subnet: string
   readonly bridge: string
 }
@@ -59,16 +59,16 @@ export interface Shared {
  * Detects conflicts with other engines on this host. Where dockerd is installed, our names and default subnets differ
  * from its own, whichever starts first. So this concerns older networks, and subnets that a user chose.
  */
-export class Neighbours {
+export class BridgeConflicts {
   /** What was reported, so that it is reported once. */
-  readonly #told = new Set<string>()
+  readonly #logged = new Set<string>()
 
   constructor(private readonly ctx: OverlayContext) {}
 
   /** Null if no bridge of another program has an address in the blocks. `own`: the names of our bridges. */
-  async sharing(pools: readonly Pick<IpamPool, 'subnet'>[], own: Iterable<string>): Promise<Shared | null> {
+  async findConflict(pools: readonly Pick<IpamPool, 'subnet'>[], own: Iterable<string>): Promise<SubnetConflict | null> {
     const bridges = new Set(
-      neighbourBridges(await this.ctx.native.netLinks(null), new Set(own), linkAlias(this.ctx, '')),
+      foreignBridges(await this.ctx.native.netLinks(null), new Set(own), linkAlias(this.ctx, '')),
     )
     for (const a of bridges.size === 0 ? [] : await this.ctx.native.netAddresses(null)) {
       const block = bridges.has(a.dev) ? parseCidr(`${a.address}/${a.prefix}`) : null
@@ -83,12 +83,12 @@ export class Neighbours {
    * Whether an older network can keep one of Docker's device names. It cannot if dockerd has created the device, has
    * taken ours over, or will do so when it starts.
    */
-  async leavesName(device: string): Promise<boolean> {
+  async canKeepName(device: string): Promise<boolean> {
     const links = await this.ctx.native.netLinks(null)
     const link = links.find((l) => l.name === device)
     if (!link) return (await programPath(this.ctx.options.dockerProgram)) === null
-    const isOurs = isOfShoal(this.ctx, link.alias)
-    if (!isOurs || !links.some((l) => l.master === device && !isOfShoal(this.ctx, l.alias))) return isOurs
+    const isOurs = isShoalLink(this.ctx, link.alias)
+    if (!isOurs || !links.some((l) => l.master === device && !isShoalLink(this.ctx, l.alias))) return isOurs
     // Containers of others are on it, so it belongs to them from here on.
     await this.ctx.native.netLink(null, [{ op: 'linkSet', name: device, alias: 'left to dockerd' }])
     return false
@@ -97,19 +97,19 @@ export class Neighbours {
   /**
    * At startup, adjusts the network to avoid conflicts. An automatic subnet is replaced unless containers run on it.
    */
-  async fit(n: NetworkRecord, own: readonly string[], subnets: Subnets): Promise<NetworkRecord> {
+  async resolveConflicts(n: NetworkRecord, own: readonly string[], subnets: SubnetAllocator): Promise<NetworkRecord> {
     if (n.driver !== 'bridge' || n.configOnly) return n
     const device = bridgeName(n)
-    const moves = n.name === EGRESS_NETWORK && DOCKERS_BRIDGES.includes(device) && !(await this.leavesName(device))
+    const moves = n.name === EGRESS_NETWORK && DOCKERS_BRIDGES.includes(device) && !(await this.canKeepName(device))
     const named = moves
       ? { ...n, options: { ...n.options, [BRIDGE_OPTION.name]: egressBridge(this.ctx.options.instance) } }
       : n
-    const shared = await this.sharing(n.ipam.pools, moves ? own.filter((b) => b !== device) : own)
+    const shared = await this.findConflict(n.ipam.pools, moves ? own.filter((b) => b !== device) : own)
     const isUp = (await this.ctx.native.netLinks(null)).some((l) => l.name === bridgeName(named))
     if (!shared || isUp || !n.ipam.pools.every((p) => p.isAutomatic)) return named
     const pools: IpamPool[] = []
     for (const p of n.ipam.pools) {
-      const subnet = await subnets.free(n.name, isV6(p.subnet) ? 6 : 4)
+      const subnet = await subnets.findFree(n.name, isV6(p.subnet) ? 6 : 4)
       pools.push(completePool(n.name, { isAutomatic: true, subnet }))
     }
     this.ctx.log.warn('network subnet is in use by another program, allocating a new one', {
@@ -124,8 +124,8 @@ export class Neighbours {
    * @throws if the bridge would have a subnet that another program or the host itself uses. `own`: the names of our
    * bridges, including the new one
    */
-  async admit(network: string, pools: readonly IpamPool[], own: readonly string[]): Promise<void> {
-    const shared = await this.sharing(pools, own)
+  async checkOverlap(network: string, pools: readonly IpamPool[], own: readonly string[]): Promise<void> {
+    const shared = await this.findConflict(pools, own)
     if (shared)
       throw forbidden(
         'subnetOverlap',
@@ -138,7 +138,7 @@ export class Neighbours {
     const { native } = this.ctx
     const [addresses, routes] = await Promise.all([native.netAddresses(null), native.netRoutes(null)])
     const links = await native.netLinks(null)
-    const foreign = links.filter((l) => !own.includes(l.name) && !isOfShoal(this.ctx, l.alias)).map((l) => l.name)
+    const foreign = links.filter((l) => !own.includes(l.name) && !isShoalLink(this.ctx, l.alias)).map((l) => l.name)
     const isForeign = ({ dev }: { readonly dev: string }): boolean => foreign.includes(dev)
     for (const pool of chosen) {
       const lost = displacedBy(pool, { addresses: addresses.filter(isForeign), routes: routes.filter(isForeign) })
@@ -152,13 +152,13 @@ export class Neighbours {
   }
 
   /** Reports subnets that another program has taken since. */
-  async look(networks: readonly NetworkRecord[]): Promise<void> {
+  async logConflicts(networks: readonly NetworkRecord[]): Promise<void> {
     const bridges = networks.filter((n) => n.driver === 'bridge' && !n.configOnly)
     const own = bridges.map(bridgeName)
     for (const n of bridges) {
-      const shared = await this.sharing(n.ipam.pools, own)
-      if (!shared || this.#told.has(n.id + shared.bridge)) continue
-      this.#told.add(n.id + shared.bridge)
+      const shared = await this.findConflict(n.ipam.pools, own)
+      if (!shared || this.#logged.has(n.id + shared.bridge)) continue
+      this.#logged.add(n.id + shared.bridge)
       this.ctx.log.error(
         'network subnet is in use by another program: its containers may be unreachable; recreate the network with another subnet, or move the other one',
         { network: n.name, ...shared },

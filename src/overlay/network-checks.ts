@@ -2,7 +2,7 @@ import { conflict, forbidden, invalid } from '../common/index.js'
 import type { LocalNetworkSpec, NetworkRecord } from './contract.js'
 import { BRIDGE_OPTION, bridgeName } from './drivers/bridge-options.js'
 import type { Attachment } from './drivers/driver.js'
-import { subInterfaceFault } from './drivers/sub-interface.js'
+import { validateSubInterfaceOptions } from './drivers/sub-interface.js'
 import { isIpv4 } from './ipam/ip.js'
 import { poolsOf } from './ipam/subnets.js'
 
@@ -25,7 +25,7 @@ export function checkDriver(spec: LocalNetworkSpec): void {
   if (spec.driver === 'host' || spec.driver === 'null' || spec.driver === 'none')
     throw forbidden('singleInstance', `only one network of driver "${spec.driver}" can exist: use the one that does`)
   if (spec.driver === 'bridge') checkBridge(spec)
-  const fault = subInterfaceFault(spec)
+  const fault = validateSubInterfaceOptions(spec)
   if (fault !== null) throw invalid('networkOption', `network ${spec.name}: ${fault}`)
 }
 

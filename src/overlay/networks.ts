@@ -11,7 +11,7 @@ import { linkAlias } from './drivers/link-alias.js'
 import { findNetwork } from './find-network.js'
 import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import { HostFirewall } from './firewall/host-firewall.js'
-import { FirewallKeeper } from './firewall/keeper.js'
+import { FirewallReconciler } from './firewall/keeper.js'
 import { PortReservations } from './firewall/port-reservations.js'
 import { Forwarding } from './forwarding.js'
 import { HostRoutes } from './host-routes.js'
@@ -20,12 +20,12 @@ import { LocalNetworks } from './local-networks.js'
 import { loadNetNative } from './native.js'
 import { type OverlayOptionsInput, overlayOptions } from './options.js'
 import { PluginCalls } from './plugins/calls.js'
-import { PluginDebts } from './plugins/debts.js'
+import { PendingReleases } from './plugins/debts.js'
 import { NodeDiscovery } from './plugins/node-discovery.js'
 import { Sandboxes } from './sandboxes.js'
 import { ClusterNetworks } from './swarm/cluster-networks.js'
 import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
-import { isUnbornVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
+import { isTempVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
 
 const BUILT_IN_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay']
 
@@ -53,29 +53,29 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   // Local and cluster networks see each other through narrow interfaces: the former avoid the cluster's subnets, and
   // the latter use a local network as their gateway bridge.
   const calls = new PluginCalls(modules.plugins ?? null)
-  const debts = new PluginDebts(ctx, calls)
+  const releases = new PendingReleases(ctx, calls)
   const local: LocalNetworks = new LocalNetworks(ctx, {
     firewall,
     forwarding,
     calls,
-    debts,
+    releases,
     clusterSubnets: () => cluster.list().flatMap((n) => n.ipam.pools.map((p) => p.subnet)),
   })
   const mesh = new IngressMesh(ctx, reservations, firewall)
   const cluster = new ClusterNetworks(ctx, local, mesh)
-  const sandboxes = new Sandboxes(ctx, local, cluster, firewall, reservations, debts)
+  const sandboxes = new Sandboxes(ctx, local, cluster, firewall, reservations, releases)
 
-  const keeper = new FirewallKeeper(ctx, {
+  const reconciler = new FirewallReconciler(ctx, {
     firewall,
     tables: [firewall.writer, firewall.isolation.writer, mesh.host],
     foreign: new ForeignFirewalls(ctx),
     passes: () => ({ bridges: firewall.bridges, relayed: firewall.relayed, ...mesh.senders }),
-    lookAround: () => local.lookAround(),
+    checkSubnetConflicts: () => local.checkSubnetConflicts(),
   })
 
   const setup = new NetworkSetup(ctx, cluster)
   const doctor = new Doctor(ctx, {
-    networks: (ids) => cluster.here(ids),
+    networks: (ids) => cluster.expectedNetworks(ids),
     mesh: () => mesh,
     repair: (id) => cluster.repair(id),
   })
@@ -87,12 +87,12 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
 
   /** Removes what a crash has left in the kernel: links and namespaces that have our mark and belong to nobody. */
   async function sweep(): Promise<void> {
-    const own = sandboxes.belongings()
-    const clusters = cluster.belongings()
+    const own = sandboxes.resourcesInUse()
+    const clusters = cluster.resourcesInUse()
     const netns = new Set([...own.netns, ...clusters.netns])
     const wanted = new Set([...own.links, ...clusters.links, ...local.links()])
     for (const l of await ctx.native.netLinks(null)) {
-      const ours = l.alias.startsWith(linkAlias(ctx, '')) || isUnbornVxlan(ctx, l.name, l.kind)
+      const ours = l.alias.startsWith(linkAlias(ctx, '')) || isTempVxlan(ctx, l.name, l.kind)
       if (!ours || wanted.has(l.name)) continue
       ctx.log.info('removing a leftover link', { link: l.name, alias: l.alias })
       await ctx.native.netLink(null, [{ op: 'linkDel', name: l.name, tolerate: ['ENODEV'] }])
@@ -111,40 +111,40 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await mkdir(ctx.options.root, { recursive: true, mode: 0o700 })
       await mkdir(ctx.options.runDir, { recursive: true, mode: 0o711 })
       await forwarding.load()
-      await debts.load()
+      await releases.load()
       await local.start()
       await cluster.load(sandboxes)
       await sandboxes.start(keep)
       await local.forward()
       await cluster.resume()
       await sweep()
-      await keeper.start()
+      await reconciler.start()
       // Plugins are not waited for, since nothing on this host depends on one that does not answer.
-      debts.open(new Set([...networks().map((n) => n.id), ...sandboxes.endpointIds()]))
+      releases.open(new Set([...networks().map((n) => n.id), ...sandboxes.endpointIds()]))
       void local.replay((id) => sandboxes.endpoints(id).flatMap(addressesIn))
     },
     async stop() {
       calls.stop()
       await ctx.locks.idle()
-      await keeper.stop(sandboxes.belongings().netns.size === 0)
-      await debts.stop()
+      await reconciler.stop(sandboxes.resourcesInUse().netns.size === 0)
+      await releases.stop()
       await sandboxes.stop()
-      await cluster.stop(sandboxes.belongings().netns.size > 0)
+      await cluster.stop(sandboxes.resourcesInUse().netns.size > 0)
     },
     async createNetwork(spec, sameName = false, id) {
       const network = await local.create(spec, { sameName, ...(id ? { id } : {}) })
-      await keeper.follow()
-      discovery.tell()
+      await reconciler.sync()
+      discovery.notify()
       return network
     },
     async removeNetwork(id) {
       await local.remove(id, () => sandboxes.attachmentsOf(id))
-      await keeper.follow()
+      await reconciler.sync()
     },
     async resizeNetwork(id, subnet) {
       const network = await local.resize(id, subnet, sandboxes.endpoints(id).flatMap(addressesIn))
-      await sandboxes.grown(network)
-      await keeper.follow()
+      await sandboxes.subnetExpanded(network)
+      await reconciler.sync()
       return network
     },
     networks,
@@ -158,13 +158,13 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     sandbox: (id) => sandboxes.find(id),
     async join(id, network, request) {
       const endpoint = await sandboxes.join(id, network, request)
-      await keeper.follow() // the first container on a cluster network also creates the gateway bridge
+      await reconciler.sync() // the first container on a cluster network also creates the gateway bridge
       return endpoint
     },
     leave: (id, network) => sandboxes.leave(id, network),
     async publish(id, wanted) {
       const ports = await sandboxes.publish(id, wanted)
-      await keeper.follow()
+      await reconciler.sync()
       return ports
     },
     setLinks: (id, links) => sandboxes.setLinks(id, links),
@@ -177,17 +177,17 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     },
     async clusterLeft() {
       await cluster.clusterLeft()
-      await keeper.follow()
+      await reconciler.sync()
       discovery.set(new Map())
     },
     async applyMembers(members) {
       await cluster.applyMembers(members)
-      await keeper.follow()
+      await reconciler.sync()
       discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
     },
     async applyNetworkUpdate(update) {
       await setup.applyUpdate(update)
-      await keeper.follow() // the relay may serve other ports now
+      await reconciler.sync() // the relay may serve other ports now
     },
     keepNetworks: (ids) => cluster.keepNetworks(ids),
     ensureSwarmNetwork: (network) => setup.ensure(network),
@@ -203,7 +203,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     subnetConflicts: () => routes.conflicts(cluster.list()),
     async requireDriver(driver) {
       if (!BUILT_IN_DRIVERS.includes(driver))
-        await calls.tell({ plugin: driver, method: 'NetworkDriver.GetCapabilities', body: {} })
+        await calls.requestOnce({ plugin: driver, method: 'NetworkDriver.GetCapabilities', body: {} })
     },
     async examine(ids, repair) {
       await routes.read()

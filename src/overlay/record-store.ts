@@ -6,7 +6,7 @@ import { type Logger, syncDirectory } from '../common/index.js'
 /**
  * What a record must survive: a power failure (fsync of file and directory), or only a daemon restart (kernel state).
  */
-export type Outlives =
+export type Durability =
   | 'power'
   | 'process'
   /** The same for small records in the exec root, usually a tmpfs, where a synchronous write beats the thread pool. */
@@ -16,7 +16,7 @@ export type Outlives =
 export class RecordStore<T> {
   constructor(
     private readonly dir: string,
-    private readonly outlives: Outlives,
+    private readonly durability: Durability,
     private readonly log: Logger,
   ) {}
 
@@ -45,7 +45,7 @@ export class RecordStore<T> {
   async put(id: string, record: T): Promise<void> {
     const path = join(this.dir, `${id}.json`)
     try {
-      if (this.outlives === 'process, in memory') {
+      if (this.durability === 'process, in memory') {
         writeFileSync(`${path}.new`, JSON.stringify(record), { mode: 0o600 })
         renameSync(`${path}.new`, path)
         return
@@ -53,7 +53,7 @@ export class RecordStore<T> {
       const file = await open(`${path}.new`, 'w', 0o600)
       try {
         await file.writeFile(JSON.stringify(record))
-        if (this.outlives === 'power') await file.sync()
+        if (this.durability === 'power') await file.sync()
       } finally {
         await file.close()
       }
@@ -62,13 +62,13 @@ export class RecordStore<T> {
       await rm(`${path}.new`, { force: true }) // on a full disk, for example
       throw caught
     }
-    if (this.outlives === 'power') await syncDirectory(this.dir)
+    if (this.durability === 'power') await syncDirectory(this.dir)
   }
 
   async delete(id: string): Promise<void> {
     const path = join(this.dir, `${id}.json`)
-    if (this.outlives === 'process, in memory') rmSync(path, { force: true })
+    if (this.durability === 'process, in memory') rmSync(path, { force: true })
     else await rm(path, { force: true })
-    if (this.outlives === 'power') await syncDirectory(this.dir)
+    if (this.durability === 'power') await syncDirectory(this.dir)
   }
 }

@@ -2,7 +2,7 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import { conflict, forbidden, invalid, notFound, unavailable } from '../common/index.js'
-import type { ClusterSide, NetworkChange } from './cluster-side.js'
+import type { ClusterNetworkProvider, NetworkChange } from './cluster-side.js'
 import type { OverlayContext } from './context.js'
 import type {
   EndpointRecord,
@@ -14,22 +14,22 @@ import type {
   SandboxLink,
   SandboxSpec,
 } from './contract.js'
-import type { ContainerHere } from './doctor/here.js'
+import type { LocalContainer } from './doctor/here.js'
 import type { Attachment } from './drivers/driver.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
 import type { PortReservations } from './firewall/port-reservations.js'
 import type { LocalNetworks } from './local-networks.js'
 import { hasErrno, isNativeError, type LinkOperation } from './native.js'
-import type { PluginDebts } from './plugins/debts.js'
+import type { PendingReleases } from './plugins/debts.js'
 import { RecordStore } from './record-store.js'
 import { Discovery, hasNames } from './sandbox/discovery.js'
 import { Endpoints } from './sandbox/endpoints.js'
 import { chooseGateway, chooseIpv6Gateway, dnsNamesOf } from './sandbox/gateway.js'
-import { grownBy } from './sandbox/grown.js'
-import { type Live, ownsNetns, type SandboxRecord } from './sandbox/live.js'
+import { planExpansion } from './sandbox/grown.js'
+import { type SandboxState, ownsNetns, type SandboxRecord } from './sandbox/live.js'
 import { PublishedPorts } from './sandbox/published-ports.js'
 import { SandboxFiles } from './sandbox/sandbox-files.js'
-import { touched } from './touched.js'
+import { changeScope } from './touched.js'
 
 const NOT_SERVED = { isServed: false, table: null, table6: null, namesInFile: null }
 
@@ -38,7 +38,7 @@ const NOT_SERVED = { isServed: false, table: null, table6: null, namesInFile: nu
  * made in order.
  */
 export class Sandboxes {
-  readonly #live = new Map<string, Live>()
+  readonly #live = new Map<string, SandboxState>()
   readonly #store: RecordStore<SandboxRecord>
   readonly #files: SandboxFiles
   readonly #discovery: Discovery
@@ -49,10 +49,10 @@ export class Sandboxes {
   constructor(
     private readonly ctx: OverlayContext,
     private readonly local: LocalNetworks,
-    private readonly cluster: ClusterSide,
+    private readonly cluster: ClusterNetworkProvider,
     private readonly firewall: HostFirewall,
     reservations: PortReservations,
-    debts: PluginDebts,
+    releases: PendingReleases,
   ) {
     this.#store = new RecordStore(join(ctx.options.runDir, 'sandboxes'), 'process, in memory', ctx.log)
     this.#files = new SandboxFiles(ctx)
@@ -65,10 +65,10 @@ export class Sandboxes {
     this.#endpoints = new Endpoints(ctx, {
       local,
       cluster,
-      debts,
+      releases,
       save: (s) => this.#save(s),
       changed: ({ networkId, dnsNames, ipv4Address, ipv6Address }) =>
-        this.#discovery.forget(networkId, touched(dnsNames, [ipv4Address, ipv6Address])),
+        this.#discovery.invalidate(networkId, changeScope(dnsNames, [ipv4Address, ipv6Address])),
     })
     this.#ports = new PublishedPorts(ctx, { firewall, reservations, networkOf: (id) => this.#networkOrNull(id) })
     this.#netnsDir = join(ctx.options.runDir, 'netns')
@@ -94,7 +94,7 @@ export class Sandboxes {
       this.#endpoints.claim(s)
       // This is done for all of them before anything is written, so that a port of a running container is never missing
       // from the table.
-      this.#ports.lead(s)
+      this.#ports.stageRules(s)
     }
     await this.#discovery.start()
     for (const id of dead) await this.delete(id)
@@ -106,12 +106,12 @@ export class Sandboxes {
   /** Closes this process's sockets. Namespaces, links, tables and names stay. */
   async stop(): Promise<void> {
     await this.#endpoints.settled()
-    await this.#discovery.stop(this.belongings().netns.size === 0)
+    await this.#discovery.stop(this.resourcesInUse().netns.size === 0)
     this.#ports.stop(this.#live.values())
   }
 
   /** The namespace files and host-side links that belong to a container. All others are leftovers. */
-  belongings(): { readonly netns: ReadonlySet<string>; readonly links: ReadonlySet<string> } {
+  resourcesInUse(): { readonly netns: ReadonlySet<string>; readonly links: ReadonlySet<string> } {
     const all = [...this.#live.values()]
     return {
       netns: new Set(all.flatMap((s) => (s.netns ? [s.netns] : []))),
@@ -129,7 +129,7 @@ export class Sandboxes {
         throw conflict('sandboxExists', `sandbox ${spec.id} already exists: delete it first`, { sandbox: spec.id })
       const shared = typeof spec.mode === 'object' ? this.#get(spec.mode.shareWith) : null
       const own = spec.mode === 'private' || spec.mode === 'none' ? join(this.#netnsDir, spec.id) : null
-      const live: Live = {
+      const live: SandboxState = {
         spec,
         netns: shared ? shared.netns : own,
         attachments: [],
@@ -140,7 +140,7 @@ export class Sandboxes {
       await this.#save(live)
       try {
         const steps = await Promise.allSettled([
-          own ? this.ctx.native.netnsCreate(own, this.#birthSysctls(spec), users) : null,
+          own ? this.ctx.native.netnsCreate(own, this.#initialSysctls(spec), users) : null,
           shared ? this.#files.copyFrom(spec, shared.spec) : this.#files.writeAll(spec, this.#hostGateway()),
         ])
         for (const step of steps) if (step.status === 'rejected') throw step.reason
@@ -179,11 +179,11 @@ export class Sandboxes {
       this.#checkJoin(s, network)
       const { record } = await this.#endpoints.attach(s, network, request, false)
       try {
-        await this.#settle(s)
-        if (shownIn(record).length > 0) await this.#files.editHosts(s.spec, [], shownIn(record))
+        await this.#reconcile(s)
+        if (hostsAddresses(record).length > 0) await this.#files.editHosts(s.spec, [], hostsAddresses(record))
       } catch (e) {
         await this.#endpoints.detach(s, s.attachments.find((a) => a.record.endpointId === record.endpointId)!)
-        await this.#settle(s)
+        await this.#reconcile(s)
         throw e
       }
       return record
@@ -201,8 +201,8 @@ export class Sandboxes {
         })
       await this.#endpoints.detach(s, attachment)
       await this.cluster.left(networkId)
-      await this.#settle(s)
-      const shown = shownIn(attachment.record)
+      await this.#reconcile(s)
+      const shown = hostsAddresses(attachment.record)
       if (shown.length > 0) await this.#files.editHosts(s.spec, shown, [])
     })
   }
@@ -211,7 +211,7 @@ export class Sandboxes {
     return this.#locked(id, async () => {
       const s = this.#get(id)
       if (s.spec.mode === 'host' || s.spec.mode === 'none') return []
-      if (this.#ports.way(s)?.remote) {
+      if (this.#ports.publishingEndpoint(s)?.remote) {
         // The plugin publishes these ports.
         s.ports = wanted
         await this.#save(s)
@@ -229,7 +229,7 @@ export class Sandboxes {
       s.spec = { ...s.spec, links }
       await this.#save(s)
       await this.#ports.forward(s)
-      await this.#files.exchangeLinks(s.spec, before, links)
+      await this.#files.replaceLinks(s.spec, before, links)
     })
   }
 
@@ -241,9 +241,9 @@ export class Sandboxes {
       await this.#discovery.close(s)
       await this.#ports.release(s)
       const left = s.attachments
-      for (const a of left) await this.#endpoints.letGo(s, a)
+      for (const a of left) await this.#endpoints.detachInBackground(s, a)
       s.attachments = []
-      await this.#discovery.tell()
+      await this.#discovery.flush()
       for (const a of left) await this.cluster.left(a.record.networkId)
       if (ownsNetns(s)) await this.ctx.native.netnsDelete(s.netns!)
       await this.#store.delete(id)
@@ -282,8 +282,8 @@ export class Sandboxes {
           dnsNames: hasNames(this.#network(a.record.networkId)) ? dnsNamesOf(s.spec, a.record.aliases) : [],
         },
       }))
-      for (const a of s.attachments) this.#discovery.forget(a.record.networkId)
-      await Promise.all([this.#save(s), this.#discovery.tell()])
+      for (const a of s.attachments) this.#discovery.invalidate(a.record.networkId)
+      await Promise.all([this.#save(s), this.#discovery.flush()])
     })
   }
 
@@ -302,7 +302,7 @@ export class Sandboxes {
   }
 
   /** Containers on the network that have a namespace of their own. */
-  containersOf(networkId: string): readonly ContainerHere[] {
+  containersOf(networkId: string): readonly LocalContainer[] {
     return [...this.#live.values()].flatMap((s) =>
       s.netns === null || !ownsNetns(s)
         ? []
@@ -313,13 +313,13 @@ export class Sandboxes {
   }
 
   /** To be called when the network's subnets have grown. Its containers get routes to the new addresses. */
-  async grown(network: NetworkRecord): Promise<void> {
+  async subnetExpanded(network: NetworkRecord): Promise<void> {
     for (const s of [...this.#live.values()])
-      if (s.netns !== null && s.attachments.some((a) => grownBy(a, network) !== null))
+      if (s.netns !== null && s.attachments.some((a) => planExpansion(a, network) !== null))
         await this.#locked(s.spec.id, async () => {
-          const routes = s.attachments.flatMap((a) => grownBy(a, network)?.routes ?? [])
+          const routes = s.attachments.flatMap((a) => planExpansion(a, network)?.routes ?? [])
           await this.ctx.native.netLink(s.netns, routes)
-          s.attachments = s.attachments.map((a) => grownBy(a, network)?.attachment ?? a)
+          s.attachments = s.attachments.map((a) => planExpansion(a, network)?.attachment ?? a)
           await this.#save(s)
         })
   }
@@ -335,7 +335,7 @@ export class Sandboxes {
    * ones.
    */
   async networkChanged(networkId: string, { died, revived, touched: only }: NetworkChange): Promise<void> {
-    this.#discovery.forget(networkId, only)
+    this.#discovery.invalidate(networkId, only)
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
     if (on.length === 0) return
     // One broken container must not block the update of the others.
@@ -357,10 +357,10 @@ export class Sandboxes {
     }
     const results = await balanced
     // DNS records are sent last, so that a name always resolves to a working virtual IP.
-    await this.#discovery.tell()
+    await this.#discovery.flush()
     if (died.length > 0) {
-      const places = [...new Set(on.flatMap((s) => s.netns ?? []))]
-      await this.ctx.native.netConntrackDelete(places, { removedPeers: died })
+      const namespaces = [...new Set(on.flatMap((s) => s.netns ?? []))]
+      await this.ctx.native.netConntrackDelete(namespaces, { removedPeers: died })
     }
     for (const r of results) if (r.status === 'rejected') throw r.reason
   }
@@ -370,12 +370,12 @@ export class Sandboxes {
     for (const s of [...this.#live.values()])
       if (s.attachments.some((a) => a.record.networkId === networkId && !a.hidden))
         await this.leave(s.spec.id, networkId)
-    this.#discovery.forget(networkId)
+    this.#discovery.invalidate(networkId)
   }
 
   // ------------------------------------------------------------ attach, detach
 
-  #checkJoin(s: Live, network: NetworkRecord): void {
+  #checkJoin(s: SandboxState, network: NetworkRecord): void {
     const fields = { sandbox: s.spec.id, network: network.name }
     if (typeof s.spec.mode === 'object')
       throw forbidden(
@@ -405,7 +405,7 @@ export class Sandboxes {
   /**
    * Reconciles default route, gateway bridge, DNS, virtual IPs and published ports with the container's attachments.
    */
-  async #settle(s: Live): Promise<void> {
+  async #reconcile(s: SandboxState): Promise<void> {
     if (s.spec.mode !== 'private') return
     const choice = chooseGateway(s.attachments, (id) => this.#networkOrNull(id))
     let egress = s.attachments.find((a) => a.hidden)
@@ -423,33 +423,33 @@ export class Sandboxes {
         : { op: 'routeDel', to: 'default', tolerate: ['ESRCH'] },
       ...(gateway6 ? [defaultIpv6Route(gateway6)] : []),
     ]
-    const steps = await Promise.allSettled([this.ctx.native.netLink(s.netns, routes), this.#discovery.settle(s)])
+    const steps = await Promise.allSettled([this.ctx.native.netLink(s.netns, routes), this.#discovery.reconcile(s)])
     for (const step of steps) if (step.status === 'rejected') throw step.reason
     await this.#program(s)
-    if (s.ports.length > 0 || s.spec.links?.length) await this.#ports.follow(s, () => this.#save(s))
+    if (s.ports.length > 0 || s.spec.links?.length) await this.#ports.updateEndpoint(s, () => this.#save(s))
   }
 
   /** Has the plugin whose endpoint has the default route publish the ports. Others that did so stop. */
-  async #program(s: Live): Promise<void> {
-    const way = this.#ports.way(s)
+  async #program(s: SandboxState): Promise<void> {
+    const publishing = this.#ports.publishingEndpoint(s)
     for (const a of s.attachments) {
-      if (!a.remote || (a !== way && a.remote.programmed === undefined)) continue
+      if (!a.remote || (a !== publishing && a.remote.programmed === undefined)) continue
       const n = this.#network(a.record.networkId)
       const { remote } = this.local
-      await this.#endpoints.become(s, a, await (a === way ? remote.program(n, a, s.ports) : remote.unprogram(n, a)))
+      await this.#endpoints.replaceAttachment(s, a, await (a === publishing ? remote.program(n, a, s.ports) : remote.unprogram(n, a)))
     }
   }
 
   // ------------------------------------------------------------ after a restart of the daemon
 
   /** Restores what lived in the old process: sockets, reserved ports, and the knowledge of tables. */
-  async #resume(s: Live): Promise<void> {
+  async #resume(s: SandboxState): Promise<void> {
     await this.#ports.resume(s)
     try {
       for (const a of s.attachments.filter((x) => x.isUnfinished)) await this.#endpoints.detach(s, a)
       if (s.spec.mode === 'private') {
-        await this.#settle(s)
-        await this.#discovery.tidy(s)
+        await this.#reconcile(s)
+        await this.#discovery.removeStaleTables(s)
       }
     } catch (e) {
       this.ctx.log.error('failed to restore sandbox', { sandbox: s.spec.id, error: String(e) })
@@ -472,7 +472,7 @@ export class Sandboxes {
     return this.ctx.locks.run(`sandbox:${id}`, work)
   }
 
-  #get(id: string): Live {
+  #get(id: string): SandboxState {
     const s = this.#live.get(id)
     if (!s) throw notFound('noSuchSandbox', `no network sandbox ${id}`, { sandbox: id })
     return s
@@ -492,7 +492,7 @@ export class Sandboxes {
     return this.ctx.options.hostGateway ?? this.local.byName('bridge')?.ipam.pools[0]?.gateway ?? ''
   }
 
-  #birthSysctls(spec: SandboxSpec): Record<string, string> {
+  #initialSysctls(spec: SandboxSpec): Record<string, string> {
     const own = Object.entries(spec.sysctls).filter(([k]) => k.startsWith('net.'))
     return {
       // The loopback keeps ::1. Links that are made later get no IPv6 address by themselves, except on networks with
@@ -505,12 +505,12 @@ export class Sandboxes {
     }
   }
 
-  async #save(s: Live): Promise<void> {
+  async #save(s: SandboxState): Promise<void> {
     const { spec, netns, attachments, ports, published } = s
     await this.#store.put(spec.id, { spec, netns, attachments, ports, published })
   }
 
-  #view(s: Live): Sandbox {
+  #view(s: SandboxState): Sandbox {
     return {
       id: s.spec.id,
       netnsPath: s.netns,
@@ -522,7 +522,7 @@ export class Sandboxes {
 }
 
 /** The addresses that the hosts file shows of an endpoint. */
-const shownIn = (e: EndpointRecord): string[] => [e.ipv4Address, e.ipv6Address].filter((a) => a !== '')
+const hostsAddresses = (e: EndpointRecord): string[] => [e.ipv4Address, e.ipv6Address].filter((a) => a !== '')
 
 const defaultIpv6Route = ({ record }: Attachment): LinkOperation => ({
   op: 'routeReplace',

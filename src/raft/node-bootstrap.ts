@@ -25,16 +25,16 @@ const changeEntry = (term: number, index: number, change: ConfChange): Entry => 
 export function initialLog(options: RaftNodeOptions, rng: Rng): LogInit | null {
   const { bootstrap, nodeId, advertiseAddress: address } = options
   if (bootstrap === null || bootstrap.kind === 'forceNewCluster') return null
-  const nobody = { members: [], removed: [] }
+  const noMembers = { members: [], removed: [] }
   if (bootstrap.kind === 'create') {
     const raftId = newRaftId(rng, () => false)
     // The first entry of the first term adds the founder. It is committed from the start.
-    const founder = memberChange('addNode', { raftId, nodeId, address })
+    const firstMember = memberChange('addNode', { raftId, nodeId, address })
     return {
       raftId,
-      joined: nobody,
+      joined: noMembers,
       hardState: { term: 1, vote: 0, commit: 1 },
-      entries: [changeEntry(1, 1, founder)],
+      entries: [changeEntry(1, 1, firstMember)],
     }
   }
   const { raftId, members, removed } = bootstrap

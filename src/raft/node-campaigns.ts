@@ -2,7 +2,7 @@ import type { Clock, Rng, Timer } from '../common/index.js'
 import { type Message, NONE, type RaftId } from './core/index.js'
 
 /** What the repetition of campaigns needs of the node. */
-export interface CampaignsHooks {
+export interface ElectionRetryHooks {
   readonly clock: Clock
   readonly rng: Rng
   /** One tick, in ms. The first wait takes one to two of them. */
@@ -14,7 +14,7 @@ export interface CampaignsHooks {
 }
 
 /** The state of the core, after all its Readies were carried out. */
-export interface Standing {
+export interface RoleState {
   readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
   readonly lead: RaftId
   readonly term: number
@@ -34,7 +34,7 @@ export interface Standing {
  * after both, starts its wait. The core always campaigns first, so nobody asks before it has missed its leader for an
  * election timeout.
  */
-export class Campaigns {
+export class ElectionRetry {
   #timer: Timer | null = null
   #due = false
   /** How many campaigns were repeated since a leader was last known. */
@@ -42,22 +42,22 @@ export class Campaigns {
   /** The term of this member's newest campaign that a voter refused. */
   #refusedTerm = 0
   /** The reason for the present wait. Another reason begins a new wait. */
-  #waitsIn = ''
+  #waitCause = ''
 
-  constructor(private readonly hooks: CampaignsHooks) {}
+  constructor(private readonly hooks: ElectionRetryHooks) {}
 
   /** To be called with each message before the core gets it. */
-  hear(m: Message, role: Standing['role'], term: number): void {
+  observe(m: Message, role: RoleState['role'], term: number): void {
     if (m.type === 'MsgVoteResp' && m.reject && role === 'candidate' && m.term === term) this.#refusedTerm = term
   }
 
   /** True if the member is to campaign now. */
-  look(s: Standing): boolean {
+  shouldCampaign(s: RoleState): boolean {
     if (s.lead !== NONE) this.#tries = 0
     const cause = this.#cause(s)
-    if (cause !== this.#waitsIn) this.cancel()
+    if (cause !== this.#waitCause) this.cancel()
     if (cause === '') return false
-    this.#waitsIn = cause
+    this.#waitCause = cause
     if (this.#due) {
       this.#tries++
       this.cancel()
@@ -71,7 +71,7 @@ export class Campaigns {
   }
 
   /** Why a campaign is to be repeated; empty if none is. */
-  #cause({ role, lead, term, amongVoters }: Standing): string {
+  #cause({ role, lead, term, amongVoters }: RoleState): string {
     if (!amongVoters || lead !== NONE) return ''
     if (role === 'preCandidate') return `pre-vote ${term}`
     return term === this.#refusedTerm ? `vote ${term}` : ''
@@ -86,6 +86,6 @@ export class Campaigns {
     this.#timer?.cancel()
     this.#timer = null
     this.#due = false
-    this.#waitsIn = ''
+    this.#waitCause = ''
   }
 }

@@ -3,10 +3,10 @@ import { type Clock, conflict, Mutex, notFound, type Rng, ShoalError, unavailabl
 import type { Logger } from '../common/log.js'
 import type { ConfChange, RaftCore, RaftId } from './core/index.js'
 import { newRaftId } from './node-bootstrap.js'
-import { LearnerWatch, type Members, memberChange, removal } from './node-membership.js'
+import { LearnerTracker, type Members, memberChange, removal } from './node-membership.js'
 
 /** What the changes need of the node. */
-export interface ChangesHooks {
+export interface MembershipChangesHooks {
   readonly own: RaftId
   readonly core: RaftCore
   readonly members: Members
@@ -36,15 +36,15 @@ interface Waiter {
  * Makes the changes of the cluster's members while this member leads. They are made one after another, since Raft
  * permits one unapplied change (docs/raft.md, "Membership"). Each resolves when it is applied here.
  */
-export class Changes {
+export class MembershipChanges {
   #waiter: Waiter | null = null
-  readonly #turns = new Mutex()
+  readonly #lock = new Mutex()
   #queued = 0
-  readonly #learners = new LearnerWatch()
+  readonly #learners = new LearnerTracker()
   /** What joining members said about their disks, so that a repeated request gets the same answer. */
   readonly #incarnations = new Map<RaftId, string>()
 
-  constructor(private readonly hooks: ChangesHooks) {}
+  constructor(private readonly hooks: MembershipChangesHooks) {}
 
   add(nodeId: string, address: string, incarnation: string): Promise<RaftMember> {
     const { members, rng, logger } = this.hooks
@@ -108,10 +108,10 @@ export class Changes {
   }
 
   /** To be called at each tick while this member leads. */
-  lookAtLearners(nowMs: number): void {
+  checkLearners(nowMs: number): void {
     const { core, members, logger } = this.hooks
     if (members.confState.learners.length === 0 || this.#queued > 0) return
-    const { promote, drop } = this.#learners.look(core.status(), nowMs)
+    const { promote, drop } = this.#learners.check(core.status(), nowMs)
     const member = promote === null ? undefined : members.get(promote)
     const work = member ? memberChange('addNode', member) : drop !== null ? removal(drop) : null
     if (work === null) return
@@ -154,7 +154,7 @@ export class Changes {
       throw unavailable('notLeader', `only the leader changes the membership; it is at ${at}`)
     }
     this.#queued++
-    return this.#turns.run(run).finally(() => {
+    return this.#lock.run(run).finally(() => {
       this.#queued--
     })
   }

@@ -1,11 +1,11 @@
 import { type Clock, Emitter, type ShoalError, unavailable } from '../common/index.js'
 import { NONE, type RaftCore, type RaftId } from './core/index.js'
-import type { Standing } from './node-campaigns.js'
+import type { RoleState } from './node-campaigns.js'
 import type { Members } from './node-membership.js'
-import { QUIET_HEARTBEATS, TRANSFER_ORDER_ELECTIONS } from './options.js'
+import { QUIET_HEARTBEATS, TRANSFER_RETRY_ELECTIONS } from './options.js'
 
 /** What a leadership transfer needs of the node. */
-export interface HandoverHooks {
+export interface LeadershipTransferHooks {
   readonly own: RaftId
   readonly core: RaftCore
   readonly members: Members
@@ -15,26 +15,26 @@ export interface HandoverHooks {
   /** The number of ticks between two heartbeats. */
   readonly heartbeatTick: number
   reachable(id: RaftId): boolean
-  standing(): Standing
+  roleState(): RoleState
   /** Called when the core has something new to hand out. */
-  ordered(): void
+  transferRequested(): void
 }
 
 /** Tracks the reachability of the other members, and transfers leadership to the best of them. */
-export class Handover {
+export class LeadershipTransfer {
   /** Since when each member has been reachable without interruption, in ms of the monotonic clock. */
   readonly #reachableSince = new Map<RaftId, number>()
   /** The ticks so far, and the tick of each other member's last message. */
   #tickCount = 0
-  readonly #heardAtTick = new Map<RaftId, number>()
+  readonly #lastMessageTick = new Map<RaftId, number>()
   /** The last term in which a leadership transfer timed out. */
   #refusedTerm = 0
-  readonly #turned = new Emitter<ShoalError | null>()
+  readonly #iterations = new Emitter<ShoalError | null>()
 
-  constructor(private readonly hooks: HandoverHooks) {}
+  constructor(private readonly hooks: LeadershipTransferHooks) {}
 
-  hear(from: RaftId): void {
-    this.#heardAtTick.set(from, this.#tickCount)
+  recordMessage(from: RaftId): void {
+    this.#lastMessageTick.set(from, this.#tickCount)
   }
 
   tick(ticks: number, now: number): void {
@@ -45,17 +45,17 @@ export class Handover {
   }
 
   /** To be called after each iteration of the node's loop. */
-  turned(): void {
-    this.#turned.emit(null)
+  afterIteration(): void {
+    this.#iterations.emit(null)
   }
 
   stop(reason: ShoalError): void {
-    this.#turned.emit(reason)
+    this.#iterations.emit(reason)
   }
 
   /** Nobody took over in the present term. Trying again would cost two election timeouts for nothing. */
   get refused(): boolean {
-    return this.hooks.standing().term === this.#refusedTerm
+    return this.hooks.roleState().term === this.#refusedTerm
   }
 
   /**
@@ -71,20 +71,20 @@ export class Handover {
         `failed to transfer leadership: ${to === undefined ? 'no other voter is reachable' : `member ${to} is not a voter`}`,
       )
     if (target === own) return
-    const { term } = this.hooks.standing()
-    const leads = (): boolean => this.hooks.standing().role === 'leader'
-    const told: RaftId[] = []
-    const order = (): void => {
+    const { term } = this.hooks.roleState()
+    const leads = (): boolean => this.hooks.roleState().role === 'leader'
+    const tried: RaftId[] = []
+    const tryNext = (): void => {
       // The last transferee gets its full time as well. The core aborts a transfer after an election timeout.
-      if (!leads() || told.length * TRANSFER_ORDER_ELECTIONS >= 1) return
+      if (!leads() || tried.length * TRANSFER_RETRY_ELECTIONS >= 1) return
       const fit = to === undefined ? this.#successors() : [to]
-      const next = fit.find((id) => !told.includes(id)) ?? fit[0]
+      const next = fit.find((id) => !tried.includes(id)) ?? fit[0]
       if (next === undefined) return
       // The core ignores a second transfer to the same member. A transfer to this member itself aborts the first one.
       core.transferLeader(own)
       core.transferLeader(next)
-      told.push(next)
-      this.hooks.ordered()
+      tried.push(next)
+      this.hooks.transferRequested()
     }
     await new Promise<void>((resolve, reject) => {
       const settle = (error: ShoalError | null): void => {
@@ -97,18 +97,18 @@ export class Handover {
           reject(error)
         } else resolve()
       }
-      const again = clock.every(electionMs * TRANSFER_ORDER_ELECTIONS, order)
+      const again = clock.every(electionMs * TRANSFER_RETRY_ELECTIONS, tryNext)
       const deadline = clock.after(electionMs * 2, () => {
         this.#refusedTerm = term
-        const whom = told.join(', ')
+        const whom = tried.join(', ')
         settle(unavailable('transferFailed', `leadership transfer to ${whom} timed out after two election timeouts; try again`))
       })
-      const off = this.#turned.on((stopped) => {
-        const { role, lead } = this.hooks.standing()
+      const off = this.#iterations.on((stopped) => {
+        const { role, lead } = this.hooks.roleState()
         if (stopped) settle(stopped)
         else if (role !== 'leader' && lead !== NONE && lead !== own) settle(null)
       })
-      order()
+      tryNext()
     })
   }
 
@@ -120,7 +120,7 @@ export class Handover {
     const { own, core, members, heartbeatTick } = this.hooks
     const { progress } = core.status()
     const quiet = (id: RaftId): boolean =>
-      this.#tickCount - (this.#heardAtTick.get(id) ?? -1) > QUIET_HEARTBEATS * heartbeatTick
+      this.#tickCount - (this.#lastMessageTick.get(id) ?? -1) > QUIET_HEARTBEATS * heartbeatTick
     return members.confState.voters
       .filter((id) => id !== own && this.#reachableSince.has(id) && this.hooks.reachable(id))
       .map((id) => ({ id, unfit: (quiet(id) ? 2 : 0) + (progress.get(id)?.state === 'replicate' ? 0 : 1) }))

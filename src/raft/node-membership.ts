@@ -103,14 +103,14 @@ interface Watched {
  * Decides at each heartbeat of a leader which learner gets a vote and which is given up. Every learner is a member that
  * is joining; managers use learners for nothing else.
  */
-export class LearnerWatch {
+export class LearnerTracker {
   readonly #watched = new Map<RaftId, Watched>()
 
   clear(): void {
     this.#watched.clear()
   }
 
-  look(status: CoreStatus, nowMs: number): { readonly promote: RaftId | null; readonly drop: RaftId | null } {
+  check(status: CoreStatus, nowMs: number): { readonly promote: RaftId | null; readonly drop: RaftId | null } {
     let promote: RaftId | null = null
     let drop: RaftId | null = null
     for (const id of this.#watched.keys()) if (!status.config.learners.includes(id)) this.#watched.delete(id)

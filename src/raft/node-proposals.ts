@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../common/index.js'
 import type { AppliedProposal, ProposalOutcome } from './contract.js'
 import type { RaftId } from './core/index.js'
 import {
-  ENTRY_BYTES_WANTED,
+  ENTRY_BYTES_TARGET,
   PROPOSAL_BYTES_MAX,
   PROPOSAL_DEADLINE_MS,
   WAITING_BYTES_MAX,
@@ -75,7 +75,7 @@ export class Proposals {
       let to = from
       for (
         let bytes = 0;
-        to < taken.length && (to === from || bytes + taken[to]!.bytes.length <= ENTRY_BYTES_WANTED);
+        to < taken.length && (to === from || bytes + taken[to]!.bytes.length <= ENTRY_BYTES_TARGET);
         to++
       )
         bytes += taken[to]!.bytes.length

@@ -65,7 +65,7 @@ export class Reads {
   }
 
   /** Starts a round if a reader waits, no round is in flight, and a leader is known. */
-  ask(leader: RaftId, readIndex: (context: Uint8Array) => void): void {
+  request(leader: RaftId, readIndex: (context: Uint8Array) => void): void {
     if (this.#round !== null || leader === 0) return
     const readers = this.#next.filter((r) => r.open)
     this.#next = []
@@ -78,7 +78,7 @@ export class Reads {
     readIndex(context)
   }
 
-  answer(states: readonly ReadState[]): void {
+  handleReadStates(states: readonly ReadState[]): void {
     for (const s of states) {
       const round = this.#round
       if (round === null || Buffer.compare(s.context, round.context) !== 0) continue
@@ -98,11 +98,11 @@ export class Reads {
     const round = this.#round
     if (round === null) return
     round.ticks += ticks
-    if (round.ticks >= this.retryTicks) this.again()
+    if (round.ticks >= this.retryTicks) this.retry()
   }
 
   /** Restarts the current round, since the leader has changed or does not respond. */
-  again(): void {
+  retry(): void {
     if (this.#round === null) return
     this.#next = [...this.#round.readers, ...this.#next]
     this.#round = null

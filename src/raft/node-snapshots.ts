@@ -139,8 +139,8 @@ export class Snapshots {
     const { index, term } = described.meta
     if (this.#receiving)
       this.#receiving.cancelled = unavailable('snapshotReplaced', 'a newer snapshot transfer replaced this one')
-    const turn: { cancelled: ShoalError | null } = { cancelled: null }
-    this.#receiving = turn
+    const incoming: { cancelled: ShoalError | null } = { cancelled: null }
+    this.#receiving = incoming
     if (index <= this.hooks.applied()) {
       // The snapshot brings nothing new, but the core has to answer its sender.
       return { write: async () => {}, finish: async () => this.hooks.received(m), abort: async () => {} }
@@ -149,7 +149,7 @@ export class Snapshots {
     let open = true
     const check = (): void => {
       if (this.#stopped) throw unavailable('stopping', 'this raft member is shutting down')
-      if (turn.cancelled) throw turn.cancelled
+      if (incoming.cancelled) throw incoming.cancelled
     }
     return {
       write: async (piece) => {

@@ -4,7 +4,7 @@ import { FREE_BYTES_FLOOR } from './options.js'
 /**
  * Knows whether the disk has room for the log. Without it, a leader refuses proposals, since it could not write them.
  */
-export class Space {
+export class DiskSpaceMonitor {
   isFull = false
 
   constructor(

@@ -77,7 +77,7 @@ export class AppendWorker {
     }
   }
 
-  #tellCommitted(): void {
+  #notifyCommitted(): void {
     const { commit } = this.hooks.log.hardState
     while (this.#waiting.length > 0 && this.#waiting[0]!.index <= commit) this.#waiting.shift()!.then()
   }
@@ -100,7 +100,7 @@ export class AppendWorker {
         const batch = this.#take()
         await this.#write(batch)
         if (this.#stopped) return
-        this.#tellCommitted()
+        this.#notifyCommitted()
         // Cleared first, since the callback for the last write has to find the worker idle.
         const idle = this.#queue.length === 0
         if (idle) this.#running = null

@@ -27,31 +27,31 @@ import {
 import { coreLogger } from './core-logger.js'
 import { type Disk, DurableLog } from './log/index.js'
 import { forceNewCluster, initialLog } from './node-bootstrap.js'
-import { Campaigns, type Standing } from './node-campaigns.js'
-import { Changes } from './node-changes.js'
-import { Handover } from './node-handover.js'
+import { ElectionRetry, type RoleState } from './node-campaigns.js'
+import { MembershipChanges } from './node-changes.js'
+import { LeadershipTransfer } from './node-handover.js'
 import { Leadership } from './node-leadership.js'
 import { Members } from './node-membership.js'
 import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
 import { readPieces, Snapshots } from './node-snapshots.js'
-import { Space } from './node-space.js'
+import { DiskSpaceMonitor } from './node-space.js'
 import { AppendWorker, afterOwnVote } from './node-storage.js'
 import {
   APPEND_MESSAGE_BYTES,
   APPLY_BYTES,
   CHANGE_DEADLINE_ELECTIONS,
-  ENTRY_BYTES_WANTED,
+  ENTRY_BYTES_TARGET,
   FREE_CHECK_MS,
   INBOX_BYTES_MAX,
   INFLIGHT_BYTES,
   INFLIGHT_MESSAGES,
-  KEPT_LOG_BYTES,
-  KEPT_LOG_BYTES_WHILE_SENT,
+  RETAINED_LOG_BYTES,
+  RETAINED_LOG_BYTES_WHILE_SENDING,
   NO_LEADER_GRACE_MS,
   READ_RETRY_FACTOR,
   SNAPSHOT_LOG_BYTES,
-  TURN_MS,
+  LOOP_BUDGET_MS,
   UNCOMMITTED_BYTES_MAX,
 } from './options.js'
 import { messageBytes } from './transport/wire.js'
@@ -83,10 +83,10 @@ export class Member implements RaftNode {
   #reads!: Reads
   #appends!: AppendWorker
   #snapshots!: Snapshots
-  #changes!: Changes
-  #campaigns!: Campaigns
-  #handover!: Handover
-  #space!: Space
+  #changes!: MembershipChanges
+  #electionRetry!: ElectionRetry
+  #transfer!: LeadershipTransfer
+  #diskSpace!: DiskSpaceMonitor
 
   #inbox: Message[] = []
   #inboxBytes = 0
@@ -99,12 +99,12 @@ export class Member implements RaftNode {
   #applied = 0
   #commit = 0
   #leaderSeenAt = 0
-  #removedTold = false
+  #removalNotified = false
 
   readonly #leadership: Leadership
   readonly #removed = new Emitter<void>()
   readonly #failed = new Emitter<ShoalError>()
-  readonly #statusBell = new Emitter<RaftNodeStatus>()
+  readonly #statusChanged = new Emitter<RaftNodeStatus>()
   #lastStatus = ''
 
   constructor(
@@ -115,7 +115,7 @@ export class Member implements RaftNode {
     this.#logger = modules.logger.child({ component: 'raft' })
     this.#leadership = new Leadership({
       logger: this.#logger,
-      leaderChanged: () => this.#reads.again(),
+      leaderChanged: () => this.#reads.retry(),
       lost: () => {
         this.#proposals.lose('leadershipLost')
         this.#snapshots.abortSending()
@@ -162,7 +162,7 @@ export class Member implements RaftNode {
     const log = this.#log
     const { confState, hardState } = log.initialState()
     this.#members = new Members(log.membership, confState)
-    this.#space = new Space(options.dir, () => log.freeBytes(), this.#logger)
+    this.#diskSpace = new DiskSpaceMonitor(options.dir, () => log.freeBytes(), this.#logger)
     if (log.snapshotIndex > 0) await stateMachine.restore(log.snapshotIndex, readPieces(log))
     this.#applied = log.snapshotIndex
     this.#leadership.term = hardState.term
@@ -190,7 +190,7 @@ export class Member implements RaftNode {
     })
     this.#proposals = new Proposals(log.raftId, log.boots, clock)
     this.#reads = new Reads(log.raftId, log.boots, options.electionTick * READ_RETRY_FACTOR)
-    this.#changes = new Changes({
+    this.#changes = new MembershipChanges({
       own: log.raftId,
       core: this.#core,
       members: this.#members,
@@ -204,14 +204,14 @@ export class Member implements RaftNode {
       transferLeadership: () => this.transferLeadership(),
       proposed: () => this.#wake(),
     })
-    this.#campaigns = new Campaigns({
+    this.#electionRetry = new ElectionRetry({
       clock,
       rng: modules.rng,
       tickMs: options.tickMs,
       maxMs: options.tickMs * options.electionTick,
       due: () => this.#wake(),
     })
-    this.#handover = new Handover({
+    this.#transfer = new LeadershipTransfer({
       own: log.raftId,
       core: this.#core,
       members: this.#members,
@@ -219,8 +219,8 @@ export class Member implements RaftNode {
       electionMs: options.tickMs * options.electionTick,
       heartbeatTick: options.heartbeatTick,
       reachable: (id) => this.#transport.reachable(id),
-      standing: () => this.#standing(),
-      ordered: () => this.#wake(),
+      roleState: () => this.#roleState(),
+      transferRequested: () => this.#wake(),
     })
     this.#snapshots = new Snapshots({
       log,
@@ -232,8 +232,8 @@ export class Member implements RaftNode {
       logBytes: SNAPSHOT_LOG_BYTES,
       keep: {
         entries: options.entriesForSlowFollowers,
-        bytes: KEPT_LOG_BYTES,
-        bytesWhileSent: KEPT_LOG_BYTES_WHILE_SENT,
+        bytes: RETAINED_LOG_BYTES,
+        bytesWhileSent: RETAINED_LOG_BYTES_WHILE_SENDING,
       },
       applied: () => this.#applied,
       isNeeded: (id) => this.#isNeeded(id),
@@ -266,15 +266,15 @@ export class Member implements RaftNode {
         this.#unreachable.add(id)
         this.#wake()
       },
-      removed: () => this.#tellRemoved(),
+      removed: () => this.#notifyRemoved(),
     }
     this.#transport = modules.transport(self, inbox)
     this.#state = 'running'
     this.#lastTickAt = clock.monotonic()
     this.#leaderSeenAt = this.#lastTickAt
     this.#timers.push(clock.every(options.tickMs, () => this.#onTimer()))
-    this.#timers.push(clock.every(FREE_CHECK_MS, () => this.#space.check()))
-    this.#space.check()
+    this.#timers.push(clock.every(FREE_CHECK_MS, () => this.#diskSpace.check()))
+    this.#diskSpace.check()
     this.#membersChanged()
     this.#campaignAlone()
     this.#wake()
@@ -282,7 +282,7 @@ export class Member implements RaftNode {
 
   async stop(): Promise<void> {
     if (this.#state !== 'running') return
-    if (this.#leadership.role === 'leader' && this.#members.confState.voters.length > 1 && !this.#handover.refused)
+    if (this.#leadership.role === 'leader' && this.#members.confState.voters.length > 1 && !this.#transfer.refused)
       // This saves the others an election timeout. If no member can take over, they will hold an election.
       await this.transferLeadership().catch((e) =>
         this.#logger.info('failed to transfer leadership', { error: String(e) }),
@@ -295,12 +295,12 @@ export class Member implements RaftNode {
     this.#state = 'stopped'
     for (const t of this.#timers) t.cancel()
     this.#timers = []
-    this.#campaigns.cancel()
+    this.#electionRetry.cancel()
     this.#leadership.end()
     this.#proposals.stop()
     this.#reads.fail(reason)
     this.#changes.fail(reason)
-    this.#handover.stop(reason)
+    this.#transfer.stop(reason)
     await this.#transport.close()
     await this.#snapshots.stop()
     await this.#appends.stop()
@@ -328,7 +328,7 @@ export class Member implements RaftNode {
     this.#wakePending = true
     this.platform.defer(() => {
       this.#wakePending = false
-      this.#turn()
+      this.#iterate()
     })
   }
 
@@ -358,15 +358,15 @@ export class Member implements RaftNode {
     this.#wake()
   }
 
-  #turn(): void {
+  #iterate(): void {
     if (this.#state !== 'running') return
     const core = this.#core
     const inbox = this.#inbox
     this.#inbox = []
     this.#inboxBytes = 0
     for (const m of inbox) {
-      this.#handover.hear(m.from)
-      this.#campaigns.hear(m, this.#leadership.role, this.#leadership.term)
+      this.#transfer.recordMessage(m.from)
+      this.#electionRetry.observe(m, this.#leadership.role, this.#leadership.term)
       this.#step(m)
     }
     for (const id of this.#unreachable) core.reportUnreachable(id)
@@ -376,19 +376,19 @@ export class Member implements RaftNode {
     for (let i = 0; i < ticks; i++) core.tick()
     this.#drain()
     if (ticks > 0) this.#everyTick(ticks)
-    this.#offer()
-    this.#reads.ask(this.#leadership.leader, (context) => core.readIndex(context))
+    this.#flushProposals()
+    this.#reads.request(this.#leadership.leader, (context) => core.readIndex(context))
     this.#drain()
-    if (this.#campaigns.look(this.#standing())) {
+    if (this.#electionRetry.shouldCampaign(this.#roleState())) {
       core.campaign()
       this.#drain()
     }
     this.#snapshots.maybeTake()
-    this.#handover.turned()
-    this.#tellStatus()
+    this.#transfer.afterIteration()
+    this.#emitStatus()
   }
 
-  #standing(): Standing {
+  #roleState(): RoleState {
     const { voters } = this.#members.confState
     const amongVoters = voters.length > 1 && this.#members.isVoter(this.#log.raftId)
     return { role: this.#leadership.role, lead: this.#leadership.leader, term: this.#leadership.term, amongVoters }
@@ -407,18 +407,18 @@ export class Member implements RaftNode {
     const { clock } = this.modules
     const begun = clock.monotonic()
     while (this.#state === 'running' && this.#core.hasReady()) {
-      if (clock.monotonic() - begun > TURN_MS) {
+      if (clock.monotonic() - begun > LOOP_BUDGET_MS) {
         this.#wake()
         return
       }
-      this.#do(this.#core.ready())
+      this.#processReady(this.#core.ready())
     }
   }
 
-  #do(ready: Ready): void {
+  #processReady(ready: Ready): void {
     if (ready.hardState) this.#commit = ready.hardState.commit
     this.#leadership.observe(ready)
-    if (ready.readStates.length > 0) this.#reads.answer(ready.readStates)
+    if (ready.readStates.length > 0) this.#reads.handleReadStates(ready.readStates)
     this.#dispatch(afterOwnVote(ready.messages))
     this.#reads.applied(this.#applied)
   }
@@ -436,7 +436,7 @@ export class Member implements RaftNode {
       // The sender retries.
       else if (m.from === this.#log.raftId) out.push(m)
     }
-    if (out.length > 0) this.#transport.send(out.map((m) => this.#discreet(m)))
+    if (out.length > 0) this.#transport.send(out.map((m) => this.#withDurableCommit(m)))
     for (const m of writes) this.#appends.push(m, out.length > 0)
   }
 
@@ -444,7 +444,7 @@ export class Member implements RaftNode {
    * Withholds the commit index of a membership change until it is on this disk. A removed member deletes its state, and
    * a leader that lost the removal in a crash might need its vote.
    */
-  #discreet(m: Message): Message {
+  #withDurableCommit(m: Message): Message {
     const { pendingConfIndex } = this.#core
     if (m.commit < pendingConfIndex || this.#log.hardState.commit >= pendingConfIndex) return m
     return { ...m, commit: pendingConfIndex - 1 }
@@ -476,7 +476,7 @@ export class Member implements RaftNode {
     this.#appends.whenCommitted(e.index, () => {
       this.#membersChanged()
       this.#changes.applied(change)
-      if (this.#members.isRemoved(this.#log.raftId)) this.#tellRemoved()
+      if (this.#members.isRemoved(this.#log.raftId)) this.#notifyRemoved()
     })
   }
 
@@ -499,11 +499,11 @@ export class Member implements RaftNode {
     this.#transport.setMembers([...known.values()], [...new Set([...removed, ...joined.removed])])
   }
 
-  #offer(): void {
+  #flushProposals(): void {
     if (!this.#proposals.waiting || !this.#leadership.isReady) return
     // While a write is in flight, new proposals are gathered for the next one. So the number of entries for each fsync
     // rises with the load.
-    if (this.#appends.busy && this.#proposals.waitingBytes < ENTRY_BYTES_WANTED) return
+    if (this.#appends.busy && this.#proposals.waitingBytes < ENTRY_BYTES_TARGET) return
     this.#proposals.flush((entries) => {
       if (this.#core.proposeBatch(entries) === null) return 'taken'
       return this.#core.status().leadTransferee !== NONE || this.#leadership.role !== 'leader'
@@ -518,8 +518,8 @@ export class Member implements RaftNode {
     this.#appends.flushCommit()
     if (this.#leadership.leader !== NONE) this.#leaderSeenAt = now
     else if (now - this.#leaderSeenAt > NO_LEADER_GRACE_MS) this.#reads.noLeader()
-    this.#handover.tick(ticks, now)
-    if (this.#leadership.isReady) this.#changes.lookAtLearners(now)
+    this.#transfer.tick(ticks, now)
+    if (this.#leadership.isReady) this.#changes.checkLearners(now)
   }
 
   // ------------------------------------------------------------ proposals and reads
@@ -529,7 +529,7 @@ export class Member implements RaftNode {
       Promise.resolve({ result: 'refused', reason })
     if (this.#state !== 'running') return refused('stopped')
     if (!this.#leadership.isReady) return refused('notLeader')
-    if (this.#space.isFull) return refused('diskFull')
+    if (this.#diskSpace.isFull) return refused('diskFull')
     const outcome = this.#proposals.add(actions, options?.deadlineMs)
     this.#wake()
     return outcome
@@ -556,7 +556,7 @@ export class Member implements RaftNode {
     return this.#failed.on(listener)
   }
   onStatus(listener: (status: RaftNodeStatus) => void): () => void {
-    return this.#statusBell.on(listener)
+    return this.#statusChanged.on(listener)
   }
 
   status(): RaftNodeStatus {
@@ -589,18 +589,18 @@ export class Member implements RaftNode {
     )
   }
 
-  #tellStatus(): void {
-    if (this.#statusBell.size === 0) return
+  #emitStatus(): void {
+    if (this.#statusChanged.size === 0) return
     const status = this.status()
-    const words = JSON.stringify([status.leader, status.leading, status.term, status.members])
-    if (words === this.#lastStatus) return
-    this.#lastStatus = words
-    this.#statusBell.emit(status)
+    const key = JSON.stringify([status.leader, status.leading, status.term, status.members])
+    if (key === this.#lastStatus) return
+    this.#lastStatus = key
+    this.#statusChanged.emit(status)
   }
 
-  #tellRemoved(): void {
-    if (this.#removedTold || this.#state !== 'running') return
-    this.#removedTold = true
+  #notifyRemoved(): void {
+    if (this.#removalNotified || this.#state !== 'running') return
+    this.#removalNotified = true
     this.#logger.warn('this raft member was removed from the cluster', { raftId: this.#log.raftId })
     this.#removed.emit()
   }
@@ -634,7 +634,7 @@ export class Member implements RaftNode {
         'notLeader',
         `only the leader hands leadership over; it is at ${this.leaderAddress() ?? 'no known address'}`,
       )
-    await this.#handover.transfer(to)
+    await this.#transfer.transfer(to)
   }
 
   /** Whether too few others follow the log, so that nothing is committed until this member does. */

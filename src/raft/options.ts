@@ -16,7 +16,7 @@ export const WAITING_BYTES_MAX = 64 * MIB
  * How many bytes of proposals share one entry: enough to make good use of a sync, and few enough not to delay
  * heartbeats behind it.
  */
-export const ENTRY_BYTES_WANTED = 256 * KIB
+export const ENTRY_BYTES_TARGET = 256 * KIB
 /** After this time, a proposal without a deadline of its own ends as unknown. */
 export const PROPOSAL_DEADLINE_MS = 30_000
 
@@ -30,7 +30,7 @@ export const APPEND_MESSAGE_BYTES = 512 * KIB
 /** How many bytes of entries are applied at once. With entries of some hundred bytes, that takes about 5 ms. */
 export const APPLY_BYTES = 64 * KIB
 /** After this time, the loop returns to the event loop. */
-export const TURN_MS = 5
+export const LOOP_BUDGET_MS = 5
 /** How many bytes of proposals may be uncommitted. Further ones are refused. */
 export const UNCOMMITTED_BYTES_MAX = 64 * MIB
 /** How many appends to one member may be unacknowledged. */
@@ -46,9 +46,9 @@ export const SNAPSHOT_LOG_BYTES = 64 * MIB
  * How many bytes of entries are kept behind a snapshot for slow followers. They are in memory, and are read at each
  * start.
  */
-export const KEPT_LOG_BYTES = 16 * MIB
+export const RETAINED_LOG_BYTES = 16 * MIB
 /** How many are kept while a snapshot is being sent. With fewer, its receiver would need a newer one at once. */
-export const KEPT_LOG_BYTES_WHILE_SENT = 192 * MIB
+export const RETAINED_LOG_BYTES_WHILE_SENDING = 192 * MIB
 /** The chunk size of a snapshot transfer. */
 export const SNAPSHOT_CHUNK_BYTES = 1 * MIB
 /**
@@ -74,7 +74,7 @@ export const READ_RETRY_FACTOR = 1
  * After this share of an election timeout, leadership is transferred to the next suitable member. That is far more than
  * the round trip and the two fsyncs that a transfer takes.
  */
-export const TRANSFER_ORDER_ELECTIONS = 0.3
+export const TRANSFER_RETRY_ELECTIONS = 0.3
 /** A member that missed this many heartbeats becomes the transferee only if there is no other one. */
 export const QUIET_HEARTBEATS = 3
 
@@ -91,7 +91,7 @@ export const PEER_QUEUE_MESSAGES = 4096
 /** How many bytes they may have. */
 export const PEER_QUEUE_BYTES = 16 * MIB
 /** How many bytes of messages share one frame. */
-export const FRAME_BYTES_WANTED = 1 * MIB
+export const FRAME_BYTES_TARGET = 1 * MIB
 /** How many messages share one frame. */
 export const FRAME_MESSAGES_MAX = 1024
 /**

@@ -217,7 +217,7 @@ export interface ImageService {
    * The digests under which registries have layers that another engine got from there, and that were packed again here.
    * Pushes and pulls need not transfer these again.
    */
-  recognise(
+  addLayerAliases(
     layers: readonly { readonly diffId: Digest; readonly digest: Digest; readonly repository: string }[],
   ): Promise<void>
   /**
@@ -348,7 +348,7 @@ export interface VolumeRecord {
 }
 
 /** A volume migrated from another engine. It becomes visible when its data is complete and on disk. */
-export interface InheritedVolume {
+export interface MigratedVolume {
   readonly createdMs: number
   readonly isAnonymous: boolean
   /** The engine that had it, which is shown with the volume. */
@@ -374,7 +374,7 @@ export interface VolumeService {
     readonly labels?: Readonly<Record<string, string>>
     readonly options?: Readonly<Record<string, string>>
     readonly isHeld?: (name: string) => boolean
-    readonly inherited?: InheritedVolume
+    readonly inherited?: MigratedVolume
     /** The volume is for a container that has no record yet. Until `keep`, `sweep` may remove it. */
     readonly isUnclaimed?: boolean
   }): Promise<VolumeRecord>
@@ -383,7 +383,7 @@ export interface VolumeService {
   /** After a restart, removes volumes that the last daemon created for containers whose creation never finished. */
   sweep(isUsed: (name: string) => boolean): Promise<void>
   /** Calls the listener for each new volume before `create` resolves. Returns a function that unsubscribes. */
-  onMade(listener: (volume: VolumeRecord) => void): () => void
+  onCreate(listener: (volume: VolumeRecord) => void): () => void
   /** Asks plugins too, also about volumes that were not made here. */
   get(name: string): Promise<VolumeRecord>
   has(name: string): Promise<boolean>

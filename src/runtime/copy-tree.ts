@@ -38,9 +38,9 @@ async function run(program: string, args: readonly string[], what: string, o: Co
     env: { ...process.env, LC_ALL: 'C' },
     ...(o.signal ? { signal: o.signal, killSignal: 'SIGKILL' } : {}),
   })
-  let said = ''
+  let stderr = ''
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    said = (said + text).slice(0, STDERR_CHARACTERS_MAX)
+    stderr = (stderr + text).slice(0, STDERR_CHARACTERS_MAX)
   })
   const timer = o.onBytes && o.clock.every(PROGRESS_MS, () => void written(child.pid).then(o.onBytes, () => {}))
   try {
@@ -53,8 +53,8 @@ async function run(program: string, args: readonly string[], what: string, o: Co
     })
     o.signal?.throwIfAborted()
     if (status === 0) return
-    const reason = said.trim().split('\n')[0] || `${program} exited with ${status}`
-    throw (isOutOfSpace(new Error(said)) ? unavailable : internal)('copyFailed', `${what}: ${reason}`)
+    const reason = stderr.trim().split('\n')[0] || `${program} exited with ${status}`
+    throw (isOutOfSpace(new Error(stderr)) ? unavailable : internal)('copyFailed', `${what}: ${reason}`)
   } finally {
     timer?.cancel()
   }

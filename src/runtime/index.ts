@@ -2,23 +2,23 @@ export * from './container/index.js'
 export type { CachedLayerRecord } from './content/database.js'
 export * from './contract.js'
 export { type CopyOptions, copyFileInto, copyTree } from './copy-tree.js'
-export { diffIdsOf, holdLayers, installBuilt, type TreeLayer, treePaths } from './image/built.js'
+export { diffIdsOf, leaseLayers, installBuilt, type TreeLayer, treePaths } from './image/built.js'
 export { createImageService, type LocalImageService } from './image/images.js'
 export { download } from './image/import-url.js'
 export { applyChanges } from './image/instructions.js'
-export { hasMember, unpackFor } from './image/member.js'
+export { hasPlatformImage, unpackFor } from './image/member.js'
 export {
   type Compression,
   compressionOf,
-  leadsOn,
-  nameParts,
+  isManifestOrIndex,
+  tagIndex,
   packedLayer,
-  partsOf,
-  writePart,
+  walkManifest,
+  writeSmallBlob,
 } from './image/parts.js'
 export { describeImage } from './image/pull.js'
-export { pushDocument } from './image/push-parts.js'
-export { fetchDocument, fetchPart } from './image/remote-document.js'
+export { pushArtifact } from './image/push-parts.js'
+export { fetchRemoteManifest, fetchRemoteBlob } from './image/remote-document.js'
 export type { ImageShare, SharedImage } from './image/share.js'
 export type { ImageSource } from './image/source.js'
 export type { ImageStore, Lease } from './image/store.js'
@@ -51,7 +51,7 @@ export {
 export { type FetchedManifest, fetched } from './registry/repository.js'
 export * from './seccomp-profile.js'
 export type { CachedLayers, LayerDraft } from './snapshot/cached-layers.js'
-export { holdTree } from './snapshot/held-tree.js'
+export { openDetachedMount } from './snapshot/held-tree.js'
 export { chainIds, type UnpackedLayer } from './snapshot/layer-store.js'
 export { type ApplyOptions, LayerProcess, LayerTool, type Owner } from './snapshot/layer-tool.js'
 export { createSnapshotService } from './snapshot/snapshots.js'

@@ -65,10 +65,10 @@ export interface Executor {
   /** Removes the container of a task that is no longer assigned to this node. */
   removeTask(taskId: string): Promise<void>
   /**
-   * Called when the node's object has changed. Call `describeAgain` if the node's description changes later because of
+   * Called when the node's object has changed. Call `onDescriptionChange` if the node's description changes later because of
    * it.
    */
-  configureNode(node: Node, describeAgain: () => void): Promise<void>
+  configureNode(node: Node, onDescriptionChange: () => void): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
   /** Removes all cluster networks but these, the only ones that managers send updates for. */
@@ -79,9 +79,9 @@ export interface Executor {
 }
 
 /** The endpoints that this node serves through reverse tunnels opened by its agent. */
-export interface NodeDoors {
+export interface NodeEndpoints {
   /** Serves the connection until it ends. */
-  enter(door: ReachDoor, connection: Duplex, askerId: string): void
+  accept(endpoint: ReachDoor, connection: Duplex, askerId: string): void
   /** Reports whether an image is present, and authorizes the nodes in the query to fetch it. */
   image(query: ImageQuery): Promise<ImageAnswer>
 }
@@ -110,7 +110,7 @@ export interface AgentModules {
   /** Called when a session with this manager failed or broke. */
   readonly onFailure?: (manager: string) => void
   /** Missing if managers and other nodes may not reach this node. */
-  readonly doors?: NodeDoors
+  readonly endpoints?: NodeEndpoints
   /** Called when managers refuse our certificate for good, because the node was removed. */
   readonly onRemoved: () => void
 }

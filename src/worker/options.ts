@@ -1,10 +1,10 @@
 /**
  * The longest time between two heartbeats of the agent, in ms. Managers may ask for a shorter one
- * (`BEAT_MS` in manager/dispatcher/options.ts).
+ * (`HEARTBEAT_INTERVAL_MS` in manager/dispatcher/options.ts).
  */
-export const BEAT_MS = 1_000
+export const HEARTBEAT_INTERVAL_MS = 1_000
 /** How often to check whether the node's description (CPUs, labels, plugins) has changed, in ms. */
-export const DESCRIBE_MS = 20_000
+export const DESCRIBE_INTERVAL_MS = 20_000
 /** How long a manager may take to answer a registration, in ms. */
 export const REGISTER_TIMEOUT_MS = 2_500
 /**
@@ -25,7 +25,7 @@ export const BACKOFF_MIN_MS = 100
  */
 export const BACKOFF_MAX_MS = 2_000
 /** After a session of this length, in ms, the next attempt begins with the shortest wait again. */
-export const GOOD_SESSION_MS = 10_000
+export const STABLE_SESSION_MS = 10_000
 /** How many managers are remembered from sessions, beside those that the owner names. */
 export const MANAGERS_MAX = 64
 /** How many task statuses one message has. This keeps it well below gRPC's limit. */
@@ -34,7 +34,7 @@ export const STATUSES_MAX = 1_000
  * How long a status may wait for those of other tasks that are about to start, in ms. Each batch is one write for the
  * managers.
  */
-export const STATUS_GATHER_MS = 100
+export const STATUS_BATCH_DELAY_MS = 100
 /**
  * How many log subscriptions a session serves at once. A further one is refused with an error. Each task that starts
  * while its service is followed has its own.
@@ -57,4 +57,4 @@ export const HANDOVER_MS = 500
 export const RESYNC_MS = 30_000
 
 /** How long a task stays in a state before RUNNING until that state is reported to the managers, in ms. */
-export const PASSING_MS = 1_000
+export const TRANSIENT_STATUS_DELAY_MS = 1_000

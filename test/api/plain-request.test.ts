@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { buffer, text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { answerPlainRequests } from '../../src/api/plain-request.js'
+import { rejectPlaintextRequests } from '../../src/api/plain-request.js'
 
 test('a client without TLS gets a 400 on a TLS port, and TLS clients are unaffected', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-plain-'))
@@ -18,7 +18,7 @@ test('a client without TLS gets a 400 on a TLS port, and TLS clients are unaffec
   const server = createServer({ key: read('key.pem'), cert: read('cert.pem') }, async (q, r) =>
     r.end(`${(await buffer(q)).length}`),
   )
-  answerPlainRequests(server)
+  rejectPlaintextRequests(server)
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.teardown(() => {

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Network, NetworkSpec } from '#proto'
 import type { ApiModules } from '../../src/api/contract.js'
-import { admitNetworks, withNetworks } from '../../src/api/swarm-networks.js'
+import { ensureNetworks, withNetworks } from '../../src/api/swarm-networks.js'
 import { invalid, notFound } from '../../src/common/index.js'
 
 /** A cluster whose network gets its addresses after so many looks. */
@@ -46,23 +46,23 @@ function cluster(looksUntilAllocated: number): {
 
 test('a network of the cluster that was just created is waited for until it has addresses', async (t) => {
   const { m, counts } = cluster(3)
-  await admitNetworks(m, ['front'])
+  await ensureNetworks(m, ['front'])
   t.is(counts.looks, 3)
 })
 
 test('one that never gets addresses is an error after 20 s', async (t) => {
   const { m, counts } = cluster(Number.POSITIVE_INFINITY)
-  t.like(await t.throwsAsync(admitNetworks(m, ['front'])), { code: 'noVni' })
+  t.like(await t.throwsAsync(ensureNetworks(m, ['front'])), { code: 'noVni' })
   t.true(counts.slept >= 19_000 && counts.slept <= 20_000)
 })
 
 test('managers are asked for a network that this host knows only if it may be gone', async (t) => {
   const { m, counts } = cluster(1)
   counts.isHere = true
-  await admitNetworks(m, ['front'])
+  await ensureNetworks(m, ['front'])
   t.is(counts.looks, 0)
   counts.isUnsure = true
-  await admitNetworks(m, ['front'])
+  await ensureNetworks(m, ['front'])
   t.is(counts.looks, 1)
 })
 

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { containerInspect } from '../../src/api/convert/container.js'
 import { imageInspect, imageSummary } from '../../src/api/convert/image.js'
-import { olderInspect, olderStats } from '../../src/api/convert/older-answers.js'
+import { legacyInspect, legacyStats } from '../../src/api/convert/older-answers.js'
 import { createBodyOf } from '../../src/api/convert/older-requests.js'
 import { streamType } from '../../src/api/streams.js'
 import type { ContainerView } from '../../src/engine/index.js'
@@ -122,7 +122,7 @@ test('up to 1.20 settings of the host stand among those of the container', (t) =
     lower: [],
     endpoints: new Map(),
   } as unknown as ContainerView
-  const shown = (v: string) => olderInspect(containerInspect(c, v), c, v) as Record<string, Record<string, unknown>>
+  const shown = (v: string) => legacyInspect(containerInspect(c, v), c, v) as Record<string, Record<string, unknown>>
   const last = (has: (shown: Record<string, Record<string, unknown>>) => boolean): string | undefined =>
     ['1.12', '1.19', '1.20', '1.21', '1.24'].filter((v) => has(shown(v))).at(-1)
   t.is(
@@ -146,8 +146,8 @@ test('up to 1.20 settings of the host stand among those of the container', (t) =
 
 test('up to 1.20 statistics have one network, the sum of all', (t) => {
   const stats = { name: '/c', id: '1', read: 'r', networks: { eth0: { rx_bytes: 1 }, eth1: { rx_bytes: 2 } } }
-  t.deepEqual(olderStats(stats, '1.20'), { read: 'r', network: { rx_bytes: 3 } })
-  t.is(olderStats(stats, '1.21'), stats)
+  t.deepEqual(legacyStats(stats, '1.20'), { read: 'r', network: { rx_bytes: 3 } })
+  t.is(legacyStats(stats, '1.21'), stats)
 })
 
 test("a creation's settings of the host may stand beside those of the container", (t) => {

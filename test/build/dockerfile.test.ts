@@ -108,7 +108,7 @@ test('every instruction is read with its flags and forms', (t) => {
     sources: ['a', 'b'],
     destination: 'c/',
     chown: '1:2',
-    laterFlags: [],
+    buildKitFlags: [],
     from: 'x',
   })
   t.like(step('ADD ["a b", "c"]'), { kind: 'add', sources: ['a b'], destination: 'c' })

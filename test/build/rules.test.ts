@@ -2,25 +2,25 @@
 // What a build decides without doing anything: variables, ignored files, arguments, configurations, cache keys, documents.
 import test from 'ava'
 import { BuildArgs } from '../../src/build/build-args.js'
-import { cachedChild, leadsTo, nextInHistory, sameStep } from '../../src/build/cache.js'
+import { cachedChild, isAncestor, nextInHistory, sameStep } from '../../src/build/cache.js'
 import {
   argv,
   baseConfig,
-  commented,
-  type Describing,
-  describe,
+  withNopCommand,
+  type MetadataInstruction,
+  applyMetadata,
   nextWorkdir,
   type StageState,
 } from '../../src/build/config.js'
 import { isGitUrl, readGitUrl } from '../../src/build/context/git.js'
 import { destinationOf, sourcesDigest } from '../../src/build/copy.js'
-import { Budget } from '../../src/build/dockerfile/budget.js'
+import { ExpansionBudget } from '../../src/build/dockerfile/budget.js'
 import { environment } from '../../src/build/dockerfile/environment.js'
 import { Expander } from '../../src/build/dockerfile/expand.js'
 import { parseDockerfile } from '../../src/build/dockerfile/parse.js'
-import { stepDocument } from '../../src/build/document.js'
+import { stepImageConfig } from '../../src/build/document.js'
 import { authFor } from '../../src/build/images.js'
-import { squashedDocument } from '../../src/build/squash.js'
+import { squashedImageConfig } from '../../src/build/squash.js'
 import { StageResults } from '../../src/build/stages.js'
 import { hasWildcards, isIgnored, matchesPattern, readIgnoreFile } from '../../src/common/index.js'
 import type { Image, ImageConfig } from '../../src/runtime/index.js'
@@ -34,9 +34,9 @@ const ENV = new Map([
 ])
 
 const expandWord = (text: string, env: ReadonlyMap<string, string>, escapeWith: string): string =>
-  new Expander(escapeWith, new Budget()).expand(text, env).text
+  new Expander(escapeWith, new ExpansionBudget()).expand(text, env).text
 const expandWords = (text: string, env: ReadonlyMap<string, string>, escapeWith: string): readonly string[] =>
-  new Expander(escapeWith, new Budget()).expand(text, env, { asWords: true }).words
+  new Expander(escapeWith, new ExpansionBudget()).expand(text, env, { asWords: true }).words
 
 test('variables are replaced as a shell does', (t) => {
   const cases: [string, string][] = [
@@ -156,7 +156,7 @@ test('no pattern and no line takes long', (t) => {
 })
 
 test("arguments: the request's value wins, defaults of before FROM count where ARG names them", (t) => {
-  const args = BuildArgs.of({ GIVEN: 'g', NONE: null, HTTP_PROXY: 'p', UNUSED: 'x' })
+  const args = BuildArgs.fromRequest({ GIVEN: 'g', NONE: null, HTTP_PROXY: 'p', UNUSED: 'x' })
   args.declareGlobal('VERSION', '1')
   t.deepEqual(
     [...args.globalValues()],
@@ -172,11 +172,11 @@ test("arguments: the request's value wins, defaults of before FROM count where A
   stage.declare('NONE', null)
   stage.declare('OWN', 'o')
   t.deepEqual(Object.fromEntries(stage.values()), { VERSION: '1', GIVEN: 'g', OWN: 'o', HTTP_PROXY: 'p' })
-  t.deepEqual(stage.beside(environment(['GIVEN=env', 'HTTP_PROXY='])), ['VERSION=1', 'OWN=o'])
-  t.false(stage.isRemembered('HTTP_PROXY'))
-  t.true(stage.isRemembered('GIVEN'))
+  t.deepEqual(stage.notOverriddenBy(environment(['GIVEN=env', 'HTTP_PROXY='])), ['VERSION=1', 'OWN=o'])
+  t.false(stage.isInCacheKey('HTTP_PROXY'))
+  t.true(stage.isInCacheKey('GIVEN'))
   stage.declare('HTTP_PROXY', null)
-  t.true(stage.isRemembered('HTTP_PROXY'))
+  t.true(stage.isInCacheKey('HTTP_PROXY'))
   t.deepEqual(args.unused(), ['UNUSED'])
   const odd = args.forStage()
   odd.declare('constructor', null)
@@ -192,7 +192,7 @@ const fresh = (config: Partial<StageState['config']> = {}): StageState => ({
 const after = (state: StageState, ...lines: string[]) => {
   const comments: string[] = []
   for (const s of parseDockerfile(['FROM a', ...lines].join('\n'), 'D').stages[0]!.steps) {
-    const done = describe(state, s as Describing, s.kind === 'expose' ? s.ports : [])
+    const done = applyMetadata(state, s as MetadataInstruction, s.kind === 'expose' ? s.ports : [])
     state = done.state
     comments.push(done.note ?? done.comment)
   }
@@ -266,8 +266,8 @@ test('ports that are none are refused', (t) => {
 
 test('comments and shell forms use the stage shell', (t) => {
   const config = { ...baseConfig(null), Shell: ['sh', '-x'] }
-  t.deepEqual(commented(config, 'ENV a=b', 'two words').Cmd, ['sh', '-x', '#(nop) ', 'ENV a=b'])
-  t.deepEqual(commented(baseConfig(null), 'COPY x in y ', 'one word').Cmd, ['/bin/sh', '-c', '#(nop) COPY x in y '])
+  t.deepEqual(withNopCommand(config, 'ENV a=b', 'two words').Cmd, ['sh', '-x', '#(nop) ', 'ENV a=b'])
+  t.deepEqual(withNopCommand(baseConfig(null), 'COPY x in y ', 'one word').Cmd, ['/bin/sh', '-c', '#(nop) COPY x in y '])
   t.deepEqual(argv({ words: ['a'], isShell: false }, config), ['a'])
   t.is(nextWorkdir('/a', 'b/../c/'), '/a/c')
   t.is(nextWorkdir('', '.'), '/')
@@ -302,8 +302,8 @@ test('the newest child that the step made is taken', (t) => {
   const made = { container_config: step }
   t.is(cachedChild([image('a', 1, made), image('b', 2, made), image('c', 3, {})], step)?.id, 'b')
   t.is(cachedChild([image('a', 1, { container_config: { ...step, Cmd: ['d'] } })], step), null)
-  t.true(leadsTo('b', ['a', 'b']))
-  t.false(leadsTo('a', ['a', 'b']))
+  t.true(isAncestor('b', ['a', 'b']))
+  t.false(isAncestor('a', ['a', 'b']))
 })
 
 test('an image without parents is gone through by its history', (t) => {
@@ -339,18 +339,18 @@ test("a step's document continues from its parent's", (t) => {
     parent: null,
     platform: { os: 'linux', architecture: 'amd64' },
     config,
-    container: commented(config, 'CMD x', 'two words'),
+    container: withNopCommand(config, 'CMD x', 'two words'),
     containerId: 'c',
     image: '',
     author: 'me',
     created: '2020-01-01T00:00:00Z',
   }
-  const first = stepDocument(o, null)
+  const first = stepImageConfig(o, null)
   t.like(first, { author: 'me', os: 'linux', container: 'c', rootfs: layers() })
   t.deepEqual(first.history, [
     { created: o.created, author: 'me', created_by: '/bin/sh -c #(nop)  CMD x', empty_layer: true },
   ])
-  const second = stepDocument({ ...o, parent: first, image: 'sha256:1', author: '' }, 'sha256:d')
+  const second = stepImageConfig({ ...o, parent: first, image: 'sha256:1', author: '' }, 'sha256:d')
   t.deepEqual(second.rootfs.diff_ids, ['sha256:d'])
   t.is(second.history?.length, 2)
   t.false('empty_layer' in second.history![1]!)
@@ -370,7 +370,7 @@ test('a squashed image keeps its history, with one layer above its base', (t) =>
     history: [...base.history!, { created_by: 'a' }, { created_by: 'b' }],
   }
   const o = { diffId: 'merged', comment: 'merge', created: 'now' }
-  const squashed = squashedDocument(image, base, o)
+  const squashed = squashedImageConfig(image, base, o)
   t.deepEqual(squashed.rootfs.diff_ids, ['l0', 'merged'])
   t.deepEqual(squashed.history, [
     { created_by: 'base' },
@@ -378,7 +378,7 @@ test('a squashed image keeps its history, with one layer above its base', (t) =>
     { created_by: 'b', empty_layer: true },
     { created: 'now', comment: 'merge' },
   ])
-  t.deepEqual(squashedDocument(image, null, { ...o, diffId: null }).rootfs.diff_ids, [])
+  t.deepEqual(squashedImageConfig(image, null, { ...o, diffId: null }).rootfs.diff_ids, [])
 })
 
 test('stages are found by name and number, images by everything else', (t) => {

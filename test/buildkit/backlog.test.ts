@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs'
 import test from 'ava'
-import { Backlog } from '../../src/buildkit/client/backlog.js'
+import { DiskQueue } from '../../src/buildkit/client/backlog.js'
 import { folder } from './client-half.js'
 
 test('what waits keeps its order, however much it is, and leaves no file', async (t) => {
   const dir = folder(t)
-  const backlog = new Backlog<{ readonly n: number }>(dir)
+  const backlog = new DiskQueue<{ readonly n: number }>(dir)
   let [next, read] = [0, 0]
   const take = async (count: number): Promise<void> => {
     for (const end = read + count; read < end; read++) {

@@ -12,8 +12,8 @@ import {
 } from '@grpc/grpc-js'
 import type { ExecutionContext } from 'ava'
 import { Auth, FileSend, FileStat, FileSync, Packet, PacketType, Secrets, SSH, Upload } from '#proto/buildkit'
-import { agreedOnHttp2 } from '../../src/buildkit/wire/agreed.js'
-import { SEND_FOLDER } from '../../src/buildkit/wire/send-files.js'
+import { withHttp2Alpn } from '../../src/buildkit/wire/agreed.js'
+import { SEND_DIRECTORY } from '../../src/buildkit/wire/send-files.js'
 import { serviceDefinition } from '../../src/common/grpc/index.js'
 
 export function folder(t: ExecutionContext): string {
@@ -39,7 +39,7 @@ export async function connection(t: ExecutionContext): Promise<{ readonly ours: 
 }
 
 /** `FolderSend` is `FileSend` as it is for a folder. */
-const SERVICES = { Auth, FileSend, FolderSend: { DiffCopy: SEND_FOLDER }, FileSync, Secrets, SSH, Upload }
+const SERVICES = { Auth, FileSend, FolderSend: { DiffCopy: SEND_DIRECTORY }, FileSync, Secrets, SSH, Upload }
 
 /** Serves these methods on a connection. */
 export function serve(
@@ -51,7 +51,7 @@ export function serve(
   for (const [name, methods] of Object.entries(handlers))
     server.addService(serviceDefinition(SERVICES[name as keyof typeof SERVICES]), methods)
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
-  injector.injectConnection(agreedOnHttp2(socket))
+  injector.injectConnection(withHttp2Alpn(socket))
   t.teardown(() => {
     injector.destroy()
     server.forceShutdown()

@@ -12,7 +12,7 @@ import {
   type StatusResponse,
 } from '#proto/buildkit'
 import { withoutSecrets } from '../../src/buildkit/history/attributes.js'
-import { outdated } from '../../src/buildkit/history/outdated.js'
+import { expiredRecords } from '../../src/buildkit/history/outdated.js'
 import { recordFilter } from '../../src/buildkit/history/record-filter.js'
 import { unpackStatus } from '../../src/buildkit/history/status-blob.js'
 import { timestamp } from '../../src/buildkit/wire/timestamp.js'
@@ -138,28 +138,28 @@ test('the last 50 records stay, those of two days up to 200, and pinned ones bes
       BuildHistoryRecord.create({ ref: String(i), completed: timestamp(1e12 - hours(i) * hour), pinned: i === 0 }),
     )
   t.deepEqual(
-    outdated(
+    expiredRecords(
       ages((i) => 100 + i, 51),
       1e12,
     ),
     [],
   )
   t.deepEqual(
-    outdated(
+    expiredRecords(
       ages((i) => 100 + i, 53),
       1e12,
     ).map((r) => r.ref),
     ['51', '52'],
   )
   t.is(
-    outdated(
+    expiredRecords(
       ages((i) => i / 100, 201),
       1e12,
     ).length,
     0,
   )
   t.is(
-    outdated(
+    expiredRecords(
       ages((i) => i / 100, 203),
       1e12,
     ).length,

@@ -7,13 +7,13 @@ import test, { type ExecutionContext } from 'ava'
 import { SessionClient } from '../../src/buildkit/client/session-client.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { serveCalls } from '../../src/buildkit/wire/served-calls.js'
-import { clientServices, type Offered } from '../../src/cli/build/services.js'
+import { clientServices, type SessionResources } from '../../src/cli/build/services.js'
 import { LayerTool } from '../../src/runtime/index.js'
 import { connection, folder } from '../buildkit/client-half.js'
 
 const tool = new LayerTool(new URL('../../native/shoal-layer', import.meta.url).pathname)
 
-async function engineSide(t: ExecutionContext, offered: Partial<Offered>): Promise<SessionClient> {
+async function engineSide(t: ExecutionContext, offered: Partial<SessionResources>): Promise<SessionClient> {
   const { ours, theirs } = await connection(t)
   const none = { folders: new Map(), secrets: new Map(), agents: new Map(), uploads: new Map(), layouts: new Map() }
   const services = clientServices({ ...none, outputs: [], ...offered })

@@ -7,7 +7,7 @@ import { fitTable } from '../../src/cli/format/fit.js'
 import { NOTE } from '../../src/cli/format/table.js'
 import { findNodes } from '../../src/cli/node/reference.js'
 import { statusText } from '../../src/cli/system/status.js'
-import { needHistory, type ServiceState, type TaskState, troubles } from '../../src/cli/system/trouble.js'
+import { needHistory, type ServiceState, type TaskState, findProblems } from '../../src/cli/system/trouble.js'
 import { lastLogLines } from '../../src/cli/task-log.js'
 import { currentTasks, type TaskJson } from '../../src/cli/task-rows.js'
 
@@ -31,7 +31,7 @@ const task = (seconds: number, State: string, more: Partial<TaskState> = {}): Ta
 })
 const crashes = [0, 10, 20].map((seconds) => task(seconds, 'failed'))
 const wrong = (running: number, tasks: TaskState[], ended: TaskState[], seconds: number) =>
-  troubles([], [], [web(running)], tasks, ended, Date.parse(at(seconds)))
+  findProblems([], [], [web(running)], tasks, ended, Date.parse(at(seconds)))
 const messages = (...args: Parameters<typeof wrong>): string[] => wrong(...args).map((w) => w.message)
 
 test('a crash loop is reported while its newest task runs, until that has outlived those before it', (t) => {

@@ -10,7 +10,7 @@ import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import test from 'ava'
 import { Api } from '../../src/cli/api.js'
-import { upgraded } from '../../src/cli/build/connect.js'
+import { dialHttp2 } from '../../src/cli/build/connect.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'shoal-dial-'))
 const socket = join(dir, 'engine')
@@ -66,7 +66,7 @@ for (const [name, host] of Object.entries({
     const stream = await client.hijack('/attach', { stdin: true })
     stream.end('input')
     t.is(await text(stream), 'first input')
-    const grpc = await upgraded(client.target, '/grpc')
+    const grpc = await dialHttp2(client.target, '/grpc')
     const session = connect('http://docker', { createConnection: () => grpc })
     t.is(await text(session.request()), 'h2')
     session.destroy()

@@ -7,8 +7,8 @@ const running = (...ids: string[]): Task[] =>
 
 test('a deploy converges when each new task has run for the monitor period; a restart begins it again', (t) => {
   const monitor = new TaskMonitor(5_000, new Set(['old']))
-  t.true(monitor.haveOutlasted(running('old'), 0))
-  t.false(monitor.haveOutlasted(running('old', 'a'), 1_000))
-  t.false(monitor.haveOutlasted(running('old', 'b'), 6_000))
-  t.true(monitor.haveOutlasted(running('old', 'b'), 11_000))
+  t.true(monitor.areStable(running('old'), 0))
+  t.false(monitor.areStable(running('old', 'a'), 1_000))
+  t.false(monitor.areStable(running('old', 'b'), 6_000))
+  t.true(monitor.areStable(running('old', 'b'), 11_000))
 })

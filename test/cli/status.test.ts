@@ -1,8 +1,8 @@
 import test from 'ava'
 import { explanation, taskReference } from '../../src/cli/service/explain.js'
-import { mayRecover, question } from '../../src/cli/swarm/recover.js'
+import { mayRecover, recoveryPrompt } from '../../src/cli/swarm/recover.js'
 import { statusText } from '../../src/cli/system/status.js'
-import { type NodeState, type ServiceState, type TaskState, troubles } from '../../src/cli/system/trouble.js'
+import { type NodeState, type ServiceState, type TaskState, findProblems } from '../../src/cli/system/trouble.js'
 
 const node = (name: string, state = 'ready', manager?: NodeState['ManagerStatus']): NodeState => ({
   ID: `${name}-id`,
@@ -44,7 +44,7 @@ test('what is wrong: lost nodes and managers, services with too few tasks, updat
     task('web', 'pending', 'no suitable node'),
     task('fine', 'running'),
   ]
-  const wrong = troubles(['WARNING: Running Swarm in a two-manager configuration.'], nodes, services, tasks)
+  const wrong = findProblems(['WARNING: Running Swarm in a two-manager configuration.'], nodes, services, tasks)
   t.deepEqual(
     wrong.map((w) => `${w.kind} ${w.name}: ${w.message}`),
     [
@@ -67,7 +67,7 @@ test('tasks that begin anew again and again are shown with the reason of those b
     task('web', 'rejected', 'No such image: app'),
     task('fine', 'failed', 'ended'),
   ]
-  const wrong = troubles([], [], [service('web', 0, 2), service('fine', 1, 1)], [task('web', 'preparing')], ended)
+  const wrong = findProblems([], [], [service('web', 0, 2), service('fine', 1, 1)], [task('web', 'preparing')], ended)
   t.deepEqual(
     wrong.map((w) => w.message),
     ['0 of 2 tasks run: a task was rejected: No such image: app; it is being restarted'],
@@ -100,7 +100,7 @@ test('a job says how far it is, or when it runs next', (t) => {
 test('a large swarm stays one screen, what is wrong first', (t) => {
   const nodes = Array.from({ length: 100 }, (_, i) => node(`n${i}`, i === 77 ? 'down' : 'ready'))
   const services = Array.from({ length: 300 }, (_, i) => service(`s${i}`, i === 222 ? 0 : 1, 1))
-  const Wrong = troubles([], nodes, services, [])
+  const Wrong = findProblems([], nodes, services, [])
   const text = statusText({ Nodes: nodes, Services: services, Tasks: [], Wrong, summary: 'S' })
   t.true(text.split('\n').length <= 40)
   t.regex(text, /TASKS\nn77 /)
@@ -147,7 +147,7 @@ test('a recovery says which managers are lost, and where there is nothing to rec
   const others = mayRecover(info())
   t.deepEqual(others, ['10.0.0.2:2377', '10.0.0.3:2377'])
   t.regex(
-    question(info(), others),
+    recoveryPrompt(info(), others),
     /^The swarm does not have a leader\.[\s\S]*will be removed: 10\.0\.0\.2:2377, 10\.0\.0\.3:2377\./,
   )
   t.throws(() => mayRecover(info({ Error: '' })), { message: /nothing to recover/ })

@@ -15,13 +15,13 @@ test('connections without a certificate are few, short and small', async (t) => 
   const identity = await ca.issueFirst(await ca.createRoot(), { clusterId: 'c', nodeId: 'n', expiryMs: 3_600_000 })
   const never = unary(() => new Promise<Empty>(() => {}))
   const handlers = Object.fromEntries(Object.keys(serviceDefinition(Raft)).map((name) => [name, never]))
-  const open = async (strangers: object) => {
+  const open = async (unauthenticated: object) => {
     const server = await listenGrpc({
       host: '127.0.0.1',
       port: 0,
       identity,
       register: (s) => s.addService(serviceDefinition(Raft), handlers),
-      strangers,
+      unauthenticated,
     })
     t.teardown(() => server.close(0))
     return (): Promise<TLSSocket> =>

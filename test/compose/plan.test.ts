@@ -122,10 +122,10 @@ test('a new image makes a service anew', (t) => {
 test("new containers get the hashes of whoever made the others, else of the host's docker compose", (t) => {
   const p = projectOf(THREE)
   t.is(planUp(p, existing(p, []), OPTIONS).version, '2.26.1')
-  t.is(planUp(p, existing(p, []), { ...OPTIONS, stockVersion: '5.5.1' }).version, '5.5.1')
+  t.is(planUp(p, existing(p, []), { ...OPTIONS, installedVersion: '5.5.1' }).version, '5.5.1')
   const db = container(p, 'db', 1)
   const later = { ...db, Labels: { ...db.Labels, [LABEL.version]: '2.40.0' } }
-  t.is(planUp(p, existing(p, [later]), { ...OPTIONS, stockVersion: '2.26.1' }).version, '2.40.0')
+  t.is(planUp(p, existing(p, [later]), { ...OPTIONS, installedVersion: '2.26.1' }).version, '2.40.0')
 })
 
 test('a container that docker compose made for a part of the project stays', (t) => {

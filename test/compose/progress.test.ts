@@ -1,9 +1,9 @@
 // The live view at terminals of all sizes.
 import test from 'ava'
-import { frame, type Shown } from '../../src/cli/compose/progress.js'
+import { frame, type ProgressRow } from '../../src/cli/compose/progress.js'
 import { hasColour } from '../../src/cli/compose/terminal.js'
 
-const ALL: readonly Shown[] = [
+const ALL: readonly ProgressRow[] = [
   { resource: 'Network shop_default', state: 'Created', since: 0, end: 100 },
   { resource: 'Container shop-a-service-with-a-long-name-1', state: 'Starting', since: 100, end: 400 },
   { resource: 'Container shop-web-1', state: 'Error', since: 100, end: 400 },

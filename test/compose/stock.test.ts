@@ -2,7 +2,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { stockVersion } from '../../src/cli/compose/stock.js'
+import { dockerComposeVersion } from '../../src/cli/compose/stock.js'
 import { projectOf } from './support.js'
 
 test.serial("a new project gets the hashes of the host's own docker compose", async (t) => {
@@ -24,9 +24,9 @@ test.serial("a new project gets the hashes of the host's own docker compose", as
   ]) {
     writeFileSync(plugin, `#!/bin/sh\n[ "$1" = docker-cli-plugin-metadata ] && echo '{"Version": "${told}"}'\n`)
     chmodSync(plugin, 0o755)
-    t.is(await stockVersion(p), version)
+    t.is(await dockerComposeVersion(p), version)
   }
-  t.is(await stockVersion(projectOf('services: {a: {image: a}}')), undefined, 'all versions have the same hash')
+  t.is(await dockerComposeVersion(projectOf('services: {a: {image: a}}')), undefined, 'all versions have the same hash')
   writeFileSync(plugin, '#!/bin/sh\nexit 1\n')
-  t.is(await stockVersion(p), undefined)
+  t.is(await dockerComposeVersion(p), undefined)
 })

@@ -53,7 +53,7 @@ test('each action, and .dockerignore with its exceptions', (t) => {
 })
 
 test('directories that nobody looks into are not watched', (t) => {
-  const closed = (path: string) => rules.every((r) => r.isClosed(`/p/${path}`))
+  const closed = (path: string) => rules.every((r) => r.isPruned(`/p/${path}`))
   t.true(closed('web'))
   t.false(closed('web/src/a'))
   const one = watchRules(
@@ -61,8 +61,8 @@ test('directories that nobody looks into are not watched', (t) => {
     () => null,
     () => {},
   )[0]!
-  t.true(one.isClosed('/p/web/src/node_modules'))
-  t.true(one.isClosed('/p/web/src/.git'))
+  t.true(one.isPruned('/p/web/src/node_modules'))
+  t.true(one.isPruned('/p/web/src/.git'))
 })
 
 test('errors are reported with their location, and what is mounted is not copied', (t) => {

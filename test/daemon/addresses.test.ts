@@ -1,5 +1,5 @@
 import test from 'ava'
-import { moved } from '../../src/daemon/addresses.js'
+import { withNewAddresses } from '../../src/daemon/addresses.js'
 
 const before = {
   listenAddress: '0.0.0.0:2377',
@@ -12,19 +12,19 @@ const nothing = { listenAddress: '', advertiseAddress: '', dataPathAddress: '', 
 
 test('what was the old address follows the new one, what was chosen apart from it stays', (t) => {
   const place = { ...before, listenAddress: '10.0.0.5:2377' }
-  t.deepEqual(moved(place, { ...nothing, advertiseAddress: '10.0.1.5' }), {
+  t.deepEqual(withNewAddresses(place, { ...nothing, advertiseAddress: '10.0.1.5' }), {
     ...before,
     ...{ listenAddress: '10.0.1.5:2377', advertiseAddress: '10.0.1.5:2377', dataPathAddress: '10.0.1.5' },
   })
   const apart = { ...before, dataPathAddress: '192.168.0.5', advertiseAddress: '10.0.0.5:4000' }
-  t.deepEqual(moved(apart, { ...nothing, advertiseAddress: '10.0.1.5' }), {
+  t.deepEqual(withNewAddresses(apart, { ...nothing, advertiseAddress: '10.0.1.5' }), {
     ...apart,
     advertiseAddress: '10.0.1.5:4000',
   })
 })
 
 test('a node that finds no manager is given their addresses', (t) => {
-  const now = moved(before, { ...nothing, managers: ['10.0.1.1', '10.0.1.2:99'] })
+  const now = withNewAddresses(before, { ...nothing, managers: ['10.0.1.1', '10.0.1.2:99'] })
   t.deepEqual(now, {
     ...before,
     remoteManagers: [
@@ -32,5 +32,5 @@ test('a node that finds no manager is given their addresses', (t) => {
       { nodeId: '', address: '10.0.1.2:99' },
     ],
   })
-  t.throws(() => moved(before, { ...nothing, advertiseAddress: '0.0.0.0' }), { message: /non-zero IP address/ })
+  t.throws(() => withNewAddresses(before, { ...nothing, advertiseAddress: '0.0.0.0' }), { message: /non-zero IP address/ })
 })

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { type AttachNetworkRequest, AttachNetworkResponse, Network, NetworkAttachment } from '#proto'
 import { forbidden, nullLogger, systemClock, unavailable } from '../../src/common/index.js'
-import { AttachedNetworks } from '../../src/daemon/attached-networks.js'
+import { NetworkAttacher } from '../../src/daemon/attached-networks.js'
 import type { JoinRequest, NetworkService } from '../../src/overlay/index.js'
 
 // The clock's timers keep no process alive.
@@ -41,7 +41,7 @@ function host(t: ExecutionContext, dir = mkdtempSync(join(tmpdir(), 'shoal-attac
     leave: async () => {},
     deleteSandbox: async () => {},
   } as unknown as NetworkService
-  const networks = AttachedNetworks.wrap(dir, inner, {
+  const networks = NetworkAttacher.wrap(dir, inner, {
     clock: systemClock,
     logger: nullLogger,
     stopping: state.stopping.signal,

@@ -9,14 +9,14 @@ import test from 'ava'
 import type { Api } from '../../src/api/index.js'
 import { listenAll } from '../../src/daemon/listen.js'
 import type { DaemonOptions } from '../../src/daemon/options.js'
-import { claim } from '../../src/daemon/ownership.js'
+import { acquireInstanceLocks } from '../../src/daemon/ownership.js'
 
 test('the data root is closed to other users, also one that an earlier release left open', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-claim-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   const dataRoot = join(dir, 'data')
   mkdirSync(dataRoot, { mode: 0o711 })
-  await claim({ dataRoot, execRoot: join(dir, 'run'), pidfile: join(dir, 'pid') })
+  await acquireInstanceLocks({ dataRoot, execRoot: join(dir, 'run'), pidfile: join(dir, 'pid') })
   t.is(statSync(dataRoot).mode & 0o777, 0o710)
 })
 

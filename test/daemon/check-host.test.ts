@@ -1,7 +1,7 @@
 // shoald --check as people run it.
 import { type AddressInfo, createServer } from 'node:net'
 import test from 'ava'
-import { wantedPorts } from '../../src/daemon/check-host.js'
+import { requiredPorts } from '../../src/daemon/check-host.js'
 import type { Finding } from '../../src/host-check/index.js'
 import { SHOALD } from '../support/programs.js'
 import { type Result, run } from '../support/run.js'
@@ -34,8 +34,8 @@ test('--json and --verbose without --check are refused', async (t) => {
 
 test('a port is needed now or only once there is a swarm', (t) => {
   const o = { hosts: ['unix:///run/x', 'tcp://127.0.0.1:2375'], tls: false, metricsAddr: ':9323' }
-  const ports = (swarm: Parameters<typeof wantedPorts>[1]): string[] =>
-    wantedPorts(o, swarm).map((p) => `${p.port}${p.isForLater ? ' later' : ''}`)
+  const ports = (swarm: Parameters<typeof requiredPorts>[1]): string[] =>
+    requiredPorts(o, swarm).map((p) => `${p.port}${p.isForLater ? ' later' : ''}`)
   t.deepEqual(ports(null), ['2375', '9323', '2377 later', '4789 later'])
   t.deepEqual(ports({ isManager: false, listen: '0.0.0.0:2377' }), ['2375', '9323', '2377 later', '4789'])
   t.deepEqual(ports({ isManager: true, listen: '0.0.0.0:3000' }), ['2375', '9323', '3000', '4789'])

@@ -19,7 +19,7 @@ import {
   WatchEvent,
 } from '#proto'
 import { BoundedQueue, nullLogger, systemClock } from '../../src/common/index.js'
-import { clusterEvent, followCluster } from '../../src/daemon/cluster-events.js'
+import { clusterEvent, watchClusterEvents } from '../../src/daemon/cluster-events.js'
 import type { ControlApi } from '../../src/manager/index.js'
 
 const service = (replicas: number, over: Partial<Service> = {}): AnyObject =>
@@ -108,7 +108,7 @@ test('events resume after the reader fell behind', async (t) => {
     yield* queue
   }
   const told: string[] = []
-  await followCluster(
+  await watchClusterEvents(
     { watch } as ControlApi,
     {
       clock: { ...systemClock, sleep: async () => {} },

@@ -263,7 +263,7 @@ test('a key that is to be sealed lies sealed on the disk, whoever writes it, unt
   t.true(await isSealed())
 
   const later = new NodeStateStore(dir)
-  later.opened(key, secret)
+  later.setDecryptedKey(key, secret)
   await later.saveIdentity(identity)
   t.true(await isSealed(), 'a renewal does not break the seal')
   await later.sealWith(null)

@@ -1,9 +1,9 @@
 import test from 'ava'
 import { CleanUp, Node } from '#proto'
 import { nullLogger, systemClock } from '../../src/common/index.js'
-import { cleanUp } from '../../src/daemon/clean-up.js'
+import { systemPrune } from '../../src/daemon/clean-up.js'
 import { ImageGc } from '../../src/daemon/image-gc.js'
-import { Cleaner } from '../../src/worker/executor/cleaner.js'
+import { Pruner } from '../../src/worker/executor/cleaner.js'
 
 const HOUR = 3_600_000
 
@@ -32,13 +32,13 @@ test('while the disk is too full, unused images go, the oldest first, and no mor
     },
   })
   t.teardown(() => gc.stop())
-  await gc.look()
+  await gc.runOnce()
   t.deepEqual(removed, [], '0: never')
   threshold = 85
-  await gc.look()
+  await gc.runOnce()
   t.deepEqual(removed, ['a:1', 'b:1', 'b:2'])
   threshold = 1
-  await gc.look()
+  await gc.runOnce()
   t.false(removed.includes('new:1'), 'what just came is about to be used')
 })
 
@@ -51,9 +51,9 @@ test('a clean-up does what system prune does, and is done once', async (t) => {
     },
   }
   const until = { seconds: systemClock.now() / 1000 + 60, nanos: 0 }
-  const cleaner = new Cleaner({ clock: systemClock, logger: nullLogger, cleanUp: (wanted) => cleanUp(api, wanted) })
+  const cleaner = new Pruner({ clock: systemClock, logger: nullLogger, cleanUp: (wanted) => systemPrune(api, wanted) })
   const asked = (fields: Partial<CleanUp>): Promise<void> =>
-    new Promise((resolve) => cleaner.follow(Node.create({ cleanUp: CleanUp.create({ until, ...fields }) }), resolve))
+    new Promise((resolve) => cleaner.handleNodeUpdate(Node.create({ cleanUp: CleanUp.create({ until, ...fields }) }), resolve))
   await asked({ id: '1', filters: ['label=a', 'label=b'] })
   const filters = '{"label":["a","b"]}'
   t.deepEqual(calls, [

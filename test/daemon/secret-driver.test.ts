@@ -18,7 +18,7 @@ import { nullLogger, systemClock } from '../../src/common/index.js'
 import { secretDriver } from '../../src/daemon/secret-driver.js'
 import { SecretProviders } from '../../src/manager/secrets/index.js'
 import { Plugins } from '../../src/runtime/index.js'
-import { DependencyStore, withDriven } from '../../src/worker/dependencies/index.js'
+import { DependencyStore, withDriverSecrets } from '../../src/worker/dependencies/index.js'
 import { ControlLab, named } from '../manager/control/lab.js'
 import { codeOf } from '../manager/lab.js'
 import { temporaryDirectory } from '../runtime/image-kit.js'
@@ -69,7 +69,7 @@ test("a secret's data comes from a plugin of the managers, for tasks that need i
   const given = new DependencyStore()
   given.putSecret(secrets[0]!)
   for (const expected of ['tiger 1', 'tiger 2']) {
-    const dependencies = await withDriven(own, given, ask('n1'))
+    const dependencies = await withDriverSecrets(own, given, ask('n1'))
     t.is(Buffer.from(dependencies.secret('password')!.spec!.data).toString(), expected)
   }
   t.is(given.secret('password')!.spec!.data.length, 0, 'it is kept nowhere')

@@ -4,7 +4,7 @@ import { CleanUp, Node, Service } from '#proto'
 import { nullLogger, systemClock } from '../../src/common/index.js'
 import { serviceImages } from '../../src/daemon/service-images.js'
 import { imagesOfServices } from '../../src/manager/images/service-images.js'
-import { Cleaner } from '../../src/worker/executor/cleaner.js'
+import { Pruner } from '../../src/worker/executor/cleaner.js'
 import { temporaryDir } from '../worker/support.js'
 
 const spec = (image: string) => ({ task: { container: { image } } }) as never
@@ -33,15 +33,15 @@ test('a cluster prune is not repeated by the next daemon, even if it was interru
   const cleanUpFile = join(await temporaryDir(t), 'prune.json')
   const until = { seconds: systemClock.now() / 1000 + 600, nanos: 0 }
   let runs = 0
-  const daemon = (id: string, hangs = false): Promise<Cleaner> =>
+  const daemon = (id: string, hangs = false): Promise<Pruner> =>
     new Promise((resolve) => {
       const cleanUp = async (): Promise<number> => {
         runs++
         if (hangs) await new Promise(() => resolve(cleaner))
         return 7
       }
-      const cleaner: Cleaner = new Cleaner({ clock: systemClock, logger: nullLogger, cleanUp, cleanUpFile })
-      cleaner.follow(Node.create({ cleanUp: CleanUp.create({ id, until }) }), () => resolve(cleaner))
+      const cleaner: Pruner = new Pruner({ clock: systemClock, logger: nullLogger, cleanUp, cleanUpFile })
+      cleaner.handleNodeUpdate(Node.create({ cleanUp: CleanUp.create({ id, until }) }), () => resolve(cleaner))
     })
   await daemon('1')
   t.like((await daemon('1')).cleaned, { id: '1', reclaimedBytes: 7, error: '' })

@@ -3,7 +3,7 @@ import test from 'ava'
 import { nullLogger } from '../../src/common/index.js'
 import type { Container } from '../../src/engine/container.js'
 import type { EngineContext } from '../../src/engine/context.js'
-import { agreeOnNetworks } from '../../src/engine/network.js'
+import { reconcileNetworks } from '../../src/engine/network.js'
 
 const KNOWN = ['front', 'back', 'late']
 
@@ -18,7 +18,7 @@ async function agreed(on: readonly string[], recorded: Record<string, string>, n
   }
   const endpoints = Object.fromEntries(Object.entries(recorded).map(([name, NetworkID]) => [name, { NetworkID }]))
   const container = { id: 'c', record: { networkMode, endpoints }, sandbox: sandbox() }
-  await agreeOnNetworks({ networks, logger: nullLogger } as unknown as EngineContext, container as unknown as Container)
+  await reconcileNetworks({ networks, logger: nullLogger } as unknown as EngineContext, container as unknown as Container)
   return {
     left,
     recorded: Object.keys(container.record.endpoints),

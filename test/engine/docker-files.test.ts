@@ -17,7 +17,7 @@ import { containersGroup } from '../../src/daemon/cgroups.js'
 import type { Container } from '../../src/engine/container.js'
 import type { EngineContext } from '../../src/engine/context.js'
 import {
-  keepDockerFiles,
+  updateDockerFiles,
   listDockerFiles,
   openContainersDir,
   removeDockerFiles,
@@ -71,9 +71,9 @@ test("cAdvisor finds a container's writable layer, Fluent Bit its name, and noth
     logPath: join(dir, 'c1-json.log'),
   } as unknown as Container
   const ctx = { options: { dataRoot: root } } as EngineContext
-  await keepDockerFiles(ctx, container)
+  await updateDockerFiles(ctx, container)
   record.name = 'new'
-  await keepDockerFiles(ctx, container)
+  await updateDockerFiles(ctx, container)
   const mount = readFileSync(join(root, 'image/overlay2/layerdb/mounts/c1/mount-id'), 'utf8')
   t.is(realpathSync(join(root, 'overlay2', mount, 'diff')), realpathSync(upper))
   t.like(JSON.parse(readFileSync(join(dir, 'config.v2.json'), 'utf8')), {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { dropMissingLimits } from '../../src/engine/missing-limits.js'
+import { dropUnsupportedLimits } from '../../src/engine/missing-limits.js'
 import type { HostConfig } from '../../src/engine/types.js'
 import type { CgroupSupport } from '../../src/host-check/index.js'
 
@@ -23,7 +23,7 @@ const all: CgroupSupport = {
 test('limits that the host cannot set are left out, with a warning each', (t) => {
   const drop = (host: HostConfig, missing: Partial<CgroupSupport>) => {
     const copy = { ...host }
-    return { warnings: dropMissingLimits(copy, () => ({ ...all, ...missing })), host: copy }
+    return { warnings: dropUnsupportedLimits(copy, () => ({ ...all, ...missing })), host: copy }
   }
   const weight = drop({ BlkioWeight: 300, CpuShares: 5 }, { ioWeight: false })
   t.deepEqual(weight.warnings, [
@@ -56,7 +56,7 @@ test('limits that the host cannot set are left out, with a warning each', (t) =>
 
 test('nothing is looked at for a container without limits', (t) => {
   t.deepEqual(
-    dropMissingLimits({ MemorySwappiness: -1, Memory: 0, BlkioWeightDevice: [] }, () => t.fail() as never),
+    dropUnsupportedLimits({ MemorySwappiness: -1, Memory: 0, BlkioWeightDevice: [] }, () => t.fail() as never),
     [],
   )
 })

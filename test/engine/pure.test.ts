@@ -13,15 +13,15 @@ import { DetachFilter, parseDetachKeys } from '../../src/engine/detach-keys.js'
 import { afterProbe, healthPlan, INITIAL_HEALTH, nextProbeMs } from '../../src/engine/health-state.js'
 import { resolveInRoot } from '../../src/engine/in-root.js'
 import type { EngineOptions } from '../../src/engine/index.js'
-import { plainLink } from '../../src/engine/links.js'
+import { normalizeLink } from '../../src/engine/links.js'
 import { parseTime } from '../../src/engine/logs/entry.js'
 import { mergeConfig } from '../../src/engine/merge-config.js'
-import { parseBind, wantedMounts } from '../../src/engine/mount-spec.js'
+import { parseBind, requestedMounts } from '../../src/engine/mount-spec.js'
 import { runtimeProgram } from '../../src/engine/other-runtime.js'
 import { applySettings, defaultSettings, parsePluginConfig } from '../../src/engine/plugins/config.js'
 import { publications } from '../../src/engine/ports.js'
 import { bindPropagation, parseMounts } from '../../src/engine/propagation.js'
-import { neededFirst } from '../../src/engine/recovery.js'
+import { sortByDependencies } from '../../src/engine/recovery.js'
 import { decideRestart, startsWithDaemon } from '../../src/engine/restart-policy.js'
 import { parseSecurity } from '../../src/engine/security.js'
 import { shutdownSeconds } from '../../src/engine/shutdown.js'
@@ -50,7 +50,7 @@ test('what a health check leaves out or gives as nothing is not shown', (t) => {
 
 test('what others need starts first, and a ring does not stop it', (t) => {
   const needs: Record<string, string[]> = { web: ['db', 'cache'], db: ['disk'], a: ['b'], b: ['a'], cache: [] }
-  const order = neededFirst(['web', 'cache', 'a', 'b', 'db'], (one) => needs[one] ?? [])
+  const order = sortByDependencies(['web', 'cache', 'a', 'b', 'db'], (one) => needs[one] ?? [])
   t.deepEqual([...order].sort(), ['a', 'b', 'cache', 'db', 'web'])
   t.true(order.indexOf('db') < order.indexOf('web') && order.indexOf('cache') < order.indexOf('web'))
 })
@@ -58,7 +58,7 @@ test('what others need starts first, and a ring does not stop it', (t) => {
 test('a container counts as running until nothing of it is in use any more', async (t) => {
   const record = { id: 'c1', status: 'running', pid: 7, exitCode: 0, hostConfig: {}, endpoints: {}, mounts: [] }
   const container = new Container(record as never, { lower: [] } as never, '/nowhere')
-  container.beginEnd()
+  container.beginExit()
   Object.assign(container.record, { status: 'exited', pid: 0, exitCode: 3 })
   const told: unknown[] = []
   const waiting = waitFor(container, 'not-running', new AbortController().signal).then((e) => told.push(e))
@@ -179,11 +179,11 @@ test('binds are distinguished from volumes, and one place has one mount', (t) =>
     '/data:ro',
   ])
     t.throws(() => parseBind(bad, ''), undefined, bad)
-  t.throws(() => wantedMounts({}, { Binds: ['/a:/x'], Tmpfs: { '/x': '' } }, []), {
+  t.throws(() => requestedMounts({}, { Binds: ['/a:/x'], Tmpfs: { '/x': '' } }, []), {
     message: 'Duplicate mount point: /x',
   })
   t.deepEqual(
-    wantedMounts({ Volumes: { '/x': {}, '/y': {} } }, { Binds: ['/a:/x'] }, []).map((m) => [m.type, m.destination]),
+    requestedMounts({ Volumes: { '/x': {}, '/y': {} } }, { Binds: ['/a:/x'] }, []).map((m) => [m.type, m.destination]),
     [
       ['bind', '/x'],
       ['volume', '/y'],
@@ -345,7 +345,7 @@ test('mistakes in a configuration are refused with docker sentences', (t) => {
 })
 
 test('links are distinguished from how inspect shows them, and older clients have other defaults', (t) => {
-  for (const link of ['db:sql', '/db:/app/sql', 'db:/sql']) t.is(plainLink(link), 'db:sql')
+  for (const link of ['db:sql', '/db:/app/sql', 'db:/sql']) t.is(normalizeLink(link), 'db:sql')
   const ipc = (version: string) => createBodyOf({ HostConfig: {} }, version).HostConfig?.IpcMode
   t.is(ipc('1.39'), 'shareable')
   t.is(ipc('1.40'), undefined)

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava'
 import type { Logger } from '../../src/common/log.js'
 import { AppArmor } from '../../src/engine/apparmor.js'
 import { allBut, profileText } from '../../src/engine/apparmor-profile.js'
-import { parseSecurity, withoutEffect } from '../../src/engine/security.js'
+import { parseSecurity, ineffectiveOptionWarnings } from '../../src/engine/security.js'
 
 /** A host whose parser "loads" by adding a line to apparmorfs. */
 function host(t: ExecutionContext, { loaded = '' }: { readonly loaded?: string } = {}) {
@@ -50,7 +50,7 @@ test('a profile that others took away is loaded again, once for all who start at
   t.deepEqual(await Promise.all([1, 2, 3].map(() => apparmor.profileFor('', false))), Array(3).fill('shoal-default'))
   t.is(texts.length, 1)
   writeFileSync(profiles, '')
-  t.is(await apparmor.present('shoal-default'), 'shoal-default')
+  t.is(await apparmor.ensureLoaded('shoal-default'), 'shoal-default')
   t.is(texts.length, 2)
 })
 
@@ -62,13 +62,13 @@ test('without a parser containers run unconfined, which is said once and is over
   t.deepEqual(warnings, [
     'containers run without an AppArmor profile: apparmor_parser not found; install the package apparmor',
   ])
-  t.is(apparmor.trouble, warnings[0])
+  t.is(apparmor.warning, warnings[0])
   fault.error = new Error('syntax error\nat line 3\n')
   t.is(await apparmor.profileFor('', false), 'unconfined')
   t.regex(warnings[1]!, /apparmor_parser failed: syntax error; at line 3$/)
   fault.error = null
   t.is(await apparmor.profileFor('', false), 'shoal-default')
-  t.is(apparmor.trouble, '')
+  t.is(apparmor.warning, '')
 })
 
 test('where the host has no AppArmor no profile is named, and a user who asked for one is warned', async (t) => {
@@ -78,7 +78,7 @@ test('where the host has no AppArmor no profile is named, and a user who asked f
   t.is(await apparmor.profileFor('mine', false), '')
   t.is(texts.length, 0)
   const warnings = (...SecurityOpt: string[]) =>
-    withoutEffect(parseSecurity({ SecurityOpt }), { apparmor: false, selinux: false })
+    ineffectiveOptionWarnings(parseSecurity({ SecurityOpt }), { apparmor: false, selinux: false })
   t.deepEqual(warnings('apparmor=unconfined', 'label=disable', 'label:disable', 'disable'), [])
   t.deepEqual(warnings('apparmor=mine', 'label=type:t', 'label=level:s0'), [
     'The AppArmor profile "mine" has no effect: AppArmor is not enabled on this host.',

@@ -85,8 +85,8 @@ test('labels are given only where they are wanted, and the kernel has a policy f
     t.false(off.isEnabled)
     t.deepEqual(off.labels(['nonsense'], new Set()), { process: '', mount: '' })
   }
-  t.is(new Selinux(false, seededRng(1), '/nonexistent').trouble, '')
-  t.regex(new Selinux(true, seededRng(1), '/nonexistent').trouble, /selinux-enabled has no effect/)
+  t.is(new Selinux(false, seededRng(1), '/nonexistent').warning, '')
+  t.regex(new Selinux(true, seededRng(1), '/nonexistent').warning, /selinux-enabled has no effect/)
 })
 
 test('who sees the processes of the host is not confined, who shares those of a container has its labels', (t) => {

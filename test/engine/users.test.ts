@@ -1,7 +1,7 @@
 import test from 'ava'
 import { hostIdOf, readIdMap, writeIdMap } from '../../src/common/index.js'
 import { firstFree, subordinateIds } from '../../src/daemon/user-remap.js'
-import { checkUsers, usersOf } from '../../src/engine/users.js'
+import { checkUsernsMode, idMapsOf } from '../../src/engine/users.js'
 
 const maps = {
   uids: [{ containerID: 0, hostID: 100_000, size: 65_536 }],
@@ -29,11 +29,11 @@ test('a map of the kernel is read, and none where every id is itself', (t) => {
 })
 
 test('a container that has ended has no users', async (t) => {
-  t.is(await usersOf(2 ** 22 + 1), null) // no process has such a number
+  t.is(await idMapsOf(2 ** 22 + 1), null) // no process has such a number
 })
 
 test('what needs the host is refused only where there is a map', (t) => {
-  t.notThrows(() => checkUsers({ Privileged: true }, null))
-  t.notThrows(() => checkUsers({ Privileged: true, UsernsMode: 'host' }, maps))
-  t.throws(() => checkUsers({ PidMode: 'host' }, maps), { message: /cannot share the host PID namespace/ })
+  t.notThrows(() => checkUsernsMode({ Privileged: true }, null))
+  t.notThrows(() => checkUsernsMode({ Privileged: true, UsernsMode: 'host' }, maps))
+  t.throws(() => checkUsernsMode({ PidMode: 'host' }, maps), { message: /cannot share the host PID namespace/ })
 })

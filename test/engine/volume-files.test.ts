@@ -15,7 +15,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import type { Container } from '../../src/engine/container.js'
 import type { EngineContext, HostMounts } from '../../src/engine/context.js'
-import { openBelow, pathOf } from '../../src/engine/open-below.js'
+import { openInRoot, pathOf } from '../../src/engine/open-below.js'
 import type { MountRecord } from '../../src/engine/record.js'
 import { mountAll, populateVolumes } from '../../src/engine/volumes.js'
 import { nativeDirectory } from '../../src/runtime/index.js'
@@ -68,16 +68,16 @@ test('a part of a volume stays what was opened, and links in it stay inside', as
   symlinkSync('/etc', join(volume, 'absolute'))
   symlinkSync('../../../../../etc', join(volume, 'up'))
   for (const path of ['etc/part', 'absolute/part', 'up/part', '../etc/part']) {
-    const handle = await openBelow(volume, path)
+    const handle = await openInRoot(volume, path)
     t.is(readFileSync(join(pathOf(handle), 'who'), 'utf8'), 'volume', path)
     await handle.close()
   }
-  const handle = await openBelow(volume, 'etc/part')
+  const handle = await openInRoot(volume, 'etc/part')
   renameSync(join(volume, 'etc'), join(volume, 'gone'))
   symlinkSync(outside, join(volume, 'etc'))
   t.is(readFileSync(join(pathOf(handle), 'who'), 'utf8'), 'volume')
   await handle.close()
-  await t.throwsAsync(openBelow(volume, 'none'), { code: 'ENOENT' })
+  await t.throwsAsync(openInRoot(volume, 'none'), { code: 'ENOENT' })
 })
 
 test('a container gets the part of a volume that was opened, whatever takes its name before the mount', async (t) => {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { cgroupSupport, lookAt, missingLimits } from '../../src/host-check/index.js'
+import { cgroupSupport, createHostReader, missingLimits } from '../../src/host-check/index.js'
 
 function tree(t: ExecutionContext, files: Readonly<Record<string, string>>): string {
   const root = mkdtempSync(join(tmpdir(), 'shoal-cgroups-'))
@@ -24,15 +24,15 @@ test('version 2 with every controller lacks nothing, wherever the daemon is in i
     'sys/fs/cgroup/system.slice/shoald.service/memory.max': 'max\n',
     'sys/fs/cgroup/system.slice/shoald.service/memory.swap.max': 'max\n',
   })
-  t.deepEqual(missingLimits(cgroupSupport(lookAt(full))), [])
+  t.deepEqual(missingLimits(cgroupSupport(createHostReader(full))), [])
   const atTheRoot = tree(t, { 'sys/fs/cgroup/cgroup.controllers': ALL, 'proc/self/cgroup': '0::/\n' })
-  t.like(cgroupSupport(lookAt(atTheRoot)), { version: 2, swap: true, oomKillDisable: false })
-  t.deepEqual(missingLimits(cgroupSupport(lookAt(atTheRoot))), [])
+  t.like(cgroupSupport(createHostReader(atTheRoot)), { version: 2, swap: true, oomKillDisable: false })
+  t.deepEqual(missingLimits(cgroupSupport(createHostReader(atTheRoot))), [])
 })
 
 test('version 2 on a kernel that was started without memory control, or without swap accounting', (t) => {
   const noMemory = tree(t, { 'sys/fs/cgroup/cgroup.controllers': 'cpuset cpu io pids\n' })
-  t.deepEqual(missingLimits(cgroupSupport(lookAt(noMemory))), [
+  t.deepEqual(missingLimits(cgroupSupport(createHostReader(noMemory))), [
     'WARNING: No memory limit support',
     'WARNING: No swap limit support',
   ])
@@ -41,7 +41,7 @@ test('version 2 on a kernel that was started without memory control, or without 
     'proc/self/cgroup': '0::/a\n',
     'sys/fs/cgroup/a/memory.max': 'max\n',
   })
-  t.deepEqual(missingLimits(cgroupSupport(lookAt(noSwap))), ['WARNING: No swap limit support'])
+  t.deepEqual(missingLimits(cgroupSupport(createHostReader(noSwap))), ['WARNING: No swap limit support'])
 })
 
 test('version 1 has what its hierarchies have files for, one of version 2 beside them does not count', (t) => {
@@ -58,8 +58,8 @@ test('version 1 has what its hierarchies have files for, one of version 2 beside
     'sys/fs/cgroup/cpu,cpuacct/cpu.shares': '',
     'sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us': '',
   })
-  t.like(cgroupSupport(lookAt(root)), { version: 1, memory: true, swap: false, cpuQuota: true, oomKillDisable: true })
-  t.deepEqual(missingLimits(cgroupSupport(lookAt(root))), [
+  t.like(cgroupSupport(createHostReader(root)), { version: 1, memory: true, swap: false, cpuQuota: true, oomKillDisable: true })
+  t.deepEqual(missingLimits(cgroupSupport(createHostReader(root))), [
     'WARNING: No swap limit support',
     'WARNING: No cpuset support',
     'WARNING: No blkio throttle.read_bps_device support',

@@ -1,22 +1,22 @@
 // Each rule on the facts of hosts that people have: one line with cause and remedy, and nothing where all is well.
 import test, { type ExecutionContext } from 'ava'
-import { checkHost, type Finding, findingLines, type Look } from '../../src/host-check/index.js'
-import { judgeAppArmor } from '../../src/host-check/rules/apparmor.js'
-import { judgeCgroups, readCgroups } from '../../src/host-check/rules/cgroups.js'
-import { judgeClock } from '../../src/host-check/rules/clock.js'
-import { judgeDisk, mountOf } from '../../src/host-check/rules/disk.js'
-import { judgeFirewall } from '../../src/host-check/rules/firewall.js'
-import { judgeKernel, readKernel } from '../../src/host-check/rules/kernel.js'
-import { judgeNameServers, readNameServers } from '../../src/host-check/rules/names.js'
-import { judgePorts, readPorts, type WantedPort } from '../../src/host-check/rules/ports.js'
-import { judgeSockets, readStaleSockets } from '../../src/host-check/rules/sockets.js'
+import { checkHost, type Finding, findingLines, type HostReader } from '../../src/host-check/index.js'
+import { checkAppArmor } from '../../src/host-check/rules/apparmor.js'
+import { checkCgroups, readCgroups } from '../../src/host-check/rules/cgroups.js'
+import { checkClock } from '../../src/host-check/rules/clock.js'
+import { checkDisk, mountOf } from '../../src/host-check/rules/disk.js'
+import { checkFirewall } from '../../src/host-check/rules/firewall.js'
+import { checkKernel, readKernel } from '../../src/host-check/rules/kernel.js'
+import { checkNameServers, readNameServers } from '../../src/host-check/rules/names.js'
+import { checkPorts, readPorts, type RequiredPort } from '../../src/host-check/rules/ports.js'
+import { checkSockets, readStaleSockets } from '../../src/host-check/rules/sockets.js'
 
 /** A host of these files, links and programs. */
 function host(
   files: Readonly<Record<string, string>>,
   programs: Readonly<Record<string, string>> = {},
   links: Readonly<Record<string, string>> = {},
-): Look {
+): HostReader {
   const paths = [...Object.keys(files), ...Object.keys(links)]
   return {
     text: (path) => files[path] ?? null,
@@ -45,7 +45,7 @@ const kernelFiles = (modules: readonly string[], config = ''): Record<string, st
 const MODULES = ['overlay', 'veth', 'bridge', 'nf_tables', 'nft_chain_nat', 'nft_ct', 'vxlan', 'esp4', 'macvlan']
 
 test('kernel: its modules, its configuration, its age', (t) => {
-  const judge = (files: Record<string, string>): Finding[] => judgeKernel(readKernel(host(files)))
+  const judge = (files: Record<string, string>): Finding[] => checkKernel(readKernel(host(files)))
   says(t, judge(kernelFiles(MODULES)))
   const without = (name: string): string[] => MODULES.filter((m) => m !== name)
   says(
@@ -94,12 +94,12 @@ test('cgroups: missing controllers and a unit without delegation', (t) => {
     ...{ ioReadBps: true, ioWriteBps: true, ioReadIops: true, ioWriteIops: true },
   }
   const judge = (over: Partial<typeof support>, isDelegated: boolean | null = null) =>
-    judgeCgroups({ isMounted: true, support: { ...support, ...over }, isDelegated })
+    checkCgroups({ isMounted: true, support: { ...support, ...over }, isDelegated })
   says(t, judge({}, true))
   says(t, judge({ memory: false, swap: false }), /^warning: .*--memory has no effect; add cgroup_enable=memory/)
   says(t, judge({ swap: false }), /swapaccount=1/)
   says(t, judge({ pids: false, cpuset: false }, false), /missing: pids.*, cpuset/, /Delegate=yes.*systemctl cat/)
-  says(t, judgeCgroups({ isMounted: false, support, isDelegated: null }), /^fault: .*mount -t cgroup2/)
+  says(t, checkCgroups({ isMounted: false, support, isDelegated: null }), /^fault: .*mount -t cgroup2/)
 })
 
 test("cgroups: delegation is asked of the containers' unit, not of the daemon's", async (t) => {
@@ -127,7 +127,7 @@ test('sockets: a container that mounts a replaced socket is named, with the comm
     { container: 'restarted', service: null, pid: 3, source },
     { container: 'ended', service: null, pid: 4, source },
   ])
-  says(t, judgeSockets(stale), /^fault: .*portainer.*\(shoal restart portainer\)/, /service update --force proxy\)/)
+  says(t, checkSockets(stale), /^fault: .*portainer.*\(shoal restart portainer\)/, /service update --force proxy\)/)
 })
 
 test('disk: room, inodes, and file systems that carry no layers', (t) => {
@@ -135,7 +135,7 @@ test('disk: room, inodes, and file systems that carry no layers', (t) => {
     ...{ path: '/var/lib/shoal', freeBytes: 50 * 2 ** 30, freeInodes: 1e7 as number | null, fileSystem: 'ext4' },
     ...{ mountPoint: '/', mountOptions: ['rw', 'relatime'], hasEntryTypes: true },
   }
-  const judge = (over: Partial<typeof good>): Finding[] => judgeDisk({ ...good, ...over })
+  const judge = (over: Partial<typeof good>): Finding[] => checkDisk({ ...good, ...over })
   says(t, judge({}))
   says(t, judge({ freeInodes: null, fileSystem: 'btrfs', mountOptions: ['rw', 'nodev', 'nosuid'] }))
   says(t, judge({ freeBytes: 2 ** 30 }), /^warning: disk: 1\.0 GiB are free at \/var\/lib\/shoal; .*system prune/)
@@ -169,20 +169,20 @@ test('firewall: those that the daemon opens for its containers are no fault, unl
     bridge: 'shoal0',
     firewalls: ['ufw', 'firewalld'] as const,
   }
-  says(t, judgeFirewall(facts))
-  t.regex(findingLines(judgeFirewall(facts), true), /ok: firewall: ufw and firewalld: the daemon adds rules/)
+  says(t, checkFirewall(facts))
+  t.regex(findingLines(checkFirewall(facts), true), /ok: firewall: ufw and firewalld: the daemon adds rules/)
   says(
     t,
-    judgeFirewall({ ...facts, isManaged: false }),
+    checkFirewall({ ...facts, isManaged: false }),
     /drops by default and "iptables" is false.*iptables -I FORWARD -i shoal0 -j ACCEPT; iptables -I FORWARD -o shoal0 /,
   )
-  says(t, judgeFirewall({ ...facts, setsForwarding: false }), /net\.ipv4\.ip_forward=1/)
-  says(t, judgeFirewall({ ...facts, hasBusctl: false }), /firewalld is running, but busctl/)
+  says(t, checkFirewall({ ...facts, setsForwarding: false }), /net\.ipv4\.ip_forward=1/)
+  says(t, checkFirewall({ ...facts, hasBusctl: false }), /firewalld is running, but busctl/)
 })
 
 test('name servers: none is a warning, those on the loopback are asked by the daemon', (t) => {
   const judge = (text: string | null, configured: string[] = []): Finding[] =>
-    judgeNameServers(readNameServers(host(text === null ? {} : { '/etc/resolv.conf': text }), configured))
+    checkNameServers(readNameServers(host(text === null ? {} : { '/etc/resolv.conf': text }), configured))
   says(t, judge('search lan\n# nameserver 1.1.1.1\r\n'), /names no server: .*"dns" in/)
   says(t, judge(null), /\/etc\/resolv\.conf is missing/)
   says(t, judge('nameserver 127.0.0.53\r\noptions edns0\r\n'))
@@ -192,7 +192,7 @@ test('name servers: none is a warning, those on the loopback are asked by the da
 test('clock: before this program was made, apart from the managers, or kept by nobody', (t) => {
   const builtMs = Date.parse('2026-06-01')
   const at = (now: string, manager: string | null = null, synchronised: boolean | null = null): Finding[] =>
-    judgeClock({
+    checkClock({
       nowMs: Date.parse(now),
       builtMs,
       isSynchronised: synchronised,
@@ -210,7 +210,7 @@ test('clock: before this program was made, apart from the managers, or kept by n
 })
 
 test('ports: who has them, unless it is the daemon, systemd for it, or the kernel', (t) => {
-  const want = (port: number, isForLater = false, protocol: 'tcp' | 'udp' = 'tcp'): WantedPort => ({
+  const want = (port: number, isForLater = false, protocol: 'tcp' | 'udp' = 'tcp'): RequiredPort => ({
     ...{ protocol, port, isForLater },
     ...{ use: 'the API', flag: '--host' },
   })
@@ -228,7 +228,7 @@ test('ports: who has them, unless it is the daemon, systemd for it, or the kerne
     {},
     { '/proc/812/fd/7': 'socket:[11]', '/proc/900/fd/9': 'socket:[13]', '/proc/1/fd/40': 'socket:[14]' },
   )
-  const judge = (...wanted: WantedPort[]): Finding[] => judgePorts(readPorts(look, wanted))
+  const judge = (...wanted: RequiredPort[]): Finding[] => checkPorts(readPorts(look, wanted))
   says(
     t,
     judge(want(2377)),
@@ -240,9 +240,9 @@ test('ports: who has them, unless it is the daemon, systemd for it, or the kerne
 })
 
 test('apparmor: only a host that has it on needs the parser', (t) => {
-  says(t, judgeAppArmor({ isEnabled: true, hasParser: true }))
-  says(t, judgeAppArmor({ isEnabled: false, hasParser: false }))
-  says(t, judgeAppArmor({ isEnabled: true, hasParser: false }), /install the package apparmor/)
+  says(t, checkAppArmor({ isEnabled: true, hasParser: true }))
+  says(t, checkAppArmor({ isEnabled: false, hasParser: false }))
+  says(t, checkAppArmor({ isEnabled: true, hasParser: false }), /install the package apparmor/)
 })
 
 test('a rule that fails is a warning, and the others go on', async (t) => {

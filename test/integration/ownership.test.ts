@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
-import { holdIn } from '../../src/lab/kernel.js'
+import { addToCgroup } from '../../src/lab/kernel.js'
 import { call, docker, type Lab, type LabHost, lab, ok, SHOALD, until, webImage } from './support.js'
 
 let l: Lab
@@ -75,7 +75,7 @@ test.serial(
   async (t) => {
     await ok(h, 'run', '-d', '--name', 'first', '-p', '8081:80', image)
     const p = spawn('nsenter', second(), { stdio: 'ignore' })
-    await holdIn(`${h.cgroup}/daemon`, p.pid!) // goes with the lab, whatever happens here
+    await addToCgroup(`${h.cgroup}/daemon`, p.pid!) // goes with the lab, whatever happens here
     const other: LabHost = { ...h, socket: join(l.plan.dir, 'second/sock') }
     await until('the second daemon answers', 60, () => call(other.socket, 'GET', '/_ping'))
     await ok(other, 'run', '-d', '--name', 'second', '-p', '8082:80', await webImage(l, other))

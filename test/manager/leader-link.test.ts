@@ -1,6 +1,6 @@
 import test from 'ava'
 import { Emitter, ShoalError, systemClock } from '../../src/common/index.js'
-import { LeaderLink } from '../../src/manager/leader-link.js'
+import { LeaderConnection } from '../../src/manager/leader-link.js'
 import type { RaftNodeStatus } from '../../src/raft/index.js'
 import { ManagerLab } from './lab.js'
 
@@ -13,7 +13,7 @@ test('a read on its way to a leader that is no more is asked of the next one; a 
     const bell = new Emitter<RaftNodeStatus>()
     const status = (): RaftNodeStatus => ({ ...first.manager.status(), leading: false, leader: 1 })
     const raft = { leaderAddress: () => address, onStatus: bell.on.bind(bell), status }
-    const link = new LeaderLink(raft, () => first.identity, systemClock)
+    const link = new LeaderConnection(raft, () => first.identity, systemClock)
     bell.emit(status())
     const local = (): Promise<string> => Promise.reject(new Error('this one does not lead'))
     const asked: string[] = []

@@ -25,7 +25,7 @@ function node(error: Error | null) {
   const native = { netLinks: async (netns: string | null) => (netns === null ? host.links : []) }
   const setup = new NetworkSetup({ clock, native } as unknown as OverlayContext, {
     list: () => (host.isWanted ? [record] : []),
-    here: () => (host.isSetUp ? [record] : []),
+    expectedNetworks: () => (host.isSetUp ? [record] : []),
     ensureSwarmNetwork: () => attempt().then(() => record),
     applyNetworkUpdate: attempt,
   })

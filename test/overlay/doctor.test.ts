@@ -1,8 +1,8 @@
 // Faults planted on a lab of hosts, one after another: the doctor names each, and nothing else.
 import test from 'ava'
-import { effectsLeftOut } from '../../src/overlay/doctor/doctor.js'
-import { fault } from '../../src/overlay/doctor/fault.js'
-import type { NetworkFault } from '../../src/overlay/index.js'
+import { rootCauses } from '../../src/overlay/doctor/doctor.js'
+import { problem } from '../../src/overlay/doctor/fault.js'
+import type { NetworkProblem } from '../../src/overlay/index.js'
 import { loadNetNative } from '../../src/overlay/native.js'
 import { endpoint, fullUpdate, INGRESS, joinAll, OVERLAY, overlayNetwork, port, service } from './support/cluster.js'
 import { type Host, Lab, whyNoLab } from './support/lab.js'
@@ -13,12 +13,12 @@ const run = reason ? test.serial.skip : test.serial
 const native = loadNetNative()
 
 test('an unreachable node is not reported when its root cause is', (t) => {
-  const f = (kind: NetworkFault['kind'], network = '', peer = ''): NetworkFault =>
-    fault({ kind, network, peer, cause: '', remedy: '' })
+  const f = (kind: NetworkProblem['kind'], network = '', peer = ''): NetworkProblem =>
+    problem({ kind, network, peer, cause: '', remedy: '' })
   const cut = f('unreachable', 'app, db', 'h2')
-  t.deepEqual(effectsLeftOut([cut, f('device', 'other'), f('forwarding', 'app', 'h3')]).length, 3)
+  t.deepEqual(rootCauses([cut, f('device', 'other'), f('forwarding', 'app', 'h3')]).length, 3)
   for (const why of [f('dataPath'), f('device', 'db'), f('forwarding', 'app', 'h2')])
-    t.deepEqual(effectsLeftOut([cut, why]), [why])
+    t.deepEqual(rootCauses([cut, why]), [why])
 })
 
 run('each of eleven problems is named with its cause and remedy, and a node repairs what it can', async (t) => {

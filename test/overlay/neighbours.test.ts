@@ -6,7 +6,7 @@ import test from 'ava'
 import { inodesOf } from '../../src/overlay/firewall/port-holder.js'
 import { overlaps, parseCidr } from '../../src/overlay/ipam/ip.js'
 import type { LinkState } from '../../src/overlay/native.js'
-import { neighbourBridges } from '../../src/overlay/neighbours.js'
+import { foreignBridges } from '../../src/overlay/neighbours.js'
 import { DEFAULT_ADDRESS_POOLS } from '../../src/overlay/options.js'
 import { type Host, Lab, labFor, whyNoLab } from './support/lab.js'
 
@@ -79,7 +79,7 @@ test('a bridge with a way out of the host is no network of a neighbour, nor is o
     link('br-1', 'bridge', '', 'shoal:1:br:1'),
     link('br-2', 'bridge', '', 'shoal:2:br:1'),
   ]
-  t.deepEqual(neighbourBridges(links, new Set(['shoal0']), 'shoal:1:'), ['br-2', 'docker0', 'virbr0'])
+  t.deepEqual(foreignBridges(links, new Set(['shoal0']), 'shoal:1:'), ['br-2', 'docker0', 'virbr0'])
 })
 
 test('who holds a port is read from the kernel, and a connection from it elsewhere is not taken for it', (t) => {

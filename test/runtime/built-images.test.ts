@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { describeImage, holdLayers, installBuilt, type TreeLayer } from '../../src/runtime/index.js'
+import { describeImage, leaseLayers, installBuilt, type TreeLayer } from '../../src/runtime/index.js'
 import { type Host, importTar, newHost, openHost, recorder, startRegistry, statuses, tarOf } from './image-kit.js'
 
 /** An image of a base and a layer that a builder has written. */
@@ -11,7 +11,7 @@ async function buildOn(host: Host, base: string, name: string, text: string): Pr
   writeFileSync(join(draft.path, 'made'), text)
   await store.cached.keep(draft, { any: 'note' })
   const lease = store.lease()
-  const layers: TreeLayer[] = [...(await holdLayers(store, lease, base)), { cached: draft.id }]
+  const layers: TreeLayer[] = [...(await leaseLayers(store, lease, base)), { cached: draft.id }]
   const { id } = await installBuilt(store, {
     layers,
     names: [name],

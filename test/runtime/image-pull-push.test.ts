@@ -146,7 +146,7 @@ test('a layer that came unpacked, and that the registry has packed otherwise, is
   ]
   await b.images.load(streamOf(tarOf(archive)), {})
   t.not(b.images.store.db.images.get(base.id)!.blobs[0]!.digest, digest)
-  await b.images.recognise([{ diffId, digest, repository: name('base') }])
+  await b.images.addLayerAliases([{ diffId, digest, repository: name('base') }])
   const push = async (n: string): Promise<string[]> => {
     const { messages, onProgress } = recorder()
     await b.images.push(name(n), { onProgress })

@@ -2,7 +2,7 @@ import test from 'ava'
 import { ShoalError } from '../../src/common/index.js'
 import { parseChallenges } from '../../src/common/registry-auth.js'
 import { familiarString, parseReference } from '../../src/runtime/index.js'
-import { isInsecure, leadsToInsecure } from '../../src/runtime/registry/insecure.js'
+import { isInsecure, resolvesToInsecure } from '../../src/runtime/registry/insecure.js'
 import { type ManifestIndex, MEDIA, parseManifest } from '../../src/runtime/registry/media-types.js'
 import { choosePlatform } from '../../src/runtime/registry/platform-match.js'
 import { canonicalString, nameWithTag, withDefaultTag } from '../../src/runtime/registry/reference.js'
@@ -159,12 +159,12 @@ test('loopback and listed registries may do without TLS', (t) => {
 
 test('a name is as insecure as the addresses that it leads to', async (t) => {
   const leads = (listed: string[], ...addresses: string[]) =>
-    leadsToInsecure('r.example:5000', listed, async (name) => (name === 'r.example' ? addresses : []))
+    resolvesToInsecure('r.example:5000', listed, async (name) => (name === 'r.example' ? addresses : []))
   t.true(await leads([], '127.0.0.3'), 'the host itself')
   t.true(await leads(['10.0.0.0/8'], '192.0.2.1', '10.1.2.3'))
   t.true(await leads(['fd00::/8'], 'fd00::5'))
   t.false(await leads(['10.0.0.0/8'], '192.0.2.1'))
-  t.false(await leadsToInsecure('r.example', ['10.0.0.0/8'], () => Promise.reject(new Error('ENOTFOUND'))))
+  t.false(await resolvesToInsecure('r.example', ['10.0.0.0/8'], () => Promise.reject(new Error('ENOTFOUND'))))
 })
 
 test('chain ids follow the image specification', (t) => {

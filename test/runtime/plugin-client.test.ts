@@ -155,10 +155,10 @@ test('one that is still being started is waited for, one that was taken away is 
   }
   const plugins = new Plugins(dirs, { clock, logger: nullLogger })
   plugins.drop('gone:latest')
-  await plugins.awaited('gone')
+  await plugins.waitForPlugin('gone')
   t.deepEqual(waits, [])
-  await plugins.awaited('late')
+  await plugins.waitForPlugin('late')
   t.deepEqual(waits.splice(0), [1000, 2000])
-  await plugins.awaited('never')
+  await plugins.waitForPlugin('never')
   t.deepEqual(waits, [1000, 2000, 4000, 8000])
 })

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { connect, createServer, rootCertificates, type SecureContext } from 'node:tls'
 import test from 'ava'
-import { systemAuthorities } from '../../src/common/authorities.js'
+import { systemCaFile } from '../../src/common/authorities.js'
 import { secureContextOf } from '../../src/runtime/registry/certificates.js'
 import { temporaryDirectory } from './image-kit.js'
 
@@ -41,7 +41,7 @@ test('the file of authorities is the one that the environment names, else the fi
   const dir = temporaryDirectory(t)
   const [a, b, none] = ['a', 'b', 'none'].map((n) => join(dir, n)) as [string, string, string]
   for (const f of [a, b]) writeFileSync(f, '')
-  t.is(systemAuthorities({ SSL_CERT_FILE: a }, [b]), a)
-  t.is(systemAuthorities({ SSL_CERT_FILE: none }, [none, b, a]), b)
-  t.is(systemAuthorities({}, [none]), null)
+  t.is(systemCaFile({ SSL_CERT_FILE: a }, [b]), a)
+  t.is(systemCaFile({ SSL_CERT_FILE: none }, [none, b, a]), b)
+  t.is(systemCaFile({}, [none]), null)
 })

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { readBody, Transport } from '../../src/runtime/registry/transport.js'
-import { readPiece } from '../../src/runtime/registry/upload.js'
+import { readChunk } from '../../src/runtime/registry/upload.js'
 import { type Habits, type MockRegistry, startMockRegistry } from '../support/mock-registry.js'
 import { type Host, importTar, newHost, noise, recorder, statuses, tarOf, temporaryDirectory } from './image-kit.js'
 
@@ -183,7 +183,7 @@ test('a layer of any size is read into three buffers', async (t) => {
   const path = join(temporaryDirectory(t), 'layer')
   writeFileSync(path, data)
   const [chunks, buffers, told]: [Buffer[], Set<ArrayBufferLike>, number[]] = [[], new Set(), []]
-  for await (const chunk of readPiece(path, 5, data.length, (bytes) => told.push(bytes))) {
+  for await (const chunk of readChunk(path, 5, data.length, (bytes) => told.push(bytes))) {
     chunks.push(Buffer.from(chunk))
     buffers.add(chunk.buffer)
   }

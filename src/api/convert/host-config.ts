@@ -1,4 +1,4 @@
-import { type ContainerView, type HostConfig, shownLinks } from '../../engine/index.js'
+import { type ContainerView, type HostConfig, formatLinks } from '../../engine/index.js'
 
 /**
  * The zero value of each field of the Engine API's HostConfig, for fields that were not given. Go and Python clients
@@ -65,6 +65,6 @@ export function hostConfigJson(c: ContainerView): Record<string, unknown> {
   return {
     ...ZERO,
     ...Object.fromEntries(Object.entries(host).filter(([, v]) => v !== undefined)),
-    ...(host.Links?.length ? { Links: shownLinks(c.name, host.Links) } : {}),
+    ...(host.Links?.length ? { Links: formatLinks(c.name, host.Links) } : {}),
   }
 }

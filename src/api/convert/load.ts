@@ -13,7 +13,7 @@ function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
 }
 
 /** What a task has used between two samples of its container. As in docker stats, 100 percent is one CPU. */
-export function taskLoad(c: ContainerView, now: StatsSample, before: StatsSample): object {
+export function taskUsage(c: ContainerView, now: StatsSample, before: StatsSample): object {
   const labels = c.config.Labels ?? {}
   const system = now.systemCpuNs - before.systemCpuNs
   const used = now.cpuTotalNs - before.cpuTotalNs
@@ -35,7 +35,7 @@ export function taskLoad(c: ContainerView, now: StatsSample, before: StatsSample
 }
 
 /** Busy and total time of this host's CPUs, in ms. */
-export function processorTimes(): { readonly busyMs: number; readonly allMs: number } {
+export function cpuTimes(): { readonly busyMs: number; readonly allMs: number } {
   let [busyMs, allMs] = [0, 0]
   for (const { times } of cpus()) {
     const all = times.user + times.nice + times.sys + times.irq + times.idle
@@ -46,7 +46,7 @@ export function processorTimes(): { readonly busyMs: number; readonly allMs: num
 }
 
 /** The host's capacity and usage. 100 percent is all its CPUs. */
-export function hostLoad(before: ReturnType<typeof processorTimes>, now: ReturnType<typeof processorTimes>): object {
+export function hostUsage(before: ReturnType<typeof cpuTimes>, now: ReturnType<typeof cpuTimes>): object {
   const all = now.allMs - before.allMs
   return {
     CPUs: cpus().length,

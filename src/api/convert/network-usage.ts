@@ -2,7 +2,7 @@ import { BlockList, isIPv6 } from 'node:net'
 import type { EndpointRecord, NetworkRecord } from '../../overlay/index.js'
 
 /** With more addresses than this, their number does not matter. */
-const MOST = 2 ** 32
+const MAX_COUNTED = 2 ** 32
 
 /** How many addresses of a network of this host containers can have, and how many they do. Pure. */
 export function localUsage(
@@ -16,14 +16,14 @@ export function localUsage(
     const block = new BlockList()
     const [base, bits] = p.subnet.split('/')
     block.addSubnet(base!, Number(bits), family)
-    const size = Math.min(MOST, 2 ** ((isV6 ? 128 : 32) - Number(prefix)))
+    const size = Math.min(MAX_COUNTED, 2 ** ((isV6 ? 128 : 32) - Number(prefix)))
     // Never allocated: the network address, the IPv4 broadcast address, the gateway, and reserved addresses.
     const edges = p.range ? 0 : isV6 ? 1 : 2
-    const kept = edges + (p.gateway ? 1 : 0) + Object.keys(p.reserved ?? {}).length
+    const reservedCount = edges + (p.gateway ? 1 : 0) + Object.keys(p.reserved ?? {}).length
     const used = endpoints.filter((e) => {
       const address = isV6 ? e.ipv6Address : e.ipv4Address
       return address !== '' && block.check(address, family)
     }).length
-    return { subnet: p.subnet, total: Math.max(0, size - kept), used }
+    return { subnet: p.subnet, total: Math.max(0, size - reservedCount), used }
   })
 }

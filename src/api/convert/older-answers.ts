@@ -7,7 +7,7 @@ type Fields = Record<string, unknown>
  * An inspected container as API 1.12 to 1.20 showed it: with settings of the host among its own, with one network, and
  * before 1.20 with mounts as maps.
  */
-export function olderInspect(shown: Fields, c: ContainerView, apiVersion: string): Fields {
+export function legacyInspect(shown: Fields, c: ContainerView, apiVersion: string): Fields {
   if (atLeast(apiVersion, '1.21')) return shown
   const { Networks: _, ...network } = shown.NetworkSettings as Fields
   const { config, hostConfig } = c
@@ -39,7 +39,7 @@ export function olderInspect(shown: Fields, c: ContainerView, apiVersion: string
 }
 
 /** Statistics as API 1.12 to 1.20 gave them: the sum of all interfaces as one. */
-export function olderStats(shown: object, apiVersion: string): object {
+export function legacyStats(shown: object, apiVersion: string): object {
   if (atLeast(apiVersion, '1.21')) return shown
   const { name: _, id: __, networks, ...rest } = shown as Fields
   const network: Record<string, number> = {}

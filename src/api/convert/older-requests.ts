@@ -1,13 +1,13 @@
 import { invalid } from '../../common/index.js'
 import type { CreateContainerBody, HostConfig } from '../../engine/index.js'
-import { manyEndpoints } from '../../engine/index.js'
+import { multipleEndpointsMessage } from '../../engine/index.js'
 import { atLeast } from '../streams.js'
 import { HOST_CONFIG } from './container-shape.js'
 
 type Fields = Record<string, unknown>
 
 /** Of the fields beside a HostConfig, these are used if it does not have them itself. */
-const TAKEN_BESIDE = ['Memory', 'MemorySwap', 'CpuShares', 'CpusetCpus', 'VolumeDriver']
+const LEGACY_TOP_LEVEL_FIELDS = ['Memory', 'MemorySwap', 'CpuShares', 'CpusetCpus', 'VolumeDriver']
 
 /**
  * Brings a request to create a container from an older API version to the present form. What belonged elsewhere then is
@@ -18,11 +18,11 @@ export function createBodyOf(body: CreateContainerBody, apiVersion: string): Cre
   const { Healthcheck, HostConfig, NetworkingConfig, Cpuset, ...others } = body as CreateContainerBody & Fields
   const isOfHost = ([field]: [string, unknown]): boolean => Object.hasOwn(HOST_CONFIG, field)
   const config = Object.fromEntries(Object.entries(others).filter((f) => !isOfHost(f)))
-  const beside = Object.fromEntries(Object.entries(others).filter((f) => isOfHost(f) && f[1] != null))
+  const topLevel = Object.fromEntries(Object.entries(others).filter((f) => isOfHost(f) && f[1] != null))
 
   const endpoints = Object.keys(NetworkingConfig?.EndpointsConfig ?? {})
-  if (!atLeast(apiVersion, '1.44') && endpoints.length > 1) throw invalid('manyEndpoints', manyEndpoints(endpoints))
-  const host = hostConfigOf(HostConfig, beside, Cpuset)
+  if (!atLeast(apiVersion, '1.44') && endpoints.length > 1) throw invalid('manyEndpoints', multipleEndpointsMessage(endpoints))
+  const host = hostConfigOf(HostConfig, topLevel, Cpuset)
   if (host && !atLeast(apiVersion, '1.43')) delete host.Annotations
   if (host && !atLeast(apiVersion, '1.42')) delete host.ConsoleSize
   if (host && !atLeast(apiVersion, '1.41')) host.CgroupnsMode = 'host'
@@ -37,10 +37,10 @@ export function createBodyOf(body: CreateContainerBody, apiVersion: string): Cre
   }
 }
 
-function hostConfigOf(given: HostConfig | null | undefined, beside: Fields, cpuset: unknown): HostConfig | null {
-  if (!given && !cpuset && Object.keys(beside).length === 0) return null
-  const host: Fields = given ? { ...given } : beside
-  if (given) for (const field of TAKEN_BESIDE) host[field] ||= beside[field]
+function hostConfigOf(given: HostConfig | null | undefined, topLevel: Fields, cpuset: unknown): HostConfig | null {
+  if (!given && !cpuset && Object.keys(topLevel).length === 0) return null
+  const host: Fields = given ? { ...given } : topLevel
+  if (given) for (const field of LEGACY_TOP_LEVEL_FIELDS) host[field] ||= topLevel[field]
   host.CpusetCpus ||= cpuset
   for (const field of ['CapAdd', 'CapDrop']) if (typeof host[field] === 'string') host[field] = [host[field]]
   return Object.fromEntries(Object.entries(host).filter(([, v]) => v !== undefined)) as HostConfig

@@ -1,7 +1,7 @@
 import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
 import type { ShapeOf } from '../body.js'
 import { omitEmpty, timeJson } from './proto.js'
-import { words } from './words.js'
+import { enumNames } from './words.js'
 
 /**
  * Fields of Shoal's services that Swarm's do not have. A client that does not know them leaves them out of an update,
@@ -47,7 +47,7 @@ export const TASK_HOST: ShapeOf<TaskHostJson> = {
   SecurityOpt: 'string[]',
 }
 
-const overlaps = words<Overlap>('overlap', {
+const overlaps = enumNames<Overlap>('overlap', {
   skip: Overlap.OVERLAP_SKIP,
   wait: Overlap.OVERLAP_WAIT,
   replace: Overlap.OVERLAP_REPLACE,

@@ -24,15 +24,15 @@ import {
   taskSpecFrom,
   taskSpecJson,
 } from './task-spec.js'
-import { words } from './words.js'
+import { enumNames } from './words.js'
 
-const failureActions = words<UpdateFailureAction>('failure action', {
+const failureActions = enumNames<UpdateFailureAction>('failure action', {
   pause: UpdateFailureAction.FAILURE_PAUSE,
   continue: UpdateFailureAction.FAILURE_CONTINUE,
   rollback: UpdateFailureAction.FAILURE_ROLLBACK,
 })
 /** Docker's names for the orders of an update. */
-export const orders = words<UpdateOrder>('update order', {
+export const orders = enumNames<UpdateOrder>('update order', {
   'stop-first': UpdateOrder.STOP_FIRST,
   'start-first': UpdateOrder.START_FIRST,
 })

@@ -1,14 +1,14 @@
 import { NodeAvailability, NodeRole, NodeState, Reachability, UpdateState } from '#proto'
-import { words } from './words.js'
+import { enumNames } from './words.js'
 
 /** Docker's names for a node's availability. */
-export const availabilities = words<NodeAvailability>('availability', {
+export const availabilities = enumNames<NodeAvailability>('availability', {
   active: NodeAvailability.ACTIVE,
   pause: NodeAvailability.PAUSE,
   drain: NodeAvailability.DRAIN,
 })
 /** Docker's names for a node's role. */
-export const roles = words<NodeRole>('role', { worker: NodeRole.WORKER, manager: NodeRole.MANAGER })
+export const roles = enumNames<NodeRole>('role', { worker: NodeRole.WORKER, manager: NodeRole.MANAGER })
 
 /** Docker's names for the states of nodes. */
 export const NODE_STATES: Record<NodeState, string> = {

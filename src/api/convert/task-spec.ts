@@ -28,27 +28,27 @@ import type {
   TaskSpecJson,
 } from './service-json.js'
 import { hostFrom, hostJson } from './service-own.js'
-import { words } from './words.js'
+import { enumNames } from './words.js'
 
-const mountTypes = words<MountType>('mount type', {
+const mountTypes = enumNames<MountType>('mount type', {
   bind: MountType.BIND,
   volume: MountType.VOLUME,
   tmpfs: MountType.TMPFS,
   cluster: MountType.CLUSTER_VOLUME,
 })
-const conditions = words<RestartCondition>('restart condition', {
+const conditions = enumNames<RestartCondition>('restart condition', {
   any: RestartCondition.RESTART_ANY,
   none: RestartCondition.RESTART_NONE,
   'on-failure': RestartCondition.RESTART_ON_FAILURE,
 })
-const protocols = words<PortProtocol>('port protocol', {
+const protocols = enumNames<PortProtocol>('port protocol', {
   tcp: PortProtocol.TCP,
   udp: PortProtocol.UDP,
   sctp: PortProtocol.SCTP,
 })
-const publishModes = words<PublishMode>('publish mode', { ingress: PublishMode.INGRESS, host: PublishMode.HOST })
+const publishModes = enumNames<PublishMode>('publish mode', { ingress: PublishMode.INGRESS, host: PublishMode.HOST })
 /** Docker's names for the ways by which a service's name is resolved. */
-export const endpointModes = words<EndpointMode>('endpoint mode', { vip: EndpointMode.VIP, dnsrr: EndpointMode.DNSRR })
+export const endpointModes = enumNames<EndpointMode>('endpoint mode', { vip: EndpointMode.VIP, dnsrr: EndpointMode.DNSRR })
 
 function mountFrom(m: MountJson): Mount {
   const b = m.BindOptions

@@ -20,7 +20,7 @@ const STATES: Record<TaskState, string> = {
   [TaskState.TASK_ORPHANED]: 'orphaned',
 }
 /** Docker's word for a task's state. */
-export const stateWord = (s: TaskState): string => STATES[s] ?? 'new'
+export const stateName = (s: TaskState): string => STATES[s] ?? 'new'
 
 const attachmentJson = (a: NetworkAttachment): object => ({
   Network: a.network
@@ -58,7 +58,7 @@ export function taskJson(t: Task): object {
       : {}),
     Status: {
       Timestamp: timeJson(s?.timestamp ?? null),
-      State: stateWord(s?.state ?? TaskState.TASK_NEW),
+      State: stateName(s?.state ?? TaskState.TASK_NEW),
       ...(s?.message ? { Message: s.message } : {}),
       ...(s?.err ? { Err: s.err } : {}),
       ...(s?.container
@@ -72,7 +72,7 @@ export function taskJson(t: Task): object {
         : {}),
       PortStatus: s && s.ports.length > 0 ? { Ports: s.ports.map(portJson) } : {},
     },
-    DesiredState: stateWord(t.desiredState),
+    DesiredState: stateName(t.desiredState),
     ...(t.networks.length > 0 ? { NetworksAttachments: t.networks.map(attachmentJson) } : {}),
     ...(t.jobIteration ? { JobIteration: versionJson(t.jobIteration) } : {}),
   }

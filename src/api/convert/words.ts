@@ -1,7 +1,7 @@
 import { invalid } from '../../common/index.js'
 
 /** A two-way table between Docker's words and the enum; an unknown word is refused with the words that are known. */
-export function words<E extends number>(
+export function enumNames<E extends number>(
   what: string,
   table: Readonly<Record<string, E>>,
 ): { from(word: string | null | undefined, absent: E): E; to(value: E): string } {

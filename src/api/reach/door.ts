@@ -13,7 +13,7 @@ const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES = /^\/shoal\/(node\/stats|node\/images|node\/volumes)(\?|$)/
 
 /** Serves the connections that the agent has opened for a manager. */
-export class ManagerDoor {
+export class TunnelServer {
   readonly #connections = new WeakSet<object>()
 
   constructor(private readonly deps: Pick<ApiModules, 'engine'>) {}

@@ -8,7 +8,7 @@ import { forward } from './forward.js'
 const CONTAINER = /^\/containers\/([^/?]+)(?:\/([a-z]+(?:\/ws)?))?(\?.*)?$/
 const EXEC = /^\/exec\/([^/?]+)\/([a-z]+)(\?.*)?$/
 /** The calls that work with a task's container on any node. */
-const ANYWHERE = new Set('json top logs changes export stats archive attach attach/ws exec resize wait'.split(' '))
+const PROXIED_VERBS = new Set('json top logs changes export stats archive attach attach/ws exec resize wait'.split(' '))
 const STREAMS = new Set(['attach', 'attach/ws'])
 /**
  * For how many execs in containers on other nodes their node is remembered. A client starts and inspects one within a
@@ -21,7 +21,7 @@ const EXECS_MAX = 10_000
  * another node. The request is then sent to that node, and its response returned. "web.1" stands for the container of a
  * service's task, on this node too. Containers of this host take precedence.
  */
-export function reachElsewhere(app: FastifyInstance, m: ApiModules): void {
+export function registerTaskProxy(app: FastifyInstance, m: ApiModules): void {
   /** From an exec to its node. */
   const execs = new Map<string, string>()
   const send = async (
@@ -36,7 +36,7 @@ export function reachElsewhere(app: FastifyInstance, m: ApiModules): void {
       await forward(m, request, reply, connection, {
         path: `/v${request.apiVersion}${to.path}`,
         isStream,
-        ...(to.verb === 'exec' && { onAnswer: (a) => remember((a as { Id: string }).Id, to.nodeId) }),
+        ...(to.verb === 'exec' && { onResponse: (a) => remember((a as { Id: string }).Id, to.nodeId) }),
       })
     } catch (e) {
       connection.destroy()
@@ -54,31 +54,31 @@ export function reachElsewhere(app: FastifyInstance, m: ApiModules): void {
   app.addHook('preHandler', async (request, reply) => {
     const reach = m.cluster.reach()
     if (!reach) return
-    const [, exec, does, rest = ''] = EXEC.exec(request.url) ?? []
+    const [, exec, execVerb, rest = ''] = EXEC.exec(request.url) ?? []
     const nodeId = exec && execs.get(exec)
-    if (exec && does && nodeId) {
-      await send(request, reply, { nodeId, path: `/exec/${exec}/${does}${rest}`, verb: does })
+    if (exec && execVerb && nodeId) {
+      await send(request, reply, { nodeId, path: `/exec/${exec}/${execVerb}${rest}`, verb: execVerb })
       return reply
     }
     const [, id, verb = '', query = ''] = CONTAINER.exec(request.url) ?? []
     const name = id && decodeURIComponent(id)
-    if (!name || isHere(m, name)) return
+    if (!name || isLocal(m, name)) return
     const task = reach.task(name)
     if (!task) return
     const where = task.nodeId === m.cluster.state().nodeId ? 'here' : 'elsewhere'
-    if (task.containerId === '' || (where === 'here' && !isHere(m, task.containerId)))
+    if (task.containerId === '' || (where === 'here' && !isLocal(m, task.containerId)))
       throw conflict('noContainer', `task ${task.name} has no container now: see \`docker service ps --no-trunc\``)
     if (where === 'here') {
       ;(request.params as { id: string }).id = task.containerId
       return
     }
-    if (!ANYWHERE.has(verb)) throw notHere(reach.nodes(), name, task)
+    if (!PROXIED_VERBS.has(verb)) throw remoteTaskError(reach.nodes(), name, task)
     await send(request, reply, { nodeId: task.nodeId, path: `/containers/${task.containerId}/${verb}${query}`, verb })
     return reply
   })
 }
 
-function isHere(m: Pick<ApiModules, 'engine'>, reference: string): boolean {
+function isLocal(m: Pick<ApiModules, 'engine'>, reference: string): boolean {
   try {
     m.engine.containers.get(reference)
     return true
@@ -88,7 +88,7 @@ function isHere(m: Pick<ApiModules, 'engine'>, reference: string): boolean {
   }
 }
 
-const notHere = (
+const remoteTaskError = (
   nodes: readonly { readonly nodeId: string; readonly hostname: string }[],
   name: string,
   task: TaskContainer,

@@ -4,10 +4,10 @@ import { pipeline } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { ShoalError } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
-import { bodyOf, headWasRead, hijack } from '../streams.js'
+import { bodyOf, waitForHeadersRead, hijack } from '../streams.js'
 
 /** Hop-by-hop headers, and those that are set again for the upstream request. */
-const OWN_HEADERS = new Set([
+const HOP_BY_HOP_HEADERS = new Set([
   'connection',
   'upgrade',
   'keep-alive',
@@ -17,21 +17,21 @@ const OWN_HEADERS = new Set([
   'expect',
 ])
 
-const passedOn = (headers: IncomingHttpHeaders): Record<string, string | string[]> =>
+const endToEndHeaders = (headers: IncomingHttpHeaders): Record<string, string | string[]> =>
   Object.fromEntries(
-    Object.entries(headers).flatMap(([name, value]) => (value && !OWN_HEADERS.has(name) ? [[name, value]] : [])),
+    Object.entries(headers).flatMap(([name, value]) => (value && !HOP_BY_HOP_HEADERS.has(name) ? [[name, value]] : [])),
   )
 
-const isGone = (e: unknown): ShoalError =>
+const nodeLostError = (e: unknown): ShoalError =>
   new ShoalError('unavailable', 'nodeLost', `the task's node did not answer: ${(e as Error).message}`, {}, { cause: e })
 
 /** How a client's request is passed on to another node, whose answer the client gets. */
-export interface Forwarded {
+export interface ForwardOptions {
   readonly path: string
   /** For attach and exec: after the header, the connection belongs to the process. */
   readonly isStream: boolean
   /** Reads the response, if it is one JSON object. */
-  readonly onAnswer?: (answer: unknown) => void
+  readonly onResponse?: (answer: unknown) => void
 }
 
 /** Resolves when the response has begun. The connection ends when one of the two sides ends it. */
@@ -40,7 +40,7 @@ export async function forward(
   request: FastifyRequest,
   reply: FastifyReply,
   connection: Duplex,
-  { path, isStream, onAnswer }: Forwarded,
+  { path, isStream, onResponse }: ForwardOptions,
 ): Promise<void> {
   const json = request.hasJson ? Buffer.from(JSON.stringify(request.body)) : null
   const length = request.headers['content-length']
@@ -49,24 +49,24 @@ export async function forward(
     method: request.method,
     path,
     headers: {
-      ...passedOn(request.headers),
+      ...endToEndHeaders(request.headers),
       host: 'node',
       ...(isStream ? { connection: 'Upgrade', upgrade: request.headers.upgrade ?? 'tcp' } : { connection: 'close' }),
       ...(json ? { 'content-length': json.length } : length && !isStream ? { 'content-length': length } : {}),
     },
   }
-  const onward = ask(options)
+  const upstream = ask(options)
   const client = request.raw.socket
   const left = (): void => void connection.destroy()
   client.once('close', left)
   connection.once('close', () => client.off('close', left))
-  if (json || isStream || request.method === 'GET' || request.method === 'HEAD') onward.end(json ?? undefined)
-  else pipeline(bodyOf(request), onward, () => {})
+  if (json || isStream || request.method === 'GET' || request.method === 'HEAD') upstream.end(json ?? undefined)
+  else pipeline(bodyOf(request), upstream, () => {})
   await new Promise<void>((resolve, reject) => {
-    onward.on('error', (e) => reject(isGone(e)))
-    onward.on('response', (response) => answer(reply, response, onAnswer).then(resolve, reject))
-    onward.on('upgrade', (response, socket, head) => {
-      takeOver(m, request, reply, response, socket, head).then(resolve, reject)
+    upstream.on('error', (e) => reject(nodeLostError(e)))
+    upstream.on('response', (response) => answer(reply, response, onResponse).then(resolve, reject))
+    upstream.on('upgrade', (response, socket, head) => {
+      proxyUpgrade(m, request, reply, response, socket, head).then(resolve, reject)
     })
   })
 }
@@ -74,17 +74,17 @@ export async function forward(
 async function answer(
   reply: FastifyReply,
   response: IncomingMessage,
-  onAnswer?: (answer: unknown) => void,
+  onResponse?: (answer: unknown) => void,
 ): Promise<void> {
   reply.hijack()
-  const headers = { ...reply.getHeaders(), ...passedOn(response.headers) } as Record<string, string | string[]>
+  const headers = { ...reply.getHeaders(), ...endToEndHeaders(response.headers) } as Record<string, string | string[]>
   const length = response.headers['content-length']
   reply.raw.writeHead(response.statusCode ?? 502, { ...headers, ...(length && { 'content-length': length }) })
   reply.raw.flushHeaders()
-  if (onAnswer && response.statusCode === 201) {
+  if (onResponse && response.statusCode === 201) {
     const parts: Buffer[] = []
     for await (const b of response) parts.push(b as Buffer)
-    onAnswer(JSON.parse(Buffer.concat(parts).toString('utf8')))
+    onResponse(JSON.parse(Buffer.concat(parts).toString('utf8')))
     reply.raw.end(Buffer.concat(parts))
     return
   }
@@ -92,7 +92,7 @@ async function answer(
   pipeline(response, reply.raw, () => {})
 }
 
-async function takeOver(
+async function proxyUpgrade(
   m: Pick<ApiModules, 'clock' | 'unreadBytes'>,
   request: FastifyRequest,
   reply: FastifyReply,
@@ -111,7 +111,7 @@ async function takeOver(
   node.on('close', () => client.destroySoon?.())
   // The client's input is connected first, since a process may wait for it before it writes anything.
   client.pipe(node)
-  await headWasRead(m, client)
+  await waitForHeadersRead(m, client)
   node.pipe(client)
 }
 

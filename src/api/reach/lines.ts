@@ -6,7 +6,7 @@ import { ShoalError } from '../../common/index.js'
  * Sends a request to another node by a connection of its own, and returns the objects of its response one by one. If the
  * node refuses, it throws that error.
  */
-export async function* linesOf(
+export async function* requestJsonLines(
   connection: Duplex,
   method: 'GET' | 'POST',
   path: string,

@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { BuildKit, ExporterRequest, PlainBuild } from '../../buildkit/index.js'
+import type { BuildKit, ExporterRequest, HttpBuild } from '../../buildkit/index.js'
 import { invalid, ShoalError } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
@@ -46,7 +46,7 @@ export async function buildWithSession(
   })
 }
 
-function plainBuild(q: Query, id: string): PlainBuild {
+function plainBuild(q: Query, id: string): HttpBuild {
   const session = text(q, 'session')
   if (session === '') throw invalid('badParameter', 'version=2 needs a session: name it with ?session=')
   const remote = text(q, 'remote')

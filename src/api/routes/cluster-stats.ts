@@ -3,16 +3,16 @@ import { ObjectKind } from '#proto'
 import { isKind, notFound, ShoalError } from '../../common/index.js'
 import type { StatsSample } from '../../engine/index.js'
 import type { ApiModules } from '../contract.js'
-import { hostLoad, processorTimes, taskLoad } from '../convert/load.js'
+import { hostUsage, cpuTimes, taskUsage } from '../convert/load.js'
 import { bool, list, type Query, text } from '../query.js'
-import { linesOf } from '../reach/lines.js'
+import { requestJsonLines } from '../reach/lines.js'
 import { clientGone, startStream, writeChunk } from '../streams.js'
 import { isTaskContainer } from '../task-containers.js'
 
 /** The time between two samples, in ms. */
 const SAMPLE_MS = 1_000
 /** How long to wait, in ms, before a node that was not reached is asked again. */
-const AGAIN_MS = 5_000
+const RETRY_MS = 5_000
 
 /**
  * Reports what the cluster's nodes and tasks use (docs/api.md). A manager asks each node for a stream of its own
@@ -25,17 +25,17 @@ export function registerClusterStats(app: FastifyInstance, m: ApiModules): void 
     const isStream = bool(request.query as Query, 'stream', true)
     const gone = clientGone(request)
     const out = startStream(request, reply, 'application/json')
-    let times = processorTimes()
+    let times = cpuTimes()
     let before = await sampleAll()
     do {
       await m.clock.sleep(SAMPLE_MS, gone).catch(() => {})
       if (gone.aborted) break
-      const [now, nowTimes] = [await sampleAll(), processorTimes()]
+      const [now, nowTimes] = [await sampleAll(), cpuTimes()]
       const tasks = containers.list().flatMap((c) => {
         const [a, b] = [before.get(c.id), now.get(c.id)]
-        return a && b ? [taskLoad(c, b, a)] : []
+        return a && b ? [taskUsage(c, b, a)] : []
       })
-      const line = { Node: hostLoad(times, nowTimes), Tasks: tasks }
+      const line = { Node: hostUsage(times, nowTimes), Tasks: tasks }
       if (!(await writeChunk(out, `${JSON.stringify(line)}\n`))) break
       before = now
       times = nowTimes
@@ -81,19 +81,19 @@ export function registerClusterStats(app: FastifyInstance, m: ApiModules): void 
     const gone = clientGone(request)
     const out = startStream(request, reply, 'application/json')
     const follow = async ({ nodeId, hostname }: (typeof nodes)[number]): Promise<void> => {
-      const tell = (line: object): Promise<boolean> =>
+      const send = (line: object): Promise<boolean> =>
         writeChunk(out, `${JSON.stringify({ NodeID: nodeId, Hostname: hostname, ...line })}\n`)
       do {
         try {
           const connection = await reach.connect(nodeId)
-          for await (const line of linesOf(connection, 'GET', `/shoal/node/stats?stream=${isStream}`, gone)) {
+          for await (const line of requestJsonLines(connection, 'GET', `/shoal/node/stats?stream=${isStream}`, gone)) {
             const tasks = (line.Tasks as { ServiceID: string }[]).filter((t) => !service || t.ServiceID === service)
-            if (!(await tell({ ...line, Tasks: tasks }))) return
+            if (!(await send({ ...line, Tasks: tasks }))) return
           }
         } catch (e) {
-          if (!gone.aborted) await tell({ Error: ShoalError.from(e).message })
+          if (!gone.aborted) await send({ Error: ShoalError.from(e).message })
         }
-        if (isStream) await m.clock.sleep(AGAIN_MS, gone).catch(() => {})
+        if (isStream) await m.clock.sleep(RETRY_MS, gone).catch(() => {})
       } while (isStream && !gone.aborted)
     }
     await Promise.all(nodes.map(follow))

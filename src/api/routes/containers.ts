@@ -6,16 +6,16 @@ import { linkNames } from '../../engine/index.js'
 import { nameWithTag } from '../../runtime/index.js'
 import { NotJson, object } from '../body.js'
 import { CONTAINER_FILTERS, checkContainerFilters, matchesContainer } from '../container-filters.js'
-import { sized, summary } from '../container-summaries.js'
+import { summariesWithSize, summary } from '../container-summaries.js'
 import type { ApiModules } from '../contract.js'
 import { containerInspect } from '../convert/container.js'
 import { CONTAINER_BODY, CREATE_BODY, HOST_CONFIG, START_BODY } from '../convert/container-shape.js'
-import { olderInspect, olderStats } from '../convert/older-answers.js'
+import { legacyInspect, legacyStats } from '../convert/older-answers.js'
 import { createBodyOf } from '../convert/older-requests.js'
 import { statsJson } from '../convert/stats.js'
 import { errorBody, httpStatus } from '../errors.js'
 import { decorated, logQuery } from '../log-lines.js'
-import { pruneEvent, pruneUntil, unlessTaken } from '../prune.js'
+import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, int, list, type Query, terminalSize, text } from '../query.js'
 import {
   acceptWebSocket,
@@ -23,14 +23,14 @@ import {
   bodyOf,
   clientGone,
   frame,
-  Gatherer,
+  WriteCoalescer,
   hijack,
   pump,
   startStream,
   streamType,
   writeChunk,
 } from '../streams.js'
-import { admitNetworks, networksOf, withNetworks } from '../swarm-networks.js'
+import { ensureNetworks, networksOf, withNetworks } from '../swarm-networks.js'
 import { refuseTaskContainer } from '../task-containers.js'
 
 type Params = { id: string }
@@ -55,7 +55,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
       )
       .sort((a, b) => b.createdMs - a.createdMs)
     if (limit !== null && limit > 0) found = found.slice(0, limit)
-    const shown = bool(q, 'size') ? await sized(m, found) : found.map((c) => summary(m, c))
+    const shown = bool(q, 'size') ? await summariesWithSize(m, found) : found.map((c) => summary(m, c))
     const others = linkNames(containers.list())
     return others.size === 0
       ? shown
@@ -65,7 +65,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
   app.post('/containers/create', async (request, reply) => {
     const q = request.query as Query
     const body = createBodyOf(object<CreateContainerBody>(request.body, CREATE_BODY, 'container'), request.apiVersion)
-    await admitNetworks(m, networksOf(body))
+    await ensureNetworks(m, networksOf(body))
     const made = await containers.create(body, { name: text(q, 'name'), platform: text(q, 'platform') || undefined })
     reply.code(201)
     return { Id: made.id, Warnings: made.warnings }
@@ -73,7 +73,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
 
   app.get<{ Params: Params }>('/containers/:id/json', async (request) => {
     const c = containers.get(request.params.id)
-    const shown = olderInspect(containerInspect(c, request.apiVersion), c, request.apiVersion)
+    const shown = legacyInspect(containerInspect(c, request.apiVersion), c, request.apiVersion)
     if (!bool(request.query as Query, 'size')) return shown
     const size = await containers.size(c.id)
     return { ...shown, SizeRw: size.rw, SizeRootFs: size.rootFs }
@@ -95,7 +95,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
     // The first line is read before the status is sent, so that an unreadable log gives an error and not an empty
     // answer with status 200.
     let next = query.follow ? null : await iterator.next()
-    const out = new Gatherer(startStream(request, reply, streamType(request.apiVersion, tty)))
+    const out = new WriteCoalescer(startStream(request, reply, streamType(request.apiVersion, tty)))
     for (;;) {
       next ??= await iterator.next()
       if (next.done) break
@@ -123,7 +123,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
     const q = request.query as Query
     const stream = bool(q, 'stream', true)
     const id = containers.get(request.params.id).id
-    const shown = (...args: Parameters<typeof statsJson>) => olderStats(statsJson(...args), request.apiVersion)
+    const shown = (...args: Parameters<typeof statsJson>) => legacyStats(statsJson(...args), request.apiVersion)
     const sample = async () => (containers.get(id).state.pid > 0 ? await containers.stats(id) : null)
     if (!stream) {
       let before = null
@@ -298,7 +298,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
     for (const c of containers.list()) {
       if (!['created', 'exited', 'dead'].includes(c.state.status) || c.createdMs > until) continue
       if (!filters.labels('label', c.config.Labels) || !filters.notLabels('label!', c.config.Labels)) continue
-      const rw = await unlessTaken(
+      const rw = await unlessGoneOrInUse(
         containers.size(c.id).then(async (size) => {
           await containers.remove(c.id, { force: false, volumes: false, link: false })
           return size.rw

@@ -4,18 +4,18 @@ import type { ProgressMessage } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
 import { list, type Query, text } from '../query.js'
-import { linesOf } from '../reach/lines.js'
+import { requestJsonLines } from '../reach/lines.js'
 
 /**
  * Preloads images on nodes (docs/api.md). The manager authorizes the nodes to fetch the image, and has each fetch it
  * from whichever peers have it by then.
  */
-export function registerDistribute(app: FastifyInstance, m: ApiModules): void {
+export function registerImagePreload(app: FastifyInstance, m: ApiModules): void {
   app.post('/shoal/node/images', async (request, reply) => {
     const q = request.query as Query
     const reference = text(q, 'reference')
     return progress(request, reply, (onProgress, signal) =>
-      m.cluster.bringImage(reference, { digest: text(q, 'digest'), onProgress, signal }),
+      m.cluster.fetchImage(reference, { digest: text(q, 'digest'), onProgress, signal }),
     )
   })
 
@@ -32,7 +32,7 @@ export function registerDistribute(app: FastifyInstance, m: ApiModules): void {
     const nodes = all.filter((n) =>
       named.length === 0 ? n.isReady : named.includes(n.nodeId) || named.includes(n.hostname),
     )
-    const { digest } = await reach.lookForImage(reference)
+    const { digest } = await reach.queryImage(reference)
     if (digest === '')
       throw notFound('noSuchImage', `No such image: ${reference}: no node has it; build, load or pull it on one first`)
     await reach.permitImage(
@@ -43,14 +43,14 @@ export function registerDistribute(app: FastifyInstance, m: ApiModules): void {
       const failed: string[] = []
       await Promise.all(
         nodes.map(async ({ nodeId, hostname }) => {
-          const sums = new Sums()
+          const sums = new LayerProgress()
           try {
             const path = `/shoal/node/images?reference=${encodeURIComponent(reference)}&digest=${digest}`
             const connection = await reach.connect(nodeId)
-            for await (const line of linesOf(connection, 'POST', path, signal)) {
+            for await (const line of requestJsonLines(connection, 'POST', path, signal)) {
               if (typeof line.error === 'string') throw new ShoalError('unavailable', 'notFetched', line.error)
-              const told = sums.note(line)
-              if (told) onProgress({ id: hostname, ...told })
+              const total = sums.note(line)
+              if (total) onProgress({ id: hostname, ...total })
             }
             onProgress({ id: hostname, status: 'Has the image' })
           } catch (e) {
@@ -71,7 +71,7 @@ export function registerDistribute(app: FastifyInstance, m: ApiModules): void {
 }
 
 /** Adds up the layers of a node, for one bar of progress. */
-class Sums {
+class LayerProgress {
   readonly #layers = new Map<string, { readonly current: number; readonly total: number }>()
 
   note(message: ProgressMessage): ProgressMessage | null {

@@ -22,7 +22,7 @@ interface ExecBody {
 }
 
 /** Long enough for a client on this host to have read what came before, in ms. */
-const HEADERS_ALONE_MS = 20
+const HEADER_FLUSH_DELAY_MS = 20
 
 /** The calls about commands in running containers. */
 export function registerExec(app: FastifyInstance, m: ApiModules): void {
@@ -84,7 +84,7 @@ export function registerExec(app: FastifyInstance, m: ApiModules): void {
       await pump(m, socket, attachment!, !isRaw)
     } catch (e) {
       // For the same clients, this waits until they have read the headers.
-      await m.clock.sleep(HEADERS_ALONE_MS)
+      await m.clock.sleep(HEADER_FLUSH_DELAY_MS)
       // The error is in the stream. Clients then get the exit code from exec inspect.
       const data = Buffer.from(`${e instanceof ShoalError ? e.message : String(e)}\r\n`)
       socket.end(isRaw ? data : frame({ stream: 'stdout', data }))

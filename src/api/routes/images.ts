@@ -11,7 +11,7 @@ import {
 import type { ApiModules } from '../contract.js'
 import { imageHistory, imageInspect, imageSummary } from '../convert/image.js'
 import { progress } from '../progress.js'
-import { pruneEvent, pruneUntil, unlessTaken } from '../prune.js'
+import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, int, list, type Query, text } from '../query.js'
 import { registryAuth } from '../registry-auth.js'
 import { bodyOf, clientGone } from '../streams.js'
@@ -151,7 +151,7 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
       if (!f.labels('label', i.config.config?.Labels) || !f.notLabels('label!', i.config.config?.Labels)) continue
       const refs = i.repoTags.length > 0 ? i.repoTags : [i.id]
       for (const r of refs)
-        deleted.push(...((await unlessTaken(images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []))
+        deleted.push(...((await unlessGoneOrInUse(images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []))
     }
     // Layers that other images use stay, and free no space.
     const reclaimed = deleted.length > 0 ? Math.max(0, before - (await images.usage()).layersBytes) : 0

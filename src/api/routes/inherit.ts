@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import type { FastifyInstance } from 'fastify'
 import { invalid } from '../../common/index.js'
-import type { CreateContainerBody, InheritedContainer } from '../../engine/index.js'
+import type { CreateContainerBody, MigratedContainer } from '../../engine/index.js'
 import { object, type Shape } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { CONTAINER_BODY } from '../convert/container-shape.js'
@@ -122,7 +122,7 @@ function checkId(field: string, id = ''): string {
   return id
 }
 
-async function inheritedOf(i: Inherited): Promise<InheritedContainer> {
+async function inheritedOf(i: Inherited): Promise<MigratedContainer> {
   const { State: s } = i
   for (const log of i.Logs ?? []) await checkPath('container.Inherited.Logs', log)
   return {
@@ -158,7 +158,7 @@ async function inheritedOf(i: Inherited): Promise<InheritedContainer> {
  * also have the object's identity, its past, and directories that its data are copied from. Whoever may talk to the
  * daemon can have any file of the host mounted anyway, so these calls give away nothing more. Times are in ms.
  */
-export function registerInherit(app: FastifyInstance, m: ApiModules): void {
+export function registerMigrate(app: FastifyInstance, m: ApiModules): void {
   const { images, volumes, networks, containers, events } = m.engine
 
   app.post('/shoal/images/recognise', async (request, reply) => {
@@ -167,7 +167,7 @@ export function registerInherit(app: FastifyInstance, m: ApiModules): void {
       for (const field of ['DiffId', 'Digest'] as const)
         if (!/^sha256:[0-9a-f]{64}$/.test(l[field] ?? ''))
           throw invalid('badDigest', `images.Layers[${i}].${field}: "${l[field]}" is not a digest`)
-    await images.recognise(
+    await images.addLayerAliases(
       (Layers ?? []).map((l) => ({ diffId: l.DiffId!, digest: l.Digest!, repository: l.Repository ?? '' })),
     )
     return reply.code(204).send()
@@ -220,7 +220,7 @@ export function registerInherit(app: FastifyInstance, m: ApiModules): void {
 
   /** Reports what of a container's configuration cannot work here, before anything is made. */
   app.post('/shoal/containers/check', async (request, reply) => {
-    containers.checkInherited(object<CreateContainerBody>(request.body, CONTAINER_BODY, 'container'))
+    containers.checkMigrated(object<CreateContainerBody>(request.body, CONTAINER_BODY, 'container'))
     return reply.code(204).send()
   })
 }

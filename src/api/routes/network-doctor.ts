@@ -1,16 +1,16 @@
 import type { FastifyInstance } from 'fastify'
 import { LogRequest, NetworkExamination, type Node, NodeState, ObjectKind, ServiceLogsRequest } from '#proto'
-import type { NetworkFault } from '../../overlay/index.js'
+import type { NetworkProblem } from '../../overlay/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, type Query, text } from '../query.js'
 
 /** How long the slowest node may take, in ms. */
-const PATIENCE_MS = 60_000
+const NODE_TIMEOUT_MS = 60_000
 const NODE_ID = 'com.docker.swarm.node.id'
 
 interface NodeReport {
   readonly node: string
-  readonly faults: readonly NetworkFault[]
+  readonly faults: readonly NetworkProblem[]
 }
 
 /** `ids`: the networks to check; empty for all. A manager asks every node, any other node checks only itself. */
@@ -23,22 +23,22 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
   // A node does not learn that a network which it could not set up has been removed.
   const networks = await control.list({ kind: ObjectKind.KIND_NETWORK, filters: [] })
   const names = new Set(networks.objects.map((o) => o.network?.spec?.annotations?.name))
-  const isCurrent = (f: NetworkFault): boolean => f.kind !== 'setup' || names.has(f.network)
-  const said = new Map<string, readonly NetworkFault[]>()
-  const silent = new Map<string, string>()
+  const isCurrent = (f: NetworkProblem): boolean => f.kind !== 'setup' || names.has(f.network)
+  const reports = new Map<string, readonly NetworkProblem[]>()
+  const warnings = new Map<string, string>()
   const end = new AbortController()
-  const timer = m.clock.after(PATIENCE_MS, () => end.abort())
+  const timer = m.clock.after(NODE_TIMEOUT_MS, () => end.abort())
   try {
     const options = LogRequest.create({ examination: NetworkExamination.create({ networkIds: [...ids], repair }) })
     for await (const part of control.logs(ServiceLogsRequest.create({ options }), end.signal)) {
       for (const line of part.lines) {
         const { nodeId, faults } = JSON.parse(Buffer.from(line.data).toString()) as {
           nodeId: string
-          faults: NetworkFault[]
+          faults: NetworkProblem[]
         }
-        said.set(nodeId, faults.filter(isCurrent))
+        reports.set(nodeId, faults.filter(isCurrent))
       }
-      if (part.warning !== '') silent.set(part.attributes[NODE_ID] ?? '', part.warning)
+      if (part.warning !== '') warnings.set(part.attributes[NODE_ID] ?? '', part.warning)
     }
   } finally {
     timer.cancel()
@@ -48,14 +48,14 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
       ? [
           {
             node: node.description?.hostname || node.id,
-            faults: said.get(node.id) ?? [unasked(node, silent.get(node.id))],
+            faults: reports.get(node.id) ?? [unreachableFault(node, warnings.get(node.id))],
           },
         ]
       : [],
   )
 }
 
-function unasked(node: Node, warning: string | undefined): NetworkFault {
+function unreachableFault(node: Node, warning: string | undefined): NetworkProblem {
   const fault = { kind: 'unreachable', network: '', peer: '' } as const
   if (node.status?.state === NodeState.NODE_DOWN)
     return { ...fault, cause: 'the node is down', remedy: 'start it, or remove it: shoal node rm --force NODE' }

@@ -6,9 +6,9 @@ import {
   findNetwork,
   type IpamPool,
   type LocalNetworkSpec,
-  mtuFault,
+  validateMtu,
   type NetworkRecord,
-  poolFaults,
+  validatePools,
 } from '../../overlay/index.js'
 import { object, type ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -248,7 +248,7 @@ function checkConfig(b: CreateBody, driver: string): void {
   const ipv6 = b.EnableIPv6 ?? false
   // A plugin may have its own rules for addresses.
   const isOurs = ['', 'default'].includes(b.IPAM?.Driver ?? '')
-  const fault = (isOurs ? poolFaults(pools(b.IPAM), ipv6) : null) ?? mtuFault(b.Options ?? {}, { driver, ipv6 })
+  const fault = (isOurs ? validatePools(pools(b.IPAM), ipv6) : null) ?? validateMtu(b.Options ?? {}, { driver, ipv6 })
   if (fault !== null) throw invalid('networkConfig', fault, { network: b.Name })
 }
 

@@ -17,9 +17,9 @@ interface CleanUpBody {
 }
 const CLEAN_UP: ShapeOf<CleanUpBody> = { All: 'boolean', Volumes: 'boolean', Filters: 'string[]' }
 
-const LOOK_MS = 200
+const POLL_INTERVAL_MS = 200
 /** How long a node has to start and finish the clean-up, in ms. One that was off meanwhile does nothing later. */
-const CLEAN_UP_MS = 600_000
+const PRUNE_TIMEOUT_MS = 600_000
 
 /** Shoal's own calls for nodes (docs/api.md). */
 export function registerNodeOperations(app: FastifyInstance, m: ApiModules): void {
@@ -43,7 +43,7 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
     const name = node.description?.hostname || node.id
     if (node.status?.state !== NodeState.NODE_READY)
       throw unavailable('nodeNotReady', `node ${name} is not ready: nothing is removed there`)
-    const untilMs = m.clock.now() + CLEAN_UP_MS
+    const untilMs = m.clock.now() + PRUNE_TIMEOUT_MS
     const cleanUp = CleanUp.create({
       id: `${untilMs}`,
       until: { seconds: Math.floor(untilMs / 1000), nanos: 0 },
@@ -60,11 +60,11 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
         if (done.error !== '') throw new ShoalError('internal', 'cleanUpFailed', `node ${name}: ${done.error}`)
         return { SpaceReclaimed: done.reclaimedBytes }
       }
-      await m.clock.sleep(LOOK_MS, gone)
+      await m.clock.sleep(POLL_INTERVAL_MS, gone)
     }
     throw unavailable(
       'cleanUpTimeout',
-      `node ${name} did not finish pruning within ${CLEAN_UP_MS / 60_000} minutes`,
+      `node ${name} did not finish pruning within ${PRUNE_TIMEOUT_MS / 60_000} minutes`,
     )
   })
 }

@@ -10,15 +10,15 @@ import { int, type Query } from '../query.js'
 type P = { Params: { id: string } }
 
 /** Shoal's own calls for secrets and configs whose data change under one name (docs/api.md). */
-export function registerPayloadVersions(app: FastifyInstance, m: ApiModules): void {
+export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules): void {
   for (const kind of ['secret', 'config'] as const) {
     const wire = kind === 'secret' ? ObjectKind.KIND_SECRET : ObjectKind.KIND_CONFIG
     const present = async (reference: string): Promise<Secret | Config> =>
-      of(kind, (await m.cluster.control().get({ kind: wire, reference })).object)
+      payloadOf(kind, (await m.cluster.control().get({ kind: wire, reference })).object)
     const changed = async (p: Secret | Config, spec: AnySpec, rollback: boolean, toNumber: number): Promise<object> => {
       const q = { version: String(p.meta?.version?.index ?? 0) }
       const done = await m.cluster.control().update(update(wire, p.id, q, spec, { newData: true, rollback, toNumber }))
-      const now = of(kind, done.object)
+      const now = payloadOf(kind, done.object)
       return {
         ID: idOf(done.object),
         Version: now.number || 1,
@@ -32,7 +32,7 @@ export function registerPayloadVersions(app: FastifyInstance, m: ApiModules): vo
       const name = p.replaced || p.spec?.annotations?.name || ''
       const filters = [{ key: 'replaced', values: [name] }]
       const { objects } = await m.cluster.control().list({ kind: wire, filters })
-      const all = objects.map((o) => of(kind, o)).sort((a, b) => (a.number || 1) - (b.number || 1))
+      const all = objects.map((o) => payloadOf(kind, o)).sort((a, b) => (a.number || 1) - (b.number || 1))
       return Promise.all(
         all.map(async (v) => ({
           ID: v.id,
@@ -55,7 +55,7 @@ export function registerPayloadVersions(app: FastifyInstance, m: ApiModules): vo
   }
 }
 
-const of = (kind: 'secret' | 'config', o: AnyObject | null): Secret | Config => o![kind]!
+const payloadOf = (kind: 'secret' | 'config', o: AnyObject | null): Secret | Config => o![kind]!
 
 async function users(m: ApiModules, kind: 'secret' | 'config', id: string): Promise<string[]> {
   const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters: [] })

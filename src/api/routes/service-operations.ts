@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { ObjectKind, ServiceAction } from '#proto'
 import type { ServiceVerdict } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
-import { stateWord } from '../convert/task.js'
+import { stateName } from '../convert/task.js'
 import { list, type Query, text } from '../query.js'
 
 type P = { Params: { id: string } }
@@ -40,7 +40,7 @@ const verdictJson = (v: ServiceVerdict): object => ({
   Tasks: v.tasks.map((t) => ({
     TaskID: t.taskId,
     Name: t.name,
-    State: t.taskId === '' ? '' : stateWord(t.state),
+    State: t.taskId === '' ? '' : stateName(t.state),
     Why: t.why,
     ...(t.exitedTaskId && { ExitedTaskID: t.exitedTaskId }),
     Nodes: t.nodes.map((n) => ({

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
-import { linesOf } from '../reach/lines.js'
+import { requestJsonLines } from '../reach/lines.js'
 
 const STACK_LABEL = 'com.docker.stack.namespace'
 /** How long a node has to list its volumes. */
@@ -35,7 +35,7 @@ export function registerStackVolumes(app: FastifyInstance, m: ApiModules): void 
         if (!isReady) return void Unreachable.push(hostname)
         try {
           const connection = await reach.connect(nodeId)
-          for await (const answer of linesOf(connection, 'GET', path, AbortSignal.timeout(NODE_TIMEOUT_MS)))
+          for await (const answer of requestJsonLines(connection, 'GET', path, AbortSignal.timeout(NODE_TIMEOUT_MS)))
             for (const v of answer.Volumes as object[]) Volumes.push({ NodeID: nodeId, Hostname: hostname, ...v })
         } catch {
           // The node has just gone down, or its version does not have the route.

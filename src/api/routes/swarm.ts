@@ -7,7 +7,7 @@ import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { availabilities } from '../convert/state-words.js'
 import { CLUSTER_SPEC_BODY, clusterSpecFrom, swarmJson } from '../convert/swarm.js'
-import { tellIgnored } from '../ignored.js'
+import { warnUnknownFields } from '../ignored.js'
 import { IN_SWARM } from '../in-swarm.js'
 import { bool, type Query, text } from '../query.js'
 import { bodyOf } from '../streams.js'
@@ -74,7 +74,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
 
   app.post('/swarm/init', async (request, reply) => {
     const b = object<InitBody>(request.body, INIT, 'swarm init')
-    tellIgnored(m, reply, b, INIT)
+    warnUnknownFields(m, reply, b, INIT)
     const spec = clusterSpecFrom(b.Spec ?? {})
     const id = await m.cluster.init({
       // A cluster that continues has an address already.
@@ -94,7 +94,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
 
   app.post('/swarm/join', async (request, reply) => {
     const b = object<JoinBody>(request.body, JOIN, 'swarm join')
-    tellIgnored(m, reply, b, JOIN)
+    warnUnknownFields(m, reply, b, JOIN)
     // A complete request goes on to the node: a member with an expired certificate may join again.
     const isComplete = b.RemoteAddrs?.length && b.RemoteAddrs.every(Boolean) && b.JoinToken && b.ListenAddr
     if (!isComplete && m.cluster.state().localNodeState !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
@@ -145,7 +145,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
   app.post('/swarm/update', async (request, reply) => {
     const q = request.query as Query
     const b = object<Parameters<typeof clusterSpecFrom>[0]>(request.body, CLUSTER_SPEC_BODY, 'swarm update')
-    tellIgnored(m, reply, b, CLUSTER_SPEC_BODY)
+    warnUnknownFields(m, reply, b, CLUSTER_SPEC_BODY)
     await control().update(
       update(ObjectKind.KIND_CLUSTER, (await cluster()).id, q, AnySpec.create({ cluster: clusterSpecFrom(b) }), {
         rotateWorkerToken: bool(q, 'rotateWorkerToken'),

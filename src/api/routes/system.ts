@@ -4,13 +4,13 @@ import type { FastifyInstance } from 'fastify'
 import { DOCKER_VERSION, rfc3339, shownProxy } from '../../common/index.js'
 import { LOG_DRIVERS } from '../../engine/index.js'
 import { object } from '../body.js'
-import { sized } from '../container-summaries.js'
-import { API_VERSION, type ApiModules, MIN_API_VERSION, type SystemFacts } from '../contract.js'
+import { summariesWithSize } from '../container-summaries.js'
+import { API_VERSION, type ApiModules, MIN_API_VERSION, type SystemInfo } from '../contract.js'
 import { cacheJson } from '../convert/build-cache.js'
 import { imageSummary } from '../convert/image.js'
 import { swarmInfo } from '../convert/swarm.js'
 import { takesSpace, volumeJson } from '../convert/volume.js'
-import { unlessTaken } from '../prune.js'
+import { unlessGoneOrInUse } from '../prune.js'
 import { clientAgent } from '../registry-auth.js'
 import { atLeast, clientGone } from '../streams.js'
 import { withoutIntermediate } from './images.js'
@@ -75,11 +75,11 @@ export function registerSystem(app: FastifyInstance, m: ApiModules): void {
         SharedSize: usage.sharedBytes.get(i.id) ?? 0,
         Containers: containers.filter((c) => c.image === i.id).length,
       })),
-      Containers: await sized(m, containers),
+      Containers: await summariesWithSize(m, containers),
       Volumes: (
         await Promise.all(
           volumes.map(async (v) => {
-            const Size = await unlessTaken(engine.volumes.usage(v.name))
+            const Size = await unlessGoneOrInUse(engine.volumes.usage(v.name))
             return Size === null
               ? []
               : [{ ...volumeJson(v), UsageData: { Size, RefCount: engine.volumes.users(v.name).length } }]
@@ -234,7 +234,7 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
   }
 }
 
-function registryConfig(f: SystemFacts, apiVersion: string): object {
+function registryConfig(f: SystemInfo, apiVersion: string): object {
   const isBlock = (registry: string): boolean => registry.includes('/')
   const mirrors = f.registryMirrors.map((m) => (m.endsWith('/') ? m : `${m}/`))
   const index = (Name: string, Mirrors: string[], Secure: boolean): [string, object] => [

@@ -4,7 +4,7 @@ import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { takesSpace, volumeJson } from '../convert/volume.js'
 import { volumeEvent } from '../object-events.js'
-import { pruneEvent, unlessTaken } from '../prune.js'
+import { pruneEvent, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
 
 /** The calls about volumes. */
@@ -69,8 +69,8 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
       if (v.driver !== 'local') continue
       if (volumes.users(v.name).length > 0 || (!all && !v.anonymous)) continue
       if (!f.labels('label', v.labels) || !f.notLabels('label!', v.labels)) continue
-      const size = takesSpace(v) ? ((await unlessTaken(volumes.usage(v.name))) ?? 0) : 0
-      if (!(await unlessTaken(volumes.remove(v.name, { force: false })))) continue
+      const size = takesSpace(v) ? ((await unlessGoneOrInUse(volumes.usage(v.name))) ?? 0) : 0
+      if (!(await unlessGoneOrInUse(volumes.remove(v.name, { force: false })))) continue
       events.publish(volumeEvent('destroy', v))
       deleted.push(v.name)
       reclaimed += size

@@ -35,7 +35,7 @@ export function readGitUrl(text: string): GitSource {
 }
 
 /** Whether the server supports shallow clones. Servers of git's dumb HTTP protocol do not. */
-async function isShallowable(remote: string, signal: AbortSignal): Promise<boolean> {
+async function supportsShallowClone(remote: string, signal: AbortSignal): Promise<boolean> {
   if (!isUrl(remote)) return true
   try {
     const answer = await fetch(`${remote}/info/refs?service=git-upload-pack`, { signal })
@@ -92,7 +92,7 @@ export async function checkOut(
       throw internal('gitFailed', `${what}: ${(cause as Error).message}`, { remote: source.remote }, { cause })
     }
   }
-  const depth = (await isShallowable(source.remote, signal)) ? ['--depth', '1'] : []
+  const depth = (await supportsShallowClone(source.remote, signal)) ? ['--depth', '1'] : []
   await git(`failed to init repo at ${into}`, 'init')
   await git(`failed add origin repo at ${source.remote}`, 'remote', 'add', 'origin', source.remote)
   await git('error fetching', 'fetch', ...depth, 'origin', '--', source.ref)

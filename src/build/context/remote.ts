@@ -41,30 +41,30 @@ export async function getRemote(
   /** Headers of a conditional request. */
   headers: Readonly<Record<string, string>> = {},
 ): Promise<RemoteFile> {
-  let answer: Response
+  let response: Response
   try {
-    answer = await fetch(url, { signal, headers })
+    response = await fetch(url, { signal, headers })
   } catch (cause) {
     if (signal.aborted) throw signal.reason
     const why = connectionFailure((cause as Error).cause ?? cause)
     throw new ShoalError('internal', 'downloadFailed', `Get ${JSON.stringify(url)}: ${why}`, { url }, { cause })
   }
-  const isUnchanged = answer.status === 304 && Object.keys(headers).length > 0
-  if (!isUnchanged && (!answer.ok || !answer.body)) {
-    const reason = (await answer.text()).trim().slice(0, REASON_LENGTH_MAX)
+  const isUnchanged = response.status === 304 && Object.keys(headers).length > 0
+  if (!isUnchanged && (!response.ok || !response.body)) {
+    const reason = (await response.text()).trim().slice(0, REASON_LENGTH_MAX)
     throw new ShoalError(
-      KINDS[answer.status] ?? 'internal',
+      KINDS[response.status] ?? 'internal',
       'downloadFailed',
-      `failed to GET ${url} with status ${answer.status} ${answer.statusText}: ${reason}`,
-      { url, status: answer.status },
+      `failed to GET ${url} with status ${response.status} ${response.statusText}: ${reason}`,
+      { url, status: response.status },
     )
   }
-  const modifiedMs = Date.parse(answer.headers.get('last-modified') ?? '')
-  const length = answer.headers.get('content-length')
+  const modifiedMs = Date.parse(response.headers.get('last-modified') ?? '')
+  const length = response.headers.get('content-length')
   const tooLarge = (): ShoalError =>
     new ShoalError('invalid', 'downloadTooLarge', `${url} is larger than ${bytesMax} bytes, the download limit`)
   if (!isUnchanged && Number(length) > bytesMax) {
-    await answer.body?.cancel()
+    await response.body?.cancel()
     throw tooLarge()
   }
   let bytes = 0
@@ -75,14 +75,14 @@ export async function getRemote(
     },
   })
   return {
-    contentType: answer.headers.get('content-type') ?? '',
-    name: nameOf(new URL(url).pathname) || nameOf(dispositionName(answer.headers.get('content-disposition') ?? '')),
+    contentType: response.headers.get('content-type') ?? '',
+    name: nameOf(new URL(url).pathname) || nameOf(dispositionName(response.headers.get('content-disposition') ?? '')),
     modifiedMs: Number.isNaN(modifiedMs) ? 0 : modifiedMs,
     size: length === null ? null : Number(length),
-    etag: answer.headers.get('etag') ?? '',
+    etag: response.headers.get('etag') ?? '',
     isUnchanged,
     // If either stream fails, both are destroyed and the reader gets the error.
-    body: pipeline(answer.body ? Readable.fromWeb(answer.body as never) : Readable.from([]), limit, () => {}),
+    body: pipeline(response.body ? Readable.fromWeb(response.body as never) : Readable.from([]), limit, () => {}),
   }
 }
 
@@ -129,11 +129,11 @@ export async function sniff(
     head = Buffer.concat([head, next.value as Buffer])
   }
   if (head.length === 0) throw bad('empty response')
-  const told = file.contentType
-  const isUnsure = told === '' || told === 'application/octet-stream'
-  const type = isUnsure ? (isText(head.subarray(0, PREAMBLE_BYTES)) ? 'text/plain' : 'application/octet-stream') : told
+  const declaredType = file.contentType
+  const isUnsure = declaredType === '' || declaredType === 'application/octet-stream'
+  const type = isUnsure ? (isText(head.subarray(0, PREAMBLE_BYTES)) ? 'text/plain' : 'application/octet-stream') : declaredType
   const accepted = ACCEPTED.exec(type)?.[0]
-  if (!accepted) throw bad(`unsupported Content-Type ${JSON.stringify(told)}`)
+  if (!accepted) throw bad(`unsupported Content-Type ${JSON.stringify(declaredType)}`)
   return {
     isText: accepted === 'text/plain',
     body: (async function* () {

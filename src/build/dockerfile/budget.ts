@@ -9,13 +9,13 @@ const ENTRY_LENGTH = 16
  * Limits the expansion of a build file. A few lines can ask for more than any memory (A=$A$A, forty times), so the
  * result is counted while it grows.
  */
-export class Budget {
-  #left = EXPANDED_MAX
+export class ExpansionBudget {
+  #remaining = EXPANDED_MAX
 
   /** @throws invalid `expansionTooLarge` */
   take(length: number): void {
-    this.#left -= length
-    if (this.#left < 0)
+    this.#remaining -= length
+    if (this.#remaining < 0)
       throw invalid(
         'expansionTooLarge',
         `the build file exceeds ${EXPANDED_MAX} characters with its variables, ports and stages expanded`,

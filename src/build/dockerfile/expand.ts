@@ -1,8 +1,8 @@
-import type { Budget } from './budget.js'
-import { type ExpandOptions, Expansion } from './expansion.js'
+import type { ExpansionBudget } from './budget.js'
+import { type ExpandOptions, ShellLexer } from './expansion.js'
 import { goQuote } from './go-text.js'
 import { replaced, withoutPrefix, withoutSuffix } from './pattern.js'
-import { bad } from './refusal.js'
+import { dockerfileError } from './refusal.js'
 
 /** How deep ${a:-${b:-...}} may be nested. */
 const DEPTH_MAX = 100
@@ -22,7 +22,7 @@ type Env = ReadonlyMap<string, string>
 export class Expander {
   constructor(
     private readonly escapeWith: string,
-    private readonly budget: Budget,
+    private readonly budget: ExpansionBudget,
   ) {}
 
   /** @throws invalid `badDockerfile` */
@@ -30,19 +30,19 @@ export class Expander {
     const isPlain = !/[$'"\\`]/.test(text)
     if (isPlain && !options.asWords) return { text, words: [], set: new Set(), unset: new Set() }
     const escapeWith = options.hasPlainQuotes ? '\\' : this.escapeWith
-    const run = new FullExpansion(text, env, escapeWith, options, this.budget)
+    const run = new VariableLexer(text, env, escapeWith, options, this.budget)
     try {
       const result = run.until(null)
       return { text: result, words: run.words(), set: run.set, unset: run.unset }
     } catch (caught) {
       if ((caught as { code?: string }).code !== 'badDockerfile') throw caught
-      throw bad(`failed to process ${goQuote(text)}: ${(caught as Error).message}`)
+      throw dockerfileError(`failed to process ${goQuote(text)}: ${(caught as Error).message}`)
     }
   }
 }
 
 /** Notes the variables that it finds, and takes the length of their values from the build's budget. */
-class FullExpansion extends Expansion {
+class VariableLexer extends ShellLexer {
   readonly set = new Set<string>()
   readonly unset = new Set<string>()
 
@@ -51,13 +51,13 @@ class FullExpansion extends Expansion {
     env: Env,
     escapeWith: string,
     options: ExpandOptions,
-    private readonly budget: Budget,
+    private readonly budget: ExpansionBudget,
   ) {
     super(text, env, escapeWith, options)
   }
 
   protected override variable(): string {
-    if (this.depth >= DEPTH_MAX) throw bad(`variables are nested more than ${DEPTH_MAX} deep`)
+    if (this.depth >= DEPTH_MAX) throw dockerfileError(`variables are nested more than ${DEPTH_MAX} deep`)
     const value = super.variable()
     this.budget.take(value.length)
     return value
@@ -71,14 +71,14 @@ class FullExpansion extends Expansion {
 
   protected modified(name: string, value: string | undefined): string {
     let operator = this.take()
-    if (operator === undefined) throw bad("syntax error: missing '}'")
+    if (operator === undefined) throw dockerfileError("syntax error: missing '}'")
     if (operator === '}') return value ?? ''
     if (operator === '/') return this.#replaced(value)
     const isEmptyUnset = operator === ':'
     if (isEmptyUnset) operator += this.take() ?? ''
     const kind = operator.at(-1)!
     if (!(isEmptyUnset ? '+-?' : '+-?#%').includes(kind) || operator === ':')
-      throw bad(`unsupported modifier (${operator}) in substitution`)
+      throw dockerfileError(`unsupported modifier (${operator}) in substitution`)
     if (kind === '#' || kind === '%') {
       const isLongest = this.next === kind
       if (isLongest) this.take()
@@ -87,11 +87,11 @@ class FullExpansion extends Expansion {
       return (kind === '#' ? withoutPrefix : withoutSuffix)(value, pattern, isLongest)
     }
     const word = this.until('}')
-    const isThere = value !== undefined && !(isEmptyUnset && value === '')
-    if (kind === '-') return isThere ? value : word
-    if (kind === '+') return isThere ? word : ''
-    if (isThere || this.options.keepsUnset) return value ?? ''
-    throw bad(`${name}: ${word || `is not allowed to be ${value === undefined ? 'unset' : 'empty'}`}`)
+    const isSet = value !== undefined && !(isEmptyUnset && value === '')
+    if (kind === '-') return isSet ? value : word
+    if (kind === '+') return isSet ? word : ''
+    if (isSet || this.options.keepsUnset) return value ?? ''
+    throw dockerfileError(`${name}: ${word || `is not allowed to be ${value === undefined ? 'unset' : 'empty'}`}`)
   }
 
   #replaced(value: string | undefined): string {

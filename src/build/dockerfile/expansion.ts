@@ -1,5 +1,5 @@
 import { isSpace } from './lines.js'
-import { bad } from './refusal.js'
+import { dockerfileError } from './refusal.js'
 
 /** Parameters of a shell whose names are not letters. */
 const SPECIAL = '@*#?-$!'
@@ -22,7 +22,7 @@ export interface ExpandOptions {
  * Replaces variables and removes quotes and escapes in one text, as a shell does. The modifiers, which may follow the name
  * in ${NAME...}, are in `expand.ts`.
  */
-export abstract class Expansion {
+export abstract class ShellLexer {
   readonly #text: readonly string[]
   readonly #words: string[] = []
   #word = ''
@@ -109,13 +109,13 @@ export abstract class Expansion {
       this.#collect(more, isQuoted)
       text += more
     }
-    if (stop !== null) throw bad(`syntax error: missing '${stop}'`)
+    if (stop !== null) throw dockerfileError(`syntax error: missing '${stop}'`)
     return text
   }
 
   #singleQuoted(): string {
     const end = this.#text.indexOf("'", this.#at + 1)
-    if (end < 0) throw bad('unexpected end of statement while looking for matching single-quote')
+    if (end < 0) throw dockerfileError('unexpected end of statement while looking for matching single-quote')
     const inside = this.#text.slice(this.#at + 1, end).join('')
     this.#at = end + 1
     return this.options.keepsQuotes ? `'${inside}'` : inside
@@ -140,7 +140,7 @@ export abstract class Expansion {
       else if (c !== this.escapeWith || after !== undefined) text += c
       this.#at += isEscaping ? 2 : 1
     }
-    throw bad('unexpected end of statement while looking for matching double-quote')
+    throw dockerfileError('unexpected end of statement while looking for matching double-quote')
   }
 
   /** Reads $NAME or ${NAME...} at the current position. */
@@ -160,8 +160,8 @@ export abstract class Expansion {
 
   #braced(begin: number): string {
     this.#at++
-    if (this.next === undefined) throw bad("syntax error: missing '}'")
-    if ('{}:'.includes(this.next)) throw bad('syntax error: bad substitution')
+    if (this.next === undefined) throw dockerfileError("syntax error: missing '}'")
+    if ('{}:'.includes(this.next)) throw dockerfileError('syntax error: bad substitution')
     const name = this.#name()
     const value = this.valueOf(name)
     const text = this.modified(name, value)

@@ -1,5 +1,5 @@
 import { didYouMean } from '../../common/suggest.js'
-import { bad } from './refusal.js'
+import { dockerfileError } from './refusal.js'
 
 /** A flag with a text, a switch that may have no value, or a flag with a text that may be repeated. */
 export type FlagKind = 'text' | 'switch' | 'list'
@@ -14,13 +14,13 @@ export class Flags {
     for (const flag of flags) {
       const [, name = '', value] = /^--([^=]*)(?:=(.*))?$/s.exec(flag) ?? []
       const kind = Object.hasOwn(known, name) ? known[name] : undefined
-      if (!kind) throw bad(`unknown flag: ${name}${didYouMean(name, Object.keys(known))}`)
+      if (!kind) throw dockerfileError(`unknown flag: ${name}${didYouMean(name, Object.keys(known))}`)
       const values = given.get(name) ?? []
-      if (values.length > 0 && kind !== 'list') throw bad(`duplicate flag specified: ${name}`)
+      if (values.length > 0 && kind !== 'list') throw dockerfileError(`duplicate flag specified: ${name}`)
       if (value === undefined ? kind !== 'switch' : value === '' && kind === 'switch')
-        throw bad(`missing a value on flag: ${name}`)
+        throw dockerfileError(`missing a value on flag: ${name}`)
       if (kind === 'switch' && !/^(?:true|false)$/i.test(value ?? 'true'))
-        throw bad(`expecting boolean value for flag ${name}, not: ${value}`)
+        throw dockerfileError(`expecting boolean value for flag ${name}, not: ${value}`)
       values.push(value ?? 'true')
       given.set(name, values)
     }

@@ -1,7 +1,7 @@
 import { goDuration as goDurationText } from '../../common/index.js'
 import { Flags } from './flags.js'
 import { goDuration, goQuote, goQuoteList, goQuoteRune } from './go-text.js'
-import { bad } from './refusal.js'
+import { dockerfileError } from './refusal.js'
 import { nameAndRest } from './words.js'
 
 const DURATION_NANOS_MIN = 1e6
@@ -27,24 +27,24 @@ type Time = keyof typeof TIMES
 type Healthcheck = { Test: string[]; Retries?: number } & { [T in Time]?: number }
 
 /** The flags of HEALTHCHECK, the text after them, and the command if that is a JSON list. */
-interface Parts {
+interface HealthcheckArgs {
   readonly flags: readonly string[]
   readonly rest: string
   readonly list: readonly string[] | null
 }
 
 /** Reads HEALTHCHECK. @throws invalid `badDockerfile` */
-export function readHealthcheck({ flags, rest, list }: Parts): Healthcheck {
-  if (rest === '') throw bad('HEALTHCHECK requires at least one argument')
+export function readHealthcheck({ flags, rest, list }: HealthcheckArgs): Healthcheck {
+  if (rest === '') throw dockerfileError('HEALTHCHECK requires at least one argument')
   const [type = '', command = ''] = nameAndRest(rest) ?? [rest]
   if (type.toUpperCase() === 'NONE') {
-    if (command !== '') throw bad('HEALTHCHECK NONE takes no arguments')
+    if (command !== '') throw dockerfileError('HEALTHCHECK NONE takes no arguments')
     return { Test: ['NONE'] }
   }
   const given = Flags.read(flags, FLAGS)
-  if (type.toUpperCase() !== 'CMD') throw bad(`Unknown type ${goQuote(type.toUpperCase())} in HEALTHCHECK (try CMD)`)
+  if (type.toUpperCase() !== 'CMD') throw dockerfileError(`Unknown type ${goQuote(type.toUpperCase())} in HEALTHCHECK (try CMD)`)
   const words = list ?? (command === '' ? [] : [command])
-  if (words.length === 0) throw bad('Missing command after HEALTHCHECK CMD')
+  if (words.length === 0) throw dockerfileError('Missing command after HEALTHCHECK CMD')
   const health: Healthcheck = { Test: [list ? 'CMD' : 'CMD-SHELL', ...words] }
   for (const [time, flag] of Object.entries(TIMES) as [Time, string][]) {
     const nanos = readDuration(flag, given.text(flag))
@@ -59,18 +59,18 @@ export function readHealthcheck({ flags, rest, list }: Parts): Healthcheck {
 function readDuration(name: string, text: string): number {
   if (text === '') return 0
   const read = goDuration(text)
-  if ('error' in read) throw bad(read.error)
+  if ('error' in read) throw dockerfileError(read.error)
   if (read.nanos !== 0 && read.nanos < DURATION_NANOS_MIN)
-    throw bad(`Interval ${goQuote(name)} cannot be less than 1ms`)
+    throw dockerfileError(`Interval ${goQuote(name)} cannot be less than 1ms`)
   return read.nanos
 }
 
 function readRetries(text: string): number {
   if (text === '') return 0
-  if (!/^[-+]?\d+$/.test(text)) throw bad(`strconv.ParseInt: parsing ${goQuote(text)}: invalid syntax`)
+  if (!/^[-+]?\d+$/.test(text)) throw dockerfileError(`strconv.ParseInt: parsing ${goQuote(text)}: invalid syntax`)
   const retries = Number(text)
-  if (retries > RETRIES_MAX) throw bad(`strconv.ParseInt: parsing ${goQuote(text)}: value out of range`)
-  if (retries < 0) throw bad(`--retries cannot be negative (${retries})`)
+  if (retries > RETRIES_MAX) throw dockerfileError(`strconv.ParseInt: parsing ${goQuote(text)}: value out of range`)
+  if (retries < 0) throw dockerfileError(`--retries cannot be negative (${retries})`)
   return retries
 }
 

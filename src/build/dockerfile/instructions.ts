@@ -8,53 +8,53 @@ import {
   checkPairs,
   commandLineOf,
   type Pair,
-  type PlainInstruction,
-  type PlainStatement,
+  type CommonInstruction,
+  type CommonStatement,
   readArg,
   readCopyWords,
   readFromWords,
   readPairs,
-  readPlainInstruction,
+  readCommonInstruction,
   unknownInstruction,
 } from './plain-instructions.js'
-import { blankWords, jsonList, nameAndRest, quotedWords, splitCommand } from './words.js'
+import { splitOnWhitespace, jsonList, nameAndRest, quotedWords, splitCommand } from './words.js'
 
-interface Written {
+interface InstructionBase {
   /** The instruction as the file has it. It is printed with its step. */
   readonly code: string
 }
 
 /** COPY or ADD. */
-export type CopyInstruction = Written & {
+export type CopyInstruction = InstructionBase & {
   readonly kind: 'add' | 'copy'
   readonly sources: readonly string[]
   readonly destination: string
   readonly chown: string
   /** The names of flags that the classic builder does not support. */
-  readonly laterFlags: readonly string[]
+  readonly buildKitFlags: readonly string[]
   /** A stage or an image; "" for the context. */
   readonly from: string
 }
 
 /** ARG. */
-export type ArgInstruction = Written & {
+export type ArgInstruction = InstructionBase & {
   readonly kind: 'arg'
   readonly args: readonly { readonly name: string; readonly value: string | null }[]
 }
 
 /** Any instruction but FROM, as the classic builder knows it. */
 export type Instruction =
-  | PlainInstruction<Written>
+  | CommonInstruction<InstructionBase>
   | CopyInstruction
   | ArgInstruction
-  | (Written & { readonly kind: 'run'; readonly line: CommandLine; readonly flags: readonly string[] })
-  | (Written & { readonly kind: 'env'; readonly pairs: readonly Pair[] })
+  | (InstructionBase & { readonly kind: 'run'; readonly line: CommandLine; readonly flags: readonly string[] })
+  | (InstructionBase & { readonly kind: 'env'; readonly pairs: readonly Pair[] })
   /** `isLiteral`: it came with the request, and has no variables. */
-  | (Written & { readonly kind: 'label'; readonly pairs: readonly Pair[]; readonly isLiteral: boolean })
-  | (Written & { readonly kind: 'healthcheck'; readonly health: HealthcheckConfig })
+  | (InstructionBase & { readonly kind: 'label'; readonly pairs: readonly Pair[]; readonly isLiteral: boolean })
+  | (InstructionBase & { readonly kind: 'healthcheck'; readonly health: HealthcheckConfig })
 
 /** FROM. */
-export interface From extends Written {
+export interface From extends InstructionBase {
   readonly kind: 'from'
   readonly image: string
   /** In lower case; "" if the stage only has a number. */
@@ -63,16 +63,16 @@ export interface From extends Written {
 }
 
 /** Flags of COPY and ADD that only BuildKit knows. */
-const LATER_FLAGS = { chmod: 'text', link: 'switch' } as const
-const COPY_FLAGS = { chown: 'text', from: 'text', ...LATER_FLAGS } as const
-const ADD_FLAGS = { chown: 'text', ...LATER_FLAGS, 'keep-git-dir': 'switch', checksum: 'text' } as const
+const BUILDKIT_FLAGS = { chmod: 'text', link: 'switch' } as const
+const COPY_FLAGS = { chown: 'text', from: 'text', ...BUILDKIT_FLAGS } as const
+const ADD_FLAGS = { chown: 'text', ...BUILDKIT_FLAGS, 'keep-git-dir': 'switch', checksum: 'text' } as const
 const RUN_FLAGS = { mount: 'list', network: 'text', security: 'text' } as const
 
 /**
  * A line split by the rules that apply to every instruction. Mistakes that are found here are reported for the whole
  * file, before those in the meaning of an instruction.
  */
-export interface Statement extends PlainStatement {
+export interface Statement extends CommonStatement {
   readonly flags: readonly string[]
   readonly list: string[] | null
   /** The pairs of ENV and LABEL. */
@@ -108,19 +108,19 @@ export function readInstruction(s: Statement, escapeWith: string): Instruction |
     // The classic builder ignores flags of STOPSIGNAL.
     if (command !== 'stopsignal') Flags.read(s.flags, {})
   }
-  const plain = readPlainInstruction(s, { code }, refuseFlags)
+  const plain = readCommonInstruction(s, { code }, refuseFlags)
   if (plain) return plain
   switch (command) {
     case 'add':
     case 'copy': {
-      const words = readCopyWords(NAME, list ?? blankWords(rest))
+      const words = readCopyWords(NAME, list ?? splitOnWhitespace(rest))
       const flags = Flags.read(s.flags, command === 'copy' ? COPY_FLAGS : ADD_FLAGS)
       return {
         kind: command,
         code,
         ...words,
         chown: flags.text('chown'),
-        laterFlags: flags.names.filter((name) => name !== 'chown' && name !== 'from'),
+        buildKitFlags: flags.names.filter((name) => name !== 'chown' && name !== 'from'),
         from: flags.text('from'),
       }
     }
@@ -145,6 +145,6 @@ export function readInstruction(s: Statement, escapeWith: string): Instruction |
       return { kind: 'healthcheck', code, health }
     }
     default:
-      throw unknownInstruction(blankWords(code)[0]!)
+      throw unknownInstruction(splitOnWhitespace(code)[0]!)
   }
 }

@@ -46,16 +46,16 @@ const KNOWN_DIRECTIVES = ['escape', 'syntax']
 /** Reads parser directives: comments of the form name=value before everything else, each at most once. */
 class Directives {
   escapeWith = '\\'
-  #isOver = false
+  #isDone = false
   readonly #seen = new Set<string>()
 
   read(line: string): void {
-    if (this.#isOver) return
+    if (this.#isDone) return
     const [, name = '', text = ''] = DIRECTIVE.exec(line) ?? []
     const value = trim(text)
     const key = name.toLowerCase()
     if (!KNOWN_DIRECTIVES.includes(key)) {
-      this.#isOver = true
+      this.#isDone = true
       return
     }
     if (this.#seen.has(key)) throw invalid('badDockerfile', `only one ${key} parser directive can be used`)

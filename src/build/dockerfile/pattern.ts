@@ -1,4 +1,4 @@
-import { bad } from './refusal.js'
+import { dockerfileError } from './refusal.js'
 
 /** How many steps the comparison of a pattern with a value may take. */
 const COMPARISONS_MAX = 50_000_000
@@ -17,7 +17,7 @@ function partsOf(pattern: string): Characters[] {
     else if (c !== '\\') parts.at(-1)!.push(c)
     else {
       const escaped = p[++i]
-      if (escaped === undefined) throw bad(`invalid pattern (${pattern}) in substitution: trailing '\\'`)
+      if (escaped === undefined) throw dockerfileError(`invalid pattern (${pattern}) in substitution: trailing '\\'`)
       parts.at(-1)!.push(escaped)
     }
   }
@@ -56,7 +56,7 @@ function matchEnd(text: readonly string[], from: number, parts: readonly Charact
 
 function check(pattern: string, value: string): void {
   if (pattern.length * value.length > COMPARISONS_MAX)
-    throw bad(`the pattern (${pattern.slice(0, 20)}...) and its value are too long to be compared`)
+    throw dockerfileError(`the pattern (${pattern.slice(0, 20)}...) and its value are too long to be compared`)
 }
 
 /** ${x#pattern}, ${x##pattern} */

@@ -3,8 +3,8 @@ import { invalid } from '../../common/index.js'
 import { didYouMean } from '../../common/suggest.js'
 import { goQuote } from './go-text.js'
 import { trim } from './lines.js'
-import { bad } from './refusal.js'
-import { blankWords, nameAndRest, quotedWords, splitCommand } from './words.js'
+import { dockerfileError } from './refusal.js'
+import { splitOnWhitespace, nameAndRest, quotedWords, splitCommand } from './words.js'
 
 /** A name with its value, of ENV or LABEL. */
 export interface Pair {
@@ -19,7 +19,7 @@ export interface CommandLine {
 }
 
 /** What is needed of a statement here. */
-export interface PlainStatement {
+export interface CommonStatement {
   /** The command word in lower case. */
   readonly command: string
   /** The text after command word and flags. */
@@ -31,7 +31,7 @@ export interface PlainStatement {
 }
 
 /** Such an instruction. `W` is what a builder adds to every instruction. */
-export type PlainInstruction<W> = W &
+export type CommonInstruction<W> = W &
   (
     | { readonly kind: 'cmd' | 'entrypoint'; readonly line: CommandLine }
     | { readonly kind: 'expose'; readonly ports: readonly string[] }
@@ -49,16 +49,16 @@ const INSTRUCTIONS: readonly string[] = [
 
 /** The error for an unknown instruction. The suggestion is lowercase if the word is. */
 export function unknownInstruction(written: string): Error {
-  const isSmall = written === written.toLowerCase()
-  const hint = didYouMean(written, isSmall ? INSTRUCTIONS.map((i) => i.toLowerCase()) : INSTRUCTIONS)
+  const isLowercase = written === written.toLowerCase()
+  const hint = didYouMean(written, isLowercase ? INSTRUCTIONS.map((i) => i.toLowerCase()) : INSTRUCTIONS)
   return invalid('unknownInstruction', `unknown instruction: ${written}${hint}`, { instruction: written.toUpperCase() })
 }
 
 /** The error for an instruction that lacks its arguments. */
-export const atLeastOne = (command: string): Error => bad(`${command} requires at least one argument`)
+export const atLeastOne = (command: string): Error => dockerfileError(`${command} requires at least one argument`)
 
 /** The arguments of a statement as a command line. */
-export const commandLineOf = ({ rest, list }: PlainStatement): CommandLine => ({
+export const commandLineOf = ({ rest, list }: CommonStatement): CommandLine => ({
   words: list ?? (rest === '' ? [] : [rest]),
   isShell: list === null,
 })
@@ -68,14 +68,14 @@ export const commandLineOf = ({ rest, list }: PlainStatement): CommandLine => ({
  *
  * @throws invalid `badDockerfile`
  */
-export function readPlainInstruction<W extends object>(
-  s: PlainStatement,
+export function readCommonInstruction<W extends object>(
+  s: CommonStatement,
   base: W,
   refuseFlags: () => void,
-): PlainInstruction<W> | null {
+): CommonInstruction<W> | null {
   const { command, rest, list } = s
   const NAME = command.toUpperCase()
-  const words = list ?? blankWords(rest)
+  const words = list ?? splitOnWhitespace(rest)
   switch (command) {
     case 'cmd':
     case 'entrypoint':
@@ -89,7 +89,7 @@ export function readPlainInstruction<W extends object>(
     case 'stopsignal':
     case 'user':
     case 'workdir':
-      if (rest === '') throw bad(`${NAME} requires exactly one argument`)
+      if (rest === '') throw dockerfileError(`${NAME} requires exactly one argument`)
       refuseFlags()
       return { ...base, kind: command, value: rest }
     case 'onbuild':
@@ -97,13 +97,13 @@ export function readPlainInstruction<W extends object>(
     case 'shell':
       refuseFlags()
       if (commandLineOf(s).words.length === 0) throw atLeastOne(NAME)
-      if (!list) throw bad('SHELL requires the arguments to be in JSON form')
+      if (!list) throw dockerfileError('SHELL requires the arguments to be in JSON form')
       return { ...base, kind: 'shell', words: list }
     case 'volume': {
       if (words.length === 0) throw atLeastOne(NAME)
       refuseFlags()
       const paths = words.map(trim)
-      if (paths.includes('')) throw bad('VOLUME specified can not be an empty string')
+      if (paths.includes('')) throw dockerfileError('VOLUME specified can not be an empty string')
       return { ...base, kind: 'volume', paths }
     }
     default:
@@ -111,12 +111,12 @@ export function readPlainInstruction<W extends object>(
   }
 }
 
-function readTrigger({ rest, code }: PlainStatement, refuseFlags: () => void): string {
+function readTrigger({ rest, code }: CommonStatement, refuseFlags: () => void): string {
   const trigger = splitCommand(rest).command.toUpperCase()
   if (trigger === '') throw atLeastOne('ONBUILD')
   refuseFlags()
-  if (trigger === 'ONBUILD') throw bad("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed")
-  if (trigger === 'MAINTAINER' || trigger === 'FROM') throw bad(`${trigger} isn't allowed as an ONBUILD trigger`)
+  if (trigger === 'ONBUILD') throw dockerfileError("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed")
+  if (trigger === 'MAINTAINER' || trigger === 'FROM') throw dockerfileError(`${trigger} isn't allowed as an ONBUILD trigger`)
   return code.replace(/^ONBUILD\s*/i, '')
 }
 
@@ -126,12 +126,12 @@ export function readPairs(rest: string, command: string, escapeWith: string): Pa
   if (words.length === 0) return []
   if (!words[0]!.includes('=')) {
     const old = nameAndRest(rest)
-    if (!old) throw bad(`${command} must have two arguments`)
+    if (!old) throw dockerfileError(`${command} must have two arguments`)
     return [{ name: old[0], value: old[1] }]
   }
   return words.map((word) => {
     const at = word.indexOf('=')
-    if (at < 0) throw bad(`Syntax error - can't find = in ${goQuote(word)}. Must be of the form: name=value`)
+    if (at < 0) throw dockerfileError(`Syntax error - can't find = in ${goQuote(word)}. Must be of the form: name=value`)
     return { name: word.slice(0, at), value: word.slice(at + 1) }
   })
 }
@@ -139,13 +139,13 @@ export function readPairs(rest: string, command: string, escapeWith: string): Pa
 /** Checks what `readPairs` has read for ENV or LABEL. @throws invalid `badDockerfile` */
 export function checkPairs(command: string, pairs: readonly Pair[]): void {
   if (pairs.length === 0) throw atLeastOne(command)
-  if (pairs.some((p) => p.name === '')) throw bad(`${command} names can not be blank`)
+  if (pairs.some((p) => p.name === '')) throw dockerfileError(`${command} names can not be blank`)
 }
 
 /** Reads one word of ARG. The value is null if it has none. @throws invalid `badDockerfile` */
 export function readArg(word: string): { readonly name: string; readonly value: string | null } {
   const at = word.indexOf('=')
-  if (at === 0) throw bad('ARG names can not be blank')
+  if (at === 0) throw dockerfileError('ARG names can not be blank')
   return at < 0 ? { name: word, value: null } : { name: word.slice(0, at), value: word.slice(at + 1) }
 }
 
@@ -157,7 +157,7 @@ export function readCopyWords(
 ): { readonly sources: readonly string[]; readonly destination: string } {
   const destination = words.at(-1)
   if (destination === undefined || words.length + more < 2)
-    throw bad(
+    throw dockerfileError(
       `${command} requires at least two arguments, but only one was provided. Destination could not be determined`,
     )
   return { sources: words.slice(0, -1), destination }
@@ -176,13 +176,13 @@ export interface FromWords {
 
 /** Reads `IMAGE` or `IMAGE AS NAME`. @throws invalid `badDockerfile` */
 export function readFromWords(rest: string): FromWords {
-  const words = blankWords(rest)
+  const words = splitOnWhitespace(rest)
   const [image = '', writtenAs = '', writtenName = ''] = words
   if (words.length !== 1 && !(words.length === 3 && writtenAs.toLowerCase() === 'as'))
-    throw bad('FROM requires either one or three arguments')
+    throw dockerfileError('FROM requires either one or three arguments')
   const name = writtenName.toLowerCase()
   if (name !== '' && !/^[a-z][a-z0-9-_.]*$/.test(name))
-    throw bad(
+    throw dockerfileError(
       `invalid name for build stage: ${goQuote(writtenName)}, name can't start with a number or contain symbols`,
     )
   return { image, name, writtenName, writtenAs }

@@ -64,7 +64,7 @@ export function quotedWords(text: string, escapeWith: string): string[] {
 }
 
 /** Splits a text at its blanks, whatever the quotes. */
-export const blankWords = (text: string): string[] => (text === '' ? [] : text.split(BLANKS))
+export const splitOnWhitespace = (text: string): string[] => (text === '' ? [] : text.split(BLANKS))
 
 /** A name and the text that follows it after blanks; null if nothing follows. */
 export function nameAndRest(text: string): [string, string] | null {

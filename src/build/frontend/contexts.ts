@@ -8,7 +8,7 @@ import { readIgnored } from './ignored.js'
 import { platformText } from './platform.js'
 import { fileName, remoteKind } from './remote-source.js'
 import type { Scope } from './scope.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import { type Origin, SCRATCH } from './stage-state.js'
 import { parseBoolean } from './values.js'
 
@@ -22,7 +22,7 @@ export interface LazyOrigin {
   readonly triggers: readonly string[]
 }
 
-const noPlace = { range: null, ignoreCache: false } as const
+const noLocation = { range: null, ignoreCache: false } as const
 
 const lazily = (open: () => Origin, triggers: readonly string[] | null = []): LazyOrigin => ({
   open: once(open),
@@ -43,7 +43,7 @@ function fullName(name: string): string {
     const { domain, path, tag, digest } = withDefaultTag(parseReference(name))
     return `${domain}/${path}${tag ? `:${tag}` : ''}${digest ? `@${digest}` : ''}`
   } catch (caught) {
-    throw bad(`failed to parse stage name "${name}": ${ShoalError.from(caught).message}`)
+    throw dockerfileError(`failed to parse stage name "${name}": ${ShoalError.from(caught).message}`)
   }
 }
 
@@ -85,7 +85,7 @@ export class Contexts {
     if (options.context !== '') return steps.append(contextTree(options.context, this.#isGitDirKept()))
     const name = '[internal] load build context'
     return steps.addLocal({
-      ...{ ...noPlace, kind: 'local', name, folder: 'context' },
+      ...{ ...noLocation, kind: 'local', name, folder: 'context' },
       excludePatterns: this.#excludePatterns,
     })
   }
@@ -124,7 +124,7 @@ export class Contexts {
     const tree =
       config.rootfs.diff_ids.length === 0
         ? null
-        : this.scope.steps.add({ ...noPlace, kind: 'image', name, reference, manifest, platform })
+        : this.scope.steps.add({ ...noLocation, kind: 'image', name, reference, manifest, platform })
     return { tree, image: config, platform }
   }
 
@@ -147,12 +147,12 @@ export class Contexts {
     }
     if (scheme === 'local') {
       const excludePatterns = (await readIgnored(this.sources, rest, '.dockerignore')) ?? []
-      const step = { ...noPlace, kind: 'local', name: `${place} load from client`, folder: rest } as const
+      const step = { ...noLocation, kind: 'local', name: `${place} load from client`, folder: rest } as const
       return files(() => this.scope.steps.addLocal({ ...step, excludePatterns }))
     }
     const remote = gitContext(value, `${place} ${value}`) ?? httpContext(value, `${place} ${value}`, fileName(value))
     if (remoteKind(value) !== null) return files(() => this.scope.steps.add(remote))
-    throw bad(`unsupported context source ${scheme || value} for ${name}`)
+    throw dockerfileError(`unsupported context source ${scheme || value} for ${name}`)
   }
 
   #isGitDirKept(): boolean {

@@ -4,12 +4,12 @@ import { healthcheckText } from '../dockerfile/healthcheck.js'
 import type { CommandLine } from '../dockerfile/plain-instructions.js'
 import type { Instruction, PairsInstruction } from './instructions.js'
 import { exposedPorts } from './ports.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 import type { StageState } from './stage-state.js'
 
 /** Instructions that only change the image configuration. */
-export type Describing = Exclude<Instruction, { kind: 'add' | 'copy' | 'run' | 'workdir' | 'arg' }>
+export type MetadataInstruction = Exclude<Instruction, { kind: 'add' | 'copy' | 'run' | 'workdir' | 'arg' }>
 
 const argv = (state: StageState, line: CommandLine): string[] =>
   line.isShell ? state.withShell(line.words.join(' ')) : [...line.words]
@@ -20,7 +20,7 @@ const argv = (state: StageState, line: CommandLine): string[] =>
  * @returns the text for the image's history; null for none
  * @throws invalid `badDockerfile`
  */
-export function describe(plan: StagePlan, step: Describing): string | null {
+export function planMetadata(plan: StagePlan, step: MetadataInstruction): string | null {
   const { state } = plan
   const { settings, image } = state
   switch (step.kind) {
@@ -49,8 +49,8 @@ export function describe(plan: StagePlan, step: Describing): string | null {
     case 'expose': {
       const ports = exposedPorts(plan, step.ports)
       for (const port of ports) image.ports.add(port)
-      const told = [...new Set(ports)].sort().map((port) => `${port}:{}`)
-      return `map[${told.join(' ')}]`
+      const entries = [...new Set(ports)].sort().map((port) => `${port}:{}`)
+      return `map[${entries.join(' ')}]`
     }
     case 'healthcheck':
       plan.noteOnce(step)
@@ -61,7 +61,7 @@ export function describe(plan: StagePlan, step: Describing): string | null {
       return goList(step.words)
     case 'volume': {
       const paths = step.paths.map((path) => plan.expand(path))
-      if (paths.includes('')) throw bad('VOLUME specified can not be an empty string')
+      if (paths.includes('')) throw dockerfileError('VOLUME specified can not be an empty string')
       for (const path of paths) image.volumes.add(path)
       return goList(paths)
     }
@@ -82,7 +82,7 @@ function setPairs(plan: StagePlan, step: PairsInstruction): string {
   for (const { name, value } of pairs) {
     if (step.kind === 'label') state.image.labels.set(name, value)
     else {
-      plan.warnOfSecret('ENV', name)
+      plan.warnIfSecret('ENV', name)
       state.setEnv(name, value)
     }
   }
@@ -96,6 +96,6 @@ function checkedSignal(text: string): string {
   const isNumber = /^\d+$/.test(text) && Number(text) > 0 && Number(text) <= SIGNAL_MAX
   const isKnown =
     Object.hasOwn(constants.signals, `SIG${name}`) || /^RTM(?:IN(?:\+\d{1,2})?|AX(?:-\d{1,2})?)$/.test(name)
-  if (!isNumber && !isKnown) throw bad(`invalid signal: ${text}`)
+  if (!isNumber && !isKnown) throw dockerfileError(`invalid signal: ${text}`)
   return text
 }

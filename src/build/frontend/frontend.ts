@@ -6,7 +6,7 @@ import { Linter, readLintOptions } from './checks/linter.js'
 import type { RuleName } from './checks/rules.js'
 import { Contexts } from './contexts.js'
 import type { Frontend, FrontendOptions, FrontendSources } from './contract.js'
-import { outlineOf, type Reading, targetsOf } from './outline.js'
+import { outlineOf, type ParsedFile, targetsOf } from './outline.js'
 import { parseDockerfile } from './parse.js'
 import { Planner } from './planner.js'
 import { Scope } from './scope.js'
@@ -18,33 +18,33 @@ import { checkSyntax } from './syntax.js'
 /** Makes the frontend for the language of docker/dockerfile:1. */
 export const createFrontend = (): Frontend => ({
   plan: (file, options, sources) =>
-    reading(file, options, sources, async ({ linter, graph, planner }) => {
+    withParsedFile(file, options, sources, async ({ linter, graph, planner }) => {
       const target = graph.target(options.target)
       const plan = await planner.plan(target, [target])
       linter.finish()
       return { plan, warnings: linter.warnings }
     }),
   async check(file, options, sources) {
-    const warnings = await findings(file, options, withoutImages(sources))
-    return warnings.some((w) => NEEDS_IMAGE.includes(w.rule)) ? await findings(file, options, sources) : warnings
+    const warnings = await lint(file, options, withoutImages(sources))
+    return warnings.some((w) => NEEDS_IMAGE.includes(w.rule)) ? await lint(file, options, sources) : warnings
   },
   targets: targetsOf,
   outline: (file, options, sources) =>
-    reading(file, options, withoutImages({ ...sources, read: async () => null }), outlineOf),
+    withParsedFile(file, options, withoutImages({ ...sources, read: async () => null }), outlineOf),
 })
 
 /** Checks that need the image: its variables or its shell can show that there is nothing to warn of. */
 const NEEDS_IMAGE: readonly string[] = ['UndefinedVar', 'JSONArgsRecommended'] satisfies RuleName[]
 
-const saysNothing: FrontendSources['image'] = async (reference, platform) => {
+const resolveAsEmpty: FrontendSources['image'] = async (reference, platform) => {
   const config: ImageConfig = { ...platform, rootfs: { type: 'layers', diff_ids: [] } }
   return { reference, manifest: null, id: '', config }
 }
 
 /** Resolves images and other builds as empty, which is enough for most checks. */
 const withoutImages = (sources: FrontendSources): FrontendSources => ({
-  image: saysNothing,
-  layout: saysNothing,
+  image: resolveAsEmpty,
+  layout: resolveAsEmpty,
   read: (...args) => sources.read(...args),
   async input() {
     const platform = { os: '', architecture: '' }
@@ -53,23 +53,23 @@ const withoutImages = (sources: FrontendSources): FrontendSources => ({
 })
 
 /** What the checks find. Without a target, they look at all stages. */
-const findings = (
+const lint = (
   file: BuildFile,
   options: FrontendOptions,
   sources: FrontendSources,
 ): Promise<readonly BuildWarning[]> =>
-  reading(file, options, sources, async ({ linter, graph, planner }) => {
+  withParsedFile(file, options, sources, async ({ linter, graph, planner }) => {
     const target = graph.target(options.target)
     await planner.plan(target, options.target === '' ? graph.all : [target])
     return linter.warnings
   })
 
 /** Reads a build file and does something with it. An error contains what build checks have found before. */
-async function reading<T>(
+async function withParsedFile<T>(
   file: BuildFile,
   options: FrontendOptions,
   sources: FrontendSources,
-  use: (read: Reading) => Promise<T>,
+  use: (read: ParsedFile) => Promise<T>,
 ): Promise<T> {
   const { buildArgs } = options
   const statements = readStatements(file)

@@ -1,8 +1,8 @@
 import { isSpace } from '../dockerfile/lines.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 
 /** The word that announces a heredoc. */
-export interface HeredocMark {
+export interface HeredocMarker {
   readonly name: string
   /** Whether variables in the text are replaced, because no part of the name is quoted. */
   readonly expands: boolean
@@ -11,13 +11,13 @@ export interface HeredocMark {
 }
 
 /** `<<NAME` with the lines that follow the instruction. */
-export interface Heredoc extends HeredocMark {
+export interface Heredoc extends HeredocMarker {
   readonly content: string
 }
 
 const MARK = /^\d*<<(-?)[\t\r ]*((?:[^\s<>|&;()'"\\]|'[^']*'|"[^"]*"|\\.)+)/s
 
-function readMark(text: string): { readonly mark: HeredocMark; readonly length: number } | null {
+function readMark(text: string): { readonly mark: HeredocMarker; readonly length: number } | null {
   const [all, dash, quoted] = MARK.exec(text) ?? []
   if (all === undefined || quoted === undefined) return null
   const name = quoted.replace(/\\(.)|['"]/gs, '$1')
@@ -30,7 +30,7 @@ function readMark(text: string): { readonly mark: HeredocMark; readonly length: 
 }
 
 /** The heredoc that a text consists of; null if there is anything else. */
-export function wholeMark(text: string): HeredocMark | null {
+export function wholeMark(text: string): HeredocMarker | null {
   const read = readMark(text)
   return read?.length === text.length ? read.mark : null
 }
@@ -39,22 +39,22 @@ export function wholeMark(text: string): HeredocMark | null {
  * Finds the heredocs that a line announces at the beginning of its words. In quotes, and if `<<` shifts a number, $((1
  * << 2)), there is none. @returns The heredocs, and the rest of the line
  */
-export function splitMarks(line: string): { readonly marks: readonly HeredocMark[]; readonly rest: string } {
-  const marks: HeredocMark[] = []
+export function splitMarks(line: string): { readonly marks: readonly HeredocMarker[]; readonly rest: string } {
+  const marks: HeredocMarker[] = []
   let rest = ''
   let from = 0
   let quote = ''
   let isWordStart = true
-  let sums = 0
+  let arithmeticDepth = 0
   for (let i = 0; i < line.length; i++) {
     const c = line[i]!
     if (c === '\\' && quote !== "'") i++
     else if (quote !== '') {
       if (c === quote) quote = ''
     } else if (c === "'" || c === '"') quote = c
-    else if (line.startsWith('((', i)) sums++
-    else if (sums > 0 && line.startsWith('))', i)) sums--
-    else if (isWordStart && sums === 0 && /[\d<]/.test(c)) {
+    else if (line.startsWith('((', i)) arithmeticDepth++
+    else if (arithmeticDepth > 0 && line.startsWith('))', i)) arithmeticDepth--
+    else if (isWordStart && arithmeticDepth === 0 && /[\d<]/.test(c)) {
       // No name is as long as that, and so no part of the line is read twice.
       const read = readMark(line.slice(i, i + 1024))
       if (read) {
@@ -70,9 +70,9 @@ export function splitMarks(line: string): { readonly marks: readonly HeredocMark
 }
 
 /** The name of the file that a heredoc becomes. @throws invalid `badDockerfile` */
-export function fileNameOf({ name }: HeredocMark): string {
+export function fileNameOf({ name }: HeredocMarker): string {
   if (name.includes('/') || name === '.' || name === '..')
-    throw bad(
+    throw dockerfileError(
       `"${name}" is not a valid file name; a heredoc's name is the file name, and the destination is its directory`,
     )
   return name

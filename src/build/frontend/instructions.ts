@@ -1,12 +1,12 @@
 import type { ImageConfig } from '../../runtime/index.js'
-import type { CommandLine, FromWords, Pair, PlainInstruction } from '../dockerfile/plain-instructions.js'
+import type { CommandLine, FromWords, Pair, CommonInstruction } from '../dockerfile/plain-instructions.js'
 import type { SourceRange } from '../graph.js'
 import type { Heredoc } from './heredoc.js'
 
 /** A health check in the form that images have. */
 export type Healthcheck = NonNullable<NonNullable<ImageConfig['config']>['Healthcheck']>
 
-interface Written {
+interface InstructionBase {
   /** The instruction as the file has it, in one line. */
   readonly code: string
   /** The command word as it is written. */
@@ -24,7 +24,7 @@ export interface ArgDefinition {
 }
 
 /** COPY or ADD. */
-export type CopyInstruction = Written & {
+export type CopyInstruction = InstructionBase & {
   readonly kind: 'add' | 'copy'
   readonly sources: readonly string[]
   readonly contents: readonly Heredoc[]
@@ -43,7 +43,7 @@ export type CopyInstruction = Written & {
 }
 
 /** RUN. */
-export type RunInstruction = Written & {
+export type RunInstruction = InstructionBase & {
   readonly kind: 'run'
   readonly line: CommandLine
   readonly heredocs: readonly Heredoc[]
@@ -53,10 +53,10 @@ export type RunInstruction = Written & {
 }
 
 /** ARG. */
-export type ArgInstruction = Written & { readonly kind: 'arg'; readonly args: readonly ArgDefinition[] }
+export type ArgInstruction = InstructionBase & { readonly kind: 'arg'; readonly args: readonly ArgDefinition[] }
 
 /** ENV or LABEL. */
-export type PairsInstruction = Written & {
+export type PairsInstruction = InstructionBase & {
   readonly kind: 'env' | 'label'
   readonly pairs: readonly Pair[]
   /** Whether it has the old form NAME VALUE, without "=". */
@@ -65,15 +65,15 @@ export type PairsInstruction = Written & {
 
 /** Any instruction but FROM. */
 export type Instruction =
-  | PlainInstruction<Written>
+  | CommonInstruction<InstructionBase>
   | CopyInstruction
   | RunInstruction
   | ArgInstruction
   | PairsInstruction
-  | (Written & { readonly kind: 'healthcheck'; readonly health: Healthcheck })
+  | (InstructionBase & { readonly kind: 'healthcheck'; readonly health: Healthcheck })
 
 /** FROM. */
-export interface From extends Written, FromWords {
+export interface From extends InstructionBase, FromWords {
   readonly kind: 'from'
   readonly platform: string
   readonly description: string

@@ -9,7 +9,7 @@ import type { StageGraph, StageNode } from './stages.js'
 import { readStatements } from './statements.js'
 
 /** A build file that was read. */
-export interface Reading {
+export interface ParsedFile {
   readonly linter: Linter
   readonly scope: Scope
   readonly graph: StageGraph
@@ -30,21 +30,21 @@ export function targetsOf(file: BuildFile): readonly Target[] {
 }
 
 /** What the target takes from the caller of the build. */
-export async function outlineOf({ scope, graph, planner }: Reading): Promise<Outline> {
+export async function outlineOf({ scope, graph, planner }: ParsedFile): Promise<Outline> {
   const target = graph.target(scope.options.target)
   const { steps } = await planner.plan(target, [target])
   const mounts = steps.flatMap((s) =>
     s.kind === 'run' && !s.file ? s.mounts.map((m) => ({ ...m, range: s.range! })) : [],
   )
-  const asked = (type: 'secret' | 'ssh'): Outline['secrets'] =>
+  const mountsOfType = (type: 'secret' | 'ssh'): Outline['secrets'] =>
     firstOfEach(
       mounts.flatMap((m) => (m.type === type ? [{ name: m.id, isRequired: m.isRequired, range: m.range }] : [])),
     )
   return {
     target: { name: target.stage!.from.name, description: target.stage!.from.description },
-    args: new Arguments(scope).of(graph.needed([target]), (node) => planner.argsOf(node)),
-    secrets: asked('secret'),
-    ssh: asked('ssh'),
+    args: new Arguments(scope).collect(graph.needed([target]), (node) => planner.argsOf(node)),
+    secrets: mountsOfType('secret'),
+    ssh: mountsOfType('ssh'),
   }
 }
 
@@ -69,7 +69,7 @@ class Arguments {
       for (const definition of args) this.#globals.set(definition.name, { definition, range })
   }
 
-  of(nodes: readonly StageNode[], valuesOf: (node: StageNode) => ReadonlyMap<string, string>): readonly Argument[] {
+  collect(nodes: readonly StageNode[], valuesOf: (node: StageNode) => ReadonlyMap<string, string>): readonly Argument[] {
     for (const node of nodes) {
       if (!node.stage) continue
       const { image, platform } = node.stage.from

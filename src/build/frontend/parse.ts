@@ -3,7 +3,7 @@ import { checkInstruction } from './checks/instruction.js'
 import type { Linter } from './checks/linter.js'
 import type { ArgInstruction, From, Instruction } from './instructions.js'
 import { readInstruction } from './read-instruction.js'
-import { bad, unplaced, within } from './source-error.js'
+import { dockerfileError, withoutLocation, within } from './source-error.js'
 import { readStatements, type Statement, type Statements } from './statements.js'
 
 export interface Stage {
@@ -36,13 +36,13 @@ export function parseDockerfile(file: BuildFile, statements: Statements, linter:
     else if (instruction.kind === 'arg') globals.push(instruction)
     else
       within(file, range, () => {
-        throw bad('no build stage in current context')
+        throw dockerfileError('no build stage in current context')
       })
   }
   if (stages.length === 0) {
     const last = all.at(-1)!.range
     within(file, last, () => {
-      throw bad('dockerfile contains no stages to build')
+      throw dockerfileError('dockerfile contains no stages to build')
     })
   }
   return { file, escapeWith, globals, stages }
@@ -54,10 +54,10 @@ export function parseDockerfile(file: BuildFile, statements: Statements, linter:
  */
 export function parseTrigger(text: string, from: From): Instruction {
   const { all, escapeWith } = readTrigger(text)
-  if (all.length !== 1) throw bad('onbuild trigger should be a single expression')
+  if (all.length !== 1) throw dockerfileError('onbuild trigger should be a single expression')
   const statement: Statement = { ...all[0]!, range: from.range, comments: from.comments }
   const instruction = readInstruction(statement, escapeWith)
-  if (instruction.kind === 'from') throw bad("FROM isn't allowed as an ONBUILD trigger")
+  if (instruction.kind === 'from') throw dockerfileError("FROM isn't allowed as an ONBUILD trigger")
   return instruction
 }
 
@@ -65,6 +65,6 @@ function readTrigger(text: string): Statements {
   try {
     return readStatements({ name: 'ONBUILD', text })
   } catch (caught) {
-    throw unplaced(caught)
+    throw withoutLocation(caught)
   }
 }

@@ -4,7 +4,7 @@ import type { CopyItemSpec } from '../graph.js'
 import { fileNameOf } from './heredoc.js'
 import type { CopyInstruction } from './instructions.js'
 import { addRemote, remoteKind } from './remote-source.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 
 const MODE_MAX = 0o7777
@@ -13,14 +13,14 @@ const SYMBOLIC_MODE = /^(?:[ugoa]*(?:[-+=](?:[rwxXst]*|[ugo]))+)(?:,[ugoa]*(?:[-
 function checkMode(text: string): void {
   if (/^\d+$/.test(text) ? /^[0-7]+$/.test(text) && Number.parseInt(text, 8) <= MODE_MAX : SYMBOLIC_MODE.test(text))
     return
-  throw bad(`invalid chmod parameter: '${text}'. it should be octal string and between 0 and 07777`)
+  throw dockerfileError(`invalid chmod parameter: '${text}'. it should be octal string and between 0 and 07777`)
 }
 
 /** Makes the path absolute. A trailing slash, which means a directory, is preserved. */
 function destinationOf(path: string, workingDir: string): string {
-  const isFolder = path === '' || /(?:^|\/)\.?$/.test(path)
+  const isDirectory = path === '' || /(?:^|\/)\.?$/.test(path)
   const absolute = posix.resolve('/', workingDir, path)
-  return isFolder && absolute !== '/' ? `${absolute}/` : absolute
+  return isDirectory && absolute !== '/' ? `${absolute}/` : absolute
 }
 
 /** The path relative to the tree's root. ".." cannot escape the root. */
@@ -41,12 +41,12 @@ export function planCopy(plan: StagePlan, step: CopyInstruction): void {
   const destination = plan.expand(step.destination)
   if (chmod) checkMode(chmod)
   if (checksum) {
-    if (sources.length !== 1) throw bad("checksum can't be specified for multiple sources")
-    if (remoteKind(sources[0]!) === null) throw bad('checksum requires HTTP(S) or Git sources')
+    if (sources.length !== 1) throw dockerfileError("checksum can't be specified for multiple sources")
+    if (remoteKind(sources[0]!) === null) throw dockerfileError('checksum requires HTTP(S) or Git sources')
   }
   const items = sources.map((source): CopyItemSpec => {
     const kind = remoteKind(source)
-    if (kind !== null && !isAdd) throw bad(`source can't be a ${kind === 'git' ? 'git ref' : 'URL'} for COPY`)
+    if (kind !== null && !isAdd) throw dockerfileError(`source can't be a ${kind === 'git' ? 'git ref' : 'URL'} for COPY`)
     if (kind !== null) return addRemote(plan, step, { source, kind, checksum: checksum || null })
     const path = sourcePath(source, step.keepsParents)
     if (step.from === '') plan.scope.checkIgnored(step, source)
@@ -74,7 +74,7 @@ export function planCopy(plan: StagePlan, step: CopyInstruction): void {
     chmod: chmod || null,
     isLink: step.isLink,
   }))
-  const told = [
+  const historyWords = [
     isAdd ? 'ADD' : 'COPY',
     ...(step.keepsParents ? ['--parents'] : []),
     ...(chown ? [`--chown=${chown}`] : []),
@@ -83,5 +83,5 @@ export function planCopy(plan: StagePlan, step: CopyInstruction): void {
     ...step.contents.map((c) => `<<${c.name}`),
     destination,
   ]
-  state.remember(`${told.join(' ')} # buildkit`, true)
+  state.addHistory(`${historyWords.join(' ')} # buildkit`, true)
 }

@@ -3,11 +3,11 @@ import type { RunMount, RunStep } from '../graph.js'
 import { fileNameOf, type Heredoc, wholeMark, withoutTabs } from './heredoc.js'
 import type { RunInstruction } from './instructions.js'
 import { readMount } from './mounts.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 
 /** The directory for a heredoc that is an executable script. */
-const INLINE_FOLDER = '/dev/pipes'
+const INLINE_DIR = '/dev/pipes'
 const PROXIES = ['HTTP_PROXY', 'HTTPS_PROXY', 'FTP_PROXY', 'NO_PROXY', 'ALL_PROXY']
 
 interface Command {
@@ -36,7 +36,7 @@ function commandOf(plan: StagePlan, { line, heredocs, code }: RunInstruction): C
   const shown = `${code} (${summary(first.content)})`
   if (!script.startsWith('#!')) return { args: state.withShell(script), program: null, shown }
   const program = { ...first, content: script }
-  return { args: state.withShell(posix.join(INLINE_FOLDER, fileNameOf(first))), program, shown }
+  return { args: state.withShell(posix.join(INLINE_DIR, fileNameOf(first))), program, shown }
 }
 
 function inlineMount(plan: StagePlan, { name, content }: Heredoc): RunMount {
@@ -45,7 +45,7 @@ function inlineMount(plan: StagePlan, { name, content }: Heredoc): RunMount {
     ...{ base: null, destination: '/', chown: null, chmod: '755', isLink: false },
     items: [{ type: 'content', name, content }],
   })
-  return { type: 'bind', target: INLINE_FOLDER, from, source: '', isWritable: false }
+  return { type: 'bind', target: INLINE_DIR, from, source: '', isWritable: false }
 }
 
 /** Proxies that the client gives, in both spellings that programs look for. */
@@ -59,7 +59,7 @@ const proxyEnv = (buildArgs: Readonly<Record<string, string>>): string[] =>
 function networkOf(plan: StagePlan, own: RunInstruction['network']): RunStep['network'] {
   const { network, entitlements = [] } = plan.scope.options
   if (own === 'host' && network !== 'host' && !entitlements.includes('network.host'))
-    throw bad('RUN --network=host is not allowed; allow it with "docker buildx build --allow network.host"')
+    throw dockerfileError('RUN --network=host is not allowed; allow it with "docker buildx build --allow network.host"')
   return own === 'default' ? network : own
 }
 
@@ -101,7 +101,7 @@ export function planRun(plan: StagePlan, step: RunInstruction): void {
   )
   const values = state.ownArgs.map((name) => `${name}=${state.env.get(name) ?? state.args.get(name)}`)
   const before = values.length > 0 ? `|${values.length} ${values.join(' ')} ` : ''
-  state.remember(`RUN ${before}${args.join(' ')} # buildkit`, true)
+  state.addHistory(`RUN ${before}${args.join(' ')} # buildkit`, true)
 }
 
 function shownCommand(plan: StagePlan, text: string, env: ReadonlyMap<string, string>): string {

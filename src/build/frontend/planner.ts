@@ -1,12 +1,12 @@
 import type { Plan, Tree } from '../graph.js'
 import type { Contexts, LazyOrigin } from './contexts.js'
-import { describe } from './describe.js'
+import { planMetadata } from './describe.js'
 import { planCopy } from './plan-copy.js'
 import { planRun } from './plan-run.js'
 import { normalPlatform } from './platform.js'
 import type { Scope } from './scope.js'
-import { at, bad, within } from './source-error.js'
-import { placeOf, StagePlan } from './stage-plan.js'
+import { withLocation, dockerfileError, within } from './source-error.js'
+import { stepPrefix, StagePlan } from './stage-plan.js'
 import { StageState } from './stage-state.js'
 import type { BoundStep, StageGraph, StageNode } from './stages.js'
 
@@ -32,7 +32,7 @@ export class Planner {
     for (const name of Object.keys(options.labels).sort()) state.image.labels.set(name, options.labels[name]!)
     const platform = normalPlatform((options.hasBasePlatform && state.basePlatform) || options.platform)
     const epoch = this.#epoch()
-    const plan = { ...steps.finish(state.tree), config: state.document(platform), platform, file }
+    const plan = { ...steps.finish(state.tree), config: state.imageConfig(platform), platform, file }
     return epoch === null ? plan : { ...plan, epoch }
   }
 
@@ -41,21 +41,21 @@ export class Planner {
     for (;;) {
       const needed = this.graph.needed(roots)
       const open = needed.filter((node) => node.base === null && !this.#origins.has(node))
-      await Promise.all(open.map(async (node) => this.#origins.set(node, await this.#ask(node))))
+      await Promise.all(open.map(async (node) => this.#origins.set(node, await this.#resolveOrigin(node))))
       const count = needed.filter((node) => this.#addTriggers(node)).length
       if (count === 0) return needed
     }
   }
 
-  async #ask(node: StageNode): Promise<LazyOrigin> {
+  async #resolveOrigin(node: StageNode): Promise<LazyOrigin> {
     const platform = node.platform ?? this.scope.platform
     const value = node.context ?? this.scope.context(node.image, platform)
     try {
       if (value !== null)
         return await this.contexts.named(node.context ? node.stage!.from.name : node.image, value, platform)
-      return await this.contexts.image(node.image, platform, () => (node.stage ? `${placeOf(node, 1)} FROM` : 'FROM'))
+      return await this.contexts.image(node.image, platform, () => (node.stage ? `${stepPrefix(node, 1)} FROM` : 'FROM'))
     } catch (caught) {
-      throw at(caught, this.scope.file, node.range)
+      throw withLocation(caught, this.scope.file, node.range)
     }
   }
 
@@ -85,14 +85,14 @@ export class Planner {
       if (node.base) return this.#stateOf(node.base).next()
       const origin = this.#origins.get(node)!.open()
       if (node.stage && origin.image) scope.checkImagePlatform(node.stage.from, node.platform, origin.platform)
-      return StageState.of(origin, scope.budget)
+      return StageState.fromOrigin(origin, scope.budget)
     })
     if (node.stage === null || node.context !== null) return state
     const plan = new StagePlan(scope, node, state, (source) => this.#treeOf(source))
     for (const step of node.steps)
       within(scope.file, step.instruction.range, () => {
         plan.begin(step)
-        carryOut(plan, step)
+        dispatch(plan, step)
       })
     return state
   }
@@ -108,9 +108,9 @@ export class Planner {
     const text = options.buildArgs[name] ?? globals.get(name) ?? ''
     if (text === '') return null
     if (/^-?\d{1,15}$/.test(text)) return Number(text)
-    const fault = bad(`invalid ${name}: ${text}; use seconds since 1970`)
+    const error = dockerfileError(`invalid ${name}: ${text}; use seconds since 1970`)
     const place = dockerfile.globals.find((g) => g.args.some((a) => a.name === name))
-    throw place ? at(fault, file, place.range) : fault
+    throw place ? withLocation(error, file, place.range) : error
   }
 }
 
@@ -122,13 +122,13 @@ function readsContext({ instruction }: BoundStep): boolean {
   return (instruction.kind === 'copy' || instruction.kind === 'add') && instruction.from === ''
 }
 
-function carryOut(plan: StagePlan, { instruction: i }: BoundStep): void {
+function dispatch(plan: StagePlan, { instruction: i }: BoundStep): void {
   if (i.kind === 'arg') plan.declare(i)
   else if (i.kind === 'workdir') plan.changeDirectory(i)
   else if (i.kind === 'run') planRun(plan, i)
   else if ('destination' in i) planCopy(plan, i)
   else {
-    const told = describe(plan, i)
-    if (told !== null) plan.state.remember(`${i.kind.toUpperCase()} ${told}`, false)
+    const createdBy = planMetadata(plan, i)
+    if (createdBy !== null) plan.state.addHistory(`${i.kind.toUpperCase()} ${createdBy}`, false)
   }
 }

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
 import { goQuote } from '../dockerfile/go-text.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 
 const PORT_MAX = 65535
@@ -24,18 +24,18 @@ function portsOf(plan: StagePlan, text: string): string[] {
   const slash = own.indexOf('/')
   const port = slash < 0 ? own : own.slice(0, slash)
   const protocol = (slash < 0 ? '' : own.slice(slash + 1)) || 'tcp'
-  const invalid = (why: string): Error => bad(`invalid port: ${goQuote(text)}: ${why}`)
+  const invalid = (why: string): Error => dockerfileError(`invalid port: ${goQuote(text)}: ${why}`)
   if (port === '') throw invalid('no port specified')
   if (!/^(?:tcp|udp|sctp)$/i.test(protocol)) throw invalid(`invalid proto: ${protocol}`)
   if (protocol !== protocol.toLowerCase()) plan.warn('ExposeProtoCasing', text)
   if (address !== '' || hostPort !== '') plan.warn('ExposeInvalidFormat', text)
-  if (address !== '' && isIP(address.replace(/^\[(.*)\]$/, '$1')) === 0) throw bad(`invalid IP address: ${address}`)
+  if (address !== '' && isIP(address.replace(/^\[(.*)\]$/, '$1')) === 0) throw dockerfileError(`invalid IP address: ${address}`)
   const [first, last] = range(port) ?? []
-  if (first === undefined || last === undefined) throw bad(`invalid containerPort: ${port}`)
+  if (first === undefined || last === undefined) throw dockerfileError(`invalid containerPort: ${port}`)
   const [hostFirst, hostLast] = hostPort === '' ? [first, last] : (range(hostPort) ?? [])
-  if (hostFirst === undefined || hostLast === undefined) throw bad(`invalid hostPort: ${hostPort}`)
+  if (hostFirst === undefined || hostLast === undefined) throw dockerfileError(`invalid hostPort: ${hostPort}`)
   if (first !== last && hostLast - hostFirst !== last - first)
-    throw bad(`invalid ranges specified for container and host Ports: ${port} and ${hostPort}`)
+    throw dockerfileError(`invalid ranges specified for container and host Ports: ${port} and ${hostPort}`)
   plan.scope.budget.takeEntries(last - first + 1)
   return Array.from({ length: last - first + 1 }, (_, i) => `${first + i}/${protocol.toLowerCase()}`)
 }

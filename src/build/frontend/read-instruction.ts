@@ -9,10 +9,10 @@ import {
   readArg,
   readCopyWords,
   readFromWords,
-  readPlainInstruction,
+  readCommonInstruction,
   unknownInstruction,
 } from '../dockerfile/plain-instructions.js'
-import { blankWords, quotedWords } from '../dockerfile/words.js'
+import { splitOnWhitespace, quotedWords } from '../dockerfile/words.js'
 import { splitMarks, withoutTabs } from './heredoc.js'
 import type {
   ArgDefinition,
@@ -22,7 +22,7 @@ import type {
   Instruction,
   RunInstruction,
 } from './instructions.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import type { Statement } from './statements.js'
 
 /**
@@ -35,7 +35,7 @@ export function readInstruction(s: Statement, escapeWith: string): Instruction |
   const base = { code, written, range, comments }
   const NAME = command.toUpperCase()
   const refuseFlags = (): void => void Flags.read(s.flags, {})
-  const plain = readPlainInstruction(s, base, refuseFlags)
+  const plain = readCommonInstruction(s, base, refuseFlags)
   if (plain) return plain.kind === 'onbuild' ? { ...plain, trigger: plain.trigger + heredocsOf(s) } : plain
   switch (command) {
     case 'add':
@@ -67,8 +67,8 @@ function readCopy(s: Statement, kind: 'add' | 'copy'): CopyInstruction {
   const NAME = kind.toUpperCase()
   const plain = s.heredocs.length > 0 ? splitMarks(s.rest).rest : s.rest
   // If its last word is a heredoc, the text ends with the blank before that.
-  if (s.heredocs.length > 0 && /\s$/.test(plain)) throw bad(`${NAME} cannot accept a heredoc as a destination`)
-  const words = readCopyWords(NAME, s.list ?? blankWords(trim(plain)), s.heredocs.length)
+  if (s.heredocs.length > 0 && /\s$/.test(plain)) throw dockerfileError(`${NAME} cannot accept a heredoc as a destination`)
+  const words = readCopyWords(NAME, s.list ?? splitOnWhitespace(trim(plain)), s.heredocs.length)
   const common = { chown: 'text', chmod: 'text', link: 'switch', exclude: 'list' } as const
   const flags = Flags.read(
     s.flags,
@@ -96,12 +96,12 @@ function readCopy(s: Statement, kind: 'add' | 'copy'): CopyInstruction {
 function readRun(s: Statement, line: CommandLine): RunInstruction {
   const flags = Flags.read(s.flags, { mount: 'list', network: 'text', security: 'text', device: 'list' })
   const network = flags.list('network')[0] ?? 'default'
-  if (network !== 'default' && network !== 'none' && network !== 'host') throw bad(`invalid network mode "${network}"`)
+  if (network !== 'default' && network !== 'none' && network !== 'host') throw dockerfileError(`invalid network mode "${network}"`)
   const security = flags.list('security')[0] ?? 'sandbox'
   if (security === 'insecure')
-    throw bad('RUN --security=insecure is not allowed: privileged build commands are not supported')
-  if (security !== 'sandbox') throw bad(`security "${security}" is not valid`)
-  if (flags.list('device').length > 0) throw bad('RUN --device is not supported: builds have no access to host devices')
+    throw dockerfileError('RUN --security=insecure is not allowed: privileged build commands are not supported')
+  if (security !== 'sandbox') throw dockerfileError(`security "${security}" is not valid`)
+  if (flags.list('device').length > 0) throw dockerfileError('RUN --device is not supported: builds have no access to host devices')
   const { code, written, range, comments, heredocs } = s
   return { ...{ code, written, range, comments }, kind: 'run', line, heredocs, mounts: flags.list('mount'), network }
 }

@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import type { CopyItemSpec, GitStep } from '../graph.js'
 import type { CopyInstruction } from './instructions.js'
-import { bad } from './source-error.js'
+import { dockerfileError } from './source-error.js'
 import type { StagePlan } from './stage-plan.js'
 import { parseBoolean } from './values.js'
 
@@ -28,24 +28,24 @@ export function readGitUrl(text: string): GitSource {
   const found = new Map<string, string>()
   const set = (key: string, value: string): void => {
     const before = found.get(key) ?? ''
-    if (before !== '' && before !== value) throw bad(`${key} conflicts: "${before}" vs "${value}"`)
+    if (before !== '' && before !== value) throw dockerfileError(`${key} conflicts: "${before}" vs "${value}"`)
     found.set(key, value)
   }
   set('ref', first)
   set('subdir', posix.resolve('/', more.join(':')).slice(1))
   for (const [key, value] of new URLSearchParams(query)) {
-    if (value === '' && key !== 'keep-git-dir') throw bad(`query "${key}" has no value`)
+    if (value === '' && key !== 'keep-git-dir') throw dockerfileError(`query "${key}" has no value`)
     if (key === 'ref' || key === 'subdir' || key === 'checksum') set(key, value)
     else if (key === 'commit') set('checksum', value)
     else if (key === 'tag') set('ref', value.startsWith('refs/tags/') ? value : `refs/tags/${value}`)
     else if (key === 'branch') set('ref', value.startsWith('refs/heads/') ? value : `refs/heads/${value}`)
     else if (key === 'keep-git-dir') set(key, String(parseBoolean(key, value || 'true')))
-    else throw bad(`unexpected query "${key}"`)
+    else throw dockerfileError(`unexpected query "${key}"`)
   }
   const ref = found.get('ref') ?? ''
   // These texts become arguments of git, and the host one of ssh, so none may look like a flag.
-  if (ref.startsWith('-')) throw bad(`invalid refspec: ${ref}`)
-  if (/^-|@-|:\/\/-/.test(url)) throw bad(`invalid repository URL: ${url}`)
+  if (ref.startsWith('-')) throw dockerfileError(`invalid refspec: ${ref}`)
+  if (/^-|@-|:\/\/-/.test(url)) throw dockerfileError(`invalid repository URL: ${url}`)
   const keeps = found.get('keep-git-dir')
   return {
     url,
@@ -86,16 +86,16 @@ export function addRemote(
   if (kind === 'http') {
     const filename = fileName(source)
     if (checksum !== null && !/^sha256:[0-9a-f]{64}$/.test(checksum))
-      throw bad(`invalid checksum digest format: ${checksum}; use sha256: and 64 hexadecimal digits`)
+      throw dockerfileError(`invalid checksum digest format: ${checksum}; use sha256: and 64 hexadecimal digits`)
     const file = { url: source, filename, checksum, mode: HTTP_MODE, uid: 0, gid: 0 }
     const from = steps.add({ ...common, kind: 'http', ...file })
     return { ...item, from, path: filename, unpacks: step.unpacks ?? false }
   }
   const git = readGitUrl(source)
   if (git.keepsGitDir !== null && step.keepsGitDir !== null && git.keepsGitDir !== step.keepsGitDir)
-    throw bad('inconsistent keep-git-dir configuration')
+    throw dockerfileError('inconsistent keep-git-dir configuration')
   if (git.checksum !== null && checksum !== null && git.checksum !== checksum)
-    throw bad(`checksum mismatch "${checksum}" != "${git.checksum}"`)
+    throw dockerfileError(`checksum mismatch "${checksum}" != "${git.checksum}"`)
   const keepsGitDir = git.keepsGitDir ?? step.keepsGitDir ?? false
   const from = steps.add({ ...common, kind: 'git', ...git, keepsGitDir, checksum: git.checksum ?? checksum })
   return { ...item, from, path: '', unpacks: false }

@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import { ignoreMatcher } from '../../common/index.js'
 import { didYouMean } from '../../common/suggest.js'
 import { familiarString, hostPlatform, type ImagePlatform, parsePlatform, parseReference } from '../../runtime/index.js'
-import { Budget } from '../dockerfile/budget.js'
+import { ExpansionBudget } from '../dockerfile/budget.js'
 import { Expander } from '../dockerfile/expand.js'
 import type { BuildFile } from '../graph.js'
 import type { Linter } from './checks/linter.js'
@@ -46,7 +46,7 @@ function globalArgs(
 /** What all stages of a build file share. */
 export class Scope {
   readonly file: BuildFile
-  readonly budget = new Budget()
+  readonly budget = new ExpansionBudget()
   readonly expander: Expander
   readonly steps = new StepList()
   readonly globals: ReadonlyMap<string, string>

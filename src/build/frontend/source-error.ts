@@ -1,10 +1,10 @@
 import { ShoalError } from '../../common/index.js'
 import type { BuildFile, SourceError, SourceRange } from '../graph.js'
 
-export { bad } from '../dockerfile/refusal.js'
+export { dockerfileError } from '../dockerfile/refusal.js'
 
 /** Adds a source location to an error, unless it has one. */
-export function at(caught: unknown, file: BuildFile, range: SourceRange, before = ''): ShoalError {
+export function withLocation(caught: unknown, file: BuildFile, range: SourceRange, before = ''): ShoalError {
   const { kind, code, message, fields } = ShoalError.from(caught)
   if (fields.source) return caught as ShoalError
   const source: SourceError = { file, ranges: [range] }
@@ -16,12 +16,12 @@ export function within<T>(file: BuildFile, range: SourceRange, fn: () => T, befo
   try {
     return fn()
   } catch (caught) {
-    throw at(caught, file, range, before)
+    throw withLocation(caught, file, range, before)
   }
 }
 
 /** The error without its location, since the parsed text is not in a file of the user. */
-export function unplaced(caught: unknown): ShoalError {
+export function withoutLocation(caught: unknown): ShoalError {
   const { kind, code, message, fields } = ShoalError.from(caught)
   const { source: _, ...rest } = fields
   return new ShoalError(kind, code, message, rest, { cause: caught })

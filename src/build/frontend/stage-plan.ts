@@ -11,7 +11,7 @@ const SECRET = /(?:_|^)(?:apikey|auth|credentials?|key|password|pword|passwd|sec
 const NO_SECRET = /(?:_|^)(?:public|file|version)(?:_|$)/i
 
 /** Whether an argument or variable of this name is likely to hold a secret. */
-export const namesSecret = (name: string): boolean => SECRET.test(name) && !NO_SECRET.test(name)
+export const isSecretName = (name: string): boolean => SECRET.test(name) && !NO_SECRET.test(name)
 
 const MAKES_STEP: readonly string[] = ['add', 'copy', 'run', 'workdir']
 
@@ -21,7 +21,7 @@ const countOf = (node: StageNode): number =>
   node.steps.filter((s) => MAKES_STEP.includes(s.instruction.kind)).length + (beginsWithImage(node) ? 1 : 0)
 
 /** A step's prefix, such as "[build 2/5]". FROM counts as a step if it names an image. */
-export const placeOf = (node: StageNode, count: number, total = countOf(node)): string =>
+export const stepPrefix = (node: StageNode, count: number, total = countOf(node)): string =>
   `[${node.label === '' ? '' : `${node.label} `}${String(count).padStart(String(total).length)}/${total}]`
 
 /**
@@ -62,8 +62,8 @@ export class StagePlan {
     this.scope.linter.warn(rule, this.#instruction, ...words)
   }
 
-  warnOfSecret(command: string, name: string): void {
-    if (namesSecret(name)) this.warn('SecretsUsedInArgOrEnv', command, name)
+  warnIfSecret(command: string, name: string): void {
+    if (isSecretName(name)) this.warn('SecretsUsedInArgOrEnv', command, name)
   }
 
   /**
@@ -82,7 +82,7 @@ export class StagePlan {
 
   expand(text: string, options: ExpandOptions = {}): string {
     const expanded = this.scope.expander.expand(text, this.state.env, options)
-    this.#warnOfUnset(expanded.unset)
+    this.#warnUndefined(expanded.unset)
     return expanded.text
   }
 
@@ -90,7 +90,7 @@ export class StagePlan {
     return this.scope.expander.expand(text, this.state.env, { asWords: true }).words
   }
 
-  #warnOfUnset(names: ReadonlySet<string>): void {
+  #warnUndefined(names: ReadonlySet<string>): void {
     for (const name of names)
       if (!this.state.args.has(name))
         this.warn('UndefinedVar', name, this.scope.linter.hint(name, this.state.env.keys()))
@@ -98,18 +98,18 @@ export class StagePlan {
 
   /** Declares an ARG. Its value is the client's, otherwise the default, otherwise that from before the first FROM. */
   declare({ args }: ArgInstruction): void {
-    const told = args.map(({ name, value }) => {
-      this.warnOfSecret('ARG', name)
+    const shown = args.map(({ name, value }) => {
+      this.warnIfSecret('ARG', name)
       const { buildArgs } = this.scope.options
       const isGiven = Object.hasOwn(buildArgs, name)
-      const own = value === null ? null : isGiven ? this.#attempt(value) : this.expand(value)
+      const own = value === null ? null : isGiven ? this.#tryExpand(value) : this.expand(value)
       const used = isGiven ? buildArgs[name]! : (own ?? this.scope.globals.get(name))
       if (used !== undefined) this.state.setVariable(name, used)
       this.state.args.set(name, used ?? '')
       this.state.ownArgs.push(name)
       return own === null ? name : `${name}=${own}`
     })
-    this.state.remember(`ARG ${told.join(' ')}`, false)
+    this.state.addHistory(`ARG ${shown.join(' ')}`, false)
   }
 
   /** Changes the working directory, and makes it if it is missing. */
@@ -120,11 +120,11 @@ export class StagePlan {
     state.hasWorkdir = true
     const folder = posix.resolve('/', state.workingDir, path)
     // An absolute path stays as it is written, as in docker's images.
-    const told = posix.isAbsolute(path) ? path : folder
-    state.settings.WorkingDir = told
+    const shown = posix.isAbsolute(path) ? path : folder
+    state.settings.WorkingDir = shown
     const isNew = folder !== '/'
     if (isNew) this.add((base) => ({ kind: 'workdir', ...base, path: folder, user: state.settings.User ?? '' }))
-    state.remember(`WORKDIR ${told}`, isNew)
+    state.addHistory(`WORKDIR ${shown}`, isNew)
   }
 
   /** Files of `from` (a name that the instruction has; "": the build's context), of which `path` is read. */
@@ -143,7 +143,7 @@ export class StagePlan {
   }
 
   /** The text with its variables replaced. If that fails, it is shown as it is. */
-  #attempt(text: string): string {
+  #tryExpand(text: string): string {
     try {
       return this.scope.expander.expand(text, this.state.env).text
     } catch {
@@ -152,9 +152,9 @@ export class StagePlan {
   }
 
   /** "[build 2/5] RUN make" for the next step. */
-  stepName(text = this.#attempt(this.#instruction.code)): string {
+  stepName(text = this.#tryExpand(this.#instruction.code)): string {
     const command = text.replace(/^\S+/, (word) => word.toUpperCase())
-    const place = placeOf(this.node, this.#count + 1, this.#total)
+    const place = stepPrefix(this.node, this.#count + 1, this.#total)
     return `${place} ${this.#step!.isTrigger ? 'ONBUILD ' : ''}${command}`
   }
 }

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import type { ImageConfig, ImagePlatform } from '../../runtime/index.js'
-import type { Budget } from '../dockerfile/budget.js'
+import type { ExpansionBudget } from '../dockerfile/budget.js'
 import { environment } from '../dockerfile/environment.js'
 import type { HistoryEntry, Tree } from '../graph.js'
 
@@ -33,7 +33,7 @@ export interface Origin {
 
 export const SCRATCH: Origin['image'] = { config: { Env: [`PATH=${DEFAULT_PATH}`], WorkingDir: '/' } }
 
-interface Parts {
+interface StageSnapshot {
   readonly tree: Tree
   readonly platform: ImagePlatform
   readonly basePlatform: ImagePlatform | null
@@ -68,8 +68,8 @@ export class StageState {
   #environment: readonly string[] | null = null
 
   private constructor(
-    from: Parts,
-    private readonly budget: Budget,
+    from: StageSnapshot,
+    private readonly budget: ExpansionBudget,
   ) {
     this.tree = from.tree
     this.platform = from.platform
@@ -86,7 +86,7 @@ export class StageState {
     if (!this.image.env.has('PATH')) this.setEnv('PATH', DEFAULT_PATH)
   }
 
-  static of({ tree, platform, image }: Origin, budget: Budget): StageState {
+  static fromOrigin({ tree, platform, image }: Origin, budget: ExpansionBudget): StageState {
     const { Env, Labels, ExposedPorts, Volumes, OnBuild: _, ...settings } = image?.config ?? {}
     const env = environment(Env ?? [])
     const collections = {
@@ -107,10 +107,10 @@ export class StageState {
    */
   next(): StageState {
     const env = new Map([...this.env, ...this.image.env])
-    return new StageState({ ...this.#parts(), env, history: this.#history }, this.budget)
+    return new StageState({ ...this.#snapshot(), env, history: this.#history }, this.budget)
   }
 
-  #parts(): Omit<Parts, 'history'> {
+  #snapshot(): Omit<StageSnapshot, 'history'> {
     const { tree, platform, basePlatform, author, hasWorkdir, settings, image, env, args } = this
     return { tree, platform, basePlatform, author, hasWorkdir, settings, image, env, args }
   }
@@ -144,14 +144,14 @@ export class StageState {
     return [...(this.settings.Shell?.length ? this.settings.Shell : DEFAULT_SHELL), command]
   }
 
-  remember(createdBy: string, hasLayer: boolean): void {
+  addHistory(createdBy: string, hasLayer: boolean): void {
     this.budget.take(createdBy.length)
     const entry = { created_by: createdBy, comment: HISTORY_COMMENT }
     this.#history.push(hasLayer ? entry : { ...entry, empty_layer: true })
   }
 
   /** The image config, without the fields that the exporter adds. */
-  document(platform: ImagePlatform): Omit<ImageConfig, 'rootfs' | 'created'> {
+  imageConfig(platform: ImagePlatform): Omit<ImageConfig, 'rootfs' | 'created'> {
     const { env, labels, ports, volumes } = this.image
     const keys = (names: Iterable<string>): Record<string, object> =>
       Object.fromEntries([...names].map((name) => [name, {}]))

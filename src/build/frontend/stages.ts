@@ -7,7 +7,7 @@ import { mountFrom } from './mounts.js'
 import { type Dockerfile, parseTrigger, type Stage } from './parse.js'
 import { platformLabel } from './platform.js'
 import type { Scope } from './scope.js'
-import { at, bad, within } from './source-error.js'
+import { withLocation, dockerfileError, within } from './source-error.js'
 
 /** An instruction with the stages, contexts and images that it reads. */
 export interface BoundStep {
@@ -59,7 +59,7 @@ export class StageGraph {
   #add(stage: Stage): void {
     const { from } = stage
     const image = this.scope.expandFrom(from, 'image')
-    if (image === '') throw bad(`base name (${from.image}) should not be blank`)
+    if (image === '') throw dockerfileError(`base name (${from.image}) should not be blank`)
     const context = from.name === '' ? null : this.scope.context(from.name)
     const base = context === null ? (this.#byName.get(image) ?? null) : null
     const index = this.all.length
@@ -83,11 +83,11 @@ export class StageGraph {
   #platform({ from }: Stage): ImagePlatform {
     const text = this.scope.expandFrom(from, 'platform')
     const hint = this.scope.hintFor(from.platform)
-    if (text === '') throw bad(`empty platform value from expression ${from.platform}${hint}`)
+    if (text === '') throw dockerfileError(`empty platform value from expression ${from.platform}${hint}`)
     try {
       return parsePlatform(text)!
     } catch (caught) {
-      throw bad(`failed to parse platform ${from.platform}: ${ShoalError.from(caught).message}${hint}`)
+      throw dockerfileError(`failed to parse platform ${from.platform}: ${ShoalError.from(caught).message}${hint}`)
     }
   }
 
@@ -106,7 +106,7 @@ export class StageGraph {
 
   /** What --from means: a stage by its name or number, a named context, or an image. */
   #source(node: StageNode, name: string, range: SourceRange): StageNode {
-    const refuse = (why: string): Error => at(bad(why), this.dockerfile.file, range)
+    const refuse = (why: string): Error => withLocation(dockerfileError(why), this.dockerfile.file, range)
     const isNumber = /^\d+$/.test(name)
     const stage = isNumber ? this.all[Number(name)] : this.#byName.get(name.toLowerCase())
     if (stage === node) throw refuse(`circular dependency detected on stage: ${name}`)

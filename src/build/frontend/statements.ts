@@ -1,9 +1,9 @@
 import { continued, LINE_BYTES_MAX, physicalLines, trim, trimStart } from '../dockerfile/lines.js'
 import { type Pair, readPairs } from '../dockerfile/plain-instructions.js'
-import { blankWords, jsonStrings, nameAndRest, splitCommand } from '../dockerfile/words.js'
+import { splitOnWhitespace, jsonStrings, nameAndRest, splitCommand } from '../dockerfile/words.js'
 import type { BuildFile, SourceRange } from '../graph.js'
 import { type Heredoc, splitMarks } from './heredoc.js'
-import { at, bad } from './source-error.js'
+import { withLocation, dockerfileError } from './source-error.js'
 
 /** The text of one instruction, with what belongs to it. */
 export interface Statement {
@@ -59,9 +59,9 @@ function readDirectives(file: BuildFile, lines: readonly string[]): Map<string, 
     const key = name.toLowerCase()
     if (!DIRECTIVES.includes(key)) break
     const range = { start: i + 1, end: i + 1 }
-    if (found.has(key)) throw at(bad(`only one ${key} parser directive can be used`), file, range)
+    if (found.has(key)) throw withLocation(dockerfileError(`only one ${key} parser directive can be used`), file, range)
     if (key === 'escape' && value !== '\\' && value !== '`')
-      throw at(bad(`invalid escape token '${value}' does not match \` or \\`), file, range)
+      throw withLocation(dockerfileError(`invalid escape token '${value}' does not match \` or \\`), file, range)
     found.set(key, value)
   }
   return found
@@ -74,7 +74,7 @@ function readDirectives(file: BuildFile, lines: readonly string[]): Map<string, 
  */
 function jsonList(text: string): readonly string[] | null {
   const list = text.startsWith('[') ? jsonStrings(text) : null
-  if (list?.some((x) => x.includes('\0'))) throw bad(HAS_NUL)
+  if (list?.some((x) => x.includes('\0'))) throw dockerfileError(HAS_NUL)
   return list
 }
 
@@ -85,7 +85,7 @@ class Reader {
   constructor(private readonly file: BuildFile) {
     this.#lines = physicalLines(file.text)
     const end = LINES_MAX + 1
-    if (this.#lines.length > LINES_MAX) throw at(bad(`more than ${LINES_MAX} lines`), file, { start: end, end })
+    if (this.#lines.length > LINES_MAX) throw withLocation(dockerfileError(`more than ${LINES_MAX} lines`), file, { start: end, end })
   }
 
   get lines(): readonly string[] {
@@ -102,8 +102,8 @@ class Reader {
     if (line === undefined) return undefined
     this.#next++
     const isTooLong = line.length > LINE_BYTES_MAX / 4 && Buffer.byteLength(line) > LINE_BYTES_MAX
-    const fault = isTooLong ? `dockerfile line greater than max allowed size of ${LINE_BYTES_MAX}` : HAS_NUL
-    if (isTooLong || line.includes('\0')) throw at(bad(fault), this.file, { start: this.#next, end: this.#next })
+    const message = isTooLong ? `dockerfile line greater than max allowed size of ${LINE_BYTES_MAX}` : HAS_NUL
+    if (isTooLong || line.includes('\0')) throw withLocation(dockerfileError(message), this.file, { start: this.#next, end: this.#next })
     return line
   }
 }
@@ -133,7 +133,7 @@ function readHeredocs(reader: Reader, line: string): Heredoc[] {
     const content: string[] = []
     for (;;) {
       const next = reader.take()
-      if (next === undefined) throw bad('unterminated heredoc')
+      if (next === undefined) throw dockerfileError('unterminated heredoc')
       if ((mark.stripsTabs ? next.replace(/^\t+/, '') : next) === mark.name)
         return { ...mark, content: content.map((l) => `${l}\n`).join('') }
       content.push(next)
@@ -158,7 +158,7 @@ function splitStatement(code: string, escapeWith: string, isTrigger = false): Sp
   const pairs = command === 'env' || command === 'label' ? readPairs(rest, command.toUpperCase(), escapeWith) : []
   const inner = command === 'onbuild' && rest !== '' && !isTrigger ? splitStatement(rest, escapeWith, true) : null
   const mayHaveHeredoc = inner?.mayHaveHeredoc ?? (TAKES_HEREDOC.includes(command) && list === null)
-  return { ...split, written: blankWords(code)[0]!, list, pairs, code, mayHaveHeredoc }
+  return { ...split, written: splitOnWhitespace(code)[0]!, list, pairs, code, mayHaveHeredoc }
 }
 
 /**
@@ -192,19 +192,19 @@ export function readStatements(file: BuildFile): Statements {
       if (hasEmpty) emptyContinuations.push({ start: reader.line, end: reader.line })
       const code = trim(text)
       if (code === '') continue
-      if (all.length === INSTRUCTIONS_MAX) throw bad(`more than ${INSTRUCTIONS_MAX} instructions`)
+      if (all.length === INSTRUCTIONS_MAX) throw dockerfileError(`more than ${INSTRUCTIONS_MAX} instructions`)
       const { mayHaveHeredoc, ...split } = splitStatement(code, escapeWith)
       const heredocs = mayHaveHeredoc && code.includes('<<') ? readHeredocs(reader, code) : []
       all.push({ ...split, comments, heredocs, range: { start, end: reader.line } })
     } catch (caught) {
-      throw at(caught, file, { start, end: reader.line })
+      throw withLocation(caught, file, { start, end: reader.line })
     }
     comments = []
   }
   const end = Math.max(1, reader.line)
   if (all.length === 0) {
     const what = file.text === '' ? 'the Dockerfile cannot be empty' : 'file with no instructions'
-    throw at(bad(what), file, { start: end, end })
+    throw withLocation(dockerfileError(what), file, { start: end, end })
   }
   return { all, escapeWith, directives, emptyContinuations }
 }

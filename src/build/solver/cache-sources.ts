@@ -4,8 +4,8 @@ import { invalid, ShoalError } from '../../common/index.js'
 import {
   type Descriptor,
   type Digest,
-  fetchDocument,
-  fetchPart,
+  fetchRemoteManifest,
+  fetchRemoteBlob,
   isIndex,
   type LayerDraft,
   type Lease,
@@ -18,7 +18,7 @@ import {
 import type { BuildClient, ContentStore } from '../client.js'
 import type { CacheSource } from './contract.js'
 import { CACHE_CONFIG, type CachedStep, readCacheConfig } from './export/cache-config.js'
-import type { SolverParts } from './parts.js'
+import type { SolverDeps } from './parts.js'
 
 /** A build cache that another host has written, with its steps by their definitions. */
 export interface RemoteCache {
@@ -29,26 +29,26 @@ export interface RemoteCache {
 
 /** What reading a cache needs. */
 export interface SourceOptions {
-  readonly parts: SolverParts
+  readonly parts: SolverDeps
   readonly client: BuildClient
   readonly lease: Lease
   readonly signal: AbortSignal
 }
 
-interface Place {
+interface CacheBackend {
   readonly document: Manifest | ManifestIndex
   small(blob: Descriptor): Promise<Uint8Array>
   unpack(blob: Descriptor): Promise<UnpackedLayer>
 }
 
-async function inRegistry(reference: string, { parts, client, signal }: SourceOptions): Promise<Place> {
+async function openRegistryCache(reference: string, { parts, client, signal }: SourceOptions): Promise<CacheBackend> {
   const auth = await client.credentials(parseReference(reference).domain)
   const o = { signal, ...(auth ? { auth } : {}) }
-  const { manifest } = await fetchDocument(parts.store, reference, o)
+  const { manifest } = await fetchRemoteManifest(parts.store, reference, o)
   return {
     document: manifest,
-    small: (blob) => fetchPart(parts.store, reference, blob, 'data', o),
-    unpack: (blob) => fetchPart(parts.store, reference, blob, 'files', o),
+    small: (blob) => fetchRemoteBlob(parts.store, reference, blob, 'data', o),
+    unpack: (blob) => fetchRemoteBlob(parts.store, reference, blob, 'files', o),
   }
 }
 
@@ -59,7 +59,7 @@ const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024
  *
  * @throws invalid `documentTooLarge` beyond 16 MiB
  */
-export async function readSmall(from: ContentStore, blob: Pick<Descriptor, 'digest' | 'size'>): Promise<Uint8Array> {
+export async function readSmallBlob(from: ContentStore, blob: Pick<Descriptor, 'digest' | 'size'>): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of from.read(blob.digest)) {
@@ -75,9 +75,9 @@ export async function readSmall(from: ContentStore, blob: Pick<Descriptor, 'dige
 }
 
 /** Reads a cache from an OCI layout on the client's side. */
-async function atClient(folder: string, digest: Digest, { parts, client }: SourceOptions): Promise<Place> {
+async function openLocalCache(folder: string, digest: Digest, { parts, client }: SourceOptions): Promise<CacheBackend> {
   const from = client.contentStore(`local:${folder}`)
-  const small = (blob: Pick<Descriptor, 'digest' | 'size'>): Promise<Uint8Array> => readSmall(from, blob)
+  const small = (blob: Pick<Descriptor, 'digest' | 'size'>): Promise<Uint8Array> => readSmallBlob(from, blob)
   return {
     document: parseManifest(await small({ digest, size: 0 }), ''),
     small,
@@ -111,7 +111,7 @@ async function atClient(folder: string, digest: Digest, { parts, client }: Sourc
  */
 export async function openCache(source: CacheSource, o: SourceOptions): Promise<RemoteCache | null> {
   const place =
-    source.type === 'registry' ? await inRegistry(source.from, o) : await atClient(source.from, source.digest!, o)
+    source.type === 'registry' ? await openRegistryCache(source.from, o) : await openLocalCache(source.from, source.digest!, o)
   const { document } = place
   const config = (isIndex(document) ? document.manifests : [document.config]).find((d) => d.mediaType === CACHE_CONFIG)
   if (!config) {
@@ -134,7 +134,7 @@ export async function openCache(source: CacheSource, o: SourceOptions): Promise<
 }
 
 /** Moves the files of an unpacked layer into a draft. */
-export async function intoDraft(parts: SolverParts, unpacked: UnpackedLayer, draft: LayerDraft): Promise<void> {
+export async function moveIntoDraft(parts: SolverDeps, unpacked: UnpackedLayer, draft: LayerDraft): Promise<void> {
   await rm(draft.path, { recursive: true })
   await rename(join(unpacked.directory, 'diff'), draft.path)
   await parts.store.layers.discard(unpacked.directory)

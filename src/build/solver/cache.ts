@@ -3,7 +3,7 @@ import type { CachedLayers, LayerDraft } from '../../runtime/index.js'
 import type { CacheRecordType } from './contract.js'
 
 /** The metadata stored with each directory of the cache (docs/formats.md). */
-export interface LayerNote {
+export interface CacheMetadata {
   readonly version: 1
   readonly type: CacheRecordType
   readonly description: string
@@ -30,11 +30,11 @@ const VERSION = 1
  * use are written to the disk after each build.
  */
 export class BuildCache {
-  readonly #notes = new Map<string, LayerNote>()
+  readonly #metadata = new Map<string, CacheMetadata>()
   readonly #byKey = new Map<string, string>()
   readonly #byDefinition = new Map<string, string>()
-  readonly #users = new Map<string, number>()
-  readonly #changed = new Set<string>()
+  readonly #refCounts = new Map<string, number>()
+  readonly #dirty = new Set<string>()
 
   constructor(
     readonly layers: CachedLayers,
@@ -45,19 +45,19 @@ export class BuildCache {
   async open(): Promise<void> {
     const unknown: string[] = []
     for (const { id, note } of this.layers.all.values())
-      if ((note as LayerNote | null)?.version === VERSION) this.#put(id, note as LayerNote)
+      if ((note as CacheMetadata | null)?.version === VERSION) this.#put(id, note as CacheMetadata)
       else unknown.push(id)
     if (unknown.length > 0) await this.layers.remove(unknown)
   }
 
-  #put(id: string, note: LayerNote): void {
-    this.#notes.set(id, note)
+  #put(id: string, note: CacheMetadata): void {
+    this.#metadata.set(id, note)
     if (note.key !== null) this.#byKey.set(note.key, id)
     if (note.definition) this.#byDefinition.set(note.definition, id)
   }
 
-  get notes(): ReadonlyMap<string, LayerNote> {
-    return this.#notes
+  get notes(): ReadonlyMap<string, CacheMetadata> {
+    return this.#metadata
   }
 
   /** Finds a layer by its key. This counts as a use. */
@@ -68,85 +68,85 @@ export class BuildCache {
     return id
   }
 
-  findDefined(definition: string): string | null {
+  findByDefinition(definition: string): string | null {
     const id = this.#byDefinition.get(definition)
-    return id !== undefined && this.#notes.get(id)?.key ? id : null
+    return id !== undefined && this.#metadata.get(id)?.key ? id : null
   }
 
   /** Sets a layer's definition key, after different steps have produced the same result. */
   define(id: string, definition: string): void {
-    const note = this.#notes.get(id)
+    const note = this.#metadata.get(id)
     if (!note || note.definition === definition) return
     if (note.definition && this.#byDefinition.get(note.definition) === id) this.#byDefinition.delete(note.definition)
-    this.#change(id, { ...note, definition })
+    this.#update(id, { ...note, definition })
     this.#byDefinition.set(definition, id)
   }
 
   touch(id: string): void {
-    const note = this.#notes.get(id)
+    const note = this.#metadata.get(id)
     if (!note) return
-    this.#change(id, { ...note, lastUsedMs: this.clock.now(), usageCount: note.usageCount + 1 })
+    this.#update(id, { ...note, lastUsedMs: this.clock.now(), usageCount: note.usageCount + 1 })
   }
 
-  #change(id: string, note: LayerNote): void {
-    this.#notes.set(id, note)
-    this.#changed.add(id)
+  #update(id: string, note: CacheMetadata): void {
+    this.#metadata.set(id, note)
+    this.#dirty.add(id)
   }
 
   /** Commits a complete draft to the cache. It takes over the key from an older layer. */
-  async keep(
+  async commit(
     draft: LayerDraft,
-    what: Pick<LayerNote, 'type' | 'description' | 'key' | 'parents' | 'definition'> &
-      Partial<Pick<LayerNote, 'createdMs'>>,
+    what: Pick<CacheMetadata, 'type' | 'description' | 'key' | 'parents' | 'definition'> &
+      Partial<Pick<CacheMetadata, 'createdMs'>>,
   ): Promise<string> {
     const now = this.clock.now()
-    const note: LayerNote = { version: VERSION, createdMs: now, ...what, lastUsedMs: now, usageCount: 1 }
+    const note: CacheMetadata = { version: VERSION, createdMs: now, ...what, lastUsedMs: now, usageCount: 1 }
     const before = what.key === null ? undefined : this.#byKey.get(what.key)
     await this.layers.keep(draft, note)
     this.#put(draft.id, note)
-    if (before !== undefined) this.#change(before, { ...this.#notes.get(before)!, key: null })
+    if (before !== undefined) this.#update(before, { ...this.#metadata.get(before)!, key: null })
     return draft.id
   }
 
   contentOf(id: string, what: string): string | null {
-    return this.#notes.get(id)?.contents?.[what] ?? null
+    return this.#metadata.get(id)?.contents?.[what] ?? null
   }
 
   setContent(id: string, what: string, digest: string): void {
-    const note = this.#notes.get(id)
-    if (note) this.#change(id, { ...note, contents: { ...note.contents, [what]: digest } })
+    const note = this.#metadata.get(id)
+    if (note) this.#update(id, { ...note, contents: { ...note.contents, [what]: digest } })
   }
 
   /** Protects layers from being removed until `release` is called for them. */
   hold(ids: Iterable<string>): void {
-    for (const id of ids) this.#users.set(id, (this.#users.get(id) ?? 0) + 1)
+    for (const id of ids) this.#refCounts.set(id, (this.#refCounts.get(id) ?? 0) + 1)
   }
 
   release(ids: Iterable<string>): void {
     for (const id of ids) {
-      const users = (this.#users.get(id) ?? 1) - 1
-      if (users > 0) this.#users.set(id, users)
-      else this.#users.delete(id)
+      const users = (this.#refCounts.get(id) ?? 1) - 1
+      if (users > 0) this.#refCounts.set(id, users)
+      else this.#refCounts.delete(id)
     }
   }
 
   isInUse(id: string): boolean {
-    return this.#users.has(id)
+    return this.#refCounts.has(id)
   }
 
   async flush(): Promise<void> {
-    const changed = [...this.#changed]
-    this.#changed.clear()
-    await this.layers.note(new Map(changed.flatMap((id) => (this.#notes.has(id) ? [[id, this.#notes.get(id)!]] : []))))
+    const changed = [...this.#dirty]
+    this.#dirty.clear()
+    await this.layers.note(new Map(changed.flatMap((id) => (this.#metadata.has(id) ? [[id, this.#metadata.get(id)!]] : []))))
   }
 
   async remove(ids: readonly string[]): Promise<void> {
     for (const id of ids) {
-      const { key, definition } = this.#notes.get(id) ?? {}
+      const { key, definition } = this.#metadata.get(id) ?? {}
       if (key && this.#byKey.get(key) === id) this.#byKey.delete(key)
       if (definition && this.#byDefinition.get(definition) === id) this.#byDefinition.delete(definition)
-      this.#notes.delete(id)
-      this.#changed.delete(id)
+      this.#metadata.delete(id)
+      this.#dirty.delete(id)
     }
     await this.layers.remove(ids)
   }

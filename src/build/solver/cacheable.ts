@@ -34,7 +34,7 @@ export async function cacheableLayers(o: {
     if (definition === null) continue
     const base = step.base === null ? EMPTY : trees.get(step.base)
     const isAlone = step.kind === 'copy' && step.isLink
-    const id = done.has(i) || !base || base.isSource ? null : cache.findDefined(definition)
+    const id = done.has(i) || !base || base.isSource ? null : cache.findByDefinition(definition)
     if (id !== null && (isAlone || cache.notes.get(id)?.parents[0] === cachedTop(base!)[0]))
       trees.set(i, onTop(base!, { cached: id }))
     const tree = trees.get(i)

@@ -1,8 +1,8 @@
 import { ShoalError } from '../../common/index.js'
 import { treePaths } from '../../runtime/index.js'
 import type { CopyItemSpec } from '../graph.js'
-import { toExpression } from './expressions.js'
-import type { SolverParts } from './parts.js'
+import { toRegex } from './expressions.js'
+import type { SolverDeps } from './parts.js'
 import { digestOfJson, type Tree } from './tree.js'
 
 /** A file or directory that COPY takes from a tree. */
@@ -10,11 +10,11 @@ export type PathItem = Extract<CopyItemSpec, { type: 'path' }>
 type Selection = Pick<PathItem, 'path' | 'hasWildcards' | 'exclude'> & Partial<Pick<PathItem, 'keepsParents'>>
 
 /** The arguments by which shoal-layer selects the files of an item. */
-export const selectionArgs = (parts: SolverParts, tree: Tree, s: Omit<Selection, 'path'>): string[] => [
+export const selectionArgs = (parts: SolverDeps, tree: Tree, s: Omit<Selection, 'path'>): string[] => [
   ...treePaths(parts.store, tree.layers).flatMap((path) => ['--from', path]),
   ...(s.hasWildcards ? ['--patterns'] : []),
   ...s.exclude.flatMap((pattern) =>
-    pattern.startsWith('!') ? ['--include', toExpression(pattern.slice(1))] : ['--exclude', toExpression(pattern)],
+    pattern.startsWith('!') ? ['--include', toRegex(pattern.slice(1))] : ['--exclude', toRegex(pattern)],
   ),
 ]
 
@@ -26,8 +26,8 @@ export function parentsArgs({ path, keepsParents }: Selection): string[] {
 }
 
 /** The size of the in-memory digest cache for images. Trees whose top layer is cached use that layer's metadata. */
-const KEPT_CONTENTS = 1000
-const ofImages = new Map<string, string>()
+const IMAGE_DIGESTS_MAX = 1000
+const imageDigests = new Map<string, string>()
 
 /**
  * The digest of the names, modes, owners and contents that are selected from a tree. A tree never changes, so each
@@ -35,35 +35,35 @@ const ofImages = new Map<string, string>()
  *
  * @throws invalid `noSource` in BuildKit's words
  */
-export async function contentDigest(parts: SolverParts, tree: Tree, selection: Selection): Promise<string> {
+export async function contentDigest(parts: SolverDeps, tree: Tree, selection: Selection): Promise<string> {
   const { path, hasWildcards, exclude } = selection
   const parents = parentsArgs(selection)
   const what = digestOfJson([tree.id, path, hasWildcards, exclude, ...parents])
   const top = tree.layers.at(-1)
   const layer = top && 'cached' in top ? top.cached : null
-  const known = layer === null ? ofImages.get(what) : parts.cache.contentOf(layer, what)
+  const known = layer === null ? imageDigests.get(what) : parts.cache.contentOf(layer, what)
   if (known) return known
   // Clients send the same directories again and again, so the digests of single files are kept beside the first layer.
   const first = tree.layers[0]
-  const remembered =
+  const knownArgs =
     tree.isSource && first && 'cached' in first
       ? ['--known', parts.cache.layers.beside(first.cached, `known-${digestOfJson([path, exclude]).slice(0, 16)}`)]
       : []
   try {
-    const args = [...selectionArgs(parts, tree, selection), ...parents, ...remembered, '--', path]
+    const args = [...selectionArgs(parts, tree, selection), ...parents, ...knownArgs, '--', path]
     const { digest } = (await parts.store.tool.run('digest', args)) as { digest: string }
     if (layer !== null) parts.cache.setContent(layer, what, digest)
     else {
-      if (ofImages.size >= KEPT_CONTENTS) ofImages.delete(ofImages.keys().next().value!)
-      ofImages.set(what, digest)
+      if (imageDigests.size >= IMAGE_DIGESTS_MAX) imageDigests.delete(imageDigests.keys().next().value!)
+      imageDigests.set(what, digest)
     }
     return digest
   } catch (caught) {
-    throw missing(caught, path, layer === null && !tree.isSource)
+    throw sourceNotFound(caught, path, layer === null && !tree.isSource)
   }
 }
 
-function missing(caught: unknown, path: string, isImage: boolean): unknown {
+function sourceNotFound(caught: unknown, path: string, isImage: boolean): unknown {
   const { fields, message } = ShoalError.from(caught)
   if (fields.errno !== 'ENOENT') return caught
   const file = `/${path.replace(/^\/+/, '')}`

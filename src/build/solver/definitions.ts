@@ -1,6 +1,6 @@
 import type { CopyStep, Plan, RunStep, Step, StepIndex, WorkdirStep } from '../graph.js'
 import { contentDigest } from './contents.js'
-import type { SolverParts } from './parts.js'
+import type { SolverDeps } from './parts.js'
 import { runDefinition } from './steps/run.js'
 import { digestOfJson, EMPTY, type Tree } from './tree.js'
 import { inputsOf } from './vertices.js'
@@ -21,21 +21,21 @@ const EVERYTHING = { path: '', hasWildcards: false, exclude: [] }
  * This way the cached layer of a step can be found while the stages that it copies from are neither in the cache nor
  * built. Other hosts calculate the same keys.
  */
-export class Definitions {
-  readonly #known = new Map<StepIndex, Promise<string>>()
-  readonly #anew = new Map<StepIndex, boolean>()
+export class DefinitionKeys {
+  readonly #keys = new Map<StepIndex, Promise<string>>()
+  readonly #ignoresCache = new Map<StepIndex, boolean>()
 
   constructor(
-    private readonly parts: SolverParts,
+    private readonly parts: SolverDeps,
     private readonly plan: Plan,
     /** Gets the files from outside. They are available when it resolves. */
     private readonly source: (index: StepIndex) => Promise<Tree>,
   ) {}
 
   /** The definition of a step. Rejects if something that the step reads does not exist. */
-  of(index: StepIndex): Promise<string> {
-    const known = this.#known.get(index) ?? this.#make(index)
-    this.#known.set(index, known)
+  get(index: StepIndex): Promise<string> {
+    const known = this.#keys.get(index) ?? this.#compute(index)
+    this.#keys.set(index, known)
     return known
   }
 
@@ -43,16 +43,16 @@ export class Definitions {
    * Whether a step must run even if the cache has its result, because of an option for it or for a step that it depends
    * on.
    */
-  isAnew(index: StepIndex): boolean {
-    const known = this.#anew.get(index)
+  ignoresCache(index: StepIndex): boolean {
+    const known = this.#ignoresCache.get(index)
     if (known !== undefined) return known
     const step = this.plan.steps[index]!
-    const anew = makesLayer(step) && (step.ignoreCache || inputsOf(step).some((i) => this.isAnew(i)))
-    this.#anew.set(index, anew)
-    return anew
+    const isIgnored = makesLayer(step) && (step.ignoreCache || inputsOf(step).some((i) => this.ignoresCache(i)))
+    this.#ignoresCache.set(index, isIgnored)
+    return isIgnored
   }
 
-  async #make(index: StepIndex): Promise<string> {
+  async #compute(index: StepIndex): Promise<string> {
     const step = this.plan.steps[index]!
     if (!makesLayer(step)) {
       const tree = await this.source(index)
@@ -63,7 +63,7 @@ export class Definitions {
   }
 
   #base(index: StepIndex | null): Promise<string> {
-    return index === null ? Promise.resolve('') : this.of(index)
+    return index === null ? Promise.resolve('') : this.get(index)
   }
 
   /** The definitions of everything that the step reads except its base, in the order of its text. */
@@ -80,7 +80,7 @@ export class Definitions {
 
   async #selected(from: StepIndex | null, selection: Parameters<typeof contentDigest>[2]): Promise<string> {
     if (from !== null && makesLayer(this.plan.steps[from]!))
-      return digestOfJson([await this.of(from), selection.path, selection.exclude])
+      return digestOfJson([await this.get(from), selection.path, selection.exclude])
     return contentDigest(this.parts, from === null ? EMPTY : await this.source(from), selection)
   }
 }

@@ -3,14 +3,14 @@ import type { Digest, ImageConfig } from '../../runtime/index.js'
 import type { HistoryEntry, Plan } from '../graph.js'
 
 /** A time as BuildKit writes it, without zeros at the end of the fraction. */
-const timeOf = (ms: number): string => rfc3339(ms).replace(/\.?0+Z$/, 'Z')
+const formatTime = (ms: number): string => rfc3339(ms).replace(/\.?0+Z$/, 'Z')
 
 /**
  * The configuration of the image for a plan. Each new layer gives its time to its history entry. Entries without a
  * layer get the time of the layer before them, or of the first new one. So the same layers always give the same image,
  * whenever it is built.
  */
-export function imageDocument(
+export function buildImageConfig(
   plan: Pick<Plan, 'config'>,
   o: {
     readonly diffIds: readonly Digest[]
@@ -19,7 +19,7 @@ export function imageDocument(
     readonly nowMs: number
   },
 ): ImageConfig {
-  const epoch = o.epoch === null ? null : timeOf(o.epoch * 1000)
+  const epoch = o.epoch === null ? null : formatTime(o.epoch * 1000)
   let layer = 0
   const given = (plan.config.history ?? []).map((h): HistoryEntry => {
     if (h.empty_layer) return h
@@ -27,16 +27,16 @@ export function imageDocument(
     if (layer >= o.diffIds.length) return { ...h, empty_layer: true }
     const ms = o.createdMs[layer++]
     if (h.created) return h
-    return ms == null ? h : { ...h, created: epoch ?? timeOf(ms) }
+    return ms == null ? h : { ...h, created: epoch ?? formatTime(ms) }
   })
   while (layer < o.diffIds.length) {
     const ms = o.createdMs[layer++]
-    given.push({ created: epoch ?? timeOf(ms ?? o.nowMs), comment: 'buildkit.exporter.image.v0' })
+    given.push({ created: epoch ?? formatTime(ms ?? o.nowMs), comment: 'buildkit.exporter.image.v0' })
   }
-  const history = withTimes(given, epoch ?? timeOf(o.nowMs))
+  const history = withTimes(given, epoch ?? formatTime(o.nowMs))
   return {
     ...plan.config,
-    created: epoch ?? history.at(-1)?.created ?? timeOf(o.nowMs),
+    created: epoch ?? history.at(-1)?.created ?? formatTime(o.nowMs),
     rootfs: { type: 'layers', diff_ids: o.diffIds },
     history,
   }

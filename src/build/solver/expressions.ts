@@ -10,7 +10,7 @@ const malformed = (pattern: string): Error =>
  *
  * @throws invalid `badPattern`
  */
-export function toExpression(pattern: string): string {
+export function toRegex(pattern: string): string {
   const clean = posix.normalize(pattern).replace(/^\/+|\/+$/g, '')
   const end = plainEnd(clean)
   if (end !== null) return `^.*${[...end].map(literal).join('')}$`

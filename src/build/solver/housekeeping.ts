@@ -2,13 +2,13 @@ import { statfs } from 'node:fs/promises'
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { type ImageStore, isUnlisted, ownLayersBytes, removeUnlisted } from '../../runtime/index.js'
-import type { BuildCache, LayerNote } from './cache.js'
+import type { BuildCache, CacheMetadata } from './cache.js'
 import type { CacheRecord, PruneOptions } from './contract.js'
 import { IMAGE_KEY } from './steps/image.js'
-import { lostLayers, planPrune } from './usage.js'
+import { unreachableLayers, planPrune } from './usage.js'
 
 /** The id of the image that a record stands for; null if the record has files of its own. */
-const pulledImage = (note: LayerNote | undefined): string | null =>
+const pulledImage = (note: CacheMetadata | undefined): string | null =>
   note?.key?.startsWith(IMAGE_KEY) ? note.key.slice(IMAGE_KEY.length) : null
 
 const DAY_MS = 24 * 3600 * 1000
@@ -16,16 +16,16 @@ const DAY_MS = 24 * 3600 * 1000
  * Records that a build can easily create again. As in BuildKit, they are removed after two days without use if they
  * take more than this many bytes.
  */
-const PASSING = ['source.local', 'exec.cachemount', 'source.git.checkout']
-const PASSING_BYTES = 512 * 1024 * 1024
-const PASSING_MS = 2 * DAY_MS
+const EPHEMERAL_TYPES = ['source.local', 'exec.cachemount', 'source.git.checkout']
+const EPHEMERAL_KEEP_BYTES = 512 * 1024 * 1024
+const EPHEMERAL_KEEP_MS = 2 * DAY_MS
 /** After this time without use, any record is removed. */
 const UNUSED_MS = 60 * DAY_MS
 /** How long to wait after the last build, in milliseconds, so that a series of builds is not slowed down. */
-const QUIET_MS = 10_000
+const GC_DELAY_MS = 10_000
 
 /** Measures the cache, removes records on request, and keeps the cache below its limits. */
-export class Housekeeping {
+export class GarbageCollector {
   #timer: { cancel(): void } | null = null
   #running: Promise<unknown> = Promise.resolve()
 
@@ -84,11 +84,11 @@ export class Housekeeping {
   }
 
   /** Call it when a build has ended. */
-  wake(): void {
+  schedule(): void {
     if (this.deps.store.options.buildCache.isOff) return
     this.#timer?.cancel()
-    this.#timer = this.deps.clock.after(QUIET_MS, () => {
-      this.tidy().catch((caught: unknown) =>
+    this.#timer = this.deps.clock.after(GC_DELAY_MS, () => {
+      this.collect().catch((caught: unknown) =>
         this.deps.logger.warn('build cache garbage collection failed', { error: String(caught) }),
       )
     })
@@ -100,20 +100,20 @@ export class Housekeeping {
   }
 
   /** Brings the cache below its limits. */
-  async tidy(): Promise<void> {
+  async collect(): Promise<void> {
     const { cache, store } = this.deps
-    const lost = lostLayers(cache.notes).filter((id) => !cache.isInUse(id))
-    if (lost.length > 0) await cache.remove(lost)
+    const unreachable = unreachableLayers(cache.notes).filter((id) => !cache.isInUse(id))
+    if (unreachable.length > 0) await cache.remove(unreachable)
     const { keepBytes: wanted, policies } = store.options.buildCache
     const { blocks, bsize } = await statfs(store.options.root)
     const keepBytes = wanted ?? Math.floor((blocks * bsize) / 10)
     for (const policy of policies) await this.prune({ ...policy, keepBytes: policy.keepBytes ?? keepBytes })
     if (policies.length > 0) return
     const all = { filters: {}, all: true, keepMs: 0, keepBytes: 0 }
-    await this.prune({ ...all, filters: { type: PASSING }, keepMs: PASSING_MS, keepBytes: PASSING_BYTES })
+    await this.prune({ ...all, filters: { type: EPHEMERAL_TYPES }, keepMs: EPHEMERAL_KEEP_MS, keepBytes: EPHEMERAL_KEEP_BYTES })
     await this.prune({ ...all, keepMs: UNUSED_MS })
-    const taken = (await this.usage()).reduce((sum, r) => sum + r.sizeBytes, 0)
-    if (taken <= keepBytes) return
+    const usedBytes = (await this.usage()).reduce((sum, r) => sum + r.sizeBytes, 0)
+    if (usedBytes <= keepBytes) return
     // Newer layers may share files with these, so that their sizes have changed.
     await cache.layers.measure([...cache.notes.keys()], true)
     await this.prune({ ...all, keepBytes })

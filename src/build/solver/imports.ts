@@ -4,7 +4,7 @@ import {
   type Digest,
   describeImage,
   diffIdsOf,
-  holdLayers,
+  leaseLayers,
   type ImageConfig,
   type ImagePlatform,
   type Lease,
@@ -13,10 +13,10 @@ import {
 } from '../../runtime/index.js'
 import type { BuildClient } from '../client.js'
 import type { BuildProgress } from '../progress.js'
-import { cacheWarning, intoDraft, openCache, type RemoteCache } from './cache-sources.js'
+import { cacheWarning, moveIntoDraft, openCache, type RemoteCache } from './cache-sources.js'
 import type { CacheSource } from './contract.js'
 import type { CachedStep } from './export/cache-config.js'
-import type { SolverParts } from './parts.js'
+import type { SolverDeps } from './parts.js'
 import { pull } from './steps/image.js'
 import { digestOfJson, onTop, type Tree } from './tree.js'
 
@@ -53,7 +53,7 @@ export class ImportedLayers {
   readonly createdMs = new Map<Digest, number>()
 
   constructor(
-    private readonly parts: SolverParts,
+    private readonly parts: SolverDeps,
     private readonly o: {
       readonly from: readonly CacheSource[]
       readonly platforms: readonly ImagePlatform[]
@@ -75,8 +75,8 @@ export class ImportedLayers {
     const id = `sha256:${digestOfJson(['import', source])}`
     progress.start({ id, name: `importing cache manifest from ${source.from}`, inputs: [] })
     try {
-      const isHere = source.type === 'registry' && this.parts.store.find(source.from) !== null
-      const cache = isHere ? null : await openCache(source, { ...this.o, parts: this.parts })
+      const isLocal = source.type === 'registry' && this.parts.store.find(source.from) !== null
+      const cache = isLocal ? null : await openCache(source, { ...this.o, parts: this.parts })
       if (cache) return [cache]
       const images = await Promise.all(this.o.platforms.map((p) => this.#openImage(source.from, p)))
       const found = images.filter((i) => i !== null)
@@ -129,8 +129,8 @@ export class ImportedLayers {
         const step = 'steps' in source ? source.steps.get(definition) : undefined
         const layer =
           'steps' in source
-            ? step && (await this.#take(source, step, base))
-            : await this.#ofImage(source, definition, base)
+            ? step && (await this.#importLayer(source, step, base))
+            : await this.#layerFromImage(source, definition, base)
         if (layer) return onTop(base, layer)
       } catch (caught) {
         this.o.signal.throwIfAborted()
@@ -142,7 +142,7 @@ export class ImportedLayers {
   }
 
   /** Adds the layer of a cache to this host's own cache. */
-  #take(source: RemoteCache, step: CachedStep, base: Tree): Promise<TreeLayer | null> {
+  #importLayer(source: RemoteCache, step: CachedStep, base: Tree): Promise<TreeLayer | null> {
     const { store, cache, locks } = this.parts
     const { definition, name: description, createdMs } = step
     return locks.run(`import ${definition}`, async () => {
@@ -151,17 +151,17 @@ export class ImportedLayers {
       const top = base.layers.at(-1)
       const parents = below !== null && top && 'cached' in top ? [top.cached] : []
       // Another build has fetched it in the meantime.
-      const known = cache.findDefined(definition)
+      const known = cache.findByDefinition(definition)
       if (known !== null && cache.notes.get(known)?.parents[0] === parents[0]) return { cached: known }
       const unpacked = await source.unpack(step.blob)
       const draft = await cache.layers.begin()
-      await intoDraft(this.parts, unpacked, draft)
+      await moveIntoDraft(this.parts, unpacked, draft)
       const key = `imported ${digestOfJson([definition, below])}`
-      return { cached: await cache.keep(draft, { type: 'regular', description, key, definition, parents, createdMs }) }
+      return { cached: await cache.commit(draft, { type: 'regular', description, key, definition, parents, createdMs }) }
     })
   }
 
-  async #ofImage(source: ImageSource, definition: string, base: Tree): Promise<TreeLayer | null> {
+  async #layerFromImage(source: ImageSource, definition: string, base: Tree): Promise<TreeLayer | null> {
     const place = source.layers.get(definition)
     if (place === undefined || place !== base.layers.length) return null
     const layers = await this.#pull(source)
@@ -181,7 +181,7 @@ export class ImportedLayers {
     const { parts, o } = this
     const pulling = (async () => {
       const here = parts.store.find(source.reference)?.record.id
-      return holdLayers(parts.store, o.lease, here ?? (await pull({ parts, ...o }, source)))
+      return leaseLayers(parts.store, o.lease, here ?? (await pull({ parts, ...o }, source)))
     })()
     this.#trees.set(source, pulling)
     return pulling

@@ -8,7 +8,7 @@ import type { Participant } from './shared-runs.js'
 import type { Tree } from './tree.js'
 
 /** What all builds share. */
-export interface SolverParts {
+export interface SolverDeps {
   readonly engine: Engine
   readonly store: ImageStore
   readonly cache: BuildCache
@@ -26,6 +26,6 @@ export interface SolverParts {
 
 /** What a running step needs. */
 export interface StepRun extends Participant {
-  readonly parts: SolverParts
+  readonly parts: SolverDeps
   readonly client: BuildClient
 }

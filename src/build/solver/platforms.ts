@@ -20,10 +20,10 @@ const MACHINES: Readonly<Record<string, string>> = {
   '0800': 'mips64le',
 }
 /** The position of e_machine, in hexadecimal digits (elf(5)). */
-const MACHINE_AT = 36
+const E_MACHINE_OFFSET = 36
 
 /** Other architectures that the host's CPU runs natively. */
-const ALSO: Readonly<Record<string, readonly string[]>> = { amd64: ['386'] }
+const COMPATIBLE: Readonly<Record<string, readonly string[]>> = { amd64: ['386'] }
 
 /**
  * The architectures for which the kernel starts an emulator. Entries without flag F do not count: their emulator is
@@ -33,7 +33,7 @@ export function emulated(entries: readonly string[]): string[] {
   return entries.flatMap((text) => {
     const [, magic = ''] = /^magic ([0-9a-f]+)$/m.exec(text) ?? []
     const [, flags = ''] = /^flags: *(\w*)$/m.exec(text) ?? []
-    const machine = MACHINES[magic.slice(MACHINE_AT, MACHINE_AT + 4)]
+    const machine = MACHINES[magic.slice(E_MACHINE_OFFSET, E_MACHINE_OFFSET + 4)]
     return text.startsWith('enabled') && flags.includes('F') && magic.startsWith('7f454c46') && machine ? [machine] : []
   })
 }
@@ -50,13 +50,13 @@ export async function runnablePlatforms(directory = BINFMT): Promise<readonly Im
       .filter((n) => n !== 'register' && n !== 'status')
       .map((n) => readFile(join(directory, n), 'utf8').catch(() => '')),
   )
-  const others = new Set([...(ALSO[own.architecture] ?? []), ...emulated(entries)])
+  const others = new Set([...(COMPATIBLE[own.architecture] ?? []), ...emulated(entries)])
   others.delete(own.architecture)
   return [own, ...[...others].sort().map((architecture) => ({ os: own.os, architecture }))]
 }
 
 /** Explains why a command for this platform could not be started; "" if the platform is not the cause. */
-export async function emulationRemedy({ os, architecture }: ImagePlatform): Promise<string> {
+export async function emulationHint({ os, architecture }: ImagePlatform): Promise<string> {
   if ((await runnablePlatforms()).some((p) => p.architecture === architecture)) return ''
   return `this host runs no programs for ${os}/${architecture}: install an emulator that binfmt_misc opens beforehand, as Debian's package qemu-user-static does, or build for another --platform\n`
 }

@@ -14,35 +14,35 @@ interface Run<T> {
   readonly stop: AbortController
   /** The signal of the participant that started it, whose client session it uses. */
   readonly starter: AbortSignal
-  readonly said: Parameters<Participant['onOutput']>[]
-  saidBytes: number
+  readonly output: Parameters<Participant['onOutput']>[]
+  outputBytes: number
 }
 
 /** How much output of a run is buffered for participants that join later, in bytes. */
-const SAID_BYTES_MAX = 1024 * 1024
+const REPLAY_BYTES_MAX = 1024 * 1024
 
 /** Deduplicates work that several builds need concurrently. It is cancelled when the last of them is. */
-export class SharedRuns<T> {
+export class SingleFlight<T> {
   readonly #runs = new Map<string, Run<T>>()
 
-  async run(key: string, who: Participant, work: Work<T>): Promise<T> {
+  async run(key: string, participant: Participant, work: Work<T>): Promise<T> {
     for (;;) {
-      who.signal.throwIfAborted()
-      const there = this.#runs.get(key)
-      const run = there ?? this.#start(key, who.signal, work)
-      for (const [stream, data] of run.said) who.onOutput(stream, data)
-      run.participants.add(who)
+      participant.signal.throwIfAborted()
+      const existing = this.#runs.get(key)
+      const run = existing ?? this.#start(key, participant.signal, work)
+      for (const [stream, data] of run.output) participant.onOutput(stream, data)
+      run.participants.add(participant)
       try {
-        return await unlessAborted(run.result, who.signal)
+        return await unlessAborted(run.result, participant.signal)
       } catch (caught) {
         // Another build had started the run and was cancelled, which took away its client, or the run was being stopped
         // already. It is started again.
-        if (there && !who.signal.aborted && (run.stop.signal.aborted || run.starter.aborted)) continue
+        if (existing && !participant.signal.aborted && (run.stop.signal.aborted || run.starter.aborted)) continue
         throw caught
       } finally {
-        run.participants.delete(who)
-        if (run.participants.size === 0 && who.signal.aborted) {
-          run.stop.abort(who.signal.reason)
+        run.participants.delete(participant)
+        if (run.participants.size === 0 && participant.signal.aborted) {
+          run.stop.abort(participant.signal.reason)
           // A build that was cancelled must leave nothing running.
           await run.result.catch(() => {})
         }
@@ -56,14 +56,14 @@ export class SharedRuns<T> {
       stop,
       starter,
       participants: new Set(),
-      said: [],
-      saidBytes: 0,
+      output: [],
+      outputBytes: 0,
       result: Promise.resolve().then(() =>
         work({
           signal: stop.signal,
           onOutput: (stream, data) => {
-            run.saidBytes += data.length
-            if (run.saidBytes <= SAID_BYTES_MAX) run.said.push([stream, data])
+            run.outputBytes += data.length
+            if (run.outputBytes <= REPLAY_BYTES_MAX) run.output.push([stream, data])
             for (const p of run.participants) p.onOutput(stream, data)
           },
         }),

@@ -20,18 +20,18 @@ import { BuildCache } from './cache.js'
 import type { CacheRecord, ImageExport, PruneOptions, Solved, SolveOptions, Solver } from './contract.js'
 import type { Outputs } from './export/contract.js'
 import { createOutputs } from './export/outputs.js'
-import { imageDocument } from './export.js'
-import { Housekeeping } from './housekeeping.js'
+import { buildImageConfig } from './export.js'
+import { GarbageCollector } from './housekeeping.js'
 import { ImportedLayers, INLINE_CACHE, type InlineCache } from './imports.js'
 import { mergePlans } from './merge-plans.js'
-import type { SolverParts } from './parts.js'
-import { PlanRun } from './plan-run.js'
+import type { SolverDeps } from './parts.js'
+import { Job } from './plan-run.js'
 import { runnablePlatforms } from './platforms.js'
-import { SharedRuns } from './shared-runs.js'
+import { SingleFlight } from './shared-runs.js'
 import type { SolvedPlan } from './solved.js'
 import { withView } from './steps/copy.js'
 import { digestOfJson, type Tree } from './tree.js'
-import { WriteAhead } from './write-ahead.js'
+import { Writeback } from './write-ahead.js'
 
 export interface SolverOptions {
   /** The maximum number of concurrent steps. Default: the number of CPUs, but at least two. */
@@ -50,14 +50,14 @@ export interface SolverModules {
  * How long the list of platforms is cached, in milliseconds. Clients ask for it several times in each build, and it is
  * read from a file for each emulator.
  */
-const PLATFORMS_KEPT_MS = 1000
+const PLATFORMS_TTL_MS = 1000
 
 class LocalSolver implements Solver {
   readonly outputs: Outputs
-  readonly #parts: SolverParts
-  readonly #housekeeping: Housekeeping
-  readonly #writeAhead: WriteAhead
-  readonly #runs = new SharedRuns<string>()
+  readonly #deps: SolverDeps
+  readonly #gc: GarbageCollector
+  readonly #writeback: Writeback
+  readonly #runs = new SingleFlight<string>()
   readonly #stopping = new AbortController()
   readonly #running = new Set<Promise<unknown>>()
   #platforms: { readonly untilMs: number; readonly all: Promise<readonly ImagePlatform[]> } = {
@@ -67,7 +67,7 @@ class LocalSolver implements Solver {
 
   constructor(options: SolverOptions, m: SolverModules) {
     const { store } = m.images
-    this.#parts = {
+    this.#deps = {
       engine: m.engine,
       store,
       cache: new BuildCache(store.cached, m.clock),
@@ -78,13 +78,13 @@ class LocalSolver implements Solver {
       secretsDir: join(store.options.scratchDir, 'build-secrets'),
       results: new Set(),
     }
-    this.outputs = createOutputs(this.#parts)
-    this.#housekeeping = new Housekeeping(this.#parts)
-    this.#writeAhead = new WriteAhead(store, m.clock, m.logger)
+    this.outputs = createOutputs(this.#deps)
+    this.#gc = new GarbageCollector(this.#deps)
+    this.#writeback = new Writeback(store, m.clock, m.logger)
   }
 
   async start(): Promise<void> {
-    const { cache, secretsDir } = this.#parts
+    const { cache, secretsDir } = this.#deps
     // A killed daemon may have left secrets there.
     await rm(secretsDir, { recursive: true, force: true })
     await mkdir(secretsDir, { recursive: true, mode: 0o700 })
@@ -94,9 +94,9 @@ class LocalSolver implements Solver {
   async stop(): Promise<void> {
     this.#stopping.abort(new ShoalError('unavailable', 'stopping', 'the daemon is stopping'))
     await Promise.allSettled([...this.#running])
-    await this.#housekeeping.stop()
-    await this.#parts.cache.flush()
-    await this.#parts.store.cached.settle()
+    await this.#gc.stop()
+    await this.#deps.cache.flush()
+    await this.#deps.store.cached.settle()
   }
 
   async solve(plan: Plan, options: SolveOptions): Promise<Solved> {
@@ -105,7 +105,7 @@ class LocalSolver implements Solver {
 
   solveAll(plans: readonly Plan[], options: SolveOptions): Promise<readonly Solved[]> {
     const signal = AbortSignal.any([options.signal, this.#stopping.signal])
-    const running = this.#writeAhead.during(() => this.#solve(plans, { ...options, signal }))
+    const running = this.#writeback.during(() => this.#solve(plans, { ...options, signal }))
     this.#running.add(running)
     const done = (): void => void this.#running.delete(running)
     running.then(done, done)
@@ -113,18 +113,18 @@ class LocalSolver implements Solver {
   }
 
   async #solve(plans: readonly Plan[], o: SolveOptions): Promise<readonly SolvedPlan[]> {
-    const { store, cache, logger } = this.#parts
+    const { store, cache, logger } = this.#deps
     const lease = store.lease()
     const platforms = plans.map((p) => p.platform)
-    const imported = new ImportedLayers(this.#parts, { ...o, from: o.cacheFrom, platforms, lease })
+    const imported = new ImportedLayers(this.#deps, { ...o, from: o.cacheFrom, platforms, lease })
     const { plan: merged, targets } = mergePlans(plans)
-    const run = new PlanRun(this.#parts, this.#runs, merged, o, lease, imported, targets)
+    const run = new Job(this.#deps, this.#runs, merged, o, lease, imported, targets)
     const open = new Set<unknown>(plans)
     const release = (plan: unknown): void => {
       if (!open.delete(plan) || open.size > 0) return
       store.release(lease)
       cache.release(run.held)
-      this.#housekeeping.wake()
+      this.#gc.schedule()
       cache
         .flush()
         .catch((caught: unknown) => logger.warn('failed to write build cache metadata', { error: String(caught) }))
@@ -132,7 +132,7 @@ class LocalSolver implements Solver {
     try {
       const trees = await run.solve()
       // Writeback overlaps with the calculation of digests.
-      if (o.isForImage && trees.some((tree) => this.#isUnflushed(tree))) this.#writeAhead.begin()
+      if (o.isForImage && trees.some((tree) => this.#isUnflushed(tree))) this.#writeback.begin()
       const all = trees.map(async (tree, i): Promise<SolvedPlan> => {
         const [plan, target] = [plans[i]!, targets[i]!]
         const solved: SolvedPlan = {
@@ -146,13 +146,13 @@ class LocalSolver implements Solver {
               ? (cache.notes.get(l.cached)?.createdMs ?? null)
               : (imported.createdMs.get(l.chainId) ?? null),
           ),
-          withFiles: (fn) => withView(this.#parts, tree, fn),
+          withFiles: (fn) => withView(this.#deps, tree, fn),
           release: () => {
-            this.#parts.results.delete(solved)
+            this.#deps.results.delete(solved)
             release(plan)
           },
         }
-        this.#parts.results.add(solved)
+        this.#deps.results.add(solved)
         return solved
       })
       return await Promise.all(all)
@@ -163,12 +163,12 @@ class LocalSolver implements Solver {
   }
 
   #isUnflushed({ layers }: Tree): boolean {
-    const { all } = this.#parts.store.cached
+    const { all } = this.#deps.store.cached
     return layers.some((l) => 'cached' in l && (all.get(l.cached)?.boot ?? null) !== null)
   }
 
   async exportImage(solved: Solved, image: ImageExport, progress: BuildProgress): Promise<Image> {
-    const { store, clock } = this.#parts
+    const { store, clock } = this.#deps
     const { plan, tree, createdMs, definitions } = solved as SolvedPlan
     const id = `sha256:${digestOfJson(['export', plan.platform, image.names, tree.id])}`
     const names = image.names.map((n) => familiarString(withDefaultTag(parseReference(n))))
@@ -180,11 +180,11 @@ class LocalSolver implements Solver {
         ? { [INLINE_CACHE]: { version: 1, definitions: await definitions() } satisfies InlineCache }
         : {}
       let writing = ''
-      const made = await installBuilt(store, {
+      const installed = await installBuilt(store, {
         layers: tree.layers,
         names,
         config: (diffIds) => ({
-          ...imageDocument(plan, { diffIds, createdMs, epoch: image.epoch, nowMs: clock.now() }),
+          ...buildImageConfig(plan, { diffIds, createdMs, epoch: image.epoch, nowMs: clock.now() }),
           ...inline,
         }),
         onDescribed: (digest) => {
@@ -196,7 +196,7 @@ class LocalSolver implements Solver {
       status(writing, true)
       for (const n of image.names) status(`naming to ${fullName(n)}`, true)
       progress.end(id, { isCached: false, error: '' })
-      return made
+      return installed
     } catch (caught) {
       progress.end(id, { isCached: false, error: ShoalError.from(caught).message })
       throw caught
@@ -204,16 +204,16 @@ class LocalSolver implements Solver {
   }
 
   usage(): Promise<readonly CacheRecord[]> {
-    return this.#housekeeping.usage()
+    return this.#gc.usage()
   }
 
   prune(options: PruneOptions): Promise<readonly CacheRecord[]> {
-    return this.#housekeeping.prune(options)
+    return this.#gc.prune(options)
   }
 
   platforms(): Promise<readonly ImagePlatform[]> {
-    const now = this.#parts.clock.monotonic()
-    if (now >= this.#platforms.untilMs) this.#platforms = { untilMs: now + PLATFORMS_KEPT_MS, all: runnablePlatforms() }
+    const now = this.#deps.clock.monotonic()
+    if (now >= this.#platforms.untilMs) this.#platforms = { untilMs: now + PLATFORMS_TTL_MS, all: runnablePlatforms() }
     return this.#platforms.all
   }
 }

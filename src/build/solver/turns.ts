@@ -24,21 +24,21 @@ export async function withLock<T>(
  * Takes the locks of all keys and resolves with a function that releases them. Everybody takes them in the same order,
  * so that no deadlock is possible.
  */
-export async function takeAll(locks: KeyedMutex, keys: readonly string[], signal: AbortSignal): Promise<() => void> {
-  const taken: (() => void)[] = []
-  const giveBack = (): void => {
-    for (const end of taken.splice(0)) end()
+export async function lockAll(locks: KeyedMutex, keys: readonly string[], signal: AbortSignal): Promise<() => void> {
+  const unlocks: (() => void)[] = []
+  const unlockAll = (): void => {
+    for (const end of unlocks.splice(0)) end()
   }
   try {
     for (const key of [...new Set(keys)].sort())
-      taken.push(
+      unlocks.push(
         await new Promise<() => void>((resolve, reject) => {
           withLock(locks, key, signal, () => new Promise<void>((end) => resolve(end))).catch(reject)
         }),
       )
-    return giveBack
+    return unlockAll
   } catch (caught) {
-    giveBack()
+    unlockAll()
     throw caught
   }
 }

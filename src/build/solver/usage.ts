@@ -1,5 +1,5 @@
 import { invalid } from '../../common/index.js'
-import type { LayerNote } from './cache.js'
+import type { CacheMetadata } from './cache.js'
 import type { CacheRecord, PruneOptions } from './contract.js'
 
 const FIELDS: Readonly<Record<string, (r: CacheRecord) => readonly string[]>> = {
@@ -72,15 +72,15 @@ export function planPrune(
     (a, b) => used.get(a.id)! - used.get(b.id)! || depth.get(a.id)! - depth.get(b.id)! || (a.id < b.id ? -1 : 1),
   )
   let bytes = records.reduce((sum, r) => sum + ownBytes(r), 0)
-  const doomed = new Set<string>()
+  const selected = new Set<string>()
   for (const r of order) {
     if (options.keepBytes > 0 && bytes <= options.keepBytes) break
     if (r.isInUse || !isOld(r) || !isWanted(r) || !fits(r)) continue
-    if (children.get(r.id)?.some((c) => !doomed.has(c.id))) continue
-    doomed.add(r.id)
+    if (children.get(r.id)?.some((c) => !selected.has(c.id))) continue
+    selected.add(r.id)
     bytes -= ownBytes(r)
   }
-  return order.filter((r) => doomed.has(r.id))
+  return order.filter((r) => selected.has(r.id))
 }
 
 /** The bytes that removing a record frees. The files of a shared one stay, as an image has them. */
@@ -90,18 +90,18 @@ const ownBytes = (r: CacheRecord): number => (r.isShared ? 0 : r.sizeBytes)
  * Layers that no build can find any more, because a newer result has their key or that of a layer below them. An old
  * copy of a client's files is kept as long as a newer copy is based on it.
  */
-export function lostLayers(notes: ReadonlyMap<string, Pick<LayerNote, 'key' | 'type' | 'parents'>>): readonly string[] {
-  const isLost = new Map<string, boolean>()
-  const look = (id: string): boolean => {
-    const known = isLost.get(id)
+export function unreachableLayers(notes: ReadonlyMap<string, Pick<CacheMetadata, 'key' | 'type' | 'parents'>>): readonly string[] {
+  const isUnreachable = new Map<string, boolean>()
+  const check = (id: string): boolean => {
+    const known = isUnreachable.get(id)
     if (known !== undefined) return known
     const note = notes.get(id)
-    const lost = !note || (note.type !== 'source.local' && (note.key === null || note.parents.some(look)))
-    isLost.set(id, lost)
+    const lost = !note || (note.type !== 'source.local' && (note.key === null || note.parents.some(check)))
+    isUnreachable.set(id, lost)
     return lost
   }
   const copies = new Set([...notes.values()].flatMap((n) => (n.type === 'source.local' && n.key ? n.parents : [])))
   return [...notes].flatMap(([id, { type, key }]) =>
-    (type === 'source.local' ? key === null && !copies.has(id) : look(id)) ? [id] : [],
+    (type === 'source.local' ? key === null && !copies.has(id) : check(id)) ? [id] : [],
   )
 }

@@ -3,21 +3,21 @@ import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ImageStore } from '../../runtime/index.js'
 
-const LOOK_EVERY_MS = 100
+const POLL_INTERVAL_MS = 100
 /**
  * Writeback starts at this many dirty bytes. Less is flushed quickly, and much of it is deleted before it is needed.
  */
-const WAITING_BYTES = 128 * 1024 * 1024
+const DIRTY_BYTES_THRESHOLD = 128 * 1024 * 1024
 
 /** The size of the dirty page cache (proc_meminfo(5)). */
-const waitingBytes = (): number =>
+const dirtyBytes = (): number =>
   Number(/^Dirty:\s*(\d+) kB/m.exec(readFileSync('/proc/meminfo', 'latin1'))?.[1] ?? 0) * 1024
 
 /**
  * Flushes layers to disk while commands still create them. An image needs durable layers, and the kernel's own
  * writeback would only start after half a minute.
  */
-export class WriteAhead {
+export class Writeback {
   #builds = 0
   #timer: Timer | null = null
   #writers = 0
@@ -30,7 +30,7 @@ export class WriteAhead {
 
   async during<T>(build: () => Promise<T>): Promise<T> {
     this.#builds++
-    this.#timer ??= this.clock.every(LOOK_EVERY_MS, () => this.#look())
+    this.#timer ??= this.clock.every(POLL_INTERVAL_MS, () => this.#poll())
     try {
       return await build()
     } finally {
@@ -41,8 +41,8 @@ export class WriteAhead {
     }
   }
 
-  #look(): void {
-    if (this.#writers === 0 && waitingBytes() >= WAITING_BYTES) this.begin()
+  #poll(): void {
+    if (this.#writers === 0 && dirtyBytes() >= DIRTY_BYTES_THRESHOLD) this.begin()
   }
 
   /** Starts a syncfs of the image store. */

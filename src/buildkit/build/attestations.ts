@@ -1,6 +1,6 @@
 import { csvFields } from '../../build/frontend/values.js'
 import { invalid, unimplemented } from '../../common/index.js'
-import { switchOf } from './image-options.js'
+import { booleanAttribute } from './image-options.js'
 
 /** What `--provenance` and `--attest type=provenance` ask for. */
 export interface ProvenanceRequest {
@@ -34,15 +34,15 @@ function fieldsOf(attributes: Readonly<Record<string, string>>, type: string): R
  */
 export function provenanceRequest(attributes: Readonly<Record<string, string>>): ProvenanceRequest | null {
   const sbom = fieldsOf(attributes, 'sbom')
-  if (sbom && !switchOf(sbom, 'disabled', false))
+  if (sbom && !booleanAttribute(sbom, 'disabled', false))
     throw unimplemented(
       'sbom',
       'SBOMs are not supported (--sbom, --attest type=sbom): build without, and generate one from the image with a scanner',
     )
   const fields = fieldsOf(attributes, 'provenance')
-  if (!fields || switchOf(fields, 'disabled', false)) return null
+  if (!fields || booleanAttribute(fields, 'disabled', false)) return null
   const { mode = 'max', version = 'v1' } = fields
-  if (mode === 'min' && switchOf(fields, 'inline-only', false)) return null
+  if (mode === 'min' && booleanAttribute(fields, 'inline-only', false)) return null
   if (!['min', 'max', 'full'].includes(mode))
     throw invalid('badAttestation', `invalid mode "${mode}" of provenance: use min or max`)
   if (version !== 'v1' && version !== 'v0.2')
@@ -51,6 +51,6 @@ export function provenanceRequest(attributes: Readonly<Record<string, string>>):
     isMin: mode === 'min',
     version,
     builderId: fields['builder-id'] ?? '',
-    isReproducible: switchOf(fields, 'reproducible', false),
+    isReproducible: booleanAttribute(fields, 'reproducible', false),
   }
 }

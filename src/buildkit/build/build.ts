@@ -27,10 +27,10 @@ import { FRONTEND } from './frontends.js'
 import { imageOptions, isTrue } from './image-options.js'
 import type { Progress } from './progress.js'
 import { provenanceFor } from './provenance.js'
-import { answerRequest } from './requests.js'
+import { handleSubrequest } from './requests.js'
 import { type BuildOutcome, BuildResult, metadataOf, type Results } from './result.js'
 import { BuildSources } from './sources.js'
-import { OwnSteps } from './steps.js'
+import { InternalSteps } from './steps.js'
 
 /** What a client asks for when it opens a build. */
 export interface BuildRequest {
@@ -51,7 +51,7 @@ export interface BuildRequest {
 }
 
 /** What builds need of the rest of the engine. */
-export interface BuildPlace extends Pick<BuildKitModules, 'frontend' | 'solver' | 'images' | 'clock'> {
+export interface BuildDeps extends Pick<BuildKitModules, 'frontend' | 'solver' | 'images' | 'clock'> {
   readonly sessions: Sessions
   readonly results: Results
   readonly tool: LayerTool
@@ -59,18 +59,18 @@ export interface BuildPlace extends Pick<BuildKitModules, 'frontend' | 'solver' 
 }
 
 /** A client's request to a frontend; the name is "" until there is one. */
-export interface Asked {
+export interface FrontendRequest {
   readonly frontend: string
   readonly attributes: Readonly<Record<string, string>>
 }
 
 /** The outcome of a build, with the response of its exporters. */
-export interface Delivered extends BuildOutcome {
+export interface ExportedOutcome extends BuildOutcome {
   readonly response: ExporterResponse
 }
 
 /** The outcome of planning: results to build, or the response to a subrequest. */
-export interface Planned {
+export interface PlanResult {
   readonly outcome: BuildOutcome | null
   readonly metadata: Record<string, Uint8Array>
 }
@@ -83,7 +83,7 @@ export interface Planned {
  */
 export class Build {
   readonly #stop = new AbortController()
-  readonly #steps: OwnSteps
+  readonly #steps: InternalSteps
   readonly #results: BuildResult[] = []
   readonly #sources: BuildSources[] = []
   /** For results whose client asked for provenance: makes the statement about them. */
@@ -91,29 +91,29 @@ export class Build {
   #opened: Promise<{ readonly client: SessionClient; readonly dir: string }> | null = null
   #cacheImports: readonly CacheOption[]
   #hasInlineCache: boolean
-  #asked: Asked
-  #delivered: Delivered | null = null
+  #frontendRequest: FrontendRequest
+  #exported: ExportedOutcome | null = null
 
   constructor(
     readonly request: BuildRequest,
     readonly progress: Progress,
-    private readonly place: BuildPlace,
+    private readonly place: BuildDeps,
   ) {
     // Each call to the client adds a listener.
     setMaxListeners(0, this.signal)
-    this.#steps = new OwnSteps(request.ref, progress)
+    this.#steps = new InternalSteps(request.ref, progress)
     this.#cacheImports = request.cacheImports
     this.#hasInlineCache = request.hasInlineCache
-    this.#asked = { frontend: '', attributes: request.attributes }
+    this.#frontendRequest = { frontend: '', attributes: request.attributes }
   }
 
-  get asked(): Asked {
-    return this.#asked
+  get frontendRequest(): FrontendRequest {
+    return this.#frontendRequest
   }
 
   /** Null until the build is exported. */
-  get delivered(): Delivered | null {
-    return this.#delivered
+  get exported(): ExportedOutcome | null {
+    return this.#exported
   }
 
   get signal(): AbortSignal {
@@ -129,9 +129,9 @@ export class Build {
     attributes: Readonly<Record<string, string>>,
     inputs: Readonly<Record<string, Definition>> = {},
     cacheImports: readonly CacheOption[] = [],
-  ): Promise<Planned> {
+  ): Promise<PlanResult> {
     const { frontend, images } = this.place
-    this.#asked = { frontend: FRONTEND, attributes: { ...attributes, ...this.#asked.attributes } }
+    this.#frontendRequest = { frontend: FRONTEND, attributes: { ...attributes, ...this.#frontendRequest.attributes } }
     const { client, dir } = await this.#open()
     this.#cacheImports = [...this.#cacheImports, ...cacheImports]
     if (isTrue(attributes['build-arg:BUILDKIT_INLINE_CACHE'])) this.#hasInlineCache = true
@@ -154,7 +154,7 @@ export class Build {
     const file = await sources.buildFile()
     const requestId = attributes.requestid
     if (requestId)
-      return { outcome: null, metadata: await answerRequest(requestId, frontend, { file, options: all[0]!, sources }) }
+      return { outcome: null, metadata: await handleSubrequest(requestId, frontend, { file, options: all[0]!, sources }) }
     const planned = await Promise.all(all.map((options) => frontend.plan(file, options, sources))).catch(
       (caught: unknown) => {
         // The error carries the warnings that were found before it.
@@ -171,8 +171,8 @@ export class Build {
       const about = { attributes, invocation: this.request.ref, clock: this.place.clock }
       for (const r of results) this.#attested.set(r, provenanceFor({ ...about, plan: r.plan }, provenance))
     }
-    const isAsked = isTrue(attributes['build-arg:BUILDKIT_MULTI_PLATFORM'] || attributes['multi-platform'])
-    const isIndex = results.length > 1 || isAsked
+    const isMultiPlatform = isTrue(attributes['build-arg:BUILDKIT_MULTI_PLATFORM'] || attributes['multi-platform'])
+    const isIndex = results.length > 1 || isMultiPlatform
     return { outcome: { results, isIndex }, metadata: metadataOf(results, isIndex) }
   }
 
@@ -249,7 +249,7 @@ export class Build {
     const solved = members.map((m) => m.solved)
     for (const option of this.request.cacheExports)
       response = { ...response, ...(await exportCache(solved, option, place)) }
-    this.#delivered = { results, isIndex, response }
+    this.#exported = { results, isIndex, response }
     return response
   }
 
@@ -258,7 +258,7 @@ export class Build {
     this.#stop.abort(unavailable('buildEnded', 'the build has ended'))
     await Promise.allSettled(this.#results.filter((r) => r.isBegun).map((r) => r.solve()))
     this.progress.finish()
-    for (const result of this.#results) this.place.results.leave(result)
+    for (const result of this.#results) this.place.results.expire(result)
     for (const sources of this.#sources) sources.release()
     const opened = await this.#opened?.catch(() => null)
     if (opened) await rm(opened.dir, { recursive: true, force: true })

@@ -1,6 +1,6 @@
 import { type Clock, conflict, notFound, unavailable } from '../../common/index.js'
-import { Arrivals } from '../client/arrivals.js'
-import { Build, type BuildPlace, type BuildRequest } from './build.js'
+import { KeyedWaiters } from '../client/arrivals.js'
+import { Build, type BuildDeps, type BuildRequest } from './build.js'
 import { Progress } from './progress.js'
 import type { BuildOutcome } from './result.js'
 
@@ -8,10 +8,10 @@ import type { BuildOutcome } from './result.js'
  * How long progress is kept for a build that has not begun or has ended. Clients ask for it over another connection,
  * which may be early or late.
  */
-const KEEP_MS = 60_000
+const PROGRESS_TTL_MS = 60_000
 
 /** What the client passes to Return: the outcome to export (null for nothing). An error cancels the build. */
-export interface Verdict {
+export interface ClientReturn {
   readonly outcome: BuildOutcome | null
 }
 
@@ -20,34 +20,34 @@ export interface Recorder {
   begin(build: Build): (ended: { readonly error: unknown }) => void
 }
 
-interface Open {
+interface ActiveBuild {
   readonly build: Build
-  readonly verdict: Promise<Verdict>
-  readonly decide: (verdict: Verdict | Promise<Verdict>) => void
+  readonly verdict: Promise<ClientReturn>
+  readonly decide: (verdict: ClientReturn | Promise<ClientReturn>) => void
 }
 
 /** The running builds, by their client-chosen refs. */
 export class Builds {
-  readonly #open = new Map<string, Open>()
+  readonly #active = new Map<string, ActiveBuild>()
   readonly #progress = new Map<string, Progress>()
   readonly #running = new Set<Promise<unknown>>()
-  readonly #arrivals: Arrivals
+  readonly #waiters: KeyedWaiters
   #isStopping = false
 
   constructor(
-    private readonly place: BuildPlace,
+    private readonly place: BuildDeps,
     private readonly clock: Clock,
     private readonly recorder: Recorder,
   ) {
-    this.#arrivals = new Arrivals(clock)
+    this.#waiters = new KeyedWaiters(clock)
   }
 
   /** Runs a build from start to end. `fn` produces the response to its client. */
-  run<T>(request: BuildRequest, fn: (build: Build, verdict: Promise<Verdict>) => Promise<T>): Promise<T> {
+  run<T>(request: BuildRequest, fn: (build: Build, verdict: Promise<ClientReturn>) => Promise<T>): Promise<T> {
     if (this.#isStopping) throw unavailable('stopping', 'this daemon is stopping')
-    if (this.#open.has(request.ref)) throw conflict('buildExists', `build ${request.ref} already exists`)
-    let decide: Open['decide'] = () => {}
-    const verdict = new Promise<Verdict>((resolve) => {
+    if (this.#active.has(request.ref)) throw conflict('buildExists', `build ${request.ref} already exists`)
+    let decide: ActiveBuild['decide'] = () => {}
+    const verdict = new Promise<ClientReturn>((resolve) => {
       // Only the first decision counts. Nobody waits for one that is rejected later, so its error is dropped.
       decide = (v) => {
         if (v instanceof Promise) v.catch(() => {})
@@ -57,8 +57,8 @@ export class Builds {
     verdict.catch(() => {})
     const build = new Build(request, this.progressOf(request.ref), this.place)
     build.signal.addEventListener('abort', () => decide(Promise.reject(build.signal.reason)), { once: true })
-    this.#open.set(request.ref, { build, verdict, decide })
-    this.#arrivals.tell(request.ref)
+    this.#active.set(request.ref, { build, verdict, decide })
+    this.#waiters.notify(request.ref)
     const record = this.recorder.begin(build)
     const running = (async () => {
       let error: unknown = null
@@ -68,10 +68,10 @@ export class Builds {
         error = caught
         throw caught
       } finally {
-        this.#open.delete(request.ref)
+        this.#active.delete(request.ref)
         await build.close()
         record({ error })
-        this.clock.after(KEEP_MS, () => this.#progress.delete(request.ref))
+        this.clock.after(PROGRESS_TTL_MS, () => this.#progress.delete(request.ref))
       }
     })()
     const settled = running.catch(() => {}).finally(() => this.#running.delete(settled))
@@ -83,14 +83,14 @@ export class Builds {
    * A build by its name. Waits if it is not there yet, since calls about a build arrive beside the one that opens it.
    * @throws notFound `noBuild`
    */
-  async get(ref: string): Promise<Open> {
-    const open = this.#open.get(ref) ?? (await this.#arrivals.wait(ref, () => this.#open.get(ref)))
+  async get(ref: string): Promise<ActiveBuild> {
+    const open = this.#active.get(ref) ?? (await this.#waiters.wait(ref, () => this.#active.get(ref)))
     if (!open) throw notFound('noBuild', `there is no build ${ref}, or it has ended`)
     return open
   }
 
   isRunning(ref: string): boolean {
-    return this.#open.has(ref)
+    return this.#active.has(ref)
   }
 
   /** The progress of a build that is there or is still to come. */
@@ -102,12 +102,12 @@ export class Builds {
 
   /** Drops the progress of a build that never started, when its reader has disconnected. */
   forget(ref: string): void {
-    if (!this.#open.has(ref) && this.#progress.get(ref)?.isUntouched) this.#progress.delete(ref)
+    if (!this.#active.has(ref) && this.#progress.get(ref)?.isUntouched) this.#progress.delete(ref)
   }
 
   async stop(): Promise<void> {
     this.#isStopping = true
-    for (const { build } of this.#open.values()) build.abort(unavailable('stopping', 'this daemon is stopping'))
+    for (const { build } of this.#active.values()) build.abort(unavailable('stopping', 'this daemon is stopping'))
     await Promise.all(this.#running)
   }
 }

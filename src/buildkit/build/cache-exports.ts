@@ -2,8 +2,8 @@ import type { CacheOption } from '#proto/buildkit'
 import type { CacheFormat, CacheSource, Solved } from '../../build/index.js'
 import { invalid, ShoalError, unimplemented } from '../../common/index.js'
 import { type Digest, parseReference } from '../../runtime/index.js'
-import type { ExporterResponse, ExportPlace } from './exports.js'
-import { compressionOptions, switchOf } from './image-options.js'
+import type { ExporterResponse, ExportDeps } from './exports.js'
+import { compressionOptions, booleanAttribute } from './image-options.js'
 
 /**
  * The format that `--cache-to` asks for; null if the cache goes into the image (`inline`).
@@ -14,13 +14,13 @@ export function cacheFormat({ type, attributes }: CacheOption): CacheFormat | nu
   if (type === 'inline') return null
   if (type !== 'registry' && type !== 'local')
     throw unimplemented('cacheType', `--cache-to type=${type} is not supported: use registry, local or inline`)
-  const place = type === 'registry' ? 'ref' : 'dest'
-  if (!attributes[place]) throw invalid('badCache', `--cache-to type=${type} needs ${place}=`)
+  const requiredAttribute = type === 'registry' ? 'ref' : 'dest'
+  if (!attributes[requiredAttribute]) throw invalid('badCache', `--cache-to type=${type} needs ${requiredAttribute}=`)
   const mode = attributes.mode || 'min'
   if (mode !== 'min' && mode !== 'max')
     throw invalid('badCache', `invalid mode "${mode}" of --cache-to: use min or max`)
-  const hasOciTypes = switchOf(attributes, 'oci-mediatypes', true)
-  const isManifest = switchOf(attributes, 'image-manifest', hasOciTypes)
+  const hasOciTypes = booleanAttribute(attributes, 'oci-mediatypes', true)
+  const isManifest = booleanAttribute(attributes, 'image-manifest', hasOciTypes)
   if (isManifest && !hasOciTypes)
     throw invalid('badCache', 'image-manifest=true requires OCI media types: remove oci-mediatypes=false')
   return { ...compressionOptions(attributes), isMax: mode === 'max', hasOciTypes, isManifest }
@@ -32,7 +32,7 @@ export function cacheFormat({ type, attributes }: CacheOption): CacheFormat | nu
 export async function exportCache(
   results: readonly Solved[],
   option: CacheOption,
-  o: ExportPlace,
+  o: ExportDeps,
 ): Promise<ExporterResponse> {
   const format = cacheFormat(option)
   if (!format) return {}
@@ -50,9 +50,9 @@ export async function exportCache(
         await outputs.pushCache(attributes.ref!, cache, { auth, signal: o.signal })
         return {}
       }
-      const folder = o.client.contentStore(`local:${attributes.dest}`)
+      const store = o.client.contentStore(`local:${attributes.dest}`)
       for (const part of cache.parts)
-        await folder.write(part, async function* () {
+        await store.write(part, async function* () {
           await cache.fetch(part)
           yield* outputs.read(part)
         })
@@ -60,7 +60,7 @@ export async function exportCache(
       return { 'cache.manifest': JSON.stringify({ mediaType, digest, size }) }
     } catch (caught) {
       o.signal.throwIfAborted()
-      if (!switchOf(attributes, 'ignore-error', false)) throw caught
+      if (!booleanAttribute(attributes, 'ignore-error', false)) throw caught
       step.warn(`the cache was not exported: ${ShoalError.from(caught).message}`)
       return {}
     } finally {

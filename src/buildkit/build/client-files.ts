@@ -1,9 +1,9 @@
 import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BuildClient } from '../../build/index.js'
-import { invalid, openPlainFile } from '../../common/index.js'
+import { invalid, openRegularFile } from '../../common/index.js'
 import { resolveInRoot } from '../../engine/index.js'
-import type { OwnSteps } from './steps.js'
+import type { InternalSteps } from './steps.js'
 
 /** Reads single files from a client's directories, on demand during planning. */
 export class ClientFiles {
@@ -13,7 +13,7 @@ export class ClientFiles {
   constructor(
     private readonly o: {
       readonly client: BuildClient
-      readonly steps: OwnSteps
+      readonly steps: InternalSteps
       /** The directory for the copies. */
       readonly dir: string
       readonly signal: AbortSignal
@@ -80,7 +80,7 @@ export async function readWithin(
   bytesMax: number,
   { from = 0, isCut = false } = {},
 ): Promise<Uint8Array | null> {
-  const file = await openPlainFile(await resolveInRoot(root, path))
+  const file = await openRegularFile(await resolveInRoot(root, path))
   if (!file) return null
   try {
     const s = await file.stat()

@@ -10,14 +10,14 @@ import { invalid, unimplemented } from '../../common/index.js'
 import { type Digest, type LayerTool, parseReference, withDefaultTag } from '../../runtime/index.js'
 import type { SessionClient } from '../client/session-client.js'
 import type { ExporterRequest } from '../contract.js'
-import { type ImageOptions, imageOptions, switchOf } from './image-options.js'
-import type { OwnStep, OwnSteps } from './steps.js'
+import { type ImageOptions, imageOptions, booleanAttribute } from './image-options.js'
+import type { InternalStep, InternalSteps } from './steps.js'
 
 /** What exports need of the build and the engine. */
-export interface ExportPlace {
+export interface ExportDeps {
   readonly solver: Solver
   readonly client: SessionClient
-  readonly steps: OwnSteps
+  readonly steps: InternalSteps
   readonly tool: LayerTool
   readonly signal: AbortSignal
   readonly hasInlineCache: boolean
@@ -48,7 +48,7 @@ export async function exportResult(
   built: BuiltOutcome,
   { type, attributes }: ExporterRequest,
   index: number,
-  o: ExportPlace,
+  o: ExportDeps,
 ): Promise<ExporterResponse> {
   switch (type) {
     // Clients call the store of the engine that they are connected to "moby".
@@ -69,7 +69,7 @@ export async function exportResult(
   }
 }
 
-interface WantedImage extends BuiltOutcome {
+interface ImageRequest extends BuiltOutcome {
   readonly options: ImageOptions
   readonly names: readonly string[]
 }
@@ -78,8 +78,8 @@ interface WantedImage extends BuiltOutcome {
 async function withImage(
   built: BuiltOutcome,
   attributes: ExporterRequest['attributes'],
-  { solver }: ExportPlace,
-  fn: (image: WantedImage) => Promise<ExporterResponse>,
+  { solver }: ExportDeps,
+  fn: (image: ImageRequest) => Promise<ExporterResponse>,
 ): Promise<ExporterResponse> {
   const options = imageOptions(attributes)
   const clamped: Solved[] = []
@@ -100,10 +100,10 @@ async function withImage(
 }
 
 /** Writes the image, passes it to `fn` and releases it. */
-async function written(
-  { members, isIndex, options, names }: WantedImage,
-  step: OwnStep,
-  o: ExportPlace,
+async function withWrittenImage(
+  { members, isIndex, options, names }: ImageRequest,
+  step: InternalStep,
+  o: ExportDeps,
   fn: (image: WrittenImage) => Promise<ExporterResponse>,
 ): Promise<ExporterResponse> {
   const format = { ...options.format, isIndex, hasInlineCache: o.hasInlineCache }
@@ -125,7 +125,7 @@ async function written(
 }
 
 /** Puts the image into this engine's store, and pushes it if that was asked. */
-async function exportImage(image: WantedImage, o: ExportPlace): Promise<ExporterResponse> {
+async function exportImage(image: ImageRequest, o: ExportDeps): Promise<ExporterResponse> {
   const { members, names, options } = image
   const [only] = members
   if (options.isPushed && names.length === 0) throw invalid('badOutput', 'tag is needed when pushing to registry')
@@ -140,7 +140,7 @@ async function exportImage(image: WantedImage, o: ExportPlace): Promise<Exporter
     }
   }
   return o.steps.run('exporting to image', (step) =>
-    written(image, step, o, async (all): Promise<ExporterResponse> => {
+    withWrittenImage(image, step, o, async (all): Promise<ExporterResponse> => {
       const { id } = await o.solver.outputs.name(all, names)
       for (const name of names) step.status(`naming to ${name}`, 0, true)
       if (names.length === 0 && members.length > 1)
@@ -152,7 +152,7 @@ async function exportImage(image: WantedImage, o: ExportPlace): Promise<Exporter
   )
 }
 
-async function push(names: readonly string[], o: ExportPlace): Promise<Digest | null> {
+async function push(names: readonly string[], o: ExportDeps): Promise<Digest | null> {
   let digest: Digest | null = null
   for (const name of names)
     await o.steps.run(`pushing ${name}`, async (step) => {
@@ -168,47 +168,47 @@ async function push(names: readonly string[], o: ExportPlace): Promise<Digest | 
  * index.
  */
 function exportArchive(
-  image: WantedImage,
+  image: ImageRequest,
   { type, attributes }: ExporterRequest,
   index: number,
-  o: ExportPlace,
+  o: ExportDeps,
 ): Promise<ExporterResponse> {
   const isDocker = type === 'docker'
   if (isDocker && (image.isIndex || image.members.length > 1 || image.members[0]!.attest))
     throw invalid('badOutput', 'type=docker does not support multiple platforms or attestations: use type=oci')
   const { outputs } = o.solver
   return o.steps.run(`exporting to ${type} image format`, (step) =>
-    written(image, step, o, async (all) => {
-      if (switchOf(attributes, 'tar', true)) {
+    withWrittenImage(image, step, o, async (all) => {
+      if (booleanAttribute(attributes, 'tar', true)) {
         step.status('sending tarball', 0)
         await o.client.sendFile(index, outputs.archive(all, { names: image.names, isDocker }), o.signal)
         step.status('sending tarball', 0, true)
         return {}
       }
-      const folder = o.client.contentStore('export')
-      for (const part of all.parts) await folder.write(part, () => outputs.read(part))
+      const store = o.client.contentStore('export')
+      for (const part of all.parts) await store.write(part, () => outputs.read(part))
       return {}
     }),
   )
 }
 
 /** The directory for one platform's files: "linux_arm64". */
-const folderOf = ({ platform }: ImageMember): string => platformText(platform).replaceAll('/', '_')
+const platformDir = ({ platform }: ImageMember): string => platformText(platform).replaceAll('/', '_')
 
 /** Exports only the files. Multiple platforms get a directory each. */
 async function exportFiles(
   { members, isIndex }: BuiltOutcome,
   { type, attributes }: ExporterRequest,
   index: number,
-  o: ExportPlace,
+  o: ExportDeps,
 ): Promise<ExporterResponse> {
-  const isSplit = switchOf(attributes, 'platform-split', isIndex || members.length > 1)
+  const isSplit = booleanAttribute(attributes, 'platform-split', isIndex || members.length > 1)
   if (!isSplit && members.length > 1)
     throw invalid('badOutput', 'platform-split=false: files of several platforms have the same names; leave it out')
   const epoch = imageOptions(attributes).epoch ?? members[0]!.solved.plan.epoch
   const files = isSplit
     ? <T>(fn: (root: string) => Promise<T>): Promise<T> =>
-        o.solver.outputs.withFolders(Object.fromEntries(members.map((m) => [folderOf(m), m.solved])), fn)
+        o.solver.outputs.withDirectories(Object.fromEntries(members.map((m) => [platformDir(m), m.solved])), fn)
     : members[0]!.solved.withFiles
   if (type === 'local')
     return o.steps.run('exporting to client directory', (step) =>

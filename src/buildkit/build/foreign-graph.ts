@@ -16,7 +16,7 @@ const OWNER = { mode: 0o600, uid: 0, gid: 0 }
  * @throws unimplemented `foreignGraph` for anything else
  */
 export function planOfGraph({ operations }: Definition, platform: ImagePlatform): Plan {
-  if (operations.length > OPERATIONS_MAX) throw foreign()
+  if (operations.length > OPERATIONS_MAX) throw unsupportedGraph()
   const byDigest = new Map(operations.map((bytes) => [digestOf(bytes), readOperation(bytes)]))
   const steps: Step[] = []
   const trees = new Map<string, Tree>()
@@ -25,18 +25,18 @@ export function planOfGraph({ operations }: Definition, platform: ImagePlatform)
     const known = trees.get(digest)
     if (known !== undefined) return known
     const operation = byDigest.get(digest)
-    if (!operation) throw foreign()
+    if (!operation) throw unsupportedGraph()
     const tree = make(operation)
     trees.set(digest, tree)
     return tree
   }
   const make = ({ inputs, source, file }: Operation): Tree => {
     if (source) return add(sourceStep(source))
-    if (!file) throw foreign()
+    if (!file) throw unsupportedGraph()
     const known = inputs.map((i) => treeOf(i.digest))
     for (const { input, secondaryInput, copy } of file.actions) {
       const from = known[secondaryInput]
-      if (!copy || from === undefined) throw foreign()
+      if (!copy || from === undefined) throw unsupportedGraph()
       known.push(add(copyStep(copy, input < 0 ? null : (known[input] ?? null), from)))
     }
     return known.at(-1) ?? null
@@ -44,7 +44,7 @@ export function planOfGraph({ operations }: Definition, platform: ImagePlatform)
   const last = operations.length > 0 ? readOperation(operations.at(-1)!) : null
   // The last operation of every graph only names its result.
   const [result] = last && !last.source && !last.file ? last.inputs : []
-  if (!result) throw foreign()
+  if (!result) throw unsupportedGraph()
   const target = treeOf(result.digest)
   return { steps, target, platform, config: platform, file: { name: '', text: '' } }
 }
@@ -66,7 +66,7 @@ function sourceStep({ identifier, attributes }: SourceOperation): Step {
       checksum: null,
     }
   }
-  if (scheme !== 'http' && scheme !== 'https') throw foreign()
+  if (scheme !== 'http' && scheme !== 'https') throw unsupportedGraph()
   const filename = attributes['http.filename'] ?? (posix.basename(place) || 'index')
   return { ...common, kind: 'http', url: identifier, filename, checksum: attributes['http.checksum'] ?? null, ...OWNER }
 }
@@ -89,5 +89,5 @@ function copyStep({ source, destination, contentsOnly }: CopyAction, base: Tree,
   }
 }
 
-const foreign = (): ShoalError =>
+const unsupportedGraph = (): ShoalError =>
   unimplemented('foreignGraph', 'this engine builds Dockerfiles only: this LLB graph is not supported')

@@ -25,7 +25,7 @@ const refuse = (key: string, value: string, why: string): Error =>
 export const isTrue = (value: string | undefined): boolean => /^(?:1|t|true)$/i.test(value ?? '')
 
 /** A switch as Go parses it. @throws invalid `badOutput` */
-export function switchOf(attributes: Attributes, key: string, otherwise: boolean): boolean {
+export function booleanAttribute(attributes: Attributes, key: string, otherwise: boolean): boolean {
   const value = attributes[key]
   if (value === undefined || value === '') return otherwise
   if (isTrue(value)) return true
@@ -43,7 +43,7 @@ export function compressionOptions(attributes: Attributes): {
     throw refuse('compression', compression, 'use gzip, zstd or uncompressed')
   const level = attributes['compression-level'] ?? ''
   if (!/^\d{0,2}$/.test(level)) throw refuse('compression-level', level, 'use a number from 0 to 22')
-  return { compression, isForced: switchOf(attributes, 'force-compression', false) }
+  return { compression, isForced: booleanAttribute(attributes, 'force-compression', false) }
 }
 
 /** Annotations from keys such as "annotation.KEY", "annotation-index.KEY" and "annotation[linux/arm64].KEY". */
@@ -81,24 +81,24 @@ function epochOf(attributes: Attributes): number | null {
  */
 export function imageOptions(attributes: Attributes): ImageOptions {
   const packing = compressionOptions(attributes)
-  const hasOciTypes = switchOf(attributes, 'oci-mediatypes', true)
+  const hasOciTypes = booleanAttribute(attributes, 'oci-mediatypes', true)
   if (packing.compression === 'zstd' && !hasOciTypes)
     throw refuse('oci-mediatypes', 'false', 'layers with compression=zstd require OCI media types')
   const annotations = annotationsOf(attributes)
   const isAnnotated = Object.values(annotations).some((a) => Object.keys(a).length > 0)
   if (isAnnotated && !hasOciTypes) throw refuse('oci-mediatypes', 'false', 'annotations require OCI media types')
-  if (switchOf(attributes, 'push-by-digest', false))
+  if (booleanAttribute(attributes, 'push-by-digest', false))
     throw refuse('push-by-digest', 'true', 'images are pushed by name only: remove this option')
   return {
     names: (attributes.name ?? '').split(',').filter((name) => name !== ''),
-    isPushed: switchOf(attributes, 'push', false),
+    isPushed: booleanAttribute(attributes, 'push', false),
     isSpecial:
       packing.compression !== 'gzip' ||
       packing.isForced ||
       isAnnotated ||
-      switchOf(attributes, 'oci-mediatypes', false),
+      booleanAttribute(attributes, 'oci-mediatypes', false),
     format: { ...packing, hasOciTypes, annotations },
-    isClamped: switchOf(attributes, 'rewrite-timestamp', false),
+    isClamped: booleanAttribute(attributes, 'rewrite-timestamp', false),
     epoch: epochOf(attributes),
   }
 }

@@ -14,9 +14,9 @@ const HALF_BYTES = 2 * 1024 * 1024
 const ENTRY_BYTES = 100
 /** The build file comes with each warning. Beyond this many bytes in all, warnings are kept without it. */
 const SOURCE_BYTES_MAX = 1024 * 1024
-const CUT = '[the beginning of the output was truncated]\n'
+const TRUNCATED = '[the beginning of the output was truncated]\n'
 
-export interface Reported {
+export interface ProgressSnapshot {
   readonly vertexes: readonly VertexRecord[]
   readonly statuses: Iterable<VertexStatusRecord>
   readonly logs: readonly VertexLog[]
@@ -24,7 +24,7 @@ export interface Reported {
 }
 
 /** Progress as messages, each small enough for clients. */
-export function statusParts({ vertexes, statuses, logs, warnings }: Reported): StatusResponse[] {
+export function statusParts({ vertexes, statuses, logs, warnings }: ProgressSnapshot): StatusResponse[] {
   const parts = [
     StatusResponse.create({ vertexes: [...vertexes], statuses: [...statuses], warnings: [...warnings], logs: [] }),
   ]
@@ -41,19 +41,19 @@ export function statusParts({ vertexes, statuses, logs, warnings }: Reported): S
 }
 
 /** The statuses, logs and warnings of a build, stored for later readers. */
-export class KeptProgress {
+export class ProgressLog {
   /** By id, as only the last status of each counts. */
   readonly statuses = new Map<string, VertexStatusRecord>()
   readonly warnings: VertexWarning[] = []
   #older: VertexLog[] = []
   #newer: VertexLog[] = []
   #newerBytes = 0
-  #isCut = false
+  #isTruncated = false
   #sourceBytes = 0
 
   addLog(log: VertexLog): void {
     if (this.#newerBytes >= HALF_BYTES) {
-      this.#isCut ||= this.#older.length > 0
+      this.#isTruncated ||= this.#older.length > 0
       this.#older = this.#newer
       this.#newer = []
       this.#newerBytes = 0
@@ -69,6 +69,6 @@ export class KeptProgress {
 
   get logs(): readonly VertexLog[] {
     const all = [...this.#older, ...this.#newer]
-    return this.#isCut ? [VertexLog.create({ ...all[0]!, message: Buffer.from(CUT) }), ...all] : all
+    return this.#isTruncated ? [VertexLog.create({ ...all[0]!, message: Buffer.from(TRUNCATED) }), ...all] : all
   }
 }

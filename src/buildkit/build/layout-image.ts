@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import type { BuildClient, Outputs } from '../../build/index.js'
-import { readSmall } from '../../build/solver/cache-sources.js'
+import { readSmallBlob } from '../../build/solver/cache-sources.js'
 import { invalid, notFound, tarHeader, tarPadding } from '../../common/index.js'
 import {
   choosePlatform,
@@ -8,14 +8,14 @@ import {
   type Digest,
   type ImagePlatform,
   isIndex,
-  leadsOn,
+  isManifestOrIndex,
   type Manifest,
   MEDIA,
   parseManifest,
 } from '../../runtime/index.js'
 
 /** "STORE:TAG@sha256:...". Clients resolve the tag themselves. */
-const PLACE = /^(.+?)(?::[\w][\w.-]*)?@(sha256:[0-9a-f]{64})$/
+const LAYOUT_REFERENCE = /^(.+?)(?::[\w][\w.-]*)?@(sha256:[0-9a-f]{64})$/
 
 const file = (digest: Digest): string => `blobs/sha256/${digest.slice('sha256:'.length)}`
 
@@ -25,17 +25,17 @@ const file = (digest: Digest): string => `blobs/sha256/${digest.slice('sha256:'.
  *
  * @throws invalid `badLayout`, notFound `noPlatform`
  */
-export async function takeLayout(
+export async function importLayout(
   place: string,
   platform: ImagePlatform,
   { client, outputs }: { readonly client: BuildClient; readonly outputs: Pick<Outputs, 'load'> },
 ): ReturnType<Outputs['load']> {
-  const [, name = '', digest = ''] = PLACE.exec(place) ?? []
+  const [, name = '', digest = ''] = LAYOUT_REFERENCE.exec(place) ?? []
   if (name === '')
     throw invalid('badLayout', `invalid oci-layout reference "${place}": use oci-layout://DIR:TAG or DIR@DIGEST`)
   const store = client.contentStore(`oci:${name}`)
   const read = async (wanted: Digest): Promise<Buffer> =>
-    Buffer.from(await readSmall(store, { digest: wanted, size: 0 }))
+    Buffer.from(await readSmallBlob(store, { digest: wanted, size: 0 }))
   let top = { digest, data: await read(digest) }
   let document = parseManifest(top.data, '')
   // An index may contain indexes. Real ones have at most two levels.
@@ -69,7 +69,7 @@ function archive(
     yield* whole('index.json', Buffer.from(JSON.stringify(index)))
     yield* whole(file(top.digest), top.data)
     for (const blob of new Map([config, ...layers].map((d) => [d.digest, d])).values()) {
-      if (leadsOn(blob)) continue
+      if (isManifestOrIndex(blob)) continue
       yield tarHeader(file(blob.digest), blob.size, false)
       let bytes = 0
       for await (const chunk of read(blob)) {

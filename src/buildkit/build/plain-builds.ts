@@ -3,12 +3,12 @@ import type { Readable } from 'node:stream'
 import { StatusResponse } from '#proto/buildkit'
 import { ShoalError, unlessAborted } from '../../common/index.js'
 import type { Digest } from '../../runtime/index.js'
-import type { BuildKit, PlainBuild } from '../contract.js'
+import type { BuildKit, HttpBuild } from '../contract.js'
 import type { Build } from './build.js'
 import type { Builds } from './builds.js'
 
 /** Passes a tar from the request that brings it to the build that takes it. Either may come first. */
-class Handover {
+class PendingUpload {
   readonly body: Promise<Readable>
   readonly taken: Promise<void>
   give: (body: Readable) => void = () => {}
@@ -25,15 +25,15 @@ class Handover {
 }
 
 /** Builds for clients that have a session but speak no gRPC to the engine (`POST /build?version=2`). */
-export class PlainBuilds {
+export class HttpBuilds {
   readonly #running = new Map<string, Build>()
-  readonly #handovers = new Map<string, Handover>()
+  readonly #uploads = new Map<string, PendingUpload>()
 
   constructor(private readonly builds: Builds) {}
 
-  async build(request: PlainBuild, { onStatus, signal }: Parameters<BuildKit['build']>[1]): Promise<Digest | null> {
+  async build(request: HttpBuild, { onStatus, signal }: Parameters<BuildKit['build']>[1]): Promise<Digest | null> {
     const { id } = request
-    const handover = request.isUploaded ? this.#handover(id) : null
+    const handover = request.isUploaded ? this.#pendingUpload(id) : null
     const wanted = {
       ref: randomUUID(),
       isInternal: false,
@@ -47,7 +47,7 @@ export class PlainBuilds {
       inputs: {},
       body: handover?.body ?? null,
     }
-    const told = this.builds.progressOf(wanted.ref).read((part) => onStatus(StatusResponse.encode(part)), signal)
+    const streaming = this.builds.progressOf(wanted.ref).read((part) => onStatus(StatusResponse.encode(part)), signal)
     let stop = (): void => {}
     try {
       return await this.builds.run(wanted, async (build) => {
@@ -62,19 +62,19 @@ export class PlainBuilds {
     } finally {
       signal.removeEventListener('abort', stop)
       this.#running.delete(id)
-      this.#handovers.delete(id)
+      this.#uploads.delete(id)
       handover?.finish()
-      await told
+      await streaming
     }
   }
 
   async upload(id: string, body: Readable, signal: AbortSignal): Promise<void> {
-    const handover = this.#handover(id)
+    const handover = this.#pendingUpload(id)
     handover.give(body)
     try {
       await unlessAborted(handover.taken, signal)
     } finally {
-      this.#handovers.delete(id)
+      this.#uploads.delete(id)
     }
   }
 
@@ -82,9 +82,9 @@ export class PlainBuilds {
     this.#running.get(id)?.abort(cancelled())
   }
 
-  #handover(id: string): Handover {
-    const handover = this.#handovers.get(id) ?? new Handover()
-    this.#handovers.set(id, handover)
+  #pendingUpload(id: string): PendingUpload {
+    const handover = this.#uploads.get(id) ?? new PendingUpload()
+    this.#uploads.set(id, handover)
     return handover
   }
 }

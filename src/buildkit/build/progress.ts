@@ -10,12 +10,12 @@ import type { BuildFile, BuildWarning } from '../../build/graph.js'
 import type { BuildProgress, Vertex, VertexStatus } from '../../build/progress.js'
 import type { Clock, Timer } from '../../common/index.js'
 import { timestamp } from '../wire/timestamp.js'
-import { KeptProgress, type Reported, statusParts } from './kept-progress.js'
+import { ProgressLog, type ProgressSnapshot, statusParts } from './kept-progress.js'
 
 /** Clients redraw at most ten times a second. */
-const SEND_EVERY_MS = 100
+const SEND_INTERVAL_MS = 100
 /** The most output that is buffered for a slow reader. The rest is dropped, with a notice. */
-const WAITING_BYTES_MAX = 8 * 1024 * 1024
+const PENDING_BYTES_MAX = 8 * 1024 * 1024
 const CLIPPED = '\n[output clipped: it came faster than the client reads]\n'
 
 /** Receives one progress message, and resolves when it can take more. */
@@ -29,21 +29,21 @@ export class Progress implements BuildProgress {
   readonly #vertices = new Map<string, VertexRecord>()
   /** When each step that has not ended began. */
   readonly #begun = new Map<string, Timestamp>()
-  #waiting = new Waiting()
-  #kept = new KeptProgress()
+  #pending = new PendingProgress()
+  #log = new ProgressLog()
   readonly #readers = new Set<StatusReader>()
   #timer: Timer | null = null
   #sentAt = Number.NEGATIVE_INFINITY
   #sending: Promise<void> = Promise.resolve()
   #isSending = false
-  #isOver = false
+  #isFinished = false
   #wasRead = false
   readonly #ends = new Set<() => void>()
 
   constructor(private readonly clock: Clock) {}
 
   get isUntouched(): boolean {
-    return this.#vertices.size === 0 && !this.#isOver
+    return this.#vertices.size === 0 && !this.#isFinished
   }
 
   /**
@@ -81,9 +81,9 @@ export class Progress implements BuildProgress {
       started,
       completed: isDone ? now : null,
     })
-    this.#waiting.statuses.set(key, status)
-    this.#kept.statuses.set(key, status)
-    this.#plan()
+    this.#pending.statuses.set(key, status)
+    this.#log.statuses.set(key, status)
+    this.#scheduleFlush()
   }
 
   log(vertex: string, stream: 'stdout' | 'stderr', data: Uint8Array): void {
@@ -91,13 +91,13 @@ export class Progress implements BuildProgress {
       ...{ vertex, stream: stream === 'stdout' ? 1 : 2, message: data },
       timestamp: this.#now(),
     })
-    this.#kept.addLog(log)
-    const waiting = this.#waiting
+    this.#log.addLog(log)
+    const waiting = this.#pending
     if (waiting.isClipped) return
     waiting.logBytes += data.length
-    waiting.isClipped = waiting.logBytes > WAITING_BYTES_MAX
+    waiting.isClipped = waiting.logBytes > PENDING_BYTES_MAX
     waiting.logs.push(waiting.isClipped ? { ...log, message: Buffer.from(CLIPPED) } : log)
-    this.#plan()
+    this.#scheduleFlush()
   }
 
   warn(vertex: string, warning: BuildWarning, file: BuildFile): void {
@@ -120,32 +120,32 @@ export class Progress implements BuildProgress {
   }
 
   addWarning(warning: VertexWarning): void {
-    this.#waiting.warnings.push(warning)
-    this.#kept.addWarning(warning)
-    this.#plan()
+    this.#pending.warnings.push(warning)
+    this.#log.addWarning(warning)
+    this.#scheduleFlush()
   }
 
   /** Passes the progress to a reader. Resolves when it has taken the last part, or when the signal aborts. */
   async read(reader: StatusReader, signal: AbortSignal): Promise<void> {
     // The first reader gets everything from what was collected.
-    if (this.#wasRead) await this.#catchUp(reader)
+    if (this.#wasRead) await this.#replay(reader)
     this.#wasRead = true
     this.#readers.add(reader)
-    this.#plan()
+    this.#scheduleFlush()
     await new Promise<void>((resolve) => {
       this.#ends.add(resolve)
       signal.addEventListener('abort', () => resolve(), { once: true })
-      if (signal.aborted || this.#isOver) resolve()
+      if (signal.aborted || this.#isFinished) resolve()
     })
     if (!signal.aborted) await this.#flush()
     this.#readers.delete(reader)
   }
 
   /** Replays to a late reader what the others have received. */
-  #catchUp(reader: StatusReader): Promise<void> {
+  #replay(reader: StatusReader): Promise<void> {
     // Serialized with the regular sends, so that each entry is sent once.
     this.#sending = this.#sending.then(async () => {
-      const { logs, warnings } = this.#waiting
+      const { logs, warnings } = this.#pending
       const later = new Set(logs)
       const all = this.#reported()
       this.#readers.add(reader)
@@ -159,15 +159,15 @@ export class Progress implements BuildProgress {
     return this.#sending
   }
 
-  #reported(): Reported {
-    const { statuses, logs, warnings } = this.#kept
+  #reported(): ProgressSnapshot {
+    const { statuses, logs, warnings } = this.#log
     return { vertexes: this.vertices, statuses: statuses.values(), logs, warnings }
   }
 
   /** Hands over what the build reported, once it has ended: the last state of each part, and the end of long output. */
-  takeReported(): Reported {
+  takeReported(): ProgressSnapshot {
     const reported = this.#reported()
-    this.#kept = new KeptProgress()
+    this.#log = new ProgressLog()
     return reported
   }
 
@@ -175,19 +175,19 @@ export class Progress implements BuildProgress {
   finish(error = 'context canceled'): void {
     // Clients would show a step without an end as running for ever.
     for (const [id, vertex] of this.#vertices) if (!vertex.completed) this.end(id, { isCached: false, error })
-    this.#isOver = true
+    this.#isFinished = true
     for (const end of this.#ends) end()
   }
 
   #change(vertex: VertexRecord): void {
     this.#vertices.set(vertex.digest, vertex)
-    this.#waiting.vertices.push(vertex)
-    this.#plan()
+    this.#pending.vertices.push(vertex)
+    this.#scheduleFlush()
   }
 
-  #plan(): void {
+  #scheduleFlush(): void {
     if (this.#timer || this.#isSending || this.#readers.size === 0) return
-    const wait = Math.max(0, this.#sentAt + SEND_EVERY_MS - this.clock.monotonic())
+    const wait = Math.max(0, this.#sentAt + SEND_INTERVAL_MS - this.clock.monotonic())
     this.#timer = this.clock.after(wait, () => void this.#flush())
   }
 
@@ -196,14 +196,14 @@ export class Progress implements BuildProgress {
     this.#timer?.cancel()
     this.#timer = null
     this.#sending = this.#sending.then(async () => {
-      const parts = this.#waiting.take()
+      const parts = this.#pending.take()
       if (parts.length === 0 || this.#readers.size === 0) return
-      this.#waiting = new Waiting()
+      this.#pending = new PendingProgress()
       this.#isSending = true
       for (const part of parts) await Promise.all([...this.#readers].map((reader) => reader(part).catch(() => {})))
       this.#isSending = false
       this.#sentAt = this.clock.monotonic()
-      if (!this.#waiting.isEmpty) this.#plan()
+      if (!this.#pending.isEmpty) this.#scheduleFlush()
     })
     return this.#sending
   }
@@ -213,7 +213,7 @@ export class Progress implements BuildProgress {
   }
 }
 
-class Waiting {
+class PendingProgress {
   readonly vertices: VertexRecord[] = []
   /** By id, as only the last status of each counts. */
   readonly statuses = new Map<string, VertexStatusRecord>()

@@ -17,17 +17,17 @@ export interface ProvenanceFacts {
 }
 
 /** Options that do not affect the result, or that are recorded elsewhere. */
-const UNTOLD = new Set(['cgroup-parent', 'image-resolve-mode', 'platform', 'cache-imports', 'filename', 'context'])
+const OMITTED_ATTRIBUTES = new Set(['cgroup-parent', 'image-resolve-mode', 'platform', 'cache-imports', 'filename', 'context'])
 
 /** Hides passwords in URLs. */
 export const withoutPassword = (text: string): string => text.replace(/\b([a-z][a-z+]*:\/\/)[^/@\s"']*@/gi, '$1xxxxx@')
 
 function argsOf({ attributes }: ProvenanceFacts, isMin: boolean): Record<string, string> {
-  const told = Object.entries(attributes).filter(([key]) => {
-    if (UNTOLD.has(key) || /^(?:attest|vcs|input-metadata|sharedkey):/.test(key)) return false
+  const recorded = Object.entries(attributes).filter(([key]) => {
+    if (OMITTED_ATTRIBUTES.has(key) || /^(?:attest|vcs|input-metadata|sharedkey):/.test(key)) return false
     return !(isMin && /^(?:build-arg|label):/.test(key))
   })
-  return Object.fromEntries(told.map(([key, value]) => [key, withoutPassword(value)]))
+  return Object.fromEntries(recorded.map(([key, value]) => [key, withoutPassword(value)]))
 }
 
 const digestSet = (digest: string): object => {
@@ -175,7 +175,7 @@ export function provenanceOf(facts: ProvenanceFacts, request: ProvenanceRequest)
   return request.version === 'v1' ? asVersion1(common) : asVersion02(common)
 }
 
-interface Parts extends ProvenanceFacts {
+interface PredicateInput extends ProvenanceFacts {
   readonly request: ProvenanceRequest
   readonly configSource: { readonly uri?: string; readonly path: string }
   readonly parameters: object
@@ -186,7 +186,7 @@ interface Parts extends ProvenanceFacts {
   readonly times: { readonly started: string; readonly finished: string }
 }
 
-const asVersion1 = (p: Parts): Statement => ({
+const asVersion1 = (p: PredicateInput): Statement => ({
   _type: 'https://in-toto.io/Statement/v1',
   predicateType: 'https://slsa.dev/provenance/v1',
   predicate: {
@@ -211,7 +211,7 @@ const asVersion1 = (p: Parts): Statement => ({
   },
 })
 
-const asVersion02 = (p: Parts): Statement => ({
+const asVersion02 = (p: PredicateInput): Statement => ({
   _type: 'https://in-toto.io/Statement/v0.1',
   predicateType: 'https://slsa.dev/provenance/v0.2',
   predicate: {

@@ -11,7 +11,7 @@ import type {
 import { ShoalError, unimplemented } from '../../common/index.js'
 
 /** Values of `requestid`: frontend subrequests, which inspect a build file instead of building it. */
-const REQUESTS = [
+const SUBREQUESTS = [
   ['frontend.lint', 'Lint Dockerfile', 'result.json'],
   ['frontend.outline', 'Outline of a target: its arguments', 'result.json'],
   ['frontend.targets', 'List of targets', 'result.json'],
@@ -22,13 +22,13 @@ const REQUESTS = [
 const VERSION = '1.0.0'
 
 /** Handles a subrequest. Returns its result as JSON and as text, by file name. @throws unimplemented `request` */
-export async function answerRequest(
+export async function handleSubrequest(
   id: string,
   frontend: Frontend,
   build: { readonly file: BuildFile; readonly options: FrontendOptions; readonly sources: FrontendSources },
 ): Promise<Record<string, Uint8Array>> {
   const { file, options, sources } = build
-  const answer = (document: object, text: string, more: Record<string, string> = {}): Record<string, Uint8Array> =>
+  const respond = (document: object, text: string, more: Record<string, string> = {}): Record<string, Uint8Array> =>
     Object.fromEntries(
       Object.entries({
         'result.json': JSON.stringify(document, null, 2),
@@ -40,23 +40,23 @@ export async function answerRequest(
   switch (id) {
     case 'frontend.lint': {
       const found = await check(frontend.check(file, options, sources))
-      return answer(lintDocument(found, file), lintText(found, file), {
+      return respond(lintDocument(found, file), lintText(found, file), {
         'result.statuscode': found.error || found.warnings.length > 0 ? '1' : '0',
       })
     }
     case 'frontend.outline': {
       const outline = await frontend.outline(file, options, sources)
-      return answer(outlineDocument(outline, file), outlineText(outline))
+      return respond(outlineDocument(outline, file), outlineText(outline))
     }
     case 'frontend.targets': {
       const targets = frontend.targets(file)
-      const told = targets.map(({ isDefault, range, ...t }) => ({
-        ...filled(t),
+      const entries = targets.map(({ isDefault, range, ...t }) => ({
+        ...withoutEmpty(t),
         ...(isDefault ? { default: true } : {}),
         location: locationOf([range]),
       }))
-      return answer(
-        { targets: told, sources: [Buffer.from(file.text).toString('base64')] },
+      return respond(
+        { targets: entries, sources: [Buffer.from(file.text).toString('base64')] },
         table([
           ['TARGET', 'DESCRIPTION'],
           ...targets.map((t) => [[t.name, t.isDefault ? '(default)' : ''].filter(Boolean).join(' '), t.description]),
@@ -64,20 +64,20 @@ export async function answerRequest(
       )
     }
     case 'frontend.subrequests.describe':
-      return answer(
-        REQUESTS.map(([name, description, metadata]) => ({
+      return respond(
+        SUBREQUESTS.map(([name, description, metadata]) => ({
           name,
           version: VERSION,
           type: 'rpc',
           description,
           metadata: [{ name: metadata }, { name: 'result.txt' }],
         })),
-        table([['NAME', 'VERSION', 'DESCRIPTION'], ...REQUESTS.map(([name, text]) => [name, VERSION, text])]),
+        table([['NAME', 'VERSION', 'DESCRIPTION'], ...SUBREQUESTS.map(([name, text]) => [name, VERSION, text])]),
       )
     default:
       throw unimplemented(
         'request',
-        `unknown request "${id}": supported requests are ${REQUESTS.map((r) => r[0]).join(', ')}`,
+        `unknown request "${id}": supported requests are ${SUBREQUESTS.map((r) => r[0]).join(', ')}`,
       )
   }
 }
@@ -104,7 +104,7 @@ const locationOf = (ranges: readonly SourceRange[]): object => ({
 })
 
 /** Leaves out empty texts. */
-const filled = (members: Readonly<Record<string, string>>): object =>
+const withoutEmpty = (members: Readonly<Record<string, string>>): object =>
   Object.fromEntries(Object.entries(members).filter(([, text]) => text !== ''))
 
 const lintDocument = ({ warnings, error }: Checked, file: BuildFile): object => ({
@@ -122,25 +122,25 @@ const lintDocument = ({ warnings, error }: Checked, file: BuildFile): object => 
 function lintText({ warnings, error }: Checked, file: BuildFile): string {
   if (warnings.length === 0 && !error) return 'Check complete, no warnings found.\n'
   const lines = file.text.split('\n')
-  const withPlace = (text: string, [range]: readonly SourceRange[]): string => {
+  const withLocation = (text: string, [range]: readonly SourceRange[]): string => {
     if (!range) return `${text}\n`
-    const meant = lines
+    const excerpt = lines
       .slice(range.start - 1, range.end)
       .map((line, i) => `${String(range.start + i).padStart(4)} | >>> ${line}\n`)
     const rule = '--------------------\n'
-    return `${text}\n${file.name}:${range.start}\n${rule}${meant.join('')}${rule}`
+    return `${text}\n${file.name}:${range.start}\n${rule}${excerpt.join('')}${rule}`
   }
-  const told = warnings.map((w) => `\nWARNING: ${w.rule}${w.url ? ` - ${w.url}` : ''}\n${withPlace(w.text, w.ranges)}`)
-  if (error) told.push(`\nERROR: ${withPlace(error.message, error.ranges)}`)
-  return told.join('')
+  const entries = warnings.map((w) => `\nWARNING: ${w.rule}${w.url ? ` - ${w.url}` : ''}\n${withLocation(w.text, w.ranges)}`)
+  if (error) entries.push(`\nERROR: ${withLocation(error.message, error.ranges)}`)
+  return entries.join('')
 }
 
 const outlineDocument = ({ target, args, secrets, ssh }: Outline, file: BuildFile): object => {
   const needs = (all: Outline['secrets']): object[] =>
     all.map((s) => ({ name: s.name, ...(s.isRequired ? { required: true } : {}), location: locationOf([s.range]) }))
   return {
-    ...filled(target),
-    args: args.map(({ range, name, ...a }) => ({ name, ...filled(a), location: locationOf([range]) })),
+    ...withoutEmpty(target),
+    args: args.map(({ range, name, ...a }) => ({ name, ...withoutEmpty(a), location: locationOf([range]) })),
     secrets: needs(secrets),
     ssh: needs(ssh),
     sources: [Buffer.from(file.text).toString('base64')],

@@ -6,7 +6,7 @@ import { type Clock, notFound } from '../../common/index.js'
 export class BuildResult {
   readonly id = randomUUID()
   #solving: Promise<Solved> | null = null
-  #holders = 1
+  #refCount = 1
 
   constructor(
     readonly plan: Plan,
@@ -24,13 +24,13 @@ export class BuildResult {
 
   /** Keeps the result for another build, until that build calls the returned function. */
   hold(): () => void {
-    this.#holders++
+    this.#refCount++
     return () => this.release()
   }
 
   /** The result's own build calls this once, and so does each holder. */
   release(): void {
-    if (--this.#holders > 0) return
+    if (--this.#refCount > 0) return
     this.#solving?.then(
       (solved) => solved.release(),
       () => {},
@@ -60,13 +60,13 @@ export const platformId = ({ platform }: Plan): string => platformText(normalPla
 /**
  * How long results stay after their build. Other targets of the same call may take them over just after it has ended.
  */
-const KEEP_MS = 10_000
+const RESULT_TTL_MS = 10_000
 
 /** All results of all builds that may still be asked for. */
 export class Results {
   readonly #all = new Map<string, BuildResult>()
   /** Results whose build has ended. */
-  readonly #left = new Set<BuildResult>()
+  readonly #expiring = new Set<BuildResult>()
 
   constructor(private readonly clock: Clock) {}
 
@@ -83,18 +83,18 @@ export class Results {
   }
 
   /** Marks a result as one whose build has ended. It is dropped some seconds later. */
-  leave(result: BuildResult): void {
-    this.#left.add(result)
-    this.clock.after(KEEP_MS, () => this.#drop(result))
+  expire(result: BuildResult): void {
+    this.#expiring.add(result)
+    this.clock.after(RESULT_TTL_MS, () => this.#drop(result))
   }
 
   /** Drops the results of ended builds at once, so that disk usage and prune do not see their cache as in use. */
-  dropLeft(): void {
-    for (const result of this.#left) this.#drop(result)
+  dropExpiring(): void {
+    for (const result of this.#expiring) this.#drop(result)
   }
 
   #drop(result: BuildResult): void {
-    this.#left.delete(result)
+    this.#expiring.delete(result)
     if (this.#all.delete(result.id)) result.release()
   }
 }

@@ -15,9 +15,9 @@ import { fileText, invalid, isKind, ShoalError } from '../../common/index.js'
 import { type ImagePlatform, type ImageService, parseReference, withDefaultTag } from '../../runtime/index.js'
 import { ClientFiles, readWithin } from './client-files.js'
 import { isTrue } from './image-options.js'
-import { takeLayout } from './layout-image.js'
+import { importLayout } from './layout-image.js'
 import type { BuildResult } from './result.js'
-import type { OwnSteps } from './steps.js'
+import type { InternalSteps } from './steps.js'
 
 const BUILD_FILE_BYTES_MAX = 16 * 1024 * 1024
 const DEFAULT_NAME = 'Dockerfile'
@@ -25,7 +25,7 @@ const DEFAULT_NAME = 'Dockerfile'
 /** What the sources of one plan need. */
 export interface SourceOptions {
   readonly client: BuildClient
-  readonly steps: OwnSteps
+  readonly steps: InternalSteps
   readonly images: Pick<ImageService, 'get' | 'describe'>
   /** The directory for temporary files. */
   readonly dir: string
@@ -94,7 +94,7 @@ export class BuildSources implements FrontendSources {
     const image =
       this.#images.get(key) ??
       this.o.steps.run(`[internal] load oci-layout ${place.replace(/^[^:@]*/, '')}`, async () => {
-        const { id, release } = await takeLayout(place, platform, this.o)
+        const { id, release } = await importLayout(place, platform, this.o)
         this.#held.push(release)
         return { reference: id, manifest: null, id, config: (await this.o.images.get(id)).config }
       })

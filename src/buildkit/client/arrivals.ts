@@ -1,31 +1,31 @@
 import { type Clock, unlessAborted } from '../../common/index.js'
 
 /** How long to wait for a client's session or build. Its connections and calls arrive in any order. */
-const WAIT_MS = 10_000
+const TIMEOUT_MS = 10_000
 
 /** Lets callers wait, by name, for a session or build that a client is about to open. */
-export class Arrivals {
+export class KeyedWaiters {
   readonly #waiting = new Map<string, Set<() => void>>()
 
   constructor(private readonly clock: Clock) {}
 
-  tell(name: string): void {
+  notify(name: string): void {
     for (const wake of this.#waiting.get(name) ?? []) wake()
   }
 
   /** Waits until `notify` is called for the name or `TIMEOUT_MS` have passed, and returns the result of `lookup`. */
-  async wait<T>(name: string, look: () => T, signal?: AbortSignal): Promise<T> {
+  async wait<T>(name: string, lookup: () => T, signal?: AbortSignal): Promise<T> {
     const waiting = this.#waiting.get(name) ?? new Set()
     this.#waiting.set(name, waiting)
     let wake = (): void => {}
-    const told = new Promise<void>((resolve) => {
+    const notified = new Promise<void>((resolve) => {
       wake = resolve
     })
     waiting.add(wake)
-    const timer = this.clock.after(WAIT_MS, wake)
+    const timer = this.clock.after(TIMEOUT_MS, wake)
     try {
-      await (signal ? unlessAborted(told, signal) : told)
-      return look()
+      await (signal ? unlessAborted(notified, signal) : notified)
+      return lookup()
     } finally {
       timer.cancel()
       waiting.delete(wake)

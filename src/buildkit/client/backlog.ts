@@ -7,7 +7,7 @@ import { newObjectId } from '../../common/index.js'
 const CHUNK = 4096
 
 /** A queue that spills its middle to a file, so that it can hold any number of items. */
-export class Backlog<T> {
+export class DiskQueue<T> {
   #first: readonly T[] = []
   #at = 0
   #last: T[] = []

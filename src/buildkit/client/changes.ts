@@ -1,10 +1,10 @@
 import { rm } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { type FileStat, Packet, PacketType } from '#proto/buildkit'
-import type { KeptCopy } from '../../build/client.js'
+import type { CachedCopy } from '../../build/client.js'
 import { rawPath } from '../wire/file-stat.js'
-import { comparePaths, FileList, keptEntry, type ListedEntry, rawName, toKeep } from './file-list.js'
-import { type KeptList, KeptListWriter } from './kept-list.js'
+import { comparePaths, FileList, decodeEntry, type ListedEntry, rawName, toCachedEntry } from './file-list.js'
+import { type CachedList, CachedListWriter } from './kept-list.js'
 
 /**
  * How many rewritten files of the old copy are remembered, to renew the hard links to them. If there are more, all hard
@@ -12,10 +12,10 @@ import { type KeptList, KeptListWriter } from './kept-list.js'
  */
 const REPLACED_MAX = 10_000
 
-type Place = Awaited<ReturnType<KeptCopy['open']>>
+type OpenedCopy = Awaited<ReturnType<CachedCopy['open']>>
 
 /** Brings the copy up to date. */
-export interface ChangeTaker {
+export interface ChangeHandler {
   /** Handles a directory's own metadata. Its contents are reported separately. */
   folder(entry: ListedEntry): void
   /** Handles any other entry. */
@@ -31,54 +31,54 @@ export class Changes {
   /** The next entry of the earlier list: null after the last one, undefined if it was not read yet. */
   #old: ListedEntry | null | undefined
   /** A directory of the old copy that is being replaced. Its contents go with it, and must not be removed by name. */
-  #goneFolder: string | null = null
+  #removedDir: string | null = null
   readonly #replaced = new Set<string>()
   /** How many bytes of the earlier list the new one begins with. */
   #sameBytes = 0
-  #place: Promise<Place> | null = null
-  #newList: KeptListWriter | null = null
-  #isWhole = false
+  #opened: Promise<OpenedCopy> | null = null
+  #newList: CachedListWriter | null = null
+  #isComplete = false
 
   constructor(
-    private readonly copy: KeptCopy,
+    private readonly copy: CachedCopy,
     /** The list in the file `copy.before`. */
-    private readonly before: KeptList | null,
+    private readonly before: CachedList | null,
   ) {}
 
   /** Whether the client has listed everything. */
-  get isWhole(): boolean {
-    return this.#isWhole
+  get isComplete(): boolean {
+    return this.#isComplete
   }
 
   get isEmpty(): boolean {
-    return this.#place === null
+    return this.#opened === null
   }
 
   /** Opens the copy for writing, if it is not open yet. */
-  open(): Promise<Place> {
-    this.#place ??= this.#begin()
-    return this.#place
+  open(): Promise<OpenedCopy> {
+    this.#opened ??= this.#begin()
+    return this.#opened
   }
 
-  async #begin(): Promise<Place> {
+  async #begin(): Promise<OpenedCopy> {
     const place = await this.copy.open()
     const same = this.#sameBytes > 0 ? { path: this.copy.before!, bytes: this.#sameBytes } : null
-    if (place.list !== null) this.#newList = await KeptListWriter.begin(place.list, same)
+    if (place.list !== null) this.#newList = await CachedListWriter.begin(place.list, same)
     return place
   }
 
   /** Takes messages of the client's list, beginning at `from`. Returns the position of the first other message. */
-  async take(messages: readonly Buffer[], from: number, taker: ChangeTaker): Promise<number> {
+  async take(messages: readonly Buffer[], from: number, handler: ChangeHandler): Promise<number> {
     let at = from
-    while (!this.#isWhole) {
-      at = await this.#passSame(messages, at)
+    while (!this.#isComplete) {
+      at = await this.#skipUnchanged(messages, at)
       const message = messages[at]
       if (!message) break
       const { type, stat } = Packet.decode(message)
       if (type !== PacketType.STAT) break
       at++
-      if (stat) await this.#takeEntry(stat, message, taker)
-      else await this.#end(taker)
+      if (stat) await this.#handleEntry(stat, message, handler)
+      else await this.#end(handler)
     }
     await this.#newList?.flush()
     return at
@@ -88,82 +88,82 @@ export class Changes {
     await this.#newList?.close()
   }
 
-  async #end(taker: ChangeTaker): Promise<void> {
-    await this.#passOld(null, taker)
+  async #end(handler: ChangeHandler): Promise<void> {
+    await this.#advanceOld(null, handler)
     // A first copy is needed even if it is empty.
     if (!this.before) await this.open()
     await this.#newList?.finish()
-    this.#isWhole = true
+    this.#isComplete = true
   }
 
   /** Skips messages that are the same as in the earlier list. They are not decoded. Returns the position after them. */
-  async #passSame(messages: readonly Buffer[], from: number): Promise<number> {
+  async #skipUnchanged(messages: readonly Buffer[], from: number): Promise<number> {
     const { before } = this
-    if (!before || this.#old !== undefined || this.#goneFolder !== null) return from
+    if (!before || this.#old !== undefined || this.#removedDir !== null) return from
     let at = from
     for (; at < messages.length; at++) {
       while (!before.isReady) await before.fill()
       const same = before.same(messages[at]!, this.#replaced.size === 0)
       if (!same) break
       this.#list.pass(same)
-      if (!this.#place) this.#sameBytes = before.passed
+      if (!this.#opened) this.#sameBytes = before.offset
       this.#newList?.add(same)
     }
     return at
   }
 
-  async #takeEntry(stat: FileStat, message: Buffer, taker: ChangeTaker): Promise<void> {
-    const old = await this.#passOld(rawName(stat.path), taker)
+  async #handleEntry(stat: FileStat, message: Buffer, handler: ChangeHandler): Promise<void> {
+    const old = await this.#advanceOld(rawName(stat.path), handler)
     const entry = this.#list.add(stat)
     const isSame = old !== null && this.#isSame(entry, old)
     if (!isSame) await this.open()
-    else if (!this.#place) this.#sameBytes = this.before!.passed
-    this.#newList?.add(toKeep(entry, message))
-    if (!isSame) this.#touch(taker)
+    else if (!this.#opened) this.#sameBytes = this.before!.offset
+    this.#newList?.add(toCachedEntry(entry, message))
+    if (!isSame) this.#touch(handler)
     if (entry.kind === 'folder') {
-      if (!isSame) taker.folder(entry)
+      if (!isSame) handler.folder(entry)
       this.#list.enter({ entry, isWritten: !isSame })
       return
     }
-    if (old?.kind === 'folder') this.#goneFolder = `${old.path}/`
+    if (old?.kind === 'folder') this.#removedDir = `${old.path}/`
     if (isSame) return
     if (old && this.#replaced.size < REPLACED_MAX) this.#replaced.add(entry.path)
-    await taker.other(entry)
+    await handler.other(entry)
   }
 
   /**
    * Reads the earlier list up to a path and returns its entry there, if it has one. Entries before the path are removed,
    * since the client does not have them. Null reads to the end.
    */
-  async #passOld(path: string | null, taker: ChangeTaker): Promise<ListedEntry | null> {
+  async #advanceOld(path: string | null, handler: ChangeHandler): Promise<ListedEntry | null> {
     for (;;) {
       if (this.#old === undefined) {
         const kept = (await this.before?.next()) ?? null
-        this.#old = kept && keptEntry(kept.raw)
+        this.#old = kept && decodeEntry(kept.raw)
       }
       const old = this.#old
       if (old === null) return null
-      const isGone = this.#goneFolder !== null && old.path.startsWith(this.#goneFolder)
-      if (!isGone) this.#goneFolder = null
+      const isGone = this.#removedDir !== null && old.path.startsWith(this.#removedDir)
+      if (!isGone) this.#removedDir = null
       const order = path === null ? -1 : comparePaths(old.path, path)
       if (order > 0 && !isGone) return null
       this.#old = undefined
       if (isGone) continue
       if (order === 0) return old
       // The entry is in a directory that both sides have, so no symlink can redirect its removal.
-      if (old.kind === 'folder') this.#goneFolder = `${old.path}/`
+      if (old.kind === 'folder') this.#removedDir = `${old.path}/`
       const { into } = await this.open()
-      this.#touch(taker)
+      this.#touch(handler)
       await rm(rawPath(into, old.path), { recursive: true })
     }
   }
 
   /** Records that the contents of the last entry's directory change. */
-  #touch(taker: ChangeTaker): void {
+  #touch(handler: ChangeHandler): void {
     const { folder } = this.#list
     if (!folder || folder.isWritten) return
     folder.isWritten = true
-    taker.folder(folder.entry)
+    handler.folder(folder.entry)
   }
 
   /** Compares the contents of two messages, which can be encoded differently. */

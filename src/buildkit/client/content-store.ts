@@ -5,7 +5,7 @@ import type { Descriptor, Digest } from '../../runtime/index.js'
 import type { CallMetadata } from '../wire/exchange.js'
 import type { Session } from './sessions.js'
 
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 
 /** A content store that the client offers for one build. */
 export class SessionStore implements ContentStore {
@@ -38,27 +38,27 @@ export class SessionStore implements ContentStore {
   ): Promise<void> {
     this.#check()
     const call = this.session.connection.open(Content.Write, this.#metadata, this.signal)
-    const say = (request: Partial<WriteBlobRequest>): Promise<void> => call.send(WriteBlobRequest.create(request))
-    const answers = call[Symbol.asyncIterator]()
+    const sendRequest = (request: Partial<WriteBlobRequest>): Promise<void> => call.send(WriteBlobRequest.create(request))
+    const responses = call[Symbol.asyncIterator]()
     try {
-      await say({ action: WriteAction.ASK, ref: `shoal-${digest}`, total: size, expected: digest })
+      await sendRequest({ action: WriteAction.ASK, ref: `shoal-${digest}`, total: size, expected: digest })
       // If the client has the blob already it refuses at once, and the contents need not be read.
-      await answers.next()
+      await responses.next()
       const send = async (): Promise<void> => {
         let offset = 0
         for await (const chunk of content())
-          for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
-            const data = chunk.subarray(at, at + PIECE_BYTES)
-            await say({ action: WriteAction.ADD, offset, data })
+          for (let at = 0; at < chunk.length; at += CHUNK_BYTES) {
+            const data = chunk.subarray(at, at + CHUNK_BYTES)
+            await sendRequest({ action: WriteAction.ADD, offset, data })
             offset += data.length
           }
-        await say({ action: WriteAction.COMMIT, total: size, offset, expected: digest })
+        await sendRequest({ action: WriteAction.COMMIT, total: size, offset, expected: digest })
         call.end()
       }
-      const hear = async (): Promise<void> => {
-        while (!(await answers.next()).done);
+      const drainResponses = async (): Promise<void> => {
+        while (!(await responses.next()).done);
       }
-      await Promise.all([send(), hear()])
+      await Promise.all([send(), drainResponses()])
     } catch (caught) {
       call.cancel()
       if (!isKind(caught, 'conflict')) throw caught

@@ -1,7 +1,7 @@
 import { type FileStat, Packet } from '#proto/buildkit'
 import { invalid, type ShoalError } from '../../common/index.js'
 import { type FileKind, kindOf, permissionsOf } from '../wire/file-mode.js'
-import type { KeptEntry } from './kept-list.js'
+import type { CachedEntry } from './kept-list.js'
 import type { FileProperties } from './tar-writer.js'
 
 /** An entry of the client's list. Names are bytes, each as one character. */
@@ -13,17 +13,17 @@ export interface ListedEntry extends FileProperties {
 }
 
 /** An ancestor directory of the last entry. */
-export interface ListedFolder {
+export interface ListedDirectory {
   readonly entry: ListedEntry
   /** Whether the directory's own entry was written already, so that later changes in it do not change its mtime. */
   isWritten: boolean
 }
 
 /** An ancestor directory of the last entry. Its message is only decoded when something changes in it. */
-interface Above {
+interface Ancestor {
   readonly depth: number
   readonly raw: Buffer | null
-  folder: ListedFolder | null
+  folder: ListedDirectory | null
 }
 
 /** Linux has no longer paths and names (PATH_MAX, NAME_MAX). */
@@ -32,7 +32,7 @@ const PATH_BYTES_MAX = 4096
 const ENTRIES_MAX = 10_000_000
 
 /** Matches a path with an empty part, "." or "..", or with a NUL, which no name can have. */
-const LEADS_OUT = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
+const UNSAFE_PATH = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
 
 const SLASH = '/'.charCodeAt(0)
 
@@ -60,10 +60,10 @@ const entryOf = (stat: FileStat, id: number): ListedEntry => ({
 })
 
 /** The entry that a message of an earlier list describes. */
-export const keptEntry = (raw: Uint8Array): ListedEntry => entryOf(Packet.decode(raw).stat!, -1)
+export const decodeEntry = (raw: Uint8Array): ListedEntry => entryOf(Packet.decode(raw).stat!, -1)
 
 /** An entry as the next transfer has to know it. */
-export const toKeep = ({ path, kind, target }: ListedEntry, raw: Buffer): KeptEntry => ({
+export const toCachedEntry = ({ path, kind, target }: ListedEntry, raw: Buffer): CachedEntry => ({
   raw,
   depth: path.split('/').length - 1,
   kind: kind === 'folder' ? 'folder' : kind === 'file' && target !== '' ? 'hardLink' : 'other',
@@ -75,20 +75,20 @@ export const toKeep = ({ path, kind, target }: ListedEntry, raw: Buffer): KeptEn
  */
 export class FileList {
   /** The ancestors of the last entry, the outermost first. */
-  readonly #above: Above[] = []
+  readonly #ancestors: Ancestor[] = []
   /** The path of the last entry, or its message. */
   #last: string | Buffer = ''
   #count = 0
 
   /** The directory that the last entry is, or is in; null at the top. */
-  get folder(): ListedFolder | null {
-    const above = this.#above.at(-1)
+  get folder(): ListedDirectory | null {
+    const above = this.#ancestors.at(-1)
     if (!above) return null
-    above.folder ??= { entry: keptEntry(above.raw!), isWritten: false }
+    above.folder ??= { entry: decodeEntry(above.raw!), isWritten: false }
     return above.folder
   }
 
-  #number(): number {
+  #nextId(): number {
     if (this.#count >= ENTRIES_MAX)
       throw bad(`it has more than ${ENTRIES_MAX} files: name what is not needed in .dockerignore`)
     return this.#count++
@@ -96,35 +96,35 @@ export class FileList {
 
   /** Checks the next entry. @throws invalid `badFileList` */
   add(stat: FileStat): ListedEntry {
-    const entry = entryOf(stat, this.#number())
+    const entry = entryOf(stat, this.#nextId())
     const { id, path, kind, target } = entry
     if (path.length > PATH_BYTES_MAX)
-      throw bad(`the name "${shown(path.slice(0, 100))}..." is ${path.length} bytes long`)
-    if (LEADS_OUT.test(path)) throw bad(`"${shown(path)}" is not a path inside the directory`)
-    const last = typeof this.#last === 'string' ? this.#last : keptEntry(this.#last).path
+      throw bad(`the name "${displayPath(path.slice(0, 100))}..." is ${path.length} bytes long`)
+    if (UNSAFE_PATH.test(path)) throw bad(`"${displayPath(path)}" is not a path inside the directory`)
+    const last = typeof this.#last === 'string' ? this.#last : decodeEntry(this.#last).path
     const order = id === 0 ? 1 : comparePaths(path, last)
-    if (order <= 0) throw bad(`"${shown(path)}" came ${order === 0 ? 'twice' : `after "${shown(last)}"`}`)
+    if (order <= 0) throw bad(`"${displayPath(path)}" came ${order === 0 ? 'twice' : `after "${displayPath(last)}"`}`)
     this.#last = path
     const parent = path.slice(0, Math.max(0, path.lastIndexOf('/')))
     while (this.folder && this.folder.entry.path !== parent && !parent.startsWith(`${this.folder.entry.path}/`))
-      this.#above.pop()
+      this.#ancestors.pop()
     if ((this.folder?.entry.path ?? '') !== parent)
-      throw bad(`"${shown(path)}" was sent without its parent directory "${shown(parent)}"`)
-    if (kind === 'file' && target !== '' && (LEADS_OUT.test(target) || comparePaths(target, path) >= 0))
-      throw bad(`"${shown(path)}" is a hard link to "${shown(target)}", which was not sent`)
+      throw bad(`"${displayPath(path)}" was sent without its parent directory "${displayPath(parent)}"`)
+    if (kind === 'file' && target !== '' && (UNSAFE_PATH.test(target) || comparePaths(target, path) >= 0))
+      throw bad(`"${displayPath(path)}" is a hard link to "${displayPath(target)}", which was not sent`)
     return entry
   }
 
   /** Records a directory that may contain the next entries. */
-  enter(folder: ListedFolder): void {
-    this.#above.push({ depth: folder.entry.path.split('/').length - 1, raw: null, folder })
+  enter(folder: ListedDirectory): void {
+    this.#ancestors.push({ depth: folder.entry.path.split('/').length - 1, raw: null, folder })
   }
 
   /** Notes an entry that is just as in an earlier list. It was checked then. */
-  pass({ raw, depth, kind }: KeptEntry): void {
-    this.#number()
-    while ((this.#above.at(-1)?.depth ?? -1) >= depth) this.#above.pop()
-    if (kind === 'folder') this.#above.push({ depth, raw, folder: null })
+  pass({ raw, depth, kind }: CachedEntry): void {
+    this.#nextId()
+    while ((this.#ancestors.at(-1)?.depth ?? -1) >= depth) this.#ancestors.pop()
+    if (kind === 'folder') this.#ancestors.push({ depth, raw, folder: null })
     this.#last = raw
   }
 }
@@ -134,6 +134,6 @@ export const rawName = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 
 /** A path to show people: its bytes as UTF-8, which most names are. */
-export const shown = (path: string): string => Buffer.from(path, 'latin1').toString('utf8')
+export const displayPath = (path: string): string => Buffer.from(path, 'latin1').toString('utf8')
 
 const bad = (why: string): ShoalError => invalid('badFileList', `the client sent an invalid file list: ${why}`)

@@ -1,14 +1,14 @@
 import { type Codec, FileSync, type Method, Packet, PacketType } from '#proto/buildkit'
-import type { KeptCopy, ReceiveOptions } from '../../build/client.js'
+import type { CachedCopy, ReceiveOptions } from '../../build/client.js'
 import { internal, invalid, type ShoalError } from '../../common/index.js'
 import type { LayerTool } from '../../runtime/index.js'
 import type { ClientCall, ClientConnection } from '../wire/connection.js'
 import type { CallMetadata } from '../wire/exchange.js'
 import type { FileKind } from '../wire/file-mode.js'
-import { Backlog } from './backlog.js'
-import { Changes, type ChangeTaker } from './changes.js'
-import { type ListedEntry, shown } from './file-list.js'
-import { KeptList } from './kept-list.js'
+import { DiskQueue } from './backlog.js'
+import { Changes, type ChangeHandler } from './changes.js'
+import { type ListedEntry, displayPath } from './file-list.js'
+import { CachedList } from './kept-list.js'
 import { SmallTreeWriter } from './small-tree.js'
 import type { TarType } from './tar-writer.js'
 import { TreeWriter } from './tree-writer.js'
@@ -17,7 +17,7 @@ import { TreeWriter } from './tree-writer.js'
 const REQUESTS_MAX = 2000
 const REQUESTED_BYTES_MAX = 8 * 1024 * 1024
 /** The most bytes of small files that are held in memory. Files may have grown a little since they were listed. */
-const HELD_BYTES_MAX = 8 * REQUESTED_BYTES_MAX
+const BUFFERED_BYTES_MAX = 8 * REQUESTED_BYTES_MAX
 /** Larger files are requested last, one by one, and are written as they arrive. */
 const SMALL_BYTES_MAX = 1024 * 1024
 
@@ -30,8 +30,8 @@ const SPECIAL: Partial<Record<FileKind, TarType>> = {
 }
 
 /** Leaves messages undecoded, since most of a list is only compared. */
-const AS_IT_IS = { ...Packet, decode: (bytes: Uint8Array) => bytes } as unknown as Codec<Buffer>
-const DIFF_COPY: Method<Packet, Buffer> = { ...FileSync.DiffCopy, response: AS_IT_IS }
+const RAW_CODEC = { ...Packet, decode: (bytes: Uint8Array) => bytes } as unknown as Codec<Buffer>
+const DIFF_COPY: Method<Packet, Buffer> = { ...FileSync.DiffCopy, response: RAW_CODEC }
 
 type Options = Pick<ReceiveOptions, 'onBytes' | 'signal'> & {
   /** The directory for lists that do not fit into memory. */
@@ -45,7 +45,7 @@ export async function receiveFiles(
   tool: LayerTool,
   o: Options & Pick<ReceiveOptions, 'into' | 'isReadOnce'>,
 ): Promise<void> {
-  const copy: KeptCopy = { before: null, open: async () => ({ into: o.into, list: null }) }
+  const copy: CachedCopy = { before: null, open: async () => ({ into: o.into, list: null }) }
   const call = connection.open(DIFF_COPY, metadata, o.signal)
   await new Transfer(call, new Changes(copy, null), o, (into) => {
     const large = (): TreeWriter => new TreeWriter(tool, into)
@@ -62,10 +62,10 @@ export async function updateFiles(
   connection: ClientConnection,
   metadata: CallMetadata,
   tool: LayerTool,
-  copy: KeptCopy,
+  copy: CachedCopy,
   o: Options,
 ): Promise<boolean> {
-  const before = copy.before === null ? null : await KeptList.open(copy.before)
+  const before = copy.before === null ? null : await CachedList.open(copy.before)
   try {
     const changes = new Changes(copy, before)
     const call = connection.open(DIFF_COPY, metadata, o.signal)
@@ -76,7 +76,7 @@ export async function updateFiles(
   }
 }
 
-interface Coming {
+interface PendingFile {
   readonly entry: ListedEntry
   /** The contents so far. It is empty for a large file, which is written as it arrives. */
   readonly pieces: Uint8Array[]
@@ -84,17 +84,17 @@ interface Coming {
 }
 
 /** Requests the contents of changed files and writes them. Only data in flight is held in memory. */
-class Transfer implements ChangeTaker {
+class Transfer implements ChangeHandler {
   readonly #writer: TreeWriter | SmallTreeWriter
-  readonly #small: Backlog<ListedEntry>
-  readonly #large: Backlog<ListedEntry>
+  readonly #small: DiskQueue<ListedEntry>
+  readonly #large: DiskQueue<ListedEntry>
   /** Hard links are created last, since their targets may still be in flight. */
-  readonly #hardLinks: Backlog<ListedEntry>
-  readonly #coming = new Map<number, Coming>()
-  #comingBytes = 0
+  readonly #hardLinks: DiskQueue<ListedEntry>
+  readonly #pending = new Map<number, PendingFile>()
+  #pendingBytes = 0
   /** Bytes of small files that are not complete. */
-  #heldBytes = 0
-  #isOver = false
+  #bufferedBytes = 0
+  #isDone = false
 
   constructor(
     private readonly call: ClientCall<Packet, Buffer>,
@@ -103,15 +103,15 @@ class Transfer implements ChangeTaker {
     writerFor: (into: () => Promise<string>) => TreeWriter | SmallTreeWriter,
   ) {
     this.#writer = writerFor(async () => (await changes.open()).into)
-    this.#small = new Backlog(o.scratchDir)
-    this.#large = new Backlog(o.scratchDir)
-    this.#hardLinks = new Backlog(o.scratchDir)
+    this.#small = new DiskQueue(o.scratchDir)
+    this.#large = new DiskQueue(o.scratchDir)
+    this.#hardLinks = new DiskQueue(o.scratchDir)
   }
 
   async run(): Promise<void> {
     try {
-      for await (const messages of this.call) await this.#takeAll(messages)
-      if (!this.#isOver) throw internal('transferBroken', 'the client stopped in the middle of its files')
+      for await (const messages of this.call) await this.#handleMessages(messages)
+      if (!this.#isDone) throw internal('transferBroken', 'the client stopped in the middle of its files')
     } catch (caught) {
       this.call.cancel()
       await this.#writer.abandon()
@@ -123,22 +123,22 @@ class Transfer implements ChangeTaker {
     }
   }
 
-  async #takeAll(messages: readonly Buffer[]): Promise<void> {
+  async #handleMessages(messages: readonly Buffer[]): Promise<void> {
     for (let at = 0; at < messages.length; at++) {
       // Contents arrive between the entries of the list.
-      if (!this.changes.isWhole) at = await this.changes.take(messages, at, this)
-      if (at < messages.length) this.#take(Packet.decode(messages[at]!))
+      if (!this.changes.isComplete) at = await this.changes.take(messages, at, this)
+      if (at < messages.length) this.#handlePacket(Packet.decode(messages[at]!))
     }
     await this.#writer.flush()
-    await this.#ask()
-    if (this.#isOver || !this.changes.isWhole || this.#coming.size > 0) return
+    await this.#requestMore()
+    if (this.#isDone || !this.changes.isComplete || this.#pending.size > 0) return
     for (let entry = await this.#hardLinks.peek(); entry; entry = await this.#hardLinks.peek()) {
       this.#writer.special(entry, 'hardLink')
       this.#hardLinks.drop()
       await this.#writer.flush()
     }
     await this.#writer.finish()
-    this.#isOver = true
+    this.#isDone = true
     this.#send(PacketType.END)
   }
 
@@ -158,15 +158,15 @@ class Transfer implements ChangeTaker {
   }
 
   /** Requests as many small files as the limits allow, and then the large ones. */
-  async #ask(): Promise<void> {
-    while (this.#coming.size < REQUESTS_MAX) {
+  async #requestMore(): Promise<void> {
+    while (this.#pending.size < REQUESTS_MAX) {
       const entry = await this.#small.peek()
       if (!entry) break
-      if (this.#coming.size > 0 && this.#comingBytes + entry.size > REQUESTED_BYTES_MAX) return
+      if (this.#pending.size > 0 && this.#pendingBytes + entry.size > REQUESTED_BYTES_MAX) return
       this.#small.drop()
       this.#request(entry)
     }
-    if (!this.changes.isWhole || this.#coming.size > 0) return
+    if (!this.changes.isComplete || this.#pending.size > 0) return
     const entry = await this.#large.peek()
     if (!entry) return
     this.#large.drop()
@@ -175,8 +175,8 @@ class Transfer implements ChangeTaker {
   }
 
   #request(entry: ListedEntry): void {
-    this.#coming.set(entry.id, { entry, pieces: [], bytes: 0 })
-    this.#comingBytes += entry.size
+    this.#pending.set(entry.id, { entry, pieces: [], bytes: 0 })
+    this.#pendingBytes += entry.size
     this.#send(PacketType.REQUEST, entry.id)
   }
 
@@ -185,38 +185,38 @@ class Transfer implements ChangeTaker {
     void this.call.send(Packet.create({ type, id }))
   }
 
-  #take({ type, id, data }: Packet): void {
+  #handlePacket({ type, id, data }: Packet): void {
     if (type === PacketType.ERROR) throw internal('clientFailed', `error from sender: ${Buffer.from(data).toString()}`)
     if (type !== PacketType.DATA) return
-    const coming = this.#coming.get(id)
-    if (!coming) throw internal('transferBroken', `the client sent contents of file ${id}, which were not asked for`)
-    const { entry, pieces } = coming
+    const pending = this.#pending.get(id)
+    if (!pending) throw internal('transferBroken', `the client sent contents of file ${id}, which were not asked for`)
+    const { entry, pieces } = pending
     this.o.onBytes(data.length)
-    if (data.length === 0) this.#endFile(coming)
+    if (data.length === 0) this.#endFile(pending)
     else if (entry.size > SMALL_BYTES_MAX) {
       // Bytes that were appended since the file was listed are left out. The part that existed then is complete.
-      const fits = data.subarray(0, Math.max(0, entry.size - coming.bytes))
-      coming.bytes += fits.length
+      const fits = data.subarray(0, Math.max(0, entry.size - pending.bytes))
+      pending.bytes += fits.length
       this.#writer.add(fits)
     } else {
-      coming.bytes += data.length
-      this.#heldBytes += data.length
-      if (this.#heldBytes > HELD_BYTES_MAX) throw changed(entry, 'grows')
+      pending.bytes += data.length
+      this.#bufferedBytes += data.length
+      if (this.#bufferedBytes > BUFFERED_BYTES_MAX) throw changed(entry, 'grows')
       pieces.push(data)
     }
   }
 
-  #endFile({ entry, pieces, bytes }: Coming): void {
-    this.#coming.delete(entry.id)
-    this.#comingBytes -= entry.size
+  #endFile({ entry, pieces, bytes }: PendingFile): void {
+    this.#pending.delete(entry.id)
+    this.#pendingBytes -= entry.size
     // For files that they cannot read, clients send nothing and report nothing.
     if (bytes === 0 && entry.size > 0)
       throw invalid(
         'unreadable',
-        `the client could not read "${shown(entry.path)}": make it readable for the user who runs the build, or name it in .dockerignore`,
+        `the client could not read "${displayPath(entry.path)}": make it readable for the user who runs the build, or name it in .dockerignore`,
       )
     if (entry.size <= SMALL_BYTES_MAX) {
-      this.#heldBytes -= bytes
+      this.#bufferedBytes -= bytes
       this.#writer.file(entry, pieces)
     } else if (bytes < entry.size) throw changed(entry, 'shrinks')
     else this.#writer.endFile(entry.size)
@@ -226,5 +226,5 @@ class Transfer implements ChangeTaker {
 const changed = (entry: ListedEntry, how: string): ShoalError =>
   invalid(
     'fileChanges',
-    `"${shown(entry.path)}" ${how} while it is sent: build again when nothing writes to it, or name it in .dockerignore`,
+    `"${displayPath(entry.path)}" ${how} while it is sent: build again when nothing writes to it, or name it in .dockerignore`,
   )

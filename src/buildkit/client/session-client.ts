@@ -1,10 +1,10 @@
 import { PassThrough, type Readable, Writable } from 'node:stream'
 import { Auth, Bytes, FileSend, FileSync, Secrets, SSH } from '#proto/buildkit'
-import type { BuildClient, ContentStore, KeptCopy, ReceiveOptions } from '../../build/client.js'
+import type { BuildClient, ContentStore, CachedCopy, ReceiveOptions } from '../../build/client.js'
 import { invalid, isKind, unimplemented } from '../../common/index.js'
 import type { LayerTool, RegistryAuth } from '../../runtime/index.js'
 import type { CallMetadata } from '../wire/exchange.js'
-import { SEND_FOLDER, sendFiles } from '../wire/send-files.js'
+import { SEND_DIRECTORY, sendFiles } from '../wire/send-files.js'
 import { SessionStore } from './content-store.js'
 import { receiveFiles, updateFiles } from './receive-files.js'
 import type { Session } from './sessions.js'
@@ -15,7 +15,7 @@ import { Uploads } from './upload.js'
 const SECRET_BYTES_MAX = 500 * 1024
 /** Clients store credentials for Docker Hub under the host that serves its images. */
 const HUB_HOSTS = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io'])
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 
 /** The client of one build, with its files, secrets and credentials. All calls end with the build's signal. */
 export class SessionClient implements BuildClient {
@@ -38,15 +38,15 @@ export class SessionClient implements BuildClient {
 
   async receive(o: ReceiveOptions): Promise<void> {
     const { tool, dir: scratchDir } = this.o
-    await receiveFiles(this.session.connection, this.#asked(o), tool, { ...o, scratchDir })
+    await receiveFiles(this.session.connection, this.#requestMetadata(o), tool, { ...o, scratchDir })
   }
 
-  async update(copy: KeptCopy, o: Parameters<BuildClient['update']>[1]): Promise<boolean> {
+  async update(copy: CachedCopy, o: Parameters<BuildClient['update']>[1]): Promise<boolean> {
     const { tool, dir: scratchDir } = this.o
-    return updateFiles(this.session.connection, this.#asked(o), tool, copy, { ...o, scratchDir })
+    return updateFiles(this.session.connection, this.#requestMetadata(o), tool, copy, { ...o, scratchDir })
   }
 
-  #asked(o: Parameters<BuildClient['update']>[1]): CallMetadata {
+  #requestMetadata(o: Parameters<BuildClient['update']>[1]): CallMetadata {
     if (!this.session.methods.has(FileSync.DiffCopy.path))
       throw invalid('noFiles', `failed to read directory "${o.folder}": the client session does not provide files`)
     return {
@@ -131,7 +131,7 @@ export class SessionClient implements BuildClient {
     onBytes: (bytes: number) => void = () => {},
     modified: number | null = null,
   ): Promise<void> {
-    const call = this.session.connection.open(SEND_FOLDER, this.#target(exporter), this.#both(signal))
+    const call = this.session.connection.open(SEND_DIRECTORY, this.#target(exporter), this.#combinedSignal(signal))
     await sendFiles(call, treeFiles(root, modified), onBytes)
   }
 
@@ -140,18 +140,18 @@ export class SessionClient implements BuildClient {
   }
 
   async sendFile(exporter: number, content: Readable, signal: AbortSignal): Promise<void> {
-    const call = this.session.connection.open(FileSend.DiffCopy, this.#target(exporter), this.#both(signal))
+    const call = this.session.connection.open(FileSend.DiffCopy, this.#target(exporter), this.#combinedSignal(signal))
     const send = async (): Promise<void> => {
       for await (const piece of content as AsyncIterable<Buffer>)
-        for (let at = 0; at < piece.length; at += PIECE_BYTES)
-          await call.send(Bytes.create({ data: piece.subarray(at, at + PIECE_BYTES) }))
+        for (let at = 0; at < piece.length; at += CHUNK_BYTES)
+          await call.send(Bytes.create({ data: piece.subarray(at, at + CHUNK_BYTES) }))
       call.end()
     }
-    const hear = async (): Promise<void> => {
+    const drainResponses = async (): Promise<void> => {
       for await (const _ of call);
     }
     try {
-      await Promise.all([send(), hear()])
+      await Promise.all([send(), drainResponses()])
     } catch (caught) {
       call.cancel()
       content.destroy()
@@ -165,7 +165,7 @@ export class SessionClient implements BuildClient {
     return { 'buildkit-attachable-exporter-id': String(exporter) }
   }
 
-  #both(signal: AbortSignal): AbortSignal {
+  #combinedSignal(signal: AbortSignal): AbortSignal {
     return AbortSignal.any([signal, this.o.signal])
   }
 }

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { type Clock, invalid, notFound } from '../../common/index.js'
 import { ClientConnection } from '../wire/connection.js'
-import { Arrivals } from './arrivals.js'
+import { KeyedWaiters } from './arrivals.js'
 
 /** A connection over which a client serves what its builds need. */
 export interface Session {
@@ -18,10 +18,10 @@ const PREFIX = 'x-docker-expose-session-'
 /** The sessions that clients have open, by id. */
 export class Sessions {
   readonly #open = new Map<string, Session>()
-  readonly #arrivals: Arrivals
+  readonly #waiters: KeyedWaiters
 
   constructor(clock: Clock) {
-    this.#arrivals = new Arrivals(clock)
+    this.#waiters = new KeyedWaiters(clock)
   }
 
   /** Checks that a request names a session. @throws invalid `badSession` */
@@ -44,12 +44,12 @@ export class Sessions {
     void session.connection.closed.then(() => {
       if (this.#open.get(id) === session) this.#open.delete(id)
     })
-    this.#arrivals.tell(id)
+    this.#waiters.notify(id)
   }
 
   /** A session by its id. Waits if it is not there yet. @throws notFound `noSession` */
   async find(id: string, signal: AbortSignal): Promise<Session> {
-    const session = this.#open.get(id) ?? (await this.#arrivals.wait(id, () => this.#open.get(id), signal))
+    const session = this.#open.get(id) ?? (await this.#waiters.wait(id, () => this.#open.get(id), signal))
     if (!session) throw notFound('noSession', `no active session for ${id}: the client of this build is not connected`)
     return session
   }

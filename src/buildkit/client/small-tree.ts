@@ -7,14 +7,14 @@ import type { TreeWriter } from './tree-writer.js'
 const ENTRIES_MAX = 32
 const BYTES_MAX = 256 * 1024
 
-type Held = { readonly entry: ListedEntry } & ({ readonly type: TarType } | { readonly pieces: readonly Uint8Array[] })
+type BufferedEntry = { readonly entry: ListedEntry } & ({ readonly type: TarType } | { readonly pieces: readonly Uint8Array[] })
 
 /**
  * Writes a few files into an empty directory without starting a process, which would take longer than all the rest of
  * reading a build file. It keeps only names and contents. If there is more to write, `large` takes over.
  */
 export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
-  #held: Held[] = []
+  #buffered: BufferedEntry[] = []
   #bytes = 0
   #large: TreeWriter | null = null
 
@@ -25,13 +25,13 @@ export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
 
   special(entry: ListedEntry, type: TarType): void {
     // A hard link's target path might escape through a symlink.
-    if (type === 'folder' || type === 'link') this.#hold({ entry, type })
+    if (type === 'folder' || type === 'link') this.#buffer({ entry, type })
     else this.#grow().special(entry, type)
   }
 
   file(entry: ListedEntry, pieces: readonly Uint8Array[]): void {
     this.#bytes += pieces.reduce((sum, p) => sum + p.length, 0)
-    this.#hold({ entry, pieces })
+    this.#buffer({ entry, pieces })
   }
 
   beginFile(entry: ListedEntry, size: number): void {
@@ -53,7 +53,7 @@ export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
   async finish(): Promise<void> {
     if (this.#large) return this.#large.finish()
     // The directories are those of the list, and there is no other writer, so no path escapes.
-    for (const held of this.#held) {
+    for (const held of this.#buffered) {
       const path = rawPath(this.root, held.entry.path)
       if ('pieces' in held) await writeFile(path, Buffer.concat(held.pieces), { flag: 'wx' })
       else if (held.type === 'folder') await mkdir(path)
@@ -65,15 +65,15 @@ export class SmallTreeWriter implements Pick<TreeWriter, keyof TreeWriter> {
     await this.#large?.abandon()
   }
 
-  #hold(held: Held): void {
-    this.#held.push(held)
-    if (this.#large || this.#held.length > ENTRIES_MAX || this.#bytes > BYTES_MAX) this.#grow()
+  #buffer(held: BufferedEntry): void {
+    this.#buffered.push(held)
+    if (this.#large || this.#buffered.length > ENTRIES_MAX || this.#bytes > BYTES_MAX) this.#grow()
   }
 
   #grow(): TreeWriter {
     const large = this.#large ?? this.makeLarge()
     this.#large = large
-    for (const held of this.#held.splice(0))
+    for (const held of this.#buffered.splice(0))
       if ('pieces' in held) large.file(held.entry, held.pieces)
       else large.special(held.entry, held.type)
     return large

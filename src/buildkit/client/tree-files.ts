@@ -4,7 +4,7 @@ import type { FileStat } from '#proto/buildkit'
 import { fileStat, rawPath } from '../wire/file-stat.js'
 import type { SentFiles } from '../wire/send-files.js'
 
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 
 /** Lists everything below `root` in the order that receivers require: depth first, with names sorted by their bytes. */
 async function* entriesOf(root: string, folder = '', seen = new Map<string, string>()): AsyncGenerator<FileStat> {
@@ -32,5 +32,5 @@ async function* withTime(entries: AsyncIterable<FileStat>, modified: number): As
  */
 export const treeFiles = (root: string, modified: number | null = null): SentFiles => ({
   entries: modified === null ? entriesOf(root) : withTime(entriesOf(root), modified),
-  read: (path) => createReadStream(rawPath(root, path), { highWaterMark: PIECE_BYTES }),
+  read: (path) => createReadStream(rawPath(root, path), { highWaterMark: CHUNK_BYTES }),
 })

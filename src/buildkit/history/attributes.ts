@@ -1,19 +1,19 @@
-import { namesSecret } from '../../build/frontend/stage-plan.js'
+import { isSecretName } from '../../build/frontend/stage-plan.js'
 import { withoutPassword } from '../build/provenance.js'
 
 type Attributes = Readonly<Record<string, string>>
 
 /** The placeholder for a redacted value. */
-const HIDDEN = 'xxxxx'
+const REDACTED = 'xxxxx'
 
-const isHidden = (key: string): boolean => namesSecret(key.slice(key.lastIndexOf(':') + 1).replaceAll(/[-.]/g, '_'))
+const isHidden = (key: string): boolean => isSecretName(key.slice(key.lastIndexOf(':') + 1).replaceAll(/[-.]/g, '_'))
 
 /** Attributes of a build for a list that others read: without passwords in URLs, and values whose name says secret. */
 export const withoutSecrets = (attributes: Attributes): Record<string, string> =>
   Object.fromEntries(
     Object.entries(attributes).map(([key, value]) => {
       if (key === 'cache-imports') return [key, cachesWithoutSecrets(value)]
-      return [key, isHidden(key) ? HIDDEN : withoutPassword(value)]
+      return [key, isHidden(key) ? REDACTED : withoutPassword(value)]
     }),
   )
 

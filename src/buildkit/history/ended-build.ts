@@ -28,7 +28,7 @@ const VERTEX_TYPE = 'github.com/moby/buildkit/errdefs.Vertex+json'
 const NOT_DONE = 'context canceled'
 
 /** A record with the contents of its blobs, by digest. */
-export interface EndedBuild {
+export interface CompletedBuild {
   readonly record: BuildHistoryRecord
   readonly blobs: ReadonlyMap<string, Uint8Array>
 }
@@ -38,8 +38,8 @@ export function runningRecord(build: Build, startedMs: number): BuildHistoryReco
   const { vertices } = build.progress
   return BuildHistoryRecord.create({
     ref: build.request.ref,
-    frontend: build.asked.frontend,
-    frontendAttributes: withoutSecrets(build.asked.attributes),
+    frontend: build.frontendRequest.frontend,
+    frontendAttributes: withoutSecrets(build.frontendRequest.attributes),
     exporters: build.request.exporters.map(({ type, attributes }) =>
       ExporterOption.create({ type, attributes: withoutSecrets(attributes) }),
     ),
@@ -51,10 +51,10 @@ export function runningRecord(build: Build, startedMs: number): BuildHistoryReco
 }
 
 /** The record of a build that has ended. Call it once: it takes what the build reported. */
-export function endedBuild(
+export function completedBuild(
   build: Build,
   { startedMs, endedMs, error }: { readonly startedMs: number; readonly endedMs: number; readonly error: unknown },
-): EndedBuild {
+): CompletedBuild {
   const blobs = new Map<string, Uint8Array>()
   const add = (mediaType: string, content: Uint8Array, annotations: Record<string, string> = {}): BlobRecord => {
     const digest = digestOf(content)
@@ -76,7 +76,7 @@ export function endedBuild(
     record.error = RpcStatus.create({ code, message })
     record.externalError = add(ERROR_TYPE, RpcStatus.encode({ code, message, details: all }))
   }
-  const { delivered } = build
+  const { exported: delivered } = build
   if (delivered) {
     const results = delivered.results.map(({ plan }) => {
       const about = { plan, attributes: record.frontendAttributes, layers: [], invocation: record.ref }

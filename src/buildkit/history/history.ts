@@ -21,23 +21,23 @@ import type { Logger } from '../../common/log.js'
 import type { Build } from '../build/build.js'
 import type { Recorder } from '../build/builds.js'
 import { timeOf } from '../wire/timestamp.js'
-import { blobsOf, type EndedBuild, endedBuild, runningRecord } from './ended-build.js'
-import { outdated } from './outdated.js'
+import { blobsOf, type CompletedBuild, completedBuild, runningRecord } from './ended-build.js'
+import { expiredRecords } from './outdated.js'
 import { RecordFiles } from './record-files.js'
 import { recordFilter } from './record-filter.js'
 import { unpackStatus } from './status-blob.js'
 
 /** How long after a build its record is written, so that the next one of a series need not wait for that. */
-const WRITE_AFTER_MS = 250
+const FLUSH_DELAY_MS = 250
 /** A blob is read in small pieces, with a call for each. So the last one stays in memory. */
-const BLOB_KEEP_MS = 5000
+const BLOB_TTL_MS = 5000
 /** How many events wait for a slow reader. */
 const EVENTS_MAX = 1000
 
 /** A record, with its blobs until they are on disk. */
 interface Entry {
   readonly record: BuildHistoryRecord
-  readonly blobs: EndedBuild['blobs'] | null
+  readonly blobs: CompletedBuild['blobs'] | null
 }
 
 const { STARTED, COMPLETE, DELETED } = BuildHistoryEventType
@@ -51,13 +51,13 @@ const newestFirst = (a: BuildHistoryRecord, b: BuildHistoryRecord): number => ti
  */
 export class History implements Recorder {
   readonly #running = new Map<string, () => BuildHistoryRecord>()
-  readonly #fresh = new Map<string, () => EndedBuild>()
+  readonly #pending = new Map<string, () => CompletedBuild>()
   readonly #entries = new Map<string, Entry>()
   readonly #events = new Emitter<BuildHistoryEvent>()
   readonly #files: RecordFiles
-  readonly #disk = new Mutex()
+  readonly #diskLock = new Mutex()
   #loaded: Promise<void> = Promise.resolve()
-  #isPlanned = false
+  #isFlushScheduled = false
   #lastBlob: { readonly digest: string; readonly content: Promise<Buffer | null> } | null = null
 
   constructor(
@@ -74,7 +74,7 @@ export class History implements Recorder {
       for (const record of await this.#files.load())
         if (!this.#entries.has(record.ref)) this.#entries.set(record.ref, { record, blobs: null })
     }
-    this.#loaded = this.#disk.run(load).catch((caught) => this.#warn(caught))
+    this.#loaded = this.#diskLock.run(load).catch((caught) => this.#warn(caught))
   }
 
   /** Writes what is not on the disk. */
@@ -88,14 +88,14 @@ export class History implements Recorder {
     const startedMs = this.clock.now()
     const record = (): BuildHistoryRecord => runningRecord(build, startedMs)
     this.#running.set(ref, record)
-    if (this.#events.size > 0) this.#tell(STARTED, record())
+    if (this.#events.size > 0) this.#emit(STARTED, record())
     return ({ error }) => {
       const endedMs = this.clock.now()
       this.#running.delete(ref)
-      this.#fresh.set(ref, () => endedBuild(build, { startedMs, endedMs, error }))
-      if (this.#isPlanned) return
-      this.#isPlanned = true
-      this.clock.after(WRITE_AFTER_MS, () => void this.flush())
+      this.#pending.set(ref, () => completedBuild(build, { startedMs, endedMs, error }))
+      if (this.#isFlushScheduled) return
+      this.#isFlushScheduled = true
+      this.clock.after(FLUSH_DELAY_MS, () => void this.flush())
     }
   }
 
@@ -112,7 +112,7 @@ export class History implements Recorder {
     const ended = activeOnly ? [] : all.filter(matches).slice(0, limit || all.length)
     const running = [...this.#running.values()].map((record) => record()).filter(matches)
     const later = new BoundedQueue<BuildHistoryEvent>(EVENTS_MAX)
-    const leave = this.#events.on((e) => {
+    const unsubscribe = this.#events.on((e) => {
       if (ref === '' || e.record!.ref === ref) later.push(e)
     })
     signal.addEventListener('abort', () => later.close(), { once: true })
@@ -121,7 +121,7 @@ export class History implements Recorder {
       for (const record of ended) await write({ type: COMPLETE, record })
       if (!earlyExit && !signal.aborted) for await (const e of later) await write(e)
     } finally {
-      leave()
+      unsubscribe()
     }
   }
 
@@ -133,16 +133,16 @@ export class History implements Recorder {
       throw conflict('buildRuns', `the build ${ref} is still running: wait until it has finished`)
     if (!this.#entries.has(ref))
       throw notFound('noRecord', `there is no record of a build ${ref}: docker buildx history ls lists them`)
-    if (isRemoved) return this.#disk.run(() => this.#remove(ref))
+    if (isRemoved) return this.#diskLock.run(() => this.#remove(ref))
     await this.#write()
-    await this.#disk.run(() => this.#pin(ref, pinned))
+    await this.#diskLock.run(() => this.#pin(ref, pinned))
   }
 
   /** What a build that has ended reported; null if there is no record of it. */
   async progressOf(ref: string): Promise<StatusResponse[] | null> {
     await this.#loaded
     // The records of other builds are not made now, since a new build may ask for its own progress.
-    if (this.#fresh.has(ref)) this.#settle()
+    if (this.#pending.has(ref)) this.#materialize()
     const logs = this.#entries.get(ref)?.record.logs
     return logs ? unpackStatus(await this.blob(logs.digest)) : null
   }
@@ -159,7 +159,7 @@ export class History implements Recorder {
     if (this.#lastBlob?.digest !== digest) {
       const last = { digest, content: this.#find(digest) }
       this.#lastBlob = last
-      this.clock.after(BLOB_KEEP_MS, () => {
+      this.clock.after(BLOB_TTL_MS, () => {
         if (this.#lastBlob === last) this.#lastBlob = null
       })
     }
@@ -182,23 +182,23 @@ export class History implements Recorder {
   /** All records of builds that have ended, the newest first. */
   async #all(): Promise<BuildHistoryRecord[]> {
     await this.#loaded
-    this.#settle()
+    this.#materialize()
     return [...this.#entries.values()].map((e) => e.record).sort(newestFirst)
   }
 
-  #settle(): void {
-    for (const [ref, make] of this.#fresh) {
-      this.#fresh.delete(ref)
+  #materialize(): void {
+    for (const [ref, make] of this.#pending) {
+      this.#pending.delete(ref)
       const entry = make()
       this.#entries.set(ref, entry)
-      this.#tell(COMPLETE, entry.record)
+      this.#emit(COMPLETE, entry.record)
     }
   }
 
   async #write(): Promise<void> {
-    this.#isPlanned = false
-    this.#settle()
-    await this.#disk.run(async () => {
+    this.#isFlushScheduled = false
+    this.#materialize()
+    await this.#diskLock.run(async () => {
       for (const [ref, entry] of this.#entries) {
         const { record, blobs } = entry
         if (!blobs) continue
@@ -212,14 +212,14 @@ export class History implements Recorder {
         // Otherwise a full disk would fill the memory too.
         else this.#entries.delete(ref)
       }
-      for (const { ref } of outdated(await this.#all(), this.clock.now())) await this.#remove(ref)
+      for (const { ref } of expiredRecords(await this.#all(), this.clock.now())) await this.#remove(ref)
     })
   }
 
   async #remove(ref: string): Promise<void> {
     this.#entries.delete(ref)
     await this.#files.remove(ref)
-    this.#tell(DELETED, BuildHistoryRecord.create({ ref }))
+    this.#emit(DELETED, BuildHistoryRecord.create({ ref }))
   }
 
   async #pin(ref: string, pinned: boolean): Promise<void> {
@@ -228,14 +228,14 @@ export class History implements Recorder {
     const record = { ...old, pinned, generation: old.generation + 1 }
     await this.#files.change(record)
     this.#entries.set(ref, { record, blobs: null })
-    this.#tell(COMPLETE, record)
+    this.#emit(COMPLETE, record)
   }
 
   #warn(caught: Error): void {
     this.logger.warn('failed to read or write build history', { error: caught.message })
   }
 
-  #tell(type: BuildHistoryEventType, record: BuildHistoryRecord): void {
+  #emit(type: BuildHistoryEventType, record: BuildHistoryRecord): void {
     this.#events.emit({ type, record })
   }
 }

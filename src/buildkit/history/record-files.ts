@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 import { type BuildHistoryRecord, KeptBuild } from '#proto/buildkit'
 import { digestOf } from '../../common/index.js'
-import type { EndedBuild } from './ended-build.js'
+import type { CompletedBuild } from './ended-build.js'
 
 const SUFFIX = '.build'
 /** Below this, compressing takes more time than it saves space. */
@@ -32,12 +32,12 @@ export class RecordFiles {
     return records
   }
 
-  async write({ record, blobs }: EndedBuild): Promise<void> {
-    const kept = [...blobs].map(async ([digest, content]) => {
+  async write({ record, blobs }: CompletedBuild): Promise<void> {
+    const stored = [...blobs].map(async ([digest, content]) => {
       const isPacked = content.length >= PACKED_BYTES_MIN
       return { digest, content: isPacked ? await pack(content) : content, isPacked }
     })
-    await this.#write({ record, blobs: await Promise.all(kept) })
+    await this.#write({ record, blobs: await Promise.all(stored) })
   }
 
   /** Updates a record, and preserves its blobs. */
@@ -47,8 +47,8 @@ export class RecordFiles {
 
   /** A blob of a record; null if it is gone. */
   async blob(ref: string, digest: string): Promise<Buffer | null> {
-    const kept = await read(this.#path(ref)).catch(() => null)
-    const blob = kept?.blobs.find((b) => b.digest === digest)
+    const stored = await read(this.#path(ref)).catch(() => null)
+    const blob = stored?.blobs.find((b) => b.digest === digest)
     if (!blob) return null
     return blob.isPacked ? unpack(blob.content).catch(() => null) : Buffer.from(blob.content)
   }
@@ -57,12 +57,12 @@ export class RecordFiles {
     await rm(this.#path(ref), { force: true })
   }
 
-  async #write(kept: KeptBuild): Promise<void> {
-    const path = this.#path(kept.record!.ref)
+  async #write(stored: KeptBuild): Promise<void> {
+    const path = this.#path(stored.record!.ref)
     const temporary = `${path}.tmp`
     await mkdir(this.dir, { recursive: true, mode: 0o700 })
     try {
-      await writeFile(temporary, KeptBuild.encode(kept), { mode: 0o600 })
+      await writeFile(temporary, KeptBuild.encode(stored), { mode: 0o600 })
       await rename(temporary, path)
     } catch (caught) {
       await rm(temporary, { force: true }) // on a full disk, for example

@@ -26,7 +26,7 @@ import {
 import { invalid, matchesPattern, notFound } from '../../common/index.js'
 import { resolveInRoot } from '../../engine/index.js'
 import type { Build } from '../build/build.js'
-import type { Builds, Verdict } from '../build/builds.js'
+import type { Builds, ClientReturn } from '../build/builds.js'
 import { readWithin } from '../build/client-files.js'
 import { definitionOf } from '../build/definition.js'
 import { checkFrontend } from '../build/frontends.js'
@@ -69,7 +69,7 @@ export class Bridge {
     Return: unary(async (r: ReturnRequest, { metadata }) => {
       const { build, decide } = await this.#open(metadata)
       const isError = r.error !== null && r.error.code !== 0
-      decide(isError ? Promise.reject(new StatusError(r.error!)) : this.#verdict(r, build))
+      decide(isError ? Promise.reject(new StatusError(r.error!)) : this.#clientReturn(r, build))
       return ReturnResponse.create()
     }),
     Evaluate: unary(async ({ ref }: EvaluateRequest, { metadata }) => {
@@ -86,12 +86,12 @@ export class Bridge {
     }),
     ReadDir: unary(async (r: ReadDirRequest, { metadata }) =>
       this.#withFiles(metadata, r.ref, async (root) => {
-        const folder = await resolveInRoot(root, r.path)
-        const names = await readdir(folder).catch(() => {
+        const directory = await resolveInRoot(root, r.path)
+        const names = await readdir(directory).catch(() => {
           throw missing(r.path)
         })
         const wanted = names.filter((name) => r.includePattern === '' || matchesPattern(r.includePattern, name))
-        return ReadDirResponse.create({ entries: await Promise.all(wanted.sort().map((n) => statOf(join(folder, n)))) })
+        return ReadDirResponse.create({ entries: await Promise.all(wanted.sort().map((n) => statOf(join(directory, n)))) })
       }),
     ),
     StatFile: unary(async (r: StatFileRequest, { metadata }) =>
@@ -126,7 +126,7 @@ export class Bridge {
   }
 
   async #solve(r: BridgeSolveRequest, build: Build): Promise<BridgeSolveResponse> {
-    const answer = (outcome: BuildOutcome | null, metadata: Record<string, Uint8Array> = {}): BridgeSolveResponse => {
+    const respond = (outcome: BuildOutcome | null, metadata: Record<string, Uint8Array> = {}): BridgeSolveResponse => {
       const refs = (outcome?.results ?? []).map(
         ({ id, plan }) => [platformId(plan), Ref.create({ id, definition: definitionOf(id) })] as const,
       )
@@ -136,16 +136,16 @@ export class Bridge {
     if (r.definition && r.definition.operations.length > 0) {
       const result = build.resultOf(r.definition)
       if (r.evaluate) await result.solve()
-      return answer({ results: [result], isIndex: false })
+      return respond({ results: [result], isIndex: false })
     }
-    if (r.frontend === '') return answer(null)
+    if (r.frontend === '') return respond(null)
     checkFrontend(r.frontend, r.frontendOptions)
     const { outcome, metadata } = await build.plan(r.frontendOptions, r.frontendInputs, r.cacheImports)
     if (r.evaluate) await Promise.all((outcome?.results ?? []).map((result) => result.solve()))
-    return answer(outcome, metadata)
+    return respond(outcome, metadata)
   }
 
-  async #verdict({ result }: ReturnRequest, build: Build): Promise<Verdict> {
+  async #clientReturn({ result }: ReturnRequest, build: Build): Promise<ClientReturn> {
     const refs = Object.values(result?.refs?.refs ?? {})
     const id = result?.ref?.id || result?.plainRef
     if (refs.length > 0) return { outcome: { results: build.inOrder(refs.map((r) => r.id)), isIndex: true } }

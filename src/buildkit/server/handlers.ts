@@ -9,7 +9,7 @@ export function unary<Q, S>(fn: (request: Q, call: ServerUnaryCall<Q, S>) => Pro
     Promise.resolve()
       .then(() => fn(call.request, call))
       .then(
-        (answer) => callback(null, answer),
+        (response) => callback(null, response),
         (e) => callback(serviceError(e)),
       )
   }
@@ -22,14 +22,14 @@ export function serverStream<Q, S>(
   fn: (request: Q, write: (message: S) => Promise<void>, signal: AbortSignal) => Promise<void>,
 ): handleServerStreamingCall<Q, S> {
   return (call: ServerWritableStream<Q, S>) => {
-    const gone = new AbortController()
-    call.on('cancelled', () => gone.abort()).on('error', () => gone.abort())
+    const disconnected = new AbortController()
+    call.on('cancelled', () => disconnected.abort()).on('error', () => disconnected.abort())
     const write = async (message: S): Promise<void> => {
-      if (gone.signal.aborted || call.write(message)) return
-      await once(call, 'drain', { signal: gone.signal }).catch(() => {})
+      if (disconnected.signal.aborted || call.write(message)) return
+      await once(call, 'drain', { signal: disconnected.signal }).catch(() => {})
     }
     Promise.resolve()
-      .then(() => fn(call.request, write, gone.signal))
+      .then(() => fn(call.request, write, disconnected.signal))
       .then(
         () => call.end(),
         (e) => call.emit('error', serviceError(e)),

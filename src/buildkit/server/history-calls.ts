@@ -15,7 +15,7 @@ import type { History } from '../history/history.js'
 import { serverStream, unary } from './handlers.js'
 import { StatusError } from './status.js'
 
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 
 /** The part of `moby.buildkit.v1.Control` that is about earlier builds. */
 export function historyHandlers(history: History, clock: Clock) {
@@ -46,8 +46,8 @@ export const contentHandlers = (history: History) => ({
   Read: serverStream<ReadBlobRequest, ReadBlobResponse>(async ({ digest, offset, size }, write, signal) => {
     const all = await history.blob(digest).catch(refuse)
     const end = size > 0 ? Math.min(all.length, offset + size) : all.length
-    for (let at = Math.max(0, offset); at < end && !signal.aborted; at += PIECE_BYTES)
-      await write({ offset: at, data: all.subarray(at, Math.min(end, at + PIECE_BYTES)) })
+    for (let at = Math.max(0, offset); at < end && !signal.aborted; at += CHUNK_BYTES)
+      await write({ offset: at, data: all.subarray(at, Math.min(end, at + CHUNK_BYTES)) })
   }),
 })
 

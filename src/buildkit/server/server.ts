@@ -4,7 +4,7 @@ import * as services from '#proto/buildkit'
 import { serviceDefinition } from '../../common/grpc/index.js'
 import type { Clock } from '../../common/index.js'
 import type { History } from '../history/history.js'
-import { agreedOnHttp2 } from '../wire/agreed.js'
+import { withHttp2Alpn } from '../wire/agreed.js'
 import { MESSAGE_BYTES_MAX } from '../wire/messages.js'
 import type { Bridge } from './bridge.js'
 import type { Control } from './control.js'
@@ -16,7 +16,7 @@ const STREAMS_MAX = 1000
 const SERVING = 1
 
 /** Serves BuildKit's services on connections that the API server accepted. */
-export class GrpcDoor {
+export class GrpcServer {
   readonly #server = new Server({
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
     'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
@@ -34,7 +34,7 @@ export class GrpcDoor {
   }
 
   accept(socket: Duplex): void {
-    this.#injector.injectConnection(agreedOnHttp2(socket))
+    this.#injector.injectConnection(withHttp2Alpn(socket))
   }
 
   close(): void {

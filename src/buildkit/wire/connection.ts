@@ -10,8 +10,8 @@ import type { Duplex } from 'node:stream'
 import { type Method, RpcStatus } from '#proto/buildkit'
 import { invalid, ShoalError, unavailable } from '../../common/errors.js'
 import { kindOfStatus } from '../../common/grpc/status.js'
-import { agreedOnHttp2 } from './agreed.js'
-import { type CallMetadata, type Exchange, receivedOn, sendOn } from './exchange.js'
+import { withHttp2Alpn } from './agreed.js'
+import { type CallMetadata, type DuplexCall, receivedOn, sendOn } from './exchange.js'
 
 /** The most metadata that clients take. With more, the call fails on their side without a message. */
 const METADATA_BYTES_MAX = 1024 * 1024
@@ -33,7 +33,7 @@ export class ClientConnection {
   /** Everything written to the socket before must have been sent. */
   constructor(socket: Duplex) {
     this.#session = connect('http://localhost', {
-      createConnection: () => agreedOnHttp2(socket),
+      createConnection: () => withHttp2Alpn(socket),
       maxSendHeaderBlockLength: METADATA_BYTES_MAX + 64 * 1024,
       maxSessionMemory: 64,
       settings: { enablePush: false, initialWindowSize: CALL_WINDOW_BYTES },
@@ -86,17 +86,17 @@ export class ClientConnection {
     const call = this.open(method, metadata, signal)
     await call.send(method.request.create(request))
     call.end()
-    let answer: S | undefined
-    for await (const messages of call) answer ??= messages[0]
-    if (answer === undefined) throw unavailable('badAnswer', `the client sent no response to ${method.path}`)
-    return answer
+    let response: S | undefined
+    for await (const messages of call) response ??= messages[0]
+    if (response === undefined) throw unavailable('badAnswer', `the client sent no response to ${method.path}`)
+    return response
   }
 }
 
 const clientGone = (): ShoalError => unavailable('clientGone', 'the build client disconnected')
 
 /** A call that this side made. */
-export class ClientCall<Q, S> implements Exchange<Q, S> {
+export class ClientCall<Q, S> implements DuplexCall<Q, S> {
   #status: IncomingHttpHeaders | null = null
   #isEnded = false
   readonly #stop: () => void
@@ -137,15 +137,15 @@ export class ClientCall<Q, S> implements Exchange<Q, S> {
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<readonly S[], void, undefined> {
     const { stream } = this
-    let isWhole = false
+    let isComplete = false
     try {
       yield* receivedOn(stream, this.method.response)
-      isWhole = true
+      isComplete = true
     } catch (caught) {
       this.signal.throwIfAborted()
       if (!stream.destroyed) throw caught
     } finally {
-      if (!isWhole) this.cancel()
+      if (!isComplete) this.cancel()
     }
     if (!stream.closed && !this.#status) await once(stream, 'close').catch(() => {})
     this.signal.throwIfAborted()
@@ -161,10 +161,10 @@ export class ClientCall<Q, S> implements Exchange<Q, S> {
  * the status of a command that failed, if it was sent.
  */
 function statusError(path: string, status: IncomingHttpHeaders): ShoalError {
-  const told = String(status['grpc-message'] ?? '')
-  let message = told
+  const encoded = String(status['grpc-message'] ?? '')
+  let message = encoded
   try {
-    message = decodeURIComponent(told)
+    message = decodeURIComponent(encoded)
   } catch {
     // The message was not escaped, and is taken as it is.
   }

@@ -15,8 +15,8 @@ export function framed(message: Uint8Array): Buffer {
 }
 
 /** Splits a stream, which arrives in chunks of any size, into messages. */
-export class MessageCutter {
-  #pieces: Buffer[] = []
+export class MessageDeframer {
+  #chunks: Buffer[] = []
   #bytes = 0
   /** How many bytes are needed to continue: the head's until it is complete, then those of the whole message. */
   #wanted = HEAD_BYTES
@@ -27,12 +27,12 @@ export class MessageCutter {
    *
    * @throws invalid `badMessage`
    */
-  push(piece: Buffer): Buffer[] {
-    this.#pieces.push(piece)
-    this.#bytes += piece.length
-    const whole: Buffer[] = []
-    if (this.#bytes < this.#wanted) return whole
-    const all = this.#pieces.length === 1 ? piece : Buffer.concat(this.#pieces, this.#bytes)
+  push(chunk: Buffer): Buffer[] {
+    this.#chunks.push(chunk)
+    this.#bytes += chunk.length
+    const messages: Buffer[] = []
+    if (this.#bytes < this.#wanted) return messages
+    const all = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks, this.#bytes)
     let at = 0
     this.#wanted = HEAD_BYTES
     while (all.length - at >= HEAD_BYTES) {
@@ -43,13 +43,13 @@ export class MessageCutter {
         throw invalid('badMessage', `received a message of ${size} bytes; the limit is ${MESSAGE_BYTES_MAX}`)
       this.#wanted = HEAD_BYTES + size
       if (all.length - at < this.#wanted) break
-      whole.push(all.subarray(at + HEAD_BYTES, at + this.#wanted))
+      messages.push(all.subarray(at + HEAD_BYTES, at + this.#wanted))
       at += this.#wanted
       this.#wanted = HEAD_BYTES
     }
-    this.#pieces = at < all.length ? [all.subarray(at)] : []
+    this.#chunks = at < all.length ? [all.subarray(at)] : []
     this.#bytes = all.length - at
-    return whole
+    return messages
   }
 
   /** Whether the stream may end here. */

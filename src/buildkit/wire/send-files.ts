@@ -1,13 +1,13 @@
 import * as services from '#proto/buildkit'
 import { type FileStat, type Method, Packet, PacketType } from '#proto/buildkit'
 import { internal, ShoalError } from '../../common/errors.js'
-import type { Exchange } from './exchange.js'
+import type { DuplexCall } from './exchange.js'
 
 /**
  * The method that sends a directory to a client. The client uses the messages of a receiver, although the service is
  * declared the other way round.
  */
-export const SEND_FOLDER: Method<Packet, Packet> = {
+export const SEND_DIRECTORY: Method<Packet, Packet> = {
   ...services.FileSync.DiffCopy,
   path: services.FileSend.DiffCopy.path,
 }
@@ -22,7 +22,7 @@ export interface SentFiles {
 
 /** Sends the list at once, and contents when the receiver asks for them. Resolves when it has all that it wants. */
 export async function sendFiles(
-  call: Exchange<Packet, Packet>,
+  call: DuplexCall<Packet, Packet>,
   files: SentFiles,
   onBytes: (bytes: number) => void,
 ): Promise<void> {

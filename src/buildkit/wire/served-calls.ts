@@ -3,8 +3,8 @@ import type { Duplex } from 'node:stream'
 import type { Method } from '#proto/buildkit'
 import { ShoalError } from '../../common/errors.js'
 import { STATUS_OF } from '../../common/grpc/status.js'
-import { agreedOnHttp2 } from './agreed.js'
-import { type Exchange, receivedOn, sendOn } from './exchange.js'
+import { withHttp2Alpn } from './agreed.js'
+import { type DuplexCall, receivedOn, sendOn } from './exchange.js'
 
 /** The most bytes of headers. Patterns are sent as headers, one each. */
 const HEADERS_MAX = 1024 * 1024
@@ -12,7 +12,7 @@ const HEADER_BYTES_MAX = 16 * 1024 * 1024
 const CALL_WINDOW_BYTES = 2 * 1024 * 1024
 
 /** A call that the other side made. */
-export class ServedCall<Q, S> implements Exchange<S, Q> {
+export class ServedCall<Q, S> implements DuplexCall<S, Q> {
   constructor(
     private readonly stream: ServerHttp2Stream,
     private readonly method: Method<Q, S>,
@@ -49,7 +49,7 @@ export interface IncomingCall {
 export type CallHandlers = ReadonlyMap<string, (call: IncomingCall) => Promise<void>>
 
 /** A handler for a unary method. */
-export const answering =
+export const unaryHandler =
   <Q, S>(method: Method<Q, S>, answer: (request: Q) => Promise<Partial<S>> | Partial<S>) =>
   async (incoming: IncomingCall): Promise<void> => {
     const call = incoming.as(method)
@@ -65,7 +65,7 @@ export const answering =
  * (The server of grpc-js could do this, but takes longer to load than most builds take.)
  */
 export function serveCalls(socket: Duplex, handlers: CallHandlers): { readonly closed: Promise<void>; close(): void } {
-  const session = performServerHandshake(agreedOnHttp2(socket), {
+  const session = performServerHandshake(withHttp2Alpn(socket), {
     maxHeaderListPairs: HEADERS_MAX,
     settings: { initialWindowSize: CALL_WINDOW_BYTES, maxHeaderListSize: HEADER_BYTES_MAX, enablePush: false },
   })

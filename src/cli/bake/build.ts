@@ -2,12 +2,12 @@ import { writeFileSync } from 'node:fs'
 import type { Definition, Result } from '#proto/buildkit'
 import type { Api } from '../api.js'
 import { finishOutputs, metadataOf } from '../build/build.js'
-import { BuildEngine } from '../build/engine.js'
+import { BuildKitClient } from '../build/engine.js'
 import type { BuildFlags } from '../build/flags.js'
-import { type ShownProgress, showBuild } from '../build/progress.js'
-import { answer } from '../build/questions.js'
+import { type ProgressDisplay, showBuild } from '../build/progress.js'
+import { printSubrequest } from '../build/questions.js'
 import { type BuildRequest, readRequest } from '../build/request.js'
-import { question, solve, solveForOthers } from '../build/solve.js'
+import { solveSubrequest, solve, solveShared } from '../build/solve.js'
 import { showWarnings } from '../build/warnings.js'
 import { type Cli, Exit } from '../command.js'
 import type { BakeFlags } from './index.js'
@@ -15,7 +15,7 @@ import { type Invocation, invocationOf } from './invocation.js'
 import type { Target } from './target.js'
 
 /** A target that others build on. Its result is passed to them once solved, and held until they are done. */
-interface Linked {
+interface LinkedTarget {
   readonly planned: Promise<Result>
   readonly plan: (result: Result) => void
   readonly fail: (reason: unknown) => void
@@ -23,8 +23,8 @@ interface Linked {
   readonly users: Promise<unknown>[]
 }
 
-const linked = (): Linked => {
-  let [plan, fail]: [Linked['plan'], Linked['fail']] = [() => {}, () => {}]
+const linked = (): LinkedTarget => {
+  let [plan, fail]: [LinkedTarget['plan'], LinkedTarget['fail']] = [() => {}, () => {}]
   const planned = new Promise<Result>((resolve, reject) => {
     plan = resolve
     fail = reject
@@ -41,12 +41,12 @@ export async function buildTargets(
   f: BakeFlags,
 ): Promise<void> {
   const api = await cli.api()
-  const engine = await BuildEngine.open(api.target)
+  const engine = await BuildKitClient.open(api.target)
   const mode = f.progress ?? ''
   const isQuiet = ['quiet', 'none'].includes(mode)
   const call = f.check ? 'check' : f.call
-  const isQuestion = call !== undefined && call !== 'build'
-  const shown = showBuild(isQuestion && !f.progress ? 'quiet' : mode, process.stderr)
+  const isSubrequest = call !== undefined && call !== 'build'
+  const shown = showBuild(isSubrequest && !f.progress ? 'quiet' : mode, process.stderr)
   const common = commonFlags(f)
   const invocations = new Map<string, Invocation>()
   const run = new BakeRun(cli, api, engine, invocations, shown, isQuiet)
@@ -56,15 +56,15 @@ export async function buildTargets(
       const flags = isWanted ? common : { ...common, push: false, load: false, output: ['type=cacheonly'], tag: [] }
       invocations.set(name, invocationOf(name, target, flags))
     }
-    if (isQuestion) {
-      for (const name of wanted) await run.ask(name, targets.get(name)?.call ?? call)
+    if (isSubrequest) {
+      for (const name of wanted) await run.runSubrequest(name, targets.get(name)?.call ?? call)
       return
     }
-    const told = await run.all()
+    const exporterResponse = await run.all()
     shown.end()
     if (!isQuiet) showWarnings(cli, shown.steps.warnings)
     if (f.metadataFile) {
-      const all = Object.fromEntries(wanted.map((name) => [name, metadataOf(told.get(name) ?? {})]))
+      const all = Object.fromEntries(wanted.map((name) => [name, metadataOf(exporterResponse.get(name) ?? {})]))
       writeFileSync(f.metadataFile, `${JSON.stringify(all, null, 2)}\n`, { mode: 0o666 })
     }
   } finally {
@@ -84,25 +84,25 @@ const commonFlags = (f: BakeFlags): Partial<BuildFlags> => ({
 })
 
 class BakeRun {
-  readonly #linked = new Map<string, Linked>()
+  readonly #linked = new Map<string, LinkedTarget>()
 
   constructor(
     private readonly cli: Cli,
     private readonly api: Api,
-    private readonly engine: BuildEngine,
+    private readonly engine: BuildKitClient,
     private readonly invocations: ReadonlyMap<string, Invocation>,
-    private readonly shown: ShownProgress,
+    private readonly shown: ProgressDisplay,
     private readonly isQuiet: boolean,
   ) {}
 
   async all(): Promise<Map<string, Readonly<Record<string, string>>>> {
     for (const { links } of this.invocations.values())
       for (const name of links.values()) this.#linked.set(name, linked())
-    const told = new Map<string, Readonly<Record<string, string>>>()
+    const exporterResponse = new Map<string, Readonly<Record<string, string>>>()
     // Every `users` is complete before any target begins.
     const building = [...this.invocations].map(async ([name, invocation]) => {
       await Promise.resolve()
-      told.set(name, await this.#build(name, invocation))
+      exporterResponse.set(name, await this.#build(name, invocation))
     })
     for (const [i, { links }] of [...this.invocations.values()].entries())
       for (const name of links.values()) this.#linked.get(name)!.users.push(building[i]!)
@@ -110,28 +110,28 @@ class BakeRun {
     // Targets that failed only because of another one are not reported.
     const [first] = failed.filter((reason) => !(reason instanceof BaseFailed))
     if (first) throw first
-    return told
+    return exporterResponse
   }
 
-  async ask(name: string, call: string): Promise<void> {
+  async runSubrequest(name: string, call: string): Promise<void> {
     if (this.invocations.size > 1) this.cli.out(`${name}\n`)
-    await this.#with(name, this.invocations.get(name)!, (request, progress) =>
-      answer(this.cli, call, (id) => question(this.engine, request, progress, id)),
+    await this.#withRequest(name, this.invocations.get(name)!, (request, progress) =>
+      printSubrequest(this.cli, call, (id) => solveSubrequest(this.engine, request, progress, id)),
     )
   }
 
   async #build(name: string, invocation: Invocation): Promise<Readonly<Record<string, string>>> {
     const own = this.#linked.get(name)
     try {
-      return await this.#with(name, invocation, async (request, progress) => {
-        const told = own
-          ? await solveForOthers(this.engine, request, progress, async (result) => {
+      return await this.#withRequest(name, invocation, async (request, progress) => {
+        const exporterResponse = own
+          ? await solveShared(this.engine, request, progress, async (result) => {
               own.plan(result)
               await Promise.all(own.users)
             })
           : await solve(this.engine, request, progress)
-        await finishOutputs(this.cli, this.api, request, told, this.isQuiet)
-        return told
+        await finishOutputs(this.cli, this.api, request, exporterResponse, this.isQuiet)
+        return exporterResponse
       })
     } catch (caught) {
       own?.fail(new BaseFailed())
@@ -139,10 +139,10 @@ class BakeRun {
     }
   }
 
-  async #with<T>(
+  async #withRequest<T>(
     name: string,
     { path, flags, links }: Invocation,
-    fn: (request: BuildRequest, progress: ShownProgress) => Promise<T>,
+    fn: (request: BuildRequest, progress: ProgressDisplay) => Promise<T>,
   ): Promise<T> {
     const bases = await Promise.all(
       [...links].map(async ([context, of]) => [context, await this.#linked.get(of)!.planned] as const),
@@ -150,7 +150,7 @@ class BakeRun {
     const place = { engine: this.api.host, stdin: process.stdin, hostGateway: () => this.engine.hostGateway() }
     const request = await readRequest(path, flags, place)
     try {
-      return await fn(onResults(request, bases), this.invocations.size > 1 ? below(name, this.shown) : once(this.shown))
+      return await fn(withTargetContexts(request, bases), this.invocations.size > 1 ? withTargetPrefix(name, this.shown) : withoutEnd(this.shown))
     } finally {
       request.close()
     }
@@ -161,11 +161,11 @@ class BakeRun {
 class BaseFailed extends Error {}
 
 /** The same display, except that it does not end with a single target. */
-const once = (shown: ShownProgress): ShownProgress => ({ ...shown, end: () => {} })
+const withoutEnd = (shown: ProgressDisplay): ProgressDisplay => ({ ...shown, end: () => {} })
 
 /** Shows steps with the target's name in front. */
-const below = (name: string, shown: ShownProgress): ShownProgress => ({
-  ...once(shown),
+const withTargetPrefix = (name: string, shown: ProgressDisplay): ProgressDisplay => ({
+  ...withoutEnd(shown),
   show: (part) =>
     shown.show({
       ...part,
@@ -177,7 +177,7 @@ const below = (name: string, shown: ShownProgress): ShownProgress => ({
 })
 
 /** Adds the contexts that are results of other targets. If there are several platforms, each has its own. */
-function onResults(
+function withTargetContexts(
   request: BuildRequest,
   bases: readonly (readonly [context: string, result: Result])[],
 ): BuildRequest {

@@ -3,7 +3,7 @@ import { Exit } from '../command.js'
 import { evaluate, type HclFunction, type Scope, within } from './hcl/evaluate.js'
 import { FUNCTIONS } from './hcl/functions/index.js'
 import { type Block, type Body, type Expression, errorAt, type Value } from './hcl/syntax.js'
-import { isList, isMap, toText, toTexts, ValueError } from './hcl/values.js'
+import { isList, isMap, toText, toStrings, ValueError } from './hcl/values.js'
 import { FIELDS, type FieldName, fieldValue, isField, merged, type Target, UNSUPPORTED } from './target.js'
 import { Variables } from './variables.js'
 
@@ -21,7 +21,7 @@ export interface Definition {
 }
 
 /** A target defined by a block. With a matrix, a block defines several. */
-interface Made {
+interface TargetBlock {
   readonly block: Block
   readonly name: string
   readonly scope: Scope
@@ -36,14 +36,14 @@ function checkName(name: string, block: Block): string {
   return name
 }
 
-class Reader implements Scope {
+class DefinitionReader implements Scope {
   readonly #bodies: readonly Body[]
   readonly #variables: Variables
   readonly #functions = new Map<string, HclFunction>()
   /** Targets by the name of their block, in the order of the files. */
-  readonly #made = new Map<string, Made[]>()
+  readonly #targetBlocks = new Map<string, TargetBlock[]>()
   readonly #values = new Map<string, Value>()
-  readonly #busy = new Set<string>()
+  readonly #evaluating = new Set<string>()
   readonly #renamed = new Map<string, string[]>()
 
   constructor(bodies: readonly Body[], variables: (scope: Scope) => Variables) {
@@ -74,7 +74,7 @@ class Reader implements Scope {
       const name = checkName(block.labels[0]!, block)
       groups.set(name, { ...group, targets: [...new Set([...(groups.get(name)?.targets ?? []), ...group.targets])] })
     }
-    const targets = new Map([...this.#made.keys()].map((name) => [name, this.#target(name)]))
+    const targets = new Map([...this.#targetBlocks.keys()].map((name) => [name, this.#target(name)]))
     this.#variables.check()
     return { targets, groups, variables: this.#variables }
   }
@@ -92,14 +92,14 @@ class Reader implements Scope {
     this.#functions.set(name, (...args) => {
       if (args.length < names.length || (!rest && args.length > names.length))
         throw new ValueError(`expected ${names.length} arguments, got ${args.length}`)
-      if (this.#busy.size > CALLS_MAX) throw new ValueError('maximum function call depth exceeded')
-      const call = `call ${this.#busy.size}`
-      this.#busy.add(call)
+      if (this.#evaluating.size > CALLS_MAX) throw new ValueError('maximum function call depth exceeded')
+      const call = `call ${this.#evaluating.size}`
+      this.#evaluating.add(call)
       const given = Object.fromEntries(names.map((n, i) => [n, args[i]!]))
       try {
         return evaluate(result, within(this, rest ? { ...given, [nameOf(rest)]: args.slice(names.length) } : given))
       } finally {
-        this.#busy.delete(call)
+        this.#evaluating.delete(call)
       }
     })
   }
@@ -131,8 +131,8 @@ class Reader implements Scope {
     if (names.length !== 1 || names[0] !== label) this.#renamed.set(label, names)
   }
 
-  #add(made: Made): void {
-    this.#made.set(made.name, [...(this.#made.get(made.name) ?? []), made])
+  #add(made: TargetBlock): void {
+    this.#targetBlocks.set(made.name, [...(this.#targetBlocks.get(made.name) ?? []), made])
   }
 
   /**
@@ -140,7 +140,7 @@ class Reader implements Scope {
    */
   #allTargets(): Value {
     const all = {}
-    for (const name of this.#made.keys()) {
+    for (const name of this.#targetBlocks.keys()) {
       const target = {}
       for (const field of Object.keys(FIELDS))
         Object.defineProperty(target, field, {
@@ -155,10 +155,10 @@ class Reader implements Scope {
   #field(name: string, field: FieldName): Value | undefined {
     const key = `${name}.${field}`
     if (this.#values.has(key)) return this.#values.get(key)
-    if (this.#busy.has(key)) throw new ValueError(`target.${key} refers to itself`)
-    this.#busy.add(key)
+    if (this.#evaluating.has(key)) throw new ValueError(`target.${key} refers to itself`)
+    this.#evaluating.add(key)
     let all: Target = {}
-    for (const { block, scope } of this.#made.get(name)!) {
+    for (const { block, scope } of this.#targetBlocks.get(name)!) {
       const expression = block.attributes.get(field)
       if (!expression) continue
       const value = evaluate(expression, scope)
@@ -168,14 +168,14 @@ class Reader implements Scope {
         throw caught instanceof ValueError ? errorAt(expression.place, `${field}: ${caught.message}`) : caught
       }
     }
-    this.#busy.delete(key)
+    this.#evaluating.delete(key)
     const value = all[field] as Value | undefined
     if (value !== undefined) this.#values.set(key, value)
     return value
   }
 
   #target(name: string): Target {
-    const fields = this.#made.get(name)!.flatMap(({ block }) =>
+    const fields = this.#targetBlocks.get(name)!.flatMap(({ block }) =>
       [...block.attributes].map(([field, { place }]) => {
         if (field !== 'matrix' && field !== 'name' && !isField(field))
           throw errorAt(
@@ -196,7 +196,7 @@ class Reader implements Scope {
     if (!targets) throw errorAt(block.place, 'a group needs targets')
     const names = evaluate(targets, this)
     if (!isList(names)) throw errorAt(targets.place, 'targets must be a list of names')
-    return { targets: toTexts(names), ...(description && { description: toText(evaluate(description, this)) }) }
+    return { targets: toStrings(names), ...(description && { description: toText(evaluate(description, this)) }) }
   }
 }
 
@@ -216,7 +216,7 @@ export function readDefinition(
   given: Omit<ConstructorParameters<typeof Variables>[0], 'scope' | 'bodies'>,
 ): Definition {
   try {
-    return new Reader(bodies, (scope) => new Variables({ ...given, scope, bodies })).read()
+    return new DefinitionReader(bodies, (scope) => new Variables({ ...given, scope, bodies })).read()
   } catch (caught) {
     throw caught instanceof ValueError ? new Exit(1, caught.message) : caught
   }

@@ -67,10 +67,10 @@ export function readFiles(o: ReadOptions): Definition {
     else bodies.push(kind === 'json' ? parseJson(file) : parseHcl(file))
   }
   const set = givenVariables(o.variables, o.environment)
-  const looksOutside = !/^(?:1|true)$/i.test(o.environment.BUILDX_BAKE_DISABLE_VARS_ENV_LOOKUP ?? '')
+  const usesEnvironment = !/^(?:1|true)$/i.test(o.environment.BUILDX_BAKE_DISABLE_VARS_ENV_LOOKUP ?? '')
   const own = readDefinition(bodies, {
     builtIn: { BAKE_CMD_CONTEXT: '', BAKE_LOCAL_PLATFORM: o.platform },
-    given: (name) => set.get(name) ?? (looksOutside ? o.environment[name] : undefined),
+    given: (name) => set.get(name) ?? (usesEnvironment ? o.environment[name] : undefined),
   })
   if (projects.length === 0) return own
   const services = composeTargets(projects, { ...o.environment, ...Object.fromEntries(set) }, o.warn)

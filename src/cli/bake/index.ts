@@ -3,7 +3,7 @@ import { align } from '../format/table.js'
 import type { Definition } from './definition.js'
 import { readFiles } from './files.js'
 import { select } from './select.js'
-import { shownTarget } from './target.js'
+import { printableTarget } from './target.js'
 
 /** The flags of `bake`. */
 export interface BakeFlags {
@@ -69,7 +69,7 @@ async function bake(cli: Cli, names: readonly string[], f: BakeFlags): Promise<v
     const named = names.length > 0 ? names : (definition.groups.get('default')?.targets ?? ['default'])
     const groups = [...definition.groups].filter(([name]) => name !== 'default' && named.includes(name))
     const group = { ...Object.fromEntries(groups), default: { targets: [...named].sort() } }
-    const target = Object.fromEntries([...targets].sort().map(([name, t]) => [name, shownTarget(t)]))
+    const target = Object.fromEntries([...targets].sort().map(([name, t]) => [name, printableTarget(t)]))
     return cli.out(`${JSON.stringify({ group, target }, null, 2)}\n`)
   }
   const { buildTargets } = await import('./build.js')

@@ -28,10 +28,10 @@ export function invocationOf(name: string, t: Target, common: Partial<BuildFlags
   const contexts = Object.entries(t.contexts ?? {}).filter(([, value]) => value !== '')
   const links = contexts.filter(([, value]) => value.startsWith(LINK))
   const own = contexts.filter(([, value]) => !value.startsWith(LINK))
-  const folder = t['dockerfile-inline'] === undefined ? null : mkdtempSync(join(tmpdir(), 'shoal-bake-'))
-  if (folder) writeFileSync(join(folder, 'Dockerfile'), t['dockerfile-inline']!)
+  const tempDir = t['dockerfile-inline'] === undefined ? null : mkdtempSync(join(tmpdir(), 'shoal-bake-'))
+  if (tempDir) writeFileSync(join(tempDir, 'Dockerfile'), t['dockerfile-inline']!)
   const given = (t.dockerfile ?? 'Dockerfile').replace(LOCAL, '')
-  const file = folder ? join(folder, 'Dockerfile') : isRemote(path) || isAbsolute(given) ? given : join(path, given)
+  const file = tempDir ? join(tempDir, 'Dockerfile') : isRemote(path) || isAbsolute(given) ? given : join(path, given)
   const flags: BuildFlags = {
     ...{ rm: true, cache: t['no-cache'] !== true, network: t.network ?? 'default', file },
     addHost: pairs(t['extra-hosts']),
@@ -58,6 +58,6 @@ export function invocationOf(name: string, t: Target, common: Partial<BuildFlags
   return {
     ...{ path, flags },
     links: new Map(links.map(([context, value]) => [context, value.slice(LINK.length)])),
-    close: () => folder && rmSync(folder, { recursive: true, force: true }),
+    close: () => tempDir && rmSync(tempDir, { recursive: true, force: true }),
   }
 }

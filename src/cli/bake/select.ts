@@ -30,11 +30,11 @@ function readOverride(text: string, { targets }: Definition): Override {
   const [, pattern = '', key = '', name = '', plus, value] =
     /^([^.=]+)\.([^.=+]+)(?:\.([^=]*?))?(\+)?(?:=([\s\S]*))?$/.exec(text) ?? []
   if (key === '') throw new Exit(1, `invalid override "${text}": use TARGET.KEY=VALUE`)
-  const fits = [...targets.keys()].filter((t) => t === pattern || matchesPattern(pattern, t))
-  if (fits.length === 0) throw new Exit(1, `could not find any target matching '${pattern}'`)
+  const matched = [...targets.keys()].filter((t) => t === pattern || matchesPattern(pattern, t))
+  if (matched.length === 0) throw new Exit(1, `could not find any target matching '${pattern}'`)
   const given = value ?? (key === 'args' ? process.env[name] : undefined)
   if (value === undefined && key !== 'args') throw new Exit(1, `invalid override "${text}": use TARGET.KEY=VALUE`)
-  return { targets: given === undefined ? [] : fits, key, name, value: given ?? '', adds: plus === '+' }
+  return { targets: given === undefined ? [] : matched, key, name, value: given ?? '', adds: plus === '+' }
 }
 
 function overridden(target: Target, overrides: readonly Override[]): Target {
@@ -72,14 +72,14 @@ function secretFrom(all: readonly string[] = [], id: string, source: string): st
 export function select(d: Definition, names: readonly string[], sets: readonly string[]): Selection {
   const overrides = sets.map((text) => readOverride(text, d))
   const resolved = new Map<string, Target>()
-  const resolve = (name: string, way: readonly string[]): Target => {
+  const resolve = (name: string, chain: readonly string[]): Target => {
     const known = resolved.get(name)
     if (known) return known
     const own = d.targets.get(name)
     if (!own)
-      throw new Exit(1, `failed to find target ${name}${way.length > 0 ? `, which ${way.at(-1)} inherits from` : ''}`)
-    if (way.includes(name)) throw new Exit(1, `target inheritance cycle: ${[...way, name].join(' -> ')}`)
-    const above = (own.inherits ?? []).map((parent) => resolve(parent, [...way, name]))
+      throw new Exit(1, `failed to find target ${name}${chain.length > 0 ? `, which ${chain.at(-1)} inherits from` : ''}`)
+    if (chain.includes(name)) throw new Exit(1, `target inheritance cycle: ${[...chain, name].join(' -> ')}`)
+    const above = (own.inherits ?? []).map((parent) => resolve(parent, [...chain, name]))
     const all = [...above, own].reduce(merged, {})
     const target = overridden(
       all,
@@ -90,12 +90,12 @@ export function select(d: Definition, names: readonly string[], sets: readonly s
   }
   const wanted = [...new Set(names.flatMap((name) => matching(d, name)).flatMap((name) => members(d, name, [])))]
   const targets = new Map<string, Target>()
-  const take = (name: string, way: readonly string[]): void => {
-    if (way.includes(name)) throw new Exit(1, `target dependency cycle: ${[...way, name].join(' -> ')}`)
+  const take = (name: string, chain: readonly string[]): void => {
+    if (chain.includes(name)) throw new Exit(1, `target dependency cycle: ${[...chain, name].join(' -> ')}`)
     const { inherits: _, ...target } = resolve(name, [])
     targets.set(name, { ...target, context: target.context || '.', dockerfile: target.dockerfile || 'Dockerfile' })
     for (const context of Object.values(target.contexts ?? {}))
-      if (context.startsWith(LINK)) take(context.slice(LINK.length), [...way, name])
+      if (context.startsWith(LINK)) take(context.slice(LINK.length), [...chain, name])
   }
   for (const name of wanted) take(name, [])
   return { targets, wanted }
@@ -109,8 +109,8 @@ function matching({ targets, groups }: Definition, pattern: string): string[] {
 }
 
 /** The targets of a group or pattern. A group takes precedence over a target of the same name. */
-function members(d: Definition, name: string, way: readonly string[]): string[] {
+function members(d: Definition, name: string, chain: readonly string[]): string[] {
   const group = d.groups.get(name)
-  if (!group || way.includes(name)) return [name]
-  return group.targets.flatMap((t) => members(d, t, [...way, name]))
+  if (!group || chain.includes(name)) return [name]
+  return group.targets.flatMap((t) => members(d, t, [...chain, name]))
 }

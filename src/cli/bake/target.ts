@@ -1,7 +1,7 @@
 import { namedFields } from '../build/fields.js'
 import { Exit } from '../command.js'
 import type { Value } from './hcl/syntax.js'
-import { distinct, isList, isMap, toFlag, toList, toMap, toText, ValueError } from './hcl/values.js'
+import { distinct, isList, isMap, toBool, toList, toMap, toText, ValueError } from './hcl/values.js'
 
 type Kind = 'text' | 'flag' | 'list' | 'map' | 'options'
 
@@ -47,7 +47,7 @@ export const FIELDS = {
 
 /** The name of a field that a target can have. */
 export type FieldName = keyof typeof FIELDS
-type Held<K extends Kind> = K extends 'text'
+type FieldType<K extends Kind> = K extends 'text'
   ? string
   : K extends 'flag'
     ? boolean
@@ -56,7 +56,7 @@ type Held<K extends Kind> = K extends 'text'
       : readonly string[]
 
 /** A build as a bake file describes it. */
-export type Target = { readonly [N in FieldName]?: Held<(typeof FIELDS)[N]['kind']> }
+export type Target = { readonly [N in FieldName]?: FieldType<(typeof FIELDS)[N]['kind']> }
 
 export const isField = (name: string): name is FieldName => Object.hasOwn(FIELDS, name)
 
@@ -86,7 +86,7 @@ export function fieldValue(name: FieldName, v: Value): Target[FieldName] {
   if (v === null) return undefined
   const { kind } = FIELDS[name]
   if (kind === 'text') return toText(v)
-  if (kind === 'flag') return toFlag(v)
+  if (kind === 'flag') return toBool(v)
   if (kind === 'map')
     return Object.fromEntries(
       Object.entries(toMap(v)).flatMap(([key, value]) => (value === null ? [] : [[key, toText(value)]])),
@@ -119,7 +119,7 @@ const OPTION_SHORT: Readonly<Record<string, (text: string) => object>> = {
 }
 
 /** The output of `--print`: a bake file in JSON, in which no text is an expression. */
-export const shownTarget = (target: Target): object =>
+export const printableTarget = (target: Target): object =>
   Object.fromEntries(
     Object.entries(target)
       .filter(([name, value]) => name !== 'inherits' && (typeof value !== 'object' || Object.keys(value).length > 0))

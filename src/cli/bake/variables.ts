@@ -1,7 +1,7 @@
 import { evaluate, type Scope } from './hcl/evaluate.js'
 import { type Block, type Body, type Expression, errorAt, type Value } from './hcl/syntax.js'
 import { type Type, typeOf } from './hcl/types.js'
-import { toFlag, toNumber, toText, ValueError } from './hcl/values.js'
+import { toBool, toNumber, toText, ValueError } from './hcl/values.js'
 
 interface Declared {
   readonly block: Block
@@ -21,7 +21,7 @@ export class Variables {
   readonly #declared = new Map<string, Declared>()
   readonly #names = new Map<string, Expression>()
   readonly #values = new Map<string, Value>()
-  readonly #busy = new Set<string>()
+  readonly #evaluating = new Set<string>()
 
   constructor(
     private readonly o: {
@@ -50,10 +50,10 @@ export class Variables {
     const declared = this.#declared.get(name)
     const other = this.#names.get(name)
     if (!declared && !other) return undefined
-    if (this.#busy.has(name)) throw new ValueError(`the variable ${name} refers to itself`)
-    this.#busy.add(name)
+    if (this.#evaluating.has(name)) throw new ValueError(`the variable ${name} refers to itself`)
+    this.#evaluating.add(name)
     const value = declared ? this.#read(name, declared) : evaluate(other!, this.o.scope)
-    this.#busy.delete(name)
+    this.#evaluating.delete(name)
     this.#values.set(name, value)
     return value
   }
@@ -75,7 +75,7 @@ export class Variables {
     if (json !== undefined) return at(undefined, () => type!.convert(fromJson(json)))
     const text = given(name)
     if (text === undefined) return otherwise
-    return at(undefined, () => (type ? type.read(text) : alike(text, otherwise)))
+    return at(undefined, () => (type ? type.read(text) : convertLikeDefault(text, otherwise)))
   }
 
   /** Checks the conditions of the variables. */
@@ -86,10 +86,10 @@ export class Variables {
         const condition = attributes.get('condition')
         if (type !== 'validation' || !condition)
           throw errorAt(place, 'a variable may have validation { condition = ... }')
-        if (toFlag(evaluate(condition, this.o.scope))) continue
+        if (toBool(evaluate(condition, this.o.scope))) continue
         const message = attributes.get('error_message')
-        const told = message ? toText(evaluate(message, this.o.scope)) : 'validation failed'
-        throw errorAt(condition.place, `invalid value of ${name}: ${told}`)
+        const reason = message ? toText(evaluate(message, this.o.scope)) : 'validation failed'
+        throw errorAt(condition.place, `invalid value of ${name}: ${reason}`)
       }
     }
   }
@@ -117,9 +117,9 @@ function fromJson(text: string): Value {
 }
 
 /** Converts a text to the type of the default value, for variables without a type. */
-function alike(text: string, otherwise: Value): Value {
+function convertLikeDefault(text: string, otherwise: Value): Value {
   if (typeof otherwise === 'number') return toNumber(text)
-  if (typeof otherwise === 'boolean') return toFlag(text)
+  if (typeof otherwise === 'boolean') return toBool(text)
   if (otherwise !== null && typeof otherwise === 'object')
     throw new ValueError('overriding a list or map requires a variable type, such as list(string)')
   return text

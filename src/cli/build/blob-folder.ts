@@ -21,7 +21,7 @@ import { Exit } from '../command.js'
 const DIGEST = /^sha256:([0-9a-f]{64})$/
 const TAG = 'org.opencontainers.image.ref.name'
 
-interface Described {
+interface LayoutDescriptor {
   readonly mediaType: string
   readonly digest: string
   readonly size: number
@@ -34,9 +34,9 @@ const blobPath = (root: string, digest: string): string => {
   return join(root, 'blobs/sha256', hex)
 }
 
-function manifestsOf(root: string): readonly Described[] {
+function manifestsOf(root: string): readonly LayoutDescriptor[] {
   try {
-    return (JSON.parse(readFileSync(join(root, 'index.json'), 'utf8')) as { manifests?: Described[] }).manifests ?? []
+    return (JSON.parse(readFileSync(join(root, 'index.json'), 'utf8')) as { manifests?: LayoutDescriptor[] }).manifests ?? []
   } catch (e) {
     if ((e as NodeJS.ErrnoException).code === 'ENOENT') return []
     throw new Exit(1, `${join(root, 'index.json')}: ${(e as Error).message}`)
@@ -44,14 +44,14 @@ function manifestsOf(root: string): readonly Described[] {
 }
 
 /** The digest that a layout has for a tag, or its only one if no tag is given; "" if there is none. */
-export function digestIn(root: string, tag: string): string {
+export function digestInLayout(root: string, tag: string): string {
   const all = manifestsOf(root)
   const named = all.find((m) => m.annotations?.[TAG] === (tag || 'latest'))
   return (named ?? (tag === '' && all.length === 1 ? all[0] : undefined))?.digest ?? ''
 }
 
 /** Adds a tag to a layout, for what an engine has written there. */
-export function nameIn(root: string, tag: string, top: Described): void {
+export function tagInLayout(root: string, tag: string, top: LayoutDescriptor): void {
   const others = manifestsOf(root).filter((m) => (m.annotations?.[TAG] ?? 'latest') !== tag)
   const manifests = [...others, { ...top, annotations: { ...top.annotations, [TAG]: tag } }]
   const write = (name: string, content: object): void => {

@@ -4,19 +4,19 @@ import { type Cli, Exit } from '../command.js'
 import { familiarName, splitTag } from '../image/reference.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { nameIn } from './blob-folder.js'
-import { BuildEngine } from './engine.js'
+import { tagInLayout } from './blob-folder.js'
+import { BuildKitClient } from './engine.js'
 import type { BuildFlags } from './flags.js'
 import { showBuild } from './progress.js'
-import { answer } from './questions.js'
+import { printSubrequest } from './questions.js'
 import { type BuildRequest, readRequest } from './request.js'
-import { question, solve } from './solve.js'
+import { solveSubrequest, solve } from './solve.js'
 import { showWarnings } from './warnings.js'
 
 /** Runs a build with BuildKit's protocol. */
 export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given: BuildFlags): Promise<void> {
   const f = { ...given, quiet: given.quiet || ['quiet', 'none'].includes(given.progress ?? '') }
-  const engine = await BuildEngine.open(api.target)
+  const engine = await BuildKitClient.open(api.target)
   let request: BuildRequest | null = null
   try {
     request = await readRequest(path, f, {
@@ -29,12 +29,12 @@ export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given:
       f.quiet || (call !== 'build' && !f.progress) ? 'quiet' : (f.progress ?? ''),
       process.stderr,
     )
-    if (call !== 'build') return await answer(cli, call, (id) => question(engine, request!, progress, id))
-    const told = await solve(engine, request, progress)
+    if (call !== 'build') return await printSubrequest(cli, call, (id) => solveSubrequest(engine, request!, progress, id))
+    const exporterResponse = await solve(engine, request, progress)
     if (!f.quiet) showWarnings(cli, progress.steps.warnings)
-    await finishOutputs(cli, api, request, told, f.quiet ?? false)
-    finish(cli, f, told)
-    if (!f.quiet) printSummary(cli, f, request, told)
+    await finishOutputs(cli, api, request, exporterResponse, f.quiet ?? false)
+    finish(cli, f, exporterResponse)
+    if (!f.quiet) printSummary(cli, f, request, exporterResponse)
   } finally {
     request?.close()
     engine.close()
@@ -62,18 +62,18 @@ function printSummary(
 const imageId = (response: Readonly<Record<string, string>>): string =>
   response['containerimage.config.digest'] ?? response['containerimage.digest'] ?? ''
 
-function finish(cli: Cli, f: BuildFlags, told: Readonly<Record<string, string>>): void {
-  const id = imageId(told)
+function finish(cli: Cli, f: BuildFlags, exporterResponse: Readonly<Record<string, string>>): void {
+  const id = imageId(exporterResponse)
   if (f.quiet && id) cli.out(`${id}\n`)
   if (f.iidfile && id === '') throw new Exit(1, 'failed to write the image ID file: the build result is not an image')
   if (f.iidfile) writeFileSync(f.iidfile, id, { mode: 0o666 })
-  if (f.metadataFile) writeFileSync(f.metadataFile, `${JSON.stringify(metadataOf(told), null, 2)}\n`, { mode: 0o666 })
+  if (f.metadataFile) writeFileSync(f.metadataFile, `${JSON.stringify(metadataOf(exporterResponse), null, 2)}\n`, { mode: 0o666 })
 }
 
 /** The metadata of a build as an object. Objects in it arrive as JSON in base64. */
-export const metadataOf = (told: Readonly<Record<string, string>>): Record<string, unknown> =>
+export const metadataOf = (exporterResponse: Readonly<Record<string, string>>): Record<string, unknown> =>
   Object.fromEntries(
-    Object.entries(told).map(([name, value]) => {
+    Object.entries(exporterResponse).map(([name, value]) => {
       if (!/^[A-Za-z0-9+/]+=*$/.test(value)) return [name, value]
       const text = Buffer.from(value, 'base64').toString('utf8')
       try {
@@ -89,18 +89,18 @@ export async function finishOutputs(
   cli: Cli,
   api: Api,
   request: BuildRequest,
-  told: Readonly<Record<string, string>>,
+  exporterResponse: Readonly<Record<string, string>>,
   isQuiet: boolean,
 ): Promise<void> {
   await push(cli, api, request, isQuiet)
-  const cache = told['cache.manifest']
+  const cache = exporterResponse['cache.manifest']
   for (const { type, attributes } of request.cacheTo)
-    if (type === 'local' && cache) nameIn(attributes.dest!, attributes.tag || 'latest', JSON.parse(cache))
-  const image = told['containerimage.descriptor']
+    if (type === 'local' && cache) tagInLayout(attributes.dest!, attributes.tag || 'latest', JSON.parse(cache))
+  const image = exporterResponse['containerimage.descriptor']
   for (const { layout, attributes } of request.offered.outputs) {
     if (!layout || !image) continue
     const [name = ''] = (attributes.name ?? '').split(',')
-    nameIn(layout, (name && splitTag(name).tag) || 'latest', JSON.parse(Buffer.from(image, 'base64').toString('utf8')))
+    tagInLayout(layout, (name && splitTag(name).tag) || 'latest', JSON.parse(Buffer.from(image, 'base64').toString('utf8')))
   }
 }
 

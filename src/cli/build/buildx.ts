@@ -6,7 +6,7 @@ import { compile } from '../format/template.js'
 import { pruneCommand, registerBuild } from '../image/build.js'
 import { CLIENT_VERSION } from '../version.js'
 import { registerDiskUsage } from './disk-usage.js'
-import { BuildEngine } from './engine.js'
+import { BuildKitClient } from './engine.js'
 import { registerImageTools } from './imagetools.js'
 
 /** The engine's own builder. Scripts create others and name them; every name means this one. */
@@ -17,7 +17,7 @@ const platformText = (w: WorkerRecord): string =>
   w.platforms.map((p) => [p.os, p.architecture, p.variant].filter(Boolean).join('/')).join(', ')
 
 async function worker(cli: Cli): Promise<WorkerRecord> {
-  const engine = await BuildEngine.open((await cli.api()).target)
+  const engine = await BuildKitClient.open((await cli.api()).target)
   try {
     const { records } = await engine.connection.ask(Control.ListWorkers, {}, never)
     if (!records[0]) throw new Exit(1, 'the daemon has no builder')

@@ -1,7 +1,7 @@
 import { request as httpRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { agreedOnHttp2 } from '../../buildkit/wire/agreed.js'
+import { withHttp2Alpn } from '../../buildkit/wire/agreed.js'
 import { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Target } from '../host.js'
@@ -10,7 +10,7 @@ import type { Target } from '../host.js'
  * Opens a connection to the engine that continues as HTTP/2. On `/grpc` this side makes the calls, on `/session` the
  * engine does.
  */
-export function upgraded(
+export function dialHttp2(
   target: Target,
   path: string,
   headers: Readonly<Record<string, string | string[]>> = {},
@@ -25,7 +25,7 @@ export function upgraded(
     })
     request.once('upgrade', (_, socket: Duplex, head) => {
       if (head.length > 0) socket.unshift(head)
-      resolve(agreedOnHttp2(socket))
+      resolve(withHttp2Alpn(socket))
     })
     request.once('response', (response) => {
       response.resume()

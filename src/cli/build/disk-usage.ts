@@ -2,7 +2,7 @@ import { Control, type UsageRecord } from '#proto/buildkit'
 import { type Cli, type Command, filterFlag } from '../command.js'
 import { align } from '../format/table.js'
 import { ago, humanSize, rfc3339 } from '../format/units.js'
-import { BuildEngine } from './engine.js'
+import { BuildKitClient } from './engine.js'
 
 const msOf = (t: UsageRecord['created']): number => (t ? t.seconds * 1000 + t.nanos / 1e6 : 0)
 
@@ -15,7 +15,7 @@ export function registerDiskUsage(parent: Command, cli: Cli): void {
     .option('--format <format>', "format output: 'json' (default: table)")
     .option('--verbose', 'show all details of each record')
     .action(async (f: { filter?: string[]; format?: string; verbose?: boolean }) => {
-      const engine = await BuildEngine.open((await cli.api()).target)
+      const engine = await BuildKitClient.open((await cli.api()).target)
       try {
         // Turns "type=regular" into BuildKit's condition "type==regular".
         const filter = (f.filter ?? []).map((text) => text.replace(/^([^=]*[^=!~])=(?=[^=]|$)/, '$1=='))

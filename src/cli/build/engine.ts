@@ -3,27 +3,27 @@ import { Control } from '#proto/buildkit'
 import { ClientConnection } from '../../buildkit/wire/connection.js'
 import { serveCalls } from '../../buildkit/wire/served-calls.js'
 import type { Target } from '../host.js'
-import { upgraded } from './connect.js'
-import { clientServices, type Offered } from './services.js'
+import { dialHttp2 } from './connect.js'
+import { clientServices, type SessionResources } from './services.js'
 
 const never = new AbortController().signal
 
 /** The connection to an engine that builds with BuildKit's protocol. */
-export class BuildEngine {
+export class BuildKitClient {
   private constructor(
     private readonly target: Target,
     readonly connection: ClientConnection,
   ) {}
 
-  static async open(target: Target): Promise<BuildEngine> {
-    return new BuildEngine(target, new ClientConnection(await upgraded(target, '/grpc')))
+  static async open(target: Target): Promise<BuildKitClient> {
+    return new BuildKitClient(target, new ClientConnection(await dialHttp2(target, '/grpc')))
   }
 
   /** Serves what a build needs from its client. The returned id names this session. */
-  async serve(offered: Offered, sharedKey: string): Promise<{ readonly id: string; close(): void }> {
+  async serve(offered: SessionResources, sharedKey: string): Promise<{ readonly id: string; close(): void }> {
     const id = randomUUID()
     const services = clientServices(offered)
-    const socket = await upgraded(this.target, '/session', {
+    const socket = await dialHttp2(this.target, '/session', {
       'X-Docker-Expose-Session-Uuid': id,
       'X-Docker-Expose-Session-Name': 'shoal',
       'X-Docker-Expose-Session-Sharedkey': sharedKey,

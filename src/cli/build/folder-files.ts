@@ -15,19 +15,19 @@ export interface Selection {
   readonly follow: readonly string[]
 }
 
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 
 /** A path for matching with patterns. Patterns are text, but names are bytes. */
-const lettersOf = (path: string): string =>
+const decodePath = (path: string): string =>
   /[\x80-\xff]/.test(path) ? Buffer.from(path, 'latin1').toString('utf8') : path
 
-interface Chooser {
+interface PathFilter {
   isWanted(path: string): boolean
   /** Whether a path below this directory may match, even if the directory itself does not. */
   isEntered(path: string): boolean
 }
 
-function chooser(root: string, { include, exclude, follow }: Selection): Chooser {
+function pathFilter(root: string, { include, exclude, follow }: Selection): PathFilter {
   const wanted = [...include, ...(follow.length > 0 ? followLinks(root, follow) : [])]
   const isAll = wanted.length === 0 || wanted.includes('')
   const isIncluded = isAll ? () => true : ignoreMatcher(wanted)
@@ -47,20 +47,20 @@ function chooser(root: string, { include, exclude, follow }: Selection): Chooser
  * Walks a directory for BuildKit's file sync. All entries are owned by root, and the parents of a matching file are
  * included.
  */
-export function folderFiles(root: string, selection: Selection): SentFiles {
-  const { isWanted, isEntered } = chooser(root, selection)
+export function walkDirectory(root: string, selection: Selection): SentFiles {
+  const { isWanted, isEntered } = pathFilter(root, selection)
   const originals = new Map<string, string>()
-  function* entries(folder: string, above: readonly FileStat[]): Generator<FileStat> {
+  function* entries(directory: string, above: readonly FileStat[]): Generator<FileStat> {
     // Parent directories that have not been sent yet.
     const waiting = [...above]
-    const names = readdirSync(folder === '' ? root : rawPath(root, folder), { encoding: 'latin1' })
+    const names = readdirSync(directory === '' ? root : rawPath(root, directory), { encoding: 'latin1' })
     for (const name of names.sort()) {
-      const path = folder === '' ? name : `${folder}/${name}`
-      const letters = lettersOf(path)
-      const wanted = isWanted(letters)
+      const path = directory === '' ? name : `${directory}/${name}`
+      const decoded = decodePath(path)
+      const wanted = isWanted(decoded)
       const raw = rawPath(root, path)
       const s = lstatSync(raw, { bigint: true, throwIfNoEntry: false })
-      if (!s || (!wanted && !(s.isDirectory() && isEntered(letters)))) continue
+      if (!s || (!wanted && !(s.isDirectory() && isEntered(decoded)))) continue
       let link = s.isSymbolicLink() ? readlinkSync(raw, 'buffer') : Buffer.alloc(0)
       if (wanted && s.isFile() && s.nlink > 1n) {
         const inode = `${s.dev}:${s.ino}`
@@ -86,7 +86,7 @@ export function folderFiles(root: string, selection: Selection): SentFiles {
 const asSent = (stat: FileStat): FileStat =>
   kindOf(stat.mode) === 'socket' ? { ...stat, mode: permissionsOf(stat.mode) } : stat
 
-const room = Buffer.allocUnsafe(PIECE_BYTES)
+const readBuffer = Buffer.allocUnsafe(CHUNK_BYTES)
 
 /** The contents of a file. There are none if it cannot be read, which the engine reports with its name. */
 function* contents(path: Buffer): Generator<Uint8Array> {
@@ -98,9 +98,9 @@ function* contents(path: Buffer): Generator<Uint8Array> {
     return
   }
   try {
-    for (let size = PIECE_BYTES; size === PIECE_BYTES; ) {
-      size = readSync(file, room)
-      if (size > 0) yield Buffer.from(room.subarray(0, size))
+    for (let size = CHUNK_BYTES; size === CHUNK_BYTES; ) {
+      size = readSync(file, readBuffer)
+      if (size > 0) yield Buffer.from(readBuffer.subarray(0, size))
     }
   } finally {
     closeSync(file)

@@ -11,9 +11,9 @@ const linkAt = (root: string, path: string): string | null => {
 }
 
 /** The names in a directory that match a pattern. */
-function fitting(root: string, folder: string, pattern: string): string[] {
+function matchingNames(root: string, directory: string, pattern: string): string[] {
   try {
-    return readdirSync(join(root, folder)).filter((name) => matchesPattern(pattern, name))
+    return readdirSync(join(root, directory)).filter((name) => matchesPattern(pattern, name))
   } catch {
     return [] // a missing directory matches nothing
   }
@@ -30,7 +30,7 @@ export function followLinks(root: string, paths: readonly string[]): string[] {
     for (let i = 0; i < parts.length; i++) {
       const above = parts.slice(0, i).join('/')
       const rest = parts.slice(i + 1).join('/')
-      const names = hasWildcards(parts[i]!) ? fitting(root, above, parts[i]!) : [parts[i]!]
+      const names = hasWildcards(parts[i]!) ? matchingNames(root, above, parts[i]!) : [parts[i]!]
       let isLink = false
       for (const name of names) {
         const at = posix.join(above, name)

@@ -6,7 +6,7 @@ import { type Descriptor, isIndex, type Manifest, type Name, nameOf, OCI_INDEX }
 import { Registry } from '../manifest/registry.js'
 
 /** What a registry has under a name. */
-interface Found {
+interface FetchedManifest {
   readonly name: Name
   readonly registry: Registry
   readonly bytes: Buffer
@@ -29,7 +29,7 @@ async function open(cli: Cli, domain: string): Promise<Registry> {
   return new Registry(domain, info?.RegistryConfig?.IndexConfigs?.[domain]?.Secure === false)
 }
 
-async function find(cli: Cli, reference: string): Promise<Found> {
+async function find(cli: Cli, reference: string): Promise<FetchedManifest> {
   const name = nameOf(reference)
   const registry = await open(cli, name.domain)
   const { bytes, mediaType } = await registry.manifest(name.path, name.tag)
@@ -50,7 +50,7 @@ const fields = (rows: readonly (readonly [name: string, value: string])[], inden
     { least: 0, apart: 1 },
   )
 
-function shown({ name, top, content }: Found): string {
+function shown({ name, top, content }: FetchedManifest): string {
   const head = fields([
     ['Name', name.full],
     ['MediaType', top.mediaType],
@@ -70,7 +70,7 @@ function shown({ name, top, content }: Found): string {
   return `${head}\nManifests:\n${each.join('\n')}`
 }
 
-async function configsOf({ registry, name, content }: Found): Promise<Readonly<Record<string, unknown>>> {
+async function configsOf({ registry, name, content }: FetchedManifest): Promise<Readonly<Record<string, unknown>>> {
   const config = async (manifest: Manifest): Promise<unknown> =>
     JSON.parse((await registry.blob(name.path, manifest.config!.digest)).toString('utf8'))
   if (!content.manifests) return { '': await config(content) }
@@ -98,7 +98,7 @@ async function inspect(
 }
 
 /** What a source adds to an index: the entries of an index, or an image with the platform from its configuration. */
-async function entriesOf(found: Found): Promise<readonly Descriptor[]> {
+async function entriesOf(found: FetchedManifest): Promise<readonly Descriptor[]> {
   if (found.content.manifests) return found.content.manifests
   const { os, architecture, variant } = (await configsOf(found))[''] as NonNullable<Descriptor['platform']>
   return [{ ...found.top, platform: { architecture, os, ...(variant ? { variant } : {}) } }]
@@ -124,7 +124,7 @@ async function create(
   const bytes = isCopy ? only!.bytes : Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType, manifests }, null, 2))
   if (f.dryRun) return cli.out(`${bytes.toString('utf8')}\n`)
   for (const to of targets) {
-    for (const source of sources) await bring(source, to)
+    for (const source of sources) await copyToRepository(source, to)
     await (await open(cli, to.domain)).put(to.path, to.tag, bytes, mediaType)
     cli.out(`${to.full}@${digestOf(bytes)}\n`)
   }
@@ -134,7 +134,7 @@ async function create(
  * Copies an image into the repository of the index. Registries require that an index lists only what its own repository
  * has.
  */
-async function bring({ registry, name, content, bytes, top }: Found, to: Name): Promise<void> {
+async function copyToRepository({ registry, name, content, bytes, top }: FetchedManifest, to: Name): Promise<void> {
   if (name.domain !== to.domain)
     throw new Exit(1, `${name.full} is in a different registry from ${to.full}: push it there first`)
   if (name.path === to.path) return

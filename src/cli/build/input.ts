@@ -32,21 +32,21 @@ export async function openInput(path: string, file: string, stdin: Readable): Pr
     throw new Exit(1, `unable to prepare context: context must be a directory: ${path}`)
   const context = realpathSync(path)
   if (file !== '-') {
-    const { folder, name } = placeOfFile(file || join(context, 'Dockerfile'))
+    const { folder, name } = locateDockerfile(file || join(context, 'Dockerfile'))
     return {
       ...none,
       attributes: { filename: name },
       folders: new Map([...pair('context', context), ...pair('dockerfile', folder)]),
     }
   }
-  const written = writtenFile(await bytesOf(stdin))
+  const written = writeTempDockerfile(await bytesOf(stdin))
   return { ...none, ...written, folders: new Map([['context', context], ...written.folders]) }
 }
 
 const pair = (name: string, folder: string): [string, string][] => [[name, folder]]
 
 /** Writes a Dockerfile from standard input to a temporary directory. */
-function writtenFile(text: Buffer): Pick<BuildInput, 'attributes' | 'folders' | 'close'> {
+function writeTempDockerfile(text: Buffer): Pick<BuildInput, 'attributes' | 'folders' | 'close'> {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-build-'))
   writeFileSync(join(folder, 'Dockerfile'), text)
   return {
@@ -76,7 +76,7 @@ async function fromInput(stdin: Readable, file: string): Promise<BuildInput> {
     for (let next = await input.next(); !next.done; next = await input.next()) yield next.value as Buffer
   }
   if (!isArchive(head)) {
-    const written = writtenFile(await bytesOf(whole()))
+    const written = writeTempDockerfile(await bytesOf(whole()))
     // The build's context is empty.
     const folder = mkdtempSync(join(tmpdir(), 'shoal-build-'))
     return {
@@ -105,7 +105,7 @@ async function fromInput(stdin: Readable, file: string): Promise<BuildInput> {
 }
 
 /** The directory and base name of a Dockerfile, after following a symlink. */
-function placeOfFile(file: string): { readonly folder: string; readonly name: string } {
+function locateDockerfile(file: string): { readonly folder: string; readonly name: string } {
   const path = resolve(file)
   const place = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? realpathSync(path) : path
   if (!existsSync(dirname(place)))

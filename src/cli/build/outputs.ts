@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { createWriteStream, existsSync, statSync } from 'node:fs'
 import { FileSend } from '#proto/buildkit'
-import { SEND_FOLDER } from '../../buildkit/wire/send-files.js'
+import { SEND_DIRECTORY } from '../../buildkit/wire/send-files.js'
 import type { IncomingCall } from '../../buildkit/wire/served-calls.js'
 import { Exit } from '../command.js'
 import { namedFields } from './fields.js'
-import { takeFolder } from './take-folder.js'
+import { receiveDirectory } from './take-folder.js'
 
 /** One --output. */
 export interface Output {
@@ -43,7 +43,7 @@ export function readOutput(text: string): Output {
     if (dest === '-') throw new Exit(1, 'dest cannot be stdout for local output')
     if (existsSync(dest) && !statSync(dest).isDirectory())
       throw new Exit(1, `destination directory "${dest}" is a file`)
-    return { type, attributes, isPushed: false, take: (call) => takeFolder(call.as(SEND_FOLDER), dest) }
+    return { type, attributes, isPushed: false, take: (call) => receiveDirectory(call.as(SEND_DIRECTORY), dest) }
   }
   if (ARCHIVES.has(type)) {
     if (attributes.tar === 'false' && type !== 'tar') {
@@ -55,13 +55,13 @@ export function readOutput(text: string): Output {
       throw new Exit(1, 'dest file is required for this output: refusing to write an archive to a terminal')
     if (dest !== '-' && existsSync(dest) && statSync(dest).isDirectory())
       throw new Exit(1, `destination file "${dest}" is a directory`)
-    return { type, attributes, isPushed: false, take: (call) => takeFile(call, dest), file: dest }
+    return { type, attributes, isPushed: false, take: (call) => receiveOutputFile(call, dest), file: dest }
   }
   // Other exporters are passed on, as an engine may know more than this command.
   return { type, attributes: { ...attributes, ...(dest ? { dest } : {}) }, isPushed: false, take: null }
 }
 
-async function takeFile(incoming: IncomingCall, dest: string): Promise<void> {
+async function receiveOutputFile(incoming: IncomingCall, dest: string): Promise<void> {
   const file = dest === '-' ? process.stdout : createWriteStream(dest)
   const failed = once(file, 'error').then(([e]) => Promise.reject(new Exit(1, (e as Error).message)))
   failed.catch(() => {})

@@ -20,7 +20,7 @@ function endText({ error, isCached, startedMs, endedMs }: BuildStep): string {
 
 /** Shows a build as lines that are only appended, in the form of docker's `--progress=plain`. */
 export class PlainProgress {
-  readonly #told = new Set<string>()
+  readonly #printed = new Set<string>()
   readonly #partial = new Map<string, string>()
   #last = 0
 
@@ -31,12 +31,12 @@ export class PlainProgress {
 
   /** Prints a part of the progress, after `steps` has processed it. Lines of one step are kept together. */
   show(part: StatusResponse): void {
-    const said = [
+    const digests = [
       ...part.vertexes.map((v) => v.digest),
       ...part.statuses.map((x) => x.vertex),
       ...part.logs.map((l) => l.vertex),
     ]
-    for (const vertex of new Set(said)) {
+    for (const vertex of new Set(digests)) {
       const step = this.steps.all.get(vertex)
       if (!step) continue
       this.#once(`name ${vertex}`, vertex, () => step.name)
@@ -60,8 +60,8 @@ export class PlainProgress {
   }
 
   #once(key: string, vertex: string, text: () => string): void {
-    if (this.#told.has(key) || !this.steps.all.has(vertex)) return
-    this.#told.add(key)
+    if (this.#printed.has(key) || !this.steps.all.has(vertex)) return
+    this.#printed.add(key)
     this.#line(vertex, text())
   }
 

@@ -5,7 +5,7 @@ import { type BuildStep, BuildSteps, lastLines } from './steps.js'
 import { TerminalProgress } from './terminal-progress.js'
 
 /** A display of a build's progress. */
-export interface ShownProgress {
+export interface ProgressDisplay {
   readonly steps: BuildSteps
   show(part: StatusResponse): void
   /** Call it after the last part. */
@@ -18,7 +18,7 @@ const DRAW_EVERY_MS = 100
 /**
  * Chooses the display. @param kind the value of --progress; "" means auto: a live list on a terminal, lines elsewhere
  */
-export function showBuild(kind: string, out: NodeJS.WriteStream): ShownProgress {
+export function showBuild(kind: string, out: NodeJS.WriteStream): ProgressDisplay {
   const wanted = kind || process.env.BUILDKIT_PROGRESS || 'auto'
   if (!KINDS.includes(wanted)) throw new Exit(1, `invalid progress mode ${wanted}: use one of ${KINDS.join(', ')}`)
   const steps = new BuildSteps()

@@ -10,10 +10,10 @@ const REQUESTS: Readonly<Record<string, string>> = {
 }
 
 /** Sends a subrequest to the frontend and prints the result. @param call "check" or "outline,format=json" */
-export async function answer(
+export async function printSubrequest(
   cli: Cli,
   call: string,
-  ask: (requestId: string) => Promise<Readonly<Record<string, Uint8Array>>>,
+  send: (requestId: string) => Promise<Readonly<Record<string, Uint8Array>>>,
 ): Promise<void> {
   const [name = '', ...options] = call.split(',')
   const requestId = REQUESTS[name] ?? (name.startsWith('frontend.') ? name : null)
@@ -23,11 +23,11 @@ export async function answer(
       `invalid call "${name}": use build, ${Object.keys(REQUESTS).join(', ')}, with ,format=json for JSON output`,
     )
   const format = options.find((o) => o.startsWith('format='))?.slice('format='.length) ?? 'text'
-  const said = await ask(requestId)
-  const document = said[format === 'json' ? 'result.json' : 'result.txt'] ?? said['result.json']
+  const result = await send(requestId)
+  const document = result[format === 'json' ? 'result.json' : 'result.txt'] ?? result['result.json']
   if (!document) throw new Exit(1, `the daemon returned no result for ${requestId}`)
   const text = Buffer.from(document).toString('utf8')
   cli.out(text.endsWith('\n') ? text : `${text}\n`)
-  const status = Number(Buffer.from(said['result.statuscode'] ?? []).toString() || 0)
+  const status = Number(Buffer.from(result['result.statuscode'] ?? []).toString() || 0)
   if (status !== 0) throw new Exit(status)
 }

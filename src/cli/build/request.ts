@@ -8,17 +8,17 @@ import { proxyVariables } from '../client-proxies.js'
 import { Exit, pairs } from '../command.js'
 import { ulimit } from '../container/body.js'
 import { isRemote } from '../image/build-context.js'
-import { digestIn } from './blob-folder.js'
+import { digestInLayout } from './blob-folder.js'
 import { namedFields } from './fields.js'
 import type { BuildFlags } from './flags.js'
 import { type BuildInput, openInput } from './input.js'
 import { type Output, readOutput } from './outputs.js'
-import type { Offered } from './services.js'
+import type { SessionResources } from './services.js'
 
 /** A solve request: the frontend attributes, and the resources that the client's session provides. */
 export interface BuildRequest {
   readonly attributes: Readonly<Record<string, string>>
-  readonly offered: Offered
+  readonly offered: SessionResources
   readonly cacheFrom: readonly CacheOption[]
   readonly cacheTo: readonly CacheOption[]
   readonly entitlements: readonly string[]
@@ -31,7 +31,7 @@ export interface BuildRequest {
 }
 
 /** What is known about the engine and this program. */
-export interface RequestPlace {
+export interface RequestEnvironment {
   /** The engine's address, which chooses the proxies. */
   readonly engine: string
   readonly stdin: NodeJS.ReadStream
@@ -40,7 +40,7 @@ export interface RequestPlace {
 }
 
 /** Makes the request for a build from its flags. */
-export async function readRequest(path: string, f: BuildFlags, place: RequestPlace): Promise<BuildRequest> {
+export async function readRequest(path: string, f: BuildFlags, place: RequestEnvironment): Promise<BuildRequest> {
   const input = await openInput(path, f.file ?? '', place.stdin)
   const contexts = namedContexts(f.buildContext)
   const outputs = outputsOf(f)
@@ -88,7 +88,7 @@ function outputsOf(f: BuildFlags): Output[] {
     .map((o) => (f.push && o.type === 'moby' ? { ...o, isPushed: true } : o))
 }
 
-async function optionsOf(f: BuildFlags, place: RequestPlace): Promise<Record<string, string>> {
+async function optionsOf(f: BuildFlags, place: RequestEnvironment): Promise<Record<string, string>> {
   const args = pairsOrEnvironment(f.buildArg)
   const proxies = proxyVariables(place.engine, Object.keys(args))
   const below = (prefix: string, all: Record<string, string>): Record<string, string> =>
@@ -115,7 +115,7 @@ async function optionsOf(f: BuildFlags, place: RequestPlace): Promise<Record<str
 }
 
 /** Parses NAME:ADDRESS or NAME=ADDRESS. An address may have colons too. */
-async function hostField(text: string, place: RequestPlace): Promise<string> {
+async function hostField(text: string, place: RequestEnvironment): Promise<string> {
   const [, name, address] = /^([^:=]+)[:=](.+)$/.exec(text) ?? []
   if (!name || !address) throw new Exit(1, `bad format for add-host: "${text}": use NAME:ADDRESS`)
   if (address !== 'host-gateway') return `${name}=${address}`
@@ -164,7 +164,7 @@ function namedContexts(all: readonly string[] = []) {
     if (at < 1) throw new Exit(1, `invalid context value: ${text}, expected key=value`)
     const [name, value] = [text.slice(0, at), text.slice(at + 1)]
     if (value.startsWith(LAYOUT)) {
-      const { root, digest } = placeInLayout(value.slice(LAYOUT.length))
+      const { root, digest } = parseLayoutReference(value.slice(LAYOUT.length))
       // The directory's path cannot be the store's name, which becomes part of a reference and must be lower-case.
       const store = `layout${layouts.length}`
       layouts.push([`oci:${store}`, root])
@@ -189,9 +189,9 @@ function namedContexts(all: readonly string[] = []) {
 const LAYOUT = 'oci-layout://'
 
 /** Parses "DIR", "DIR:TAG" or "DIR@DIGEST". */
-function placeInLayout(text: string): { readonly root: string; readonly digest: string } {
+function parseLayoutReference(text: string): { readonly root: string; readonly digest: string } {
   const [, path = '', tag = '', given = ''] = /^(.+?)(?::([\w][\w.-]*))?(?:@(sha256:[0-9a-f]{64}))?$/.exec(text) ?? []
-  const digest = given || digestIn(path, tag)
+  const digest = given || digestInLayout(path, tag)
   if (digest === '')
     throw new Exit(1, `${LAYOUT}${text}: no image${tag ? ` with the tag ${tag}` : ''} in that directory`)
   return { root: resolve(path), digest }
@@ -263,7 +263,7 @@ function cacheOption(flag: 'cache-from' | 'cache-to', text: string): CacheOption
   const folder = attributes[place]
   if (!folder) throw new Exit(1, `--${flag} ${text}: ${place} is required for local cache`)
   if (flag === 'cache-to') return [{ type, attributes }]
-  const digest = attributes.digest ?? digestIn(folder, attributes.tag ?? '')
+  const digest = attributes.digest ?? digestInLayout(folder, attributes.tag ?? '')
   return digest === '' ? [] : [{ type, attributes: { ...attributes, digest } }]
 }
 

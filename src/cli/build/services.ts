@@ -2,15 +2,15 @@ import { connect } from 'node:net'
 import type { Readable } from 'node:stream'
 import { Auth, Bytes, Content, FileSend, FileSync, Secrets, SSH, Upload } from '#proto/buildkit'
 import { sendFiles } from '../../buildkit/wire/send-files.js'
-import { answering, type CallHandlers, type Headers, type IncomingCall } from '../../buildkit/wire/served-calls.js'
+import { unaryHandler, type CallHandlers, type Headers, type IncomingCall } from '../../buildkit/wire/served-calls.js'
 import { notFound } from '../../common/errors.js'
 import { credentials, HUB } from '../registry-auth.js'
 import { readBlob, writeBlob } from './blob-folder.js'
-import { folderFiles } from './folder-files.js'
+import { walkDirectory } from './folder-files.js'
 import type { Output } from './outputs.js'
 
 /** The resources that a session provides to a build. */
-export interface Offered {
+export interface SessionResources {
   /** Local directories, by the names that the daemon requests. */
   readonly folders: ReadonlyMap<string, string>
   readonly secrets: ReadonlyMap<string, () => Uint8Array>
@@ -34,7 +34,7 @@ const HUB_HOSTS = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io
 /**
  * The services that the client offers, by the paths of their methods. Services for which it has nothing are left out.
  */
-export function clientServices(o: Offered): CallHandlers {
+export function clientServices(o: SessionResources): CallHandlers {
   const handlers = new Map<string, (call: IncomingCall) => Promise<void>>()
   const offer = (path: string, handler: (call: IncomingCall) => Promise<void>): void => void handlers.set(path, handler)
   offer(FileSync.DiffCopy.path, async (call) => {
@@ -46,11 +46,11 @@ export function clientServices(o: Offered): CallHandlers {
       exclude: valuesOf(call.headers, 'exclude-patterns'),
       follow: valuesOf(call.headers, 'followpaths'),
     }
-    await sendFiles(call.as(FileSync.DiffCopy), folderFiles(root, selection), () => {})
+    await sendFiles(call.as(FileSync.DiffCopy), walkDirectory(root, selection), () => {})
   })
   offer(
     Auth.Credentials.path,
-    answering(Auth.Credentials, ({ host }) => {
+    unaryHandler(Auth.Credentials, ({ host }) => {
       const own = credentials(HUB_HOSTS.has(host) ? HUB : host)
       if (!own) return {}
       return own.identitytoken
@@ -61,7 +61,7 @@ export function clientServices(o: Offered): CallHandlers {
   if (o.secrets.size > 0)
     offer(
       Secrets.GetSecret.path,
-      answering(Secrets.GetSecret, ({ id }) => {
+      unaryHandler(Secrets.GetSecret, ({ id }) => {
         const read = o.secrets.get(id)
         if (!read) throw notFound('noSecret', `secret ${id} not found`)
         return { data: read() }
@@ -75,7 +75,7 @@ export function clientServices(o: Offered): CallHandlers {
     }
     offer(
       SSH.CheckAgent.path,
-      answering(SSH.CheckAgent, ({ id }) => {
+      unaryHandler(SSH.CheckAgent, ({ id }) => {
         agent(id)
         return {}
       }),

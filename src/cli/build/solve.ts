@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto'
 import { Control, LLBBridge, type Result, type RpcDetail, RpcStatus } from '#proto/buildkit'
 import { ShoalError } from '../../common/errors.js'
 import { Exit } from '../command.js'
-import type { BuildEngine } from './engine.js'
-import { failedOutput, type ShownProgress } from './progress.js'
+import type { BuildKitClient } from './engine.js'
+import { failedOutput, type ProgressDisplay } from './progress.js'
 import type { BuildRequest } from './request.js'
 import { errorLines } from './source-lines.js'
 
@@ -12,15 +12,15 @@ const never = new AbortController().signal
 
 /** Runs a build and shows its steps. Resolves with the exporter response. */
 export async function solve(
-  engine: BuildEngine,
+  engine: BuildKitClient,
   request: BuildRequest,
-  progress: ShownProgress,
+  progress: ProgressDisplay,
 ): Promise<Readonly<Record<string, string>>> {
   const answer = await withSession(engine, request, progress, (ref, session) =>
     engine.connection.ask(
       Control.Solve,
       {
-        ...{ ref, session, ...placesOf(request) },
+        ...{ ref, session, ...exportOptions(request) },
         frontend: FRONTEND,
         frontendAttributes: { ...request.attributes },
         frontendInputs: { ...request.inputs },
@@ -32,7 +32,7 @@ export async function solve(
 }
 
 /** Where the result goes, and which caches are used. */
-function placesOf({ offered: { outputs }, cacheFrom, cacheTo, entitlements }: BuildRequest) {
+function exportOptions({ offered: { outputs }, cacheFrom, cacheTo, entitlements }: BuildRequest) {
   return {
     exporters: outputs.map(({ type, attributes }) => ({ type, attributes: { ...attributes } })),
     // Older engines know only one exporter, and read these fields.
@@ -44,15 +44,15 @@ function placesOf({ offered: { outputs }, cacheFrom, cacheTo, entitlements }: Bu
 }
 
 /** Runs a build that others depend on. `use` gets the solve result, which the daemon holds until `use` resolves. */
-export async function solveForOthers(
-  engine: BuildEngine,
+export async function solveShared(
+  engine: BuildKitClient,
   request: BuildRequest,
-  progress: ShownProgress,
+  progress: ProgressDisplay,
   use: (result: Result) => Promise<void>,
 ): Promise<Readonly<Record<string, string>>> {
   const answer = await withSession(engine, request, progress, async (ref, session) => {
     const metadata = { 'buildkit-controlapi-buildid': ref }
-    const ended = engine.connection.ask(Control.Solve, { ref, session, ...placesOf(request) }, never)
+    const ended = engine.connection.ask(Control.Solve, { ref, session, ...exportOptions(request) }, never)
     ended.catch(() => {}) // the calls below report it
     const asked = {
       frontend: FRONTEND,
@@ -74,10 +74,10 @@ export async function solveForOthers(
 }
 
 /** Sends a subrequest to the frontend, without building. */
-export async function question(
-  engine: BuildEngine,
+export async function solveSubrequest(
+  engine: BuildKitClient,
   request: BuildRequest,
-  progress: ShownProgress,
+  progress: ProgressDisplay,
   requestId: string,
 ): Promise<Readonly<Record<string, Uint8Array>>> {
   return withSession(engine, request, progress, async (ref, session) => {
@@ -104,29 +104,29 @@ export async function question(
 }
 
 async function withSession<T>(
-  engine: BuildEngine,
+  engine: BuildKitClient,
   request: BuildRequest,
-  progress: ShownProgress,
+  progress: ProgressDisplay,
   run: (ref: string, session: string) => Promise<T>,
 ): Promise<T> {
   const session = await engine.serve(request.offered, request.sharedKey)
   const ref = randomUUID()
-  const told = readStatus(engine, ref, progress)
+  const statusDone = readStatus(engine, ref, progress)
   try {
     const result = await run(ref, session.id)
-    await told
+    await statusDone
     progress.end()
     return result
   } catch (caught) {
-    await told
+    await statusDone
     progress.end()
-    throw explained(caught, progress)
+    throw toBuildError(caught, progress)
   } finally {
     session.close()
   }
 }
 
-async function readStatus(engine: BuildEngine, ref: string, progress: ShownProgress): Promise<void> {
+async function readStatus(engine: BuildKitClient, ref: string, progress: ProgressDisplay): Promise<void> {
   try {
     const call = engine.connection.open(Control.Status, {}, never)
     await call.send({ ref })
@@ -137,7 +137,7 @@ async function readStatus(engine: BuildEngine, ref: string, progress: ShownProgr
   }
 }
 
-function explained(caught: unknown, { steps }: ShownProgress): Error {
+function toBuildError(caught: unknown, { steps }: ProgressDisplay): Error {
   if (!(caught instanceof ShoalError)) return caught as Error
   if (caught.code === 'clientGone')
     return new Exit(1, 'ERROR: failed to build: lost connection to the daemon: build again to resume')

@@ -11,13 +11,13 @@ import {
 } from 'node:fs'
 import { chmod } from 'node:fs/promises'
 import { type FileStat, Packet, PacketType } from '#proto/buildkit'
-import type { Exchange } from '../../buildkit/wire/exchange.js'
+import type { DuplexCall } from '../../buildkit/wire/exchange.js'
 import { kindOf, permissionsOf } from '../../buildkit/wire/file-mode.js'
 import { rawPath } from '../../buildkit/wire/file-stat.js'
 import { Exit } from '../command.js'
 
 /** Matches a path with an empty part, "." or "..", or with a NUL, which no name can have. */
-const LEADS_OUT = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
+const UNSAFE_PATH = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
 
 const nameOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
@@ -25,31 +25,31 @@ const nameOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin
  * Receives a build's files into a local directory. The user need not be root, so owners are not set and devices are
  * skipped. Existing files stay, unless a new one has the same name.
  */
-export async function takeFolder(call: Exchange<Packet, Packet>, root: string): Promise<void> {
+export async function receiveDirectory(call: DuplexCall<Packet, Packet>, root: string): Promise<void> {
   mkdirSync(root, { recursive: true })
   const files: (FileStat | null)[] = []
-  const folders: FileStat[] = []
+  const directories: FileStat[] = []
   const links: FileStat[] = []
   const open = new Map<number, number>()
   let waiting = 0
   let isListed = false
   const take = (stat: FileStat): void => {
     const name = nameOf(stat.path)
-    if (LEADS_OUT.test(name)) throw new Exit(1, `the daemon sent a path outside the output directory: ${name}`)
+    if (UNSAFE_PATH.test(name)) throw new Exit(1, `the daemon sent a path outside the output directory: ${name}`)
     const path = rawPath(root, name)
     const kind = kindOf(stat.mode)
-    const there = lstatSync(path, { throwIfNoEntry: false })
+    const existing = lstatSync(path, { throwIfNoEntry: false })
     // An existing link is removed, so that nothing is written through it.
-    if (there && !(there.isDirectory() && kind === 'folder')) rmSync(path, { recursive: true })
+    if (existing && !(existing.isDirectory() && kind === 'folder')) rmSync(path, { recursive: true })
     files.push(null)
     if (kind === 'folder') {
-      if (!there?.isDirectory()) mkdirSync(path)
-      folders.push(stat)
+      if (!existing?.isDirectory()) mkdirSync(path)
+      directories.push(stat)
     } else if (kind === 'link') {
       symlinkSync(Buffer.from(stat.link), path)
       setTime(path, stat)
     } else if (kind === 'file' && stat.link.length > 0) {
-      if (LEADS_OUT.test(nameOf(stat.link)))
+      if (UNSAFE_PATH.test(nameOf(stat.link)))
         throw new Exit(1, `the daemon sent a hard link to a path outside the output directory: ${name}`)
       links.push(stat)
     } else if (kind === 'file') {
@@ -85,7 +85,7 @@ export async function takeFolder(call: Exchange<Packet, Packet>, root: string): 
     isListed = false
     for (const link of links) linkSync(rawPath(root, nameOf(link.link)), rawPath(root, nameOf(link.path)))
     // Set directory times last, the deepest first, since writing into a directory changes its mtime.
-    for (const stat of folders.reverse()) {
+    for (const stat of directories.reverse()) {
       const path = rawPath(root, nameOf(stat.path))
       await chmod(path, permissionsOf(stat.mode))
       setTime(path, stat)

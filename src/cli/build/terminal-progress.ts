@@ -8,9 +8,9 @@ const isDone = (s: BuildStep): boolean => s.endedMs !== null
 
 /** A line with the time at its right end. A name that is too long is cut. */
 function row(text: string, time: string, columns: number): string {
-  const room = Math.max(10, columns - time.length - 2)
+  const available = Math.max(10, columns - time.length - 2)
   const plain = text.replace(/\p{Cc}+/gu, ' ')
-  return `${plain.length > room ? `${plain.slice(0, room - 3)}...` : plain.padEnd(room)} ${time}`
+  return `${plain.length > available ? `${plain.slice(0, available - 3)}...` : plain.padEnd(available)} ${time}`
 }
 
 function stepRows(step: BuildStep, columns: number, nowMs: number): string[] {
@@ -50,15 +50,15 @@ export function drawSteps(
   const done = all.filter(isDone).length
   const head = `[+] Building ${seconds(o.nowMs - o.beganMs)} (${done}/${all.length})${o.isOver ? ' FINISHED' : ''}`
   const drawn = all.map((step) => ({ step, rows: stepRows(step, o.columns, o.nowMs) }))
-  const room = Math.max(1, o.rows - 2)
+  const available = Math.max(1, o.rows - 2)
   let height = drawn.reduce((sum, d) => sum + d.rows.length, 0)
   const shown = drawn.filter(({ step, rows }) => {
-    if (o.isOver || height <= room || !isDone(step)) return true
+    if (o.isOver || height <= available || !isDone(step)) return true
     height -= rows.length
     return false
   })
   const rows = shown.flatMap((d) => d.rows)
-  return [head, ...(o.isOver ? rows : rows.slice(-room))]
+  return [head, ...(o.isOver ? rows : rows.slice(-available))]
 }
 
 const UP = (rows: number): string => (rows > 0 ? `\x1b[${rows}A\r` : '\r')

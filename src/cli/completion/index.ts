@@ -2,7 +2,7 @@ import { type Cli, type Command, Exit } from '../command.js'
 import type { CommandTables } from '../commands.js'
 import { Command as Line, readFlags } from '../flags.js'
 import { SCRIPTS } from './scripts.js'
-import { ARGUMENTS, FILTER_KEYS, FIRST_LEVEL, FLAG_VALUES, type Source, type Word, wordsOf } from './values.js'
+import { ARGUMENTS, FILTER_KEYS, FIRST_LEVEL, FLAG_VALUES, type CompletionSource, type Completion, completionsOf } from './values.js'
 
 /** How long to wait for the engine. The user has pressed a key and is waiting too. */
 const ENGINE_TIMEOUT_MS = 5000
@@ -29,7 +29,7 @@ export function registerComplete(parent: Command, cli: Cli, tables: CommandTable
     .command('__complete', { hidden: true })
     .argument('[words...]')
     .action(async (words: string[]) => {
-      const late = new Promise<readonly Word[]>((resolve) => setTimeout(resolve, ENGINE_TIMEOUT_MS, []).unref())
+      const late = new Promise<readonly Completion[]>((resolve) => setTimeout(resolve, ENGINE_TIMEOUT_MS, []).unref())
       for (const [word, about] of await Promise.race([candidates(parent, cli, words, tables), late]))
         cli.out(about ? `${word}\t${about}\n` : `${word}\n`)
     })
@@ -41,17 +41,17 @@ export async function candidates(
   cli: Cli,
   words: readonly string[],
   { NOUNS, WORDS }: CommandTables,
-): Promise<readonly Word[]> {
+): Promise<readonly Completion[]> {
   const last = words[words.length - 1] ?? ''
-  const read = place(program, words.slice(0, -1))
+  const read = parseWords(program, words.slice(0, -1))
   // `cli` uses the same object, so the program's own flags also choose the engine that is asked.
-  if (read.open || last.startsWith('-')) return fits(last, await ofFlags(cli, program, '', '', read.open, last))
+  if (read.open || last.startsWith('-')) return withPrefix(last, await completeFlag(cli, program, '', '', read.open, last))
   const [first, ...rest] = read.words.filter((w) => w !== 'help')
   if (first === undefined) {
     const shown = Object.entries({ ...NOUNS, ...WORDS }).filter(([, e]) => !e.hidden)
-    return fits(
+    return withPrefix(
       last,
-      shown.map(([name, e]): Word => [name, e.text]),
+      shown.map(([name, e]): Completion => [name, e.text]),
     )
   }
   const entry = NOUNS[first] ?? WORDS[first]
@@ -61,32 +61,32 @@ export async function candidates(
   const verbs = parent.commands as readonly Line[]
   const [verb, after] = NOUNS[first] ? [rest[0], rest.slice(1)] : [first, rest]
   if (verb === undefined)
-    return fits(
+    return withPrefix(
       last,
-      verbs.filter((c) => !c.isHidden).map((c): Word => [c.name(), c.description()]),
+      verbs.filter((c) => !c.isHidden).map((c): Completion => [c.name(), c.description()]),
     )
   const command = verbs.find((c) => c.name() === verb || c.aliases().includes(verb))
   if (!command) return []
   const path = NOUNS[first] ? `${first} ${command.name()}` : (FIRST_LEVEL[verb] ?? `container ${verb}`)
   const noun = path.split(' ')[0]!
-  const { words: given, open } = place(command, after)
+  const { words: given, open } = parseWords(command, after)
   if (open || (last.startsWith('-') && (command.interspersed || given.length === 0)))
-    return fits(last, await ofFlags(cli, command, noun, path, open, last))
+    return withPrefix(last, await completeFlag(cli, command, noun, path, open, last))
   const places = ARGUMENTS[path] ?? []
   const repeats = places[places.length - 1] === '...'
-  const kinds = (repeats ? places.slice(0, -1) : places) as readonly (Source | null)[]
+  const kinds = (repeats ? places.slice(0, -1) : places) as readonly (CompletionSource | null)[]
   const kind = kinds[repeats ? Math.min(given.length, kinds.length - 1) : given.length]
   const taken = new Set(given)
   return kind
-    ? fits(
+    ? withPrefix(
         last,
-        (await wordsOf(cli, kind)).filter(([w]) => !taken.has(w)),
+        (await completionsOf(cli, kind)).filter(([w]) => !taken.has(w)),
       )
     : []
 }
 
 /** The arguments that were given to a command, and the flag that still needs its value. */
-function place(
+function parseWords(
   command: Line,
   given: readonly string[],
 ): { readonly words: readonly string[]; readonly open: string | null } {
@@ -102,30 +102,30 @@ function place(
 }
 
 /** Completes a flag's name, or its value: after the flag, or after = in the same word. */
-async function ofFlags(
+async function completeFlag(
   cli: Cli,
   command: Line,
   noun: string,
   path: string,
   open: string | null,
   last: string,
-): Promise<readonly Word[]> {
+): Promise<readonly Completion[]> {
   const equals = last.indexOf('=')
   const name = open ?? (last.startsWith('--') && equals > 0 ? last.slice(0, equals) : null)
   if (name === null)
     return [
-      ...command.options.filter((o) => !o.hidden).map((o): Word => [o.long!, o.description]),
+      ...command.options.filter((o) => !o.hidden).map((o): Completion => [o.long!, o.description]),
       ['--help', 'show what the command does'],
     ]
-  const source: Source | undefined =
+  const source: CompletionSource | undefined =
     name === '--filter'
       ? (FILTER_KEYS[path.endsWith('prune') ? 'none' : noun] ?? ['label', 'until']).map((key) => `${key}=`)
       : (FLAG_VALUES[`${noun} ${name}`] ?? FLAG_VALUES[name])
-  const values = source ? await wordsOf(cli, source) : []
-  return open ? values : values.map(([value, about]): Word => [`${name}=${value}`, about])
+  const values = source ? await completionsOf(cli, source) : []
+  return open ? values : values.map(([value, about]): Completion => [`${name}=${value}`, about])
 }
 
-function fits(last: string, all: readonly Word[]): Word[] {
+function withPrefix(last: string, all: readonly Completion[]): Completion[] {
   const found = new Map(all.filter(([w]) => w.startsWith(last)).map((w) => [w[0], w]))
   return [...found.values()].sort(([a], [b]) => (a < b ? -1 : 1))
 }

@@ -5,32 +5,32 @@ import { STACK_ARGUMENTS } from '../stack/words.js'
 import { runningTaskNames } from '../task-rows.js'
 
 /** A word that may come next, with a description. */
-export type Word = readonly [word: string, about?: string | undefined]
+export type Completion = readonly [word: string, about?: string | undefined]
 
 /** Where words come from: a list, or a function that may ask the engine and is only called if needed. */
-export type Source = readonly string[] | ((cli: Cli) => Promise<readonly Word[]>)
+export type CompletionSource = readonly string[] | ((cli: Cli) => Promise<readonly Completion[]>)
 
 /** The words of a source. */
-export const wordsOf = async (cli: Cli, source: Source): Promise<readonly Word[]> =>
-  typeof source === 'function' ? source(cli) : source.map((w): Word => [w])
+export const completionsOf = async (cli: Cli, source: CompletionSource): Promise<readonly Completion[]> =>
+  typeof source === 'function' ? source(cli) : source.map((w): Completion => [w])
 
 type Json = Readonly<Record<string, never>>
 
 const fromEngine =
-  (path: string, words: (object: Json) => readonly Word[], query: CallOptions['query'] = {}): Source =>
+  (path: string, words: (object: Json) => readonly Completion[], query: CallOptions['query'] = {}): CompletionSource =>
   async (cli) => {
     const answer = await (await cli.api()).get<unknown>(path, query)
     const list = Array.isArray(answer) ? answer : ((answer as { Volumes?: Json[] | null }).Volumes ?? [])
     return (list as Json[]).flatMap(words)
   }
 
-const containers = (status: readonly string[] | null): Source =>
+const containers = (status: readonly string[] | null): CompletionSource =>
   fromEngine(
     '/containers/json',
     (c) => (c.Names as string[]).map((n) => [n.slice(1), `${c.Image}, ${c.Status}`]),
     status ? { all: true, filters: { status } } : { all: true },
   )
-const named = (path: string): Source => fromEngine(path, (o) => [[(o.Spec as { Name: string }).Name]])
+const named = (path: string): CompletionSource => fromEngine(path, (o) => [[(o.Spec as { Name: string }).Name]])
 
 /** Containers, for the completion. All sources below ask the engine only when a completion needs them. */
 export const CONTAINERS = containers(null)
@@ -38,7 +38,7 @@ export const RUNNING = containers(['running'])
 export const STOPPED = containers(['created', 'exited'])
 export const PAUSED = containers(['paused'])
 export const IMAGES = fromEngine('/images/json', (i) =>
-  ((i.RepoTags as string[] | null) ?? []).flatMap((tag): Word[] =>
+  ((i.RepoTags as string[] | null) ?? []).flatMap((tag): Completion[] =>
     tag.endsWith(':latest') ? [[tag], [tag.slice(0, -':latest'.length)]] : [[tag]],
   ),
 )
@@ -51,16 +51,16 @@ export const NODES = fromEngine('/nodes', (n) => [
 export const SERVICES = named('/services')
 /** Adds the short names of running tasks, such as `web.1`, which only a manager knows. */
 const withTasks =
-  (source: Source): Source =>
+  (source: CompletionSource): CompletionSource =>
   async (cli) => {
-    const [words, tasks] = await Promise.all([wordsOf(cli, source), runningTaskNames(await cli.api()).catch(() => [])])
-    return [...words, ...tasks.map((name): Word => [name, 'task'])]
+    const [words, tasks] = await Promise.all([completionsOf(cli, source), runningTaskNames(await cli.api()).catch(() => [])])
+    return [...words, ...tasks.map((name): Completion => [name, 'task'])]
   }
 export const SECRETS = named('/secrets')
 export const CONFIGS = named('/configs')
-export const CONTEXTS: Source = async () => {
+export const CONTEXTS: CompletionSource = async () => {
   const { allContexts } = await import('../context/store.js')
-  return [['default'], ...allContexts().map((c): Word => [c.Name, c.Metadata.Description])]
+  return [['default'], ...allContexts().map((c): Completion => [c.Name, c.Metadata.Description])]
 }
 
 const SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGKILL', 'SIGUSR1', 'SIGUSR2', 'SIGTERM', 'SIGWINCH']
@@ -70,7 +70,7 @@ const ORDER = ['start-first', 'stop-first']
 const PLATFORMS = ['linux/amd64', 'linux/arm64', 'linux/arm/v7', 'linux/386']
 
 /** Values of flags by the flag's long name, or by "noun --flag" if a noun has its own. */
-export const FLAG_VALUES: Readonly<Record<string, Source>> = {
+export const FLAG_VALUES: Readonly<Record<string, CompletionSource>> = {
   '--availability': ['active', 'pause', 'drain'],
   '--cgroupns': ['host', 'private'],
   '--config': CONFIGS,
@@ -139,7 +139,7 @@ export const FILTER_KEYS: Readonly<Record<string, readonly string[]>> = {
  * The arguments of each verb, by position. With '...' the last one repeats. null stands for files, or for something
  * that cannot be known. Verbs of the first level are listed with the noun whose verbs they are.
  */
-export const ARGUMENTS: Readonly<Record<string, readonly (Source | null | '...')[]>> = {
+export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | null | '...')[]>> = {
   ...COMPOSE_ARGUMENTS,
   ...STACK_ARGUMENTS,
   'config inspect': [CONFIGS, '...'],

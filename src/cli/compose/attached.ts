@@ -7,7 +7,7 @@ import { bringUp, type CreateFlags } from './bring-up.js'
 import type { Context } from './context.js'
 import { LogPrinter, shortName } from './log-lines.js'
 import type { Progress } from './progress.js'
-import { States } from './states.js'
+import { ContainerWatcher } from './states.js'
 import { stopAll, UP } from './stop.js'
 import { hasColour } from './terminal.js'
 import { rulesOf, type Watching, watch } from './watch.js'
@@ -32,7 +32,7 @@ export interface AttachFlags {
  *
  * @throws Exit 130 after Ctrl-C, or with the exit code that the flags select
  */
-export async function attached(
+export async function upAttached(
   context: Context,
   api: Api,
   services: readonly string[],
@@ -44,8 +44,8 @@ export async function attached(
     hasTime: f.timestamps ?? false,
     hasColour: f.color && hasColour(process.stdout, context.flags().ansi),
   })
-  const name = context.known().name
-  const states = new States(api, name)
+  const name = context.projectOrName().name
+  const states = new ContainerWatcher(api, name)
   const streams = new Map<string, Promise<void>>()
   /** The times at which containers ended, by their ids. If one starts again, its output since then is shown. */
   const ended = new Map<string, string>()
@@ -84,7 +84,7 @@ export async function attached(
 
   const hasStatus = f.abortOnContainerExit || f.abortOnContainerFailure || f.exitCodeFrom
   /** Whether all others are stopped because a container has ended with this exit code. */
-  const isEnd = (code: number): boolean => (f.abortOnContainerFailure ? code !== 0 : Boolean(hasStatus))
+  const shouldAbort = (code: number): boolean => (f.abortOnContainerFailure ? code !== 0 : Boolean(hasStatus))
   let firstExit: number | null = null
   let isStopping = false
   let isUp = false
@@ -92,9 +92,9 @@ export async function attached(
   const over = new Promise<void>((resolve) => {
     end = resolve
   })
-  let tellSilence = (): void => {}
-  const silence = new Promise<void>((resolve) => {
-    tellSilence = resolve
+  let resolveAllExited = (): void => {}
+  const allExited = new Promise<void>((resolve) => {
+    resolveAllExited = resolve
   })
   /** The ids of containers that are being started and whose start event has not arrived yet. */
   const starting = new Set<string>()
@@ -153,10 +153,10 @@ export async function attached(
     if (isShown(Attributes[LABEL.service] ?? ''))
       context.cli.out(`${short(running.get(ID)!)} exited with code ${code}\n`)
     running.delete(ID)
-    if (running.size === 0) tellSilence()
-    const isAsked = f.exitCodeFrom ? Attributes[LABEL.service] === f.exitCodeFrom : isEnd(code)
+    if (running.size === 0) resolveAllExited()
+    const isAsked = f.exitCodeFrom ? Attributes[LABEL.service] === f.exitCodeFrom : shouldAbort(code)
     if (isAsked) firstExit ??= code
-    if (isEnd(code) && !isStopping) {
+    if (shouldAbort(code) && !isStopping) {
       context.cli.err('Aborting on container exit...\n')
       stop()
         .catch((error: Error) => context.warn(error.message))
@@ -171,7 +171,7 @@ export async function attached(
   const interrupt = (): void => {
     interrupts++
     if (interrupts === 1) {
-      progress.yield()
+      progress.suspend()
       context.cli.err('\nGracefully stopping... (press Ctrl+C again to force)\n')
       stop()
         .catch((error: Error) => context.warn(error.message))
@@ -193,8 +193,8 @@ export async function attached(
   const rules = f.watch ? rulesOf(context, context.project(services, f.deps)) : []
   let watching: Watching | null = null
   let attaching = ''
-  const tellAttached = (): void => {
-    progress.yield()
+  const printAttaching = (): void => {
+    progress.suspend()
     if (attaching) context.cli.out(attaching)
     attaching = ''
   }
@@ -220,7 +220,7 @@ export async function attached(
       },
       beforeStart: async (id, container, service) => {
         if (isStopping) throw new Exit(130)
-        tellAttached()
+        printAttaching()
         if (isShown(service)) await follow(id, container)
         if (isStopping) throw new Exit(130)
         starting.add(id)
@@ -235,7 +235,7 @@ export async function attached(
     await Promise.race([done.catch((e: unknown) => (isStopping ? over : Promise.reject(e))), over])
     if (!isStopping) {
       const { ids } = await done
-      tellAttached()
+      printAttaching()
       for (const c of await left()) {
         if (running.has(c.Id) || ![...ids.values()].includes(c.Id)) continue
         running.set(c.Id, containerName(c))
@@ -247,7 +247,7 @@ export async function attached(
     }
     await Promise.race([over, lost])
     // The engine may answer a stop before it sends the event that the container has ended.
-    const last = [...streams.values(), ...(isStopping && running.size > 0 ? [silence] : [])]
+    const last = [...streams.values(), ...(isStopping && running.size > 0 ? [allExited] : [])]
     await Promise.race([Promise.all(last), new Promise((resolve) => setTimeout(resolve, 1000).unref())])
     if (hasStatus) status = await exitCode()
   } finally {

@@ -12,12 +12,12 @@ import {
 import type { Api } from '../api.js'
 import { type Command, collect, Exit } from '../command.js'
 import type { Context } from './context.js'
-import { idsOf, look } from './engine.js'
-import { type ImageFlags, provideImages } from './images.js'
+import { idsOf, fetchExisting } from './engine.js'
+import { type ImageFlags, ensureImages } from './images.js'
 import type { Progress } from './progress.js'
 import type { Run } from './run-plan.js'
-import { States } from './states.js'
-import { stockVersion } from './stock.js'
+import { ContainerWatcher } from './states.js'
+import { dockerComposeVersion } from './stock.js'
 import { isSet } from './terminal.js'
 
 /** The flags of the commands that create containers. */
@@ -78,7 +78,7 @@ function check(f: CreateFlags): void {
 }
 
 /** Applies --scale, and the default platform to services that are built here. Their hash then includes the platform. */
-function wanted(p: Project, all: readonly string[] = []): Project {
+function withScaleAndPlatform(p: Project, all: readonly string[] = []): Project {
   const services = Object.fromEntries(
     Object.entries(p.services).map(([name, s]) => [
       name,
@@ -101,7 +101,7 @@ function wanted(p: Project, all: readonly string[] = []): Project {
 /** What callers of `bringUp` pass to it. */
 export interface BringUp {
   readonly progress: Progress
-  readonly states?: States
+  readonly states?: ContainerWatcher
   readonly beforeStart?: Run['beforeStart']
   readonly hookOutput?: Run['hookOutput']
   readonly untouched?: readonly string[]
@@ -117,7 +117,7 @@ export interface Up {
 }
 
 /** Shows the containers that are running already and need no change. */
-function tellRunning(plan: Plan, progress: Progress): void {
+function reportRunning(plan: Plan, progress: Progress): void {
   const running = plan.kept.filter((c) => c.State === 'running')
   progress.reportAll(
     running.map((c) => `Container ${containerName(c)}`),
@@ -137,32 +137,32 @@ export async function bringUp(
   o: BringUp,
 ): Promise<Up> {
   check(f)
-  const project = wanted(context.project(services, f.deps), f.scale)
-  const looking = look(api, project)
+  const project = withScaleAndPlatform(context.project(services, f.deps), f.scale)
+  const fetching = fetchExisting(api, project)
   // The plan needs the config hashes. Calculate them while the requests are in flight.
-  looking.catch(() => {}) // the `await` below reports it
+  fetching.catch(() => {}) // the `await` below reports it
   await new Promise((sent) => setImmediate(sent))
   for (const s of Object.values(project.services)) configHash(s)
-  const { images, ...existing } = await looking
+  const { images, ...existing } = await fetching
   // Query the version of the host's docker compose while images are pulled. The `await` below reports an error.
-  const stock = existing.containers.length === 0 ? stockVersion(project) : undefined
-  stock?.catch(() => {})
+  const installedVersion = existing.containers.length === 0 ? dockerComposeVersion(project) : undefined
+  installedVersion?.catch(() => {})
   const isDry = f.dryRun || context.flags().dryRun
-  if (!isDry) await provideImages(context, api, project, images, f, o.progress)
+  if (!isDry) await ensureImages(context, api, project, images, f, o.progress)
   const recreate: Recreate = f.forceRecreate ? 'always' : f.recreate ? 'changed' : 'never'
   const options: PlanOptions = {
     recreate,
     recreateDependencies: f.alwaysRecreateDeps ? 'always' : f.recreate ? 'changed' : 'never',
     named: services,
     starts: f.start,
-    stockVersion: await stock,
+    installedVersion: await installedVersion,
     removesOrphans: f.removeOrphans ?? isSet('COMPOSE_REMOVE_ORPHANS'),
     ignoresOrphans: isSet('COMPOSE_IGNORE_ORPHANS'),
     ...(o.untouched ? { untouched: o.untouched } : {}),
   }
   const plan = planUp(project, { ...existing, images: idsOf(images) }, options)
   for (const w of plan.warnings) context.warn(w)
-  tellRunning(plan, o.progress)
+  reportRunning(plan, o.progress)
   if (isDry) {
     for (const s of plan.steps) context.cli.out(`DRY-RUN MODE -  ${stepText(s)}\n`)
     return { project, ids: new Map() }
@@ -176,7 +176,7 @@ export async function bringUp(
       project,
       images,
       progress: o.progress,
-      states: o.states ?? new States(api, project.name),
+      states: o.states ?? new ContainerWatcher(api, project.name),
       timeout: f.timeout,
       renewsAnonymousVolumes: f.renewAnonVolumes ?? false,
       envFiles: context.flags().envFile ?? [],

@@ -79,7 +79,7 @@ export function registerConfig(parent: Command, context: Context): void {
 async function shown(context: Context, services: readonly string[], f: ConfigFlags): Promise<string> {
   if (f.format !== 'yaml' && f.format !== 'json')
     throw new Exit(1, `unsupported format ${JSON.stringify(f.format)}: use yaml or json`)
-  const whole = context.whole({
+  const whole = context.fullProject({
     interpolates: f.interpolate && !f.variables,
     normalizes: f.normalize,
     resolvesPaths: f.pathResolution,

@@ -33,8 +33,8 @@ export interface ProjectFlags {
 
 /** The exit statuses of docker compose, by which scripts tell errors apart. */
 const NO_FILE = 14
-const MISTAKE = 15
-export const WRONG_FLAG = 16
+const INVALID_FILE = 15
+export const INVALID_FLAG = 16
 
 /** Calls `read`. An error in the project's files becomes an Exit with the matching status. */
 function reading<T>(read: () => T): T {
@@ -42,7 +42,7 @@ function reading<T>(read: () => T): T {
     return read()
   } catch (e) {
     if (!(e instanceof ShoalError) || e.code !== 'composeFile') throw e
-    throw new Exit(e.kind === 'notFound' ? NO_FILE : MISTAKE, e.message)
+    throw new Exit(e.kind === 'notFound' ? NO_FILE : INVALID_FILE, e.message)
   }
 }
 
@@ -70,7 +70,7 @@ export const disk: Files = {
 }
 
 /** The containers that a verb applies to. `project` is null if there are no files. */
-export interface Chosen {
+export interface SelectedContainers {
   readonly name: string
   readonly project: Project | null
   readonly containers: Container[]
@@ -89,7 +89,7 @@ export class Context {
     return this.cli.api()
   }
 
-  #found(): Omit<ProjectOptions, 'warn'> {
+  #discover(): Omit<ProjectOptions, 'warn'> {
     const f = this.flags()
     const request = {
       files: f.file ?? [],
@@ -104,27 +104,27 @@ export class Context {
     return reading(() => findProject(disk, request, this.warn))
   }
 
-  #whole: Project | null = null
+  #fullProject: Project | null = null
 
   /** The project with all its services. Without `options`, the files are only read once. */
-  whole(options?: Partial<ProjectOptions>): Project {
-    const load = (): Project => loadProject(disk, { ...this.#found(), warn: this.warn, ...options })
+  fullProject(options?: Partial<ProjectOptions>): Project {
+    const load = (): Project => loadProject(disk, { ...this.#discover(), warn: this.warn, ...options })
     if (options) return reading(load)
-    this.#whole ??= reading(load)
-    return this.#whole
+    this.#fullProject ??= reading(load)
+    return this.#fullProject
   }
 
   /** The project with the named services and their dependencies. Without names it has all services. */
   project(services: readonly string[] = [], withDependencies = true): Project {
-    return withoutUnused(selectServices(this.whole(), services, withDependencies))
+    return withoutUnused(selectServices(this.fullProject(), services, withDependencies))
   }
 
   /** The project or, if there are no files, only its name. The name is enough for verbs that look for containers. */
-  known(): { readonly name: string; readonly project: Project | null } {
-    if (this.#whole) return { name: this.#whole.name, project: this.#whole }
-    const found = this.#found()
+  projectOrName(): { readonly name: string; readonly project: Project | null } {
+    if (this.#fullProject) return { name: this.#fullProject.name, project: this.#fullProject }
+    const found = this.#discover()
     if (found.files.length > 0) {
-      const project = this.whole()
+      const project = this.fullProject()
       return { name: project.name, project }
     }
     if (found.name) return { name: projectName(found.name), project: null }
@@ -156,11 +156,11 @@ export class Context {
    *
    * @throws Exit for a name that no service has
    */
-  async chosen(
+  async selectContainers(
     services: readonly string[],
     o: { readonly all?: boolean; readonly oneOff?: boolean; readonly orphans?: boolean } = {},
-  ): Promise<Chosen> {
-    const { name, project } = this.known()
+  ): Promise<SelectedContainers> {
+    const { name, project } = this.projectOrName()
     const isOwn = (c: Container): boolean =>
       !project || c.Labels[LABEL.service]! in project.services || c.Labels[LABEL.service]! in project.disabled
     const containers = (await this.containers(name, { ...o, services })).filter((c) => o.orphans || isOwn(c))
@@ -179,8 +179,8 @@ export class Context {
    *
    * @throws Exit if there is none
    */
-  async one(service: string, index: number | undefined, all = false): Promise<Container> {
-    const { containers } = await this.chosen([service], { all })
+  async serviceContainer(service: string, index: number | undefined, all = false): Promise<Container> {
+    const { containers } = await this.selectContainers([service], { all })
     const wanted = containers
       .filter((c) => !index || Number(c.Labels[LABEL.number]) === index)
       .sort((a, b) => Number(a.Labels[LABEL.number]) - Number(b.Labels[LABEL.number]))

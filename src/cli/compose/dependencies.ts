@@ -1,11 +1,11 @@
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Progress } from './progress.js'
-import type { Condition, States } from './states.js'
+import type { Condition, ContainerWatcher } from './states.js'
 
-interface Around {
+interface WaiterDeps {
   readonly project: Project
-  readonly states: States
+  readonly states: ContainerWatcher
   readonly progress: Progress
   readonly warn: (text: string) => void
   /** Names and ids of a service's containers. */
@@ -16,15 +16,15 @@ interface Around {
  * Makes a function that waits until the dependencies of a service meet the conditions in its `depends_on`. If several
  * services have the same condition, it is only checked once.
  */
-export function conditions({
+export function dependencyWaiter({
   project,
   states,
   progress,
   warn,
   containers,
-}: Around): (service: string) => Promise<void> {
+}: WaiterDeps): (service: string) => Promise<void> {
   const known = new Map<string, Promise<unknown>>()
-  const become = (dependency: string, condition: Condition): Promise<unknown> =>
+  const waitForCondition = (dependency: string, condition: Condition): Promise<unknown> =>
     Promise.all(
       containers(dependency).map(async ([name, id]) => {
         progress.report(`Container ${name}`, 'Waiting')
@@ -37,7 +37,7 @@ export function conditions({
     const wait = async ([dependency, { condition = '', required }]: (typeof all)[number]): Promise<void> => {
       if (condition === 'service_started' || !(dependency in project.services)) return
       const key = `${dependency} ${condition}`
-      const waiting = known.get(key) ?? become(dependency, condition as Condition)
+      const waiting = known.get(key) ?? waitForCondition(dependency, condition as Condition)
       known.set(key, waiting)
       try {
         await waiting

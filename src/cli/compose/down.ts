@@ -14,7 +14,7 @@ import type { Context } from './context.js'
 import { remove, stop } from './engine.js'
 import { runHooks } from './hooks.js'
 import { Progress } from './progress.js'
-import { inOrderOf } from './stop.js'
+import { inDependencyOrder } from './stop.js'
 import { isSet } from './terminal.js'
 
 interface DownFlags {
@@ -54,7 +54,7 @@ export async function down(context: Context, services: readonly string[], flags:
   const f = { ...flags, removeOrphans: flags.removeOrphans ?? isSet('COMPOSE_REMOVE_ORPHANS') }
   if (f.rmi !== undefined && f.rmi !== 'local' && f.rmi !== 'all')
     throw new Exit(1, `invalid value for --rmi: ${JSON.stringify(f.rmi)}: use local or all`)
-  const { name, project } = context.known()
+  const { name, project } = context.projectOrName()
   for (const s of services)
     if (project && !(s in project.services) && !(s in project.disabled)) throw new Exit(1, `no such service: ${s}`)
   const api = await context.api()
@@ -83,29 +83,29 @@ export async function down(context: Context, services: readonly string[], flags:
   if (containers.length + networks.length + volumes.length === 0 && !f.rmi)
     return context.cli.err(`Warning: No resource found to remove for project "${name}".\n`)
   const progress = new Progress(context.cli, style(context))
-  const removeResource = async (thing: string, path: string, query: Record<string, boolean> = {}): Promise<void> => {
-    progress.report(thing, 'Removing')
+  const removeResource = async (resource: string, path: string, query: Record<string, boolean> = {}): Promise<void> => {
+    progress.report(resource, 'Removing')
     try {
       await api.delete(path, query)
-      progress.report(thing, 'Removed')
+      progress.report(resource, 'Removed')
     } catch (e) {
       const { status } = e as { status?: number }
-      if (status === 404) return progress.report(thing, 'Removed')
-      if (status === 409 || status === 403) return progress.report(thing, 'Resource is still in use')
-      progress.report(thing, 'Error')
+      if (status === 404) return progress.report(resource, 'Removed')
+      if (status === 409 || status === 403) return progress.report(resource, 'Resource is still in use')
+      progress.report(resource, 'Error')
       throw e
     }
   }
   try {
     // A container can be stopped once its dependents have stopped. Their removal goes on in the meantime.
     const removals: Promise<void>[] = []
-    await inOrderOf('dependents', project, containers, async (c) => {
-      const thing = `Container ${containerName(c)}`
-      progress.report(thing, 'Stopping')
+    await inDependencyOrder('dependents', project, containers, async (c) => {
+      const resource = `Container ${containerName(c)}`
+      progress.report(resource, 'Stopping')
       const hooks = c.State === 'running' ? project?.services[c.Labels[LABEL.service]!]?.pre_stop : []
       await runHooks(api, hooks, c.Id).catch((e: Error) => context.warn(e.message))
       await stop(api, c, f.timeout)
-      const removal = remove(api, c, f.volumes ?? false).then(() => progress.report(thing, 'Removed'))
+      const removal = remove(api, c, f.volumes ?? false).then(() => progress.report(resource, 'Removed'))
       removal.catch(() => {}) // `Promise.all` below reports it
       removals.push(removal)
     })

@@ -42,7 +42,7 @@ export async function findImages(api: Api, p: Project): Promise<Map<string, Imag
 }
 
 /** Fetches the existing containers, networks, volumes and images that a plan needs, concurrently. */
-export async function look(
+export async function fetchExisting(
   api: Api,
   p: Project,
 ): Promise<Omit<Existing, 'images'> & { readonly images: Map<string, Image> }> {
@@ -104,27 +104,27 @@ export async function inject(api: Api, id: string, files: readonly InjectedFile[
   })
 }
 
-const gone = (e: unknown): void => {
+const ignoreNotFound = (e: unknown): void => {
   if (!isMissing(e)) throw e
 }
 
 /** Stops a container, unless it has ended or was removed. `timeout` is in seconds. */
 export async function stop(api: Api, c: Container, timeout: number | undefined): Promise<void> {
   if (['created', 'exited', 'dead'].includes(c.State)) return
-  await api.post(`/containers/${c.Id}/stop`, { query: { t: timeout } }).catch(gone)
+  await api.post(`/containers/${c.Id}/stop`, { query: { t: timeout } }).catch(ignoreNotFound)
 }
 
 /** Removes a container, and its anonymous volumes with `volumes`. */
 export async function remove(api: Api, c: Container, volumes: boolean): Promise<void> {
-  await api.delete(`/containers/${c.Id}`, { force: true, v: volumes }).catch(gone)
-  if (volumes) await removeUnnamed(api, c)
+  await api.delete(`/containers/${c.Id}`, { force: true, v: volumes }).catch(ignoreNotFound)
+  if (volumes) await removeAnonymousVolumes(api, c)
 }
 
 /**
  * Removes the anonymous volumes that a container has taken over from the one that it replaced. They were passed to the
  * engine by name, so it does not remove them with the container.
  */
-export async function removeUnnamed(api: Api, c: Container): Promise<void> {
+export async function removeAnonymousVolumes(api: Api, c: Container): Promise<void> {
   const left = (c.Mounts ?? []).filter((m) => m.Type === 'volume' && /^[0-9a-f]{64}$/.test(m.Name ?? ''))
   const isUsedOrGone = (e: unknown): void => {
     if (!isMissing(e) && (e as { status?: number }).status !== 409) throw e

@@ -1,7 +1,7 @@
 import { type Container, containerName, LABEL } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from './context.js'
-import { States } from './states.js'
+import { ContainerWatcher } from './states.js'
 import { UP } from './stop.js'
 
 /**
@@ -17,8 +17,8 @@ export async function followLogs(
   read: Read,
 ): Promise<void> {
   const api = await context.api()
-  const { name, project } = context.known()
-  const states = new States(api, name)
+  const { name, project } = context.projectOrName()
+  const states = new ContainerWatcher(api, name)
   const reading = new Map<string, Promise<void>>()
   const ends = new Map<string, string>()
   let active = 0
@@ -30,7 +30,7 @@ export async function followLogs(
   })
   const finishIfAllEnded = async (): Promise<void> => {
     if (active > 0) return
-    const { containers } = await context.chosen(services)
+    const { containers } = await context.selectContainers(services)
     if (active === 0 && !containers.some((c) => UP.includes(c.State))) finish()
   }
   const show = (id: string, container: string, isOld: boolean): void => {
@@ -65,7 +65,7 @@ export async function followLogs(
       throw new Exit(1, `Lost connection to ${api.host}. Containers may still be running.`)
     })
     lost.catch(() => {}) // the race below reports it
-    const { containers } = await context.chosen(services)
+    const { containers } = await context.selectContainers(services)
     for (const c of containers) if (hasIndex(c.Labels) && !reading.has(c.Id)) show(c.Id, containerName(c), true)
     if (reading.size > 0) await Promise.race([over, lost])
   } finally {

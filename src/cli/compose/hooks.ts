@@ -30,7 +30,7 @@ export async function runHooks(api: Api, hooks: Service['post_start'], id: strin
 type Hook = NonNullable<Service['post_start']>[number]
 
 async function runHook(api: Api, hook: Hook, id: string, to: HookOutput | undefined): Promise<void> {
-  const made = await api.post<{ Id: string }>(`/containers/${id}/exec`, {
+  const exec = await api.post<{ Id: string }>(`/containers/${id}/exec`, {
     body: {
       Cmd: hook.command,
       User: hook.user ?? '',
@@ -41,9 +41,9 @@ async function runHook(api: Api, hook: Hook, id: string, to: HookOutput | undefi
       AttachStderr: true,
     },
   })
-  const stream = await api.stream('POST', `/exec/${made.Id}/start`, { body: { Detach: false, Tty: false } })
+  const stream = await api.stream('POST', `/exec/${exec.Id}/start`, { body: { Detach: false, Tty: false } })
   let tail = ''
-  const kept = (shown: Writable | undefined): Writable =>
+  const tee = (shown: Writable | undefined): Writable =>
     new Writable({
       write: (data: Buffer, _, done) => {
         tail = (tail + data.toString()).slice(-TAIL_LENGTH)
@@ -51,12 +51,12 @@ async function runHook(api: Api, hook: Hook, id: string, to: HookOutput | undefi
         else done()
       },
     })
-  await demux(stream, kept(to?.out), kept(to?.err))
-  const { ExitCode } = await api.get<{ ExitCode: number }>(`/exec/${made.Id}/json`)
-  const said = tail.trimEnd().split('\n').at(-1)!
+  await demux(stream, tee(to?.out), tee(to?.err))
+  const { ExitCode } = await api.get<{ ExitCode: number }>(`/exec/${exec.Id}/json`)
+  const lastLine = tail.trimEnd().split('\n').at(-1)!
   if (ExitCode !== 0)
     throw new Exit(
       1,
-      `the hook ${JSON.stringify(hook.command)} exited with status ${ExitCode}${said === '' ? '' : `: ${said}`}`,
+      `the hook ${JSON.stringify(hook.command)} exited with status ${ExitCode}${lastLine === '' ? '' : `: ${lastLine}`}`,
     )
 }

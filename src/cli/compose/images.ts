@@ -16,7 +16,7 @@ import { registryAuthHeader } from '../registry-auth.js'
 import type { Context } from './context.js'
 import { findImage, type Image } from './engine.js'
 import { Progress } from './progress.js'
-import { callVerb } from './verb.js'
+import { runSubcommand } from './verb.js'
 
 /** The flags for pulling and building images. */
 export interface ImageFlags {
@@ -34,7 +34,7 @@ const PULLS = ['policy', 'always', 'missing', 'never', 'build']
  * built is looked for in its registry first, as the Compose specification demands. `images` has the existing images,
  * and gets the new ones.
  */
-export async function provideImages(
+export async function ensureImages(
   context: Context,
   api: Api,
   p: Project,
@@ -55,10 +55,10 @@ export async function provideImages(
   const builds = new Set(services.filter(({ s, policy }) => s.build && policy === 'build').map(({ image }) => image))
   const pulls = new Map<string, Service>()
   for (const { name, s, image, policy } of services) {
-    const isHere = images.has(image)
-    if (!s.image || builds.has(image) || (isHere && policy !== 'always')) continue
+    const isPresent = images.has(image)
+    if (!s.image || builds.has(image) || (isPresent && policy !== 'always')) continue
     if (policy !== 'never') pulls.set(image, s)
-    else if (!isHere && !builders.has(image))
+    else if (!isPresent && !builders.has(image))
       throw new Exit(1, `the image ${image} of service "${name}" is not available locally, and pull_policy is never`)
   }
   const changed = new Set<string>()
@@ -149,10 +149,10 @@ function secretFlag(p: Project, use: FileReference): string {
 /** Sorts services so that each comes after those whose images it builds on. @throws Exit on a cycle */
 export function inBuildOrder(p: Project, names: readonly string[]): string[] {
   const out: string[] = []
-  const add = (name: string, way: readonly string[]): void => {
-    if (way.includes(name)) throw new Exit(1, `build dependency cycle: ${[...way, name].join(' -> ')}`)
+  const add = (name: string, chain: readonly string[]): void => {
+    if (chain.includes(name)) throw new Exit(1, `build dependency cycle: ${[...chain, name].join(' -> ')}`)
     const contexts = Object.values(p.services[name]?.build?.additional_contexts ?? {})
-    for (const c of contexts) if (c.startsWith(SERVICE)) add(c.slice(SERVICE.length), [...way, name])
+    for (const c of contexts) if (c.startsWith(SERVICE)) add(c.slice(SERVICE.length), [...chain, name])
     if (names.includes(name) && !out.includes(name)) out.push(name)
   }
   for (const name of names) add(name, [])
@@ -234,7 +234,7 @@ export async function buildService(
   ]
   progress?.report(`Service ${name}`, 'Building')
   try {
-    await callVerb(cli, registerBuild, words)
+    await runSubcommand(cli, registerBuild, words)
   } finally {
     if (directory) rmSync(directory, { recursive: true, force: true })
   }

@@ -1,12 +1,12 @@
 import { type Cli, type Command, collect, Exit } from '../command.js'
-import { Context, type ProjectFlags, WRONG_FLAG } from './context.js'
+import { Context, type ProjectFlags, INVALID_FLAG } from './context.js'
 
-type Part = (parent: Command, context: Context) => void
+type RegisterSubcommands = (parent: Command, context: Context) => void
 
 /**
  * The verbs of each module. Only the module of the verb that was called is loaded, so that the command starts quickly.
  */
-const PARTS: readonly (readonly [verbs: readonly string[], load: () => Promise<Part>])[] = [
+const SUBCOMMAND_MODULES: readonly (readonly [verbs: readonly string[], load: () => Promise<RegisterSubcommands>])[] = [
   [['up'], async () => (await import('./up.js')).registerUp],
   [['create', 'scale'], async () => (await import('./create.js')).registerCreate],
   [['down'], async () => (await import('./down.js')).registerDown],
@@ -64,15 +64,15 @@ function verbOf(words: readonly string[]): string | null {
  */
 export async function composeCommand(words: readonly string[] = []): Promise<(parent: Command, cli: Cli) => void> {
   const verb = verbOf(words)
-  const own = PARTS.filter(([verbs]) => verb !== null && verbs.includes(verb))
-  const parts = await Promise.all((own.length > 0 ? own : PARTS).map(([, load]) => load()))
+  const own = SUBCOMMAND_MODULES.filter(([verbs]) => verb !== null && verbs.includes(verb))
+  const parts = await Promise.all((own.length > 0 ? own : SUBCOMMAND_MODULES).map(([, load]) => load()))
   return (parent, cli) => {
-    parent.flagStatus = WRONG_FLAG
+    parent.flagStatus = INVALID_FLAG
     projectFlags(parent)
     const context = new Context(cli, () => parent.opts() as ProjectFlags)
     for (const register of parts) register(parent, context)
     for (const command of parent.commands)
-      if (CHANGING.includes(command.name()))
+      if (NO_DRY_RUN.includes(command.name()))
         command.hook('preAction', () => {
           if (parent.opts().dryRun)
             throw new Exit(
@@ -84,7 +84,7 @@ export async function composeCommand(words: readonly string[] = []): Promise<(pa
 }
 
 /** Subcommands that make changes without a plan, and so reject --dry-run. */
-const CHANGING = [
+const NO_DRY_RUN = [
   'attach',
   'build',
   'cp',

@@ -2,12 +2,12 @@ import { type Container, containerName, inOrder, LABEL, type Project, withDepend
 import type { Api } from '../api.js'
 import { type Command, confirm, Exit, whole } from '../command.js'
 import { style } from './bring-up.js'
-import type { Chosen, Context } from './context.js'
-import { conditions } from './dependencies.js'
-import { removeUnnamed } from './engine.js'
+import type { SelectedContainers, Context } from './context.js'
+import { dependencyWaiter } from './dependencies.js'
+import { removeAnonymousVolumes } from './engine.js'
 import { Progress } from './progress.js'
-import { States } from './states.js'
-import { inOrderOf, stopAll } from './stop.js'
+import { ContainerWatcher } from './states.js'
+import { inDependencyOrder, stopAll } from './stop.js'
 
 /** Registers `stop`, `start`, `restart`, `kill`, `pause`, `unpause`, `rm` and `wait`. */
 export function registerLifecycle(parent: Command, context: Context): void {
@@ -32,7 +32,7 @@ export function registerLifecycle(parent: Command, context: Context): void {
   ): Promise<void> =>
     withProgress(async (progress, api) => {
       // `kill` leaves out orphans by the names that it passes, so they need not be left out here.
-      const { containers } = await context.chosen(services, { orphans: call === 'kill' })
+      const { containers } = await context.selectContainers(services, { orphans: call === 'kill' })
       const wanted = containers.filter((c) => states.includes(c.State))
       if (wanted.length === 0 && call === 'kill') return context.cli.err('no container to kill\n')
       await Promise.all(
@@ -46,13 +46,13 @@ export function registerLifecycle(parent: Command, context: Context): void {
 
   timed(verb('stop', 'Stop services')).action((services: string[], f: { timeout?: number }) =>
     withProgress(async (progress, api) => {
-      const { project, containers } = await context.chosen(services)
+      const { project, containers } = await context.selectContainers(services)
       await stopAll(api, project, containers, { timeout: f.timeout, progress })
     }),
   )
   verb('start', 'Start services').action((services: string[]) =>
     withProgress(async (progress) => {
-      const chosen = await context.chosen(services)
+      const chosen = await context.selectContainers(services)
       if (chosen.containers.length === 0)
         throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
       await startAll(context, chosen, progress)
@@ -62,9 +62,9 @@ export function registerLifecycle(parent: Command, context: Context): void {
     .option('--no-deps', "don't restart dependent services")
     .action((services: string[], f: { timeout?: number; deps: boolean }) =>
       withProgress(async (progress, api) => {
-        const asked = f.deps ? withDependents(context.known().project, services, (d) => d.restart ?? false) : services
-        const { project, containers } = await context.chosen(asked)
-        await inOrderOf('dependencies', boundToRestart(project), containers, async (c) => {
+        const requested = f.deps ? withDependents(context.projectOrName().project, services, (d) => d.restart ?? false) : services
+        const { project, containers } = await context.selectContainers(requested)
+        await inDependencyOrder('dependencies', boundToRestart(project), containers, async (c) => {
           progress.report(`Container ${containerName(c)}`, 'Restarting')
           await api.post(`/containers/${c.Id}/restart`, { query: { t: f.timeout } })
           progress.report(`Container ${containerName(c)}`, 'Started')
@@ -75,10 +75,10 @@ export function registerLifecycle(parent: Command, context: Context): void {
     .option('-s, --signal <signal>', 'SIGNAL to send to the container', 'SIGKILL')
     .option('--remove-orphans', 'also containers of services not defined in the Compose file')
     .action((services: string[], f: { signal: string; removeOrphans?: boolean }) => {
-      const { project } = context.known()
+      const { project } = context.projectOrName()
       const own = f.removeOrphans || !project ? services : Object.keys({ ...project.services, ...project.disabled })
-      const asked = services.length > 0 ? services : own
-      return each(asked, ['running', 'paused', 'restarting'], 'kill', ['Killing', 'Killed'], { signal: f.signal })
+      const requested = services.length > 0 ? services : own
+      return each(requested, ['running', 'paused', 'restarting'], 'kill', ['Killing', 'Killed'], { signal: f.signal })
     })
   verb('pause', 'Pause services').action((s: string[]) => each(s, ['running'], 'pause', ['Pausing', 'Paused']))
   verb('unpause', 'Unpause services').action((s: string[]) => each(s, ['paused'], 'unpause', ['Unpausing', 'Unpaused']))
@@ -88,7 +88,7 @@ export function registerLifecycle(parent: Command, context: Context): void {
     .option('-v, --volumes', 'remove any anonymous volumes attached to containers')
     .action(async (services: string[], f: { force?: boolean; stop?: boolean; volumes?: boolean }) => {
       const api = await context.api()
-      const found = await context.chosen(services, { oneOff: true })
+      const found = await context.selectContainers(services, { oneOff: true })
       const progress = new Progress(context.cli, style(context))
       try {
         if (f.stop) await stopAll(api, found.project, found.containers, { timeout: undefined, progress })
@@ -101,7 +101,7 @@ export function registerLifecycle(parent: Command, context: Context): void {
           wanted.map(async (c) => {
             progress.report(`Container ${containerName(c)}`, 'Removing')
             await api.delete(`/containers/${c.Id}`, { v: f.volumes ?? false, force: f.stop ?? false })
-            if (f.volumes) await removeUnnamed(api, c)
+            if (f.volumes) await removeAnonymousVolumes(api, c)
             progress.report(`Container ${containerName(c)}`, 'Removed')
           }),
         )
@@ -116,9 +116,9 @@ export function registerLifecycle(parent: Command, context: Context): void {
     .option('--down-project', 'drops project when the first container stops')
     .action(async (services: string[], f: { downProject?: boolean }) => {
       const api = await context.api()
-      const { containers } = await context.chosen(services, { all: false })
+      const { containers } = await context.selectContainers(services, { all: false })
       if (containers.length === 0)
-        throw new Exit(1, `no containers for project ${JSON.stringify(context.known().name)}`)
+        throw new Exit(1, `no containers for project ${JSON.stringify(context.projectOrName().name)}`)
       const first = await Promise.race(
         containers.map(async (c) => {
           const { StatusCode } = await api.post<{ StatusCode: number }>(`/containers/${c.Id}/wait`)
@@ -145,24 +145,24 @@ function boundToRestart(project: Project | null): Project | null {
 }
 
 /** Starts existing containers, each once the dependencies of its service meet their conditions. */
-async function startAll(context: Context, { name, project, containers }: Chosen, progress: Progress): Promise<void> {
+async function startAll(context: Context, { name, project, containers }: SelectedContainers, progress: Progress): Promise<void> {
   const api = await context.api()
-  const states = new States(api, name)
-  const of = (service: string): Container[] => containers.filter((c) => c.Labels[LABEL.service] === service)
+  const states = new ContainerWatcher(api, name)
+  const containersOf = (service: string): Container[] => containers.filter((c) => c.Labels[LABEL.service] === service)
   const services = [...new Set(containers.map((c) => c.Labels[LABEL.service]!))]
   const order = project ? inOrder({ services: { ...project.disabled, ...project.services } }) : []
   const done = new Map<string, Promise<void>>()
   const waits = project
-    ? conditions({
+    ? dependencyWaiter({
         ...{ project, states, progress, warn: context.warn },
-        containers: (service) => of(service).map((c) => [containerName(c), c.Id]),
+        containers: (service) => containersOf(service).map((c) => [containerName(c), c.Id]),
       })
     : async () => {}
   const start = async (service: string): Promise<void> => {
     await Promise.all(Object.keys(project?.services[service]?.depends_on ?? {}).map((d) => done.get(d)))
     await waits(service)
     await Promise.all(
-      of(service)
+      containersOf(service)
         .filter((c) => c.State !== 'running')
         .map(async (c) => {
           progress.report(`Container ${containerName(c)}`, 'Starting')

@@ -70,7 +70,7 @@ export function registerLists(parent: Command, context: Context): void {
     .option('--protocol <protocol>', 'tcp or udp', 'tcp')
     .option('--index <number>', 'index of the container if service has multiple replicas', whole)
     .action(async (service: string, port: string, f: { protocol: string; index?: number }) => {
-      const c = (await context.one(service, f.index)) as Summary
+      const c = (await context.serviceContainer(service, f.index)) as Summary
       const found = c.Ports.find((p) => p.PrivatePort === Number(port) && p.Type === f.protocol && p.PublicPort)
       const known = c.Ports.filter((p) => p.PublicPort).map((p) => `${p.PublicPort}/${p.Type}`)
       if (!found)
@@ -83,7 +83,7 @@ export function registerLists(parent: Command, context: Context): void {
     .argument('[services...]')
     .action(async (services: string[]) => {
       const api = await context.api()
-      const { containers } = await context.chosen(services, { all: false, oneOff: true, orphans: true })
+      const { containers } = await context.selectContainers(services, { all: false, oneOff: true, orphans: true })
       const all = await Promise.all(
         containers.map(async (c) => ({
           name: containerName(c),
@@ -97,7 +97,7 @@ export function registerLists(parent: Command, context: Context): void {
 
 async function ps(context: Context, services: readonly string[], f: PsFlags): Promise<void> {
   const states = [...(f.status ?? []), ...(filters(f.filter)?.status ?? [])]
-  const { containers } = await context.chosen(services, {
+  const { containers } = await context.selectContainers(services, {
     all: f.all || states.length > 0,
     oneOff: f.all ?? false,
     orphans: f.orphans,
@@ -206,7 +206,7 @@ function registerImages(parent: Command, context: Context): void {
     .option('-q, --quiet', 'only display IDs')
     .action(async (services: string[], f: { format: string; quiet?: boolean }) => {
       const api = await context.api()
-      const { containers } = await context.chosen(services, { orphans: true })
+      const { containers } = await context.selectContainers(services, { orphans: true })
       if (f.quiet)
         return context.cli.out(
           [...new Set((containers as Summary[]).map((c) => `${c.ImageID.replace('sha256:', '')}\n`))].join(''),

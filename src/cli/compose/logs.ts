@@ -6,7 +6,7 @@ import { timestamp } from '../container/session.js'
 import { demux } from '../streams.js'
 import type { Context } from './context.js'
 import { LogPrinter, shortName } from './log-lines.js'
-import type { Inspected } from './states.js'
+import type { InspectedContainer } from './states.js'
 import { hasColour } from './terminal.js'
 
 interface LogFlags {
@@ -46,7 +46,7 @@ export function registerLogs(parent: Command, context: Context): void {
     .option('--since <time>', 'show all events created since timestamp')
     .option('--until <time>', 'stream events until this timestamp')
     .action(async (services: string[], f: { json?: boolean; since?: string; until?: string }) => {
-      const { name } = context.known()
+      const { name } = context.projectOrName()
       const stream = await (await context.api()).stream('GET', '/events', {
         query: {
           since: timestamp(f.since),
@@ -86,7 +86,7 @@ export function registerLogs(parent: Command, context: Context): void {
 
 async function logs(context: Context, services: readonly string[], f: LogFlags): Promise<void> {
   const api = await context.api()
-  const { name, containers } = await context.chosen(services)
+  const { name, containers } = await context.selectContainers(services)
   const chosen = containers.filter((c) => !f.index || Number(c.Labels[LABEL.number]) === f.index)
   const isColoured = f.color && hasColour(process.stdout, context.flags().ansi)
   const printer = new LogPrinter({ hasPrefix: f.logPrefix, hasColour: isColoured })
@@ -114,7 +114,7 @@ async function readLog(
   name: string,
   query: Record<string, string | boolean | undefined>,
 ): Promise<void> {
-  const { Config } = await api.get<Inspected>(`/containers/${id}/json`)
+  const { Config } = await api.get<InspectedContainer>(`/containers/${id}/json`)
   const stream = await api.stream('GET', `/containers/${id}/logs`, {
     query: { stdout: true, stderr: true, ...query },
   })

@@ -7,7 +7,7 @@ const DONE =
 const FAILED = /^Error/
 
 /** A network, volume, image or container with its state. Times are in milliseconds. */
-export interface Shown {
+export interface ProgressRow {
   readonly resource: string
   readonly state: string
   readonly since: number
@@ -28,7 +28,7 @@ const cut = (text: string, length: number): string =>
   text.length > length ? `${text.slice(0, Math.max(length - 1, 0))}…` : text
 
 /** The lines of the live view at a given time. They fit on the screen in both directions. */
-export function frame(all: readonly Shown[], { columns, rows, hasColour: colours }: Screen, now: number): string[] {
+export function frame(all: readonly ProgressRow[], { columns, rows, hasColour: colours }: Screen, now: number): string[] {
   // Some terminals begin a new line after one that fills the whole width.
   const width = Math.max(columns - 1, 1)
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)}s`
@@ -40,10 +40,10 @@ export function frame(all: readonly Shown[], { columns, rows, hasColour: colours
     const isDone = DONE.test(r.state)
     const [mark, colour] = FAILED.test(r.state) ? ['✘', 31] : isDone ? ['✔', 32] : ['⠿', 33]
     const time = width < NARROW ? '' : seconds((isDone ? r.end : now) - r.since)
-    const room = time ? width - time.length - 1 : width
-    const text = ` ${mark} ${cut(r.resource, room - r.state.length - 5)}  ${r.state}`.slice(0, room)
+    const available = time ? width - time.length - 1 : width
+    const text = ` ${mark} ${cut(r.resource, available - r.state.length - 5)}  ${r.state}`.slice(0, available)
     const coloured = colours ? `\u001b[${colour}m${text}\u001b[0m` : text
-    return time ? `${coloured}${' '.repeat(room - text.length + 1)}${time}` : coloured
+    return time ? `${coloured}${' '.repeat(available - text.length + 1)}${time}` : coloured
   })
   return [`[+] ${done}/${all.length} in ${seconds(now - start)}`.slice(0, width), ...lines]
 }
@@ -53,7 +53,7 @@ export function frame(all: readonly Shown[], { columns, rows, hasColour: colours
  * as one line for each change.
  */
 export class Progress {
-  readonly #rows = new Map<string, Shown>()
+  readonly #rows = new Map<string, ProgressRow>()
   #drawn = 0
   #isMute = false
   #hasRows: boolean
@@ -71,14 +71,14 @@ export class Progress {
     this.reportAll([resource], state)
   }
 
-  reportAll(things: readonly string[], state: string): void {
-    if (this.style === 'quiet' || this.#isMute || things.length === 0) return
+  reportAll(resources: readonly string[], state: string): void {
+    if (this.style === 'quiet' || this.#isMute || resources.length === 0) return
     if (!this.#hasRows) {
-      this.cli.err(things.map((resource) => ` ${resource}  ${state}\n`).join(''))
+      this.cli.err(resources.map((resource) => ` ${resource}  ${state}\n`).join(''))
       return
     }
     const now = performance.now()
-    for (const resource of things)
+    for (const resource of resources)
       this.#rows.set(resource, { resource, state, since: this.#rows.get(resource)?.since ?? now, end: now })
     // Changes within a short time are drawn together.
     this.#timer ??= setTimeout(() => this.#draw(), 40)
@@ -88,7 +88,7 @@ export class Progress {
    * Draws the rows a last time and shows nothing more until `resume`, because rows that change in place would mix with
    * the output of containers.
    */
-  yield(): void {
+  suspend(): void {
     if (!this.#hasRows) return
     this.close()
     this.#hasRows = false

@@ -12,11 +12,11 @@ import {
 } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
-import { conditions } from './dependencies.js'
+import { dependencyWaiter } from './dependencies.js'
 import { createNetwork, createVolume, type Image, inject, remove, stop } from './engine.js'
 import { type HookOutput, runHooks } from './hooks.js'
 import type { Progress } from './progress.js'
-import type { States } from './states.js'
+import type { ContainerWatcher } from './states.js'
 
 /** What is needed to carry out a plan. */
 export interface Run {
@@ -24,7 +24,7 @@ export interface Run {
   readonly project: Project
   readonly images: ReadonlyMap<string, Image>
   readonly progress: Progress
-  readonly states: States
+  readonly states: ContainerWatcher
   readonly timeout: number | undefined
   readonly renewsAnonymousVolumes: boolean
   readonly envFiles: readonly string[]
@@ -35,10 +35,10 @@ export interface Run {
   readonly hookOutput?: (name: string, service: string) => HookOutput | undefined
 }
 
-type Doing = Run & { readonly version: string }
+type StepContext = Run & { readonly version: string }
 
 /** The error of a step that was skipped because an earlier one failed. Only the error of that one is reported. */
-class Held extends Error {}
+class StepSkipped extends Error {}
 
 /**
  * Carries out a plan. Each step begins as soon as those that it waits for are done. Resolves with the ids of the
@@ -58,14 +58,14 @@ export async function runPlan(run: Run, plan: Plan): Promise<Map<string, string>
     services.set(s.name, s.container.Labels[LABEL.service]!)
   }
   const done = new Map<string, Promise<void>>()
-  const waits = conditions({
+  const waits = dependencyWaiter({
     ...run,
     containers: (service) => [...ids].filter(([name]) => services.get(name) === service),
   })
   for (const step of plan.steps) {
     const work = async (): Promise<void> => {
       const before = await Promise.allSettled(step.after.map((id) => done.get(id)))
-      if (before.some((b) => b.status === 'rejected')) throw new Held()
+      if (before.some((b) => b.status === 'rejected')) throw new StepSkipped()
       await perform({ ...run, version: plan.version }, step, ids, services, waits)
     }
     // A step can come before one that it waits for, so `done` must be complete before the first step begins.
@@ -73,7 +73,7 @@ export async function runPlan(run: Run, plan: Plan): Promise<Map<string, string>
   }
   const ends = await Promise.allSettled(done.values())
   const errors = ends.flatMap((e) =>
-    e.status === 'rejected' && !(e.reason instanceof Held) ? [e.reason as Error] : [],
+    e.status === 'rejected' && !(e.reason instanceof StepSkipped) ? [e.reason as Error] : [],
   )
   if (errors.length > 1) for (const e of errors.slice(1)) run.warn(e.message)
   if (errors[0]) throw errors[0]
@@ -81,38 +81,38 @@ export async function runPlan(run: Run, plan: Plan): Promise<Map<string, string>
 }
 
 async function perform(
-  run: Doing,
+  run: StepContext,
   s: Step,
   ids: Map<string, string>,
   services: ReadonlyMap<string, string>,
   waits: (service: string) => Promise<void>,
 ): Promise<void> {
   const { api, progress, timeout, project } = run
-  const tell = async (thing: string, before: string, after: string, work: () => Promise<unknown>): Promise<void> => {
-    progress.report(thing, before)
+  const withProgress = async (resource: string, before: string, after: string, work: () => Promise<unknown>): Promise<void> => {
+    progress.report(resource, before)
     try {
       await work()
     } catch (e) {
-      progress.report(thing, 'Error')
-      throw 'service' in s ? placed(project, s.service, e) : e
+      progress.report(resource, 'Error')
+      throw 'service' in s ? withLocation(project, s.service, e) : e
     }
-    progress.report(thing, after)
+    progress.report(resource, after)
   }
   switch (s.do) {
     case 'createNetwork':
-      return tell(`Network ${s.network.name}`, 'Creating', 'Created', () => createNetwork(api, s.network))
+      return withProgress(`Network ${s.network.name}`, 'Creating', 'Created', () => createNetwork(api, s.network))
     case 'createVolume':
-      return tell(`Volume "${s.volume.name}"`, 'Creating', 'Created', () => createVolume(api, s.volume))
+      return withProgress(`Volume "${s.volume.name}"`, 'Creating', 'Created', () => createVolume(api, s.volume))
     case 'remove':
-      return tell(`Container ${s.name}`, 'Stopping', 'Removed', () =>
+      return withProgress(`Container ${s.name}`, 'Stopping', 'Removed', () =>
         stop(api, s.container, timeout).then(() => remove(api, s.container, false)),
       )
     case 'rename':
-      return tell(`Container ${s.name}`, 'Renaming', 'Renamed', () => rename(api, s.container.Id, s.name))
+      return withProgress(`Container ${s.name}`, 'Renaming', 'Renamed', () => rename(api, s.container.Id, s.name))
     case 'create':
       return s.replaces
-        ? tell(`Container ${s.name}`, 'Recreate', 'Recreated', () => recreate(run, s, s.replaces!, ids, services))
-        : tell(`Container ${s.name}`, 'Creating', 'Created', () => create(run, s, s.name, ids, services))
+        ? withProgress(`Container ${s.name}`, 'Recreate', 'Recreated', () => recreate(run, s, s.replaces!, ids, services))
+        : withProgress(`Container ${s.name}`, 'Creating', 'Created', () => create(run, s, s.name, ids, services))
     default: {
       await waits(s.service)
       const id = ids.get(s.name)!
@@ -120,7 +120,7 @@ async function perform(
       // An interrupted `up` may have created the container, but not copied its secrets and configs into it.
       if (s.container?.State === 'created') await inject(api, id, injectedFiles(project, project.services[s.service]!))
       await run.beforeStart(id, s.name, s.service)
-      return tell(
+      return withProgress(
         `Container ${s.name}`,
         isRestart ? 'Restarting' : 'Starting',
         isRestart ? 'Restarted' : 'Started',
@@ -135,11 +135,11 @@ async function perform(
 }
 
 /** Adds the source location to a daemon error: that of the service or, if a port is in use, of the port. */
-function placed(p: Project, service: string, e: unknown): unknown {
+function withLocation(p: Project, service: string, e: unknown): unknown {
   if (!(e instanceof ApiError) || e.status < 400) return e
   const ports = p.services[service]!.ports ?? []
   const taken = ports.findIndex((port) => port.published && new RegExp(`:${port.published}\\b`).test(e.message))
-  return new Exit(1, p.say(['services', service, ...(taken < 0 ? [] : ['ports', taken])], e.message))
+  return new Exit(1, p.withLocation(['services', service, ...(taken < 0 ? [] : ['ports', taken])], e.message))
 }
 
 const rename = (api: Api, id: string, name: string): Promise<unknown> =>
@@ -148,7 +148,7 @@ const rename = (api: Api, id: string, name: string): Promise<unknown> =>
 type Create = Extract<Step, { do: 'create' }>
 
 async function create(
-  run: Doing,
+  run: StepContext,
   s: Create,
   as: string,
   ids: Map<string, string>,
@@ -170,19 +170,19 @@ async function create(
     envFiles: run.envFiles,
     readFile: readFileText,
   })
-  const made = await api.post<{ Id: string; Warnings: string[] | null }>('/containers/create', {
+  const created = await api.post<{ Id: string; Warnings: string[] | null }>('/containers/create', {
     query: { name: as, platform: project.services[s.service]!.platform ?? project.platform },
     body,
   })
-  for (const w of made.Warnings ?? []) run.warn(`${s.service}: ${w}`)
-  ids.set(s.name, made.Id)
-  await inject(api, made.Id, injectedFiles(project, project.services[s.service]!))
-  return made.Id
+  for (const w of created.Warnings ?? []) run.warn(`${s.service}: ${w}`)
+  ids.set(s.name, created.Id)
+  await inject(api, created.Id, injectedFiles(project, project.services[s.service]!))
+  return created.Id
 }
 
 /** Replaces a container. The new one is created first, so that the old one keeps running if the settings are wrong. */
 async function recreate(
-  run: Doing,
+  run: StepContext,
   s: Create,
   old: Container,
   ids: Map<string, string>,

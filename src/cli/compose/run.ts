@@ -13,13 +13,13 @@ import {
 } from '../../compose/index.js'
 import { type Command, collect, Exit } from '../command.js'
 import { exitStatus } from '../container/session.js'
-import { converse, proxySignals } from '../streams.js'
+import { streamTerminal, proxySignals } from '../streams.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
 import type { Context } from './context.js'
-import { conditions } from './dependencies.js'
+import { dependencyWaiter } from './dependencies.js'
 import { findImage, inject } from './engine.js'
 import { Progress } from './progress.js'
-import { States } from './states.js'
+import { ContainerWatcher } from './states.js'
 import { terminalFlags } from './terminal.js'
 
 interface RunFlags {
@@ -133,7 +133,7 @@ async function run(context: Context, service: string, command: readonly string[]
   } as CreateFlags
   const whole = context.project([service])
   const needs = f.deps ? Object.keys(whole.services[service]!.depends_on ?? {}).filter((d) => d in whole.services) : []
-  const states = new States(api, whole.name)
+  const states = new ContainerWatcher(api, whole.name)
   let running: Container[]
   try {
     // As for `up`, this provides images, networks, volumes and dependencies, but no container of the service itself.
@@ -142,7 +142,7 @@ async function run(context: Context, service: string, command: readonly string[]
     running = await context.containers(whole.name)
     const containers = (of: string) =>
       running.filter((c) => c.Labels[LABEL.service] === of).map((c) => [containerName(c), c.Id] as const)
-    if (f.deps) await conditions({ project: whole, states, progress, warn: context.warn, containers })(service)
+    if (f.deps) await dependencyWaiter({ project: whole, states, progress, warn: context.warn, containers })(service)
   } finally {
     states.close()
     progress.close()
@@ -173,28 +173,28 @@ async function run(context: Context, service: string, command: readonly string[]
     envFiles: context.flags().envFile ?? [],
     readFile: readFileText,
   })
-  const made = await api.post<{ Id: string }>('/containers/create', {
+  const created = await api.post<{ Id: string }>('/containers/create', {
     query: { name, platform: whole.services[service]!.platform ?? whole.platform },
     body,
   })
-  await inject(api, made.Id, injectedFiles(project, project.services[service]!))
+  await inject(api, created.Id, injectedFiles(project, project.services[service]!))
   if (f.detach) {
-    await api.post(`/containers/${made.Id}/start`)
-    return context.cli.out(`${made.Id}\n`)
+    await api.post(`/containers/${created.Id}/start`)
+    return context.cli.out(`${created.Id}\n`)
   }
   const stdin = f.interactive
-  const socket = await api.hijack(`/containers/${made.Id}/attach`, {
+  const socket = await api.hijack(`/containers/${created.Id}/attach`, {
     query: { stream: true, stdin, stdout: true, stderr: true },
     stdin,
   })
   const quiet = isTerminal
     ? () => {}
-    : proxySignals((signal) => api.post(`/containers/${made.Id}/kill`, { query: { signal } }))
+    : proxySignals((signal) => api.post(`/containers/${created.Id}/kill`, { query: { signal } }))
   try {
-    const ended = await exitStatus(api, made.Id, f.rm ? 'removed' : 'next-exit')
-    await api.post(`/containers/${made.Id}/start`)
-    const how = await converse({ socket, tty: isTerminal, stdin, detachKeys: '' }, (w, h) =>
-      api.post(`/containers/${made.Id}/resize`, { query: { w, h } }),
+    const ended = await exitStatus(api, created.Id, f.rm ? 'removed' : 'next-exit')
+    await api.post(`/containers/${created.Id}/start`)
+    const how = await streamTerminal({ socket, tty: isTerminal, stdin, detachKeys: '' }, (w, h) =>
+      api.post(`/containers/${created.Id}/resize`, { query: { w, h } }),
     )
     if (how === 'ended') process.exitCode = await ended()
   } finally {

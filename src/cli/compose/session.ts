@@ -1,7 +1,7 @@
 import { type Command, collect, Exit, whole } from '../command.js'
 import type { Context } from './context.js'
 import { terminalFlags } from './terminal.js'
-import { callVerb } from './verb.js'
+import { runSubcommand } from './verb.js'
 
 const repeat = (name: string, all: readonly string[] = []): string[] => all.flatMap((v) => [name, v])
 
@@ -37,10 +37,10 @@ export function registerSession(parent: Command, context: Context): void {
     .option('-u, --user <user>', 'run the command as this user')
     .option('-w, --workdir <dir>', 'path to workdir directory for this command')
     .action(async (service: string, command: string, args: string[], f: ExecFlags) => {
-      const c = await context.one(service, f.index)
+      const c = await context.serviceContainer(service, f.index)
       const isTerminal = f.TTY && f.tty !== false && process.stdin.isTTY === true && process.stdout.isTTY === true
       const { registerSession: register } = await import('../container/session.js')
-      await callVerb(cli, register, [
+      await runSubcommand(cli, register, [
         'exec',
         ...(f.detach ? ['--detach'] : []),
         ...(f.interactive && !f.detach ? ['--interactive'] : []),
@@ -63,10 +63,10 @@ export function registerSession(parent: Command, context: Context): void {
     .option('--no-stdin', 'do not attach STDIN')
     .option('--sig-proxy', 'proxy all received signals to the process', true)
     .action(async (service: string, f: { detachKeys: string; index?: number; stdin: boolean; sigProxy: boolean }) => {
-      const c = await context.one(service, f.index)
+      const c = await context.serviceContainer(service, f.index)
       const { registerSession: register } = await import('../container/session.js')
       const keys = f.detachKeys ? ['--detach-keys', f.detachKeys] : []
-      await callVerb(cli, register, [
+      await runSubcommand(cli, register, [
         'attach',
         ...keys,
         ...(f.stdin ? [] : ['--no-stdin']),
@@ -89,13 +89,13 @@ export function registerSession(parent: Command, context: Context): void {
       const target = splitReference(to)
       // A copy from a service reads from one container. A copy to a service writes to all of its containers.
       const isForAll = !source && target && !f.index
-      const containers = isForAll ? (await context.chosen([target.container])).containers : []
+      const containers = isForAll ? (await context.selectContainers([target.container])).containers : []
       if (containers.length > 1 && from === '-')
         throw new Exit(1, `${target!.container} has several containers: choose one with --index`)
       for (const c of containers) await copy(cli, from, `${c.Id}:${target!.path}`, f)
       if (containers.length > 0) return
       const place = async (text: string, reference: typeof source): Promise<string> =>
-        reference ? `${(await context.one(reference.container, f.index, true)).Id}:${reference.path}` : text
+        reference ? `${(await context.serviceContainer(reference.container, f.index, true)).Id}:${reference.path}` : text
       await copy(cli, await place(from, source), await place(to, target), f)
     })
   parent
@@ -107,7 +107,7 @@ export function registerSession(parent: Command, context: Context): void {
     .option('--no-stream', 'disable streaming stats and only pull the first result')
     .option('--no-trunc', 'do not truncate output')
     .action(async (services: string[], f: { all?: boolean; format: string; stream: boolean; trunc: boolean }) => {
-      const { containers } = await context.chosen(services, { all: f.all ?? false, orphans: true })
+      const { containers } = await context.selectContainers(services, { all: f.all ?? false, orphans: true })
       if (containers.length === 0) return cli.err('no running containers\n')
       const { registerStats } = await import('../container/stats.js')
       const words = [
@@ -115,6 +115,6 @@ export function registerSession(parent: Command, context: Context): void {
         ...(f.stream ? [] : ['--no-stream']),
         ...(f.trunc ? [] : ['--no-trunc']),
       ]
-      await callVerb(cli, registerStats, ['stats', ...words, ...containers.map((c) => c.Id)])
+      await runSubcommand(cli, registerStats, ['stats', ...words, ...containers.map((c) => c.Id)])
     })
 }

@@ -4,7 +4,7 @@ import type { Api } from '../api.js'
 import { Exit, jsonObjects } from '../command.js'
 
 /** The details of a container from the Engine API. */
-export interface Inspected {
+export interface InspectedContainer {
   readonly Id: string
   readonly Name: string
   readonly Config: {
@@ -32,10 +32,10 @@ export interface ContainerEvent {
 export type Condition = 'service_healthy' | 'service_completed_successfully' | 'running_or_healthy'
 
 /** Follows the states of a project's containers. The engine reports changes by events, so nothing is polled. */
-export class States {
+export class ContainerWatcher {
   readonly #listeners = new Set<(e: ContainerEvent) => void>()
   /** Called when the stream of events ends without a call of `close`. */
-  readonly #losers = new Set<() => void>()
+  readonly #disconnectListeners = new Set<() => void>()
   #opened: Promise<Readable> | null = null
   #isClosed = false
 
@@ -62,7 +62,7 @@ export class States {
       .finally(() => {
         if (this.#isClosed) return
         this.#opened = null
-        for (const lost of this.#losers) lost()
+        for (const lost of this.#disconnectListeners) lost()
       })
     return stream
   }
@@ -74,7 +74,7 @@ export class States {
 
   /** Resolves when the connection to the engine is lost. */
   lost(): Promise<void> {
-    return new Promise((resolve) => this.#losers.add(resolve))
+    return new Promise((resolve) => this.#disconnectListeners.add(resolve))
   }
 
   close(): void {
@@ -82,8 +82,8 @@ export class States {
     this.#opened?.then((s) => s.destroy()).catch(() => {})
   }
 
-  inspect(id: string): Promise<Inspected> {
-    return this.api.get<Inspected>(`/containers/${id}/json`)
+  inspect(id: string): Promise<InspectedContainer> {
+    return this.api.get<InspectedContainer>(`/containers/${id}/json`)
   }
 
   /**
@@ -105,7 +105,7 @@ export class States {
     const off = this.listen((e) => {
       if (e.Actor.ID === id) wake()
     })
-    this.#losers.add(wake)
+    this.#disconnectListeners.add(wake)
     try {
       for (;;) {
         await this.open()
@@ -123,12 +123,12 @@ export class States {
       }
     } finally {
       off()
-      this.#losers.delete(wake)
+      this.#disconnectListeners.delete(wake)
     }
   }
 }
 
-function isMet(c: Inspected, condition: Condition): boolean {
+function isMet(c: InspectedContainer, condition: Condition): boolean {
   const name = c.Name.slice(1)
   const { Status, ExitCode, Health } = c.State
   const hasEnded = Status === 'exited' || Status === 'dead'

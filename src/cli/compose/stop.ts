@@ -29,7 +29,7 @@ function before(project: Project | null, containers: readonly Container[], first
 }
 
 /** Calls `act` for each container, after it has finished for all containers of the services that come first. */
-export async function inOrderOf(
+export async function inDependencyOrder(
   first: First,
   project: Project | null,
   containers: readonly Container[],
@@ -37,13 +37,13 @@ export async function inOrderOf(
 ): Promise<void> {
   const after = before(project, containers, first)
   const done = new Map<string, Promise<void>>()
-  const service = (name: string, way: readonly string[]): Promise<void> => {
+  const service = (name: string, chain: readonly string[]): Promise<void> => {
     const known = done.get(name)
     if (known) return known
     const work = async (): Promise<void> => {
       // Files cannot contain a dependency cycle, but edited labels can.
-      const others = [...(after.get(name) ?? [])].filter((s) => !way.includes(s))
-      await Promise.all(others.map((s) => service(s, [...way, name])))
+      const others = [...(after.get(name) ?? [])].filter((s) => !chain.includes(s))
+      await Promise.all(others.map((s) => service(s, [...chain, name])))
       await Promise.all(containers.filter((c) => c.Labels[LABEL.service] === name).map(act))
     }
     const doing = work()
@@ -60,15 +60,15 @@ export async function stopAll(
   containers: readonly Container[],
   o: { readonly timeout: number | undefined; readonly progress: Progress },
 ): Promise<void> {
-  await inOrderOf('dependents', project, containers, async (c) => {
-    const thing = `Container ${containerName(c)}`
+  await inDependencyOrder('dependents', project, containers, async (c) => {
+    const resource = `Container ${containerName(c)}`
     if (!UP.includes(c.State)) return
-    o.progress.report(thing, 'Stopping')
+    o.progress.report(resource, 'Stopping')
     // The container is stopped even if its hook fails.
     await runHooks(api, project?.services[c.Labels[LABEL.service]!]?.pre_stop, c.Id).catch((e: Error) =>
       o.progress.cli.err(`WARNING: ${containerName(c)}: ${e.message}\n`),
     )
     await api.post(`/containers/${c.Id}/stop`, { query: { t: o.timeout } })
-    o.progress.report(thing, 'Stopped')
+    o.progress.report(resource, 'Stopped')
   })
 }

@@ -4,7 +4,7 @@ import type { AttachFlags } from './attached.js'
 import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
-import { type Condition, States } from './states.js'
+import { type Condition, ContainerWatcher } from './states.js'
 
 interface UpFlags extends CreateFlags, AttachFlags {
   readonly detach?: boolean
@@ -72,12 +72,12 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
   const api = await context.api()
   const progress = new Progress(context.cli, style(context))
   if (!isDetached && f.start && !f.dryRun && !context.flags().dryRun)
-    return (await import('./attached.js')).attached(context, api, services, f, progress)
-  let waiting: States | null = null
+    return (await import('./attached.js')).upAttached(context, api, services, f, progress)
+  let waiting: ContainerWatcher | null = null
   try {
     const { project, ids } = await bringUp(context, api, services, f, { progress })
     if (!f.wait) return
-    const states = new States(api, project.name)
+    const states = new ContainerWatcher(api, project.name)
     waiting = states
     const signal = f.waitTimeout ? AbortSignal.timeout(f.waitTimeout * 1000) : undefined
     await Promise.all(

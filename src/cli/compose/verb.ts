@@ -4,7 +4,7 @@ import { Command, readFlags } from '../flags.js'
 type Register = (parent: Command, cli: Cli) => void
 
 /** Runs another `shoal` subcommand in this process, with these arguments. */
-export async function callVerb(cli: Cli, register: Register, words: readonly string[]): Promise<void> {
+export async function runSubcommand(cli: Cli, register: Register, words: readonly string[]): Promise<void> {
   const program = new Command('shoal').enablePositionalOptions().exitOverride() as Command
   register(program, cli)
   const [verb = '', ...rest] = words

@@ -11,7 +11,7 @@ import { Progress } from './progress.js'
 import { sync } from './sync.js'
 
 /** Debounce interval in milliseconds, so that files saved together are handled together. */
-const QUIET_MS = 100
+const DEBOUNCE_MS = 100
 
 interface WatchFlags {
   readonly up: boolean
@@ -80,33 +80,33 @@ export async function watch(
   rules: readonly WatchRule[],
   f: Pick<WatchFlags, 'prune' | 'quiet'>,
 ): Promise<Watching> {
-  const say = (text: string): void => context.cli.err(`${text}\n`)
+  const print = (text: string): void => context.cli.err(`${text}\n`)
   const changed = new Set<string>()
   let timer: NodeJS.Timeout | null = null
   let working = Promise.resolve()
-  const take = async (): Promise<void> => {
+  const flush = async (): Promise<void> => {
     const files = [...changed]
     changed.clear()
     for (const work of workFor(rules, files)) {
       try {
-        await refresh(context, api, work, f, say)
+        await refresh(context, api, work, f, print)
       } catch (e) {
         // The next change may fix the cause.
         context.warn(`service ${work.service}: ${(e as Error).message}`)
       }
     }
   }
-  const note = (path: string): void => {
+  const onChange = (path: string): void => {
     if (!rules.some((r) => r.isWanted(path))) return
     changed.add(path)
     if (timer) clearTimeout(timer)
     timer = setTimeout(() => {
-      working = working.then(take)
-    }, QUIET_MS)
+      working = working.then(flush)
+    }, DEBOUNCE_MS)
   }
   const { watch: observe } = await import('chokidar')
   const watcher = observe([...new Set(rules.map((r) => r.path))], {
-    ignored: (path, stats) => stats?.isDirectory() === true && rules.every((r) => r.isClosed(path)),
+    ignored: (path, stats) => stats?.isDirectory() === true && rules.every((r) => r.isPruned(path)),
     followSymlinks: false,
     ignorePermissionErrors: true,
   })
@@ -117,20 +117,20 @@ export async function watch(
   await new Promise<void>((resolve) => watcher.once('ready', () => resolve()))
   watcher.off('add', begin)
   watcher.on('all', (event, path) => {
-    if (event !== 'addDir') note(path)
+    if (event !== 'addDir') onChange(path)
   })
   const first = workFor(
     rules.filter((r) => r.isInitial),
     initial,
   )
-  for (const work of first) await refresh(context, api, work, f, say)
-  say('Watch enabled')
+  for (const work of first) await refresh(context, api, work, f, print)
+  print('Watch enabled')
   return {
     close: async () => {
       if (timer) clearTimeout(timer)
       await watcher.close()
       await working
-      say('Watch disabled')
+      print('Watch disabled')
     },
   }
 }
@@ -140,25 +140,25 @@ async function refresh(
   api: Api,
   { service, rebuilds, copied, restarts, execs }: WatchWork,
   f: Pick<WatchFlags, 'prune' | 'quiet'>,
-  say: (text: string) => void,
+  print: (text: string) => void,
 ): Promise<void> {
   if (rebuilds) {
-    say(`Rebuilding service "${service}" after changes were detected...`)
+    print(`Rebuilding service "${service}" after changes were detected...`)
     const progress = new Progress(context.cli, 'quiet')
     await bringUp(context, api, [service], { ...FLAGS, deps: false, build: true }, { progress })
     if (f.prune) await api.post('/images/prune', { query: { filters: { dangling: ['true'] } } })
-    return say(`service "${service}" successfully built`)
+    return print(`service "${service}" successfully built`)
   }
-  const { name } = context.known()
+  const { name } = context.projectOrName()
   const containers = await context.containers(name, { services: [service], all: false })
-  if (copied.length > 0) say(`Syncing service "${service}" after ${copied.length} changes were detected`)
+  if (copied.length > 0) print(`Syncing service "${service}" after ${copied.length} changes were detected`)
   await Promise.all(
     containers.map(async (c) => {
       if (copied.length > 0) await sync(api, c.Id, copied)
       await runHooks(api, execs, c.Id)
       if (!restarts) return
       await api.post(`/containers/${c.Id}/restart`)
-      say(`container "${containerName(c)}" restarted`)
+      print(`container "${containerName(c)}" restarted`)
     }),
   )
 }

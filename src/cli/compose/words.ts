@@ -1,13 +1,13 @@
-import type { Source, Word } from '../completion/values.js'
+import type { CompletionSource, Completion } from '../completion/values.js'
 
 /** Names of the services of the project in this directory. Its files are only read when a completion is asked for. */
-const SERVICES: Source = async (cli) => {
+const SERVICES: CompletionSource = async (cli) => {
   const { Context } = await import('./context.js')
   const quiet = { ...cli, err: () => {} }
-  const { services, disabled } = new Context(quiet, () => ({ ansi: 'never', progress: 'quiet' })).whole({
+  const { services, disabled } = new Context(quiet, () => ({ ansi: 'never', progress: 'quiet' })).fullProject({
     isChecked: false,
   })
-  return Object.entries({ ...services, ...disabled }).map(([name, s]): Word => [name, s.image])
+  return Object.entries({ ...services, ...disabled }).map(([name, s]): Completion => [name, s.image])
 }
 
 const ONE = ['attach', 'exec', 'port', 'run']
@@ -37,7 +37,7 @@ const SOME = [
 ]
 
 /** The arguments of each verb of `compose`, for the completion. */
-export const COMPOSE_ARGUMENTS: Readonly<Record<string, readonly (Source | '...')[]>> = {
+export const COMPOSE_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | '...')[]>> = {
   ...Object.fromEntries(ONE.map((v) => [`compose ${v}`, [SERVICES]])),
   ...Object.fromEntries(SOME.map((v) => [`compose ${v}`, [SERVICES, '...']])),
 }

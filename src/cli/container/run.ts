@@ -5,7 +5,7 @@ import { proxyVariables } from '../client-proxies.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { converse, proxySignals } from '../streams.js'
+import { streamTerminal, proxySignals } from '../streams.js'
 import { type ContainerFlags, containerFlags, createBody } from './body.js'
 import { exitStatus } from './session.js'
 
@@ -56,19 +56,19 @@ async function create(
   body.Env.push(...Object.entries(proxyVariables(api.host, given)).map(([k, v]) => `${k}=${v}`))
   if (f.pull === 'always') await pull(cli, api, image, f)
   const attempt = () => api.post<Created>('/containers/create', { query: { name: f.name, platform: f.platform }, body })
-  let made: Created
+  let created: Created
   try {
-    made = await attempt()
+    created = await attempt()
   } catch (e) {
     const imageMissing = e instanceof ApiError && e.status === 404 && /no such image/i.test(e.message)
     if (!imageMissing || f.pull === 'never') throw e
     if (!f.quiet) cli.err(`Unable to find image '${/[:@][^/]*$/.test(image) ? image : `${image}:latest`}' locally\n`)
     await pull(cli, api, image, f)
-    made = await attempt()
+    created = await attempt()
   }
-  for (const w of made.Warnings ?? []) cli.err(`WARNING: ${w}\n`)
-  if (f.cidfile) writeFileSync(f.cidfile, made.Id)
-  return made.Id
+  for (const w of created.Warnings ?? []) cli.err(`WARNING: ${w}\n`)
+  if (f.cidfile) writeFileSync(f.cidfile, created.Id)
+  return created.Id
 }
 
 type RunFlags = ContainerFlags & { detach?: boolean; detachKeys: string; sigProxy: boolean }
@@ -133,7 +133,7 @@ async function run(cli: Cli, image: string, command: string[], f: RunFlags): Pro
   try {
     const ended = await exitStatus(api, id, f.rm ? 'removed' : 'next-exit')
     await api.post(`/containers/${id}/start`)
-    const how = await converse({ socket, tty, stdin: attached.stdin, detachKeys: f.detachKeys }, (w, h) =>
+    const how = await streamTerminal({ socket, tty, stdin: attached.stdin, detachKeys: f.detachKeys }, (w, h) =>
       api.post(`/containers/${id}/resize`, { query: { w, h } }),
     )
     return how === 'detached' ? 0 : await ended()

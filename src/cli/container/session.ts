@@ -1,7 +1,7 @@
 import { parseNonNegativeDuration } from '../../common/duration.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment, forEach } from '../command.js'
-import { converse, demux, proxySignals } from '../streams.js'
+import { streamTerminal, demux, proxySignals } from '../streams.js'
 import { envFile } from './body.js'
 import { orServiceTask } from './service-task.js'
 
@@ -39,41 +39,41 @@ export async function exitStatus(api: Api, id: string, condition: string): Promi
   }
 }
 
-interface JoinFlags {
+interface AttachOptions {
   readonly stdin: boolean
   readonly detachKeys: string
   readonly sigProxy: boolean
   /** Whether detaching is reported. For `attach` it is, with status 1; `start` ends without a message. */
-  readonly tellDetached: boolean
+  readonly reportDetach: boolean
 }
 
 /**
  * Attaches, calls `begin`, and connects the terminal until the container ends or the detach keys are typed. The
  * container's exit status becomes this program's.
  */
-async function join(api: Api, c: Inspect, f: JoinFlags, begin: () => Promise<unknown>): Promise<void> {
+async function join(api: Api, c: Inspect, f: AttachOptions, begin: () => Promise<unknown>): Promise<void> {
   const stdin = f.stdin && c.Config.OpenStdin
   const socket = await api.hijack(`${at(c.Id)}/attach`, {
     query: { stream: true, stdin, stdout: true, stderr: true, detachKeys: f.detachKeys },
     stdin,
   })
-  const quiet =
+  const stopProxy =
     f.sigProxy && !c.Config.Tty
       ? proxySignals((signal) => api.post(`${at(c.Id)}/kill`, { query: { signal } }))
       : () => {}
   try {
     const ended = await exitStatus(api, c.Id, c.State.Running ? 'not-running' : 'next-exit')
     await begin()
-    const how = await converse({ socket, tty: c.Config.Tty, stdin, detachKeys: f.detachKeys }, (w, h) =>
+    const how = await streamTerminal({ socket, tty: c.Config.Tty, stdin, detachKeys: f.detachKeys }, (w, h) =>
       api.post(`${at(c.Id)}/resize`, { query: { w, h } }),
     )
     if (how === 'detached') {
-      if (f.tellDetached) throw new Exit(1, 'read escape sequence')
+      if (f.reportDetach) throw new Exit(1, 'read escape sequence')
       return
     }
     process.exitCode = await ended()
   } finally {
-    quiet()
+    stopProxy()
     socket.destroy()
   }
 }
@@ -102,7 +102,7 @@ function registerStart(parent: Command, cli: Cli): void {
       await join(
         api,
         c,
-        { stdin: f.interactive ?? false, detachKeys: f.detachKeys, sigProxy: true, tellDetached: false },
+        { stdin: f.interactive ?? false, detachKeys: f.detachKeys, sigProxy: true, reportDetach: false },
         () => start(c.Id),
       )
     })
@@ -119,7 +119,7 @@ function registerStart(parent: Command, cli: Cli): void {
       if (!c.State.Running) throw new Exit(1, 'You cannot attach to a stopped container, start it first')
       if (c.State.Paused) throw new Exit(1, 'You cannot attach to a paused container, unpause it first')
       if (c.State.Restarting) throw new Exit(1, 'You cannot attach to a restarting container, wait until it is running')
-      await join(api, c, { ...f, tellDetached: true }, async () => {})
+      await join(api, c, { ...f, reportDetach: true }, async () => {})
     })
 }
 
@@ -170,18 +170,18 @@ function registerExec(parent: Command, cli: Cli): void {
         WorkingDir: f.workdir,
         ...(tty && process.stdout.isTTY ? { ConsoleSize: [process.stdout.rows, process.stdout.columns] } : {}),
       }
-      const made = await orServiceTask(api, id, (c) => api.post<{ Id: string }>(`${at(c)}/exec`, { body }))
+      const exec = await orServiceTask(api, id, (c) => api.post<{ Id: string }>(`${at(c)}/exec`, { body }))
       if (f.detach) {
-        await api.post(`/exec/${made.Id}/start`, { body: { Detach: true, Tty: tty } })
+        await api.post(`/exec/${exec.Id}/start`, { body: { Detach: true, Tty: tty } })
         return
       }
-      const socket = await api.hijack(`/exec/${made.Id}/start`, { body: { Detach: false, Tty: tty }, stdin })
-      const how = await converse({ socket, tty, stdin, detachKeys: f.detachKeys }, (w, h) =>
-        api.post(`/exec/${made.Id}/resize`, { query: { w, h } }),
+      const socket = await api.hijack(`/exec/${exec.Id}/start`, { body: { Detach: false, Tty: tty }, stdin })
+      const how = await streamTerminal({ socket, tty, stdin, detachKeys: f.detachKeys }, (w, h) =>
+        api.post(`/exec/${exec.Id}/resize`, { query: { w, h } }),
       )
       socket.destroy()
       if (how === 'detached') throw new Exit(1, 'read escape sequence')
-      const { ExitCode } = await api.get<{ ExitCode: number | null }>(`/exec/${made.Id}/json`)
+      const { ExitCode } = await api.get<{ ExitCode: number | null }>(`/exec/${exec.Id}/json`)
       process.exitCode = ExitCode ?? 125
     })
 }

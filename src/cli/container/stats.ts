@@ -33,7 +33,7 @@ function memoryUsed(m: StatsJson['memory_stats']): number {
 }
 
 /** A table row from one sample. `requested` is the reference that the user gave. */
-export function statsRow(s: StatsJson, asked: string, trunc: boolean): Record<string, string> {
+export function statsRow(s: StatsJson, requested: string, trunc: boolean): Record<string, string> {
   const cpu = s.cpu_stats.cpu_usage.total_usage - s.precpu_stats.cpu_usage.total_usage
   const system = (s.cpu_stats.system_cpu_usage ?? 0) - (s.precpu_stats.system_cpu_usage ?? 0)
   const percent = system > 0 && cpu > 0 ? (cpu / system) * (s.cpu_stats.online_cpus ?? 1) * 100 : 0
@@ -46,7 +46,7 @@ export function statsRow(s: StatsJson, asked: string, trunc: boolean): Record<st
   return {
     BlockIO: `${humanSize(io('read'), 3)} / ${humanSize(io('write'), 3)}`,
     CPUPerc: `${percent.toFixed(2)}%`,
-    Container: asked,
+    Container: requested,
     ID: trunc ? s.id.slice(0, 12) : s.id,
     MemPerc: `${(limit > 0 ? (used / limit) * 100 : 0).toFixed(2)}%`,
     MemUsage: `${binarySize(used)} / ${binarySize(limit)}`,
@@ -72,10 +72,10 @@ export function registerStats(parent: Command, cli: Cli): void {
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('--no-stream', 'disable streaming stats and only pull the first result')
     .option('--no-trunc', 'do not truncate output')
-    .action(async (asked: string[], f: Flags) => {
+    .action(async (requested: string[], f: Flags) => {
       const api = await cli.api()
-      if (f.stream) return follow(cli, api, asked, f)
-      const ids = asked.length > 0 ? asked : await running(api, f.all ?? false)
+      if (f.stream) return follow(cli, api, requested, f)
+      const ids = requested.length > 0 ? requested : await running(api, f.all ?? false)
       const failures: string[] = []
       const rows = await Promise.all(
         ids.map(async (id) => {
@@ -83,7 +83,7 @@ export function registerStats(parent: Command, cli: Cli): void {
             const s = await api.get<StatsJson>(`/containers/${encodeURIComponent(id)}/stats`, { stream: 'false' })
             return [statsRow(s, id, f.trunc)]
           } catch (e) {
-            if (asked.length > 0) failures.push((e as Error).message)
+            if (requested.length > 0) failures.push((e as Error).message)
             return [] // it ended since the list was read
           }
         }),
@@ -106,7 +106,7 @@ function show(cli: Cli, rows: readonly Record<string, string>[], f: Flags): void
  * Reads a stream for each container and draws the table twice a second. New containers are added when their events
  * arrive.
  */
-async function follow(cli: Cli, api: Api, asked: readonly string[], f: Flags): Promise<void> {
+async function follow(cli: Cli, api: Api, requested: readonly string[], f: Flags): Promise<void> {
   const last = new Map<string, Record<string, string>>()
   const open = new Map<string, Promise<void>>()
   const watch = (id: string): void => {
@@ -126,13 +126,13 @@ async function follow(cli: Cli, api: Api, asked: readonly string[], f: Flags): P
       })(),
     )
   }
-  for (const id of asked.length > 0 ? asked : await running(api, f.all ?? false)) watch(id)
+  for (const id of requested.length > 0 ? requested : await running(api, f.all ?? false)) watch(id)
   let failure: Error | null = null
   const fails = (e: Error): void => {
     failure = e
   }
   for (const p of open.values()) p.catch(fails)
-  if (asked.length === 0) {
+  if (requested.length === 0) {
     const events = await api.stream('GET', '/events', { query: { filters: { type: ['container'], event: ['start'] } } })
     ;(async () => {
       for await (const e of jsonObjects(events)) watch((e as { Actor: { ID: string } }).Actor.ID.slice(0, 12))
@@ -143,7 +143,7 @@ async function follow(cli: Cli, api: Api, asked: readonly string[], f: Flags): P
     if (failure) throw failure
     if (!plain) cli.out('\u001b[H\u001b[J')
     show(cli, [...last.values()], f)
-    if (asked.length > 0 && open.size === 0) return
+    if (requested.length > 0 && open.size === 0) return
     await new Promise((resolve) => setTimeout(resolve, 500))
   }
 }

@@ -48,9 +48,9 @@ async function buildClassic(cli: Cli, api: Api, path: string, f: BuildFlags): Pr
     ...(context.body ? { stream: context.body } : {}),
   })
   let id = ''
-  const said: string[] = []
+  const buffered: string[] = []
   // With -q only the id is printed, or all output if the build fails.
-  const out = f.quiet ? { ...cli, out: (text: string) => void said.push(text) } : cli
+  const out = f.quiet ? { ...cli, out: (text: string) => void buffered.push(text) } : cli
   try {
     await showProgress(out, stream, {
       quiet: false,
@@ -59,11 +59,11 @@ async function buildClassic(cli: Cli, api: Api, path: string, f: BuildFlags): Pr
       },
     })
   } catch (caught) {
-    if (f.quiet) cli.err(said.join(''))
+    if (f.quiet) cli.err(buffered.join(''))
     throw caught
   }
   if (f.quiet) {
-    id = said.join('').trim()
+    id = buffered.join('').trim()
     cli.out(`${id}\n`)
   }
   if (!f.iidfile) return

@@ -19,7 +19,7 @@ import { Registry } from './registry.js'
  * One manifest of a list that is being assembled. It is stored in a file below manifests/ in the docker command's
  * directory.
  */
-interface Kept {
+interface StoredManifest {
   /** The full reference: "docker.io/library/a:1". */
   readonly Ref: string
   readonly Descriptor: Descriptor
@@ -30,21 +30,21 @@ interface Kept {
 const fileName = (full: string): string => full.replaceAll('/', '_').replaceAll(':', '-')
 const listDir = (list: Name): string => join(configDir(), 'manifests', fileName(list.full))
 
-function keptOf(list: Name): Kept[] {
+function readStored(list: Name): StoredManifest[] {
   const dir = listDir(list)
   if (!existsSync(dir)) throw new Exit(1, `No such manifest: ${list.full}`)
   return readdirSync(dir)
     .sort()
-    .map((f) => JSON.parse(readFileSync(join(dir, f), 'utf8')) as Kept)
+    .map((f) => JSON.parse(readFileSync(join(dir, f), 'utf8')) as StoredManifest)
 }
 
-function keep(list: Name, kept: Kept): void {
+function storeManifest(list: Name, stored: StoredManifest): void {
   mkdirSync(listDir(list), { recursive: true, mode: 0o755 })
-  writeFileSync(join(listDir(list), fileName(kept.Ref)), JSON.stringify(kept), { mode: 0o644 })
+  writeFileSync(join(listDir(list), fileName(stored.Ref)), JSON.stringify(stored), { mode: 0o644 })
 }
 
 /** Fetches an image's manifest, with the platform from its configuration. */
-async function fetchImage(name: Name, insecure: boolean): Promise<Kept> {
+async function fetchImage(name: Name, insecure: boolean): Promise<StoredManifest> {
   const registry = new Registry(name.domain, insecure)
   const { bytes, mediaType } = await registry.manifest(name.path, name.tag)
   const manifest = JSON.parse(bytes.toString('utf8')) as Manifest
@@ -68,11 +68,11 @@ async function fetchImage(name: Name, insecure: boolean): Promise<Kept> {
   }
 }
 
-function listOf(kept: readonly Kept[]): { bytes: Buffer; mediaType: string } {
-  const types = new Set(kept.map((k) => k.Descriptor.mediaType === OCI_MANIFEST))
+function listOf(stored: readonly StoredManifest[]): { bytes: Buffer; mediaType: string } {
+  const types = new Set(stored.map((k) => k.Descriptor.mediaType === OCI_MANIFEST))
   if (types.size > 1) throw new Exit(1, 'cannot mix OCI and Docker manifests in one list')
   const mediaType = types.has(true) ? OCI_INDEX : DOCKER_LIST
-  const list = { schemaVersion: 2, mediaType, manifests: kept.map((k) => k.Descriptor) }
+  const list = { schemaVersion: 2, mediaType, manifests: stored.map((k) => k.Descriptor) }
   return { bytes: Buffer.from(JSON.stringify(list, null, 3)), mediaType }
 }
 
@@ -94,7 +94,7 @@ export function registerManifest(parent: Command, cli: Cli): void {
       // All manifests are fetched before the first is stored, so that a failure leaves no partial list.
       const images = []
       for (const reference of from) images.push(await fetchImage(nameOf(reference), f.insecure === true))
-      for (const image of images) keep(list, image)
+      for (const image of images) storeManifest(list, image)
       cli.out(`Created manifest list ${list.full}\n`)
     })
   parent
@@ -116,10 +116,10 @@ export function registerManifest(parent: Command, cli: Cli): void {
       ) => {
         const list = nameOf(to)
         const image = nameOf(reference)
-        const kept = keptOf(list).find((k) => k.Ref === image.full)
-        if (!kept) throw new Exit(1, `manifest for image ${reference} does not exist in ${to}`)
+        const stored = readStored(list).find((k) => k.Ref === image.full)
+        if (!stored) throw new Exit(1, `manifest for image ${reference} does not exist in ${to}`)
         const platform: Platform = {
-          ...(kept.Descriptor.platform ?? { architecture: '', os: '' }),
+          ...(stored.Descriptor.platform ?? { architecture: '', os: '' }),
           ...(f.arch ? { architecture: f.arch } : {}),
           ...(f.os ? { os: f.os } : {}),
           ...(f.osFeatures ? { 'os.features': f.osFeatures } : {}),
@@ -131,7 +131,7 @@ export function registerManifest(parent: Command, cli: Cli): void {
             1,
             `manifest entry for image has unsupported os/arch combination: ${platform.os}/${platform.architecture}`,
           )
-        keep(list, { ...kept, Descriptor: { ...kept.Descriptor, platform } })
+        storeManifest(list, { ...stored, Descriptor: { ...stored.Descriptor, platform } })
       },
     )
   parent
@@ -153,10 +153,10 @@ export function registerManifest(parent: Command, cli: Cli): void {
     .option('-p, --purge', 'remove the local manifest list after push')
     .action(async (to: string, f: { insecure?: boolean; purge?: boolean }) => {
       const list = nameOf(to)
-      const kept = keptOf(list)
+      const stored = readStored(list)
       const registry = new Registry(list.domain, f.insecure === true)
-      for (const k of kept) await bring(cli, registry, list, k)
-      const { bytes, mediaType } = listOf(kept)
+      for (const k of stored) await copyToRepository(cli, registry, list, k)
+      const { bytes, mediaType } = listOf(stored)
       await registry.put(list.path, list.tag, bytes, mediaType)
       cli.out(`${digestOf(bytes)}\n`)
       if (f.purge) rmSync(listDir(list), { recursive: true })
@@ -182,24 +182,24 @@ async function inspect(
   second: string | undefined,
   f: { readonly insecure?: boolean; readonly verbose?: boolean },
 ): Promise<void> {
-  const detailed = (k: Kept): object => ({
+  const detailed = (k: StoredManifest): object => ({
     Ref: k.Ref,
     Descriptor: k.Descriptor,
     Raw: k.Raw,
     SchemaV2Manifest: JSON.parse(Buffer.from(k.Raw, 'base64').toString('utf8')),
   })
-  const show = (k: Kept): void =>
+  const show = (k: StoredManifest): void =>
     print(cli, f.verbose ? detailed(k) : JSON.parse(Buffer.from(k.Raw, 'base64').toString('utf8')))
   if (second !== undefined) {
     const image = nameOf(second)
-    const kept = keptOf(nameOf(first)).find((k) => k.Ref === image.full)
-    if (!kept) throw new Exit(1, `No such manifest: ${second}`)
-    return show(kept)
+    const stored = readStored(nameOf(first)).find((k) => k.Ref === image.full)
+    if (!stored) throw new Exit(1, `No such manifest: ${second}`)
+    return show(stored)
   }
   const name = nameOf(first)
   if (existsSync(listDir(name))) {
-    const kept = keptOf(name)
-    return print(cli, f.verbose ? kept.map(detailed) : JSON.parse(listOf(kept).bytes.toString('utf8')))
+    const stored = readStored(name)
+    return print(cli, f.verbose ? stored.map(detailed) : JSON.parse(listOf(stored).bytes.toString('utf8')))
   }
   const { bytes } = await new Registry(name.domain, f.insecure === true).manifest(name.path, name.tag)
   const manifest = JSON.parse(bytes.toString('utf8')) as Manifest
@@ -217,18 +217,18 @@ async function inspect(
  * Makes sure that the list's repository has a manifest that it lists, and copies it there from another repository of
  * the registry.
  */
-async function bring(cli: Cli, registry: Registry, list: Name, kept: Kept): Promise<void> {
-  const from = nameOf(kept.Ref)
+async function copyToRepository(cli: Cli, registry: Registry, list: Name, stored: StoredManifest): Promise<void> {
+  const from = nameOf(stored.Ref)
   if (from.domain !== list.domain)
     throw new Exit(
       1,
       `cannot use source images from a different registry than the target image: ${from.domain} != ${list.domain}`,
     )
   if (from.path === list.path) return
-  const bytes = Buffer.from(kept.Raw, 'base64')
+  const bytes = Buffer.from(stored.Raw, 'base64')
   const manifest = JSON.parse(bytes.toString('utf8')) as Manifest
   for (const blob of [manifest.config, ...(manifest.layers ?? [])])
     if (blob) await registry.mount(list.path, blob.digest, from.path)
-  await registry.put(list.path, kept.Descriptor.digest, bytes, kept.Descriptor.mediaType)
-  cli.out(`Pushed ref ${list.domain}/${list.path}@${kept.Descriptor.digest} with digest: ${kept.Descriptor.digest}\n`)
+  await registry.put(list.path, stored.Descriptor.digest, bytes, stored.Descriptor.mediaType)
+  cli.out(`Pushed ref ${list.domain}/${list.path}@${stored.Descriptor.digest} with digest: ${stored.Descriptor.digest}\n`)
 }

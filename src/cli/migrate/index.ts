@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import type { Api, MigrateOptions, Prepared, Step } from '../../migrate/index.js'
+import type { Api, MigrateOptions, PreparedMigration, Step } from '../../migrate/index.js'
 import { type Cli, type Command, Exit, printList } from '../command.js'
 import { humanSize } from '../format/units.js'
 
@@ -14,7 +14,7 @@ interface Flags {
 
 const COLUMNS = { Kind: 'KIND', Name: 'NAME', Size: 'SIZE', Action: 'ACTION', Note: 'NOTE' }
 const ACTIONS = { take: 'migrate', there: 'none, exists', left: 'skip' }
-const ONE: Readonly<Record<string, string>> = {
+const SINGULAR: Readonly<Record<string, string>> = {
   images: 'image',
   volumes: 'volume',
   networks: 'network',
@@ -38,8 +38,8 @@ export function registerMigrate(parent: Command, cli: Cli): void {
 function kinds(text: string): MigrateOptions['only'] {
   const all = text.split(',').map((w) => w.trim().toLowerCase())
   for (const word of all)
-    if (!Object.hasOwn(ONE, word))
-      throw new InvalidArgumentError(`"${word}" is not one of ${Object.keys(ONE).join(', ')}`)
+    if (!Object.hasOwn(SINGULAR, word))
+      throw new InvalidArgumentError(`"${word}" is not one of ${Object.keys(SINGULAR).join(', ')}`)
   return all as MigrateOptions['only']
 }
 
@@ -89,29 +89,29 @@ async function migrateDocker(cli: Cli, names: readonly string[], f: Flags): Prom
   if (failed + left + notStarted > 0) throw new Exit(1)
 }
 
-const isObject = (kind: string): boolean => Object.hasOwn(ONE, kind)
+const isObject = (kind: string): boolean => Object.hasOwn(SINGULAR, kind)
 
-function rows(p: Prepared) {
+function rows(p: PreparedMigration) {
   return [
     ...p.steps.map(({ step, bytes }) => ({
-      Kind: ONE[step.kind],
+      Kind: SINGULAR[step.kind],
       Name: step.name,
       Size: bytes > 0 ? humanSize(bytes) : '',
       Action: ACTIONS[step.action],
       Note: step.note ?? '',
     })),
-    ...p.left.map((l) => ({ Kind: ONE[l.kind] ?? l.kind, Name: l.name, Size: '', Action: 'skip', Note: l.reason })),
+    ...p.left.map((l) => ({ Kind: SINGULAR[l.kind] ?? l.kind, Name: l.name, Size: '', Action: 'skip', Note: l.reason })),
   ]
 }
 
-const summary = (p: Prepared): string =>
+const summary = (p: PreparedMigration): string =>
   `${humanSize(p.neededBytes)} to copy, ${humanSize(p.space.freeBytes)} free on ${p.dataRoot}`
 
 const line = (what: string, kind: string, name: string, note: string | null): string =>
-  `${what.padEnd(12)}${(ONE[kind] ?? kind).padEnd(11)}${name}${note ? `: ${note}` : ''}\n`
+  `${what.padEnd(12)}${(SINGULAR[kind] ?? kind).padEnd(11)}${name}${note ? `: ${note}` : ''}\n`
 
 /** Reports the migration with a line for each object. On a terminal, the current one shows its progress. */
-function reporter(cli: Cli, p: Prepared) {
+function reporter(cli: Cli, p: PreparedMigration) {
   const isTerminal = process.stdout.isTTY === true
   const sizes = new Map(p.steps.map(({ step, bytes }) => [step, bytes]))
   const clear = isTerminal ? '\r\u001b[2K' : ''

@@ -29,11 +29,11 @@ export function registerDoctor(parent: Command, cli: Cli): void {
 
 /** A line for each fault. If two nodes report the same about each other, there is one line for both. */
 export function faultLines(faults: readonly FaultJson[]): string[] {
-  const isTwin = (a: FaultJson, b: FaultJson): boolean =>
+  const isReverse = (a: FaultJson, b: FaultJson): boolean =>
     a.Peer !== '' && a.Node === b.Peer && a.Peer === b.Node && a.Kind === b.Kind && a.Network === b.Network
   const lines = faults.flatMap((f, i) => {
-    if (faults.slice(0, i).some((o) => isTwin(o, f))) return []
-    const arrow = faults.some((o) => isTwin(o, f)) ? '<->' : '->'
+    if (faults.slice(0, i).some((o) => isReverse(o, f))) return []
+    const arrow = faults.some((o) => isReverse(o, f)) ? '<->' : '->'
     const where = f.Peer === '' ? f.Node : `${f.Node} ${arrow} ${f.Peer}`
     return [`${where}${f.Network === '' ? '' : `, network ${f.Network}`}: ${f.Cause}; ${f.Remedy}`]
   })

@@ -100,7 +100,7 @@ export function registerNetwork(parent: Command, cli: Cli): void {
       const subnets = list(f.subnet)
       if (subnets.length === 0 && list(f.gateway).length + list(f.ipRange).length > 0)
         throw new Exit(1, 'every ip-range or gateway must have a corresponding subnet')
-      const made = await (await cli.api()).post<{ Id: string; Warning: string }>('/networks/create', {
+      const created = await (await cli.api()).post<{ Id: string; Warning: string }>('/networks/create', {
         body: {
           Name: name,
           Driver: f.driver,
@@ -126,8 +126,8 @@ export function registerNetwork(parent: Command, cli: Cli): void {
           Labels: pairs(list(f.label)),
         },
       })
-      if (made.Warning) cli.err(`WARNING: ${made.Warning}\n`)
-      cli.out(`${made.Id}\n`)
+      if (created.Warning) cli.err(`WARNING: ${created.Warning}\n`)
+      cli.out(`${created.Id}\n`)
     })
 
   parent

@@ -21,7 +21,7 @@ interface NodeJson {
 }
 
 const POLL_MS = 200
-const READY_MS = 60_000
+const READY_TIMEOUT_MS = 60_000
 
 export function registerAdd(parent: Command, cli: Cli): void {
   parent
@@ -54,7 +54,7 @@ export function registerAdd(parent: Command, cli: Cli): void {
 
 async function add(api: Api, cli: Cli, host: string, f: Flags): Promise<string> {
   const ssh = (script: string, input?: string): Promise<string> => remote(host, f.sshOption ?? [], script, input)
-  const found = await ssh(LOOK)
+  const found = await ssh(CHECK_INSTALLED)
   if (/^missing/m.test(found)) {
     if (f.package === undefined)
       throw new Error(
@@ -72,7 +72,7 @@ async function add(api: Api, cli: Cli, host: string, f: Flags): Promise<string> 
 $as_root shoal swarm join${address} --token ${quoted(token)} ${quoted(f.manager ?? own)} >&2 || exit 1
 $as_root shoal info --format '{{.Swarm.NodeID}}'`)
   const id = joined.trim().split('\n').at(-1) ?? ''
-  const deadline = performance.now() + READY_MS
+  const deadline = performance.now() + READY_TIMEOUT_MS
   for (;;) {
     const node = (await api.get<NodeJson[]>('/nodes')).find((n) => n.ID === id)
     if (node?.Status.State === 'ready') return `${node.Description.Hostname} is a ${f.role} of this swarm (${id})`
@@ -83,7 +83,7 @@ $as_root shoal info --format '{{.Swarm.NodeID}}'`)
 
 /** A prefix for commands that need root. Other users need sudo without a password. */
 const ROOT = `as_root=; [ "$(id -u)" = 0 ] || as_root='sudo -n'`
-const LOOK = `command -v shoald >/dev/null && echo there || echo missing`
+const CHECK_INSTALLED = `command -v shoald >/dev/null && echo there || echo missing`
 /** The script that installs the package, which follows it on standard input. */
 const RECEIVE = `${ROOT}
 dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT && cat >"$dir/PACKAGE" || exit 1`

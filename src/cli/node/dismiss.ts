@@ -16,13 +16,13 @@ interface NodeJson {
  * Demotes a manager that is down, and waits until it is no longer a Raft member. The node cannot be removed before
  * that.
  */
-export async function dismissed(api: Api, path: string, demote: () => Promise<unknown>): Promise<void> {
+export async function demoteIfDown(api: Api, path: string, demote: () => Promise<unknown>): Promise<void> {
   let node = await api.get<NodeJson>(path)
   if (node.Spec.Role !== 'manager' || node.Status.State !== 'down') return
   await demote()
-  const giveUp = performance.now() + DEADLINE_MS
+  const deadline = performance.now() + DEADLINE_MS
   while (node.ManagerStatus) {
-    if (performance.now() > giveUp)
+    if (performance.now() > deadline)
       throw new Exit(1, `${node.Description.Hostname} is still a member of the Raft cluster: run the command again`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
     node = await api.get<NodeJson>(path)

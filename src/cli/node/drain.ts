@@ -20,7 +20,7 @@ const runs = (t: TaskJson): boolean =>
  * Waits until no task is left on the node, and reports what the remaining ones wait for. Stops waiting if the node goes
  * down.
  */
-export async function emptied(api: Api, cli: Cli, nodeId: string): Promise<void> {
+export async function waitForDrain(api: Api, cli: Cli, nodeId: string): Promise<void> {
   let shown = ''
   for (;;) {
     const left = (await api.get<TaskJson[]>('/tasks', { filters: { node: [nodeId] } })).filter(runs)
@@ -32,7 +32,7 @@ export async function emptied(api: Api, cli: Cli, nodeId: string): Promise<void>
       throw new Exit(1, `the node is down, and ${left.length} tasks may still be running on it`)
     const line = [
       `${left.length} task${left.length === 1 ? '' : 's'} remaining on the node`,
-      ...(await obstacles(api, left)),
+      ...(await replacementErrors(api, left)),
     ].join('\n  ')
     if (line !== shown) cli.out(`${line}\n`)
     shown = line
@@ -41,12 +41,12 @@ export async function emptied(api: Api, cli: Cli, nodeId: string): Promise<void>
 }
 
 /** The errors that keep the replacement tasks from running. */
-async function obstacles(api: Api, left: readonly TaskJson[]): Promise<string[]> {
+async function replacementErrors(api: Api, left: readonly TaskJson[]): Promise<string[]> {
   const services = [...new Set(left.map((t) => t.ServiceID).filter(Boolean))]
   if (services.length === 0) return []
   const filters = { service: services, 'desired-state': ['running', 'ready'] }
-  const heirs = await api.get<TaskJson[]>('/tasks', { filters })
-  const isHeir = (t: TaskJson): boolean =>
+  const replacements = await api.get<TaskJson[]>('/tasks', { filters })
+  const isReplacement = (t: TaskJson): boolean =>
     left.some((l) => l.ServiceID === t.ServiceID && l.Slot === t.Slot && l.ID !== t.ID)
-  return [...new Set(heirs.filter((t) => isHeir(t) && t.Status.Err).map((t) => t.Status.Err!))].sort()
+  return [...new Set(replacements.filter((t) => isReplacement(t) && t.Status.Err).map((t) => t.Status.Err!))].sort()
 }

@@ -14,8 +14,8 @@ import {
 } from '../command.js'
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
-import { dismissed } from './dismiss.js'
-import { emptied } from './drain.js'
+import { demoteIfDown } from './dismiss.js'
+import { waitForDrain } from './drain.js'
 import { prettyNode } from './pretty.js'
 import { findNodes, getNode } from './reference.js'
 
@@ -72,7 +72,7 @@ function tlsStatus(node: TlsInfo | undefined, cluster: TlsInfo | undefined): str
 }
 
 /** Changes this host's addresses, which managers cannot change. Returns false if the flags are about something else. */
-async function moved(cli: Cli, name: string, f: UpdateFlags): Promise<boolean> {
+async function updateAddresses(cli: Cli, name: string, f: UpdateFlags): Promise<boolean> {
   const { advertiseAddr, dataPathAddr, listenAddr, manager } = f
   const query = { advertiseAddr, dataPathAddr, listenAddr, manager }
   if (Object.values(query).every((v) => v === undefined)) return false
@@ -168,7 +168,7 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--listen-addr <address>', 'self only: address to listen on')
     .option('--manager <address>', 'self only: manager address, if none is reachable (repeatable)', collect)
     .action(async (name: string, f: UpdateFlags) => {
-      if (await moved(cli, name, f)) return
+      if (await updateAddresses(cli, name, f)) return
       const id = await change(name, (spec) => {
         if ((f.order || f.wait) && (f.availability ?? spec.Availability) !== 'drain')
           throw new Exit(1, '--order and --wait require --availability drain')
@@ -183,7 +183,7 @@ export function registerNode(parent: Command, cli: Cli): void {
         }
       })
       cli.out(`${name}\n`)
-      if (f.wait) await emptied(await cli.api(), cli, id)
+      if (f.wait) await waitForDrain(await cli.api(), cli, id)
     })
 
   for (const [verb, role, done] of [
@@ -219,7 +219,7 @@ export function registerNode(parent: Command, cli: Cli): void {
       await forEach(cli, names, async (name) => {
         for (const { ID } of await findNodes(api, name, 'down')) {
           const path = `/nodes/${ID}`
-          if (f.force) await dismissed(api, path, () => change(ID, (spec) => ({ ...spec, Role: 'worker' })))
+          if (f.force) await demoteIfDown(api, path, () => change(ID, (spec) => ({ ...spec, Role: 'worker' })))
           await api.delete(path, { force: f.force ?? false })
         }
       })

@@ -1,9 +1,9 @@
 import { type Cli, type Command, type ListFlags, listFlags, printList, unsigned } from '../command.js'
 import { ago } from '../format/units.js'
-import { converged } from '../service/converge.js'
+import { waitForConvergence } from '../service/converge.js'
 import { content } from './content.js'
 
-interface Done {
+interface UpdateResult {
   ID: string
   Version: number
   Services: string[]
@@ -26,7 +26,7 @@ const COLUMNS = { Version: 'VERSION', Current: 'CURRENT', ID: 'ID', CreatedAt: '
 /** Commands that replace the data of a secret or config and update the services that use it. */
 export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'config'): void {
   const path = (name: string, what: string): string => `/shoal/${kind}s/${encodeURIComponent(name)}/${what}`
-  const follow = async (name: string, done: Done, f: Flags): Promise<void> => {
+  const follow = async (name: string, done: UpdateResult, f: Flags): Promise<void> => {
     for (const w of done.Warnings) cli.err(`${w}\n`)
     cli.out(
       `${kind} ${name} has version ${done.Version}${done.Services.length > 0 ? `; services that use it: ${done.Services.join(', ')}` : ''}\n`,
@@ -34,7 +34,7 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
     if (f.detach) return
     const api = await cli.api()
     const waiting = done.Services.filter((s) => !done.Warnings.some((w) => w.startsWith(`service ${s}:`)))
-    for (const service of waiting) await converged(api, cli, service, false)
+    for (const service of waiting) await waitForConvergence(api, cli, service, false)
   }
 
   parent
@@ -46,7 +46,7 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
     .option('-d, --detach', 'do not wait for the services')
     .action(async (name: string, file: string, f: Flags) => {
       const body = { Data: await content(file, kind) }
-      await follow(name, await (await cli.api()).post<Done>(path(name, 'update'), { body }), f)
+      await follow(name, await (await cli.api()).post<UpdateResult>(path(name, 'update'), { body }), f)
     })
 
   parent
@@ -56,7 +56,7 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
     .option('--to <version>', 'version to revert to (default: the previous one)', unsigned)
     .option('-d, --detach', 'do not wait for the services')
     .action(async (name: string, f: Flags) => {
-      await follow(name, await (await cli.api()).post<Done>(path(name, 'rollback'), { query: { to: f.to ?? 0 } }), f)
+      await follow(name, await (await cli.api()).post<UpdateResult>(path(name, 'rollback'), { query: { to: f.to ?? 0 } }), f)
     })
 
   listFlags(parent.command('history').description(`List the versions of a ${kind}`))

@@ -11,9 +11,9 @@ const VERIFY_MS = 5000
  * Waits, as docker does, until all wanted tasks of the newest specification have run for five seconds, or until a job
  * is complete. If the update was paused or rolled back, the command ends with its message and status 1.
  */
-export async function converged(api: Api, cli: Cli, id: string, quiet: boolean): Promise<void> {
+export async function waitForConvergence(api: Api, cli: Cli, id: string, quiet: boolean): Promise<void> {
   let shown = ''
-  const say = (line: string): void => {
+  const printOnce = (line: string): void => {
     if (!quiet && line !== shown) cli.out(`${line}\n`)
     shown = line
   }
@@ -24,26 +24,26 @@ export async function converged(api: Api, cli: Cli, id: string, quiet: boolean):
     const next = s.JobStatus?.NextExecution
     if (next && !s.JobStatus?.Runs?.some((r) => r.Result === 'running')) {
       const zone = s.Spec.Schedule?.TimeZone || 'UTC'
-      return say(`runs next at ${localTime(next, zone)} ${zone}`)
+      return printOnce(`runs next at ${localTime(next, zone)} ${zone}`)
     }
     const state = s.UpdateStatus?.State
     if (state === 'paused' || state === 'rollback_paused')
       throw new Exit(1, `service ${state === 'paused' ? 'update' : 'rollback'} paused: ${s.UpdateStatus!.Message}`)
     const tasks = await api.get<TaskJson[]>('/tasks', { filters: { service: [id], '_up-to-date': ['true'] } })
     const { done, wanted, of } = progress(s, tasks)
-    say(`overall progress: ${done} out of ${wanted} ${of}`)
+    printOnce(`overall progress: ${done} out of ${wanted} ${of}`)
     const message = s.UpdateStatus?.Message ?? ''
     if (message !== reported && message.includes('; blocked: ')) cli.err(`${message}\n`)
     reported = message
     const updating = state === 'updating' || state === 'rollback_started'
     if (done >= wanted && !updating) {
       if (s.Spec.Mode.ReplicatedJob || s.Spec.Mode.GlobalJob) {
-        say('verify: job complete')
+        printOnce('verify: job complete')
         return
       }
       stableSince ??= performance.now()
       if (performance.now() - stableSince >= VERIFY_MS) {
-        say(`verify: Service ${id} converged`)
+        printOnce(`verify: Service ${id} converged`)
         if (state === 'rollback_completed') throw new Exit(1, `service rolled back: ${s.UpdateStatus!.Message}`)
         return
       }

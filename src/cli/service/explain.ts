@@ -5,7 +5,7 @@ import { lastLogLines, quotedLog } from '../task-log.js'
 /** For how many tasks the log is fetched. Replicas mostly fail alike, and `explain SERVICE.TASK` shows any other. */
 const LOGS_MAX = 3
 
-interface VerdictJson {
+interface ExplainResponse {
   Name: string
   Remarks: string[]
   Tasks: {
@@ -44,7 +44,7 @@ export function registerExplain(parent: Command, cli: Cli): void {
       if (f.format && f.format !== 'json') throw new Exit(1, `unknown format "${f.format}": use json`)
       const { service, task } = taskReference(reference)
       const api = await cli.api()
-      const v = await api.get<VerdictJson>(`/shoal/services/${encodeURIComponent(service)}/explain`, { task })
+      const v = await api.get<ExplainResponse>(`/shoal/services/${encodeURIComponent(service)}/explain`, { task })
       await Promise.all(
         v.Tasks.filter((t) => t.ExitedTaskID)
           .slice(0, LOGS_MAX)
@@ -57,7 +57,7 @@ export function registerExplain(parent: Command, cli: Cli): void {
 }
 
 /** Explains for each task which nodes fit and why, as lines for people. */
-export function explanation(v: VerdictJson): string {
+export function explanation(v: ExplainResponse): string {
   const lines = v.Remarks.map((r) => `${v.Name}: ${printable(r)}`)
   if (v.Tasks.length === 0) lines.push(`${v.Name} has no tasks`)
   const wide = Math.max(0, ...v.Tasks.flatMap((t) => t.Nodes.flatMap((n) => n.Filters.map((f) => f.Filter.length))))

@@ -88,7 +88,7 @@ interface ListField {
 }
 
 const same = (x: unknown): string => String(x)
-const before = (x: unknown): string => String(x).split('=')[0]!
+const keyOfPair = (x: unknown): string => String(x).split('=')[0]!
 /** The place for settings that containers do not have in Swarm's own API. */
 const HOST = ['TaskTemplate', 'ContainerSpec', 'HostConfig'] as const
 const LISTS: readonly ListField[] = [
@@ -98,7 +98,7 @@ const LISTS: readonly ListField[] = [
     what: 'environment variable',
     path: ['TaskTemplate', 'ContainerSpec', 'Env'],
     parse: (t) => environment([t])[0],
-    key: before,
+    key: keyOfPair,
   },
   {
     flag: 'mount',
@@ -311,7 +311,7 @@ function parseGeneric(text: string): Json {
 }
 
 /** The object at a path. All objects on the way are copied, so that the specification that was read does not change. */
-function at(spec: Json, path: readonly string[]): Json {
+function copyAlongPath(spec: Json, path: readonly string[]): Json {
   let o = spec
   for (const p of path) {
     const next = { ...((o[p] as Json | undefined) ?? {}) }
@@ -322,7 +322,7 @@ function at(spec: Json, path: readonly string[]): Json {
 }
 
 const put = (spec: Json, path: readonly string[], value: unknown): void => {
-  if (value !== undefined) at(spec, path.slice(0, -1))[path[path.length - 1]!] = value
+  if (value !== undefined) copyAlongPath(spec, path.slice(0, -1))[path[path.length - 1]!] = value
 }
 
 /** Docker's values for the parts of an update configuration that are not given. `Monitor` is in nanoseconds. */
@@ -405,7 +405,7 @@ function scalars(spec: Json, f: Json): void {
 
 /** GPUs are a generic resource, since managers know how many each node has and which are taken. */
 function gpus(spec: Json, count: number): void {
-  const reserved = at(spec, ['TaskTemplate', 'Resources', 'Reservations'])
+  const reserved = copyAlongPath(spec, ['TaskTemplate', 'Resources', 'Reservations'])
   const others = ((reserved.GenericResources as Json[] | null | undefined) ?? []).filter(
     (g) => ((g.DiscreteResourceSpec ?? g.NamedResourceSpec) as Json | undefined)?.Kind !== 'gpu',
   )
@@ -488,7 +488,7 @@ export function updateSpec(old: Json, f: Json): Json {
     const add = (f[camel(`${l.flag}-add`)] as unknown[] | undefined) ?? []
     const rm = (f[camel(`${l.flag}-rm`)] as string[] | undefined) ?? []
     if (add.length + rm.length === 0) continue
-    const parent = at(spec, l.path.slice(0, -1))
+    const parent = copyAlongPath(spec, l.path.slice(0, -1))
     const name = l.path[l.path.length - 1]!
     // Clients of older APIs store a service's networks beside its template.
     if (l.flag === 'network' && spec.Networks) {
@@ -509,7 +509,7 @@ export function updateSpec(old: Json, f: Json): Json {
     const add = f[camel(`${m.flag}-add`)] as string[] | undefined
     const rm = f[camel(`${m.flag}-rm`)] as string[] | undefined
     if (!add && !rm) continue
-    const parent = at(spec, m.path.slice(0, -1))
+    const parent = copyAlongPath(spec, m.path.slice(0, -1))
     const name = m.path[m.path.length - 1]!
     const value = { ...((parent[name] as Record<string, string> | undefined) ?? {}), ...pairs(add) }
     for (const r of rm ?? []) delete value[r]

@@ -13,11 +13,11 @@ import {
 } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
-import { converged } from './converge.js'
+import { waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
 import { createFlags, createSpec, scaleSpec, updateFlags, updateSpec } from './flags.js'
 import { registerServiceLogs } from './logs.js'
-import { registerOperate } from './operate.js'
+import { registerServiceLifecycle } from './operate.js'
 import { prettyService } from './pretty.js'
 import { resolveReferences, resolveRemoved } from './references.js'
 import { type RunJson, registerRuns } from './runs.js'
@@ -132,13 +132,13 @@ export function registerService(parent: Command, cli: Cli): void {
         const template = spec.TaskTemplate as { Placement?: object }
         template.Placement = { ...template.Placement, Platforms: resolved.platforms }
       }
-      const made = await api.post<{ ID: string; Warnings: string[] | null }>('/services/create', {
+      const created = await api.post<{ ID: string; Warnings: string[] | null }>('/services/create', {
         body: spec,
         headers: auth,
       })
-      for (const w of made.Warnings ?? []) cli.err(`${w}\n`)
-      cli.out(`${made.ID}\n`)
-      if (!detached(f)) await converged(api, cli, made.ID, f.quiet === true)
+      for (const w of created.Warnings ?? []) cli.err(`${w}\n`)
+      cli.out(`${created.ID}\n`)
+      if (!detached(f)) await waitForConvergence(api, cli, created.ID, f.quiet === true)
     })
 
   updateFlags(parent.command('update').description('Update a service'))
@@ -161,7 +161,7 @@ export function registerService(parent: Command, cli: Cli): void {
         for (const w of done.Warnings ?? []) cli.err(`${w}\n`)
       }
       cli.out(`${name}\n`)
-      if (!detached(f)) await converged(api, cli, s.ID, f.quiet === true)
+      if (!detached(f)) await waitForConvergence(api, cli, s.ID, f.quiet === true)
     })
 
   parent
@@ -175,7 +175,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const s = await getService(api, name)
       await rollBack(api, s)
       cli.out(`${name}\n`)
-      if (!detached(f)) await converged(api, cli, s.ID, f.quiet === true)
+      if (!detached(f)) await waitForConvergence(api, cli, s.ID, f.quiet === true)
     })
 
   parent
@@ -205,7 +205,7 @@ export function registerService(parent: Command, cli: Cli): void {
           failures.push(`${w.slice(0, i)}: ${(e as Error).message}`)
         }
       }
-      if (!detached(f)) for (const id of ids) await converged(api, cli, id, false)
+      if (!detached(f)) for (const id of ids) await waitForConvergence(api, cli, id, false)
       if (failures.length > 0) throw new Exit(1, failures.join('\n'))
     })
 
@@ -266,7 +266,7 @@ export function registerService(parent: Command, cli: Cli): void {
     })
   registerServiceLogs(parent, cli)
   registerExplain(parent, cli)
-  registerOperate(parent, cli)
+  registerServiceLifecycle(parent, cli)
   registerRuns(parent, cli)
   registerServiceStats(parent, cli)
 }

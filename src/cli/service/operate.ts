@@ -1,7 +1,7 @@
 import type { Api } from '../api.js'
 import { type Cli, type Command, Exit, forEach } from '../command.js'
 import type { TaskJson } from '../task-rows.js'
-import { converged } from './converge.js'
+import { waitForConvergence } from './converge.js'
 import { taskReference } from './explain.js'
 
 const VERBS = {
@@ -12,10 +12,10 @@ const VERBS = {
 
 const POLL_MS = 200
 /** After this many checks in a row without a task that could still run, none is being created either. */
-const ENDED_LOOKS = 10
+const MAX_TERMINAL_POLLS = 10
 
 /** Registers `restart`, `stop` and `start`. */
-export function registerOperate(parent: Command, cli: Cli): void {
+export function registerServiceLifecycle(parent: Command, cli: Cli): void {
   for (const [verb, text] of Object.entries(VERBS)) {
     const command = parent.command(verb).description(text).argument('<service[.task]...>')
     if (verb !== 'stop') command.option('-d, --detach', 'do not wait until the tasks are running')
@@ -24,12 +24,12 @@ export function registerOperate(parent: Command, cli: Cli): void {
       const waits: (() => Promise<void>)[] = []
       await forEach(cli, references, async (reference) => {
         const { service, task } = taskReference(reference)
-        const there = verb === 'stop' || task === '' ? [] : await tasksAt(api, service, task)
-        const before = verb === 'restart' ? there : there.filter((t) => ENDED.has(t.Status.State))
+        const slotTasks = verb === 'stop' || task === '' ? [] : await tasksAt(api, service, task)
+        const before = verb === 'restart' ? slotTasks : slotTasks.filter((t) => TERMINAL_STATES.has(t.Status.State))
         await api.post(`/shoal/services/${encodeURIComponent(service)}/${verb}`, { query: { task } })
         // Do not wait for the whole service to converge, since its other tasks may be stopped.
         waits.push(
-          task === '' ? () => converged(api, cli, service, false) : () => runsAgain(api, cli, reference, before),
+          task === '' ? () => waitForConvergence(api, cli, service, false) : () => waitForReplacement(api, cli, reference, before),
         )
       })
       if (verb !== 'stop' && !f.detach) for (const wait of waits) await wait()
@@ -48,10 +48,10 @@ async function tasksAt(api: Api, service: string, place: string): Promise<readon
   return tasks.filter((t) => ids.includes(t.NodeID ?? ''))
 }
 
-const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'])
+const TERMINAL_STATES = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'])
 
 /** Waits until a task that is not among `before` runs in that place, or has completed. */
-async function runsAgain(api: Api, cli: Cli, reference: string, before: readonly TaskJson[]): Promise<void> {
+async function waitForReplacement(api: Api, cli: Cli, reference: string, before: readonly TaskJson[]): Promise<void> {
   const { service, task } = taskReference(reference)
   const old = new Set(before.map((t) => t.ID))
   let shown = ''
@@ -63,8 +63,8 @@ async function runsAgain(api: Api, cli: Cli, reference: string, before: readonly
     const error = fresh.find((t) => t.Status.Err)?.Status.Err ?? ''
     if (error !== '' && error !== shown) cli.err(`${reference}: ${error}\n`)
     shown = error
-    ended = fresh.length > 0 && fresh.every((t) => ENDED.has(t.Status.State)) ? ended + 1 : 0
-    if (ended >= ENDED_LOOKS) throw new Exit(1, `${reference} is not running: ${error || 'its task has exited'}`)
+    ended = fresh.length > 0 && fresh.every((t) => TERMINAL_STATES.has(t.Status.State)) ? ended + 1 : 0
+    if (ended >= MAX_TERMINAL_POLLS) throw new Exit(1, `${reference} is not running: ${error || 'its task has exited'}`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }

@@ -4,26 +4,26 @@ import type { Context } from '../compose/context.js'
 import { findImage } from '../compose/engine.js'
 import { buildService } from '../compose/images.js'
 import type { Progress } from '../compose/progress.js'
-import type { Images } from './images.js'
+import type { ImageResolver } from './images.js'
 
 /** Builds the images that neither a registry nor this engine has, or all of them with `build`. */
-export async function provideBuilt(
+export async function buildMissingImages(
   context: Context,
   api: Api,
   p: Project,
-  images: Images,
+  images: ImageResolver,
   f: { readonly build?: boolean; readonly dryRun?: boolean },
   progress: Progress,
 ): Promise<void> {
   for (const [name, s] of Object.entries(p.services)) {
     const image = s.image!
     if (!s.build || (images.isKnown(image) && !f.build)) continue
-    const isHere = await findImage(api, image)
-    if (!f.dryRun && (f.build || !isHere)) {
-      await buildService(context.cli, p, name, isHere, { progress })
-      await images.settle(image)
+    const localImage = await findImage(api, image)
+    if (!f.dryRun && (f.build || !localImage)) {
+      await buildService(context.cli, p, name, localImage, { progress })
+      await images.resolveDigest(image)
     }
-    const built = f.dryRun ? isHere : await findImage(api, image)
+    const built = f.dryRun ? localImage : await findImage(api, image)
     if (built) images.built.set(image, built.Id)
   }
 }

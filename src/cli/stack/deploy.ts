@@ -16,16 +16,16 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import { createNetwork } from '../compose/engine.js'
 import type { Progress } from '../compose/progress.js'
-import { provideBuilt } from './build.js'
+import { buildMissingImages } from './build.js'
 import { createService } from './eventually.js'
 import { chooseFiles, createFile, type FileStep, finder } from './files.js'
-import { authHeader, Images, type Resolve } from './images.js'
+import { authHeader, ImageResolver, type Resolve } from './images.js'
 import { removeOutdated } from './outdated.js'
 import { PortMoves } from './port-moves.js'
 import { checkDefinitions, waitForRemovedTasks } from './preflight.js'
 import { stackLabels } from './project.js'
 import { type Undo, undo } from './rollback.js'
-import { stackFilter, tasksOf, Watch } from './watch.js'
+import { stackFilter, tasksOf, StackWatcher } from './watch.js'
 
 /** The flags of `stack deploy`. */
 export interface DeployFlags {
@@ -40,12 +40,12 @@ export interface DeployFlags {
 }
 
 /** How long a new task is watched for failures, in nanoseconds. */
-const MONITOR = 5e9
+const DEFAULT_MONITOR_NS = 5e9
 
 /** Deploys a stack, or with `dryRun` only prints the plan. */
 export async function deploy(context: Context, p: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const api = await context.api()
-  const existing = await look(api, p.name)
+  const existing = await fetchExisting(api, p.name)
   checkExternalNetworks(p, existing)
   await checkDefinitions(api, p, existing, context.warn)
   const used = new Set(
@@ -55,21 +55,21 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
     ]),
   )
   const files = await chooseFiles(api, p, used)
-  const images = new Images(api, f.resolveImage, once(context.warn))
-  await images.look(p, existing.services)
-  await provideBuilt(context, api, p, images, f, progress)
+  const images = new ImageResolver(api, f.resolveImage, once(context.warn))
+  await images.resolveAll(p, existing.services)
+  await buildMissingImages(context, api, p, images, f, progress)
   const planned = (): StackPlan => planStack(p, existing, finder(files), images.pin)
   const plan = planned()
   if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
 
   if (plan.services.some((s) => s.do === 'create')) await waitForRemovedTasks(api, p.name, progress, context.warn)
-  const watch = new Watch(api, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, existing.tasks)
+  const watch = new StackWatcher(api, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, existing.tasks)
   const undos: Undo[] = []
   try {
     if (f.prune) await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, undos)))
     await Promise.all([
-      ...plan.networks.map((key) => makeNetwork(api, p, key, progress, undos)),
-      ...files.filter((s) => s.id === null).map((s) => makeFile(api, s, progress, undos)),
+      ...plan.networks.map((key) => createStackNetwork(api, p, key, progress, undos)),
+      ...files.filter((s) => s.id === null).map((s) => createStackFile(api, s, progress, undos)),
     ])
     // The plan is made again, now that everything that it refers to has an id.
     await deployServices({ api, p, watch, progress, undos, flags: f, warn: context.warn }, planned().services)
@@ -83,14 +83,14 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
 }
 
 const once = (warn: (text: string) => void): ((text: string) => void) => {
-  const told = new Set<string>()
+  const messages = new Set<string>()
   return (text) => {
-    if (!told.has(text)) warn(text)
-    told.add(text)
+    if (!messages.has(text)) warn(text)
+    messages.add(text)
   }
 }
 
-async function look(api: Api, stack: string): Promise<Existing> {
+async function fetchExisting(api: Api, stack: string): Promise<Existing> {
   const [services, tasks, networks] = await Promise.all([
     api.get<Service[]>('/services', { filters: stackFilter(stack) }),
     tasksOf(api, stack),
@@ -121,7 +121,7 @@ function lines(p: Project, plan: StackPlan, files: readonly FileStep[], prunes: 
 
 const label = (s: FileStep): string => `${s.kind === 'secret' ? 'Secret' : 'Config'} ${s.name}`
 
-async function makeNetwork(api: Api, p: Project, key: string, progress: Progress, undos: Undo[]): Promise<void> {
+async function createStackNetwork(api: Api, p: Project, key: string, progress: Progress, undos: Undo[]): Promise<void> {
   const name = networkName(p, key)
   const n = p.networks[key]
   progress.report(`Network ${name}`, 'Creating')
@@ -130,7 +130,7 @@ async function makeNetwork(api: Api, p: Project, key: string, progress: Progress
   progress.report(`Network ${name}`, 'Created')
 }
 
-async function makeFile(api: Api, s: FileStep, progress: Progress, undos: Undo[]): Promise<void> {
+async function createStackFile(api: Api, s: FileStep, progress: Progress, undos: Undo[]): Promise<void> {
   progress.report(label(s), 'Creating')
   await createFile(api, s)
   undos.push({ what: label(s), path: `/${s.kind}s/${s.id}` })
@@ -144,10 +144,10 @@ async function removeService(api: Api, s: Service, progress: Progress, undos: Un
   progress.report(`Service ${s.Spec.Name}`, 'Removed')
 }
 
-interface Deploying {
+interface DeployContext {
   readonly api: Api
   readonly p: Project
-  readonly watch: Watch
+  readonly watch: StackWatcher
   readonly progress: Progress
   readonly undos: Undo[]
   readonly flags: DeployFlags
@@ -161,46 +161,46 @@ const MET: Readonly<Record<string, readonly State['is'][]>> = {
 }
 
 /** A service was not started because one that it depends on has failed. That one's error is reported. */
-class Held extends Error {}
+class DependencyFailed extends Error {}
 
 /**
  * Deploys each service as soon as its dependencies are in the state that it requires. This holds for every deploy, not
  * only the first.
  */
-async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Promise<void> {
+async function deployServices(d: DeployContext, steps: readonly ServiceStep[]): Promise<void> {
   const { p, watch, progress } = d
   const ports = new PortMoves(d, steps)
-  const asked = new Map<string, Promise<void>>()
+  const submitted = new Map<string, Promise<void>>()
   const nameOf = new Map(steps.map((s) => [s.service, s.spec.Name]))
   const isNew = new Map(steps.map((s) => [s.service, s.do !== 'keep']))
   const dependency = async (on: string, condition: string, required: boolean): Promise<void> => {
     try {
-      await asked.get(on)
+      await submitted.get(on)
       await watch.until(nameOf.get(on)!, { isMet: (s) => MET[condition]!.includes(s.is), isNew: isNew.get(on)! })
     } catch (e) {
-      if (required) throw new Held((e as Error).message)
+      if (required) throw new DependencyFailed((e as Error).message)
       d.warn(`optional dependency "${on}" failed to start: ${(e as Error).message}`)
     }
   }
-  const ask = async (s: ServiceStep): Promise<void> => {
+  const submit = async (s: ServiceStep): Promise<void> => {
     const needs = Object.entries(p.services[s.service]!.depends_on ?? {}).filter(([on]) => nameOf.has(on))
     if (needs.length > 0 && s.do !== 'keep') progress.report(`Service ${s.spec.Name}`, 'Waiting')
     await Promise.all(needs.map(([on, { condition = '', required = true }]) => dependency(on, condition, required)))
     await perform(d, await ports.prepare(s))
   }
   for (const s of steps)
-    asked.set(
+    submitted.set(
       s.service,
-      Promise.resolve().then(() => ask(s)),
+      Promise.resolve().then(() => submit(s)),
     )
   const converge = async (s: ServiceStep): Promise<void> => {
-    await asked.get(s.service)
+    await submitted.get(s.service)
     if (d.flags.detach) return
     let shown = ''
     await watch.until(s.spec.Name, {
       isMet: ({ is }) => is === 'running' || is === 'complete',
       isNew: s.do !== 'keep',
-      forMs: s.do !== 'keep' ? (s.spec.UpdateConfig?.Monitor ?? MONITOR) / 1e6 : 0,
+      forMs: s.do !== 'keep' ? (s.spec.UpdateConfig?.Monitor ?? DEFAULT_MONITOR_NS) / 1e6 : 0,
       onState: ({ is, done, of, why }) => {
         const text =
           is === 'complete'
@@ -216,18 +216,18 @@ async function deployServices(d: Deploying, steps: readonly ServiceStep[]): Prom
   }
   const ends = await Promise.allSettled(steps.map(converge))
   const errors = ends.flatMap((e) => (e.status === 'rejected' ? [e.reason as Error] : []))
-  const own = errors.filter((e) => !(e instanceof Held))
+  const own = errors.filter((e) => !(e instanceof DependencyFailed))
   // With --detach nobody waits for the failed service itself, so only the one that depends on it has its error.
-  const told = new Set((own.length > 0 ? own : errors).map((e) => e.message))
-  if (told.size > 0) throw new Exit(1, [...told].join('\n'))
+  const messages = new Set((own.length > 0 ? own : errors).map((e) => e.message))
+  if (messages.size > 0) throw new Exit(1, [...messages].join('\n'))
 }
 
-async function perform(d: Deploying, s: ServiceStep): Promise<void> {
+async function perform(d: DeployContext, s: ServiceStep): Promise<void> {
   const { api, progress, undos } = d
-  const thing = `Service ${s.spec.Name}`
+  const resource = `Service ${s.spec.Name}`
   if (s.do === 'keep') return
   const headers = authHeader(s.spec, d.flags.withRegistryAuth ?? false)
-  progress.report(thing, s.do === 'create' ? 'Creating' : s.do === 'update' ? 'Updating' : 'Replacing')
+  progress.report(resource, s.do === 'create' ? 'Creating' : s.do === 'update' ? 'Updating' : 'Replacing')
   try {
     if (s.do === 'update') {
       const { Warnings } = await api.post<{ Warnings: string[] | null }>(`/services/${s.old!.ID}/update`, {
@@ -235,16 +235,16 @@ async function perform(d: Deploying, s: ServiceStep): Promise<void> {
         body: replacing(s.old!.Spec, s.spec),
         headers,
       })
-      undos.push({ what: thing, spec: replacing(s.spec, s.old!.Spec), id: s.old!.ID })
+      undos.push({ what: resource, spec: replacing(s.spec, s.old!.Spec), id: s.old!.ID })
       for (const w of Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
       return
     }
     if (s.do === 'replace') await removeService(api, s.old!, progress, undos)
-    const made = await createService(api, s.spec, headers)
-    undos.push({ what: thing, path: `/services/${made.ID}` })
-    for (const w of made.Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
+    const created = await createService(api, s.spec, headers)
+    undos.push({ what: resource, path: `/services/${created.ID}` })
+    for (const w of created.Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
   } catch (e) {
-    progress.report(thing, 'Error')
+    progress.report(resource, 'Error')
     throw new Exit(1, `service ${s.spec.Name}: ${(e as Error).message}`)
   }
 }

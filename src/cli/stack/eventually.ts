@@ -1,14 +1,14 @@
 import type { Api } from '../api.js'
 
-const PAUSE_MS = 100
+const RETRY_DELAY_MS = 100
 const ATTEMPTS = 600
-const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
+const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
 
 /**
  * Retries a call while it fails with one of these statuses. Tasks take time to stop, and hold their resources until
  * then.
  */
-async function until<T>(act: () => Promise<T>, statuses: readonly number[]): Promise<T> {
+async function retryOnStatus<T>(act: () => Promise<T>, statuses: readonly number[]): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await act()
@@ -25,16 +25,16 @@ export const createService = (
   spec: object,
   headers: Record<string, string>,
 ): Promise<{ ID: string; Warnings?: string[] | null }> =>
-  until(() => api.post('/services/create', { body: spec, headers }), [409])
+  retryOnStatus(() => api.post('/services/create', { body: spec, headers }), [409])
 
 /**
  * Removes a network, secret, config or service. Returns only when a network is no longer listed.
  */
 export async function remove(api: Api, path: string): Promise<void> {
-  const isGone = (e: unknown): void => {
+  const ignoreNotFound = (e: unknown): void => {
     if ((e as { status?: number }).status !== 404) throw e
   }
-  await until(() => api.delete(path).then(() => {}, isGone), [400, 403, 409])
+  await retryOnStatus(() => api.delete(path).then(() => {}, ignoreNotFound), [400, 403, 409])
   if (!path.startsWith('/networks/')) return
   const reference = decodeURIComponent(path.slice('/networks/'.length))
   // dockerd and older versions of Shoal list a removed network until its last task on this host has stopped.

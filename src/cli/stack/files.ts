@@ -79,7 +79,7 @@ async function choose(
   for (const { s } of versions) {
     const isAlike = (s.Spec.Templating?.Name ?? '') === (f.template_driver ?? '')
     const name = s.Spec.Name
-    if (isAlike && (await holds(api, kind, s, Data)))
+    if (isAlike && (await hasContent(api, kind, s, Data)))
       return { kind, key, name, id: s.ID, body: { Name: name, ...body } }
   }
   const next = (versions[0]?.version ?? 0) + 1
@@ -102,7 +102,7 @@ function contentOf(kind: Kind, key: string, f: Project['secrets'][string]): Buff
  * Whether an object has this content. Secrets cannot be read, but managers compare the content in an update before they
  * check its version. An update with version 0, which no object has, shows the difference without changing anything.
  */
-async function holds(api: Api, kind: Kind, s: Stored, data: string): Promise<boolean> {
+async function hasContent(api: Api, kind: Kind, s: Stored, data: string): Promise<boolean> {
   if (kind === 'config') return (s.Spec.Data ?? '') === data
   if (data === '') return true
   try {

@@ -33,7 +33,7 @@ async function digestOf(api: Api, image: string): Promise<Digest | null> {
 }
 
 /** What is known about the images of the services. */
-export class Images {
+export class ImageResolver {
   readonly #digests = new Map<string, Digest | null>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
@@ -45,19 +45,19 @@ export class Images {
   ) {}
 
   /** Asks registries for digests, so that all nodes run the same image. */
-  async look(p: Project, old: readonly Service[]): Promise<void> {
+  async resolveAll(p: Project, old: readonly Service[]): Promise<void> {
     const wanted = Object.entries(p.services).filter(([name, s]) => {
       const before = old.find((o) => o.Spec.Name === `${p.name}_${name}`)
       const isSame = before?.Spec.Labels?.[STACK.image] === s.image
       return this.resolve === 'always' || (this.resolve === 'changed' && !isSame)
     })
-    await Promise.all([...new Set(wanted.map(([, s]) => s.image!))].map((image) => this.settle(image)))
+    await Promise.all([...new Set(wanted.map(([, s]) => s.image!))].map((image) => this.resolveDigest(image)))
   }
 
   /**
    * Resolves a name to its current digest, from the registry or, in a Shoal swarm, from the nodes that have the image.
    */
-  async settle(image: string): Promise<void> {
+  async resolveDigest(image: string): Promise<void> {
     this.#digests.set(image, await digestOf(this.api, image))
   }
 
@@ -70,7 +70,7 @@ export class Images {
     const { ContainerSpec, Placement } = spec.TaskTemplate
     const image = ContainerSpec.Image
     const found = this.#digests.get(image)
-    const with_ = (Image: string, Platforms: unknown, more: object = {}): ServiceSpec => ({
+    const withImage = (Image: string, Platforms: unknown, more: object = {}): ServiceSpec => ({
       ...spec,
       TaskTemplate: {
         ...spec.TaskTemplate,
@@ -79,25 +79,25 @@ export class Images {
         Placement: { ...Placement, Platforms },
       },
     })
-    if (found) return with_(`${plain(image)}@${found.digest}`, found.platforms)
+    if (found) return withImage(`${plain(image)}@${found.digest}`, found.platforms)
     const id = this.built.get(image)
     const before = old?.Spec
     const isSame = before?.Labels?.[STACK.image] === image
     if (id) {
       // The name does not say that the content changed, so a label does.
       const isAnother = isSame && before?.Labels?.[LABEL.image] !== id
-      const pinned = with_(plain(image), undefined, isAnother ? { ForceUpdate: 1 } : {})
+      const pinned = withImage(plain(image), undefined, isAnother ? { ForceUpdate: 1 } : {})
       return { ...pinned, Labels: { ...pinned.Labels, [LABEL.image]: id } }
     }
     // An unreachable registry is no reason to replace tasks.
     if (before && isSame)
-      return with_(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
+      return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
     if (this.resolve === 'never') return spec
     if (!image.includes('@'))
       this.warn(
         `failed to resolve the digest of ${plain(image)}: each node pulls it by name, and may get a different version`,
       )
-    return with_(plain(image), undefined)
+    return withImage(plain(image), undefined)
   }
 }
 

@@ -14,7 +14,7 @@ import {
 import { style } from '../compose/bring-up.js'
 import { Context } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
-import { callVerb } from '../compose/verb.js'
+import { runSubcommand } from '../compose/verb.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { type DeployFlags, deploy } from './deploy.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
@@ -83,7 +83,7 @@ export function registerStack(parent: Command, cli: Cli): void {
       if (found.length === 0) return cli.err(`Nothing found in stack: ${stack}\n`)
       const { registerService } = await import('../service/index.js')
       const words = [...(f.filter ?? []), label].flatMap((x) => ['--filter', x])
-      await callVerb(cli, registerService, [
+      await runSubcommand(cli, registerService, [
         'ls',
         ...words,
         '--format',

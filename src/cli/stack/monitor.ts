@@ -11,7 +11,7 @@ export class TaskMonitor {
   ) {}
 
   /** To be called with every poll. */
-  haveOutlasted(tasks: readonly Task[], nowMs: number): boolean {
+  areStable(tasks: readonly Task[], nowMs: number): boolean {
     const running = tasks.filter((t) => t.Status.State === 'running' && t.DesiredState === 'running')
     this.#since = new Map(running.map((t) => [t.ID, this.#since.get(t.ID) ?? nowMs]))
     return [...this.#since].every(([id, ms]) => this.exempt.has(id) || nowMs - ms >= this.monitorMs)

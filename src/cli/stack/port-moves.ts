@@ -3,7 +3,7 @@ import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
 import type { Undo } from './rollback.js'
-import type { Watch } from './watch.js'
+import type { StackWatcher } from './watch.js'
 
 /** A published port in the Engine API. */
 interface Port {
@@ -13,9 +13,9 @@ interface Port {
 }
 
 /** What a deploy needs to move ports. */
-export interface PortMovesModules {
+export interface PortMovesDeps {
   readonly api: Pick<Api, 'get' | 'post'>
-  readonly watch: Pick<Watch, 'until'>
+  readonly watch: Pick<StackWatcher, 'until'>
   readonly progress: Pick<Progress, 'report'>
   readonly undos: Undo[]
 }
@@ -38,7 +38,7 @@ export class PortMoves {
   readonly #released = new Map<string, Promise<Service>>()
 
   constructor(
-    private readonly deps: PortMovesModules,
+    private readonly deps: PortMovesDeps,
     private readonly steps: readonly ServiceStep[],
   ) {}
 

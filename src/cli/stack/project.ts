@@ -54,7 +54,7 @@ export function withSeccompProfiles(p: Project): Project {
       return securityOption(`seccomp=${resolve(p.directory, path)}`)
     } catch (e) {
       const why = `failed to read the seccomp profile ${path}: ${(e as Error).message}`
-      throw new Exit(1, p.say(['services', service, 'security_opt'], why))
+      throw new Exit(1, p.withLocation(['services', service, 'security_opt'], why))
     }
   }
   const services = Object.entries(p.services).map(([name, s]) => [

@@ -12,7 +12,7 @@ interface Labelled {
 }
 
 /** The services, secrets, configs and networks of stacks. */
-const partsOf = (api: Api, query: { readonly filters: Record<string, string[]> | undefined }) =>
+const listResources = (api: Api, query: { readonly filters: Record<string, string[]> | undefined }) =>
   Promise.all([
     api.get<Stored[]>('/services', query),
     api.get<Stored[]>('/secrets', query),
@@ -26,22 +26,22 @@ export async function removeStacks(cli: Cli, stacks: readonly string[], isDetach
   const failures: string[] = []
   for (const stack of stacks) {
     const query = { filters: stackFilter(stack) }
-    const [services, secrets, configs, networks] = await partsOf(api, query)
+    const [services, secrets, configs, networks] = await listResources(api, query)
     if (services.length + secrets.length + configs.length + networks.length === 0) {
       cli.err(`Nothing found in stack: ${stack}\n`)
       continue
     }
-    const take = async (kind: string, name: string, id: string): Promise<void> => {
+    const removeResource = async (kind: string, name: string, id: string): Promise<void> => {
       cli.out(`Removing ${kind} ${name}\n`)
       const removed = isDetached ? api.delete(`/${kind}s/${id}`) : remove(api, `/${kind}s/${id}`)
       await removed.catch((e: Error) => failures.push(`${kind} ${name}: ${e.message}`))
     }
     const byName = (a: Stored, b: Stored): number => (a.Spec.Name < b.Spec.Name ? -1 : 1)
-    await Promise.all(services.sort(byName).map((s) => take('service', s.Spec.Name, s.ID)))
+    await Promise.all(services.sort(byName).map((s) => removeResource('service', s.Spec.Name, s.ID)))
     await Promise.all([
-      ...secrets.map((s) => take('secret', s.Spec.Name, s.ID)),
-      ...configs.map((s) => take('config', s.Spec.Name, s.ID)),
-      ...networks.map((n) => take('network', n.Name, n.Id)),
+      ...secrets.map((s) => removeResource('secret', s.Spec.Name, s.ID)),
+      ...configs.map((s) => removeResource('config', s.Spec.Name, s.ID)),
+      ...networks.map((n) => removeResource('network', n.Name, n.Id)),
     ])
     while (!isDetached && (await api.get<object[]>('/tasks', query)).length > 0)
       await new Promise((resolve) => setTimeout(resolve, 250))
@@ -52,7 +52,7 @@ export async function removeStacks(cli: Cli, stacks: readonly string[], isDetach
 /** The stacks with the number of their services. It is 0 if only networks, secrets or configs are left. */
 export async function stackRows(cli: Cli): Promise<{ Name: string; Services: number }[]> {
   const api = await cli.api()
-  const [services, secrets, configs, networks] = await partsOf(api, { filters: { label: [STACK.namespace] } })
+  const [services, secrets, configs, networks] = await listResources(api, { filters: { label: [STACK.namespace] } })
   const counts = new Map<string, number>()
   const count = (labels: Stored['Spec']['Labels'], by: number): void => {
     const name = labels?.[STACK.namespace]

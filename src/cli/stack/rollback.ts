@@ -2,7 +2,7 @@ import { isJob, type Service, type ServiceSpec } from '../../compose/stack/index
 import type { Api } from '../api.js'
 import type { Progress } from '../compose/progress.js'
 import { createService, remove } from './eventually.js'
-import { Watch } from './watch.js'
+import { StackWatcher } from './watch.js'
 
 /** How to undo one step of a deploy: remove what was created, or restore a service's specification. */
 export type Undo = { readonly what: string } & (
@@ -12,7 +12,7 @@ export type Undo = { readonly what: string } & (
 
 /** Undoes the steps, the last one first, and waits until the earlier services run again. */
 export async function undo(api: Api, stack: string, all: readonly Undo[], progress: Progress): Promise<void> {
-  const watch = new Watch(api, stack, Number.POSITIVE_INFINITY)
+  const watch = new StackWatcher(api, stack, Number.POSITIVE_INFINITY)
   const back: string[] = []
   const isService = (u: Undo): boolean => 'spec' in u || u.path.startsWith('/services/')
   for (const u of [...all.filter((x) => !isService(x)), ...all.filter(isService)].reverse()) {

@@ -5,7 +5,7 @@ import { TaskMonitor } from './monitor.js'
 
 const POLL_MS = 100
 /** How long to wait for an unschedulable task. A node may be about to return. */
-const HELD_MS = 30_000
+const PENDING_TIMEOUT_MS = 30_000
 
 /** The filter for everything that belongs to a stack. */
 export const stackFilter = (stack: string): { label: string[] } => ({ label: [`${STACK.namespace}=${stack}`] })
@@ -28,7 +28,7 @@ interface Waiter {
 }
 
 /** Watches the services of a stack. All callers share the same polling, because engines send no events about tasks. */
-export class Watch {
+export class StackWatcher {
   readonly #waiters = new Set<Waiter>()
   readonly #begun = performance.now()
   #timer: NodeJS.Timeout | null = null
@@ -69,14 +69,14 @@ export class Watch {
       // Tasks are read first, so that the services by which they are judged are never older.
       const tasks = await tasksOf(this.api, this.stack)
       const services = await this.api.get<Service[]>('/services', { filters: stackFilter(this.stack) })
-      for (const w of [...this.#waiters]) this.#judge(w, services, tasks)
+      for (const w of [...this.#waiters]) this.#evaluate(w, services, tasks)
     } catch (e) {
       for (const w of [...this.#waiters]) w.done(e as Error)
     }
     this.#timer = this.#waiters.size > 0 ? setTimeout(() => this.#poll(), POLL_MS) : null
   }
 
-  #judge(w: Waiter, services: readonly Service[], tasks: readonly Task[]): void {
+  #evaluate(w: Waiter, services: readonly Service[], tasks: readonly Task[]): void {
     const now = performance.now()
     const s = services.find((x) => x.Spec.Name === w.name)
     const fail = (why: string): void => w.done(new Exit(1, `service ${w.name}: ${why}`))
@@ -88,11 +88,11 @@ export class Watch {
     const state = stateOf(s, own, w.isNew)
     w.onState(state)
     w.held = state.why ? (w.held ?? now) : null
-    const isStable = w.monitor.haveOutlasted(own, now)
-    const isHopeless = state.is === 'failed' || (w.held !== null && now - w.held > HELD_MS)
-    const isLongMet = w.isMet(state) && (state.is === 'complete' || isStable)
-    if (isHopeless) fail(state.why)
-    else if (isLongMet) w.done()
+    const isStable = w.monitor.areStable(own, now)
+    const hasFailed = state.is === 'failed' || (w.held !== null && now - w.held > PENDING_TIMEOUT_MS)
+    const isConverged = w.isMet(state) && (state.is === 'complete' || isStable)
+    if (hasFailed) fail(state.why)
+    else if (isConverged) w.done()
     else if (now - this.#begun > this.timeoutMs)
       fail(`timeout: ${state.done} of ${state.of} tasks are up${state.why ? `: ${state.why}` : ''}`)
   }

@@ -1,12 +1,12 @@
-import type { Source, Word } from '../completion/values.js'
+import type { CompletionSource, Completion } from '../completion/values.js'
 
-const STACKS: Source = async (cli) => {
+const STACKS: CompletionSource = async (cli) => {
   const { stackRows } = await import('./remove.js')
-  return (await stackRows(cli)).map(({ Name, Services }): Word => [Name, `${Services} services`])
+  return (await stackRows(cli)).map(({ Name, Services }): Completion => [Name, `${Services} services`])
 }
 
 /** The arguments of each verb of `stack`, for completion. */
-export const STACK_ARGUMENTS: Readonly<Record<string, readonly (Source | '...')[]>> = {
+export const STACK_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | '...')[]>> = {
   'stack deploy': [STACKS],
   'stack ps': [STACKS],
   'stack rm': [STACKS, '...'],

@@ -13,15 +13,15 @@ export function registerBackup(parent: Command, cli: Cli): void {
     .description("Save the swarm's state to a file, with all its secrets and keys")
     .argument('<file>', 'path of the file, replaced when it exists')
     .action(async (file: string) => {
-      const answer = await (await cli.api()).stream('GET', '/swarm/backup')
+      const response = await (await cli.api()).stream('GET', '/swarm/backup')
       // The backup is written to a temporary file, so that an existing file stays until the new one is on disk. The
       // random name cannot have been opened by another user before, even if the directory is shared.
-      const made = `${file}.${randomBytes(6).toString('hex')}.tmp`
-      const f = await open(made, 'wx', 0o600)
+      const tempFile = `${file}.${randomBytes(6).toString('hex')}.tmp`
+      const f = await open(tempFile, 'wx', 0o600)
       let bytes = 0
       try {
         try {
-          for await (const piece of answer as AsyncIterable<Buffer>) {
+          for await (const piece of response as AsyncIterable<Buffer>) {
             await f.writeFile(piece)
             bytes += piece.length
           }
@@ -29,9 +29,9 @@ export function registerBackup(parent: Command, cli: Cli): void {
         } finally {
           await f.close()
         }
-        await rename(made, file)
+        await rename(tempFile, file)
       } catch (e) {
-        await rm(made, { force: true })
+        await rm(tempFile, { force: true })
         throw new Exit(1, `failed to write the backup to ${file}: ${(e as Error).message}`)
       }
       cli.out(
@@ -52,7 +52,7 @@ export function registerBackup(parent: Command, cli: Cli): void {
       const locked = await isLocked(file)
       if (locked && process.stdin.isTTY) cli.err('Enter unlock key: ')
       const key = locked ? (await readLine()).trim() : ''
-      const answer = await api.stream('POST', '/swarm/restore', {
+      const response = await api.stream('POST', '/swarm/restore', {
         query: {
           listenAddr: f.listenAddr,
           advertiseAddr: f.advertiseAddr,
@@ -62,7 +62,7 @@ export function registerBackup(parent: Command, cli: Cli): void {
         stream: createReadStream(file),
         headers: { 'Content-Type': 'application/octet-stream', ...(key ? { 'X-Shoal-Unlock-Key': key } : {}) },
       })
-      const id = JSON.parse(await text(answer)) as string
+      const id = JSON.parse(await text(response)) as string
       cli.out(
         `Swarm restored: current node (${id}) is now its only manager.\n\nNodes that know this address as a manager reconnect automatically; the others are shown as down\nand can leave and rejoin. See "shoal node ls". To remove all nodes that are down:\n\n    shoal node rm --force $(shoal node ls -q --filter status=down)\n`,
       )

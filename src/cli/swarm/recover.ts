@@ -26,12 +26,12 @@ export function registerRecover(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const info = await api.get<Info>('/info')
       const others = mayRecover(info)
-      await confirm(cli, f.force, question(info, others))
+      await confirm(cli, f.force, recoveryPrompt(info, others))
       await api.post('/swarm/init', {
         body: { AdvertiseAddr: f.advertiseAddr, ForceNewCluster: true, Spec: {} },
       })
-      await recovered(api)
-      cli.out(`The swarm is recovered, with ${info.Name} as its only manager.\n${others.length > 0 ? AFTERWARDS : ''}`)
+      await waitForRecovery(api)
+      cli.out(`The swarm is recovered, with ${info.Name} as its only manager.\n${others.length > 0 ? NEXT_STEPS : ''}`)
     })
 }
 
@@ -51,22 +51,22 @@ export function mayRecover({ Name, Swarm }: Info): readonly string[] {
 }
 
 /** The confirmation prompt. It says what can be lost and which managers are removed. */
-export const question = ({ Name, Swarm }: Info, others: readonly string[]): string =>
+export const recoveryPrompt = ({ Name, Swarm }: Info, others: readonly string[]): string =>
   `${Swarm.Error}\n\n${Name} has a copy of the swarm state: services, networks, secrets, configs and nodes. A swarm with ${Name} as its only manager
 can be recovered from it. Changes made just before the failure may be lost.
 ${others.length > 0 ? `These managers will be removed: ${others.join(', ')}. If most of them can be restarted, do that instead.\n` : ''}`
 
-const AFTERWARDS = `Running nodes keep their tasks. Nodes with expired certificates rejoin automatically within a day.
+const NEXT_STEPS = `Running nodes keep their tasks. Nodes with expired certificates rejoin automatically within a day.
 Start the removed managers one at a time, and wait until shoal node ls shows each as Ready: together they could regain
 quorum in the old swarm. Remove permanently lost nodes with: shoal node rm --force NODE
 `
 
-async function recovered(api: Api): Promise<void> {
-  const giveUp = performance.now() + DEADLINE_MS
+async function waitForRecovery(api: Api): Promise<void> {
+  const deadline = performance.now() + DEADLINE_MS
   for (;;) {
     const { Swarm } = await api.get<Info>('/info')
     if (Swarm.LocalNodeState === 'active' && Swarm.Error === '') return
-    if (performance.now() > giveUp) throw new Exit(1, `the swarm has not recovered yet: ${Swarm.Error}`)
+    if (performance.now() > deadline) throw new Exit(1, `the swarm has not recovered yet: ${Swarm.Error}`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }

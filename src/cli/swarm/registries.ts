@@ -41,9 +41,9 @@ export function registerRegistries(parent: Command, cli: Cli): void {
           1,
           `you are not logged in to ${server ?? 'Docker Hub'}: use --username with --password-stdin, or log in first`,
         )
-      const who = f.username ? { username: f.username, password: await standardInput() } : { ...own }
+      const login = f.username ? { username: f.username, password: await standardInput() } : { ...own }
       await (await cli.api()).post('/shoal/registries', {
-        body: { ...who, serveraddress: server ?? '', ...(f.helper && { helper: f.helper }) },
+        body: { ...login, serveraddress: server ?? '', ...(f.helper && { helper: f.helper }) },
       })
       cli.out('Login Succeeded\n')
     })

@@ -5,15 +5,15 @@ import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
 import { lastLogLines, quotedLog } from '../task-log.js'
 import {
-  isHaltedWhole,
+  isFullyStopped,
   isJob,
   type NodeState,
   needHistory,
   nodeName,
   type ServiceState,
   type TaskState,
-  type Trouble,
-  troubles,
+  type Problem,
+  findProblems,
 } from './trouble.js'
 
 /** On a terminal, a list with more rows than `ROWS_MAX` is cut to `ROWS_CUT`, so that a large swarm fits on one screen. */
@@ -48,7 +48,7 @@ interface Status {
   readonly Nodes: readonly NodeState[]
   readonly Services: readonly ServiceState[]
   readonly Tasks: readonly TaskState[]
-  readonly Wrong: readonly Trouble[]
+  readonly Wrong: readonly Problem[]
   /** The first line of the output. */
   readonly summary: string
 }
@@ -62,14 +62,14 @@ export function registerStatus(parent: Command, cli: Cli): void {
     .action(async (f: { all?: boolean; json?: boolean }) => {
       const api = await cli.api()
       const info = await api.get<Info>('/info')
-      const status = info.Swarm.LocalNodeState === 'inactive' ? await ofHost(api, info) : await ofSwarm(api, info)
+      const status = info.Swarm.LocalNodeState === 'inactive' ? await hostStatus(api, info) : await swarmStatus(api, info)
       const { summary, Tasks, ...shown } = status
       cli.out(f.json ? `${JSON.stringify(shown)}\n` : statusText(status, f.all || !process.stdout.isTTY))
       if (status.Wrong.length > 0) throw new Exit(1)
     })
 }
 
-async function ofSwarm(api: Api, info: Info): Promise<Status> {
+async function swarmStatus(api: Api, info: Info): Promise<Status> {
   const { Swarm } = info
   const lost = (message: string): Status => ({
     ...{ Nodes: [], Services: [], Tasks: [], summary: `${info.Name} cannot reach the swarm` },
@@ -96,7 +96,7 @@ async function ofSwarm(api: Api, info: Info): Promise<Status> {
   const running = Tasks.filter((t) => t.Status.State === 'running').length
   return {
     ...{ Nodes, Services, Tasks },
-    Wrong: await withLogs(api, troubles(warnings, Nodes, Services, Tasks, ended, nowMs)),
+    Wrong: await withLogs(api, findProblems(warnings, Nodes, Services, Tasks, ended, nowMs)),
     summary: `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (leader: ${nodeName(leader)})` : ''}, ${count(Services.length, 'service')}, ${count(running, 'running task')}`,
   }
 }
@@ -113,13 +113,13 @@ async function endedTasks(api: Api, services: readonly ServiceState[]): Promise<
   })
 }
 
-function withLogs(api: Api, all: readonly Trouble[]): Promise<Trouble[]> {
+function withLogs(api: Api, all: readonly Problem[]): Promise<Problem[]> {
   const wanted = new Set(all.filter((w) => w.taskId).slice(0, LOGS_MAX))
   return Promise.all(all.map(async (w) => (wanted.has(w) ? { ...w, log: await lastLogLines(api, w.taskId!) } : w)))
 }
 
 /** The status of a host without a swarm: only its containers. */
-async function ofHost(api: Api, info: Info): Promise<Status> {
+async function hostStatus(api: Api, info: Info): Promise<Status> {
   const all = await api.get<{ Names: string[]; State: string; Status: string }[]>('/containers/json', { all: true })
   const bad = all.filter((c) => c.State === 'restarting' || c.State === 'dead' || c.Status.includes('(unhealthy)'))
   const running = all.filter((c) => c.State === 'running').length
@@ -132,7 +132,7 @@ async function ofHost(api: Api, info: Info): Promise<Status> {
 
 /** The status as tables, followed by what is wrong. Long lists are cut unless `showAll` is set. */
 export function statusText(s: Status, showAll = false): string {
-  const wrong = (kind: Trouble['kind'], name: string): boolean =>
+  const wrong = (kind: Problem['kind'], name: string): boolean =>
     s.Wrong.some((w) => w.kind === kind && w.name === name)
   const nodes = s.Nodes.map((n) => ({
     Node: nodeName(n),
@@ -145,7 +145,7 @@ export function statusText(s: Status, showAll = false): string {
   const services = s.Services.map((x) => ({
     Service: x.Spec.Name,
     Running: `${x.ServiceStatus?.RunningTasks ?? 0}${isJob(x) ? '' : `/${x.ServiceStatus?.DesiredTasks ?? 0}`}`,
-    State: isHaltedWhole(x)
+    State: isFullyStopped(x)
       ? 'stopped'
       : x.Halt?.Places.length
         ? `stopped: ${x.Halt.Places.join(', ')}`
@@ -174,7 +174,7 @@ export function statusText(s: Status, showAll = false): string {
 }
 
 /** The state of a service that is neither a job nor stopped; "" if all its tasks run. */
-function serviceState({ Spec, UpdateStatus, ServiceStatus }: ServiceState, wrong: readonly Trouble[]): string {
+function serviceState({ Spec, UpdateStatus, ServiceStatus }: ServiceState, wrong: readonly Problem[]): string {
   const update = UPDATE_STATES[UpdateStatus?.State ?? '']
   if (update) return update
   if (wrong.some((w) => w.kind === 'service' && w.name === Spec.Name && w.isCrashLoop)) return 'crash loop'

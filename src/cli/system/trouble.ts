@@ -4,7 +4,7 @@ import { type Cause, TaskHistory, type TaskState } from './task-history.js'
 export type { TaskState }
 
 /** A problem of a swarm, found in what its API reports. */
-export interface Trouble {
+export interface Problem {
   readonly kind: 'swarm' | 'node' | 'service' | 'container'
   readonly name: string
   readonly message: string
@@ -55,7 +55,7 @@ export const nodeName = (n: NodeState): string => n.Spec.Name || n.Description.H
 export const isJob = ({ Spec }: ServiceState): boolean => Boolean(Spec.Mode.ReplicatedJob || Spec.Mode.GlobalJob)
 
 /** Whether an operator has stopped the whole service. */
-export const isHaltedWhole = (s: ServiceState): boolean => s.Halt?.All === true
+export const isFullyStopped = (s: ServiceState): boolean => s.Halt?.All === true
 
 /** What a task waits for in each state before it runs. */
 const BEFORE_START: ReadonlyMap<string, string> = new Map([
@@ -91,19 +91,19 @@ export function needHistory(
  * `tasks` are those that should run or have completed; `ended`, those that were replaced, of the services that
  * `needHistory` names. `nowMs` is the manager's time.
  */
-export function troubles(
+export function findProblems(
   warnings: readonly string[],
   nodes: readonly NodeState[],
   services: readonly ServiceState[],
   tasks: readonly TaskState[],
   ended: readonly TaskState[] = [],
   nowMs = 0,
-): Trouble[] {
+): Problem[] {
   const names = new Map(nodes.map((n) => [n.ID, nodeName(n)]))
   // A task that ended between the two requests is in both lists.
   const current = new Set(tasks.flatMap((t) => t.ID ?? []))
   const earlier = ended.filter((t) => !current.has(t.ID ?? ''))
-  const ofService = (s: ServiceState): Trouble[] => {
+  const ofService = (s: ServiceState): Problem[] => {
     const of = (all: readonly TaskState[]): TaskState[] => all.filter((t) => t.ServiceID === s.ID)
     const own = of(tasks)
     const history = new TaskHistory([...of(earlier), ...own], {
@@ -111,35 +111,35 @@ export function troubles(
       nowMs,
       nodeName: (id) => names.get(id),
     })
-    return serviceTroubles(s, own, history)
+    return serviceProblems(s, own, history)
   }
   return [
-    ...warnings.map((w): Trouble => ({ kind: 'swarm', name: '', message: w.replace(/^WARNING: /, '') })),
-    ...nodes.flatMap((n) => nodeTroubles(n, tasks)),
+    ...warnings.map((w): Problem => ({ kind: 'swarm', name: '', message: w.replace(/^WARNING: /, '') })),
+    ...nodes.flatMap((n) => nodeProblems(n, tasks)),
     ...services.flatMap(ofService),
   ]
 }
 
-function nodeTroubles(n: NodeState, tasks: readonly TaskState[]): Trouble[] {
-  const trouble = (message: string): Trouble => ({ kind: 'node', name: nodeName(n), message })
+function nodeProblems(n: NodeState, tasks: readonly TaskState[]): Problem[] {
+  const problem = (message: string): Problem => ({ kind: 'node', name: nodeName(n), message })
   const held = tasks.filter((t) => t.NodeID === n.ID && t.Status.State === 'running').length
   return [
     ...(n.Status.State === 'ready'
       ? []
       : [
-          trouble(
+          problem(
             `is ${n.Status.State}${n.Status.Message ? `: ${n.Status.Message}` : ''}${held > 0 ? `; ${held} of its tasks have no replacement` : ''}`,
           ),
         ]),
     ...(n.ManagerStatus && n.ManagerStatus.Reachability === 'unreachable'
-      ? [trouble(`the other managers cannot reach it at ${n.ManagerStatus.Addr}`)]
+      ? [problem(`the other managers cannot reach it at ${n.ManagerStatus.Addr}`)]
       : []),
   ]
 }
 
-function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], history: TaskHistory): Trouble[] {
-  const found: Trouble[] = []
-  const trouble = (message: string, { task, isCrashLoop }: Partial<Cause> = {}): Trouble => {
+function serviceProblems(s: ServiceState, tasks: readonly TaskState[], history: TaskHistory): Problem[] {
+  const found: Problem[] = []
+  const problem = (message: string, { task, isCrashLoop }: Partial<Cause> = {}): Problem => {
     const taskId = task?.Status.ContainerStatus?.ContainerID ? task.ID : undefined
     const isNew = taskId !== undefined && !found.some((other) => other.taskId === taskId)
     return {
@@ -154,16 +154,16 @@ function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], history: 
     const { Message } = s.UpdateStatus
     const failure = /failure/.test(Message) ? history.lastFailure() : null
     const isNamed = !failure || Message.includes(failure.task?.Status.Err ?? '')
-    found.push(trouble(isNamed ? Message : `${Message}; ${failure.text}`, failure ?? {}))
+    found.push(problem(isNamed ? Message : `${Message}; ${failure.text}`, failure ?? {}))
   }
-  if (isHaltedWhole(s)) return found
-  if (s.UpdateStatus?.Message.includes('; blocked: ')) found.push(trouble(s.UpdateStatus.Message))
+  if (isFullyStopped(s)) return found
+  if (s.UpdateStatus?.Message.includes('; blocked: ')) found.push(problem(s.UpdateStatus.Message))
   const { RunningTasks: running = 0, DesiredTasks = 0 } = s.ServiceStatus ?? {}
   const wanted = DesiredTasks - (s.Halt?.Places.length ?? 0)
   const lastRun = s.JobStatus?.Runs?.findLast((r) => r.Result !== 'running')
   if (lastRun && ['failed', 'missed'].includes(lastRun.Result))
     found.push(
-      trouble(
+      problem(
         `its last run ${lastRun.Result === 'missed' ? 'was missed' : 'failed'}: see shoal service runs ${s.Spec.Name}`,
       ),
     )
@@ -174,9 +174,9 @@ function serviceTroubles(s: ServiceState, tasks: readonly TaskState[], history: 
   const isShort = isJob(s) ? waiting.some((t) => t.Status.Err) : running < wanted
   if (isShort) {
     const cause = blocked ? { text: blocked } : (loop ?? history.lastExit() ?? { text: progress(waiting) })
-    found.push(trouble(`${running} of ${wanted} tasks run: ${cause.text}`, cause))
+    found.push(problem(`${running} of ${wanted} tasks run: ${cause.text}`, cause))
   }
-  if (loop && (!isShort || blocked)) found.push(trouble(loop.text, loop))
+  if (loop && (!isShort || blocked)) found.push(problem(loop.text, loop))
   return found
 }
 

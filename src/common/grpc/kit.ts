@@ -5,7 +5,7 @@ import type { Codec, Method } from '#proto'
 import { CLOCK_REMEDY, timeText } from '../clock.js'
 import { type ErrorKind, ShoalError, unavailable } from '../errors.js'
 import { kindOfStatus, STATUS_OF } from './status.js'
-import { type StrangerLimits, Strangers } from './strangers.js'
+import { type UnauthenticatedLimits, UnauthenticatedConnectionLimiter } from './strangers.js'
 
 /**
  * Turns an error into gRPC's form. Its kind and code travel in the metadata, from which the other side restores the
@@ -20,17 +20,17 @@ export function toServiceError(caught: unknown): Partial<grpc.ServiceError> {
 }
 
 /** OpenSSL's reasons (x509_txt.c) for refusing a server's certificate. grpc-js only passes on the text. */
-const OUT_OF_TIME = /certificate is not yet valid|certificate has expired/
+const VALIDITY_ERROR = /certificate is not yet valid|certificate has expired/
 
 /** Restores a ShoalError from gRPC's form. */
 export function fromServiceError(caught: unknown): ShoalError {
   const e = caught as grpc.ServiceError
   if (caught instanceof ShoalError || typeof e?.code !== 'number') return ShoalError.from(caught)
-  const outOfTime = e.code === grpc.status.UNAVAILABLE && OUT_OF_TIME.exec(e.details)?.[0]
-  if (outOfTime)
+  const validityError = e.code === grpc.status.UNAVAILABLE && VALIDITY_ERROR.exec(e.details)?.[0]
+  if (validityError)
     return unavailable(
       'certificateTime',
-      `the other host's ${outOfTime} by this host's clock, which says ${timeText(Date.now())}; where that is wrong, ${CLOCK_REMEDY}`,
+      `the other host's ${validityError} by this host's clock, which says ${timeText(Date.now())}; where that is wrong, ${CLOCK_REMEDY}`,
       {},
       { cause: caught },
     )
@@ -152,7 +152,7 @@ export interface GrpcServer {
 }
 
 /** How long a connection may take to send its part of the TLS handshake, in milliseconds. Nodes send it at once. */
-const HANDSHAKE_MS = 10_000
+const HANDSHAKE_TIMEOUT_MS = 10_000
 /** The most streams on one connection. A manager has a few for each kind of call. */
 const STREAMS_MAX = 1000
 
@@ -167,11 +167,11 @@ export async function listenGrpc(options: {
   readonly register: (server: grpc.Server) => void
   readonly maxMessageBytes?: number
   /** The limits for callers without a certificate. */
-  readonly strangers?: Partial<StrangerLimits>
+  readonly unauthenticated?: Partial<UnauthenticatedLimits>
   /**
    * Called if a caller's certificate is not valid by this host's clock. The caller only sees that the connection ends.
    */
-  readonly onOutOfTime?: (address: string) => void
+  readonly onCertificateOutsideValidity?: (address: string) => void
 }): Promise<GrpcServer> {
   const max = options.maxMessageBytes ?? 8 * 1024 * 1024
   const server = new grpc.Server({
@@ -190,18 +190,18 @@ export async function listenGrpc(options: {
     ALPNProtocols: ['h2'],
     requestCert: true,
     rejectUnauthorized: false,
-    handshakeTimeout: HANDSHAKE_MS,
+    handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
   })
-  const strangers = new Strangers(options.strangers)
+  const unauthenticated = new UnauthenticatedConnectionLimiter(options.unauthenticated)
   const tls: TlsServer = createServer(context(options.identity), (socket) => {
     // A certificate that was not verified is worse than none, since nobody may use its subject.
     if (!socket.authorized && socket.getPeerX509Certificate() !== undefined) {
       const reason = String(socket.authorizationError)
-      if (/CERT_NOT_YET_VALID|CERT_HAS_EXPIRED/.test(reason)) options.onOutOfTime?.(socket.remoteAddress ?? '')
+      if (/CERT_NOT_YET_VALID|CERT_HAS_EXPIRED/.test(reason)) options.onCertificateOutsideValidity?.(socket.remoteAddress ?? '')
       socket.destroy()
       return
     }
-    if (!socket.authorized && !strangers.admit(socket)) return
+    if (!socket.authorized && !unauthenticated.admit(socket)) return
     socket.setNoDelay(true)
     injector.injectConnection(socket)
   })

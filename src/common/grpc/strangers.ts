@@ -1,7 +1,7 @@
 import type { TLSSocket } from 'node:tls'
 
 /** Limits for callers without a certificate. They suffice to fetch a root and a certificate, on many hosts at once. */
-export interface StrangerLimits {
+export interface UnauthenticatedLimits {
   /** The most connections at once. */
   readonly connectionsMax: number
   readonly lifeMs: number
@@ -9,19 +9,19 @@ export interface StrangerLimits {
   readonly bytesMax: number
 }
 
-const DEFAULTS: StrangerLimits = { connectionsMax: 256, lifeMs: 20_000, bytesMax: 64 * 1024 }
-const LOOK_MS = 50
+const DEFAULTS: UnauthenticatedLimits = { connectionsMax: 256, lifeMs: 20_000, bytesMax: 64 * 1024 }
+const POLL_INTERVAL_MS = 50
 
 /**
  * Closes connections without a certificate if there are too many, or if one lasts too long or sends too much. Anybody
  * who reaches the port can open them.
  */
-export class Strangers {
+export class UnauthenticatedConnectionLimiter {
   readonly #open = new Map<TLSSocket, number>()
-  #looking: NodeJS.Timeout | null = null
-  readonly #limits: StrangerLimits
+  #timer: NodeJS.Timeout | null = null
+  readonly #limits: UnauthenticatedLimits
 
-  constructor(limits: Partial<StrangerLimits> = {}) {
+  constructor(limits: Partial<UnauthenticatedLimits> = {}) {
     this.#limits = { ...DEFAULTS, ...limits }
   }
 
@@ -32,19 +32,19 @@ export class Strangers {
       return false
     }
     this.#open.set(socket, performance.now() + this.#limits.lifeMs)
-    socket.once('close', () => this.#forget(socket))
-    this.#looking ??= setInterval(() => this.#look(), LOOK_MS).unref()
+    socket.once('close', () => this.#remove(socket))
+    this.#timer ??= setInterval(() => this.#poll(), POLL_INTERVAL_MS).unref()
     return true
   }
 
-  #forget(socket: TLSSocket): void {
+  #remove(socket: TLSSocket): void {
     this.#open.delete(socket)
-    if (this.#open.size > 0 || !this.#looking) return
-    clearInterval(this.#looking)
-    this.#looking = null
+    if (this.#open.size > 0 || !this.#timer) return
+    clearInterval(this.#timer)
+    this.#timer = null
   }
 
-  #look(): void {
+  #poll(): void {
     const now = performance.now()
     for (const [socket, until] of this.#open)
       if (now > until || socket.bytesRead > this.#limits.bytesMax) socket.destroy()

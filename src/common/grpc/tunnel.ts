@@ -19,7 +19,7 @@ const broken = (): ShoalError =>
  */
 export class Tunnel extends Duplex {
   /** Whether the other side has sent everything. */
-  #isOver = false
+  #receivedEof = false
   /** Whether nothing more is read here. */
   #isClosed = false
   readonly #isClient: boolean
@@ -29,20 +29,20 @@ export class Tunnel extends Duplex {
     this.#isClient = typeof call.cancel === 'function'
     // Users listen for the events that they need. An error without a listener must not end the process.
     this.on('error', () => {})
-    call.on('data', (frame: ReachFrame) => this.#got(frame))
-    call.on('error', (e: Error) => this.destroy(this.#isOver ? undefined : fromServiceError(e)))
-    call.on('cancelled', () => this.destroy(this.#isOver ? undefined : broken()))
+    call.on('data', (frame: ReachFrame) => this.#onFrame(frame))
+    call.on('error', (e: Error) => this.destroy(this.#receivedEof ? undefined : fromServiceError(e)))
+    call.on('cancelled', () => this.destroy(this.#receivedEof ? undefined : broken()))
     call.on('end', () => {
-      if (!this.#isOver) this.destroy(broken())
+      if (!this.#receivedEof) this.destroy(broken())
     })
     call.resume()
   }
 
-  #got(frame: ReachFrame): void {
-    if (this.destroyed || this.#isOver) return
+  #onFrame(frame: ReachFrame): void {
+    if (this.destroyed || this.#receivedEof) return
     if (frame.data.length > 0 && !this.push(frame.data)) this.call.pause()
     if (!frame.end) return
-    this.#isOver = true
+    this.#receivedEof = true
     this.push(null)
     this.call.resume()
     // Wait until everything was read, because a write that comes too late destroys the stream.
@@ -64,8 +64,8 @@ export class Tunnel extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (e?: Error | null) => void): void {
-    const isInOrder = error === null && this.#isOver && this.writableFinished
-    if (isInOrder) this.call.end()
+    const isGraceful = error === null && this.#receivedEof && this.writableFinished
+    if (isGraceful) this.call.end()
     else if (this.#isClient) this.call.cancel?.()
     else this.call.emit('error', toServiceError(error ?? broken()))
     done(error)

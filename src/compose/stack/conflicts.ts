@@ -25,7 +25,7 @@ export function findConflicts(p: Project, networks: Existing['networks'], volume
     const all = [...new Set(changes.length > 0 ? changes : labels)]
     if (all.length === 0) return
     const text = `${what} differs from the file (${all.join(', ')}) and cannot be changed in place: ${remedy}`
-    ;(changes.length > 0 ? errors : warnings).push(p.say(path, text))
+    ;(changes.length > 0 ? errors : warnings).push(p.withLocation(path, text))
   }
   const services = Object.values(p.services)
   for (const key of new Set(services.flatMap(networksOf))) {

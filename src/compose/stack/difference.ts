@@ -23,13 +23,13 @@ const MEANS_ZERO: ReadonlySet<string> = new Set(['Init', 'Parallelism', 'Replica
 /**
  * Removes everything without a meaning from a value, such as defaults and empty lists. Undefined if nothing is left.
  */
-function essence(value: unknown, key = ''): unknown {
+function withoutDefaults(value: unknown, key = ''): unknown {
   if (value === null || value === undefined || value === '') return undefined
   if ((value === 0 || value === false) && !MEANS_ZERO.has(key)) return undefined
   if (typeof value !== 'object') return DEFAULTS.has(`${key}=${JSON.stringify(value)}`) ? undefined : value
-  if (Array.isArray(value)) return value.length > 0 ? value.map((v) => essence(v) ?? {}) : undefined
+  if (Array.isArray(value)) return value.length > 0 ? value.map((v) => withoutDefaults(v) ?? {}) : undefined
   const entries = Object.entries(value)
-    .map(([k, v]): [string, unknown] => [k, essence(v, k)])
+    .map(([k, v]): [string, unknown] => [k, withoutDefaults(v, k)])
     .filter(([, v]) => v !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1))
   return entries.length > 0 ? Object.fromEntries(entries) : undefined
@@ -41,9 +41,9 @@ const isObject = (v: unknown): v is Json => typeof v === 'object' && v !== null 
 const VARIABLES = 'Env'
 const nameOf = (variable: unknown): string => String(variable).split('=')[0]!
 
-function* walk(before: unknown, after: unknown, way: readonly string[]): Generator<string> {
+function* walk(before: unknown, after: unknown, path: readonly string[]): Generator<string> {
   if (JSON.stringify(before) === JSON.stringify(after)) return
-  if (way.at(-1) === VARIABLES) {
+  if (path.at(-1) === VARIABLES) {
     const [a, b] = [before, after].map((v) => (Array.isArray(v) ? v : []))
     const changed = [...a!.filter((v) => !b!.includes(v)), ...b!.filter((v) => !a!.includes(v))].map(nameOf)
     yield `${VARIABLES} ${[...new Set(changed)].sort().join(' ')}`
@@ -51,13 +51,13 @@ function* walk(before: unknown, after: unknown, way: readonly string[]): Generat
   }
   if (!isObject(before) || !isObject(after)) {
     // A part that was added or removed is shown by its name, a changed one by its changes.
-    const inner = way.filter((w) => w !== 'TaskTemplate' && w !== 'ContainerSpec')
+    const inner = path.filter((w) => w !== 'TaskTemplate' && w !== 'ContainerSpec')
     const isPlain = [before, after].every((v) => typeof v !== 'object')
     yield isPlain ? `${inner.join('.')} ${before ?? 'none'} -> ${after ?? 'none'}` : inner.join('.')
     return
   }
   for (const key of new Set([...Object.keys(before), ...Object.keys(after)]))
-    yield* walk(before[key], after[key], [...way, key])
+    yield* walk(before[key], after[key], [...path, key])
 }
 
 /**
@@ -86,6 +86,6 @@ export function differences(
   after: ServiceSpec,
   networks: ReadonlyMap<string, string> = new Map(),
 ): string[] {
-  const [a, b] = [before, after].map((s) => essence(named(s, networks)))
+  const [a, b] = [before, after].map((s) => withoutDefaults(named(s, networks)))
   return [...walk(a, b, [])]
 }

@@ -48,18 +48,18 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     if (modes[0] !== modes[1]) return { service, do: 'replace', spec, old, changes: [`Mode ${modes.join(' -> ')}`] }
     const force = old.Spec.TaskTemplate.ForceUpdate ?? 0
     // A forced update would run a scheduled job at once. Its next run uses the new image anyway.
-    const isAnother = !old.Spec.Schedule && (spec.TaskTemplate.ForceUpdate ?? 0) > 0
+    const isRebuilt = !old.Spec.Schedule && (spec.TaskTemplate.ForceUpdate ?? 0) > 0
     const kept = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: force } }
     const changes = differences(old.Spec, spec, names)
-    if (isAnother) changes.push('Image rebuilt')
-    if (changes.length > 0) return { service, do: 'update', spec: isAnother ? again(kept) : kept, old, changes }
+    if (isRebuilt) changes.push('Image rebuilt')
+    if (changes.length > 0) return { service, do: 'update', spec: isRebuilt ? forceUpdate(kept) : kept, old, changes }
     const { is, why } = stateOf(
       old,
       existing.tasks.filter((t) => t.ServiceID === old.ID),
       false,
     )
     // A service that the managers gave up on is tried again.
-    if (is === 'failed') return { service, do: 'update', spec: again(kept), old, changes: [`failed before: ${why}`] }
+    if (is === 'failed') return { service, do: 'update', spec: forceUpdate(kept), old, changes: [`failed before: ${why}`] }
     return { service, do: 'keep', spec: kept, old, changes }
   })
   const used = [...new Set(Object.values(p.services).flatMap(networksOf))].sort()
@@ -75,7 +75,7 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
 /** Puts the digest of an image into the specification of a service. `old` is the present service, if there is one. */
 export type Pin = (spec: ServiceSpec, old: Service | null, service: string) => ServiceSpec
 
-const again = (spec: ServiceSpec): ServiceSpec => ({
+const forceUpdate = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
   TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: (spec.TaskTemplate.ForceUpdate ?? 0) + 1 },
 })

@@ -44,29 +44,29 @@ export function stateOf(s: Service, all: readonly Task[], isNew = true): State {
   if (isNew && update === 'rollback_completed') return state('failed', 0, `rolled back: ${message}`)
   const isUpdating = update === 'updating' || update === 'rollback_started'
 
-  const endsForGood = job || ['none', 'on-failure'].includes(TaskTemplate.RestartPolicy?.Condition ?? 'any')
+  const runsToCompletion = job || ['none', 'on-failure'].includes(TaskTemplate.RestartPolicy?.Condition ?? 'any')
   const complete = [...slots.values()].filter((slot) => slot.some((t) => t.Status.State === 'complete')).length
-  if (endsForGood && complete >= of) return state('complete', complete)
-  const places = [...slots.values()]
+  if (runsToCompletion && complete >= of) return state('complete', complete)
+  const slotTasks = [...slots.values()]
   const count = (states: readonly string[]): number =>
-    places.filter((slot) => slot.some((t) => isActive(t) && states.includes(t.Status.State))).length +
-    (endsForGood ? complete : 0)
+    slotTasks.filter((slot) => slot.some((t) => isActive(t) && states.includes(t.Status.State))).length +
+    (runsToCompletion ? complete : 0)
   const running = count(['running'])
   if (running >= of && !isUpdating) return state('running', running)
 
   // During an update, its own settings decide about failures.
   if (!isUpdating || UpdateConfig?.FailureAction === 'continue')
-    for (const slot of places) {
+    for (const slot of slotTasks) {
       const failures = slot.filter(hasFailed)
       const isOver = !slot.some(isActive) && !slot.some((t) => t.Status.State === 'complete')
       const last = failures.at(-1)
       if (last && !slot.some((t) => t.Status.State === 'running') && (isOver || failures.length >= ATTEMPTS))
         return state('failed', running, last.Status.Err || `a task ended as ${last.Status.State}`)
     }
-  const held = tasks.find((t) => isActive(t) && ['new', 'pending'].includes(t.Status.State) && t.Status.Err)
+  const pending = tasks.find((t) => isActive(t) && ['new', 'pending'].includes(t.Status.State) && t.Status.Err)
   const why =
     reported.split('; blocked: ')[1] ??
-    held?.Status.Err ??
+    pending?.Status.Err ??
     (tasks.length === 0 && !Mode.Replicated ? 'no suitable node' : '')
   return state(count(['starting', 'running']) >= of ? 'started' : 'waits', running, why)
 }

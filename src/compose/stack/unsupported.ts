@@ -77,7 +77,7 @@ export function checkForSwarm(p: Project, warn: (text: string) => void): void {
 /** Refuses the values that `service create` refuses too, before a deploy has changed anything. */
 function checkHostOptions(p: Project, name: string, s: Service): void {
   const refuse = (path: readonly (string | number)[], why: string): never => {
-    throw composeError(p.say(['services', name, ...path], why))
+    throw composeError(p.withLocation(['services', name, ...path], why))
   }
   for (const [key, modes] of Object.entries(NAMESPACE_MODES) as ['pid' | 'ipc', readonly string[]][])
     if (s[key] && !modes.includes(s[key]))

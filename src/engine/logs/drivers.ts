@@ -4,12 +4,12 @@ import type { Container } from '../container.js'
 import { fluentd } from './fluentd.js'
 import { gelf } from './gelf.js'
 import { journald } from './journald.js'
-import { extraAttributes, type Forwarding, type Options, parseFlag, parseSize, refuse } from './options.js'
+import { extraAttributes, type ForwardingDriver, type Options, parseFlag, parseSize, refuse } from './options.js'
 import { syslog } from './syslog.js'
 import { checkTag, expandTag } from './tag.js'
 
 /** Drivers whose lines go to a log server. */
-const FORWARDING: Readonly<Record<string, Forwarding>> = { fluentd, gelf, journald, syslog }
+const FORWARDING: Readonly<Record<string, ForwardingDriver>> = { fluentd, gelf, journald, syslog }
 
 /** All drivers that a container can name. */
 export const LOG_DRIVERS: readonly string[] = [...Object.keys(FORWARDING), 'json-file', 'local', 'none'].sort()
@@ -59,7 +59,7 @@ const DEFAULT_BUFFER_BYTES = 1024 ** 2
 export const isForwarded = (driver: string): boolean => Object.hasOwn(FORWARDING, driver)
 
 /** Whether there is a file that `logs` can read. */
-export const keepsFile = (driver: string, options: Options): boolean =>
+export const hasLocalLog = (driver: string, options: Options): boolean =>
   driver !== 'none' && !(isForwarded(driver) && parseFlag('cache-disabled', options) === true)
 
 interface Files {
@@ -114,14 +114,14 @@ export async function shimLog(container: Container, nativeDir: string): Promise<
   const { Type: driver = 'json-file', Config } = container.record.hostConfig.LogConfig ?? {}
   const options = Config ?? {}
   if (driver === 'none') return null
-  const kept = files(driver, options)
+  const rotation = files(driver, options)
   const bufferBytes = options['max-buffer-size'] ? parseSize(options['max-buffer-size']) : DEFAULT_BUFFER_BYTES
   return {
     driver: 'json-file',
-    path: keepsFile(driver, options) ? container.logPath : null,
-    maxSizeBytes: kept.maxSizeBytes,
-    maxFiles: kept.maxFiles,
-    compressor: isCompressed(driver, kept) ? join(nativeDir, 'shoal-compress') : null,
+    path: hasLocalLog(driver, options) ? container.logPath : null,
+    maxSizeBytes: rotation.maxSizeBytes,
+    maxFiles: rotation.maxFiles,
+    compressor: isCompressed(driver, rotation) ? join(nativeDir, 'shoal-compress') : null,
     mode: options.mode === 'non-blocking' ? 'non-blocking' : 'blocking',
     bufferBytes,
     extra: isForwarded(driver) ? null : extraAttributes(container, options),

@@ -1,7 +1,7 @@
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { LineCutter, type LineTest, type TailStart, tailBackwards, tailForwards } from './lines.js'
+import { LineSplitter, type LinePredicate, type TailStart, tailBackwards, tailForwards } from './lines.js'
 
 const BLOCK_BYTES = 64 * 1024
 /** How inexact the times of files are, in ms: they are those of the kernel's last tick. */
@@ -65,7 +65,7 @@ export abstract class LogFile {
   /** Reads from where the last call stopped to the present end, line by line. */
   abstract readToEnd(): AsyncGenerator<Buffer>
 
-  abstract tail(count: number, matches: LineTest): Promise<TailStart>
+  abstract tail(count: number, matches: LinePredicate): Promise<TailStart>
 
   /**
    * Whether this is the file that is now called `path`. If the file was truncated meanwhile, it is read from its start
@@ -85,19 +85,19 @@ const isAmong = async (file: LogFile, files: readonly LogFile[]): Promise<boolea
   (await Promise.all(files.map((f) => f.isSame(file)))).includes(true)
 
 class PlainFile extends LogFile {
-  #cutter = new LineCutter()
+  #splitter = new LineSplitter()
 
   async *readToEnd(): AsyncGenerator<Buffer> {
     for (;;) {
       const { bytesRead, buffer } = await this.handle.read(Buffer.allocUnsafe(BLOCK_BYTES), 0, BLOCK_BYTES, this.at)
       if (bytesRead === 0) return
       this.at += bytesRead
-      yield* this.#cutter.push(buffer.subarray(0, bytesRead))
+      yield* this.#splitter.push(buffer.subarray(0, bytesRead))
     }
   }
 
   /** Reads backwards, so that the last lines of a large log cost only its last blocks. */
-  async tail(count: number, matches: LineTest): Promise<TailStart> {
+  async tail(count: number, matches: LinePredicate): Promise<TailStart> {
     const { size } = await this.handle.stat()
     const read = async (from: number, length: number): Promise<Buffer> => {
       const block = Buffer.alloc(length)
@@ -112,7 +112,7 @@ class PlainFile extends LogFile {
     if (!there || there.dev !== this.dev || there.ino !== this.ino) return false
     if (there.size < this.at) {
       this.at = 0
-      this.#cutter = new LineCutter()
+      this.#splitter = new LineSplitter()
     }
     return true
   }
@@ -129,7 +129,7 @@ class PlainFile extends LogFile {
 
 /** A rotated file that shoal-compress has written. Nothing is written to it any more. */
 class CompressedFile extends LogFile {
-  #isReadOut = false
+  #isExhausted = false
 
   constructor(
     handle: FileHandle,
@@ -141,18 +141,18 @@ class CompressedFile extends LogFile {
   }
 
   async *readToEnd(): AsyncGenerator<Buffer> {
-    if (this.#isReadOut) return
-    const cutter = new LineCutter()
+    if (this.#isExhausted) return
+    const splitter = new LineSplitter()
     let before = this.at
     for await (const block of this.#blocks()) {
       const skipped = Math.min(before, block.length)
       before -= skipped
-      yield* cutter.push(block.subarray(skipped))
+      yield* splitter.push(block.subarray(skipped))
     }
-    this.#isReadOut = true
+    this.#isExhausted = true
   }
 
-  tail(count: number, matches: LineTest): Promise<TailStart> {
+  tail(count: number, matches: LinePredicate): Promise<TailStart> {
     return tailForwards(this.#blocks(), count, matches)
   }
 
@@ -165,7 +165,7 @@ class CompressedFile extends LogFile {
   }
 
   async *#blocks(): AsyncGenerator<Buffer> {
-    const packed = Readable.from(this.#packed())
+    const packed = Readable.from(this.#compressedBlocks())
     const unpacked = createGunzip()
     packed.on('error', (e) => unpacked.destroy(e))
     try {
@@ -179,7 +179,7 @@ class CompressedFile extends LogFile {
     }
   }
 
-  async *#packed(): AsyncGenerator<Buffer> {
+  async *#compressedBlocks(): AsyncGenerator<Buffer> {
     for (let at = 0; ; ) {
       const { bytesRead, buffer } = await this.handle.read(Buffer.allocUnsafe(BLOCK_BYTES), 0, BLOCK_BYTES, at)
       if (bytesRead === 0) return
@@ -203,7 +203,7 @@ async function sourceOf(handle: FileHandle): Promise<Identity | null> {
 }
 
 /** Maximum number of scans of a log that keeps rotating during them. */
-const LOOKS_MAX = 20
+const MAX_SCANS = 20
 
 /**
  * The files of a log that are newer than `than` (all if null), oldest first. `isFound`: `than` itself still exists. The
@@ -216,8 +216,8 @@ export async function openNewer(
   than: LogFile | null,
 ): Promise<{ readonly files: LogFile[]; readonly isFound: boolean }> {
   let removed: LogFile[] = []
-  for (let look = 1; ; look++) {
-    const seen = await lookThrough(path, maxFiles, than).catch(async (caught) => {
+  for (let scan = 1; ; scan++) {
+    const seen = await scanLogFiles(path, maxFiles, than).catch(async (caught) => {
       for (const file of removed) await file.close()
       throw caught
     })
@@ -226,7 +226,7 @@ export async function openNewer(
       if (await isAmong(file, seen.files)) await file.close()
       else unseen.push(file)
     const files = [...unseen, ...seen.files]
-    if (seen.isSteady || look === LOOKS_MAX) return { files, isFound: seen.isFound }
+    if (seen.isStable || scan === MAX_SCANS) return { files, isFound: seen.isFound }
     removed = files
   }
 }
@@ -236,11 +236,11 @@ export async function openNewer(
  * that order, oldest first, so this finds each remaining file (some twice), and `than` before any older one. A gap is a
  * rotation in progress, not the end. Only a file created meanwhile can be out of order; then `isStable` is false.
  */
-async function lookThrough(
+async function scanLogFiles(
   path: string,
   maxFiles: number,
   than: LogFile | null,
-): Promise<{ readonly files: LogFile[]; readonly isFound: boolean; readonly isSteady: boolean }> {
+): Promise<{ readonly files: LogFile[]; readonly isFound: boolean; readonly isStable: boolean }> {
   const files: LogFile[] = []
   let current: LogFile | null = null
   let isFound = false
@@ -258,7 +258,7 @@ async function lookThrough(
     }
     const there = await stat(path, { bigint: true }).catch(nullWhenGone)
     // The file is gone: the rotation is half-way, and there is no new one yet.
-    return { files, isFound, isSteady: !there || (current?.dev === there.dev && current.ino === there.ino) }
+    return { files, isFound, isStable: !there || (current?.dev === there.dev && current.ino === there.ino) }
   } catch (caught) {
     for (const file of files) await file.close()
     throw caught
@@ -274,7 +274,7 @@ const nullWhenGone = (caught: unknown): null => {
 export async function findTail(
   files: readonly LogFile[],
   count: number,
-  matches: LineTest,
+  matches: LinePredicate,
 ): Promise<{ readonly file: number; readonly at: number }> {
   let left = count
   for (let index = files.length - 1; index >= 0; index--) {

@@ -2,13 +2,13 @@ import { join } from 'node:path'
 import { parseNonNegativeDuration } from '../../common/index.js'
 import {
   extraAttributes,
-  type Forwarding,
+  type ForwardingDriver,
   type Options,
   parseFlag,
   parseSize,
-  parseWhole,
+  parseInteger,
   refuse,
-  resolved,
+  resolveHost,
   type ServerAddress,
   splitServer,
 } from './options.js'
@@ -16,7 +16,7 @@ import {
 const PORT = 24224
 
 /** Sends lines by Fluentd's forward protocol, which Fluent Bit and Vector speak too. */
-export const fluentd: Forwarding = {
+export const fluentd: ForwardingDriver = {
   options: [
     'fluentd-address',
     'fluentd-async',
@@ -43,7 +43,7 @@ export const fluentd: Forwarding = {
     return {
       driver: 'fluentd',
       ...where,
-      address: where.network === 'tcp' ? await resolved(where.address) : where.address,
+      address: where.network === 'tcp' ? await resolveHost(where.address) : where.address,
       tls: isTls
         ? {
             program: join(nativeDir, 'shoal-tls'),
@@ -76,7 +76,7 @@ function settings(options: Options, bufferBytes: number) {
     acknowledged: parseFlag('fluentd-request-ack', options) ?? false,
     subSecond: parseFlag('fluentd-sub-second-precision', options) ?? false,
     retryMs: milliseconds('fluentd-async-reconnect-interval', options, retryMs) || retryMs,
-    retriesMax: Math.min(parseWhole('fluentd-max-retries', options, 0, [0, 2 ** 32 - 1]), 2 ** 31 - 1),
+    retriesMax: Math.min(parseInteger('fluentd-max-retries', options, 0, [0, 2 ** 32 - 1]), 2 ** 31 - 1),
   }
 }
 

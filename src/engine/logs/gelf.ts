@@ -2,11 +2,11 @@ import { hostname } from 'node:os'
 import type { Container } from '../container.js'
 import {
   extraAttributes,
-  type Forwarding,
+  type ForwardingDriver,
   type Options,
-  parseWhole,
+  parseInteger,
   refuse,
-  resolved,
+  resolveHost,
   type ServerAddress,
   splitServer,
 } from './options.js'
@@ -14,7 +14,7 @@ import {
 const COMPRESSIONS = ['gzip', 'zlib', 'none'] as const
 
 /** Sends lines in Graylog's format, which Logstash and others accept too. */
-export const gelf: Forwarding = {
+export const gelf: ForwardingDriver = {
   options: [
     'gelf-address',
     'gelf-compression-type',
@@ -32,7 +32,7 @@ export const gelf: Forwarding = {
         if (name.startsWith(prefix) && network !== of)
           refuse(`${name} option is only supported with ${of.toUpperCase()}`, { option: name })
     compression(options)
-    parseWhole('gelf-compression-level', options, 1, [-1, 9])
+    parseInteger('gelf-compression-level', options, 1, [-1, 9])
     reconnects(options)
   },
   async forward(container, options, { tag, bufferBytes }) {
@@ -41,7 +41,7 @@ export const gelf: Forwarding = {
     return {
       driver: 'gelf',
       network,
-      address: await resolved(address),
+      address: await resolveHost(address),
       port,
       format: 'unix',
       facility: 0,
@@ -51,7 +51,7 @@ export const gelf: Forwarding = {
       fields: gelfFields(container, tag, extraAttributes(container, { ...options, tag: '' }) ?? {}),
       ...(network === 'udp' && {
         compression: compression(options),
-        compressionLevel: parseWhole('gelf-compression-level', options, 1, [-1, 9]),
+        compressionLevel: parseInteger('gelf-compression-level', options, 1, [-1, 9]),
       }),
       retriesMax,
       retryMs,
@@ -78,8 +78,8 @@ function compression(options: Options): (typeof COMPRESSIONS)[number] {
 
 /** After this many failed attempts in a row, the waiting lines are dropped. */
 const reconnects = (options: Options): { retriesMax: number; retryMs: number } => ({
-  retriesMax: parseWhole('gelf-tcp-max-reconnect', options, 0, [0, 1e9]),
-  retryMs: 1000 * parseWhole('gelf-tcp-reconnect-delay', options, 1, [0, 86_400]),
+  retriesMax: parseInteger('gelf-tcp-max-reconnect', options, 0, [0, 1e9]),
+  retryMs: 1000 * parseInteger('gelf-tcp-reconnect-delay', options, 1, [0, 86_400]),
 })
 
 /** The fields of a line, with dockerd's names. Additional fields begin with an underscore. */

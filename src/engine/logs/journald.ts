@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs'
 import type { Container } from '../container.js'
-import { extraAttributes, type Forwarding, type Options, refuse } from './options.js'
+import { extraAttributes, type ForwardingDriver, type Options, refuse } from './options.js'
 
 const JOURNAL_SOCKET = '/run/systemd/journal/socket'
 
 /** Sends lines to systemd's journal. */
-export const journald: Forwarding = {
+export const journald: ForwardingDriver = {
   options: [],
   check() {},
   async forward(container, options, { tag, bufferBytes }) {

@@ -1,7 +1,7 @@
 const NEWLINE = 10
 
 /** Selects lines. The line has no trailing newline. */
-export type LineTest = (line: Buffer) => boolean
+export type LinePredicate = (line: Buffer) => boolean
 
 /** Where the last matching lines of one file begin. `missing`: how many of the wanted lines are in older files. */
 export interface TailStart {
@@ -10,7 +10,7 @@ export interface TailStart {
 }
 
 /** Splits a byte stream into lines, and buffers a partial line. */
-export class LineCutter {
+export class LineSplitter {
   #rest: Buffer = Buffer.alloc(0);
 
   *push(chunk: Buffer): Generator<Buffer> {
@@ -31,7 +31,7 @@ export async function tailBackwards(
     readonly read: (from: number, length: number) => Promise<Buffer>
   },
   count: number,
-  matches: LineTest,
+  matches: LinePredicate,
 ): Promise<TailStart> {
   let end = file.size
   let missing = count
@@ -65,14 +65,14 @@ export async function tailBackwards(
 export async function tailForwards(
   blocks: AsyncIterable<Buffer>,
   count: number,
-  matches: LineTest,
+  matches: LinePredicate,
 ): Promise<TailStart> {
-  const cutter = new LineCutter()
+  const splitter = new LineSplitter()
   const starts: number[] = []
   let matched = 0
   let at = 0
   for await (const block of blocks)
-    for (const line of cutter.push(block)) {
+    for (const line of splitter.push(block)) {
       if (matches(line)) starts[matched++ % Math.max(1, count)] = at
       at += line.length + 1
     }

@@ -8,7 +8,7 @@ import { expandTag } from './tag.js'
 export type Options = Readonly<Record<string, string>>
 
 /** A driver whose lines go to a log server. */
-export interface Forwarding {
+export interface ForwardingDriver {
   /** The driver's own options, beside those that all drivers have. */
   readonly options: readonly string[]
   /** Validates the options. Host-dependent checks happen at container start. @throws invalid, with Docker's messages */
@@ -44,7 +44,7 @@ export function parseFlag(name: string, options: Options): boolean | null {
 }
 
 /** Parses an integer within limits; `fallback` if the option is not given. */
-export function parseWhole(
+export function parseInteger(
   name: string,
   options: Options,
   fallback: number,
@@ -70,7 +70,7 @@ export function splitServer(text: string, port: number): { readonly address: str
 }
 
 /** The address of a name, since the shim cannot resolve names. */
-export async function resolved(name: string): Promise<string> {
+export async function resolveHost(name: string): Promise<string> {
   try {
     return (await lookup(name)).address
   } catch (cause) {

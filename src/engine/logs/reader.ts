@@ -13,7 +13,7 @@ export interface LogWriter {
 }
 
 /** Where a log is, and how many files it can have. */
-export interface LogPlace {
+export interface LogLocation {
   readonly path: string
   readonly maxFiles: number
 }
@@ -26,7 +26,7 @@ export interface LogPlace {
  * opened before the last one is read: once a newer file exists, the older one no longer grows and its EOF is final.
  */
 export async function* readLog(
-  { path, maxFiles }: LogPlace,
+  { path, maxFiles }: LogLocation,
   query: LogQuery,
   writer: LogWriter,
   modules: { readonly clock: Clock; readonly signal: AbortSignal; readonly logger: Logger },
@@ -45,15 +45,15 @@ export async function* readLog(
   // Without a condition every complete line counts, and need not be parsed.
   const isWanted =
     query.stdout && query.stderr && query.sinceMs === null && query.untilMs === null
-      ? isWhole
+      ? isComplete
       : (line: Buffer): boolean => {
           const entry = parse(line)
           return entry !== null && !isPast(entry)
         }
 
   // Watch before the first scan, so that no later write is missed.
-  const bell = query.follow
-    ? new Bell(path, writer, signal, query.untilMs === null ? null : { clock, ms: query.untilMs })
+  const watcher = query.follow
+    ? new LogWatcher(path, writer, signal, query.untilMs === null ? null : { clock, ms: query.untilMs })
     : null
   let files: LogFile[] = []
   try {
@@ -67,9 +67,9 @@ export async function* readLog(
       if (files[0]) files[0].at = from.at
     }
     for (;;) {
-      const wasWriting = bell !== null && writer.isWriting()
+      const wasWriting = watcher !== null && writer.isWriting()
       const last = files.at(-1) ?? null
-      if (bell && !(await last?.isAt(path))) {
+      if (watcher && !(await last?.isAt(path))) {
         const newer = await openNewer(path, maxFiles, last)
         files.push(...newer.files)
         if (last && !newer.isFound && newer.files.length > 0)
@@ -96,32 +96,32 @@ export async function* readLog(
         files.shift()
         await file.close()
       }
-      if (signal.aborted || !bell) return
+      if (signal.aborted || !watcher) return
       // The last file that was seen is read to its end. If there are newer ones by now, they follow.
       if (files[0] !== undefined && files[0] !== last) continue
       if (!wasWriting) return
       if (query.untilMs !== null && clock.now() > query.untilMs) return
-      await bell.wait()
+      await watcher.wait()
     }
   } finally {
-    bell?.close()
+    watcher?.close()
     for (const file of files) await file.close()
   }
 }
 
 /** Whether a crash has cut the line short: a complete one is `{…}`. */
-const isWhole = (line: Buffer): boolean => line[0] === 0x7b && line[line.length - 1] === 0x7d
+const isComplete = (line: Buffer): boolean => line[0] === 0x7b && line[line.length - 1] === 0x7d
 
 /** Wakes the reader when the log directory changes, the process exits, or the signal aborts. */
-class Bell {
+class LogWatcher {
   readonly #watcher: FSWatcher
   readonly #off: () => void
-  readonly #ring = (): void => {
-    this.#rang = true
+  readonly #notify = (): void => {
+    this.#isNotified = true
     this.#wake?.()
   }
   readonly #timer: Timer | null
-  #rang = false
+  #isNotified = false
   #wake: (() => void) | null = null
 
   constructor(
@@ -130,29 +130,29 @@ class Bell {
     private readonly signal: AbortSignal,
     until: { readonly clock: Clock; readonly ms: number } | null,
   ) {
-    this.#timer = until ? until.clock.after(Math.max(0, until.ms - until.clock.now()) + 1, this.#ring) : null
+    this.#timer = until ? until.clock.after(Math.max(0, until.ms - until.clock.now()) + 1, this.#notify) : null
     const name = basename(path)
     this.#watcher = watch(dirname(path), { persistent: false }, (_, changed) => {
-      if (changed === null || changed.startsWith(name)) this.#ring()
+      if (changed === null || changed.startsWith(name)) this.#notify()
     })
-    this.#watcher.on('error', this.#ring) // the directory is gone, and so is the container
-    this.#off = writer.onEnd(this.#ring)
-    signal.addEventListener('abort', this.#ring, { once: true })
+    this.#watcher.on('error', this.#notify) // the directory is gone, and so is the container
+    this.#off = writer.onEnd(this.#notify)
+    signal.addEventListener('abort', this.#notify, { once: true })
   }
 
   async wait(): Promise<void> {
-    if (!this.#rang)
+    if (!this.#isNotified)
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
     this.#wake = null
-    this.#rang = false
+    this.#isNotified = false
   }
 
   close(): void {
     this.#watcher.close()
     this.#timer?.cancel()
     this.#off()
-    this.signal.removeEventListener('abort', this.#ring)
+    this.signal.removeEventListener('abort', this.#notify)
   }
 }

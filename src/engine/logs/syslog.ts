@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { ShimForward } from '../../runtime/index.js'
-import { type Forwarding, type Options, refuse, resolved, type ServerAddress, splitServer } from './options.js'
+import { type ForwardingDriver, type Options, refuse, resolveHost, type ServerAddress, splitServer } from './options.js'
 
 /** Where a local syslog server may listen, in the order in which these places are tried. */
 const SYSLOG_SOCKETS = ['/dev/log', '/var/run/syslog', '/var/run/log']
@@ -34,7 +34,7 @@ const FACILITIES: Readonly<Record<string, number>> = {
 const FORMATS = ['', 'rfc3164', 'rfc5424', 'rfc5424micro']
 
 /** Sends lines to a syslog server. */
-export const syslog: Forwarding = {
+export const syslog: ForwardingDriver = {
   options: [
     'syslog-address',
     'syslog-facility',
@@ -55,7 +55,7 @@ export const syslog: Forwarding = {
     return {
       driver: 'syslog',
       ...where,
-      address: where.network === 'udp' || where.network === 'tcp' ? await resolved(where.address) : where.address,
+      address: where.network === 'udp' || where.network === 'tcp' ? await resolveHost(where.address) : where.address,
       tls: isTls
         ? { program: join(nativeDir, 'shoal-tls'), name: where.address, arguments: tlsArguments(options) }
         : null,

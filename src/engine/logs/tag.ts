@@ -3,7 +3,7 @@ import { invalid } from '../../common/index.js'
 import type { Container } from '../container.js'
 
 /** The container fields available to tag templates. */
-type Described = Pick<
+type TagContext = Pick<
   Container['record'],
   'id' | 'name' | 'image' | 'imageReference' | 'path' | 'args' | 'createdMs'
 > & {
@@ -16,7 +16,7 @@ const textMap = (entries: Readonly<Record<string, string>> | null | undefined): 
   new Proxy({ ...entries }, { get: (map, key) => (typeof key === 'string' ? (map[key] ?? '') : undefined) })
 
 /** The fields and methods of dockerd's logger.Info. */
-function infoOf(r: Described): object {
+function infoOf(r: TagContext): object {
   const id = r.image.replace('sha256:', '')
   return {
     [ROW]: true,
@@ -42,7 +42,7 @@ function infoOf(r: Described): object {
   }
 }
 
-const SAMPLE: Described = {
+const SAMPLE: TagContext = {
   id: '0'.repeat(64),
   name: 'name',
   image: `sha256:${'0'.repeat(64)}`,

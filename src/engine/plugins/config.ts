@@ -95,29 +95,29 @@ export function parsePluginConfig(bytes: Uint8Array): PluginConfig {
     throw invalid('badPluginConfig', `the plugin's config.json is not valid JSON: ${(e as Error).message}`)
   }
   if (!isFields(doc)) throw invalid('badPluginConfig', "the plugin's config.json is not a JSON object")
-  const mistakes: string[] = []
+  const problems: string[] = []
   const text = (from: Fields, name: string): string => {
     const v = pick(from, name) ?? ''
-    if (typeof v !== 'string') mistakes.push(`${name} must be a string`)
+    if (typeof v !== 'string') problems.push(`${name} must be a string`)
     return String(v)
   }
   const texts = (from: Fields, name: string): string[] | null => {
     const v = pick(from, name) ?? null
     if (v === null) return null
     if (Array.isArray(v) && v.every((x) => typeof x === 'string')) return v
-    mistakes.push(`${name} must be a list of strings`)
+    problems.push(`${name} must be a list of strings`)
     return null
   }
   const flag = (from: Fields, name: string): boolean => pick(from, name) === true
   const fields = (from: Fields, name: string): Fields => {
     const v = pick(from, name) ?? {}
-    if (!isFields(v)) mistakes.push(`${name} must be an object`)
+    if (!isFields(v)) problems.push(`${name} must be an object`)
     return isFields(v) ? v : {}
   }
   const list = (from: Fields, name: string): Fields[] => {
     const v = pick(from, name) ?? []
     if (Array.isArray(v) && v.every(isFields)) return v
-    mistakes.push(`${name} must be a list of objects`)
+    problems.push(`${name} must be a list of objects`)
     return []
   }
   const nullable = (from: Fields, name: string): string | null => {
@@ -170,7 +170,7 @@ export function parsePluginConfig(bytes: Uint8Array): PluginConfig {
       ? { rootfs: { type: text(rootfs, 'type'), diff_ids: texts(rootfs, 'diff_ids') ?? [] } }
       : {}),
   }
-  refuse(mistakes)
+  refuse(problems)
   return config
 }
 
@@ -178,27 +178,27 @@ export function parsePluginConfig(bytes: Uint8Array): PluginConfig {
  * Checks whether a plugin can run here. It may be installed regardless: dockerd only checks on enable. @throws invalid
  */
 export function checkRunnable(config: PluginConfig): void {
-  const mistakes: string[] = []
-  if (config.Entrypoint.length === 0) mistakes.push('Entrypoint must name a program')
+  const problems: string[] = []
+  if (config.Entrypoint.length === 0) problems.push('Entrypoint must name a program')
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]*$/.test(config.Interface.Socket))
-    mistakes.push(`Interface.Socket: "${config.Interface.Socket}" must be a file's name`)
+    problems.push(`Interface.Socket: "${config.Interface.Socket}" must be a file's name`)
   if (!['', 'moby.plugins.http/v1'].includes(config.Interface.ProtocolScheme ?? ''))
-    mistakes.push(`Interface.ProtocolScheme: "${config.Interface.ProtocolScheme}" is not known`)
+    problems.push(`Interface.ProtocolScheme: "${config.Interface.ProtocolScheme}" is not known`)
   if (!['', 'none', 'null', 'bridge', 'host'].includes(config.Network.Type))
-    mistakes.push(`Network.Type: "${config.Network.Type}" must be host, bridge or none`)
+    problems.push(`Network.Type: "${config.Network.Type}" must be host, bridge or none`)
   for (const [name, path] of [
     ['PropagatedMount', config.PropagatedMount],
     ...(config.Mounts ?? []).map((m) => [`Mounts ${m.Name}: Destination`, m.Destination] as const),
   ] as const)
-    if (path !== '' && !path.startsWith('/')) mistakes.push(`${name}: "${path}" must be absolute`)
+    if (path !== '' && !path.startsWith('/')) problems.push(`${name}: "${path}" must be absolute`)
   for (const m of config.Mounts ?? [])
-    if (!['bind', 'tmpfs'].includes(m.Type)) mistakes.push(`Mounts ${m.Name}: Type "${m.Type}" must be bind or tmpfs`)
-  refuse(mistakes)
+    if (!['bind', 'tmpfs'].includes(m.Type)) problems.push(`Mounts ${m.Name}: Type "${m.Type}" must be bind or tmpfs`)
+  refuse(problems)
 }
 
-function refuse(mistakes: readonly string[]): void {
-  if (mistakes.length > 0)
-    throw invalid('badPluginConfig', `the plugin's config.json is invalid: ${mistakes.join('; ')}`, { mistakes })
+function refuse(problems: readonly string[]): void {
+  if (problems.length > 0)
+    throw invalid('badPluginConfig', `the plugin's config.json is invalid: ${problems.join('; ')}`, { mistakes: problems })
 }
 
 /** The settings of a plugin that nobody has changed. */

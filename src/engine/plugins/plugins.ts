@@ -24,12 +24,12 @@ import type { PluginProcesses, PluginToRun } from './process.js'
 import { type PluginRecord, PluginStore } from './store.js'
 
 /** How long a plugin may take to answer by default, in ms. */
-const ENABLE_MS = 30_000
+const ENABLE_TIMEOUT_MS = 30_000
 /**
  * The same when the daemon starts. A plugin that takes longer is tried again in the background, so that it does not
  * delay everything else.
  */
-const START_MS = 10_000
+const STARTUP_TIMEOUT_MS = 10_000
 
 /** From docker's names of what plugins implement to the subsystems of the plugin API. */
 const SUBSYSTEMS: Readonly<Record<string, string>> = {
@@ -77,7 +77,7 @@ export class PluginService {
   readonly #entries = new Map<string, Entry>()
   readonly #store: PluginStore
   /** The names of plugins that are being installed, so that two requests cannot get the same one. */
-  readonly #coming = new Set<string>()
+  readonly #installing = new Set<string>()
   #isStopping = false
 
   constructor(
@@ -102,9 +102,9 @@ export class PluginService {
           return this.deps.processes.remove(p)
         }
         const live = await this.deps.processes.adopt(p)
-        if (live) return this.#joined(e, live)
+        if (live) return this.#register(e, live)
         await this.deps.processes.remove(p)
-        await this.#relaunch(e, RESTART_DELAY_MIN_MS, START_MS)
+        await this.#relaunch(e, RESTART_DELAY_MIN_MS, STARTUP_TIMEOUT_MS)
       }),
     )
   }
@@ -168,32 +168,32 @@ export class PluginService {
         settings: defaultSettings(config),
       }
     })
-    this.#tell('pull', familiar)
+    this.#emitEvent('pull', familiar)
   }
 
   async create(name: string, tar: AsyncIterable<Uint8Array>): Promise<void> {
     const { familiar, full } = PluginDistribution.names(name)
     await this.#install(familiar, async (tree) => {
       const config = parsePluginConfig(await this.#store.unpackContext(tar, tree))
-      const { rootfs: _, ...kept } = config
-      const packed = parsePluginConfig((await this.deps.distribution.pack(tree, kept)).config)
+      const { rootfs: _, ...rest } = config
+      const packed = parsePluginConfig((await this.deps.distribution.pack(tree, rest)).config)
       return { name: familiar, reference: full, enabled: false, config: packed, settings: defaultSettings(packed) }
     })
-    this.#tell('create', familiar)
+    this.#emitEvent('create', familiar)
   }
 
   async #install(
     name: string,
     fill: (tree: string) => Promise<Omit<PluginRecord, 'version' | 'id' | 'tree'>>,
   ): Promise<void> {
-    const isTaken = this.#coming.has(name) || [...this.#entries.values()].some((e) => e.record.name === name)
+    const isTaken = this.#installing.has(name) || [...this.#entries.values()].some((e) => e.record.name === name)
     if (isTaken) throw conflict('pluginExists', `plugin "${name}" already exists`, { name })
-    this.#coming.add(name)
+    this.#installing.add(name)
     try {
       const record = await this.#store.install(newHexId(), fill)
       this.#entries.set(record.id, { record, lock: new Mutex(), live: null, restarting: null })
     } finally {
-      this.#coming.delete(name)
+      this.#installing.delete(name)
     }
   }
 
@@ -212,13 +212,13 @@ export class PluginService {
         return { reference: PluginDistribution.names(remote).full, config, settings: defaultSettings(config) }
       })
     })
-    this.#tell('upgrade', e.record.name)
+    this.#emitEvent('upgrade', e.record.name)
   }
 
   async push(reference: string, options: TransferOptions): Promise<void> {
     const { record } = this.#find(reference)
     await this.deps.distribution.push(record.name, this.#store.treeDir(record), options)
-    this.#tell('push', record.name)
+    this.#emitEvent('push', record.name)
   }
 
   /**
@@ -233,7 +233,7 @@ export class PluginService {
       const p = this.#toRun(e.record)
       const live = await this.deps.processes.launch(
         p,
-        options.timeoutSeconds > 0 ? options.timeoutSeconds * 1000 : ENABLE_MS,
+        options.timeoutSeconds > 0 ? options.timeoutSeconds * 1000 : ENABLE_TIMEOUT_MS,
       )
       try {
         await this.#store.put({ ...e.record, enabled: true })
@@ -242,9 +242,9 @@ export class PluginService {
         throw caught
       }
       e.record.enabled = true
-      this.#joined(e, live)
+      this.#register(e, live)
     })
-    this.#tell('enable', e.record.name)
+    this.#emitEvent('enable', e.record.name)
   }
 
   /** Writes the record, and then ends the process. After a crash in between, the next start ends it. */
@@ -256,7 +256,7 @@ export class PluginService {
       if (!options.force) this.#checkUnused(e.record)
       await this.#disable(e)
     })
-    this.#tell('disable', e.record.name)
+    this.#emitEvent('disable', e.record.name)
   }
 
   async #disable(e: Entry): Promise<void> {
@@ -283,7 +283,7 @@ export class PluginService {
       await this.#store.remove(e.record)
       this.#entries.delete(e.record.id)
     })
-    this.#tell('remove', e.record.name)
+    this.#emitEvent('remove', e.record.name)
     return view(e.record)
   }
 
@@ -339,7 +339,7 @@ export class PluginService {
   }
 
   /** Registers a running plugin and monitors it for exit. */
-  #joined(e: Entry, live: LiveContainer): void {
+  #register(e: Entry, live: LiveContainer): void {
     const p = this.#toRun(e.record)
     e.live = live
     this.deps.plugins.add({
@@ -360,14 +360,14 @@ export class PluginService {
         const ran = this.deps.clock.monotonic() - sinceMs
         await this.deps.processes.remove(p)
         const delay = ran >= RESTART_RESET_AFTER_MS ? RESTART_DELAY_MIN_MS : RESTART_DELAY_MIN_MS * 5
-        await this.#later(e, delay)
+        await this.#scheduleRestart(e, delay)
       })
       .catch((caught: unknown) =>
         this.deps.logger.error('failed to restart plugin', { plugin: p.name, error: String(caught) }),
       )
   }
 
-  async #later(e: Entry, delayMs: number): Promise<void> {
+  async #scheduleRestart(e: Entry, delayMs: number): Promise<void> {
     const stop = new AbortController()
     e.restarting = stop
     await this.deps.clock.sleep(delayMs, stop.signal).catch(() => {}) // an aborted wait is noticed below
@@ -375,22 +375,22 @@ export class PluginService {
   }
 
   /** Restarts a plugin with exponential backoff until it runs or is disabled. Never throws. */
-  async #relaunch(e: Entry, lastDelayMs: number, timeoutMs = ENABLE_MS): Promise<void> {
+  async #relaunch(e: Entry, lastDelayMs: number, timeoutMs = ENABLE_TIMEOUT_MS): Promise<void> {
     try {
       await e.lock.run(async () => {
         if (!e.record.enabled || e.live) return
-        this.#joined(e, await this.deps.processes.launch(this.#toRun(e.record), timeoutMs))
+        this.#register(e, await this.deps.processes.launch(this.#toRun(e.record), timeoutMs))
       })
     } catch (caught) {
       this.deps.logger.error('failed to start enabled plugin', {
         plugin: e.record.name,
         error: ShoalError.from(caught).message,
       })
-      void this.#later(e, Math.min(lastDelayMs * 2, RESTART_DELAY_MAX_MS))
+      void this.#scheduleRestart(e, Math.min(lastDelayMs * 2, RESTART_DELAY_MAX_MS))
     }
   }
 
-  #tell(action: string, name: string): void {
+  #emitEvent(action: string, name: string): void {
     this.deps.publish({ type: 'plugin', action, actorId: name, attributes: { name }, scope: 'local' })
   }
 }

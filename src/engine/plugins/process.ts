@@ -4,7 +4,7 @@ import { type Clock, internal, isListening, unimplemented } from '../../common/i
 import type { Logger } from '../../common/log.js'
 import { type ContainerRuntime, cgroupBelow, isExitRecord, type LiveContainer } from '../../runtime/index.js'
 import type { HostMounts } from '../context.js'
-import { deviceNumber, type HostFacts, hostDevices, mappedDevices } from '../host.js'
+import { deviceNumber, type HostInfo, hostDevices, mappedDevices } from '../host.js'
 import { resolveInRoot } from '../in-root.js'
 import { NO_LABELS } from '../selinux-labels.js'
 import { effectiveCapabilities } from '../spec/capabilities.js'
@@ -20,10 +20,10 @@ const MS_SHARED = 1 << 20
 const MNT_DETACH = 2
 
 /** Interfaces that dockerd would call and this engine does not. A plugin that is never asked must not seem to work. */
-const UNSERVED = /^docker\.(graphdriver|ipamdriver|logdriver|metricscollector|networkdriver)\//
+const UNSUPPORTED_TYPES = /^docker\.(graphdriver|ipamdriver|logdriver|metricscollector|networkdriver)\//
 
-const SOCKET_LOOK_MS = 20
-const STOP_MS = 10_000
+const SOCKET_POLL_INTERVAL_MS = 20
+const STOP_TIMEOUT_MS = 10_000
 const LOG_BYTES = 1024 * 1024
 
 /** How plugins are run. */
@@ -40,7 +40,7 @@ export interface PluginProcessModules {
   readonly logger: Logger
   readonly runtime: ContainerRuntime
   readonly mounts: HostMounts
-  readonly facts: HostFacts
+  readonly facts: HostInfo
 }
 
 /** What is needed to run a plugin. */
@@ -87,7 +87,7 @@ export class PluginProcesses {
 
   /** Starts a plugin, and waits until it answers on its socket. If it does not, nothing of it is left. */
   async launch(p: PluginToRun, timeoutMs: number): Promise<LiveContainer> {
-    const spec = await this.#document(p)
+    const spec = await this.#ociSpec(p)
     try {
       await rm(this.socketDir(p.id), { recursive: true, force: true })
       await mkdir(this.socketDir(p.id), { recursive: true, mode: 0o700 })
@@ -114,7 +114,7 @@ export class PluginProcesses {
         runtime: await this.options.runtime(),
       })
       await live.start()
-      await this.#untilAnswers(p, live, timeoutMs)
+      await this.#waitForSocket(p, live, timeoutMs)
       return live
     } catch (caught) {
       await this.remove(p)
@@ -134,7 +134,7 @@ export class PluginProcesses {
     const late = new AbortController()
     const isGone = await Promise.race([
       ended.then(() => true),
-      this.deps.clock.sleep(STOP_MS, late.signal).then(
+      this.deps.clock.sleep(STOP_TIMEOUT_MS, late.signal).then(
         () => false,
         () => true,
       ),
@@ -169,11 +169,11 @@ export class PluginProcesses {
     return cgroupBelow(this.options.cgroupParent, `plugin-${p.id.slice(0, 16)}`)
   }
 
-  async #document(p: PluginToRun): Promise<Record<string, unknown>> {
+  async #ociSpec(p: PluginToRun): Promise<Record<string, unknown>> {
     const { config, settings } = p
     checkRunnable(config)
     for (const type of config.Interface.Types)
-      if (UNSERVED.test(type))
+      if (UNSUPPORTED_TYPES.test(type))
         throw unimplemented('pluginType', `plugin ${p.name} implements ${type}, which is not supported`, {
           type,
         })
@@ -250,7 +250,7 @@ export class PluginProcesses {
     return spec
   }
 
-  async #untilAnswers(p: PluginToRun, live: LiveContainer, timeoutMs: number): Promise<void> {
+  async #waitForSocket(p: PluginToRun, live: LiveContainer, timeoutMs: number): Promise<void> {
     const deadline = this.deps.clock.monotonic() + timeoutMs
     let ended: { readonly exitCode: number } | null = null
     void live.exited.then((exit) => {
@@ -258,18 +258,18 @@ export class PluginProcesses {
     })
     for (;;) {
       if (await isListening(this.socket(p))) return
-      const said = `its output is in ${join(p.dir, 'plugin.log')}`
+      const logHint = `its output is in ${join(p.dir, 'plugin.log')}`
       if (ended)
         throw internal(
           'pluginEnded',
-          `plugin ${p.name} exited with status ${(ended as { exitCode: number }).exitCode} before listening on its socket; ${said}`,
+          `plugin ${p.name} exited with status ${(ended as { exitCode: number }).exitCode} before listening on its socket; ${logHint}`,
         )
       if (this.deps.clock.monotonic() > deadline)
         throw internal(
           'pluginSilent',
-          `plugin ${p.name} did not listen on ${p.config.Interface.Socket} within ${Math.round(timeoutMs / 1000)} s; ${said}`,
+          `plugin ${p.name} did not listen on ${p.config.Interface.Socket} within ${Math.round(timeoutMs / 1000)} s; ${logHint}`,
         )
-      await this.deps.clock.sleep(SOCKET_LOOK_MS)
+      await this.deps.clock.sleep(SOCKET_POLL_INTERVAL_MS)
     }
   }
 }

@@ -88,7 +88,7 @@ export function generateSpec(input: SpecInput): OciSpec {
   const readonlyPaths = privileged ? [] : (host.ReadonlyPaths ?? READONLY_PATHS)
   return {
     ociVersion: '1.2.0',
-    process: processDocument({
+    process: processSpec({
       tty: config.Tty === true,
       user: input.user,
       args: [input.path, ...input.args],
@@ -139,7 +139,7 @@ export function generateSpec(input: SpecInput): OciSpec {
 }
 
 /** Creates the `process` object of a container's first process, or of an exec's. */
-export function processDocument(options: {
+export function processSpec(options: {
   readonly tty: boolean
   readonly user: ResolvedUser
   readonly args: readonly string[]

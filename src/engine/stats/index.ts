@@ -23,22 +23,22 @@ const limit = (value: string): number => {
   return Number.isFinite(n) && n < 2 ** 60 ? n : 0
 }
 
-type CgroupFigures = Omit<StatsSample, 'readMs' | 'systemCpuNs' | 'onlineCpus' | 'networks'>
+type CgroupStats = Omit<StatsSample, 'readMs' | 'systemCpuNs' | 'onlineCpus' | 'networks'>
 
 /** Reads a container's counters once. If it does not run, all of them are zero, as with docker. */
 export async function readStats(ctx: EngineContext, container: Container): Promise<StatsSample> {
   const readMs = ctx.clock.now()
   const host = parseProcStat(await text('/proc/stat'))
   const { live } = container
-  if (!live) return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks: [], ...NOTHING }
-  const [figures, networks] = await Promise.all([
-    cgroupFigures(live.cgroup),
+  if (!live) return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks: [], ...ZERO_STATS }
+  const [stats, networks] = await Promise.all([
+    readCgroupStats(live.cgroup),
     container.record.networkMode === 'host' ? [] : ctx.networks.stats(container.id),
   ])
-  return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks, ...figures }
+  return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks, ...stats }
 }
 
-const NOTHING: CgroupFigures = {
+const ZERO_STATS: CgroupStats = {
   cpuTotalNs: 0,
   cpuUserNs: 0,
   cpuKernelNs: 0,
@@ -53,15 +53,15 @@ const NOTHING: CgroupFigures = {
   blkio: [],
 }
 
-export async function cgroupFigures(cgroup: string): Promise<CgroupFigures> {
+export async function readCgroupStats(cgroup: string): Promise<CgroupStats> {
   const mounts = await cgroupMounts()
   const v1 = mounts.filter((m) => m.version === 1)
   if (v1.some((m) => m.controllers.includes('memory') || m.controllers.includes('cpuacct'))) return version1(v1, cgroup)
   const unified = mounts.find((m) => m.version === 2)
-  return unified ? version2(join(unified.path, cgroup)) : NOTHING
+  return unified ? version2(join(unified.path, cgroup)) : ZERO_STATS
 }
 
-async function version1(mounts: readonly CgroupMount[], cgroup: string): Promise<CgroupFigures> {
+async function version1(mounts: readonly CgroupMount[], cgroup: string): Promise<CgroupStats> {
   const read = async (controller: string, file: string): Promise<string> => {
     const mount = mounts.find((m) => m.controllers.includes(controller))
     return mount ? text(join(mount.path, cgroup, file)) : ''
@@ -103,7 +103,7 @@ async function version1(mounts: readonly CgroupMount[], cgroup: string): Promise
   }
 }
 
-async function version2(dir: string): Promise<CgroupFigures> {
+async function version2(dir: string): Promise<CgroupStats> {
   const [cpuStat, current, peak, max, memStat, pids, pidsMax, io] = await Promise.all(
     [
       'cpu.stat',

@@ -1,17 +1,17 @@
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 export interface AppArmorFacts {
   readonly isEnabled: boolean
   readonly hasParser: boolean
 }
 
-export const readAppArmor = async (look: Look): Promise<AppArmorFacts> => ({
-  isEnabled: look.text('/sys/module/apparmor/parameters/enabled')?.trim() === 'Y',
-  hasParser: (await look.run('apparmor_parser', '--version')) !== null,
+export const readAppArmor = async (reader: HostReader): Promise<AppArmorFacts> => ({
+  isEnabled: reader.text('/sys/module/apparmor/parameters/enabled')?.trim() === 'Y',
+  hasParser: (await reader.run('apparmor_parser', '--version')) !== null,
 })
 
-export function judgeAppArmor({ isEnabled, hasParser }: AppArmorFacts): Finding[] {
+export function checkAppArmor({ isEnabled, hasParser }: AppArmorFacts): Finding[] {
   const { ok, warning } = findings('apparmor')
   if (!isEnabled) return [ok('not enabled on this host')]
   return hasParser

@@ -1,6 +1,6 @@
 import { type CgroupSupport, cgroupSupport } from '../cgroups.js'
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 export interface CgroupFacts {
   /** Whether control groups are mounted, in either version. */
@@ -13,16 +13,16 @@ export interface CgroupFacts {
 /** The daemon creates this unit (native/runtime/delegate.c). shoald.service has no containers, and needs no delegation. */
 const UNIT = 'shoal-containers.service'
 
-export async function readCgroups(look: Look): Promise<CgroupFacts> {
-  const unit = (await look.run('systemctl', 'show', UNIT, '--property=LoadState,Delegate')) ?? ''
+export async function readCgroups(reader: HostReader): Promise<CgroupFacts> {
+  const unit = (await reader.run('systemctl', 'show', UNIT, '--property=LoadState,Delegate')) ?? ''
   return {
-    isMounted: / - cgroup2? /.test(look.text('/proc/self/mountinfo') ?? ''),
-    support: cgroupSupport(look),
+    isMounted: / - cgroup2? /.test(reader.text('/proc/self/mountinfo') ?? ''),
+    support: cgroupSupport(reader),
     isDelegated: unit.includes('LoadState=loaded') ? unit.includes('Delegate=yes') : null,
   }
 }
 
-export function judgeCgroups({ isMounted, support, isDelegated }: CgroupFacts): Finding[] {
+export function checkCgroups({ isMounted, support, isDelegated }: CgroupFacts): Finding[] {
   const { ok, warning, fault } = findings('cgroups')
   if (!isMounted)
     return [

@@ -1,6 +1,6 @@
 import { CLOCK_REMEDY, timeText } from '../../common/index.js'
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 export interface ClockFacts {
   readonly nowMs: number
@@ -18,12 +18,12 @@ const FAULT_MS = 3_600_000
 const WARNING_MS = 10_000
 
 /** Whether the kernel's clock is synchronised; null if that cannot be told. */
-export async function isSynchronised(look: Look): Promise<boolean | null> {
-  const answer = (await look.run('timedatectl', 'show', '--property=NTPSynchronized', '--value'))?.trim()
+export async function isSynchronised(reader: HostReader): Promise<boolean | null> {
+  const answer = (await reader.run('timedatectl', 'show', '--property=NTPSynchronized', '--value'))?.trim()
   return answer === 'yes' ? true : answer === 'no' ? false : null
 }
 
-export function judgeClock({ nowMs, builtMs, isSynchronised, manager }: ClockFacts): Finding[] {
+export function checkClock({ nowMs, builtMs, isSynchronised, manager }: ClockFacts): Finding[] {
   const { ok, warning, fault } = findings('clock')
   const says = `this host's clock says ${timeText(nowMs)}`
   if (nowMs < builtMs)

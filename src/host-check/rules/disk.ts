@@ -2,7 +2,7 @@ import type { StatsFs } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 export interface DiskFacts {
   /** The data root, or the nearest existing directory above it. */
@@ -22,16 +22,16 @@ const WITHOUT_OVERLAYS =
   /^(nfs\d?|cifs|smb\d?|vfat|msdos|exfat|ntfs3?|fuse.*|9p|ecryptfs|overlay|aufs|squashfs|iso9660|erofs)$/
 
 const GIB = 2 ** 30
-const FEW_BYTES = 2 * GIB
+const LOW_BYTES = 2 * GIB
 /** With less free space, hardly any image can be unpacked. */
-const NO_BYTES = GIB / 8
-const FEW_INODES = 100_000
-const NO_INODES = 5000
+const CRITICAL_BYTES = GIB / 8
+const LOW_INODES = 100_000
+const CRITICAL_INODES = 5000
 
-export async function readDisk(look: Look, dataRoot: string): Promise<DiskFacts> {
+export async function readDisk(reader: HostReader, dataRoot: string): Promise<DiskFacts> {
   const { path, space } = await nearest(dataRoot)
-  const mount = mountOf(look.text('/proc/self/mountinfo') ?? '', path)
-  const info = mount.fileSystem === 'xfs' ? await look.run('xfs_info', mount.mountPoint) : null
+  const mount = mountOf(reader.text('/proc/self/mountinfo') ?? '', path)
+  const info = mount.fileSystem === 'xfs' ? await reader.run('xfs_info', mount.mountPoint) : null
   return {
     path,
     freeBytes: space.bavail * space.bsize,
@@ -67,7 +67,7 @@ export function mountOf(
   return found
 }
 
-export function judgeDisk(f: DiskFacts): Finding[] {
+export function checkDisk(f: DiskFacts): Finding[] {
   const { ok, warning, fault } = findings('disk')
   const all: Finding[] = []
   const elsewhere = 'choose another directory with --data-root'
@@ -94,15 +94,15 @@ export function judgeDisk(f: DiskFacts): Finding[] {
       ),
     )
   if (f.mountOptions.includes('nodev')) all.push(ok(`${f.mountPoint} is mounted nodev: no device nodes in volumes`))
-  if (f.freeBytes < FEW_BYTES)
+  if (f.freeBytes < LOW_BYTES)
     all.push(
-      (f.freeBytes < NO_BYTES ? fault : warning)(
+      (f.freeBytes < CRITICAL_BYTES ? fault : warning)(
         `${size} are free at ${f.path}; free some space (shoal system prune), or ${elsewhere}`,
       ),
     )
-  if (f.freeInodes !== null && f.freeInodes < FEW_INODES)
+  if (f.freeInodes !== null && f.freeInodes < LOW_INODES)
     all.push(
-      (f.freeInodes < NO_INODES ? fault : warning)(
+      (f.freeInodes < CRITICAL_INODES ? fault : warning)(
         `${f.freeInodes} inodes are free at ${f.path}, and an image takes thousands; remove small files (df -i), or ${elsewhere}`,
       ),
     )

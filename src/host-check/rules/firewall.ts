@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 export interface FirewallFacts {
   /** The setting `iptables`: whether the daemon adds accept rules for its containers, also to other firewalls. */
@@ -17,28 +17,28 @@ export interface FirewallFacts {
 }
 
 export async function readFirewall(
-  look: Look,
+  reader: HostReader,
   settings: Pick<FirewallFacts, 'isManaged' | 'setsForwarding' | 'bridge'>,
 ): Promise<FirewallFacts> {
   const rules =
-    (await look.run('iptables', '-S', 'FORWARD')) ?? (await look.run('nft', 'list', 'chain', 'ip', 'filter', 'FORWARD'))
+    (await reader.run('iptables', '-S', 'FORWARD')) ?? (await reader.run('nft', 'list', 'chain', 'ip', 'filter', 'FORWARD'))
   const isActive = async (unit: string): Promise<boolean> =>
-    (await look.run('systemctl', 'is-active', unit))?.trim() === 'active'
-  const ufw = /^\s*ENABLED=["']?yes/im.test(look.text('/etc/ufw/ufw.conf') ?? '')
+    (await reader.run('systemctl', 'is-active', unit))?.trim() === 'active'
+  const ufw = /^\s*ENABLED=["']?yes/im.test(reader.text('/etc/ufw/ufw.conf') ?? '')
   const firewalld = await isActive('firewalld.service')
   return {
     ...settings,
-    isForwarding: look.text('/proc/sys/net/ipv4/ip_forward')?.trim() === '1',
+    isForwarding: reader.text('/proc/sys/net/ipv4/ip_forward')?.trim() === '1',
     drops: /^-P FORWARD DROP|policy drop;/m.test(rules ?? ''),
     firewalls: [...(ufw ? (['ufw'] as const) : []), ...(firewalld ? (['firewalld'] as const) : [])],
-    hasBusctl: (await look.run('busctl', '--version')) !== null,
+    hasBusctl: (await reader.run('busctl', '--version')) !== null,
   }
 }
 
 const openFor = (bridge: string): string =>
-  ['-i', '-o'].map((way) => `iptables -I FORWARD ${way} ${bridge} -j ACCEPT`).join('; ')
+  ['-i', '-o'].map((direction) => `iptables -I FORWARD ${direction} ${bridge} -j ACCEPT`).join('; ')
 
-export function judgeFirewall(f: FirewallFacts): Finding[] {
+export function checkFirewall(f: FirewallFacts): Finding[] {
   const { ok, warning } = findings('firewall')
   const all: Finding[] = []
   if (!f.setsForwarding && !f.isForwarding)

@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 /** "present": built in, loaded, or available as a module. "unknown": the host does not tell. */
 export type Presence = 'present' | 'absent' | 'noModule' | 'unknown'
@@ -40,15 +40,15 @@ const FEATURES: readonly Feature[] = [
 
 const OLDEST: readonly [number, number] = [5, 10]
 
-export function readKernel(look: Look): KernelFacts {
-  const release = (look.text('/proc/sys/kernel/osrelease') ?? '').trim()
+export function readKernel(reader: HostReader): KernelFacts {
+  const release = (reader.text('/proc/sys/kernel/osrelease') ?? '').trim()
   const dir = `/lib/modules/${release}`
   const config =
-    look.text('/proc/config.gz') ?? look.text(`/boot/config-${release}`) ?? look.text(`${dir}/config`) ?? null
-  const loaded = look.text('/proc/modules')
-  const loadable = `${look.text(`${dir}/modules.dep`) ?? ''}\n${look.text(`${dir}/modules.builtin`) ?? ''}`
+    reader.text('/proc/config.gz') ?? reader.text(`/boot/config-${release}`) ?? reader.text(`${dir}/config`) ?? null
+  const loaded = reader.text('/proc/modules')
+  const loadable = `${reader.text(`${dir}/modules.dep`) ?? ''}\n${reader.text(`${dir}/modules.builtin`) ?? ''}`
   const hasModule = (name: string): boolean =>
-    look.list('/sys/module').includes(name) ||
+    reader.list('/sys/module').includes(name) ||
     new RegExp(`^${name} `, 'm').test(loaded ?? '') ||
     new RegExp(`/${name.replaceAll('_', '[-_]')}\\.ko`, 'm').test(loadable)
   const presence = ({ option, module }: Feature): Presence => {
@@ -61,23 +61,23 @@ export function readKernel(look: Look): KernelFacts {
   }
   return {
     release,
-    hasModules: loaded === null || look.list(dir).length > 0,
+    hasModules: loaded === null || reader.list(dir).length > 0,
     features: Object.fromEntries(FEATURES.map((f) => [f.option, presence(f)])),
   }
 }
 
-export function judgeKernel({ release, hasModules, features }: KernelFacts): Finding[] {
+export function checkKernel({ release, hasModules, features }: KernelFacts): Finding[] {
   const { ok, warning, fault } = findings('kernel')
   const [major = 0, minor = 0] = release.split('.').map(Number)
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1]))
     return [fault(`Linux ${release} is too old; install ${OLDEST.join('.')} or newer and restart the host`)]
   const missing = FEATURES.flatMap((f): Finding[] => {
-    const say = f.optional === 'seldom' ? ok : f.optional ? warning : fault
+    const report = f.optional === 'seldom' ? ok : f.optional ? warning : fault
     if (features[f.option] === 'absent')
-      return [say(`this kernel has no ${f.option}, which ${f.use} need; use one that is built with CONFIG_${f.option}`)]
+      return [report(`this kernel has no ${f.option}, which ${f.use} need; use one that is built with CONFIG_${f.option}`)]
     if (features[f.option] === 'noModule')
       return [
-        say(
+        report(
           `the module ${f.module}, which ${f.use} need, is not installed; install the rest of the kernel's modules (linux-modules-extra-${release} on Ubuntu)`,
         ),
       ]

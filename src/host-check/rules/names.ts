@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 export interface NameServerFacts {
   /** The servers in the daemon's configuration. They are used before the host's. */
@@ -8,13 +8,13 @@ export interface NameServerFacts {
   readonly host: readonly string[] | null
 }
 
-export function readNameServers(look: Look, configured: readonly string[]): NameServerFacts {
+export function readNameServers(reader: HostReader, configured: readonly string[]): NameServerFacts {
   const servers = (text: string): string[] => [...text.matchAll(/^[ \t]*nameserver[ \t]+(\S+)/gm)].map((m) => m[1]!)
-  const text = look.text('/etc/resolv.conf')
+  const text = reader.text('/etc/resolv.conf')
   return { configured, host: text === null ? null : servers(text) }
 }
 
-export function judgeNameServers({ configured, host }: NameServerFacts): Finding[] {
+export function checkNameServers({ configured, host }: NameServerFacts): Finding[] {
   const { ok, warning } = findings('name servers')
   if (configured.length > 0) return [ok(`containers use ${configured.join(', ')}`)]
   if (!host || host.length === 0)

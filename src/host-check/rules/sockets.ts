@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import { type Finding, findings } from '../finding.js'
-import type { Look } from '../look.js'
+import type { HostReader } from '../look.js'
 
 /** A bind mount of a Unix socket in a running container. */
 export interface SocketMount {
@@ -17,9 +17,9 @@ export interface SocketMount {
  * The mounts whose socket was deleted and created again. A bind mount keeps the old file, on which nobody listens. The
  * kernel adds "//deleted" to the root of such a mount.
  */
-export const readStaleSockets = (look: Look, mounts: readonly SocketMount[]): SocketMount[] =>
+export const readStaleSockets = (reader: HostReader, mounts: readonly SocketMount[]): SocketMount[] =>
   mounts.filter(({ pid, source }) =>
-    (look.text(`/proc/${pid}/mountinfo`) ?? '').split('\n').some((line) => {
+    (reader.text(`/proc/${pid}/mountinfo`) ?? '').split('\n').some((line) => {
       const root = (line.split(' ')[3] ?? '').replace(/\\([0-7]{3})/g, (_, octal: string) =>
         String.fromCharCode(Number.parseInt(octal, 8)),
       )
@@ -28,7 +28,7 @@ export const readStaleSockets = (look: Look, mounts: readonly SocketMount[]): So
   )
 
 /** Reports each stale socket with the command that gives the container the new one; pure. */
-export function judgeSockets(stale: readonly SocketMount[]): Finding[] {
+export function checkSockets(stale: readonly SocketMount[]): Finding[] {
   const { ok, fault } = findings('sockets')
   if (stale.length === 0) return [ok('no container mounts a socket that was replaced')]
   return stale.map(({ container, service, source }) => {

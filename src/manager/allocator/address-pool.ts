@@ -47,7 +47,7 @@ export class AddressPool {
   }
 
   /** The next free address as a CIDR; null when the pool is exhausted. */
-  take(owner: string): string | null {
+  allocate(owner: string): string | null {
     const { used, total } = this.usage
     if (used >= total) return null
     const span = this.#highest - this.#lowest + 1

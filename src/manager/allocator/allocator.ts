@@ -2,7 +2,7 @@ import { Endpoint, type Network, type Node, type Service, type Task, TaskState }
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
-  AWAITS_NODE,
+  PENDING_STATUS,
   equal,
   isWanted,
   keepsAddresses,
@@ -12,14 +12,14 @@ import {
   timestamp,
   WorkLoop,
   writePlanned,
-  writeReason,
+  writePendingReason,
 } from '../objects/index.js'
 import type { Commit, Kind, ReadView, Store, StoreEvent, Tables } from '../store/contract.js'
-import { AllocationBook, addressesOf } from './book.js'
+import { AllocationState, addressesOf } from './book.js'
 import { addressesOfVip, isOverlay, planAttachments, planEndpoint } from './plan.js'
 
 /** Tasks given addresses in one pass. */
-const TASKS_A_PASS = 10_000
+const TASKS_PER_PASS = 10_000
 
 export interface AllocatorModules {
   readonly store: Store
@@ -40,7 +40,7 @@ interface Write extends PlannedWrite {
 export class Allocator {
   readonly #modules: AllocatorModules
   readonly #loop: WorkLoop
-  #allocations = new AllocationBook()
+  #allocations = new AllocationState()
   readonly #nodes = new Set<string>()
   readonly #networks = new Set<string>()
   readonly #services = new Set<string>()
@@ -49,7 +49,7 @@ export class Allocator {
   readonly #waitingTasks = new Set<string>()
   readonly #waitingServices = new Map<string, string>()
   readonly #waitingNetworks = new Map<string, string>()
-  readonly #leavingNetworks = new Set<string>()
+  readonly #deletingNetworks = new Set<string>()
   readonly #inFlight = new Set<string>()
   /** Tasks and services with a write in flight whose address has since gone to another owner. */
   readonly #revoked = new Set<string>()
@@ -73,20 +73,20 @@ export class Allocator {
 
   /** Restores all allocations from the store, before anything new is allocated. */
   #rebuild(view: ReadView): void {
-    const allocations = new AllocationBook()
+    const allocations = new AllocationState()
     this.#allocations = allocations
     for (const set of [this.#nodes, this.#networks, this.#services, this.#tasks, this.#waitingTasks, this.#inFlight])
       set.clear()
     this.#revoked.clear()
     this.#waitingServices.clear()
     this.#waitingNetworks.clear()
-    this.#leavingNetworks.clear()
+    this.#deletingNetworks.clear()
     const cluster = view.cluster()
-    if (cluster) allocations.noteCluster(cluster)
-    for (const node of view.list('node')) this.#noteNode(node)
-    for (const network of view.list('network')) this.#noteNetwork(network)
-    for (const service of view.list('service')) this.#noteService(service)
-    for (const task of view.list('task')) this.#noteTask(task)
+    if (cluster) allocations.restoreCluster(cluster)
+    for (const node of view.list('node')) this.#observeNode(node)
+    for (const network of view.list('network')) this.#observeNetwork(network)
+    for (const service of view.list('service')) this.#observeService(service)
+    for (const task of view.list('task')) this.#observeTask(task)
     this.#kick()
   }
 
@@ -96,25 +96,25 @@ export class Allocator {
 
   #onCommit(commit: Commit): void {
     for (const event of commit.events) this.#onEvent(event)
-    if (this.#leavingNetworks.size > 0) this.#loop.kick()
+    if (this.#deletingNetworks.size > 0) this.#loop.kick()
     this.#kick()
   }
 
   #onEvent(event: StoreEvent): void {
     switch (event.kind) {
       case 'cluster':
-        this.#allocations.noteCluster(event.object)
+        this.#allocations.restoreCluster(event.object)
         break
       case 'node':
-        if (event.action === 'remove') this.#allocations.forgetNode(event.object.id)
-        else this.#noteNode(event.object)
+        if (event.action === 'remove') this.#allocations.removeNode(event.object.id)
+        else this.#observeNode(event.object)
         break
       case 'network':
         if (event.action === 'remove') {
-          this.#allocations.forgetNetwork(event.object.id)
-          this.#leavingNetworks.delete(event.object.id)
+          this.#allocations.removeNetwork(event.object.id)
+          this.#deletingNetworks.delete(event.object.id)
           this.#waitingNetworks.delete(event.object.id)
-        } else this.#noteNetwork(event.object)
+        } else this.#observeNetwork(event.object)
         this.#retryWaiting()
         break
       case 'service':
@@ -125,30 +125,30 @@ export class Allocator {
           this.#services.delete(event.object.id)
           this.#retryWaiting()
         } else {
-          this.#noteService(event.object)
+          this.#observeService(event.object)
           // Another service may be waiting for a port that this one had.
           if (event.old && !equal(event.old.endpoint?.ports, event.object.endpoint?.ports)) this.#retryWaiting()
         }
         break
       case 'task':
         if (event.action === 'remove') this.#release(event.object.id)
-        else this.#noteTask(event.object)
+        else this.#observeTask(event.object)
         break
     }
   }
 
-  #noteNode(node: Node): void {
+  #observeNode(node: Node): void {
     if (node.ingressIndex === 0) this.#nodes.add(node.id)
-    else this.#allocations.noteNode(node)
+    else this.#allocations.restoreNode(node)
   }
 
-  #noteNetwork(network: Network): void {
-    if (network.pendingDelete) this.#leavingNetworks.add(network.id)
+  #observeNetwork(network: Network): void {
+    if (network.pendingDelete) this.#deletingNetworks.add(network.id)
     if (network.driverState === null) this.#networks.add(network.id)
-    else this.#allocations.noteNetwork(network)
+    else this.#allocations.restoreNetwork(network)
   }
 
-  #noteService(service: Service): void {
+  #observeService(service: Service): void {
     if (!this.#inFlight.has(service.id)) {
       const vips = (service.endpoint?.virtualIps ?? []).flatMap((v) =>
         addressesOfVip(v).map((address) => [v.networkId, address] as const),
@@ -159,7 +159,7 @@ export class Allocator {
     if (!service.pendingDelete) this.#services.add(service.id)
   }
 
-  #noteTask(task: Task): void {
+  #observeTask(task: Task): void {
     if (!keepsAddresses(task)) {
       this.#release(task.id)
       return
@@ -220,7 +220,7 @@ export class Allocator {
     }
     const endpoints = this.#planServices(view, reads, writes)
     this.#planTasks(view, reads, endpoints, writes, nowMs)
-    for (const id of this.#leavingNetworks) {
+    for (const id of this.#deletingNetworks) {
       if (!isUnused(id, view)) continue
       writes.push({
         write: (tx) => {
@@ -240,7 +240,7 @@ export class Allocator {
       if (error !== null) logger.warn('failed to commit allocation, retrying', { error: error.message })
       planned.undo(after)
     }
-    if (refused.length > 0) this.#loop.again()
+    if (refused.length > 0) this.#loop.requeue()
     else this.#kick()
   }
 
@@ -248,7 +248,7 @@ export class Allocator {
     for (const id of this.#nodes) {
       const node = view.get('node', id)
       if (node === null || node.ingressIndex !== 0) continue
-      const index = this.#allocations.takeIndex(id)
+      const index = this.#allocations.allocateIndex(id)
       if (index === null) {
         this.#modules.logger.error('failed to allocate ingress index: none is free', { nodeId: id })
         continue
@@ -256,8 +256,8 @@ export class Allocator {
       const write = change('node', id, {
         to: (present) => (present.ingressIndex === 0 ? { ...present, ingressIndex: index } : null),
         undo: (present) => {
-          this.#allocations.forgetNode(id)
-          if (present) this.#noteNode(present)
+          this.#allocations.removeNode(id)
+          if (present) this.#observeNode(present)
         },
       })
       writes.push(write)
@@ -270,7 +270,7 @@ export class Allocator {
     for (const id of this.#networks) {
       const network = view.get('network', id)
       if (network === null || network.driverState !== null) continue
-      const result = this.#allocations.takeNetwork(network, isOverlay(network))
+      const result = this.#allocations.allocateNetwork(network, isOverlay(network))
       if (!result.ok) {
         if (this.#waitingNetworks.get(id) !== result.reason)
           this.#modules.logger.warn('failed to allocate network', { networkId: id, reason: result.reason })
@@ -278,15 +278,15 @@ export class Allocator {
         continue
       }
       this.#waitingNetworks.delete(id)
-      this.#allocations.noteNetwork(result.value)
+      this.#allocations.restoreNetwork(result.value)
       planned.set(id, result.value)
       const { driverState, ipam, vnis } = result.value
       const write = change('network', id, {
         to: (present) => (present.driverState === null ? { ...present, driverState, ipam, vnis } : null),
         undo: (present) => {
-          this.#allocations.forgetNetwork(id)
-          this.#allocations.returnNetwork(result.value)
-          if (present) this.#noteNetwork(present)
+          this.#allocations.removeNetwork(id)
+          this.#allocations.releaseNetwork(result.value)
+          if (present) this.#observeNetwork(present)
         },
       })
       writes.push(write)
@@ -318,7 +318,7 @@ export class Allocator {
         continue
       }
       this.#waitingServices.delete(id)
-      if (wasWaiting) for (const task of view.tasksOfService(id)) this.#noteTask(task)
+      if (wasWaiting) for (const task of view.tasksOfService(id)) this.#observeTask(task)
       // If nothing is allocated for a service, it is not written, so that it stays as its client read it.
       if (equal(service.endpoint ?? Endpoint.create(), result.value)) continue
       planned.set(id, result.value)
@@ -333,7 +333,7 @@ export class Allocator {
         undo: (present) => {
           this.#allocations.releaseAddresses(id)
           this.#allocations.releasePorts(id)
-          if (present) this.#noteService(present)
+          if (present) this.#observeService(present)
         },
       })
       writes.push(write)
@@ -351,7 +351,7 @@ export class Allocator {
   ): void {
     let count = 0
     for (const id of this.#tasks) {
-      if (count++ >= TASKS_A_PASS) break
+      if (count++ >= TASKS_PER_PASS) break
       this.#tasks.delete(id)
       const task = view.get('task', id)
       if (task === null || stateOf(task) !== TaskState.TASK_NEW || !isWanted(task)) continue
@@ -365,7 +365,7 @@ export class Allocator {
         this.#waitingTasks.add(id)
         if (task.status?.err !== result.reason)
           writes.push({
-            write: writeReason({ taskId: id, state: TaskState.TASK_NEW, reason: result.reason, nowMs }),
+            write: writePendingReason({ taskId: id, state: TaskState.TASK_NEW, reason: result.reason, nowMs }),
             undo: () => {},
           })
         continue
@@ -384,14 +384,14 @@ export class Allocator {
             status: {
               ...present.status,
               timestamp: timestamp(nowMs),
-              ...AWAITS_NODE,
+              ...PENDING_STATUS,
               err: '',
             },
           }
         },
         undo: (present) => {
           this.#allocations.releaseAddresses(id)
-          if (present) this.#noteTask(present)
+          if (present) this.#observeTask(present)
         },
       })
       writes.push(write)

@@ -26,10 +26,10 @@ const ANY_V6 = '::'
 
 /** What was allocated, or why allocation failed. */
 export type Outcome<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: string }
-const no = (reason: string): { readonly ok: false; readonly reason: string } => ({ ok: false, reason })
-const yes = <T>(value: T): Outcome<T> => ({ ok: true, value })
+const failure = (reason: string): { readonly ok: false; readonly reason: string } => ({ ok: false, reason })
+const success = <T>(value: T): Outcome<T> => ({ ok: true, value })
 
-interface LentNetwork {
+interface AllocatedNetwork {
   readonly name: string
   readonly pools: readonly AddressPool[]
   readonly subnets: readonly string[]
@@ -40,8 +40,8 @@ interface LentNetwork {
  * All allocations of the cluster: VNIs, subnets, addresses, ports and node indexes. It does no I/O. It is restored from
  * objects, so managers that have applied the same log have the same state, and nothing is allocated twice.
  */
-export class AllocationBook {
-  readonly #networks = new Map<string, LentNetwork>()
+export class AllocationState {
+  readonly #networks = new Map<string, AllocatedNetwork>()
   readonly #subnets = new SubnetPool()
   readonly #vnis = new Set<number>()
   /** Owner (task or service) → network and CIDR of each address it has. */
@@ -63,7 +63,7 @@ export class AllocationBook {
 
   // ---------------------------------------------------------------- restoring from the store
 
-  noteCluster(cluster: Cluster): void {
+  restoreCluster(cluster: Cluster): void {
     this.#clusterId = cluster.id
     this.#subnets.configure(
       cluster.defaultAddressPool.length > 0 ? cluster.defaultAddressPool : DEFAULT_POOL,
@@ -78,11 +78,11 @@ export class AllocationBook {
   /**
    * Records a network's allocations (none without driver state). Idempotent. They survive the growth of its subnets.
    */
-  noteNetwork(network: Network): void {
+  restoreNetwork(network: Network): void {
     const known = this.#networks.get(network.id)
     const isSame = known?.subnets.join() === (network.ipam?.configs ?? []).map((c) => c.subnet).join()
     if (network.driverState === null || (known && isSame)) return
-    if (known) this.forgetNetwork(network.id)
+    if (known) this.removeNetwork(network.id)
     const configs = network.ipam?.configs.filter((c) => parseCidr(c.subnet) !== null) ?? []
     for (const c of configs) this.#subnets.use(c.subnet)
     for (const vni of network.vnis) {
@@ -101,7 +101,7 @@ export class AllocationBook {
       for (const [address, networkId] of held) if (networkId === network.id) this.#claim(owner, networkId, address)
   }
 
-  forgetNetwork(id: string): void {
+  removeNetwork(id: string): void {
     const network = this.#networks.get(id)
     if (network === undefined) return
     for (const subnet of network.subnets) this.#subnets.release(subnet)
@@ -121,7 +121,7 @@ export class AllocationBook {
       const pool = this.#networks.get(networkId)?.pools.find((p) => p.contains(address))
       const loser = pool?.ownerOf(address) ?? null
       if (loser === null) continue
-      this.#give(loser, networkId, address)
+      this.#release(loser, networkId, address)
       losers.push(loser)
       this.#claim(owner, networkId, address)
     }
@@ -141,7 +141,7 @@ export class AllocationBook {
   setPorts(serviceId: string, ports: readonly PortConfig[]): void {
     this.releasePorts(serviceId)
     for (const p of ports)
-      if (p.publishMode === PublishMode.INGRESS && p.publishedPort !== 0) this.#lendPort(serviceId, portKey(p))
+      if (p.publishMode === PublishMode.INGRESS && p.publishedPort !== 0) this.#reservePort(serviceId, portKey(p))
   }
 
   releasePorts(serviceId: string): void {
@@ -150,7 +150,7 @@ export class AllocationBook {
     this.#portsOfService.delete(serviceId)
   }
 
-  noteNode(node: Node): void {
+  restoreNode(node: Node): void {
     this.#routes.set(node.id, routesOf(node))
     if (node.ingressIndex === 0) return
     const present = this.#indexes.get(node.id)
@@ -159,7 +159,7 @@ export class AllocationBook {
     this.#indexesUsed.add(node.ingressIndex)
   }
 
-  forgetNode(id: string): void {
+  removeNode(id: string): void {
     this.#routes.delete(id)
     const index = this.#indexes.get(id)
     if (index === undefined) return
@@ -170,12 +170,12 @@ export class AllocationBook {
   // ---------------------------------------------------------------- allocating
 
   /** Allocates subnets, gateways and VNIs for an overlay network: all or nothing. */
-  takeNetwork(network: Network, isOverlay: boolean): Outcome<Network> {
+  allocateNetwork(network: Network, isOverlay: boolean): Outcome<Network> {
     const spec = network.spec
     const driver = spec?.driverConfig
     const wanted = spec?.ipam?.configs ?? []
     if (!isOverlay)
-      return yes({
+      return success({
         ...network,
         driverState: { name: driver?.name ?? '', options: driver?.options ?? {} },
         ipam: spec?.ipam ?? IPAMOptions.create(),
@@ -184,7 +184,7 @@ export class AllocationBook {
     const orAny = (configs: readonly IPAMConfig[], subnet = ''): readonly IPAMConfig[] =>
       configs.length > 0 ? configs : [{ subnet, range: '', gateway: '', reserved: {} }]
     // IPv4 subnets come first. Subnets of a family that the network does not have are left out.
-    const asked: readonly IPAMConfig[] = [
+    const requested: readonly IPAMConfig[] = [
       ...(spec?.ipv4Disabled ? [] : orAny(wanted.filter((c) => !isV6(c)))),
       ...(spec?.ipv6Enabled ? orAny(wanted.filter(isV6), ANY_V6) : []),
     ]
@@ -193,16 +193,16 @@ export class AllocationBook {
     const undo = (reason: string): Outcome<Network> => {
       for (const c of configs) this.#subnets.release(c.subnet)
       for (const vni of vnis) this.#vnis.delete(vni)
-      return no(reason)
+      return failure(reason)
     }
-    const askedVnis = (driver?.options[VNI_OPTION] ?? '')
+    const requestedVnis = (driver?.options[VNI_OPTION] ?? '')
       .split(',')
       .filter((v) => /^\d+$/.test(v))
       .map(Number)
-    for (const config of asked) {
+    for (const config of requested) {
       let subnet: string | null = config.subnet
       if (subnet === '' || subnet === ANY_V6) {
-        subnet = subnet === '' ? this.#takeSubnet() : this.#subnets.takeUniqueLocal(this.#clusterId)
+        subnet = subnet === '' ? this.#allocateSubnet() : this.#subnets.allocateUniqueLocal(this.#clusterId)
         if (subnet === null)
           return undo(`no free subnet for network ${nameOf(network)}: the default address pools are exhausted`)
       } else {
@@ -213,11 +213,11 @@ export class AllocationBook {
       }
       const allocated = { ...config, subnet }
       configs.push({ ...allocated, gateway: new AddressPool(allocated).gateway })
-      const vni = this.#takeVni(askedVnis[vnis.length])
+      const vni = this.#allocateVni(requestedVnis[vnis.length])
       if (vni === null) return undo(`no free VXLAN id for network ${nameOf(network)}`)
       vnis.push(vni)
     }
-    return yes({
+    return success({
       ...network,
       driverState: {
         name: driver?.name || 'overlay',
@@ -235,21 +235,21 @@ export class AllocationBook {
   }
 
   /** Releases what `allocateNetwork` allocated, after a failed write. */
-  returnNetwork(network: Network): void {
+  releaseNetwork(network: Network): void {
     for (const c of network.ipam?.configs ?? []) this.#subnets.release(c.subnet)
     for (const vni of network.vnis) this.#vnis.delete(vni)
   }
 
   /** Allocates one address of each family that the network has: all or nothing. */
-  takeAddresses(owner: string, networkId: string, asked: readonly string[] = []): Outcome<readonly string[]> {
+  allocateAddresses(owner: string, networkId: string, requested: readonly string[] = []): Outcome<readonly string[]> {
     const network = this.#networks.get(networkId)
-    if (network === undefined) return no(`network ${networkId} has no addresses yet`)
+    if (network === undefined) return failure(`network ${networkId} has no addresses yet`)
     const taken: string[] = []
     const undo = (reason: string): Outcome<readonly string[]> => {
-      for (const address of taken) this.#give(owner, networkId, address)
-      return no(reason)
+      for (const address of taken) this.#release(owner, networkId, address)
+      return failure(reason)
     }
-    for (const address of asked) {
+    for (const address of requested) {
       const pool = network.pools.find((p) => p.contains(address))
       if (pool === undefined) return undo(`address ${address} is not in a subnet of network ${network.name}`)
       const cidr = `${address.split('/')[0]}/${pool.subnet.prefix}`
@@ -260,7 +260,7 @@ export class AllocationBook {
     for (const family of [4, 6] as const) {
       const pools = network.pools.filter((p) => p.subnet.bits === (family === 4 ? 32 : 128))
       if (pools.length === 0 || taken.some((a) => pools.some((p) => p.contains(a)))) continue
-      const address = firstOf(pools, (p) => p.take(owner))
+      const address = firstOf(pools, (p) => p.allocate(owner))
       if (address === null) {
         const used = pools.reduce((sum, p) => sum + p.usage.used, 0)
         const total = pools.reduce((sum, p) => sum + p.usage.total, 0)
@@ -269,41 +269,41 @@ export class AllocationBook {
       this.#record(owner, networkId, address)
       taken.push(address)
     }
-    return yes(taken)
+    return success(taken)
   }
 
-  giveAddress(owner: string, networkId: string, address: string): void {
-    this.#give(owner, networkId, address)
+  releaseAddress(owner: string, networkId: string, address: string): void {
+    this.#release(owner, networkId, address)
   }
 
   /**
    * Decides about the service's published ports: fixed ones are checked, others keep what they had or get a free one.
    * It takes all of them or none.
    */
-  takePorts(service: Service): Outcome<PortConfig[]> {
-    const asked = service.spec?.endpoint?.ports ?? []
+  allocatePorts(service: Service): Outcome<PortConfig[]> {
+    const requested = service.spec?.endpoint?.ports ?? []
     const had = service.endpoint?.ports ?? []
     const before = [...(this.#portsOfService.get(service.id) ?? [])]
     this.releasePorts(service.id)
     const undo = (reason: string): Outcome<PortConfig[]> => {
       this.releasePorts(service.id)
-      for (const key of before) this.#lendPort(service.id, key)
-      return no(reason)
+      for (const key of before) this.#reservePort(service.id, key)
+      return failure(reason)
     }
     const ports: PortConfig[] = []
     // Fixed ports come first: a chosen port must not be one that the same service asks for by number.
-    for (const p of asked)
+    for (const p of requested)
       if (p.publishMode === PublishMode.INGRESS && p.publishedPort !== 0) {
         const owner = this.#ports.get(portKey(p))
         if (owner !== undefined) return undo(`port ${p.publishedPort} is already in use by service ${owner}`)
-        this.#lendPort(service.id, portKey(p))
+        this.#reservePort(service.id, portKey(p))
       }
-    for (const p of asked) {
+    for (const p of requested) {
       if (p.publishMode !== PublishMode.INGRESS || p.publishedPort !== 0) {
         ports.push(p)
         continue
       }
-      const kept = had.find(
+      const previous = had.find(
         (h) =>
           h.publishMode === PublishMode.INGRESS &&
           h.protocol === p.protocol &&
@@ -313,16 +313,16 @@ export class AllocationBook {
           h.publishedPort <= PORT_MAX &&
           !this.#ports.has(portKey(h)),
       )
-      const publishedPort = kept?.publishedPort ?? this.#freePort(p)
+      const publishedPort = previous?.publishedPort ?? this.#freePort(p)
       if (publishedPort === null) return undo(`no free port between ${PORT_MIN} and ${PORT_MAX}`)
       const port = { ...p, publishedPort }
-      this.#lendPort(service.id, portKey(port))
+      this.#reservePort(service.id, portKey(port))
       ports.push(port)
     }
-    return yes(ports)
+    return success(ports)
   }
 
-  takeIndex(nodeId: string): number | null {
+  allocateIndex(nodeId: string): number | null {
     const present = this.#indexes.get(nodeId)
     if (present !== undefined) return present
     for (let index = 1; index <= INDEX_MAX; index++) {
@@ -351,21 +351,21 @@ export class AllocationBook {
     else this.#addresses.set(owner, new Map([[address, networkId]]))
   }
 
-  #give(owner: string, networkId: string, address: string): void {
+  #release(owner: string, networkId: string, address: string): void {
     for (const pool of this.#networks.get(networkId)?.pools ?? []) pool.release(address, owner)
     const held = this.#addresses.get(owner)
     held?.delete(address)
     if (held?.size === 0) this.#addresses.delete(owner)
   }
 
-  #takeSubnet(): string | null {
-    return this.#subnets.take(parseRoutes(new Set([...this.#routes.values()].flat())))
+  #allocateSubnet(): string | null {
+    return this.#subnets.allocate(parseRoutes(new Set([...this.#routes.values()].flat())))
   }
 
-  #takeVni(asked: number | undefined): number | null {
-    if (asked !== undefined && asked <= VNI_MAX && !this.#vnis.has(asked)) {
-      this.#vnis.add(asked)
-      return asked
+  #allocateVni(requested: number | undefined): number | null {
+    if (requested !== undefined && requested <= VNI_MAX && !this.#vnis.has(requested)) {
+      this.#vnis.add(requested)
+      return requested
     }
     for (let i = VNI_MIN; i <= VNI_MAX; i++) {
       const vni = this.#nextVni
@@ -377,7 +377,7 @@ export class AllocationBook {
     return null
   }
 
-  #lendPort(serviceId: string, key: string): void {
+  #reservePort(serviceId: string, key: string): void {
     this.#ports.set(key, serviceId)
     const keys = this.#portsOfService.get(serviceId)
     if (keys) keys.add(key)

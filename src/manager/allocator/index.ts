@@ -1,2 +1,2 @@
 export { Allocator } from './allocator.js'
-export { AllocationBook } from './book.js'
+export { AllocationState } from './book.js'

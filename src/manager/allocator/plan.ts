@@ -18,7 +18,7 @@ import {
 } from '#proto'
 import { ingressPortsOf, isNodeLocalNetwork, networksOf, usesIngress } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { type AllocationBook, addressesOf, type Outcome } from './book.js'
+import { type AllocationState, addressesOf, type Outcome } from './book.js'
 
 /**
  * Whether the cluster allocates the network's addresses. Other networks (macvlan from config-only networks, plugins)
@@ -74,31 +74,31 @@ function vipNetworks(service: Service, view: NetworkReads): Outcome<readonly Net
 }
 
 /** The service's desired endpoint. It keeps the addresses and ports that it has. On failure nothing is allocated. */
-export function planEndpoint(service: Service, view: NetworkReads, allocations: AllocationBook): Outcome<Endpoint> {
+export function planEndpoint(service: Service, view: NetworkReads, allocations: AllocationState): Outcome<Endpoint> {
   const networks = vipNetworks(service, view)
   if (!networks.ok) return networks
   const had = service.endpoint?.virtualIps ?? []
-  const ports: Outcome<PortConfig[]> = allocations.takePorts(service)
+  const ports: Outcome<PortConfig[]> = allocations.allocatePorts(service)
   if (!ports.ok) return ports
   const virtualIps = had.filter((v) => networks.value.some((n) => n.id === v.networkId))
   const taken: (readonly [string, string])[] = []
   for (const network of networks.value) {
     if (virtualIps.some((v) => v.networkId === network.id)) continue
-    const result = allocations.takeAddresses(service.id, network.id)
+    const result = allocations.allocateAddresses(service.id, network.id)
     if (!result.ok) {
-      for (const [networkId, address] of taken) allocations.giveAddress(service.id, networkId, address)
+      for (const [networkId, address] of taken) allocations.releaseAddress(service.id, networkId, address)
       allocations.setPorts(service.id, service.endpoint?.ports ?? [])
       return result
     }
     // The service gets one address of each family that the network has.
     if (result.value.length === 0) continue
     for (const address of result.value) taken.push([network.id, address])
-    const of = (isV6: boolean): string => result.value.find((a) => a.includes(':') === isV6) ?? ''
-    virtualIps.push({ networkId: network.id, address: of(false), ipv6Address: of(true) })
+    const ofFamily = (isV6: boolean): string => result.value.find((a) => a.includes(':') === isV6) ?? ''
+    virtualIps.push({ networkId: network.id, address: ofFamily(false), ipv6Address: ofFamily(true) })
   }
   for (const v of had)
     if (!virtualIps.includes(v))
-      for (const address of addressesOfVip(v)) allocations.giveAddress(service.id, v.networkId, address)
+      for (const address of addressesOfVip(v)) allocations.releaseAddress(service.id, v.networkId, address)
   return {
     ok: true,
     value: EndpointType.create({ spec: service.spec?.endpoint ?? null, ports: ports.value, virtualIps }),
@@ -112,7 +112,7 @@ export function planAttachments(
   task: Task,
   service: Service | null,
   view: NetworkReads,
-  allocations: AllocationBook,
+  allocations: AllocationState,
 ): Outcome<NetworkAttachment[]> {
   const configs: NetworkAttachmentConfig[] = [
     ...(task.spec?.networks.length ? task.spec.networks : networksOf(service?.spec ?? null)),
@@ -126,7 +126,7 @@ export function planAttachments(
   const attachments: NetworkAttachment[] = []
   const undo = (reason: string): Outcome<NetworkAttachment[]> => {
     for (const [networkId, address] of addressesOf({ ...task, networks: attachments }))
-      allocations.giveAddress(task.id, networkId, address)
+      allocations.releaseAddress(task.id, networkId, address)
     return { ok: false, reason }
   }
   for (const config of configs) {
@@ -134,7 +134,7 @@ export function planAttachments(
     if (network === null) return undo(`network ${config.target} not found`)
     let addresses: readonly string[] = []
     if (isOverlay(network)) {
-      const result = allocations.takeAddresses(task.id, network.id, config.addresses)
+      const result = allocations.allocateAddresses(task.id, network.id, config.addresses)
       if (!result.ok) return undo(result.reason)
       addresses = result.value
     }

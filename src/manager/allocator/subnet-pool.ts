@@ -9,12 +9,12 @@ export class SubnetPool {
   /**
    * How many small used subnets lie in each block of the pools, by its first address: one lookup shows if it is free.
    */
-  readonly #cuts = new Map<bigint, number>()
+  readonly #usedBlocks = new Map<bigint, number>()
 
   configure(pools: readonly string[], subnetBits: number): void {
     this.#pools = pools.map(parseCidr).filter((c): c is Cidr => c !== null)
     this.#bits = subnetBits
-    this.#cuts.clear()
+    this.#usedBlocks.clear()
     for (const cidr of this.#used.values()) this.#mark(cidr, 1)
   }
 
@@ -22,28 +22,28 @@ export class SubnetPool {
    * Takes the lowest subnet that overlaps nothing in use, and if possible none of the hosts' `routes`. A route to a whole
    * pool is the first to be ignored. Null if all pools are used up.
    */
-  take(routes: readonly Cidr[] = []): string | null {
+  allocate(routes: readonly Cidr[] = []): string | null {
     const partial = routes.filter((r) => !this.#pools.some((pool) => covers(r, pool)))
-    return this.#takeAvoiding(routes) ?? this.#takeAvoiding(partial) ?? this.#takeAvoiding([])
+    return this.#allocateAvoiding(routes) ?? this.#allocateAvoiding(partial) ?? this.#allocateAvoiding([])
   }
 
-  #takeAvoiding(routes: readonly Cidr[]): string | null {
+  #allocateAvoiding(routes: readonly Cidr[]): string | null {
     const avoided = [...[...this.#used.values()].filter((c) => c.prefix < this.#bits), ...routes]
     for (const pool of this.#pools) {
       if (pool.prefix > this.#bits) continue
       const step = 1n << BigInt(pool.bits - this.#bits)
       const end = pool.base + sizeOf(pool)
       for (let first = pool.base; first < end; first += step) {
-        if (this.#cuts.has(first)) continue
-        const cut: Cidr = { bits: pool.bits, base: first, prefix: this.#bits }
-        const blocking = avoided.find((c) => overlaps(c, cut))
+        if (this.#usedBlocks.has(first)) continue
+        const block: Cidr = { bits: pool.bits, base: first, prefix: this.#bits }
+        const blocking = avoided.find((c) => overlaps(c, block))
         if (blocking !== undefined) {
           const after = blocking.base + sizeOf(blocking)
           first = after - step > first ? after - step : first
           continue
         }
-        this.use(formatCidr(cut))
-        return formatCidr(cut)
+        this.use(formatCidr(block))
+        return formatCidr(block)
       }
     }
     return null
@@ -53,7 +53,7 @@ export class SubnetPool {
    * For clusters without a default pool of IPv6: a /64 of a unique local /48 (RFC 4193) that is derived from the
    * cluster's id. Null if all are in use.
    */
-  takeUniqueLocal(seed: string): string | null {
+  allocateUniqueLocal(seed: string): string | null {
     const prefix = createHash('sha256').update(seed).digest('hex').slice(0, 10)
     const block = BigInt(`0xfd${prefix}`) << 80n
     for (let i = 0n; i < 65_536n; i++) {
@@ -87,8 +87,8 @@ export class SubnetPool {
     if (cidr.prefix < this.#bits) return
     const host = BigInt(cidr.bits - this.#bits)
     const first = (cidr.base >> host) << host
-    const count = (this.#cuts.get(first) ?? 0) + by
-    if (count > 0) this.#cuts.set(first, count)
-    else this.#cuts.delete(first)
+    const count = (this.#usedBlocks.get(first) ?? 0) + by
+    if (count > 0) this.#usedBlocks.set(first, count)
+    else this.#usedBlocks.delete(first)
   }
 }

@@ -13,7 +13,7 @@ import { invalid, type ShoalError, unauthorized } from '../../common/index.js'
  * 1 for the last chunk, three zero bytes and the chunk's number (8 bytes, big-endian); the header's hash is authenticated
  * with each. So no byte can change, no chunk can go, come or move, and a file that is cut short has no last chunk.
  */
-const WORDS = 'shoal swarm backup'
+const MAGIC = 'shoal swarm backup'
 const VERSION = 1
 const TAG_BYTES = 16
 const CHUNK_BYTES_MAX = 4 * 1024 * 1024
@@ -104,7 +104,7 @@ export function* writeBackup(
   }
   const json = JSON.stringify(header)
   const hash = createHash('sha256').update(json).digest()
-  yield Buffer.from(`${WORDS} ${VERSION}\n${hex(hash)} ${json}\n`)
+  yield Buffer.from(`${MAGIC} ${VERSION}\n${hex(hash)} ${json}\n`)
   let number = 0
   const chunk = (plain: Uint8Array, isLast: boolean): Buffer => {
     const cipher = createCipheriv('aes-256-gcm', key, nonceOf(number++, isLast))
@@ -170,7 +170,7 @@ class Reader {
 export async function readBackup(source: AsyncIterable<Uint8Array>, unlockKey: Uint8Array | null): Promise<Backup> {
   const reader = new Reader(source)
   const first = /^shoal swarm backup (\d{1,9})$/.exec((await reader.line(64)) ?? '')
-  if (!first) throw invalid('notABackup', `the file is not a swarm backup: it does not begin with "${WORDS}"`)
+  if (!first) throw invalid('notABackup', `the file is not a swarm backup: it does not begin with "${MAGIC}"`)
   if (first[1] !== String(VERSION))
     throw invalid(
       'backupVersion',

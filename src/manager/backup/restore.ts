@@ -11,7 +11,7 @@ import type { Backup } from './format.js'
  * versions than anything that the new one writes, and nodes that have seen both can tell them apart.
  */
 const INDEX_GAP = 2 ** 20
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 const NANOS_PER_MS = 1e6
 
 /** Where and as whom the manager is restored. */
@@ -58,7 +58,7 @@ export async function restoreManager(
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },
-    { ...manifest, index, term: manifest.term + 1, pieces: cut(encoded) },
+    { ...manifest, index, term: manifest.term + 1, pieces: chunks(encoded) },
     { rng, logger },
   )
   return { identity, unlockKey }
@@ -78,6 +78,6 @@ async function issue(cluster: Cluster, nodeId: string, nowMs: number): Promise<N
   return readIdentity({ key, cert, ca: trust })
 }
 
-function* cut(bytes: Uint8Array): Iterable<Uint8Array> {
-  for (let i = 0; i < bytes.length; i += PIECE_BYTES) yield bytes.subarray(i, i + PIECE_BYTES)
+function* chunks(bytes: Uint8Array): Iterable<Uint8Array> {
+  for (let i = 0; i < bytes.length; i += CHUNK_BYTES) yield bytes.subarray(i, i + CHUNK_BYTES)
 }

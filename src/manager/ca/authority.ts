@@ -16,7 +16,7 @@ import type { Peer } from '../../common/grpc/index.js'
 import { type Clock, conflict, forbidden, invalid, millisOf, newObjectId, unavailable } from '../../common/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
-import { type ExternalAuthority, issuersFor } from './external.js'
+import { type ExternalCaClient, issuersFor } from './external.js'
 import { isProven } from './proof.js'
 import { isRemoved } from './standing.js'
 import { parseJoinToken, sameToken } from './token.js'
@@ -57,7 +57,7 @@ export class CertificateAuthority {
     private readonly store: Store,
     private readonly clock: Clock,
     /** Used if the cluster spec names external CAs. */
-    private readonly external: ExternalAuthority | null = null,
+    private readonly external: ExternalCaClient | null = null,
   ) {}
 
   /** `caller`: null for a caller without a certificate. */
@@ -78,14 +78,14 @@ export class CertificateAuthority {
     if (this.clock.now() >= millisOf(cluster.readmitUntil?.seconds ?? 0, cluster.readmitUntil?.nanos ?? 0))
       throw wrongToken()
     const node = this.store.view().get('node', request.nodeId)
-    this.#mayReturn(request, node?.role ?? NodeRole.WORKER, cluster)
+    this.#checkRejoin(request, node?.role ?? NodeRole.WORKER, cluster)
     return this.#renew(request, { nodeId: request.nodeId, clusterId: cluster.id }, cluster)
   }
 
   async #admit(request: IssueNodeCertificateRequest, cluster: Cluster): Promise<IssueNodeCertificateResponse> {
     const role = roleOfToken(cluster, request.token)
-    if (request.nodeId !== '') this.#mayReturn(request, role, cluster)
-    const nodeId = request.nodeId || this.#begun(request.csr, role) || newObjectId()
+    if (request.nodeId !== '') this.#checkRejoin(request, role, cluster)
+    const nodeId = request.nodeId || this.#findPendingJoin(request.csr, role) || newObjectId()
     const certificate = await this.#sign(cluster, request.csr, nodeId, role)
     await this.store.update((tx) => {
       // The token may have been replaced meanwhile.
@@ -95,14 +95,14 @@ export class CertificateAuthority {
       if (known) tx.update('node', { ...known, certificate: Buffer.from(certificate) })
       else tx.create('node', newNode(nodeId, role, request.availability, certificate, freeIngressIndex(tx)))
     })
-    return answer(cluster, nodeId, role, certificate)
+    return issueResponse(cluster, nodeId, role, certificate)
   }
 
   /**
    * The id of a node that sent a request with the same key before and never registered: the response was lost, or the
    * host crashed before storing it.
    */
-  #begun(csr: Uint8Array, role: NodeRole): string | null {
+  #findPendingJoin(csr: Uint8Array, role: NodeRole): string | null {
     const waiting = this.store
       .view()
       .list('node')
@@ -117,7 +117,7 @@ export class CertificateAuthority {
   }
 
   /** Checks whether a node with an expired certificate may rejoin under its old id. */
-  #mayReturn(request: IssueNodeCertificateRequest, role: NodeRole, cluster: Cluster): void {
+  #checkRejoin(request: IssueNodeCertificateRequest, role: NodeRole, cluster: Cluster): void {
     const { nodeId, csr } = request
     const node = this.store.view().get('node', nodeId)
     if (!node || isRemoved(cluster, nodeId))
@@ -151,7 +151,7 @@ export class CertificateAuthority {
         throw unavailable('roleChanged', `the role of node ${node.id} changed during the request; try again`)
       tx.update('node', { ...now, certificate: Buffer.from(certificate) })
     })
-    return answer(cluster, node.id, node.role, certificate)
+    return issueResponse(cluster, node.id, node.role, certificate)
   }
 
   async #sign(cluster: Cluster, csr: Uint8Array, nodeId: string, role: NodeRole): Promise<string> {
@@ -185,7 +185,7 @@ function roleOfToken(cluster: Cluster, token: string): NodeRole {
   throw wrongToken()
 }
 
-const answer = (cluster: Cluster, nodeId: string, role: NodeRole, certificate: string): IssueNodeCertificateResponse =>
+const issueResponse = (cluster: Cluster, nodeId: string, role: NodeRole, certificate: string): IssueNodeCertificateResponse =>
   IssueNodeCertificateResponse.create({
     nodeId,
     role,

@@ -27,7 +27,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
     })
 
   /** The error of a call; if the clocks are its cause, one that says so. */
-  const explained = (caught: unknown, manager: ManagerTime | null): ShoalError => {
+  const withClockSkew = (caught: unknown, manager: ManagerTime | null): ShoalError => {
     const e = ShoalError.from(caught)
     const nowMs = clock.now()
     return manager && isConnectionError(e) && clocksDiffer(nowMs, manager)
@@ -65,7 +65,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
         })
         return accept(await callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: CALL_DEADLINE_MS }), key)
       } catch (e) {
-        throw explained(e, manager)
+        throw withClockSkew(e, manager)
       } finally {
         client.close()
       }
@@ -92,7 +92,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
           client.close()
         }
       }
-      if (last) throw isConnectionError(last) ? explained(last, await timeOf(lastAddress)) : last
+      if (last) throw isConnectionError(last) ? withClockSkew(last, await timeOf(lastAddress)) : last
       throw unavailable('noManagers', 'failed to renew the certificate: no manager is known to this node', {})
     },
 
@@ -123,14 +123,14 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
   }
 }
 
-interface RootAnswer {
+interface RootResponse {
   readonly root: string
   /** Null if the manager's version is too old to report its time. */
   readonly manager: ManagerTime | null
 }
 
 /** The only call to a server that is not trusted yet. */
-async function askRoot(address: string, deadlineMs: number): Promise<RootAnswer> {
+async function requestRoot(address: string, deadlineMs: number): Promise<RootResponse> {
   const client = dialGrpc({ address, identity: null })
   try {
     const { cert, now } = await callUnary(client, CA.GetRootCertificate, Empty.create(), { deadlineMs })
@@ -144,15 +144,15 @@ async function askRoot(address: string, deadlineMs: number): Promise<RootAnswer>
 }
 
 const timeOf = (remote: string): Promise<ManagerTime | null> =>
-  askRoot(remote, TIME_DEADLINE_MS).then(
+  requestRoot(remote, TIME_DEADLINE_MS).then(
     (answer) => answer.manager,
     () => null, // the failed call before has reported the error
   )
 
 /** The digest in the token decides afterwards whether this root is to be trusted. */
-async function fetchRoot(remote: string): Promise<RootAnswer> {
+async function fetchRoot(remote: string): Promise<RootResponse> {
   try {
-    return await askRoot(remote, CALL_DEADLINE_MS)
+    return await requestRoot(remote, CALL_DEADLINE_MS)
   } catch (caught) {
     const e = ShoalError.from(caught)
     if (!isConnectionError(e)) throw e

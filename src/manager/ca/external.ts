@@ -9,15 +9,15 @@ import type { Logger } from '../../common/log.js'
 import { isIssuedBy, type LeafOptions, namesOf, publicKeyOf, unitOf } from './certificates.js'
 
 /** The timeout for an external CA, in ms. Nodes that join or renew their certificate wait for it. */
-const ANSWER_MS = 10_000
-const ANSWER_BYTES_MAX = 256 * 1024
+const REQUEST_TIMEOUT_MS = 10_000
+const RESPONSE_BYTES_MAX = 256 * 1024
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 const isSamePem = (a: string, b: string): boolean => a.trim() === b.trim()
 const requestPem = (csr: Uint8Array): string =>
   `${x509.PemConverter.encode(csr as Uint8Array<ArrayBuffer>, 'CERTIFICATE REQUEST')}\n`
 
-interface Answer {
+interface SignResponse {
   readonly success?: boolean
   readonly result?: { readonly certificate?: unknown } | null
   readonly errors?: readonly { readonly code?: number; readonly message?: string }[] | null
@@ -35,7 +35,7 @@ export const issuersFor = (ca: CAConfig | null | undefined, root: string): reado
   (ca?.externalCas ?? []).filter((e) => e.caCert.length === 0 || isSamePem(text(e.caCert), root))
 
 /** Client for external CAs, which sign the managers' requests through cfssl's API. */
-export class ExternalAuthority {
+export class ExternalCaClient {
   constructor(private readonly deps: { readonly identity: () => TlsIdentity; readonly logger: Logger }) {}
 
   /** Gets a node's certificate. The CA decides how long it is valid. */
@@ -45,12 +45,12 @@ export class ExternalAuthority {
     csr: Uint8Array,
     leaf: Pick<LeafOptions, 'nodeId' | 'clusterId' | 'role'>,
   ): Promise<string> {
-    const asked: SignRequest = {
+    const signRequest: SignRequest = {
       certificate_request: requestPem(csr),
       hosts: namesOf(leaf),
       subject: { CN: leaf.nodeId, names: [{ OU: unitOf(leaf.role), O: leaf.clusterId }] },
     }
-    return this.#first(issuers, root, csr, asked, (got) => {
+    return this.#signWithAny(issuers, root, csr, signRequest, (got) => {
       const said = new Set(got.subject.split('\n'))
       const wanted = [`CN=${leaf.nodeId}`, `OU=${unitOf(leaf.role)}`, `O=${leaf.clusterId}`]
       const missing = wanted.find((part) => !said.has(part))
@@ -62,7 +62,7 @@ export class ExternalAuthority {
   async crossSign(issuers: readonly ExternalCA[], root: string, next: string, csr: Uint8Array): Promise<string> {
     const subject = new x509.X509Certificate(next)
     const constraints = subject.getExtension(x509.BasicConstraintsExtension)!
-    const asked: SignRequest = {
+    const signRequest: SignRequest = {
       certificate_request: requestPem(csr),
       hosts: [],
       subject: { CN: subject.subjectName.getField('CN')[0] ?? '', names: [] },
@@ -70,30 +70,30 @@ export class ExternalAuthority {
         { id: constraints.type, critical: constraints.critical, value: Buffer.from(constraints.value).toString('hex') },
       ],
     }
-    return this.#first(issuers, root, csr, asked, (got) =>
+    return this.#signWithAny(issuers, root, csr, signRequest, (got) =>
       got.ca
         ? ''
         : 'it did not issue a CA certificate: let its profile allow that (ca_constraint, copy_extensions)',
     )
   }
 
-  async #first(
+  async #signWithAny(
     issuers: readonly ExternalCA[],
     root: string,
     csr: Uint8Array,
-    asked: SignRequest,
-    fault: (got: X509Certificate) => string,
+    signRequest: SignRequest,
+    validate: (got: X509Certificate) => string,
   ): Promise<string> {
     const failures: string[] = []
     for (const issuer of issuers)
       try {
-        const pem = await this.#ask(issuer, root, asked)
+        const pem = await this.#requestSignature(issuer, root, signRequest)
         const got = new X509Certificate(pem)
         const why = !(await isIssuedBy(pem, root))
           ? 'its certificate is not signed by the root CA of this cluster'
           : !publicKeyOf(csr).equals(got.publicKey.export({ type: 'spki', format: 'der' }))
             ? 'its certificate is for another key'
-            : fault(got)
+            : validate(got)
         if (why === '') return `${pem.trim()}\n`
         failures.push(`${issuer.url}: ${why}`)
       } catch (e) {
@@ -103,26 +103,26 @@ export class ExternalAuthority {
     throw unavailable('externalCa', `no external CA issued a certificate: ${failures.join('; ')}`)
   }
 
-  async #ask(issuer: ExternalCA, root: string, asked: SignRequest): Promise<string> {
+  async #requestSignature(issuer: ExternalCA, root: string, signRequest: SignRequest): Promise<string> {
     const { key, cert } = this.deps.identity()
     const agent = new Agent({
       connect: { key, cert, ca: [root, ...(issuer.caCert.length > 0 ? [text(issuer.caCert)] : [])] },
-      headersTimeout: ANSWER_MS,
-      bodyTimeout: ANSWER_MS,
-      maxResponseSize: ANSWER_BYTES_MAX,
+      headersTimeout: REQUEST_TIMEOUT_MS,
+      bodyTimeout: REQUEST_TIMEOUT_MS,
+      maxResponseSize: RESPONSE_BYTES_MAX,
     })
     try {
       const response = await request(issuer.url, {
         method: 'POST',
         dispatcher: agent,
         headers: { 'content-type': 'application/json' },
-        body: JSON.stringify(asked),
-        signal: AbortSignal.timeout(ANSWER_MS),
+        body: JSON.stringify(signRequest),
+        signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       })
       const body = await response.body.text()
-      let answer: Answer = {}
+      let answer: SignResponse = {}
       try {
-        answer = JSON.parse(body) as Answer
+        answer = JSON.parse(body) as SignResponse
       } catch {
         // The status of the answer says enough.
       }

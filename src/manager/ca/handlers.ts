@@ -8,7 +8,7 @@ import {
 } from '#proto'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, unavailable } from '../../common/index.js'
-import type { LeaderLink } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-link.js'
 import type { Store } from '../store/index.js'
 import { type CertificateAuthority, timestamp } from './authority.js'
 
@@ -18,7 +18,7 @@ const CALL_DEADLINE_MS = 15_000
 
 export interface CaHandlers {
   readonly store: Store
-  readonly link: LeaderLink
+  readonly link: LeaderConnection
   readonly authority: CertificateAuthority
   readonly clock: Clock
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer

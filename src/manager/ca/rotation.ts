@@ -3,12 +3,12 @@ import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.j
 import type { Logger } from '../../common/log.js'
 import type { Store } from '../store/index.js'
 import { checkRoot, createRoot, crossSign, isIssuedBy, newSigningRequest, type RootKeyPair } from './certificates.js'
-import { type ExternalAuthority, issuersFor } from './external.js'
+import { type ExternalCaClient, issuersFor } from './external.js'
 import { newJoinToken, rootDigest } from './token.js'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 /** How often node certificates are checked, in ms. Verifying signatures is too slow to do on each commit. */
-const LOOK_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 
 /**
  * On the leader: makes the new root that a cluster update asked for, and cross-signs it with the old one. When every
@@ -17,7 +17,7 @@ const LOOK_MS = 1_000
  */
 export class RootRotator {
   readonly #stopWatch: () => void
-  readonly #look: Timer
+  readonly #poll: Timer
   #running: Promise<void> | null = null
   #again = false
   #stopped = false
@@ -31,13 +31,13 @@ export class RootRotator {
       if (c.reset || c.events.some((e) => e.kind === 'cluster' || e.kind === 'node')) this.#again = true
     })
     this.#again = true
-    this.#look = clock.every(LOOK_MS, () => this.#wake())
+    this.#poll = clock.every(POLL_INTERVAL_MS, () => this.#wake())
   }
 
   async stop(): Promise<void> {
     this.#stopped = true
     this.#stopWatch()
-    this.#look.cancel()
+    this.#poll.cancel()
     await this.#running
   }
 
@@ -92,7 +92,7 @@ export async function prepareRotation(
   cluster: Cluster,
   given: { readonly cert: Uint8Array; readonly key: Uint8Array },
   nowMs: number,
-  external: ExternalAuthority | null,
+  external: ExternalCaClient | null,
 ): Promise<RootRotation> {
   const next: RootKeyPair =
     given.cert.length > 0 ? { cert: text(given.cert), key: text(given.key) } : await createRoot(nowMs)
@@ -111,7 +111,7 @@ async function crossSigned(
   cluster: Cluster,
   old: RootKeyPair,
   next: RootKeyPair,
-  external: ExternalAuthority | null,
+  external: ExternalCaClient | null,
 ): Promise<string> {
   if (old.key !== '') return crossSign(old, next.cert)
   const { csr } = await newSigningRequest(next.key)

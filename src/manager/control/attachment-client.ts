@@ -16,10 +16,10 @@ const CALL_DEADLINE_MS = 25_000
 /** On a manager: asks its own API, which finds the leader. */
 export const localAttachments = (control: ControlApi): AttachmentClient => ({
   async network(reference) {
-    return found(control.get({ kind: ObjectKind.KIND_NETWORK, reference }).then((r) => r.object?.network ?? null))
+    return nullIfNotFound(control.get({ kind: ObjectKind.KIND_NETWORK, reference }).then((r) => r.object?.network ?? null))
   },
   attach: (request) => control.attachNetwork(request),
-  detach: (taskId) => gone(control.remove({ kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
+  detach: (taskId) => ignoreNotFound(control.remove({ kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
 })
 
 /** On a worker: asks its managers until one answers. */
@@ -27,7 +27,7 @@ export function remoteAttachments(options: {
   readonly managers: () => readonly string[]
   readonly identity: () => TlsIdentity
 }): AttachmentClient {
-  const ask = async <Q, S>(method: Method<Q, S>, request: Q): Promise<S> => {
+  const callManager = async <Q, S>(method: Method<Q, S>, request: Q): Promise<S> => {
     let failure: unknown = unavailable('noManager', 'no manager is known to this node')
     for (const address of options.managers()) {
       const client = dialGrpc({ address, identity: options.identity() })
@@ -45,24 +45,24 @@ export function remoteAttachments(options: {
   }
   return {
     async network(reference) {
-      const asked = ask(Control.Get, { kind: ObjectKind.KIND_NETWORK, reference })
-      return found(asked.then((r) => r.object?.network ?? null))
+      const asked = callManager(Control.Get, { kind: ObjectKind.KIND_NETWORK, reference })
+      return nullIfNotFound(asked.then((r) => r.object?.network ?? null))
     },
-    attach: (request: AttachNetworkRequest): Promise<AttachNetworkResponse> => ask(Control.AttachNetwork, request),
-    detach: (taskId) => gone(ask(Control.Remove, { kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
+    attach: (request: AttachNetworkRequest): Promise<AttachNetworkResponse> => callManager(Control.AttachNetwork, request),
+    detach: (taskId) => ignoreNotFound(callManager(Control.Remove, { kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
   }
 }
 
-async function found(looking: Promise<Network | null>): Promise<Network | null> {
+async function nullIfNotFound(lookup: Promise<Network | null>): Promise<Network | null> {
   try {
-    return await looking
+    return await lookup
   } catch (caught) {
     if (isKind(caught, 'notFound')) return null
     throw caught
   }
 }
 
-async function gone(removing: Promise<unknown>): Promise<void> {
+async function ignoreNotFound(removing: Promise<unknown>): Promise<void> {
   try {
     await removing
   } catch (caught) {

@@ -16,9 +16,9 @@ import { badSpec, objectNotFound } from './errors.js'
 import { lookUp } from './objects.js'
 
 /** The timeout for allocating an address, in ms. */
-const ALLOCATE_MS = 20_000
+const ALLOCATE_TIMEOUT_MS = 20_000
 /** How long to wait for an address that is in use, in ms: a container that has just detached may have had it. */
-const REFUSED_MS = 3_000
+const ADDRESS_CONFLICT_GRACE_MS = 3_000
 
 /** Allocates addresses on attachable networks to standalone containers. Each is held by an attachment task. */
 export class AttachmentControl {
@@ -57,7 +57,7 @@ export class AttachmentControl {
       )
     })
     try {
-      return await this.#allocated(id, request)
+      return await this.#waitForAllocation(id, request)
     } catch (e) {
       await this.detach(id)
       throw e
@@ -74,10 +74,10 @@ export class AttachmentControl {
     })
   }
 
-  #allocated(id: string, { network, addresses }: AttachNetworkRequest): Promise<AttachNetworkResponse> {
+  #waitForAllocation(id: string, { network, addresses }: AttachNetworkRequest): Promise<AttachNetworkResponse> {
     return new Promise((resolve, reject) => {
       let refusal: Timer | null = null
-      const look = (): void => {
+      const check = (): void => {
         const task = this.store.view().get('task', id)
         if (!task) {
           end(() => reject(objectNotFound('task', id)))
@@ -87,7 +87,7 @@ export class AttachmentControl {
         if (attachment && attachment.addresses.length > 0 && (task.status?.state ?? 0) >= TaskState.TASK_PENDING)
           end(() => resolve(AttachNetworkResponse.create({ taskId: id, attachment })))
         else if (task.status?.err && isAllocated(this.store.view(), network))
-          refusal ??= this.clock.after(REFUSED_MS, giveUp)
+          refusal ??= this.clock.after(ADDRESS_CONFLICT_GRACE_MS, onTimeout)
       }
       const end = (then: () => void): void => {
         stop()
@@ -95,7 +95,7 @@ export class AttachmentControl {
         refusal?.cancel()
         then()
       }
-      const giveUp = (): void => {
+      const onTimeout = (): void => {
         const view = this.store.view()
         const message = view.get('task', id)?.status?.err || 'timed out waiting for an address'
         const error = addresses.some((a) => isTaken(view, network, a))
@@ -103,11 +103,11 @@ export class AttachmentControl {
           : unavailable('notAllocated', `failed to attach to the network: ${message}`)
         end(() => reject(error))
       }
-      const timer = this.clock.after(ALLOCATE_MS, giveUp)
+      const timer = this.clock.after(ALLOCATE_TIMEOUT_MS, onTimeout)
       const stop = this.store.onCommit((c) => {
-        if (c.reset || c.events.some((e) => e.object.id === id)) look()
+        if (c.reset || c.events.some((e) => e.object.id === id)) check()
       })
-      look()
+      check()
     })
   }
 }

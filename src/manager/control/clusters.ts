@@ -1,7 +1,7 @@
 import { CAConfig, Cluster, type ClusterSpec, RaftConfig, RootCA, type RootRotation, type UpdateRequest } from '#proto'
 import type { Clock } from '../../common/index.js'
 import {
-  type ExternalAuthority,
+  type ExternalCaClient,
   issuersFor,
   newJoinToken,
   newSigningRequest,
@@ -100,7 +100,7 @@ export class ClusterControl {
   constructor(
     private readonly store: Store,
     private readonly clock: Clock,
-    private readonly external: ExternalAuthority | null,
+    private readonly external: ExternalCaClient | null,
   ) {}
 
   async update(request: UpdateRequest): Promise<void> {

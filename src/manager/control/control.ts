@@ -22,7 +22,7 @@ import {
 import { type Clock, invalid, notFound } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
 import { networkUsage, type SubnetUsage } from '../allocator/usage.js'
-import type { ExternalAuthority } from '../ca/index.js'
+import type { ExternalCaClient } from '../ca/index.js'
 import type { ControlApi } from '../contract.js'
 import { explainService, type ServiceVerdict } from '../scheduler/index.js'
 import type { Kind, Store } from '../store/index.js'
@@ -33,7 +33,7 @@ import { listObjects } from './list.js'
 import { NetworkControl } from './networks.js'
 import { NodeControl } from './nodes.js'
 import { isHidden, kindOf, lookUp, specOf, wrap } from './objects.js'
-import type { Replaced } from './payload-versions.js'
+import type { ServiceUpdater } from './payload-versions.js'
 import { PayloadControl } from './payloads.js'
 import { ServiceControl } from './services.js'
 import { serviceStatus } from './statuses.js'
@@ -45,7 +45,7 @@ export interface ControlModules {
   readonly raft: Pick<RaftNode, 'readBarrier' | 'canRemove' | 'status'>
   /** The log lines of tasks, whichever manager holds their nodes' sessions. */
   readonly logs: (request: ServiceLogsRequest, signal: AbortSignal) => AsyncIterable<ServiceLogsResponse>
-  readonly external?: ExternalAuthority
+  readonly external?: ExternalCaClient
 }
 
 /** The control API on the leader. Reads are linearizable: they wait for everything that was committed before them. */
@@ -62,7 +62,7 @@ export class LeaderControl implements ControlApi {
     const { store, clock, raft } = modules
     this.#services = new ServiceControl(store, clock)
     this.#networks = new NetworkControl(store)
-    const replaced: Replaced = (tx, service, spec) => this.#services.replaced(tx, service, spec)
+    const replaced: ServiceUpdater = (tx, service, spec) => this.#services.replaced(tx, service, spec)
     this.#secrets = new PayloadControl(store, 'secret', replaced)
     this.#configs = new PayloadControl(store, 'config', replaced)
     this.#nodes = new NodeControl(store, clock, raft)
@@ -90,13 +90,13 @@ export class LeaderControl implements ControlApi {
     const any = specOf(request.spec)
     switch (any.kind) {
       case 'service':
-        return this.#created('service', await this.#services.create(any.spec))
+        return this.#createResponse('service', await this.#services.create(any.spec))
       case 'network':
-        return this.#created('network', await this.#networks.create(any.spec))
+        return this.#createResponse('network', await this.#networks.create(any.spec))
       case 'secret':
-        return this.#created('secret', await this.#secrets.create(any.spec))
+        return this.#createResponse('secret', await this.#secrets.create(any.spec))
       case 'config':
-        return this.#created('config', await this.#configs.create(any.spec))
+        return this.#createResponse('config', await this.#configs.create(any.spec))
       default:
         throw invalid('notCreatable', `a ${any.kind} cannot be created by request`)
     }
@@ -191,8 +191,8 @@ export class LeaderControl implements ControlApi {
     return this.modules.logs(request, signal)
   }
 
-  #created(kind: Kind, made: { readonly id: string; readonly warnings: readonly string[] }): CreateResponse {
-    return CreateResponse.create({ object: this.#stored(kind, made.id), warnings: [...made.warnings] })
+  #createResponse(kind: Kind, created: { readonly id: string; readonly warnings: readonly string[] }): CreateResponse {
+    return CreateResponse.create({ object: this.#stored(kind, created.id), warnings: [...created.warnings] })
   }
 
   /** The object as it was stored, with its version. Null if another request has removed it meanwhile. */

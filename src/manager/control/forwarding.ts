@@ -18,7 +18,7 @@ import {
 } from '#proto'
 import { callUnary, fromServiceError, openServerStream } from '../../common/grpc/index.js'
 import type { ControlApi } from '../contract.js'
-import type { LeaderLink } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-link.js'
 
 /** How long the leader may take for one forwarded call, in ms. */
 const CALL_DEADLINE_MS = 60_000
@@ -26,7 +26,7 @@ const CALL_DEADLINE_MS = 60_000
 /** The control API on any manager: the leader serves calls locally, and a follower forwards them. */
 export class ForwardingControl implements ControlApi {
   constructor(
-    private readonly link: LeaderLink,
+    private readonly link: LeaderConnection,
     private readonly local: ControlApi,
   ) {}
 

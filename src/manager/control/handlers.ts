@@ -47,13 +47,13 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
     options.authorise(peerOf(call))
     if (!options.isLeader()) throw unavailable('notLeader', 'this manager is not the leader')
   }
-  const answer = <Q, S>(fn: (request: Q) => Promise<S>) =>
+  const managerCall = <Q, S>(fn: (request: Q) => Promise<S>) =>
     unary<Q, S>(async (request, call) => {
       check(call)
       return fn(request)
     })
   const access = new NodeAccess(options.forwarding)
-  const answerNode = <Q, S>(fn: (request: Q) => Promise<S>, forNode: (request: Q, peer: Peer) => Promise<S>) =>
+  const nodeCall = <Q, S>(fn: (request: Q) => Promise<S>, forNode: (request: Q, peer: Peer) => Promise<S>) =>
     unary<Q, S>(async (request, call) => {
       const peer = options.authoriseNode(peerOf(call))
       if (peer.role === 'worker') return forNode(request, peer)
@@ -61,26 +61,26 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
       return fn(request)
     })
   return {
-    List: answer((q: ListRequest) => control.list(q)),
-    Get: answerNode(
+    List: managerCall((q: ListRequest) => control.list(q)),
+    Get: nodeCall(
       (q: GetRequest) => control.get(q),
       (q, peer) => access.get(q, peer),
     ),
-    Create: answer((q: CreateRequest) => control.create(q)),
-    Update: answer((q: UpdateRequest) => control.update(q)),
-    Remove: answerNode(
+    Create: managerCall((q: CreateRequest) => control.create(q)),
+    Update: managerCall((q: UpdateRequest) => control.update(q)),
+    Remove: nodeCall(
       async (q: RemoveRequest) => {
         await control.remove(q)
         return Empty.create()
       },
       (q, peer) => access.remove(q, peer),
     ),
-    ServiceStatuses: answer((q: ServiceStatusRequest) => control.serviceStatuses(q)),
-    Operate: answer(async (q: OperateRequest) => {
+    ServiceStatuses: managerCall((q: ServiceStatusRequest) => control.serviceStatuses(q)),
+    Operate: managerCall(async (q: OperateRequest) => {
       await control.operate(q)
       return Empty.create()
     }),
-    AttachNetwork: answerNode(
+    AttachNetwork: nodeCall(
       (q: AttachNetworkRequest) => control.attachNetwork(q),
       (q, peer) => access.attachNetwork(q, peer),
     ),

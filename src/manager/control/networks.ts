@@ -17,7 +17,7 @@ import { parseRoutes, routedBy } from '../allocator/host-routes.js'
 import { SubnetPool } from '../allocator/subnet-pool.js'
 import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
-import { resized } from './resize.js'
+import { resizeSubnets } from './resize.js'
 import { checkName } from './validate-common.js'
 
 const PREDEFINED_LABEL = 'com.docker.swarm.predefined'
@@ -29,7 +29,7 @@ const PREDEFINED_LABEL = 'com.docker.swarm.predefined'
 export function firstSubnet(cluster: Cluster, hostRoutes: readonly string[]): string | null {
   const pool = new SubnetPool()
   pool.configure(cluster.defaultAddressPool, cluster.subnetSize)
-  return pool.take(parseRoutes(hostRoutes))
+  return pool.allocate(parseRoutes(hostRoutes))
 }
 
 /** The routing mesh's own network, which is made with the cluster. Without a subnet the allocator chooses one. */
@@ -84,7 +84,7 @@ export class NetworkControl {
       if (!network?.spec) throw objectNotFound('network', request.id)
       if (spec.annotations?.name !== network.spec.annotations?.name)
         throw badSpec('a network cannot be renamed: only its labels can change')
-      const configs = resized(network, spec.ipam?.configs ?? [])
+      const configs = resizeSubnets(network, spec.ipam?.configs ?? [])
       const ipam = configs && network.ipam ? { ...network.ipam, configs } : network.ipam
       if (configs) checkOverlap(tx, { ...network.spec, ipam }, network.id)
       tx.update('network', {

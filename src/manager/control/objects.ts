@@ -23,12 +23,12 @@ export function kindOf(wire: ObjectKind): Kind {
 
 /** The object as a request may see it, without keys and secret data. */
 export function wrap<K extends Kind>(kind: K, object: Tables[K]): AnyObject {
-  return AnyObject.create({ [kind]: conceal(kind, object) })
+  return AnyObject.create({ [kind]: redact(kind, object) })
 }
 
 const EMPTY = new Uint8Array()
 
-function conceal<K extends Kind>(kind: K, object: Tables[K]): Tables[K] {
+function redact<K extends Kind>(kind: K, object: Tables[K]): Tables[K] {
   if (kind === 'secret') {
     const secret = object as Tables['secret']
     return (secret.spec ? { ...secret, spec: { ...secret.spec, data: EMPTY } } : secret) as Tables[K]

@@ -10,7 +10,7 @@ import { lookUp } from './objects.js'
  * Restarts, stops or starts a service or some of its tasks without changing its spec. This only writes desired state;
  * the orchestrator stops and creates tasks. `restarted`: returns the service as after a forced update.
  */
-export async function operate(
+export async function applyServiceAction(
   store: Store,
   request: OperateRequest,
   restarted: (tx: Transaction, service: Service) => Service,
@@ -18,8 +18,8 @@ export async function operate(
   await store.update((tx) => {
     const service = tx.get('service', request.serviceId)
     if (!service || service.pendingDelete) throw objectNotFound('service', request.serviceId)
-    const tasks = byPlace(tx, service)
-    const places = new Set(request.places.map((p) => placeOf(tx, service, tasks, p)))
+    const tasks = tasksBySlot(tx, service)
+    const places = new Set(request.places.map((p) => slotKeyOf(tx, service, tasks, p)))
     const name = service.spec?.annotations?.name ?? service.id
     if (places.size > 0 && service.halt?.all)
       throw refused(
@@ -33,24 +33,24 @@ export async function operate(
         tx.update('service', { ...service, halt: Halt.create({ all: places.size === 0, places: [...halted] }) })
         return
       case ServiceAction.SERVICE_START:
-        release(tx, service, tasks, places, halted)
+        resumeSlots(tx, service, tasks, places, halted)
         return
       default:
         if (places.size === 0) {
-          const free = release(tx, service, tasks, places, halted)
+          const free = resumeSlots(tx, service, tasks, places, halted)
           tx.update('service', restarted(tx, free))
           return
         }
         for (const p of places) {
           const running = (tasks.get(p) ?? []).filter(isWanted)
-          if (isHalted(service, p) || running.length === 0) release(tx, service, tasks, new Set([p]), halted)
+          if (isHalted(service, p) || running.length === 0) resumeSlots(tx, service, tasks, new Set([p]), halted)
           else for (const task of running) tx.update('task', { ...task, replace: replacementOrder(service) })
         }
     }
   })
 }
 
-function byPlace(tx: Transaction, service: Service): Map<string, Task[]> {
+function tasksBySlot(tx: Transaction, service: Service): Map<string, Task[]> {
   const places = new Map<string, Task[]>()
   for (const task of tx.tasksOfService(service.id)) {
     const place = isGlobal(service) ? task.nodeId : String(task.slot)
@@ -60,7 +60,7 @@ function byPlace(tx: Transaction, service: Service): Map<string, Task[]> {
 }
 
 /** The orchestrator's key for the task's slot. */
-function placeOf(tx: Transaction, service: Service, tasks: ReadonlyMap<string, unknown>, reference: string): string {
+function slotKeyOf(tx: Transaction, service: Service, tasks: ReadonlyMap<string, unknown>, reference: string): string {
   const place = isGlobal(service) ? lookUp(tx, 'node', reference).id : reference.replace(/^0+(?=\d)/, '')
   if (tasks.has(place) || service.halt?.places.includes(place)) return place
   const name = service.spec?.annotations?.name ?? service.id
@@ -70,7 +70,7 @@ function placeOf(tx: Transaction, service: Service, tasks: ReadonlyMap<string, u
 }
 
 /** Lets these slots have tasks again; if none is given, all of them. */
-function release(
+function resumeSlots(
   tx: Transaction,
   service: Service,
   tasks: ReadonlyMap<string, readonly Task[]>,

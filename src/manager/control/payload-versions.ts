@@ -8,7 +8,7 @@ export type PayloadKind = 'secret' | 'config'
 type Payload = Secret | Config
 
 /** How many earlier versions are kept for each name. Those that services refer to are kept as well. */
-const KEPT = 5
+const VERSIONS_RETAINED = 5
 
 /** The version's number. Objects from before there were versions have none, and are the first. */
 export const numberOf = (payload: Payload): number => payload.number || 1
@@ -20,18 +20,18 @@ export const versionsOf = (tx: Pick<Transaction, 'list'>, kind: PayloadKind, nam
   (tx.list(kind) as readonly Payload[]).filter((p) => nameOf(p) === name).sort((a, b) => numberOf(a) - numberOf(b))
 
 /** Continues a service with another specification: by an update, or unchanged until its next one. */
-export type Replaced = (tx: Transaction, service: Service, spec: ServiceSpec) => Service
+export type ServiceUpdater = (tx: Transaction, service: Service, spec: ServiceSpec) => Service
 
 /**
  * Updates the value of a secret or config. Each version is a separate object, so running tasks and the previous spec of
  * a service keep the old value. All services that refer to the name are updated. Returns warnings for the operator.
  */
-export function exchange(
+export function updateValue(
   tx: Transaction,
   kind: PayloadKind,
   id: string,
   next: { readonly data: Uint8Array } | { readonly toNumber: number },
-  replaced: Replaced,
+  replaced: ServiceUpdater,
 ): { readonly id: string; readonly warnings: string[] } {
   const present = tx.get(kind, id)! as Payload
   const name = nameOf(present)
@@ -43,7 +43,7 @@ export function exchange(
   const versions = versionsOf(tx, kind, name)
   if ('data' in next && Buffer.from(next.data).equals(present.spec!.data))
     return { id, warnings: [`${kind} ${name} already has this value: nothing changed`] }
-  const target = 'data' in next ? null : earlier(kind, name, present, versions, next.toNumber)
+  const target = 'data' in next ? null : findVersion(kind, name, present, versions, next.toNumber)
   put(tx, kind, renamed(present, `${name}@${numberOf(present)}`, name))
   const number = Math.max(...versions.map(numberOf)) + 1
   const newId = target?.id ?? newObjectId()
@@ -54,7 +54,7 @@ export function exchange(
     else tx.create('config', Config.create({ id: newId, number, spec: spec as ConfigSpec }))
   }
   const warnings = usersOf(tx, kind, id).flatMap((service) => {
-    const spec = repointed(service.spec!, kind, id, newId)
+    const spec = withReference(service.spec!, kind, id, newId)
     const state = service.updateStatus?.state
     const isPaused = state === UpdateState.UPDATE_PAUSED || state === UpdateState.ROLLBACK_PAUSED
     const isJob = spec.mode?.replicatedJob != null || spec.mode?.globalJob != null
@@ -70,7 +70,7 @@ export function exchange(
   return { id: newId, warnings }
 }
 
-function earlier(
+function findVersion(
   kind: PayloadKind,
   name: string,
   present: Payload,
@@ -108,7 +108,7 @@ export const usersOf = (
 ): Service[] =>
   (kind === 'secret' ? tx.servicesUsingSecret(id) : tx.servicesUsingConfig(id)).filter((s) => !s.pendingDelete)
 
-function repointed(spec: ServiceSpec, kind: PayloadKind, from: string, to: string): ServiceSpec {
+function withReference(spec: ServiceSpec, kind: PayloadKind, from: string, to: string): ServiceSpec {
   const container = spec.task!.container!
   const changed =
     kind === 'secret'
@@ -120,7 +120,7 @@ function repointed(spec: ServiceSpec, kind: PayloadKind, from: string, to: strin
 /** Removes versions that no specification refers to any more, except for the last few. */
 function prune(tx: Transaction, kind: PayloadKind, name: string): void {
   const old = versionsOf(tx, kind, name).filter((v) => v.replaced !== '')
-  for (const v of old.slice(0, -KEPT)) if (!isNeeded(tx, kind, v.id)) tx.remove(kind, v.id)
+  for (const v of old.slice(0, -VERSIONS_RETAINED)) if (!isNeeded(tx, kind, v.id)) tx.remove(kind, v.id)
 }
 
 const isNeeded = (tx: Transaction, kind: PayloadKind, id: string): boolean =>

@@ -3,7 +3,7 @@ import { conflict, newObjectId } from '../../common/index.js'
 import { checkPayloadSyntax } from '../../common/swarm-template.js'
 import type { Store } from '../store/index.js'
 import { badSpec, objectNotFound } from './errors.js'
-import { checkSize, checkUnused, exchange, nameOf, type Replaced, versionsOf } from './payload-versions.js'
+import { checkSize, checkUnused, updateValue, nameOf, type ServiceUpdater, versionsOf } from './payload-versions.js'
 import { checkSecretName } from './validate-common.js'
 
 type PayloadSpec = SecretSpec | ConfigSpec
@@ -16,7 +16,7 @@ export class PayloadControl {
   constructor(
     private readonly store: Store,
     private readonly kind: 'secret' | 'config',
-    private readonly replaced: Replaced,
+    private readonly replaced: ServiceUpdater,
   ) {}
 
   async create(spec: PayloadSpec): Promise<{ id: string; warnings: string[] }> {
@@ -41,7 +41,7 @@ export class PayloadControl {
 
   /** Changes labels or data. With other data, the name belongs to another object afterwards, whose id is returned. */
   async update(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
-    if (request.newData) return this.#exchange(request)
+    if (request.newData) return this.#updateValue(request)
     const { kind } = this
     const spec: PayloadSpec | null = request.spec?.[kind] ?? null
     if (!spec) throw badSpec(`the update has no ${kind} spec`)
@@ -64,7 +64,7 @@ export class PayloadControl {
     return { id: request.id, warnings: [] }
   }
 
-  async #exchange(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
+  async #updateValue(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
     const { kind } = this
     const data = request.spec?.[kind]?.data ?? new Uint8Array()
     const stored = this.store.view().get(kind, request.id)?.spec
@@ -78,7 +78,7 @@ export class PayloadControl {
     let done = { id: request.id, warnings: [] as string[] }
     await this.store.update((tx) => {
       if (!tx.get(kind, request.id)) throw objectNotFound(kind, request.id)
-      done = exchange(tx, kind, request.id, request.rollback ? { toNumber: request.toNumber } : { data }, this.replaced)
+      done = updateValue(tx, kind, request.id, request.rollback ? { toNumber: request.toNumber } : { data }, this.replaced)
     })
     return done
   }

@@ -6,7 +6,7 @@ import { badSpec } from './errors.js'
  * Replaces subnets of the network by wider ones that contain them. All allocations stay, gateways included: a network
  * only grows. Pure. Returns null if nothing changes. @throws invalid `badSpec`
  */
-export function resized(network: Network, wanted: readonly IPAMConfig[]): IPAMConfig[] | null {
+export function resizeSubnets(network: Network, wanted: readonly IPAMConfig[]): IPAMConfig[] | null {
   const configs = network.ipam?.configs ?? []
   const left = wanted.filter((w) => !configs.some((c) => c.subnet === w.subnet))
   if (left.length === 0) return null

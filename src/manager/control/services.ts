@@ -27,7 +27,7 @@ import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
 import { presentIngress } from './networks.js'
 import { lookUp } from './objects.js'
-import { operate } from './operate.js'
+import { applyServiceAction } from './operate.js'
 import { checkServiceSpec } from './validate-service.js'
 
 /**
@@ -44,7 +44,7 @@ export class ServiceControl {
     this.#check(given)
     const id = newObjectId()
     await this.store.update((tx) => {
-      const spec = resolve(tx, keepOwn(given, null), null)
+      const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
       checkAgainstCluster(tx, spec, id)
       tx.create(
         'service',
@@ -56,7 +56,7 @@ export class ServiceControl {
         }),
       )
     })
-    return { id, warnings: remarksOn(given, null) }
+    return { id, warnings: warningsFor(given, null) }
   }
 
   async update(request: UpdateRequest): Promise<{ warnings: string[] }> {
@@ -71,7 +71,7 @@ export class ServiceControl {
       tx.updateAsRead('service', next, request.version)
     })
     const stored = this.store.view().get('service', request.id)
-    return { warnings: remarksOn(request.rollback ? null : given, stored) }
+    return { warnings: warningsFor(request.rollback ? null : given, stored) }
   }
 
   #check(spec: ServiceSpec): void {
@@ -85,7 +85,7 @@ export class ServiceControl {
       throw unimplemented('renameService', 'renaming services is not supported')
     if (modeName(given.mode) !== modeName(service.spec?.mode ?? null))
       throw unimplemented('changeMode', 'service mode change is not allowed')
-    const spec = keepAuth(resolve(tx, keepOwn(given, service.spec), service.spec), service, request.registryAuthFrom)
+    const spec = preserveRegistryAuth(resolveNetworks(tx, preserveExtensions(given, service.spec), service.spec), service, request.registryAuthFrom)
     checkAgainstCluster(tx, spec, service.id)
     return this.replaced(tx, service, spec)
   }
@@ -106,7 +106,7 @@ export class ServiceControl {
   }
 
   operate(request: OperateRequest): Promise<void> {
-    return operate(this.store, request, (tx, service) => {
+    return applyServiceAction(this.store, request, (tx, service) => {
       const task = service.spec?.task
       const spec = { ...service.spec!, task: task ? { ...task, forceUpdate: task.forceUpdate + 1 } : null }
       return this.replaced(tx, service, spec)
@@ -127,7 +127,7 @@ export class ServiceControl {
 }
 
 /** Warnings about parts of the spec that are overridden or deferred. */
-function remarksOn(given: ServiceSpec | null, stored: Service | null): string[] {
+function warningsFor(given: ServiceSpec | null, stored: Service | null): string[] {
   const hasHostPort = given?.endpoint?.ports.some((p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0)
   const name = stored?.spec?.annotations?.name ?? ''
   return [
@@ -195,7 +195,7 @@ function rolledBack(view: ReadView, service: Service, nowMs: number): Service {
  * Replaces the names of networks by ids. Networks in the old place, the service's own list, stay there as long as they
  * do not change. Otherwise they move into the task's specification, by which tasks are recognised as out of date.
  */
-function resolve(tx: Transaction, spec: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
+function resolveNetworks(tx: Transaction, spec: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
   const task = spec.task as TaskSpec
   const wanted = task.networks.length > 0 ? task.networks : spec.networks
   const networks = wanted.map((n) => {
@@ -271,7 +271,7 @@ function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endp
  * Docker's clients send back only the fields that they know. Shoal's extensions are preserved if absent, and removed if
  * empty.
  */
-function keepOwn(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
+function preserveExtensions(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
   const schedule = given.schedule ?? old?.schedule ?? null
   const container = given.task?.container ?? null
   const host = container?.host ?? old?.task?.container?.host ?? null
@@ -289,7 +289,7 @@ function keepOwn(given: ServiceSpec, old: ServiceSpec | null): ServiceSpec {
  * Credentials come with the specification. If none came, those of the stored specification (or of the one before) are
  * kept.
  */
-function keepAuth(spec: ServiceSpec, service: Service, from: string): ServiceSpec {
+function preserveRegistryAuth(spec: ServiceSpec, service: Service, from: string): ServiceSpec {
   if (spec.task?.container?.pullOptions?.registryAuth) return spec
   if (from !== '' && from !== 'spec' && from !== 'previous-spec')
     throw badSpec(`unsupported registryAuthFrom value: ${JSON.stringify(from)}`)

@@ -1,5 +1,5 @@
 import { type Service, ServiceStatus, TaskState } from '#proto'
-import { runUnderWay } from '../orchestrator/index.js'
+import { activeRun } from '../orchestrator/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** The counts that `service ls` shows. For a job, only the present iteration counts. */
@@ -19,8 +19,8 @@ export function serviceStatus(view: ReadView, service: Service): ServiceStatus {
     }
     if (job && state === TaskState.TASK_COMPLETE) completed++
   }
-  const isResting = job && service.spec?.schedule != null && runUnderWay(service.jobStatus) === null
-  const desired = isResting
+  const isIdle = job && service.spec?.schedule != null && activeRun(service.jobStatus) === null
+  const desired = isIdle
     ? 0
     : mode?.replicated
       ? mode.replicated.replicas

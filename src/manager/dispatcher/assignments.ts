@@ -9,7 +9,7 @@ export const isAssigned = (task: Task | null, nodeId: string): task is Task =>
   (task.status?.state ?? TaskState.TASK_NEW) >= TaskState.TASK_ASSIGNED
 
 /** Whether the node still needs the task's secrets and configs. */
-const needsPayloads = (task: Task): boolean => (task.status?.state ?? 0) <= TaskState.TASK_RUNNING
+const needsDependencies = (task: Task): boolean => (task.status?.state ?? 0) <= TaskState.TASK_RUNNING
 
 interface References {
   readonly secrets: readonly string[]
@@ -17,7 +17,7 @@ interface References {
 }
 
 const referencesOf = (task: Task): References =>
-  needsPayloads(task)
+  needsDependencies(task)
     ? {
         secrets: (task.spec?.container?.secrets ?? []).map((s) => s.secretId),
         configs: (task.spec?.container?.configs ?? []).map((c) => c.configId),
@@ -34,12 +34,12 @@ function sameForNode(a: Task, b: Task): boolean {
 }
 
 /** The objects of one kind that have changed for a node, and those that were sent to it. */
-class Told {
+class ChangeSet {
   readonly changed = new Set<string>()
   readonly known = new Set<string>()
 
   /** Puts the changes into a message. An object that is not found is one that the node no longer needs. */
-  tell({ upserts }: Assignments, removed: string[], find: (id: string) => Assignment | null): void {
+  flushInto({ upserts }: Assignments, removed: string[], find: (id: string) => Assignment | null): void {
     for (const id of this.changed) {
       const assignment = find(id)
       if (assignment) {
@@ -57,50 +57,50 @@ export class AssignmentSet {
   readonly #secrets = new Map<string, number>()
   readonly #configs = new Map<string, number>()
   #version = 0
-  readonly #toldTasks = new Told()
-  readonly #toldSecrets = new Told()
-  readonly #toldConfigs = new Told()
+  readonly #taskChanges = new ChangeSet()
+  readonly #secretChanges = new ChangeSet()
+  readonly #configChanges = new ChangeSet()
 
   constructor(private readonly nodeId: string) {}
 
   /** Everything, as it is now. Forgets the changes noted before. */
   full(view: ReadView): Assignments {
     for (const map of [this.#tasks, this.#secrets, this.#configs]) map.clear()
-    for (const told of [this.#toldTasks, this.#toldSecrets, this.#toldConfigs]) told.known.clear()
-    for (const task of view.tasksOfNode(this.nodeId)) this.note(null, task)
+    for (const changeSet of [this.#taskChanges, this.#secretChanges, this.#configChanges]) changeSet.known.clear()
+    for (const task of view.tasksOfNode(this.nodeId)) this.updateTask(null, task)
     return { ...this.#take(view), full: true, appliesTo: 0 }
   }
 
   /** Notes the change of a task that is or was this node's. */
-  note(old: Task | null, now: Task | null): void {
+  updateTask(old: Task | null, now: Task | null): void {
     const id = (now ?? old)!.id
     const known = this.#tasks.get(id)
     if (isAssigned(now, this.nodeId)) {
       if (known && sameForNode(known, now)) {
-        if (needsPayloads(known) === needsPayloads(now)) {
+        if (needsDependencies(known) === needsDependencies(now)) {
           this.#tasks.set(id, now)
           return
         }
-      } else this.#toldTasks.changed.add(id)
-      this.#refer(referencesOf(now), 1)
-      if (known) this.#refer(referencesOf(known), -1)
+      } else this.#taskChanges.changed.add(id)
+      this.#countReferences(referencesOf(now), 1)
+      if (known) this.#countReferences(referencesOf(known), -1)
       this.#tasks.set(id, now)
     } else if (known) {
-      this.#refer(referencesOf(known), -1)
+      this.#countReferences(referencesOf(known), -1)
       this.#tasks.delete(id)
-      this.#toldTasks.changed.add(id)
+      this.#taskChanges.changed.add(id)
     }
   }
 
   /** Notes the change of a secret or config. */
-  notePayload(kind: 'secret' | 'config', id: string): void {
-    if (kind === 'secret' && this.#secrets.has(id)) this.#toldSecrets.changed.add(id)
-    if (kind === 'config' && this.#configs.has(id)) this.#toldConfigs.changed.add(id)
+  updateDependency(kind: 'secret' | 'config', id: string): void {
+    if (kind === 'secret' && this.#secrets.has(id)) this.#secretChanges.changed.add(id)
+    if (kind === 'config' && this.#configs.has(id)) this.#configChanges.changed.add(id)
   }
 
   /** What has changed since the last message; null if nothing has. */
   changes(view: ReadView): Assignments | null {
-    if (this.#toldTasks.changed.size + this.#toldSecrets.changed.size + this.#toldConfigs.changed.size === 0)
+    if (this.#taskChanges.changed.size + this.#secretChanges.changed.size + this.#configChanges.changed.size === 0)
       return null
     const message = this.#take(view)
     const empty =
@@ -116,24 +116,24 @@ export class AssignmentSet {
   #take(view: ReadView): Assignments {
     const message = Assignments.create({ appliesTo: this.#version, resultsIn: ++this.#version })
     // A task's secrets and configs come before the task.
-    this.#toldSecrets.tell(message, message.removedSecrets, (id) => {
+    this.#secretChanges.flushInto(message, message.removedSecrets, (id) => {
       const secret = this.#secrets.has(id) ? view.get('secret', id) : null
       return secret && Assignment.create({ secret })
     })
-    this.#toldConfigs.tell(message, message.removedConfigs, (id) => {
+    this.#configChanges.flushInto(message, message.removedConfigs, (id) => {
       const config = this.#configs.has(id) ? view.get('config', id) : null
       return config && Assignment.create({ config })
     })
-    this.#toldTasks.tell(message, message.removedTasks, (id) => {
+    this.#taskChanges.flushInto(message, message.removedTasks, (id) => {
       const task = this.#tasks.get(id)
       return task ? Assignment.create({ task }) : null
     })
     return message
   }
 
-  #refer(references: References, by: 1 | -1): void {
-    count(this.#secrets, this.#toldSecrets.changed, references.secrets, by)
-    count(this.#configs, this.#toldConfigs.changed, references.configs, by)
+  #countReferences(references: References, by: 1 | -1): void {
+    count(this.#secrets, this.#secretChanges.changed, references.secrets, by)
+    count(this.#configs, this.#configChanges.changed, references.configs, by)
   }
 }
 

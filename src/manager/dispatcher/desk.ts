@@ -25,20 +25,20 @@ import {
   SWEEP_MS,
   unresponsiveMs,
 } from './options.js'
-import type { LeaderDesk } from './reporter.js'
+import type { ReportReceiver } from './reporter.js'
 
-interface Presence {
+interface Liveness {
   sessionId: string
   /** The id of the manager that holds the node's session. */
   manager: string
-  lastHeard: number
+  lastHeartbeatMs: number
   health: Health
 }
 
 /** What the age of a node's last heartbeat means. */
 type Health = 'responsive' | 'unresponsive' | 'down'
 
-const NOT_HEARD = 'heartbeat failure'
+const HEARTBEAT_FAILURE = 'heartbeat failure'
 const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cluster'
 
 /**
@@ -46,12 +46,12 @@ const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cl
  * within one grace period. A node without a heartbeat for `unresponsiveMs` is marked unresponsive, and after
  * `nodeDownMs` it is Down. This is also the only writer of the task statuses that agents report.
  */
-export class PresenceDesk implements LeaderDesk {
-  readonly #present = new Map<string, Presence>()
+export class NodeLivenessTracker implements ReportReceiver {
+  readonly #nodes = new Map<string, Liveness>()
   /** When each manager last reported, in ms of the monotonic clock. */
   readonly #reportedMs = new Map<string, number>()
   readonly #orphans: Timer
-  #silence: Timer
+  #sweepTimer: Timer
   /** When to check for missed heartbeats next, in ms of the monotonic clock. */
   #nextSweep: number
   #stopped = false
@@ -62,21 +62,21 @@ export class PresenceDesk implements LeaderDesk {
     private readonly clock: Clock,
     private readonly logger: Logger,
   ) {
-    this.#adopt()
+    this.#restoreNodes()
     this.#nextSweep = clock.monotonic() + SWEEP_MS
-    this.#silence = clock.after(SWEEP_MS, () => this.#sweep())
+    this.#sweepTimer = clock.after(SWEEP_MS, () => this.#sweep())
     this.#orphans = clock.every(ORPHAN_SWEEP_MS, () => this.#orphan())
   }
 
   stop(): void {
     this.#stopped = true
-    this.#silence.cancel()
+    this.#sweepTimer.cancel()
     this.#orphans.cancel()
   }
 
   /** The manager that holds the node's session; null if it is not known. */
   managerOf(nodeId: string): string | null {
-    const p = this.#present.get(nodeId)
+    const p = this.#nodes.get(nodeId)
     return p && p.health !== 'down' && p.manager !== '' ? p.manager : null
   }
 
@@ -84,7 +84,7 @@ export class PresenceDesk implements LeaderDesk {
     if (this.#stopped) throw unavailable('notLeader', 'this manager is no longer the leader')
     const writes: ((tx: Transaction) => void)[] = []
     this.#reportedMs.set(fromManager, this.clock.monotonic())
-    for (const report of batch.reports) this.#take(fromManager, report, writes)
+    for (const report of batch.reports) this.#handleReport(fromManager, report, writes)
     if (writes.length === 0) return
     for (const e of await this.store.batch(writes)) {
       // The status is sent again; any other error would only repeat itself.
@@ -93,16 +93,16 @@ export class PresenceDesk implements LeaderDesk {
     }
   }
 
-  #take(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
+  #handleReport(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
     const { nodeId, sessionId } = report
     if (report.gone) {
       // The grace period begins at the node's last heartbeat.
-      const p = this.#present.get(nodeId)
+      const p = this.#nodes.get(nodeId)
       if (p?.sessionId === sessionId) p.manager = ''
       return
     }
     this.#heartbeat(manager, report, writes)
-    for (const update of report.statuses) writes.push((tx) => this.#status(tx, nodeId, update))
+    for (const update of report.statuses) writes.push((tx) => this.#updateTaskStatus(tx, nodeId, update))
   }
 
   /**
@@ -112,16 +112,16 @@ export class PresenceDesk implements LeaderDesk {
   #heartbeat(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
     const { nodeId, sessionId, description, silentMs } = report
     const now = this.clock.monotonic()
-    const heardMs = now - silentMs
-    const old = this.#present.get(nodeId)
+    const heartbeatMs = now - silentMs
+    const old = this.#nodes.get(nodeId)
     const isRegistered = old !== undefined && old.sessionId !== ''
     if (!isRegistered && !description) return
     // A report of the earlier session may have been delayed, so a registration need not be the very latest.
     const toleranceMs = description ? BEAT_MS : 0
-    if (isRegistered && old.sessionId !== sessionId && heardMs + toleranceMs <= old.lastHeard) return
-    const lastHeard = Math.max(old?.lastHeard ?? heardMs, heardMs)
-    const p: Presence = { sessionId, manager, lastHeard, health: old?.health ?? 'down' }
-    this.#present.set(nodeId, p)
+    if (isRegistered && old.sessionId !== sessionId && heartbeatMs + toleranceMs <= old.lastHeartbeatMs) return
+    const lastHeartbeatMs = Math.max(old?.lastHeartbeatMs ?? heartbeatMs, heartbeatMs)
+    const p: Liveness = { sessionId, manager, lastHeartbeatMs, health: old?.health ?? 'down' }
+    this.#nodes.set(nodeId, p)
     const cluster = this.store.view().cluster()
     // Only the sweep makes a node's health worse.
     if (silentMs < Math.min(unresponsiveMs(cluster), nodeDownMs(cluster))) p.health = 'responsive'
@@ -141,35 +141,35 @@ export class PresenceDesk implements LeaderDesk {
   }
 
   #statusOf(node: Node): NodeStatus {
-    const p = this.#present.get(node.id)
+    const p = this.#nodes.get(node.id)
     const stored = node.status ?? NodeStatus.create()
     if (!p) return stored
     const status = { ...stored, unresponsive: p.health !== 'responsive' }
-    if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: NOT_HEARD }
+    if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: HEARTBEAT_FAILURE }
     if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
     return stored.state === NodeState.NODE_READY
       ? { ...status, state: NodeState.NODE_UNKNOWN, message: NEW_LEADER }
       : status
   }
 
-  #status(tx: Transaction, nodeId: string, { taskId, status }: TaskStatusUpdate): void {
+  #updateTaskStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskStatusUpdate): void {
     const task = tx.get('task', taskId)
     // The task was deleted meanwhile, or belongs to another node.
     if (!task || task.nodeId !== nodeId || !status) return
     const stored = task.status ?? TaskStatus.create()
     // The task stays rejected. But its node has stopped it now, so its addresses can be released.
-    const told =
+    const reported =
       mayStillRun(task) && status.state > TaskState.TASK_RUNNING ? { ...stored, message: ENFORCED_MESSAGE } : status
     // The observed state never goes back. Orphaned is the last state.
-    if (told.state < stored.state || told.state < TaskState.TASK_ASSIGNED) return
-    const next = { ...told, appliedBy: this.selfId, appliedAt: timestamp(this.clock.now()) }
+    if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return
+    const next = { ...reported, appliedBy: this.selfId, appliedAt: timestamp(this.clock.now()) }
     const same = (s: TaskStatus): Uint8Array => TaskStatus.encode({ ...s, appliedBy: '', appliedAt: null })
     if (Buffer.compare(same(stored), same(next)) === 0) return
     tx.update('task', { ...task, status: next })
   }
 
   /** Takes over the nodes as the last leader left them. */
-  #adopt(): void {
+  #restoreNodes(): void {
     const now = this.clock.monotonic()
     const view = this.store.view()
     const writes: ((tx: Transaction) => void)[] = []
@@ -177,13 +177,13 @@ export class PresenceDesk implements LeaderDesk {
       const state = node.status?.state ?? NodeState.NODE_UNKNOWN
       if (state === NodeState.NODE_DOWN) continue
       const health = node.status?.unresponsive ? 'unresponsive' : 'responsive'
-      const p: Presence = { sessionId: '', manager: '', lastHeard: now, health }
+      const p: Liveness = { sessionId: '', manager: '', lastHeartbeatMs: now, health }
       if (node.managerStatus?.leader && node.id !== this.selfId) {
         // If the previous leader has failed, that was before the election.
         p.manager = node.id
-        p.lastHeard -= ELECTION_SHARE * nodeDownMs(view.cluster())
+        p.lastHeartbeatMs -= ELECTION_SHARE * nodeDownMs(view.cluster())
       }
-      this.#present.set(node.id, p)
+      this.#nodes.set(node.id, p)
       if (state === NodeState.NODE_READY) writes.push((tx) => this.#writeHealth(tx, node.id))
     }
     this.#write(writes)
@@ -194,23 +194,23 @@ export class PresenceDesk implements LeaderDesk {
     // This process was not running for a while (SIGSTOP, a stalled host). What the nodes sent meanwhile is still to be
     // read.
     const slept = now - this.#nextSweep
-    if (slept > SWEEP_MS) for (const p of this.#present.values()) p.lastHeard += slept
+    if (slept > SWEEP_MS) for (const p of this.#nodes.values()) p.lastHeartbeatMs += slept
     const writes: ((tx: Transaction) => void)[] = []
     const view = this.store.view()
     const downMs = nodeDownMs(view.cluster())
     const avoidMs = unresponsiveMs(view.cluster())
     let waitMs = SWEEP_MS
-    for (const [id, p] of this.#present) {
+    for (const [id, p] of this.#nodes) {
       if (p.health === 'down') continue
       const graceMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS : 0
       const limitMs = p.health === 'responsive' ? Math.min(downMs, avoidMs + graceMs) : downMs
-      const silentMs = now - p.lastHeard
+      const silentMs = now - p.lastHeartbeatMs
       if (silentMs < limitMs) {
         waitMs = Math.min(waitMs, limitMs - silentMs)
         continue
       }
       if (!view.get('node', id)) {
-        this.#present.delete(id)
+        this.#nodes.delete(id)
         continue
       }
       p.health = silentMs < downMs ? 'unresponsive' : 'down'
@@ -218,27 +218,27 @@ export class PresenceDesk implements LeaderDesk {
       writes.push((tx) => this.#writeHealth(tx, id))
     }
     this.#nextSweep = now + waitMs
-    this.#silence = this.clock.after(waitMs, () => this.#sweep())
+    this.#sweepTimer = this.clock.after(waitMs, () => this.#sweep())
     this.#write(writes)
   }
 
   /** Whether the node's heartbeats may be missing only because another node, its manager, has failed. */
-  #isFailingOver(nodeId: string, p: Presence, now: number): boolean {
+  #isFailingOver(nodeId: string, p: Liveness, now: number): boolean {
     if (p.manager === nodeId) return false
     if (p.manager === '') return p.sessionId === ''
     return now - (this.#reportedMs.get(p.manager) ?? 0) > MANAGER_SILENT_MS
   }
 
   /** Notes a change of a node. One that joined and never appeared is watched too; a removed one is forgotten. */
-  noteNode(node: Node, removed: boolean): void {
+  observeNode(node: Node, removed: boolean): void {
     if (removed) {
-      this.#present.delete(node.id)
+      this.#nodes.delete(node.id)
       this.#reportedMs.delete(node.id)
-    } else if (!this.#present.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
-      this.#present.set(node.id, {
+    } else if (!this.#nodes.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
+      this.#nodes.set(node.id, {
         sessionId: '',
         manager: '',
-        lastHeard: this.clock.monotonic(),
+        lastHeartbeatMs: this.clock.monotonic(),
         health: 'responsive',
       })
   }

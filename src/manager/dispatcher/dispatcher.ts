@@ -26,7 +26,7 @@ import {
   FLUSH_MS,
   HANDOVER_MANAGERS_MIN,
   MEMBERS_MS,
-  NODE_APPEARS_MS,
+  NODE_WAIT_MS,
   nodeDownMs,
   REGISTRATIONS_MAX,
   REGISTRATIONS_WINDOW_MS,
@@ -34,8 +34,8 @@ import {
   RENEW_PAUSE_MS,
   SWEEP_MS,
 } from './options.js'
-import type { LeaderDesk, Reporter } from './reporter.js'
-import { type ClusterFacts, Session } from './session.js'
+import type { ReportReceiver, Reporter } from './reporter.js'
+import { type AgentClusterInfo, Session } from './session.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
 
@@ -49,7 +49,7 @@ export interface DispatcherModules {
   /** This manager's own node. Its agent dials the loopback, but other nodes reach it at its advertised address. */
   readonly self: { readonly nodeId: string; readonly address: string }
   /** The leader's liveness tracker; null on a follower. */
-  readonly tracker: () => LeaderDesk | null
+  readonly tracker: () => ReportReceiver | null
   /** Resolves when this copy of the store has everything that was committed before the call. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>
 }
@@ -62,7 +62,7 @@ export class Dispatcher {
   readonly #sessions = new Map<string, Session>()
   readonly #networks = new NetworkState()
   readonly #registrations = new Map<string, number[]>()
-  #facts: ClusterFacts
+  #clusterInfo: AgentClusterInfo
   #flushTimer: Timer | null = null
   /** When changes were last sent to agents, in ms of the monotonic clock. */
   #flushedMs = Number.NEGATIVE_INFINITY
@@ -80,9 +80,9 @@ export class Dispatcher {
     const { view, stop } = store.viewAndWatch((commit) => this.#commit(commit))
     this.#stopWatch = stop
     this.#networks.reset(view, store.version)
-    this.#facts = this.#readFacts()
-    this.#sweep = clock.every(SWEEP_MS, () => this.#endSilent())
-    this.#offStalled = modules.reporter.onStalled(() => this.#handOver())
+    this.#clusterInfo = this.#readClusterInfo()
+    this.#sweep = clock.every(SWEEP_MS, () => this.#expireSessions())
+    this.#offStalled = modules.reporter.onStalled(() => this.#shedSessions())
   }
 
   /** The service's definition. A message that goes to many streams is encoded once. */
@@ -148,11 +148,11 @@ export class Dispatcher {
     const session = this.#sessions.get(nodeId)
     if (!session?.isReachable) return null
     const end = new AbortController()
-    const late = this.modules.clock.after(waitMs, () => end.abort())
+    const timeout = this.modules.clock.after(waitMs, () => end.abort())
     try {
       return await session.askImage(query, end.signal)
     } finally {
-      late.cancel()
+      timeout.cancel()
     }
   }
 
@@ -169,13 +169,13 @@ export class Dispatcher {
 
   // ---------------------------------------------------------------- sessions
 
-  #isCutOff(): boolean {
-    return this.modules.reporter.isStalled && this.#facts.managers.length >= HANDOVER_MANAGERS_MIN
+  #isPartitioned(): boolean {
+    return this.modules.reporter.isStalled && this.#clusterInfo.managers.length >= HANDOVER_MANAGERS_MIN
   }
 
   /** Closes all sessions, so that the agents move to a manager that can forward their heartbeats. */
-  #handOver(): void {
-    if (!this.#isCutOff() || this.#sessions.size === 0) return
+  #shedSessions(): void {
+    if (!this.#isPartitioned() || this.#sessions.size === 0) return
     this.modules.logger.warn('leader is unreachable: closing agent sessions so that they move to other managers', {
       agents: this.#sessions.size,
     })
@@ -184,7 +184,7 @@ export class Dispatcher {
 
   async #check(peer: Peer | null): Promise<void> {
     this.modules.authorise(peer, 'any')
-    if (this.#isCutOff()) throw cannotReport()
+    if (this.#isPartitioned()) throw cannotReport()
     await this.#caughtUp()
   }
 
@@ -198,24 +198,24 @@ export class Dispatcher {
     try {
       if (this.#stopped) throw unavailable('stopping', 'this manager is shutting down')
       peer = this.modules.authorise(peerOf(call), 'any')
-      if (this.#isCutOff()) throw cannotReport()
+      if (this.#isPartitioned()) throw cannotReport()
     } catch (e) {
       refuse(e)
       return
     }
     // Messages are handled one after another, since a registration waits for the node to appear in the store.
-    let turn: Promise<void> = Promise.resolve()
+    let queue: Promise<void> = Promise.resolve()
     call.on('data', (message: AgentMessage) => {
       if (session) {
-        session.lastHeard = this.modules.clock.monotonic()
-        session.heard = true
+        session.lastHeartbeatMs = this.modules.clock.monotonic()
+        session.hasHeartbeat = true
         this.modules.reporter.heard(session.nodeId, session.id)
       }
-      turn = turn
+      queue = queue
         .then(async () => {
           if (message.register) session = await this.#register(call, peer, session, message.register)
           else if (!session) throw invalid('notRegistered', 'the first message of a session must register the node')
-          else this.#message(session, message)
+          else this.#handleMessage(session, message)
         })
         .catch(refuse)
     })
@@ -244,29 +244,29 @@ export class Dispatcher {
       reporter.register(peer.nodeId, present.id, register.description, this.#addressOf(peer))
       return present
     }
-    this.#limit(peer.nodeId)
+    this.#rateLimit(peer.nodeId)
     await this.#caughtUp()
-    const node = await this.#node(peer.nodeId)
+    const node = await this.#waitForNode(peer.nodeId)
     if (call.cancelled || this.#stopped) throw unavailable('stopping', 'the session was closed during registration')
-    if (this.#isCutOff()) throw cannotReport()
+    if (this.#isPartitioned()) throw cannotReport()
     const old = this.#sessions.get(peer.nodeId)
-    const session = new Session(call, peer, clock.monotonic(), this.#facts.rootEpoch)
+    const session = new Session(call, peer, clock.monotonic(), this.#clusterInfo.rootEpoch)
     session.isReachable = register.isReachable
     this.#sessions.set(peer.nodeId, session)
     old?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     reporter.register(peer.nodeId, session.id, register.description, this.#addressOf(peer))
-    session.tellSession(node, this.#facts, false)
-    if (session.hasOldRole(node)) session.tellSession(node, this.#facts, true)
+    session.sendSessionInfo(node, this.#clusterInfo, false)
+    if (session.hasOldRole(node)) session.sendSessionInfo(node, this.#clusterInfo, true)
     session.send(clusterMembers(store.view()))
     this.#flush()
-    session.tellAll(store.view(), this.#networks)
+    session.sendFullState(store.view(), this.#networks)
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
     return session
   }
 
-  #message(session: Session, message: AgentMessage): void {
-    if (message.log) session.gotLog(message.log)
-    if (message.image) session.gotImage(message.image)
+  #handleMessage(session: Session, message: AgentMessage): void {
+    if (message.log) session.handleLogChunk(message.log)
+    if (message.image) session.handleImageAnswer(message.image)
     const batch = message.statuses
     if (!batch) return
     this.modules.reporter.statuses(session.nodeId, session.id, batch.updates).then(
@@ -284,19 +284,19 @@ export class Dispatcher {
   }
 
   async #caughtUp(): Promise<void> {
-    const late = new AbortController()
+    const timeout = new AbortController()
     const timer = this.modules.clock.after(CATCH_UP_MS, () =>
-      late.abort(unavailable('noLeader', 'this manager has no leader, and its state may be stale')),
+      timeout.abort(unavailable('noLeader', 'this manager has no leader, and its state may be stale')),
     )
     try {
-      await this.modules.catchUp(late.signal)
+      await this.modules.catchUp(timeout.signal)
     } finally {
       timer.cancel()
     }
   }
 
   /** Rate-limits an agent's registrations, so that it cannot starve the others. */
-  #limit(nodeId: string): void {
+  #rateLimit(nodeId: string): void {
     const now = this.modules.clock.monotonic()
     const recent = (this.#registrations.get(nodeId) ?? []).filter((t) => now - t < REGISTRATIONS_WINDOW_MS)
     if (recent.length >= REGISTRATIONS_MAX)
@@ -305,9 +305,9 @@ export class Dispatcher {
   }
 
   /** The node's object. A node that joined a moment ago may not be in this copy of the store yet, and is waited for. */
-  #node(nodeId: string): Promise<Node> {
+  #waitForNode(nodeId: string): Promise<Node> {
     const { clock, store } = this.modules
-    const look = (): Node | null => {
+    const findNode = (): Node | null => {
       const cluster = store.view().cluster()
       if (cluster && isRemoved(cluster, nodeId))
         throw forbidden('nodeRemoved', `node ${nodeId} was removed from the cluster`)
@@ -315,7 +315,7 @@ export class Dispatcher {
     }
     return new Promise((resolve, reject) => {
       let stop = (): void => {}
-      const timer = clock.after(NODE_APPEARS_MS, () => {
+      const timer = clock.after(NODE_WAIT_MS, () => {
         stop()
         reject(
           notFound('nodeNotFound', `node ${nodeId} is not known to the cluster: was it removed? Leave the swarm and join again`),
@@ -323,7 +323,7 @@ export class Dispatcher {
       })
       const attempt = (): void => {
         try {
-          const node = look()
+          const node = findNode()
           if (!node) return
           resolve(node)
         } catch (e) {
@@ -337,13 +337,13 @@ export class Dispatcher {
     })
   }
 
-  #endSilent(): void {
+  #expireSessions(): void {
     const now = this.modules.clock.monotonic()
     const downMs = nodeDownMs(this.modules.store.view().cluster())
     for (const [id, times] of this.#registrations)
       if (now - times.at(-1)! > REGISTRATIONS_WINDOW_MS) this.#registrations.delete(id)
     for (const s of [...this.#sessions.values()])
-      if (now - s.lastHeard > downMs)
+      if (now - s.lastHeartbeatMs > downMs)
         this.#end(s, unavailable('silent', `no heartbeat from node ${s.nodeId} for ${downMs} ms`))
   }
 
@@ -355,14 +355,14 @@ export class Dispatcher {
       return
     }
     let dirty = false
-    for (const event of commit.events) dirty = this.#note(event) || dirty
+    for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
     if (dirty) this.#flushSoon()
   }
 
   #reset(): void {
     const { store } = this.modules
     this.#networks.reset(store.view(), store.version)
-    this.#facts = this.#readFacts()
+    this.#clusterInfo = this.#readClusterInfo()
     for (const session of [...this.#sessions.values()]) {
       const node = store.view().get('node', session.nodeId)
       // Perhaps the snapshot is older than the node. It registers again until it appears.
@@ -370,31 +370,31 @@ export class Dispatcher {
         this.#end(session, unavailable('stateReplaced', "this manager's state was replaced; register again"))
         continue
       }
-      session.tellSession(node, this.#facts, session.hasOldRole(node))
-      session.tellAll(store.view(), this.#networks)
+      session.sendSessionInfo(node, this.#clusterInfo, session.hasOldRole(node))
+      session.sendFullState(store.view(), this.#networks)
     }
-    this.#renewSome()
+    this.#renewNextBatch()
     this.#membersChanged()
   }
 
   /** Returns whether the event has to be sent to agents. */
-  #note(event: StoreEvent): boolean {
+  #handleEvent(event: StoreEvent): boolean {
     const removed = event.action === 'remove'
-    const network = this.#networks.note(event)
+    const network = this.#networks.handleEvent(event)
     switch (event.kind) {
       case 'task': {
         const now = removed ? null : event.object
         let isHere = false
         for (const id of new Set([event.old?.nodeId, now?.nodeId])) {
           const session = id ? this.#sessions.get(id) : undefined
-          session?.noteTask(event.old, now)
+          session?.updateTask(event.old, now)
           isHere ||= session !== undefined
         }
         return network || isHere
       }
       case 'secret':
       case 'config':
-        for (const s of this.#sessions.values()) s.assignments.notePayload(event.kind, event.object.id)
+        for (const s of this.#sessions.values()) s.assignments.updateDependency(event.kind, event.object.id)
         return event.action === 'update'
       case 'network':
         if (event.object.spec?.ingress && event.action !== 'update')
@@ -404,7 +404,7 @@ export class Dispatcher {
         this.#nodeChanged(event)
         return network
       case 'cluster':
-        this.#factsChanged()
+        this.#clusterInfoChanged()
         return network
       default:
         return network
@@ -415,7 +415,7 @@ export class Dispatcher {
     const { old, object: node } = event
     if (memberKey(old) !== memberKey(event.action === 'remove' ? null : node)) this.#membersChanged()
     if ((old?.managerStatus?.address ?? '') !== (node.managerStatus?.address ?? '') || event.action === 'remove')
-      this.#factsChanged()
+      this.#clusterInfoChanged()
     const session = this.#sessions.get(node.id)
     if (!session) return
     if (event.action === 'remove') {
@@ -424,24 +424,24 @@ export class Dispatcher {
     }
     const roleChanged = old?.role !== node.role
     // The agent itself reported its status and description, and learns only once that the cluster has them.
-    const isAsked = node.cleanUp !== null && old?.cleanUp?.id !== node.cleanUp.id
-    if (roleChanged || isAsked || !sameSpec(old, node) || (isReady(node) && !isReady(old)))
-      session.tellSession(node, this.#facts, roleChanged)
+    const hasNewCleanUp = node.cleanUp !== null && old?.cleanUp?.id !== node.cleanUp.id
+    if (roleChanged || hasNewCleanUp || !sameSpec(old, node) || (isReady(node) && !isReady(old)))
+      session.sendSessionInfo(node, this.#clusterInfo, roleChanged)
   }
 
-  #factsChanged(): void {
-    const before = this.#facts
-    this.#facts = this.#readFacts()
-    if (before.rootEpoch !== this.#facts.rootEpoch) this.#renewSome()
+  #clusterInfoChanged(): void {
+    const before = this.#clusterInfo
+    this.#clusterInfo = this.#readClusterInfo()
+    if (before.rootEpoch !== this.#clusterInfo.rootEpoch) this.#renewNextBatch()
     const same =
-      Buffer.compare(before.trust, this.#facts.trust) === 0 &&
+      Buffer.compare(before.trust, this.#clusterInfo.trust) === 0 &&
       before.managers.map((m) => m.nodeId + m.address).join() ===
-        this.#facts.managers.map((m) => m.nodeId + m.address).join()
+        this.#clusterInfo.managers.map((m) => m.nodeId + m.address).join()
     if (same) return
     const view = this.modules.store.view()
     for (const s of [...this.#sessions.values()]) {
       const node = view.get('node', s.nodeId)
-      if (node) s.tellSession(node, this.#facts, false)
+      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
     }
   }
 
@@ -449,26 +449,26 @@ export class Dispatcher {
    * A changed root asks every node for a new certificate. Only a few are asked at a time, because the leader signs them
    * all.
    */
-  #renewSome(): void {
+  #renewNextBatch(): void {
     if (this.#renewTimer) return
     const { clock, store } = this.modules
     let left = RENEW_BATCH
     for (const s of [...this.#sessions.values()]) {
-      if (s.rootEpoch === this.#facts.rootEpoch) continue
+      if (s.rootEpoch === this.#clusterInfo.rootEpoch) continue
       if (left-- === 0) {
         this.#renewTimer = clock.after(RENEW_PAUSE_MS, () => {
           this.#renewTimer = null
-          this.#renewSome()
+          this.#renewNextBatch()
         })
         return
       }
-      s.rootEpoch = this.#facts.rootEpoch
+      s.rootEpoch = this.#clusterInfo.rootEpoch
       const node = store.view().get('node', s.nodeId)
-      if (node) s.tellSession(node, this.#facts, false)
+      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
     }
   }
 
-  #readFacts(): ClusterFacts {
+  #readClusterInfo(): AgentClusterInfo {
     const view = this.modules.store.view()
     const cluster = view.cluster()
     const root = cluster?.rootCa
@@ -498,10 +498,10 @@ export class Dispatcher {
     const { store, clock } = this.modules
     const updates = new Map<string, ManagerMessage>()
     for (const [id, network] of this.#networks.flush(store.version)) updates.set(id, ManagerMessage.create({ network }))
-    let isNews = updates.size > 0
+    let hasChanges = updates.size > 0
     for (const s of [...this.#sessions.values()])
-      if (s.assignmentsSent) isNews = s.flush(store.view(), this.#networks, updates) || isNews
-    if (isNews) this.#flushedMs = clock.monotonic()
+      if (s.assignmentsSent) hasChanges = s.flush(store.view(), this.#networks, updates) || hasChanges
+    if (hasChanges) this.#flushedMs = clock.monotonic()
   }
 
   #membersChanged(): void {

@@ -123,7 +123,7 @@ class Entries<T> extends Map<string, T> {
   }
 
   /** Adds the changes to an update. */
-  tell(present: T[], removed: string[]): void {
+  appendChanges(present: T[], removed: string[]): void {
     for (const id of this.changed) {
       const entry = this.get(id)
       if (entry) present.push(entry)
@@ -162,14 +162,14 @@ export class NetworkState {
     for (const service of view.list('service')) this.#service(null, service)
     for (const task of view.list('task')) this.#task(null, task)
     for (const record of this.#networks.values()) {
-      this.#settle(record)
+      this.#clearChanges(record)
       record.version = version
     }
     this.#dirty.clear()
   }
 
   /** Returns whether the event has to be sent to nodes. */
-  note(event: StoreEvent): boolean {
+  handleEvent(event: StoreEvent): boolean {
     if (event.kind === 'task') this.#task(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'service') this.#service(event.old, event.action === 'remove' ? null : event.object)
     else if (event.kind === 'network') this.#network(event)
@@ -185,7 +185,7 @@ export class NetworkState {
    * The mesh's networks, which every node follows. There can be two: a new one, and the old one that waits for its last
    * tasks.
    */
-  meshes(): readonly string[] {
+  ingressNetworks(): readonly string[] {
     return [...this.#networks].flatMap(([id, record]) => (record.network.spec?.ingress ? [id] : []))
   }
 
@@ -197,9 +197,9 @@ export class NetworkState {
       if (!record) continue
       const update = NetworkUpdate.create({ networkId: id, fromVersion: record.version, toVersion: version })
       if (record.networkChanged) update.network = record.network
-      record.endpoints.tell(update.endpoints, update.removedEndpoints)
-      record.services.tell(update.services, update.removedServices)
-      this.#settle(record)
+      record.endpoints.appendChanges(update.endpoints, update.removedEndpoints)
+      record.services.appendChanges(update.services, update.removedServices)
+      this.#clearChanges(record)
       record.version = version
       updates.set(id, update)
     }
@@ -224,7 +224,7 @@ export class NetworkState {
     })
   }
 
-  #settle(record: NetworkRecord): void {
+  #clearChanges(record: NetworkRecord): void {
     record.endpoints.changed.clear()
     record.services.changed.clear()
     record.networkChanged = false
@@ -246,19 +246,19 @@ export class NetworkState {
   #node(node: Node, isRemoved: boolean): void {
     if (isRemoved) this.#nodes.delete(node.id)
     else this.#nodes.set(node.id, node.description)
-    for (const task of this.#availability.noteNode(node, isRemoved)) this.#endpoints(task, task)
+    for (const task of this.#availability.updateNode(node, isRemoved)) this.#endpoints(task, task)
   }
 
   #task(old: Task | null, now: Task | null): void {
     const id = (now ?? old)!.id
-    const others = this.#availability.noteTask(id, hasEndpoints(now) ? now : null)
+    const others = this.#availability.updateTask(id, hasEndpoints(now) ? now : null)
     this.#endpoints(old, now)
     for (const task of others) this.#endpoints(task, task)
   }
 
   #endpoints(old: Task | null, now: Task | null): void {
     const before = endpointsOf(old, this.#nodes, 'notReady')
-    const after = endpointsOf(now, this.#nodes, now ? this.#availability.of(now.id) : 'removed')
+    const after = endpointsOf(now, this.#nodes, now ? this.#availability.availabilityOf(now.id) : 'removed')
     for (const [networkId, endpoint] of after) {
       const was = this.#networks.get(networkId)?.endpoints.get(endpoint.id)
       if (was && sameEndpoint(was, endpoint)) continue

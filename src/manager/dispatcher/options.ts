@@ -6,14 +6,14 @@ import type { Cluster } from '#proto'
  */
 export const NODE_DOWN_MS = 10_000
 /** The stored period that NODE_DOWN_MS belongs to. Another period, for slow links, stretches it in proportion. */
-const USUAL_PERIOD_NANOS = 5e9
+const DEFAULT_PERIOD_NANOS = 5e9
 const NODE_DOWN_MIN_MS = 3_000
 
 /** The heartbeat timeout, in ms, for the cluster's heartbeat period. */
 export const nodeDownMs = (cluster: Cluster | null): number =>
   Math.max(
     NODE_DOWN_MIN_MS,
-    (NODE_DOWN_MS * (cluster?.spec?.dispatcherHeartbeatPeriod || USUAL_PERIOD_NANOS)) / USUAL_PERIOD_NANOS,
+    (NODE_DOWN_MS * (cluster?.spec?.dispatcherHeartbeatPeriod || DEFAULT_PERIOD_NANOS)) / DEFAULT_PERIOD_NANOS,
   )
 /** A node is unresponsive after this long without a heartbeat, in ms. Load balancers then avoid its tasks. */
 const UNRESPONSIVE_MS = 3_000
@@ -42,7 +42,7 @@ export const BEAT_MS = 1_000
  * How often a manager passes heartbeats to the leader, in ms: those of all its nodes in one batch, which says how old
  * each one is.
  */
-export const PRESENCE_MS = 500
+export const HEARTBEAT_REPORT_MS = 500
 /** The minimum interval between status batches to the leader, in ms. After an idle period the first goes at once. */
 export const REPORT_MS = 20
 /** How many statuses one batch to the leader may have. */
@@ -54,7 +54,7 @@ export const FLUSH_MS = 10
 /** The least time between two lists of members, in ms, since they go to every node. */
 export const MEMBERS_MS = 250
 /** How many closed sessions are queued while there is no leader to report them to. */
-export const GONE_MAX = 1_000
+export const CLOSED_SESSIONS_MAX = 1_000
 /** How many messages may wait in one session's stream. A slower agent has to start a new session. */
 export const SESSION_BACKLOG = 4_096
 /**
@@ -63,7 +63,7 @@ export const SESSION_BACKLOG = 4_096
  */
 export const CATCH_UP_MS = 2_000
 /** How long a node that joined through another manager may take to appear here, in ms. */
-export const NODE_APPEARS_MS = 5_000
+export const NODE_WAIT_MS = 5_000
 /** After this time, in ms, the tasks of a node that is down are orphaned. */
 export const ORPHAN_MS = 24 * 3_600_000
 /** How often to check for such nodes, in ms. */

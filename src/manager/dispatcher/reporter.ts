@@ -10,8 +10,8 @@ import {
 import { openBidi } from '../../common/grpc/index.js'
 import { type Clock, Emitter, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { LeaderLink } from '../leader-link.js'
-import { GONE_MAX, PRESENCE_MS, REPORT_MAX, REPORT_MS, SESSION_STATUS_MAX, STALLED_REPORTS } from './options.js'
+import type { LeaderConnection } from '../leader-link.js'
+import { CLOSED_SESSIONS_MAX, HEARTBEAT_REPORT_MS, REPORT_MAX, REPORT_MS, SESSION_STATUS_MAX, STALLED_REPORTS } from './options.js'
 
 /** How long to wait, in ms, before the leader is tried again. */
 const RETRY_MS = 200
@@ -19,11 +19,11 @@ const RETRY_MS = 200
 const ACK_DEADLINE_MS = 10_000
 
 /** Receives reports on the leader. If the leader is this process, the reporter calls it directly. */
-export interface LeaderDesk {
+export interface ReportReceiver {
   accept(fromManager: string, batch: ReportBatch): Promise<void>
 }
 
-interface Waiting {
+interface PendingStatus {
   readonly update: TaskStatusUpdate
   readonly done: (error: ShoalError | null) => void
 }
@@ -37,8 +37,8 @@ interface LiveNode {
   unregistered: boolean
   heard: boolean
   /** When the node's last heartbeat came, in ms of the monotonic clock. */
-  heardMs: number
-  statuses: Waiting[]
+  heartbeatMs: number
+  statuses: PendingStatus[]
 }
 
 /**
@@ -66,19 +66,19 @@ export class Reporter {
   /** Heartbeat periods since the last acknowledgement. A count, so that a pause of this process is not included. */
   #unacknowledged = 0
   readonly #stalled = new Emitter<void>()
-  readonly #presence: Timer
+  readonly #heartbeatTimer: Timer
   readonly #offLink: () => void
 
   constructor(
-    private readonly link: Pick<LeaderLink, 'connection' | 'onChange' | 'reconnect'>,
-    private readonly tracker: () => LeaderDesk | null,
+    private readonly link: Pick<LeaderConnection, 'connection' | 'onChange' | 'reconnect'>,
+    private readonly tracker: () => ReportReceiver | null,
     private readonly selfId: string,
     private readonly clock: Clock,
     private readonly logger: Logger,
   ) {
-    this.#presence = clock.every(PRESENCE_MS, () => this.#beat())
+    this.#heartbeatTimer = clock.every(HEARTBEAT_REPORT_MS, () => this.#beat())
     this.#offLink = link.onChange(() => {
-      if (this.#way() !== this.#registeredAt) this.#sendHeartbeats()
+      if (this.#destination() !== this.#registeredAt) this.#sendHeartbeats()
     })
   }
 
@@ -105,7 +105,7 @@ export class Reporter {
         description,
         unregistered: true,
         heard: true,
-        heardMs: this.clock.monotonic(),
+        heartbeatMs: this.clock.monotonic(),
         statuses: [],
       })
     }
@@ -116,7 +116,7 @@ export class Reporter {
     const node = this.#nodes.get(nodeId)
     if (node?.sessionId !== sessionId) return
     node.heard = true
-    node.heardMs = this.clock.monotonic()
+    node.heartbeatMs = this.clock.monotonic()
   }
 
   /** Resolves when the store has all of them. */
@@ -142,14 +142,14 @@ export class Reporter {
     this.#dirty.delete(nodeId)
     this.#fail(node, unavailable('sessionLost', `the session of node ${nodeId} ended`))
     // These are only information for the leader. While there is none, the oldest are dropped.
-    if (this.#closedSessions.length >= GONE_MAX) this.#closedSessions.shift()
+    if (this.#closedSessions.length >= CLOSED_SESSIONS_MAX) this.#closedSessions.shift()
     this.#closedSessions.push(NodeReport.create({ nodeId, sessionId, gone: true }))
-    this.#soon()
+    this.#scheduleSoon()
   }
 
   stop(): void {
     this.#stopped = true
-    this.#presence.cancel()
+    this.#heartbeatTimer.cancel()
     this.#timer?.cancel()
     this.#offLink()
     this.#drop(unavailable('stopped', 'this manager is shutting down'))
@@ -158,10 +158,10 @@ export class Reporter {
 
   #mark(nodeId: string): void {
     this.#dirty.add(nodeId)
-    this.#soon()
+    this.#scheduleSoon()
   }
 
-  #soon(): void {
+  #scheduleSoon(): void {
     this.#schedule(Math.max(0, this.#sentMs + REPORT_MS - this.clock.monotonic()))
   }
 
@@ -176,9 +176,9 @@ export class Reporter {
   }
 
   #sendHeartbeats(): void {
-    const way = this.#way()
-    if (way === null) return
-    this.#registerAt(way)
+    const destination = this.#destination()
+    if (destination === null) return
+    this.#registerAt(destination)
     this.#schedule(0)
     const reports: NodeReport[] = []
     for (const [nodeId, node] of this.#nodes) {
@@ -191,26 +191,26 @@ export class Reporter {
     else {
       this.#unacknowledged = 0
       // The registrations repeat whatever could not be written.
-      ;(way as LeaderDesk).accept(this.selfId, batch).catch(() => this.#failedAt(way))
+      ;(destination as ReportReceiver).accept(this.selfId, batch).catch(() => this.#failedAt(destination))
     }
   }
 
   /** Another leader, or a new stream to it, knows none of our nodes. */
-  #registerAt(way: unknown): void {
-    if (way === this.#registeredAt) return
-    this.#registeredAt = way
+  #registerAt(destination: unknown): void {
+    if (destination === this.#registeredAt) return
+    this.#registeredAt = destination
     for (const [id, node] of this.#nodes) {
       node.unregistered = true
       this.#dirty.add(id)
     }
   }
 
-  #failedAt(way: unknown): void {
-    if (way === this.#registeredAt) this.#registeredAt = null
+  #failedAt(destination: unknown): void {
+    if (destination === this.#registeredAt) this.#registeredAt = null
   }
 
   #silentMs(node: LiveNode): number {
-    return Math.max(0, Math.round(this.clock.monotonic() - node.heardMs))
+    return Math.max(0, Math.round(this.clock.monotonic() - node.heartbeatMs))
   }
 
   #schedule(ms: number): void {
@@ -222,7 +222,7 @@ export class Reporter {
       this.#send().then(
         () => {
           this.#busy = false
-          this.#soon()
+          this.#scheduleSoon()
         },
         (e: unknown) => {
           this.#busy = false
@@ -234,17 +234,17 @@ export class Reporter {
   }
 
   async #send(): Promise<void> {
-    const way = this.#way()
-    if (way === null) throw unavailable('noLeader', 'no leader to report to')
-    this.#registerAt(way)
+    const destination = this.#destination()
+    if (destination === null) throw unavailable('noLeader', 'no leader to report to')
+    this.#registerAt(destination)
     const { batch, settle } = this.#collect()
     this.#sentMs = this.clock.monotonic()
     try {
-      if (way === this.tracker()) await (way as LeaderDesk).accept(this.selfId, batch)
+      if (destination === this.tracker()) await (destination as ReportReceiver).accept(this.selfId, batch)
       else await this.#deliver(batch)
     } catch (e) {
-      this.#failedAt(way)
-      if (way === this.#stream?.call) this.#drop(ShoalError.from(e))
+      this.#failedAt(destination)
+      if (destination === this.#stream?.call) this.#drop(ShoalError.from(e))
       settle(false)
       throw e
     }
@@ -252,7 +252,7 @@ export class Reporter {
   }
 
   /** The local tracker, or the stream to the leader. Its identity shows when the destination has changed. */
-  #way(): unknown {
+  #destination(): unknown {
     const tracker = this.tracker()
     if (tracker) {
       this.#drop(unavailable('leaderMoved', 'this manager is now the leader'))
@@ -283,7 +283,7 @@ export class Reporter {
   #collect(): { batch: ReportBatch; settle: (taken: boolean) => void } {
     const reports = this.#closedSessions.splice(0)
     const gone = reports.length
-    const members: { id: string; node: LiveNode; registered: boolean; statuses: Waiting[] }[] = []
+    const members: { id: string; node: LiveNode; registered: boolean; statuses: PendingStatus[] }[] = []
     let statuses = 0
     for (const id of this.#dirty) {
       if (statuses >= REPORT_MAX) break

@@ -24,7 +24,7 @@ import { BEAT_MS, LOG_BACKLOG, SESSION_BACKLOG } from './options.js'
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
 
 /** The cluster information that every agent receives. */
-export interface ClusterFacts {
+export interface AgentClusterInfo {
   readonly managers: readonly WeightedPeer[]
   readonly trust: Uint8Array
   /** Rises when every node is to renew its certificate. */
@@ -45,9 +45,9 @@ export class Session {
   #renewals = 0
   #ended = false
   /** When the agent's last message came, in ms of the monotonic clock. */
-  lastHeard: number
+  lastHeartbeatMs: number
   /** A message has arrived since the last heartbeat report. */
-  heard = true
+  hasHeartbeat = true
   assignmentsSent = false
   /** The agent opens streams when asked, and says which images it has. */
   isReachable = false
@@ -57,12 +57,12 @@ export class Session {
     private readonly call: Call,
     readonly peer: Peer,
     now: number,
-    /** The epoch (see ClusterFacts) of the root for which this agent was last asked to renew its certificate. */
+    /** The epoch (see AgentClusterInfo) of the root for which this agent was last asked to renew its certificate. */
     public rootEpoch: number,
   ) {
     this.nodeId = peer.nodeId
     this.assignments = new AssignmentSet(peer.nodeId)
-    this.lastHeard = now
+    this.lastHeartbeatMs = now
   }
 
   get ended(): boolean {
@@ -93,15 +93,15 @@ export class Session {
   // ---------------------------------------------------------------- node, managers, certificate
 
   /** `renew`: asks for a new certificate, whatever the agent has. */
-  tellSession(node: Node, facts: ClusterFacts, renew: boolean): void {
+  sendSessionInfo(node: Node, info: AgentClusterInfo, renew: boolean): void {
     if (renew) this.#renewals++
     this.send(
       ManagerMessage.create({
         session: SessionInfo.create({
           sessionId: this.id,
           node,
-          managers: [...facts.managers],
-          rootCa: facts.trust,
+          managers: [...info.managers],
+          rootCa: info.trust,
           beatPeriod: BEAT_MS * 1e6,
           certificateEpoch: this.rootEpoch * 1000 + this.#renewals,
         }),
@@ -121,24 +121,24 @@ export class Session {
   // ---------------------------------------------------------------- assignments and networks
 
   /** Sends the full state: at the start, and after a snapshot has replaced the store's state. */
-  tellAll(view: ReadView, state: NetworkState): void {
+  sendFullState(view: ReadView, state: NetworkState): void {
     const before = [...this.#known]
     this.#networks.clear()
     this.#known.clear()
     this.#changedNetworks.clear()
-    this.#follow(state.meshes(), 1)
+    this.#follow(state.ingressNetworks(), 1)
     for (const task of view.tasksOfNode(this.nodeId)) this.#follow(networksOf(task), 1)
-    this.#tellNetworks(state, new Map())
+    this.#sendNetworks(state, new Map())
     for (const id of before) if (!this.#known.has(id)) this.#withdraw(id)
     this.send(ManagerMessage.create({ assignments: this.assignments.full(view) }))
     this.assignmentsSent = true
   }
 
-  noteTask(old: Task | null, now: Task | null): void {
+  updateTask(old: Task | null, now: Task | null): void {
     const mine = (t: Task | null): Task | null => (t?.nodeId === this.nodeId ? t : null)
     this.#follow(networksOf(mine(now)), 1)
     this.#follow(networksOf(mine(old)), -1)
-    this.assignments.note(old, mine(now))
+    this.assignments.updateTask(old, mine(now))
   }
 
   /** Notes that the mesh's network was made or removed. */
@@ -151,7 +151,7 @@ export class Session {
    * network, for all sessions. Returns whether there were assignments.
    */
   flush(view: ReadView, state: NetworkState, shared: ReadonlyMap<string, ManagerMessage>): boolean {
-    this.#tellNetworks(state, shared)
+    this.#sendNetworks(state, shared)
     const assignments = this.assignments.changes(view)
     if (assignments) this.send(ManagerMessage.create({ assignments }))
     return assignments !== null
@@ -161,7 +161,7 @@ export class Session {
     return this.#networks.keys()
   }
 
-  #tellNetworks(state: NetworkState, shared: ReadonlyMap<string, ManagerMessage>): void {
+  #sendNetworks(state: NetworkState, shared: ReadonlyMap<string, ManagerMessage>): void {
     for (const [id, message] of shared)
       if (this.#known.has(id) && this.#networks.has(id) && !this.#changedNetworks.has(id)) this.send(message)
     const unknown: string[] = []
@@ -218,7 +218,7 @@ export class Session {
     }
   }
 
-  gotLog(chunk: LogChunk): void {
+  handleLogChunk(chunk: LogChunk): void {
     const queue = this.#logs.get(chunk.subscription)
     // The subscription was closed meanwhile.
     if (!queue) return
@@ -245,7 +245,7 @@ export class Session {
     })
   }
 
-  gotImage(answer: ImageAnswer): void {
+  handleImageAnswer(answer: ImageAnswer): void {
     this.#images.get(answer.query)?.(answer)
   }
 }

@@ -32,7 +32,7 @@ export class TaskAvailability {
   /** Only nodes that miss heartbeats. */
   readonly #nodes = new Map<string, NodeHealth>()
 
-  of(taskId: string): Availability {
+  availabilityOf(taskId: string): Availability {
     const entry = this.#tasks.get(taskId)
     if (!entry) return 'removed'
     const { task, condition } = entry
@@ -42,7 +42,7 @@ export class TaskAvailability {
   }
 
   /** `task`: null if it has ended. Returns the other tasks whose availability may have changed. */
-  noteTask(id: string, task: Task | null): Task[] {
+  updateTask(id: string, task: Task | null): Task[] {
     const old = this.#tasks.get(id)
     const serviceId = (task ?? old?.task)?.serviceId
     if (serviceId === undefined) return []
@@ -50,18 +50,18 @@ export class TaskAvailability {
     const hadHealthy = service.healthy.size > 0
     service.healthy.delete(id)
     service.fallback.delete(id)
-    if (old) this.#forget(old.task)
+    if (old) this.#remove(old.task)
     if (task) {
       // A removed task must not return when its replacement restarts, or when its node does.
       const condition = old?.condition === 'removed' ? 'removed' : conditionOf(task, this.#nodes.get(task.nodeId))
-      this.#remember(task, condition === 'lost' && service.healthy.size > 0 ? 'removed' : condition, service)
+      this.#add(task, condition === 'lost' && service.healthy.size > 0 ? 'removed' : condition, service)
     }
     const hasHealthy = service.healthy.size > 0
     const others = hasHealthy === hadHealthy ? [] : [...service.fallback].map((other) => this.#tasks.get(other)!)
     for (const other of hasHealthy ? others : [])
       if (other.condition === 'lost') {
         service.fallback.delete(other.task.id)
-        this.#remember(other.task, 'removed', service)
+        this.#add(other.task, 'removed', service)
       }
     if (hasHealthy || service.fallback.size > 0) this.#services.set(serviceId, service)
     else this.#services.delete(serviceId)
@@ -69,7 +69,7 @@ export class TaskAvailability {
   }
 
   /** Returns the tasks whose availability may have changed. */
-  noteNode(node: Node, isRemoved: boolean): Task[] {
+  updateNode(node: Node, isRemoved: boolean): Task[] {
     const health = isRemoved ? undefined : healthOf(node)
     if (health === this.#nodes.get(node.id)) return []
     if (health) this.#nodes.set(node.id, health)
@@ -77,17 +77,17 @@ export class TaskAvailability {
     // The orchestrator ends the tasks of a removed node next.
     if (isRemoved) return []
     const tasks = [...(this.#tasksOfNode.get(node.id) ?? [])].map((id) => this.#tasks.get(id)!.task)
-    return [...tasks, ...tasks.flatMap((task) => this.noteTask(task.id, task))]
+    return [...tasks, ...tasks.flatMap((task) => this.updateTask(task.id, task))]
   }
 
-  #remember(task: Task, condition: Condition, service: ServiceTasks): void {
+  #add(task: Task, condition: Condition, service: ServiceTasks): void {
     this.#tasks.set(task.id, { task, condition })
     this.#tasksOfNode.set(task.nodeId, (this.#tasksOfNode.get(task.nodeId) ?? new Set<string>()).add(task.id))
     if (condition === 'healthy') service.healthy.add(task.id)
     else if (condition === 'suspect' || condition === 'lost') service.fallback.add(task.id)
   }
 
-  #forget({ id, nodeId }: Task): void {
+  #remove({ id, nodeId }: Task): void {
     this.#tasks.delete(id)
     const ofNode = this.#tasksOfNode.get(nodeId)
     if (ofNode?.delete(id) && ofNode.size === 0) this.#tasksOfNode.delete(nodeId)

@@ -8,22 +8,22 @@ interface Holder {
   /** The sources that were assigned to it. Empty if it has the image, or pulls it from a registry. */
   readonly assigned: readonly string[]
   /** The sources that it reports. A new leader knows only these, and nodes keep the sources that they had. */
-  readonly told: readonly string[]
+  readonly reported: readonly string[]
 }
 
 /**
  * Tracks which nodes have one image, and their sources. A node serves what it has while it still downloads the rest. So
  * each host's link carries the image about once in each direction, however many nodes pull it at a time.
  */
-export class ImageBook {
+export class PeerTracker {
   readonly #holders = new Map<string, Holder>()
 
-  note(nodeId: string, isWhole: boolean, told: readonly string[] = []): void {
+  update(nodeId: string, isWhole: boolean, reported: readonly string[] = []): void {
     const assigned = isWhole ? [] : (this.#holders.get(nodeId)?.assigned ?? [])
-    this.#holders.set(nodeId, { isWhole, assigned, told: isWhole ? [] : told })
+    this.#holders.set(nodeId, { isWhole, assigned, reported: isWhole ? [] : reported })
   }
 
-  forget(nodeId: string): void {
+  remove(nodeId: string): void {
     this.#holders.delete(nodeId)
   }
 
@@ -35,21 +35,21 @@ export class ImageBook {
   /** How many fetches a node serves now, not counting that of `asker`. */
   #load(nodeId: string, asker: string): number {
     let n = 0
-    for (const [id, { assigned, told }] of this.#holders)
-      if (id !== asker && (assigned.length > 0 ? assigned : told).includes(nodeId)) n++
+    for (const [id, { assigned, reported }] of this.#holders)
+      if (id !== asker && (assigned.length > 0 ? assigned : reported).includes(nodeId)) n++
     return n
   }
 
   /** Whether `nodeId` would wait for itself if it waited for `holder`. */
   dependsOn(holder: string, nodeId: string): boolean {
     const seen = new Set<string>()
-    const look = [holder]
-    for (let at = look.pop(); at !== undefined; at = look.pop()) {
+    const stack = [holder]
+    for (let at = stack.pop(); at !== undefined; at = stack.pop()) {
       if (at === nodeId) return true
       if (seen.has(at)) continue
       seen.add(at)
       const known = this.#holders.get(at)
-      if (known) look.push(...known.assigned, ...known.told)
+      if (known) stack.push(...known.assigned, ...known.reported)
     }
     return false
   }
@@ -69,7 +69,7 @@ export class ImageBook {
       .sort((a, b) => a.load - b.load || Number(b.isWhole) - Number(a.isWhole))
     const idle = ranked.filter((c) => c.isWhole && c.load === 0)
     const sources = (idle.length > 0 ? idle.slice(0, SOURCES_MAX) : ranked.slice(0, 1)).map((c) => c.id)
-    this.#holders.set(nodeId, { isWhole: false, assigned: sources, told: this.#holders.get(nodeId)?.told ?? [] })
+    this.#holders.set(nodeId, { isWhole: false, assigned: sources, reported: this.#holders.get(nodeId)?.reported ?? [] })
     const spares = ranked.filter((c) => !sources.includes(c.id)).sort((a, b) => Number(b.isWhole) - Number(a.isWhole))
     return { sources, spares: spares.slice(0, SPARES_MAX).map((c) => c.id) }
   }

@@ -15,38 +15,38 @@ import { callUnary, dialGrpc, type Peer, peerOf, type TlsIdentity, unary } from 
 import { type Clock, isKind, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Dispatcher } from '../dispatcher/index.js'
-import type { LeaderLink } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-link.js'
 import type { Store } from '../store/index.js'
-import { ImageDirectory } from './directory.js'
-import { ANSWER_MS } from './options.js'
+import { ImageSourceSelector } from './directory.js'
+import { QUERY_TIMEOUT_MS } from './options.js'
 import { imagesOfServices } from './service-images.js'
 
-export interface ImageDeskModules {
+export interface ImageLocatorModules {
   readonly store: Store
   readonly clock: Clock
   readonly logger: Logger
   readonly dispatcher: Pick<Dispatcher, 'holds' | 'askImage'>
-  readonly link: Pick<LeaderLink, 'read' | 'call' | 'leading'>
+  readonly link: Pick<LeaderConnection, 'read' | 'call' | 'leading'>
   readonly managerOf: (nodeId: string) => string | null
   readonly identity: () => TlsIdentity
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
 
 /** The timeout of a lookup, in ms: enough to query all nodes, and to choose sources a few times. */
-const FIND_MS = 20_000
+const FIND_TIMEOUT_MS = 20_000
 
 /**
  * Finds the nodes that have an image. Any manager accepts lookups. The leader keeps the records, and each manager
  * queries the nodes whose sessions it holds.
  */
-export class ImageDesk {
-  readonly #directory: ImageDirectory
+export class ImageLocator {
+  readonly #directory: ImageSourceSelector
 
-  constructor(private readonly deps: ImageDeskModules) {
-    this.#directory = new ImageDirectory({
+  constructor(private readonly deps: ImageLocatorModules) {
+    this.#directory = new ImageSourceSelector({
       store: deps.store,
       clock: deps.clock,
-      ask: (nodeIds, query, waitMs) => this.#ask(nodeIds, query, waitMs),
+      ask: (nodeIds, query, waitMs) => this.#queryNodes(nodeIds, query, waitMs),
     })
   }
 
@@ -54,13 +54,13 @@ export class ImageDesk {
   find(request: FindImageRequest): Promise<FindImageResponse> {
     return this.deps.link.read(
       async () => {
-        const { isDone, gaveUp, isLook, ...wish } = request
-        if (isLook) return this.#directory.look(wish)
-        if (!isDone && !gaveUp) return this.#directory.find(wish)
-        this.#directory.done(wish, isDone)
+        const { isDone, gaveUp, isLook, ...lookup } = request
+        if (isLook) return this.#directory.query(lookup)
+        if (!isDone && !gaveUp) return this.#directory.find(lookup)
+        this.#directory.done(lookup, isDone)
         return FindImageResponse.create()
       },
-      (client, signal) => callUnary(client, Images.Find, request, { deadlineMs: FIND_MS, signal }),
+      (client, signal) => callUnary(client, Images.Find, request, { deadlineMs: FIND_TIMEOUT_MS, signal }),
     )
   }
 
@@ -71,7 +71,7 @@ export class ImageDesk {
         this.#directory.permit(request)
         return Empty.create()
       },
-      (client, signal) => callUnary(client, Images.Permit, request, { deadlineMs: FIND_MS, signal }),
+      (client, signal) => callUnary(client, Images.Permit, request, { deadlineMs: FIND_TIMEOUT_MS, signal }),
     )
   }
 
@@ -81,9 +81,9 @@ export class ImageDesk {
       Find: unary(async (request: FindImageRequest, call) => {
         const peer = authorise(peerOf(call), 'any')
         // Another manager forwards a node's lookup, which only the leader serves.
-        const isPassedOn = peer.role === 'manager' && request.nodeId !== ''
-        if (isPassedOn && !link.leading) throw unavailable('notLeader', 'this manager is not the leader')
-        return this.find(isPassedOn ? request : FindImageRequest.create({ ...request, nodeId: peer.nodeId }))
+        const isForwarded = peer.role === 'manager' && request.nodeId !== ''
+        if (isForwarded && !link.leading) throw unavailable('notLeader', 'this manager is not the leader')
+        return this.find(isForwarded ? request : FindImageRequest.create({ ...request, nodeId: peer.nodeId }))
       }),
       Permit: unary(async (request: PermitImageRequest, call) => {
         authorise(peerOf(call), 'manager')
@@ -95,18 +95,18 @@ export class ImageDesk {
         authorise(peerOf(call), 'any')
         return link.read(
           async () => ServiceImagesResponse.create({ references: imagesOfServices(this.deps.store.view()) }),
-          (client, signal) => callUnary(client, Images.ServiceImages, request, { deadlineMs: FIND_MS, signal }),
+          (client, signal) => callUnary(client, Images.ServiceImages, request, { deadlineMs: FIND_TIMEOUT_MS, signal }),
         )
       }),
       Ask: unary(async ({ query, nodeIds, waitMs }: AskNodesRequest, call) => {
         authorise(peerOf(call), 'manager')
-        const answers = query ? await this.#askHere(nodeIds, query, waitMs || ANSWER_MS) : []
+        const answers = query ? await this.#queryLocal(nodeIds, query, waitMs || QUERY_TIMEOUT_MS) : []
         return AskNodesResponse.create({ answers })
       }),
     } as grpc.UntypedServiceImplementation
   }
 
-  async #ask(wanted: readonly string[] | null, query: ImageQuery, waitMs: number): Promise<readonly NodeAnswer[]> {
+  async #queryNodes(wanted: readonly string[] | null, query: ImageQuery, waitMs: number): Promise<readonly NodeAnswer[]> {
     const { store, dispatcher, managerOf } = this.deps
     const nodeIds =
       wanted ??
@@ -121,13 +121,13 @@ export class ImageDesk {
       if (manager !== null) elsewhere.set(manager, [...(elsewhere.get(manager) ?? []), id])
     }
     const answers = await Promise.all([
-      this.#askHere(here, query, waitMs),
-      ...[...elsewhere].map(([manager, ids]) => this.#askThere(manager, ids, query, waitMs)),
+      this.#queryLocal(here, query, waitMs),
+      ...[...elsewhere].map(([manager, ids]) => this.#queryRemote(manager, ids, query, waitMs)),
     ])
     return answers.flat()
   }
 
-  async #askHere(nodeIds: readonly string[], query: ImageQuery, waitMs: number): Promise<NodeAnswer[]> {
+  async #queryLocal(nodeIds: readonly string[], query: ImageQuery, waitMs: number): Promise<NodeAnswer[]> {
     const { dispatcher } = this.deps
     const answers = await Promise.all(
       nodeIds.map(async (nodeId) =>
@@ -138,7 +138,7 @@ export class ImageDesk {
   }
 
   /** Queries the nodes that are connected to another manager. If it does not respond, they count as timed out. */
-  async #askThere(
+  async #queryRemote(
     manager: string,
     nodeIds: string[],
     query: ImageQuery,
@@ -148,7 +148,7 @@ export class ImageDesk {
     if (address === '') return []
     const client = dialGrpc({ address, identity: this.deps.identity() })
     try {
-      const deadlineMs = waitMs + ANSWER_MS
+      const deadlineMs = waitMs + QUERY_TIMEOUT_MS
       return (await callUnary(client, Images.Ask, { query, nodeIds, waitMs }, { deadlineMs })).answers
     } catch (e) {
       this.deps.logger.debug('failed to query manager for images', { manager, error: (e as Error).message })

@@ -10,10 +10,10 @@ import {
 import { type Clock, forbidden, invalid } from '../../common/index.js'
 import { isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
-import { ImageBook } from './book.js'
-import { ANSWER_MS, BOOK_MS, PATIENT_MS, PERMIT_MS, PERMITS_MAX } from './options.js'
+import { PeerTracker } from './book.js'
+import { QUERY_TIMEOUT_MS, PEER_RECORD_TTL_MS, BUSY_NODE_TIMEOUT_MS, PERMIT_MS, PERMITS_MAX } from './options.js'
 
-export interface DirectoryModules {
+export interface SourceSelectorModules {
   readonly store: Store
   readonly clock: Clock
   /**
@@ -24,7 +24,7 @@ export interface DirectoryModules {
 }
 
 /** A node's request to locate an image. */
-export interface Wish {
+export interface ImageLookup {
   readonly nodeId: string
   readonly reference: string
   readonly avoid: readonly string[]
@@ -36,7 +36,7 @@ export interface Wish {
 }
 
 interface Entry {
-  readonly peers: ImageBook
+  readonly peers: PeerTracker
   /**
    * Whether a registry is known to have the image. Nodes that have it know that, and so do those that get it from them.
    * Null if no node has it, so that it comes from a registry.
@@ -46,7 +46,7 @@ interface Entry {
 }
 
 /** A lookup waits for busy nodes only once, so that the requesting node gets a response in time. */
-interface Patience {
+interface WaitBudget {
   isLeft: boolean
 }
 
@@ -54,45 +54,45 @@ interface Patience {
 const ROUNDS_MAX = 8
 
 /** On the leader: tracks which nodes have which image, and selects the sources for each node. */
-export class ImageDirectory {
+export class ImageSourceSelector {
   /** The records, by the digest of the manifest or index. */
   readonly #entries = new Map<string, Entry>()
-  readonly #looking = new Map<string, Promise<readonly NodeAnswer[]>>()
+  readonly #queries = new Map<string, Promise<readonly NodeAnswer[]>>()
   /** From node and reference to the end of the permission, in ms of the monotonic clock. */
   readonly #permits = new Map<string, number>()
 
-  constructor(private readonly deps: DirectoryModules) {}
+  constructor(private readonly deps: SourceSelectorModules) {}
 
   /** @throws forbidden `notManager` if no task of a worker needs the image */
-  async find(wish: Wish): Promise<FindImageResponse> {
-    this.#admit(wish)
-    this.#forgetOld()
-    const named = digestIn(wish.reference) || wish.digest
-    const patience = { isLeft: true }
-    if (named !== '' && this.#entries.get(named)?.peers.hasOthers(wish.nodeId)) {
-      const known = await this.#choose(wish, named, patience)
+  async find(lookup: ImageLookup): Promise<FindImageResponse> {
+    this.#authorize(lookup)
+    this.#evictExpired()
+    const named = digestIn(lookup.reference) || lookup.digest
+    const budget = { isLeft: true }
+    if (named !== '' && this.#entries.get(named)?.peers.hasOthers(lookup.nodeId)) {
+      const known = await this.#choose(lookup, named, budget)
       if (known.digest !== '') return known
     }
-    const answers = await this.#look(wish.reference, named, patience)
+    const answers = await this.#sharedQuery(lookup.reference, named, budget)
     const digest = named || (latest(answers)?.digest ?? '')
     // A registry may give another image under this name to the next node that asks.
     if (digest === '') return FindImageResponse.create()
     const entry = this.#entry(digest)
-    for (const { nodeId, answer } of answers) if (answer?.digest === digest) note(entry, nodeId, answer)
-    return this.#choose(wish, digest, patience)
+    for (const { nodeId, answer } of answers) if (answer?.digest === digest) recordAnswer(entry, nodeId, answer)
+    return this.#choose(lookup, digest, budget)
   }
 
   /** Returns the image that nodes have under a name, without assigning sources. */
-  async look(wish: Wish): Promise<FindImageResponse> {
-    this.#admit(wish)
-    const best = latest(await this.#look(wish.reference, digestIn(wish.reference), { isLeft: true }))
+  async query(lookup: ImageLookup): Promise<FindImageResponse> {
+    this.#authorize(lookup)
+    const best = latest(await this.#sharedQuery(lookup.reference, digestIn(lookup.reference), { isLeft: true }))
     return FindImageResponse.create({ digest: best?.digest ?? '', isPublished: best?.isPublished ?? false })
   }
 
-  done({ nodeId, digest }: Wish, hasIt: boolean): void {
+  done({ nodeId, digest }: ImageLookup, hasIt: boolean): void {
     const entry = this.#entries.get(digest)
-    if (hasIt) entry?.peers.note(nodeId, true)
-    else entry?.peers.forget(nodeId)
+    if (hasIt) entry?.peers.update(nodeId, true)
+    else entry?.peers.remove(nodeId)
   }
 
   permit({ reference, nodeIds }: PermitImageRequest): void {
@@ -105,7 +105,7 @@ export class ImageDirectory {
     }
   }
 
-  #admit({ nodeId, reference }: Wish): void {
+  #authorize({ nodeId, reference }: ImageLookup): void {
     if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.deps.store.view()
     const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.deps.clock.monotonic()
@@ -114,43 +114,43 @@ export class ImageDirectory {
     throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
   }
 
-  async #choose({ nodeId, reference, avoid }: Wish, digest: string, patience: Patience): Promise<FindImageResponse> {
+  async #choose({ nodeId, reference, avoid }: ImageLookup, digest: string, budget: WaitBudget): Promise<FindImageResponse> {
     const entry = this.#entry(digest)
-    const shunned = new Set(avoid)
+    const excluded = new Set(avoid)
     const busy = new Set<string>()
-    let waitMs = ANSWER_MS
+    let waitMs = QUERY_TIMEOUT_MS
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      const { sources, spares } = entry.peers.assign(nodeId, new Set([...shunned, ...busy]))
+      const { sources, spares } = entry.peers.assign(nodeId, new Set([...excluded, ...busy]))
       if (sources.length === 0) {
-        if (busy.size === 0 || !patience.isLeft) break
-        patience.isLeft = false
-        waitMs = PATIENT_MS
+        if (busy.size === 0 || !budget.isLeft) break
+        budget.isLeft = false
+        waitMs = BUSY_NODE_TIMEOUT_MS
         busy.clear()
         continue
       }
       const asked = [...sources, ...spares]
       const query = ImageQuery.create({ reference, digest, askerIds: [nodeId] })
       const answers = new Map((await this.deps.ask(asked, query, waitMs)).map((a) => [a.nodeId, a.answer]))
-      waitMs = ANSWER_MS
+      waitMs = QUERY_TIMEOUT_MS
       const having = new Map<string, ImageAnswer>()
       for (const id of asked) {
         const answer = answers.get(id)
         if (answer === null) busy.add(id)
         else if (answer?.digest === digest) {
           having.set(id, answer)
-          note(entry, id, answer)
+          recordAnswer(entry, id, answer)
         } else {
-          entry.peers.forget(id)
-          shunned.add(id)
+          entry.peers.remove(id)
+          excluded.add(id)
         }
       }
       // What the nodes said of their own sources may show that one of them waits for this node.
-      const told = asked.filter((id) => having.has(id) && !entry.peers.dependsOn(id, nodeId))
-      if (!told.some((id) => sources.includes(id))) continue
+      const confirmed = asked.filter((id) => having.has(id) && !entry.peers.dependsOn(id, nodeId))
+      if (!confirmed.some((id) => sources.includes(id))) continue
       return FindImageResponse.create({
         digest,
         isPublished: entry.isPublished ?? true,
-        sources: told.map((id) => this.#source(id, having.get(id)!, spares.includes(id))),
+        sources: confirmed.map((id) => this.#source(id, having.get(id)!, spares.includes(id))),
       })
     }
     return FindImageResponse.create()
@@ -164,45 +164,45 @@ export class ImageDirectory {
   }
 
   /** Concurrent queries for the same image share the responses. */
-  async #look(reference: string, digest: string, patience: Patience): Promise<readonly NodeAnswer[]> {
+  async #sharedQuery(reference: string, digest: string, budget: WaitBudget): Promise<readonly NodeAnswer[]> {
     const key = `${reference} ${digest}`
-    const before = await this.#looking.get(key)
+    const before = await this.#queries.get(key)
     // That query began before this one: its hits are valid, but its misses may be stale.
     if (before && digest !== '' && before.some((a) => a.answer?.digest === digest)) return before
-    const known = this.#looking.get(key)
+    const known = this.#queries.get(key)
     if (known) return known
     const query = ImageQuery.create({ reference, digest })
-    const looking = this.#askAll(query, patience).finally(() => this.#looking.delete(key))
-    this.#looking.set(key, looking)
-    return looking
+    const pending = this.#queryAll(query, budget).finally(() => this.#queries.delete(key))
+    this.#queries.set(key, pending)
+    return pending
   }
 
   /** Waits for a busy node, unless another one has all that is wanted. */
-  async #askAll(query: ImageQuery, patience: Patience): Promise<readonly NodeAnswer[]> {
-    const answers = await this.deps.ask(null, query, ANSWER_MS)
+  async #queryAll(query: ImageQuery, budget: WaitBudget): Promise<readonly NodeAnswer[]> {
+    const answers = await this.deps.ask(null, query, QUERY_TIMEOUT_MS)
     const busy = answers.filter((a) => !a.answer).map((a) => a.nodeId)
     const isKnown = query.digest !== '' && answers.some((a) => a.answer?.isWhole && a.answer.digest === query.digest)
-    if (isKnown || busy.length === 0 || !patience.isLeft) return answers
-    patience.isLeft = false
-    return [...answers, ...(await this.deps.ask(busy, query, PATIENT_MS))]
+    if (isKnown || busy.length === 0 || !budget.isLeft) return answers
+    budget.isLeft = false
+    return [...answers, ...(await this.deps.ask(busy, query, BUSY_NODE_TIMEOUT_MS))]
   }
 
   #entry(digest: string): Entry {
     const usedMs = this.deps.clock.monotonic()
-    const entry = this.#entries.get(digest) ?? { peers: new ImageBook(), isPublished: null, usedMs }
+    const entry = this.#entries.get(digest) ?? { peers: new PeerTracker(), isPublished: null, usedMs }
     entry.usedMs = usedMs
     this.#entries.set(digest, entry)
     return entry
   }
 
-  #forgetOld(): void {
-    const oldest = this.deps.clock.monotonic() - BOOK_MS
+  #evictExpired(): void {
+    const oldest = this.deps.clock.monotonic() - PEER_RECORD_TTL_MS
     for (const [digest, { usedMs }] of this.#entries) if (usedMs < oldest) this.#entries.delete(digest)
   }
 }
 
-function note(entry: Entry, nodeId: string, { isWhole, isPublished, fromIds }: ImageAnswer): void {
-  entry.peers.note(nodeId, isWhole, fromIds)
+function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, fromIds }: ImageAnswer): void {
+  entry.peers.update(nodeId, isWhole, fromIds)
   // A node that pulls from peers has this information from them.
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }

@@ -1,12 +1,12 @@
 /** How long a node may take to say whether it has an image before others are asked in its place, in ms. */
-export const ANSWER_MS = 2_000
+export const QUERY_TIMEOUT_MS = 2_000
 /**
  * The same if there is no other node to ask. Such a node is busy, and perhaps the only one that has the image. If it is
  * gone, its session ends within this time.
  */
-export const PATIENT_MS = 6_000
+export const BUSY_NODE_TIMEOUT_MS = 6_000
 /** How long an image's records are retained after the last lookup, in ms. After that, all nodes are queried again. */
-export const BOOK_MS = 5 * 60_000
+export const PEER_RECORD_TTL_MS = 5 * 60_000
 /** How long a permission to fetch an image lasts, in ms. */
 export const PERMIT_MS = 60 * 60_000
 /** How many images nodes may fetch that none of their tasks needs. */

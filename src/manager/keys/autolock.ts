@@ -12,7 +12,7 @@ import { NODE_KEY } from './node-key.js'
  * The node's key is encrypted with a key derived from the data key, so no crash can separate the two. Another unlock
  * key does not change the data key, and before a data key is replaced, the node's key is stored in plaintext.
  */
-export class AutolockKeeper {
+export class AutolockReconciler {
   #wrapped: string
   #wanted = ''
   /** Whether the node's key is encrypted. Null if that is not known, since the last start may have been interrupted. */
@@ -37,9 +37,9 @@ export class AutolockKeeper {
    */
   start(): void {
     this.#stop = this.store.onCommit((commit) => {
-      if (commit.reset || commit.events.some((e) => e.kind === 'cluster')) this.#follow()
+      if (commit.reset || commit.events.some((e) => e.kind === 'cluster')) this.#reconcile()
     })
-    this.#follow()
+    this.#reconcile()
   }
 
   /**
@@ -57,7 +57,7 @@ export class AutolockKeeper {
     await this.#running
   }
 
-  #follow(): void {
+  #reconcile(): void {
     const cluster = this.store.view().cluster()
     if (!cluster) return
     this.#wanted = hex(cluster.unlockKey)

@@ -13,7 +13,7 @@ import { LogCursor } from './cursor.js'
 import { inTimeOrder } from './time-order.js'
 
 /** How many batches of lines may wait for the reader. With more, the nodes are slowed down. */
-const UNREAD = 64
+const BUFFERED_BATCHES_MAX = 64
 /** How long existing lines are collected to be sorted by time, in ms. Without `follow` the wait ends with the last node. */
 const SORT_WINDOW_MS = 5_000
 const FOLLOW_SORT_WINDOW_MS = 500
@@ -51,17 +51,17 @@ export class LogBroker {
     setMaxListeners(0, end.signal) // each subscription listens
     const stopped = (): void => end.abort(signal.reason)
     signal.addEventListener('abort', stopped, { once: true })
-    const channel = new Channel<ServiceLogsResponse>(UNREAD)
+    const channel = new Channel<ServiceLogsResponse>(BUFFERED_BATCHES_MAX)
     end.signal.addEventListener('abort', () => channel.close(), { once: true })
-    const asked = new Set<string>()
+    const subscribed = new Set<string>()
     let open = 0
-    const ask = (tasks: readonly Task[], from: LogRequest): void => {
+    const subscribe = (tasks: readonly Task[], from: LogRequest): void => {
       const groups = new Map<string, { nodeId: string; isPast: boolean; ids: string[] }>()
       for (const t of tasks) {
-        if (asked.has(t.id) || t.nodeId === '' || stateOf(t) < TaskState.TASK_ASSIGNED) continue
+        if (subscribed.has(t.id) || t.nodeId === '' || stateOf(t) < TaskState.TASK_ASSIGNED) continue
         // A follower asks once the task has started. Others ask now, since the node may be ahead of its last report.
         if (options.follow && !hasStarted(t)) continue
-        asked.add(t.id)
+        subscribed.add(t.id)
         const isPast = isReplaced(t) && !request.taskIds.includes(t.id)
         const key = `${t.nodeId} ${isPast}`
         const group = groups.get(key) ?? { nodeId: t.nodeId, isPast, ids: [] }
@@ -97,11 +97,11 @@ export class LogBroker {
     const stop = store.onCommit((commit) => {
       if (!options.follow) return
       const events = commit.events.flatMap((e) => (e.kind === 'task' && e.action !== 'remove' ? [e.object] : []))
-      ask(events.filter(wanted), later)
+      subscribe(events.filter(wanted), later)
     })
     try {
       if (signal.aborted) return
-      ask(first, options)
+      subscribe(first, options)
       if (open === 0 && !options.follow) return
       yield* inTimeOrder(channel, { clock, windowMs: options.follow ? FOLLOW_SORT_WINDOW_MS : SORT_WINDOW_MS })
     } finally {
@@ -113,7 +113,7 @@ export class LogBroker {
 
   /** Runs `shoal network doctor` on each node. Each yields one line: its findings, or why it failed. */
   async *#examine(options: LogRequest, signal: AbortSignal): AsyncGenerator<ServiceLogsResponse> {
-    const channel = new Channel<ServiceLogsResponse>(UNREAD)
+    const channel = new Channel<ServiceLogsResponse>(BUFFERED_BATCHES_MAX)
     const nodes = this.modules.store.view().list('node')
     void Promise.all(nodes.map((n) => this.#pump(n.id, options, channel, signal))).then(() => channel.close())
     yield* channel

@@ -30,7 +30,7 @@ export async function writePlanned<W extends PlannedWrite>(
 }
 
 /** Writes into a task's status why it stays in this state. If it has left it, there is nothing to write. */
-export const writeReason =
+export const writePendingReason =
   (waiting: { readonly taskId: string; readonly state: TaskState; readonly reason: string; readonly nowMs: number }) =>
   (tx: Transaction): boolean => {
     const { taskId, state, reason, nowMs } = waiting

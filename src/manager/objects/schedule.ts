@@ -8,24 +8,24 @@ const DAY_MS = 24 * HOUR_MS
  * How far back to look for the last due time, the nearest first. A schedule of each minute has half a million due times
  * a year.
  */
-const LOOKS_MS = [HOUR_MS, DAY_MS, 32 * DAY_MS, 400 * DAY_MS, Number.POSITIVE_INFINITY]
+const LOOKBACK_WINDOWS_MS = [HOUR_MS, DAY_MS, 32 * DAY_MS, 400 * DAY_MS, Number.POSITIVE_INFINITY]
 /**
  * The form of a schedule: five fields, or a word that stands for them. The library accepts more, such as seconds and
  * dates.
  */
 const FORM = /^(@[a-z]+|\S+(\s+\S+){4})$/i
 
-const bad = (message: string): ShoalError => invalid('badSchedule', message)
+const badSchedule = (message: string): ShoalError => invalid('badSchedule', message)
 
-function read({ cron, timeZone }: Schedule): Cron {
+function parseCron({ cron, timeZone }: Schedule): Cron {
   if (!FORM.test(cron.trim()))
-    throw bad(
+    throw badSchedule(
       `schedule "${cron}": give minute, hour, day of month, month and day of week, as in "0 3 * * *", or @hourly, @daily, @weekly, @monthly, @yearly`,
     )
   try {
     return new Cron(cron.trim(), { timezone: timeZone || 'UTC', mode: '5-part', paused: true })
   } catch (e) {
-    throw bad(`schedule "${cron}": ${(e as Error).message.replace(/^\w+: /, '')}`)
+    throw badSchedule(`schedule "${cron}": ${(e as Error).message.replace(/^\w+: /, '')}`)
   }
 }
 
@@ -35,22 +35,22 @@ export function checkSchedule(schedule: Schedule, nowMs: number): void {
   try {
     new Intl.DateTimeFormat('en', { timeZone: timeZone || 'UTC' })
   } catch {
-    throw bad(`time zone "${timeZone}" is not known: use a name such as Europe/Berlin or UTC`)
+    throw badSchedule(`time zone "${timeZone}" is not known: use a name such as Europe/Berlin or UTC`)
   }
-  if (catchUp < 0) throw bad('the catch-up window cannot be negative')
-  if (nextDue(schedule, nowMs) === null) throw bad(`schedule "${cron}" is never due: there is no such day`)
+  if (catchUp < 0) throw badSchedule('the catch-up window cannot be negative')
+  if (nextDue(schedule, nowMs) === null) throw badSchedule(`schedule "${cron}" is never due: there is no such day`)
 }
 
 /** The first due time after `afterMs`, in ms of the wall clock; null if there is none any more. */
 export const nextDue = (schedule: Schedule, afterMs: number): number | null =>
-  read(schedule).nextRun(new Date(afterMs))?.getTime() ?? null
+  parseCron(schedule).nextRun(new Date(afterMs))?.getTime() ?? null
 
 /** The last due time between `firstMs`, which is a due time itself, and `nowMs`. */
 export function lastDue(schedule: Schedule, firstMs: number, nowMs: number): number {
-  const cron = read(schedule)
-  for (const look of LOOKS_MS) {
+  const cron = parseCron(schedule)
+  for (const windowMs of LOOKBACK_WINDOWS_MS) {
     let last: number | null = null
-    let at = Math.max(firstMs - 1, nowMs - look)
+    let at = Math.max(firstMs - 1, nowMs - windowMs)
     for (;;) {
       const due = cron.nextRun(new Date(at))?.getTime() ?? Number.POSITIVE_INFINITY
       if (due > nowMs) break

@@ -41,7 +41,7 @@ export const networksOf = (spec: ServiceSpec | null): readonly NetworkAttachment
   spec?.task?.networks.length ? spec.task.networks : (spec?.networks ?? [])
 
 /** The status of a task that is allocated and waits for a node. */
-export const AWAITS_NODE = { state: TaskState.TASK_PENDING, message: 'pending task scheduling' } as const
+export const PENDING_STATUS = { state: TaskState.TASK_PENDING, message: 'pending task scheduling' } as const
 
 /** Those of the ports that the routing mesh publishes. */
 export const ingressPortsOf = (ports: readonly PortConfig[] | undefined): readonly PortConfig[] =>

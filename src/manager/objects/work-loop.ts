@@ -6,7 +6,7 @@ import type { Logger } from '../../common/log.js'
 const RETRY_MAX_MS = 2_000
 const RETRY_MIN_MS = 50
 /** How long to wait, in ms, before a pass that tries again what the last one could not do. */
-const AGAIN_MS = 10
+const REQUEUE_DELAY_MS = 10
 
 /**
  * Runs reconciliation passes one at a time. A kick during a pass queues another, so changes that arrive while writes
@@ -18,8 +18,8 @@ export class WorkLoop {
   #stopped = false
   #retry: Timer | null = null
   #failures = 0
-  #unfollow: (() => void) | null = null
-  #readAgain: () => void = () => {}
+  #stopWatch: (() => void) | null = null
+  #resync: () => void = () => {}
 
   constructor(
     private readonly pass: () => Promise<void>,
@@ -37,9 +37,9 @@ export class WorkLoop {
    * For a pass whose plan conflicted with a write in flight: queues the next pass after a short delay. Without it the
    * pass would spin on the same state for ever, since no timer or message is handled between microtasks.
    */
-  again(): void {
+  requeue(): void {
     this.#kicked = true
-    if (!this.#stopped) this.#later(AGAIN_MS)
+    if (!this.#stopped) this.#later(REQUEUE_DELAY_MS)
   }
 
   /**
@@ -54,15 +54,15 @@ export class WorkLoop {
     read: (view: View) => void,
     onCommit: (commit: Commit) => void,
   ): void {
-    this.#readAgain = () => read(store.view())
-    const { view, stop } = store.viewAndWatch((commit) => (commit.reset ? this.#readAgain() : onCommit(commit)))
-    this.#unfollow = stop
+    this.#resync = () => read(store.view())
+    const { view, stop } = store.viewAndWatch((commit) => (commit.reset ? this.#resync() : onCommit(commit)))
+    this.#stopWatch = stop
     read(view)
   }
 
   /** Starts no further pass, and resolves when the present one is over. */
   async stop(): Promise<void> {
-    this.#unfollow?.()
+    this.#stopWatch?.()
     this.#stopped = true
     this.#retry?.cancel()
     await this.#running
@@ -96,7 +96,7 @@ export class WorkLoop {
       stack: error.stack,
       delayMs: delay,
     })
-    this.#readAgain()
+    this.#resync()
     this.#later(delay)
   }
 

@@ -47,27 +47,27 @@ function isLeftToUpdate(service: Service | null): boolean {
 }
 
 /** Sets a terminal state from the manager's side, if the task still occupies its node. */
-const giveUp =
+const terminate =
   (
     taskId: string,
     nowMs: number,
     why: Pick<TaskStatus, 'state' | 'message' | 'err'>,
-    isMeant = (_: Task) => true,
+    applies = (_: Task) => true,
   ): Unit =>
   (tx) => {
     const task = tx.get('task', taskId)
-    if (task === null || task.status === null || !holdsNode(task) || !isMeant(task)) return
+    if (task === null || task.status === null || !holdsNode(task) || !applies(task)) return
     const now = timestamp(nowMs)
     tx.update('task', { ...task, status: { ...task.status, ...why, timestamp: now, appliedAt: now } })
   }
 
 /** Rejects the task. The orchestrator decides about its desired state, and replaces it as its restart policy says. */
 export const reject = (taskId: string, nowMs: number): Unit =>
-  giveUp(taskId, nowMs, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
+  terminate(taskId, nowMs, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
 
 /** Orphans a task whose node was removed, or has been down so long that its addresses are reclaimed. */
 export const orphan = (taskId: string, nowMs: number): Unit =>
-  giveUp(taskId, nowMs, {
+  terminate(taskId, nowMs, {
     state: TaskState.TASK_ORPHANED,
     message: 'task orphaned',
     err: 'its node was removed or has been down for a day',

@@ -96,7 +96,7 @@ export class ServiceDraft {
   }
 
   /** The order in which a live task is replaced in its slot; null if it stays. */
-  leaves(task: Task): UpdateOrder | null {
+  evictionOrder(task: Task): UpdateOrder | null {
     if (isTerminal(task)) return null
     const node = this.node(task.nodeId)
     if (holdsNode(task) && isLostNode(node)) return UpdateOrder.STOP_FIRST
@@ -261,7 +261,7 @@ function setDesired(
  * The tasks that occupy a slot: those with desired state running. If there are none, the newest one if its restarts are
  * exhausted: such a slot is not free. Tasks that are being removed do not count.
  */
-export function standing(
+export function currentTasks(
   slot: readonly Task[],
   usedUp: (task: Task, slot: readonly Task[]) => boolean,
 ): readonly Task[] {
@@ -278,10 +278,10 @@ export function standing(
 export function planDuplicates(draft: ServiceDraft): void {
   for (const slot of [...draft.slots.values()]) {
     if (slot.length < 2) continue
-    const rivals = slot.filter((t) => isWanted(t) && !isTerminal(t) && !draft.isDirty(t) && draft.leaves(t) === null)
-    if (rivals.length < 2) continue
-    const best = rivals.reduce((a, b) => (stateOf(b) > stateOf(a) ? b : a))
-    for (const task of rivals) if (task !== best) draft.setDesired(task, State.TASK_SHUTDOWN)
+    const duplicates = slot.filter((t) => isWanted(t) && !isTerminal(t) && !draft.isDirty(t) && draft.evictionOrder(t) === null)
+    if (duplicates.length < 2) continue
+    const best = duplicates.reduce((a, b) => (stateOf(b) > stateOf(a) ? b : a))
+    for (const task of duplicates) if (task !== best) draft.setDesired(task, State.TASK_SHUTDOWN)
   }
 }
 

@@ -2,8 +2,8 @@ import type { Node } from '#proto'
 import { NodeAvailability, TaskState } from '#proto'
 import { isInvalidNode, isTerminal, isWanted, stateOf } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
-import { type ServiceDraft, standing } from './draft.js'
-import { planRestarts, usedUp } from './restart.js'
+import { type ServiceDraft, currentTasks } from './draft.js'
+import { planRestarts, restartsExhausted } from './restart.js'
 
 /** Whether a global service or job is to run on the node. */
 export const isEligible = (node: Node, draft: ServiceDraft): boolean =>
@@ -20,14 +20,14 @@ export function planGlobal(draft: ServiceDraft, nodes: readonly Node[]): readonl
     if (!eligible.has(nodeId))
       for (const task of slot) if (isWanted(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   planRestarts(draft)
-  const isUsedUp = usedUp(draft)
+  const isUsedUp = restartsExhausted(draft)
   for (const node of eligible.values()) {
     if (node.spec?.availability !== NodeAvailability.ACTIVE || draft.isHalted(node.id)) continue
-    const stands = standing(
+    const current = currentTasks(
       draft.slot(node.id),
       (task, slot) => isTerminal(task) && endedHere(task) && isUsedUp(task, slot),
     )
-    if (stands.length === 0) draft.fill(node.id)
+    if (current.length === 0) draft.fill(node.id)
   }
   return [...eligible.keys()].filter((id) => draft.slot(id).length > 0 && !draft.isHalted(id))
 }

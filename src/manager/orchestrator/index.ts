@@ -5,12 +5,12 @@ import { Scheduler } from '../scheduler/index.js'
 import type { Store } from '../store/contract.js'
 import { Orchestrator } from './orchestrator.js'
 
-export { beginRun, newIteration, runUnderWay } from './job-run.js'
+export { beginRun, newIteration, activeRun } from './job-run.js'
 export { isDirty, newTask } from './new-task.js'
 export { Orchestrator } from './orchestrator.js'
 export { planService } from './plan.js'
 export { replacementOrder } from './update-rules.js'
-export { newUpdateMemory } from './updater.js'
+export { newUpdateProgress } from './updater.js'
 
 /**
  * Starts the leader's orchestrator, allocator and scheduler, which communicate only through the store. Start it when
@@ -22,16 +22,16 @@ export function startOrchestration(modules: {
   readonly rng: Rng
   readonly logger: Logger
 }): { stop(): Promise<void> } {
-  const part = (component: string) => ({ ...modules, logger: modules.logger.child({ component }) })
-  const parts = [
-    new Allocator(part('allocator')),
-    new Scheduler(part('scheduler')),
-    new Orchestrator(part('orchestrator')),
+  const depsFor = (component: string) => ({ ...modules, logger: modules.logger.child({ component }) })
+  const components = [
+    new Allocator(depsFor('allocator')),
+    new Scheduler(depsFor('scheduler')),
+    new Orchestrator(depsFor('orchestrator')),
   ]
-  for (const p of parts) p.start()
+  for (const p of components) p.start()
   return {
     async stop() {
-      for (const p of [...parts].reverse()) await p.stop()
+      for (const p of [...components].reverse()) await p.stop()
     },
   }
 }

@@ -4,7 +4,7 @@ import { matchesConstraints } from '../scheduler/index.js'
 import type { ServiceDraft } from './draft.js'
 
 /** How many runs of a schedule a service remembers. */
-const RUNS_KEPT = 20
+const RUN_HISTORY_LIMIT = 20
 /** A run may begin this late, in ms, since leaders change and hosts are busy. */
 const GRACE_MS = 60_000
 
@@ -46,14 +46,14 @@ export function beginRun(
     due: dueMs === null ? null : timestamp(dueMs),
     started: timestamp(nowMs),
   })
-  return { ...iteration, next: status.next, runs: kept([...ended(status, JobResult.RUN_REPLACED, nowMs).runs, run]) }
+  return { ...iteration, next: status.next, runs: trimHistory([...ended(status, JobResult.RUN_REPLACED, nowMs).runs, run]) }
 }
 
 /** The run that has not ended yet; null if there is none. */
-export const runUnderWay = (status: JobStatus | null): JobRun | null =>
+export const activeRun = (status: JobStatus | null): JobRun | null =>
   status?.runs.find((r) => r.result === JobResult.RUN_UNDER_WAY) ?? null
 
-const kept = (runs: readonly JobRun[]): JobRun[] => runs.slice(-RUNS_KEPT)
+const trimHistory = (runs: readonly JobRun[]): JobRun[] => runs.slice(-RUN_HISTORY_LIMIT)
 
 const ended = (status: JobStatus, result: JobResult, nowMs: number): JobStatus => ({
   ...status,
@@ -73,12 +73,12 @@ export function planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: 
   const nextMs = millis(status.next)
   const isDue = status.next !== null && nextMs <= nowMs
   const isReplaced = isDue && schedule.overlap === Overlap.OVERLAP_REPLACE
-  if (runUnderWay(status) !== null && !isReplaced) {
+  if (activeRun(status) !== null && !isReplaced) {
     const outcome = plan()
     if (outcome !== 'open')
       status = ended(status, outcome === 'complete' ? JobResult.RUN_COMPLETE : JobResult.RUN_FAILED, nowMs)
   }
-  const isBusy = runUnderWay(status) !== null
+  const isBusy = activeRun(status) !== null
   if (isDue && !(isBusy && schedule.overlap === Overlap.OVERLAP_WAIT)) {
     const dueMs = lastDue(schedule, nextMs, nowMs)
     const mayBegin =
@@ -86,7 +86,7 @@ export function planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: 
     if (mayBegin && (!isBusy || isReplaced)) status = beginRun(status, nodes, spec, { nowMs, dueMs })
     else {
       const result = mayBegin ? JobResult.RUN_SKIPPED : JobResult.RUN_MISSED
-      status = { ...status, runs: kept([...status.runs, JobRun.create({ due: timestamp(dueMs), result })]) }
+      status = { ...status, runs: trimHistory([...status.runs, JobRun.create({ due: timestamp(dueMs), result })]) }
     }
     const following = nextDue(schedule, nowMs)
     status = { ...status, next: following === null ? null : timestamp(following) }

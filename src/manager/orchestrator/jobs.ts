@@ -4,7 +4,7 @@ import { isTerminal, isWanted, millis, stateOf } from '../objects/index.js'
 import type { ServiceDraft } from './draft.js'
 import { isEligible } from './global.js'
 import type { Outcome } from './job-run.js'
-import { planRestarts, usedUp } from './restart.js'
+import { planRestarts, restartsExhausted } from './restart.js'
 
 const iterationOf = (draft: ServiceDraft): number => draft.service.jobStatus?.jobIteration ?? 0
 const isCurrent = (draft: ServiceDraft, task: Task): boolean => (task.jobIteration?.index ?? 0) === iterationOf(draft)
@@ -17,13 +17,13 @@ function planOldIterations(draft: ServiceDraft): void {
 type Progress = 'open' | 'active' | 'complete' | 'exhausted'
 
 /** The outcome of a job, from the progress of its slots. A job without slots has failed, since nothing ran. */
-function outcomeOfAll(places: readonly Progress[]): Outcome {
-  if (places.some((p) => p === 'open' || p === 'active')) return 'open'
-  return places.length > 0 && places.every((p) => p === 'complete') ? 'complete' : 'failed'
+function outcomeOfAll(slots: readonly Progress[]): Outcome {
+  if (slots.some((p) => p === 'open' || p === 'active')) return 'open'
+  return slots.length > 0 && slots.every((p) => p === 'complete') ? 'complete' : 'failed'
 }
 
 /** How far a slot has come in the present iteration. */
-function progressOf(draft: ServiceDraft, slot: readonly Task[], isUsedUp: ReturnType<typeof usedUp>): Progress {
+function progressOf(draft: ServiceDraft, slot: readonly Task[], isUsedUp: ReturnType<typeof restartsExhausted>): Progress {
   const current = slot.filter((t) => isCurrent(draft, t) && t.desiredState !== TaskState.TASK_REMOVE)
   if (current.some((t) => stateOf(t) === TaskState.TASK_COMPLETE)) return 'complete'
   if (current.some((t) => isWanted(t) && !isTerminal(t))) return 'active'
@@ -45,22 +45,22 @@ export function planReplicatedJob(draft: ServiceDraft): Outcome {
   const concurrent = job?.maxConcurrent || total
   planOldIterations(draft)
   planRestarts(draft)
-  const isUsedUp = usedUp(draft)
+  const isUsedUp = restartsExhausted(draft)
   const open: string[] = []
-  const places: Progress[] = []
+  const slots: Progress[] = []
   for (let number = 0; number < total; number++) {
     const key = String(number)
     const isHalted = draft.isHalted(key)
     const progress = isHalted ? 'open' : progressOf(draft, draft.slot(key), isUsedUp)
-    places.push(progress)
+    slots.push(progress)
     if (progress === 'open' && !isHalted) open.push(key)
   }
-  const active = places.filter((p) => p === 'active').length
+  const active = slots.filter((p) => p === 'active').length
   for (const [key, slot] of [...draft.slots])
     if (Number(key) >= total) for (const task of [...slot]) draft.setDesired(task, TaskState.TASK_REMOVE)
   for (const key of open.slice(0, Math.max(0, concurrent - active)))
     draft.create({ key, desiredState: TaskState.TASK_COMPLETE })
-  return total === 0 ? 'complete' : outcomeOfAll(places)
+  return total === 0 ? 'complete' : outcomeOfAll(slots)
 }
 
 /**
@@ -74,17 +74,17 @@ export function planGlobalJob(draft: ServiceDraft, nodes: readonly Node[]): Outc
     if (!eligible.has(nodeId))
       for (const task of slot) if (isWanted(task) && !isTerminal(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   planRestarts(draft)
-  const isUsedUp = usedUp(draft)
+  const isUsedUp = restartsExhausted(draft)
   const begunMs = millis(draft.service.jobStatus?.lastExecution ?? draft.service.meta?.createdAt ?? null)
   const chosen = draft.service.jobStatus?.nodes
   const chosenIds = chosen ? new Set(chosen.ids) : null
-  const places: Progress[] = []
+  const slots: Progress[] = []
   for (const node of eligible.values()) {
     if (node.spec?.availability !== NodeAvailability.ACTIVE || draft.isHalted(node.id)) continue
     if (chosenIds ? !chosenIds.has(node.id) : millis(node.meta?.createdAt ?? null) > begunMs) continue
     const progress = progressOf(draft, draft.slot(node.id), isUsedUp)
-    places.push(progress)
+    slots.push(progress)
     if (progress === 'open') draft.create({ key: node.id, desiredState: TaskState.TASK_COMPLETE })
   }
-  return outcomeOfAll(places)
+  return outcomeOfAll(slots)
 }

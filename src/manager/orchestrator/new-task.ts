@@ -1,7 +1,7 @@
 import type { Cluster, Node, Service, Task, TaskSpec } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
-import { AWAITS_NODE, equal, isJob, networksOf, stateOf, timestamp } from '../objects/index.js'
+import { PENDING_STATUS, equal, isJob, networksOf, stateOf, timestamp } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
@@ -45,7 +45,7 @@ export function newTask(options: {
     nodeId: options.nodeId,
     annotations: Annotations.create(),
     serviceAnnotations: service.spec?.annotations ?? Annotations.create(),
-    status: TaskStatus.create({ timestamp: now, ...(needsAllocation(service) ? CREATED : AWAITS_NODE) }),
+    status: TaskStatus.create({ timestamp: now, ...(needsAllocation(service) ? CREATED : PENDING_STATUS) }),
     desiredState: options.desiredState,
     endpoint: Endpoint.create({ spec: service.spec?.endpoint ?? null }),
     logDriver: service.spec?.task?.logDriver ?? options.cluster?.spec?.taskDefaultsLogDriver ?? null,

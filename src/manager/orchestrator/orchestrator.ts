@@ -9,16 +9,16 @@ import { orphan, reject, unfitTasks } from './constraint-enforcer.js'
 import { isDeletable, type Unit } from './draft.js'
 import { objectIdFrom } from './new-task.js'
 import { planService } from './plan.js'
-import { newUpdateMemory, type UpdateMemory } from './updater.js'
+import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
 /** After this time, in ms, the addresses of tasks on a node that is down are taken back: 24 h, as in Swarm. */
 export const ORPHAN_AFTER_MS = 24 * 3600 * 1000
 /** Longest pause between two passes, in ms. */
-const REST_MAX_MS = 50
+const THROTTLE_MAX_MS = 50
 /** The longest timer, in ms. The wall clock may be set while a timer runs, and timers overflow after 24 days. */
-const ALARM_MAX_MS = 3_600_000
+const TIMER_MAX_MS = 3_600_000
 /** How many services are planned in one pass. Their writes have to stay small beside the limits of a Raft entry. */
-const SERVICES_A_PASS = 256
+const SERVICES_PER_PASS = 256
 
 export interface OrchestratorModules {
   readonly store: Store
@@ -38,13 +38,13 @@ export class Orchestrator {
   readonly #dirtyServices = new Set<string>()
   readonly #dirtyNodes = new Set<string>()
   /** Changed tasks that belong to no service: the attachments of standalone containers. */
-  readonly #dirtyLoose = new Set<string>()
-  readonly #memories = new Map<string, UpdateMemory>()
-  readonly #alarms = new Map<string, Timer>()
-  readonly #downAlarms = new Map<string, Timer>()
-  #rest: Timer | null = null
+  readonly #dirtyAttachments = new Set<string>()
+  readonly #updateProgress = new Map<string, UpdateProgress>()
+  readonly #timers = new Map<string, Timer>()
+  readonly #orphanTimers = new Map<string, Timer>()
+  #throttle: Timer | null = null
   /** Until when planning pauses, in ms of the monotonic clock. */
-  #restUntilMs = 0
+  #throttledUntilMs = 0
   #unsubscribe: (() => void) | null = null
 
   constructor(modules: OrchestratorModules) {
@@ -55,47 +55,47 @@ export class Orchestrator {
   start(): void {
     const { view, stop } = this.#modules.store.viewAndWatch((commit) => this.#onCommit(commit))
     this.#unsubscribe = stop
-    this.#everything(view)
+    this.#markAllDirty(view)
     this.#loop.kick()
   }
 
   async stop(): Promise<void> {
     this.#unsubscribe?.()
-    for (const timer of [...this.#alarms.values(), ...this.#downAlarms.values()]) timer.cancel()
-    this.#alarms.clear()
-    this.#downAlarms.clear()
-    this.#rest?.cancel()
-    this.#rest = null
+    for (const timer of [...this.#timers.values(), ...this.#orphanTimers.values()]) timer.cancel()
+    this.#timers.clear()
+    this.#orphanTimers.clear()
+    this.#throttle?.cancel()
+    this.#throttle = null
     await this.#loop.stop()
   }
 
-  #everything(view: ReadView): void {
+  #markAllDirty(view: ReadView): void {
     for (const service of view.list('service')) this.#dirtyServices.add(service.id)
     for (const node of view.list('node')) this.#noteNode(node)
     for (const task of view.list('task')) {
-      if (task.serviceId === '') this.#dirtyLoose.add(task.id)
+      if (task.serviceId === '') this.#dirtyAttachments.add(task.id)
       else if (view.get('service', task.serviceId) === null) this.#dirtyServices.add(task.serviceId)
       if (task.nodeId !== '' && view.get('node', task.nodeId) === null) this.#dirtyNodes.add(task.nodeId)
     }
   }
 
   #onCommit(commit: Commit): void {
-    if (commit.reset) this.#everything(this.#modules.store.view())
+    if (commit.reset) this.#markAllDirty(this.#modules.store.view())
     for (const event of commit.events) this.#onEvent(event)
-    if (this.#dirtyServices.size + this.#dirtyNodes.size + this.#dirtyLoose.size > 0) this.#soon()
+    if (this.#dirtyServices.size + this.#dirtyNodes.size + this.#dirtyAttachments.size > 0) this.#schedulePass()
   }
 
   /**
    * Starts a pass at once. If planning takes long (services of many thousand tasks), it pauses, so that no more than
    * half of the time goes into it.
    */
-  #soon(): void {
+  #schedulePass(): void {
     const { clock } = this.#modules
-    const waitMs = this.#restUntilMs - clock.monotonic()
+    const waitMs = this.#throttledUntilMs - clock.monotonic()
     if (waitMs <= 0) this.#loop.kick()
     else
-      this.#rest ??= clock.after(waitMs, () => {
-        this.#rest = null
+      this.#throttle ??= clock.after(waitMs, () => {
+        this.#throttle = null
         this.#loop.kick()
       })
   }
@@ -105,14 +105,14 @@ export class Orchestrator {
       case 'service':
         this.#dirtyServices.add(event.object.id)
         if (event.action === 'remove') {
-          this.#memories.delete(event.object.id)
-          this.#alarms.get(event.object.id)?.cancel()
-          this.#alarms.delete(event.object.id)
+          this.#updateProgress.delete(event.object.id)
+          this.#timers.get(event.object.id)?.cancel()
+          this.#timers.delete(event.object.id)
         }
         break
       case 'task':
         if (event.action === 'update' && !concernsPlans(event.old, event.object)) break
-        if (event.object.serviceId === '') this.#dirtyLoose.add(event.object.id)
+        if (event.object.serviceId === '') this.#dirtyAttachments.add(event.object.id)
         else this.#dirtyServices.add(event.object.serviceId)
         break
       case 'node':
@@ -131,19 +131,19 @@ export class Orchestrator {
   #noteNode(node: Node): void {
     this.#dirtyNodes.add(node.id)
     if (node.status?.state !== NodeState.NODE_DOWN) this.#cancelDown(node.id)
-    else if (!this.#downAlarms.has(node.id))
-      this.#downAlarms.set(
+    else if (!this.#orphanTimers.has(node.id))
+      this.#orphanTimers.set(
         node.id,
         this.#modules.clock.after(ORPHAN_AFTER_MS, () => {
-          this.#downAlarms.delete(node.id)
+          this.#orphanTimers.delete(node.id)
           void this.#orphanTasksOf(node.id)
         }),
       )
   }
 
   #cancelDown(nodeId: string): void {
-    this.#downAlarms.get(nodeId)?.cancel()
-    this.#downAlarms.delete(nodeId)
+    this.#orphanTimers.get(nodeId)?.cancel()
+    this.#orphanTimers.delete(nodeId)
   }
 
   async #orphanTasksOf(nodeId: string): Promise<void> {
@@ -179,18 +179,18 @@ export class Orchestrator {
       for (const unit of this.#planNode(view, id, nowMs)) units.push({ unit, again })
     }
 
-    const loose = [...this.#dirtyLoose]
-    this.#dirtyLoose.clear()
-    for (const id of loose) {
-      const unit = planLoose(view.get('task', id))
-      if (unit !== null) units.push({ unit, again: () => void this.#dirtyLoose.add(id) })
+    const attachments = [...this.#dirtyAttachments]
+    this.#dirtyAttachments.clear()
+    for (const id of attachments) {
+      const unit = planAttachment(view.get('task', id))
+      if (unit !== null) units.push({ unit, again: () => void this.#dirtyAttachments.add(id) })
     }
 
-    const services = [...this.#dirtyServices].slice(0, SERVICES_A_PASS)
+    const services = [...this.#dirtyServices].slice(0, SERVICES_PER_PASS)
     for (const id of services) {
       this.#dirtyServices.delete(id)
-      this.#alarms.get(id)?.cancel()
-      this.#alarms.delete(id)
+      this.#timers.get(id)?.cancel()
+      this.#timers.delete(id)
       const again = (): void => void this.#dirtyServices.add(id)
       const service = view.get('service', id)
       if (service === null) {
@@ -203,13 +203,13 @@ export class Orchestrator {
         view,
         nowMs,
         newId: () => objectIdFrom(rng),
-        memory: this.#memory(id),
+        memory: this.#progressOf(id),
       })
       for (const unit of draft.units()) units.push({ unit, again })
-      if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setAlarm(id, draft.wakeAtMs - nowMs)
+      if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - nowMs)
     }
     const plannedMs = clock.monotonic()
-    this.#restUntilMs = plannedMs + Math.min(REST_MAX_MS, plannedMs - begunMs)
+    this.#throttledUntilMs = plannedMs + Math.min(THROTTLE_MAX_MS, plannedMs - begunMs)
     if (this.#dirtyServices.size > 0) this.#loop.kick()
     if (units.length === 0) return
     const results = await store.batch(units.map((u) => u.unit))
@@ -222,14 +222,14 @@ export class Orchestrator {
         logger.warn('failed to commit task changes, retrying', { error: error.message })
     })
     throwUnavailable(results)
-    if (isRefused) this.#loop.again()
+    if (isRefused) this.#loop.requeue()
   }
 
   *#planNode(view: ReadView, id: string, nowMs: number): Iterable<Unit> {
     const node = view.get('node', id)
     const tasks = view.tasksOfNode(id)
     for (const task of tasks) {
-      if (task.serviceId === '') this.#dirtyLoose.add(task.id)
+      if (task.serviceId === '') this.#dirtyAttachments.add(task.id)
       else this.#dirtyServices.add(task.serviceId)
     }
     if (node === null) {
@@ -240,20 +240,20 @@ export class Orchestrator {
     } else if (!isLostNode(node)) for (const task of unfitTasks(node, view)) yield reject(task.id, nowMs)
   }
 
-  #memory(serviceId: string): UpdateMemory {
-    let memory = this.#memories.get(serviceId)
+  #progressOf(serviceId: string): UpdateProgress {
+    let memory = this.#updateProgress.get(serviceId)
     if (memory === undefined) {
-      memory = newUpdateMemory()
-      this.#memories.set(serviceId, memory)
+      memory = newUpdateProgress()
+      this.#updateProgress.set(serviceId, memory)
     }
     return memory
   }
 
-  #setAlarm(serviceId: string, delayMs: number): void {
-    this.#alarms.set(
+  #setTimer(serviceId: string, delayMs: number): void {
+    this.#timers.set(
       serviceId,
-      this.#modules.clock.after(Math.min(Math.max(1, delayMs), ALARM_MAX_MS), () => {
-        this.#alarms.delete(serviceId)
+      this.#modules.clock.after(Math.min(Math.max(1, delayMs), TIMER_MAX_MS), () => {
+        this.#timers.delete(serviceId)
         this.#dirtyServices.add(serviceId)
         this.#loop.kick()
       }),
@@ -295,7 +295,7 @@ function* planWithoutService(tasks: readonly Task[]): Iterable<Unit> {
 }
 
 /** Network attachments of standalone containers are never restarted. They are deleted after shutdown. */
-function planLoose(task: Task | null): Unit | null {
+function planAttachment(task: Task | null): Unit | null {
   if (task === null || task.desiredState < TaskState.TASK_SHUTDOWN || !isDeletable(task)) return null
   return (tx) => {
     const present = tx.get('task', task.id)

@@ -9,7 +9,7 @@ import { planGlobalJob, planReplicatedJob } from './jobs.js'
 import { planReaping } from './reaper.js'
 import { planReplicas } from './replicated.js'
 import { planPromotions, planRestarts } from './restart.js'
-import { planUpdate, type UpdateMemory } from './updater.js'
+import { planUpdate, type UpdateProgress } from './updater.js'
 
 /**
  * Decides everything about one service at one moment. It is pure except for `memory`, which carries what the store
@@ -22,7 +22,7 @@ export function planService(input: {
   readonly view: Pick<ReadView, 'get' | 'list' | 'tasksOfService'>
   readonly nowMs: number
   readonly newId: () => string
-  readonly memory: UpdateMemory
+  readonly memory: UpdateProgress
 }): ServiceDraft {
   const { service, view } = input
   const draft = new ServiceDraft(service, input.cluster, input.nowMs, view, input.newId)
@@ -65,9 +65,9 @@ function planHalts(draft: ServiceDraft): void {
  * Stops the tasks first and deletes the service last, so that addresses are not reallocated too early. Tasks on lost
  * nodes are not waited for.
  */
-function planRemoval(draft: ServiceDraft, memory: UpdateMemory, together: number): void {
+function planRemoval(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount: number): void {
   for (const task of [...draft.tasks()]) draft.setDesired(task, TaskState.TASK_REMOVE)
-  planReaping(draft, memory, together)
+  planReaping(draft, memory, stackTaskCount)
   for (const task of draft.tasks()) if (!isLostNode(draft.node(task.nodeId))) return
   draft.removeService()
 }

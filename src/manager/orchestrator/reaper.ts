@@ -2,8 +2,8 @@ import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { isTerminal, stateOf } from '../objects/index.js'
 import { isDeletable, type ServiceDraft } from './draft.js'
-import { usedUp } from './restart.js'
-import type { UpdateMemory } from './updater.js'
+import { restartsExhausted } from './restart.js'
+import type { UpdateProgress } from './updater.js'
 
 /**
  * How many ended tasks are kept in each slot if the cluster's specification does not say. The Engine API has the same
@@ -14,15 +14,15 @@ export const DEFAULT_HISTORY = 5
 /**
  * Deletes terminal tasks with desired state REMOVE, and in each slot the oldest terminal tasks above the history limit.
  */
-export function planReaping(draft: ServiceDraft, memory: UpdateMemory, together = 0): void {
-  const isResting = rests(draft, memory, together)
+export function planReaping(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount = 0): void {
+  const isLingering = shouldLinger(draft, memory, stackTaskCount)
   const limit = draft.cluster?.spec ? draft.cluster.spec.taskHistoryRetentionLimit : DEFAULT_HISTORY
   for (const slot of [...draft.slots.values()]) {
     let length = slot.length
     const keep = Math.max(limit, neededForRestarts(draft, slot))
     for (const task of slot) {
       if (task.desiredState === TaskState.TASK_REMOVE) {
-        if (!isDeletable(task) || (isResting && isTerminal(task))) continue
+        if (!isDeletable(task) || (isLingering && isTerminal(task))) continue
       } else if (limit < 0 || length <= keep || !isPast(task)) continue
       draft.remove(task)
       length--
@@ -36,21 +36,21 @@ export function planReaping(draft: ServiceDraft, memory: UpdateMemory, together 
  * that count equals the number of tasks. If some are deleted earlier, it hangs. So the delay grows with
  * `stackTaskCount`.
  */
-const REST_MS = 250
-const REST_A_TASK_MS = 100
-const REST_MOST_MS = 5000
+const LINGER_MIN_MS = 250
+const LINGER_PER_TASK_MS = 100
+const LINGER_MAX_MS = 5000
 
-function rests(draft: ServiceDraft, memory: UpdateMemory, together: number): boolean {
+function shouldLinger(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount: number): boolean {
   const { nowMs } = draft
   const isLeaving = [...draft.tasks()].some((t) => t.desiredState === TaskState.TASK_REMOVE && isTerminal(t))
-  const isSetBack = memory.restsUntilMs > nowMs + REST_MOST_MS
-  if (isLeaving && (memory.restsUntilMs === 0 || isSetBack))
-    memory.restsUntilMs = nowMs + Math.min(REST_MOST_MS, Math.max(REST_MS, together * REST_A_TASK_MS))
-  if (isLeaving && memory.restsUntilMs > nowMs) {
-    draft.wakeAt(memory.restsUntilMs)
+  const isSetBack = memory.lingerUntilMs > nowMs + LINGER_MAX_MS
+  if (isLeaving && (memory.lingerUntilMs === 0 || isSetBack))
+    memory.lingerUntilMs = nowMs + Math.min(LINGER_MAX_MS, Math.max(LINGER_MIN_MS, stackTaskCount * LINGER_PER_TASK_MS))
+  if (isLeaving && memory.lingerUntilMs > nowMs) {
+    draft.wakeAt(memory.lingerUntilMs)
     return true
   }
-  memory.restsUntilMs = 0
+  memory.lingerUntilMs = 0
   return false
 }
 
@@ -64,7 +64,7 @@ function neededForRestarts(draft: ServiceDraft, slot: readonly Task[]): number {
   if (newest === undefined) return 0
   const attempts = newest.spec?.restart?.maxAttempts ?? 0
   if (attempts > 0 && newest.restartHistory === null) return attempts + 1
-  return usedUp(draft)(newest, slot) ? 1 : 0
+  return restartsExhausted(draft)(newest, slot) ? 1 : 0
 }
 
 /** Whether the task has ended and was replaced, or was called off before a node had it. */

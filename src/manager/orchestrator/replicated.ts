@@ -1,8 +1,8 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { isWanted, stateOf } from '../objects/index.js'
-import { type ServiceDraft, standing } from './draft.js'
-import { usedUp } from './restart.js'
+import { type ServiceDraft, currentTasks } from './draft.js'
+import { restartsExhausted } from './restart.js'
 
 interface Slot {
   readonly key: string
@@ -16,25 +16,25 @@ interface Slot {
  */
 export function planReplicas(draft: ServiceDraft): readonly string[] {
   const replicas = draft.service.spec?.mode?.replicated?.replicas ?? 0
-  const isUsedUp = usedUp(draft)
-  const standingSlots: Slot[] = []
+  const isUsedUp = restartsExhausted(draft)
+  const occupiedSlots: Slot[] = []
   const dead: string[] = []
   // A slot that was stopped by hand keeps its place.
   const halted = new Set(draft.service.halt?.places)
-  for (const key of halted) standingSlots.push({ key, tasks: draft.slot(key).slice(-1) })
+  for (const key of halted) occupiedSlots.push({ key, tasks: draft.slot(key).slice(-1) })
   for (const [key, slot] of draft.slots) {
     if (halted.has(key)) continue
-    const tasks = standing(slot, isUsedUp)
-    if (tasks.length > 0) standingSlots.push({ key, tasks })
+    const tasks = currentTasks(slot, isUsedUp)
+    if (tasks.length > 0) occupiedSlots.push({ key, tasks })
     else if (slot.some((t) => t.desiredState !== TaskState.TASK_REMOVE)) dead.push(key)
   }
-  let kept = standingSlots.map((s) => s.key)
-  if (kept.length > replicas) {
-    const ordered = mostWorthKeeping(standingSlots)
-    kept = ordered.slice(0, replicas).map((s) => s.key)
+  let retained = occupiedSlots.map((s) => s.key)
+  if (retained.length > replicas) {
+    const ordered = sortForScaleDown(occupiedSlots)
+    retained = ordered.slice(0, replicas).map((s) => s.key)
     for (const { key } of ordered.slice(replicas)) removeSlot(draft, key)
   }
-  const taken = new Set(kept)
+  const taken = new Set(retained)
   const fresh: string[] = []
   for (let number = 1; taken.size < replicas; number++) {
     const key = String(number)
@@ -44,7 +44,7 @@ export function planReplicas(draft: ServiceDraft): readonly string[] {
     draft.fill(key)
   }
   for (const key of dead) if (!taken.has(key)) removeSlot(draft, key)
-  return kept
+  return retained
     .filter((key) => !halted.has(key))
     .concat(fresh)
     .sort((a, b) => Number(a) - Number(b))
@@ -58,7 +58,7 @@ function removeSlot(draft: ServiceDraft, key: string): void {
  * Sorts slots: running ones come first, then those that share their node with the fewest of the kept ones. So the last
  * slots are on the fullest nodes.
  */
-function mostWorthKeeping(slots: readonly Slot[]): readonly Slot[] {
+function sortForScaleDown(slots: readonly Slot[]): readonly Slot[] {
   const rank = slots.map((slot) => {
     const running = slot.tasks.find((t) => isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING)
     const task = running ?? slot.tasks.at(-1)

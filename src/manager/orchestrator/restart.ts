@@ -52,7 +52,7 @@ export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRule
 }
 
 /** Whether a slot's restarts are exhausted: its newest task is terminal, and the policy forbids another one. */
-export const usedUp = (draft: ServiceDraft) => {
+export const restartsExhausted = (draft: ServiceDraft) => {
   const job = isJob(draft.service)
   return (task: Task, slot: readonly Task[]): boolean =>
     task.replace === null && !mayRestart(task, slot, restartRules(task.spec, job))
@@ -72,7 +72,7 @@ export function planRestarts(draft: ServiceDraft): void {
       if (job && stateOf(task) === TaskState.TASK_COMPLETE) continue
       const node = draft.node(task.nodeId)
       const ended = isTerminal(task)
-      const order = draft.leaves(task)
+      const order = draft.evictionOrder(task)
       if (!ended && order === null) continue
       const rules = restartRules(task.spec, job)
       const isReplaced = task.replace !== null || mayRestart(task, slot, rules)
@@ -88,8 +88,8 @@ export function planRestarts(draft: ServiceDraft): void {
         continue
       }
       draft.setDesired(task, TaskState.TASK_SHUTDOWN)
-      const newerStands = slot.slice(position + 1).some(isWanted)
-      if (newerStands || !isReplaced) continue
+      const hasSuccessor = slot.slice(position + 1).some(isWanted)
+      if (hasSuccessor || !isReplaced) continue
       const delayMs = ended && !isInvalidNode(node) ? rules.delayMs : 0
       const mustWait = draft.isStopping(key)
       draft.create({
@@ -106,14 +106,14 @@ export function planRestarts(draft: ServiceDraft): void {
  * given up.
  */
 function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly Task[], rules: RestartRules): void {
-  const heirs = later.filter((t) => isWanted(t) && draft.leaves(t) === null)
-  const running = heirs.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
+  const successors = later.filter((t) => isWanted(t) && draft.evictionOrder(t) === null)
+  const running = successors.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
   if (running !== undefined) {
     // A successor with another specification is monitored first, as in an update.
     const monitoredMs = draft.isDirty(task) ? statusMs(running) + rulesFor(draft.service, false).monitorMs : 0
     if (monitoredMs > draft.nowMs) draft.wakeAt(monitoredMs)
     else draft.handOver(task)
-  } else if (heirs.length === 0) {
+  } else if (successors.length === 0) {
     const last = later.at(-1)
     if (last !== undefined && endedByItself(last) && !mayRestart(last, later, rules)) return
     draft.create({ key, desiredState: TaskState.TASK_RUNNING })

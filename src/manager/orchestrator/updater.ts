@@ -16,7 +16,7 @@ import { rulesFor, type UpdateRules } from './update-rules.js'
  * The leader's in-memory state of a rolling update. A new leader starts empty, and derives the updated slots from the
  * tasks. Only the run time of a terminated task is lost; it then counts as a failure.
  */
-export interface UpdateMemory {
+export interface UpdateProgress {
   /** Identifies the update, by the start in its status and the version of the specification. */
   update: string
   /** The slots to which this update has given a new task. */
@@ -31,7 +31,7 @@ export interface UpdateMemory {
    */
   readonly settled: Map<string, number>
   /** Until when removed terminal tasks stay listed, in ms of the wall clock; 0 if there are none. */
-  restsUntilMs: number
+  lingerUntilMs: number
 }
 
 /** A new task that ended before it ran, or within the monitor period. */
@@ -44,13 +44,13 @@ interface Failure {
 }
 
 /** The memory of a service without an update. */
-export const newUpdateMemory = (): UpdateMemory => ({
+export const newUpdateProgress = (): UpdateProgress => ({
   update: '',
   updated: new Set(),
   failed: new Map(),
   runningSince: new Map(),
   settled: new Map(),
-  restsUntilMs: 0,
+  lingerUntilMs: 0,
 })
 
 interface SlotView {
@@ -68,7 +68,7 @@ interface SlotView {
  *                                  ├─ pause ────> PAUSED            (until a new spec comes)
  *                                  └─ rollback ─> ROLLBACK_STARTED ─> ROLLBACK_COMPLETED | ROLLBACK_PAUSED
  */
-export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory: UpdateMemory): void {
+export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory: UpdateProgress): void {
   const { service } = draft
   const status = service.updateStatus
   if (status?.state === UpdateState.UPDATE_PAUSED || status?.state === UpdateState.ROLLBACK_PAUSED) {
@@ -87,14 +87,14 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
   const isRollback = status?.state === UpdateState.ROLLBACK_STARTED
   const rules = rulesFor(service, isRollback)
   const startedMs = isActive ? millis(status?.startedAt ?? null) : draft.nowMs
-  remember(draft, slots, memory, startedMs)
+  syncProgress(draft, slots, memory, startedMs)
 
   for (const { key } of mixed) memory.updated.add(key)
-  const failure = isActive ? noteFailures(draft, memory, rules, startedMs) : null
+  const failure = isActive ? recordFailures(draft, memory, rules, startedMs) : null
   const total = new Set([...memory.updated, ...dirty.map((s) => s.key)]).size
   if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
     if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
-      act(draft, rules.onFailure, isRollback, failure)
+      applyFailureAction(draft, rules.onFailure, isRollback, failure)
       return
     }
 
@@ -115,7 +115,7 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
   }
   if (!isActive) return
   if (todo.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
-    act(draft, UpdateFailureAction.FAILURE_PAUSE, isRollback, failure)
+    applyFailureAction(draft, UpdateFailureAction.FAILURE_PAUSE, isRollback, failure)
     return
   }
   // A task that is stopping may be about to free what a pending one needs.
@@ -127,7 +127,7 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
 function blockedReason(
   slots: readonly SlotView[],
   overlapping: readonly SlotView[],
-  memory: UpdateMemory,
+  memory: UpdateProgress,
 ): string | null {
   for (const slot of slots) {
     if (!memory.updated.has(slot.key)) continue
@@ -145,7 +145,7 @@ function blockedReason(
 function keepOldTask(draft: ServiceDraft, key: string): void {
   const wanted = draft.slot(key).filter(isWanted)
   const [old, ...successors] = wanted
-  if (old === undefined || successors.length === 0 || !isRunning(old) || draft.leaves(old) !== null) return
+  if (old === undefined || successors.length === 0 || !isRunning(old) || draft.evictionOrder(old) !== null) return
   if (wanted.some((t) => draft.isDirty(t))) for (const task of successors) retire(draft, task)
 }
 
@@ -174,10 +174,10 @@ function keepOneStale(draft: ServiceDraft, key: string): void {
 function viewSlot(draft: ServiceDraft, key: string): SlotView {
   const slot = draft.slot(key)
   const wanted = slot.filter(isWanted)
-  const stands = wanted.length > 0 ? wanted : slot.slice(-1)
+  const current = wanted.length > 0 ? wanted : slot.slice(-1)
   const clean: Task[] = []
   const stale: Task[] = []
-  for (const task of stands) (draft.isDirty(task) ? stale : clean).push(task)
+  for (const task of current) (draft.isDirty(task) ? stale : clean).push(task)
   return { key, clean, stale }
 }
 
@@ -185,7 +185,7 @@ function viewSlot(draft: ServiceDraft, key: string): SlotView {
  * Brings the memory up to date with the store. Slots that have an older task beside an up-to-date one made since the
  * start were updated.
  */
-function remember(draft: ServiceDraft, slots: readonly SlotView[], memory: UpdateMemory, startedMs: number): void {
+function syncProgress(draft: ServiceDraft, slots: readonly SlotView[], memory: UpdateProgress, startedMs: number): void {
   const update = `${startedMs}/${draft.service.specVersion?.index ?? ''}`
   if (memory.update !== update) {
     memory.update = update
@@ -214,16 +214,16 @@ function remember(draft: ServiceDraft, slots: readonly SlotView[], memory: Updat
   }
 }
 
-const settle = (memory: UpdateMemory, key: string, task: Task): void => {
+const settle = (memory: UpdateProgress, key: string, task: Task): void => {
   if (!memory.settled.has(key)) memory.settled.set(key, statusMs(task))
 }
 
 /**
  * Notes tasks of this update that ended before they ran, or within the monitor time afterwards. Returns the latest one.
  */
-function noteFailures(
+function recordFailures(
   draft: ServiceDraft,
-  memory: UpdateMemory,
+  memory: UpdateProgress,
   rules: UpdateRules,
   startedMs: number,
 ): Failure | null {
@@ -246,7 +246,7 @@ function noteFailures(
   return latest ?? [...memory.failed.values()].at(-1) ?? null
 }
 
-function act(draft: ServiceDraft, action: UpdateFailureAction, isRollback: boolean, failure: Failure): void {
+function applyFailureAction(draft: ServiceDraft, action: UpdateFailureAction, isRollback: boolean, failure: Failure): void {
   const cause = failureCause(failure.taskId, failure.error)
   if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_PAUSED, `rollback paused ${cause}`)
   else if (action === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {
@@ -270,7 +270,7 @@ function act(draft: ServiceDraft, action: UpdateFailureAction, isRollback: boole
  * Stops the old task of a slot that has a new one: with start-first when the new one has run for the monitor period,
  * otherwise at once. Returns false if the old task stays for now.
  */
-function finishSlot(draft: ServiceDraft, slot: SlotView, memory: UpdateMemory, rules: UpdateRules): boolean {
+function finishSlot(draft: ServiceDraft, slot: SlotView, memory: UpdateProgress, rules: UpdateRules): boolean {
   if (rules.order === UpdateOrder.STOP_FIRST) {
     for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
     // The order was changed while a successor waited for room. It would start while the old task is stopping.
@@ -299,7 +299,7 @@ function finishSlot(draft: ServiceDraft, slot: SlotView, memory: UpdateMemory, r
 function isBusy(
   draft: ServiceDraft,
   slot: SlotView,
-  memory: UpdateMemory,
+  memory: UpdateProgress,
   rules: UpdateRules,
   moreToDo: boolean,
 ): boolean {
@@ -330,7 +330,7 @@ function replace(draft: ServiceDraft, slot: SlotView, rules: UpdateRules): void 
 function complete(
   draft: ServiceDraft,
   slots: readonly SlotView[],
-  memory: UpdateMemory,
+  memory: UpdateProgress,
   rules: UpdateRules,
   isRollback: boolean,
 ): void {

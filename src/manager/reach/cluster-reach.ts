@@ -1,28 +1,28 @@
 import { FindImageRequest, NodeState, PermitImageRequest, ReachDoor } from '#proto'
-import type { ClusterReach } from '../contract.js'
-import type { ImageDesk } from '../images/index.js'
+import type { NodeProxy } from '../contract.js'
+import type { ImageLocator } from '../images/index.js'
 import { holdsNode } from '../objects/index.js'
 import type { RegistryLogins } from '../registries/index.js'
 import type { Store } from '../store/index.js'
 import { findTaskContainer } from './containers.js'
-import type { ReachDesk } from './desk.js'
+import type { TunnelBroker } from './desk.js'
 
-interface ReachParts {
+interface NodeProxyModules {
   readonly store: Store
-  readonly reach: ReachDesk
-  readonly images: ImageDesk
+  readonly reach: TunnelBroker
+  readonly images: ImageLocator
   readonly registries: RegistryLogins
 }
 
 /** What the Engine API of a manager needs of other nodes. */
-export const clusterReach = ({ store, reach, images, registries }: ReachParts, self: () => string): ClusterReach => ({
+export const createNodeProxy = ({ store, reach, images, registries }: NodeProxyModules, self: () => string): NodeProxy => ({
   registries,
   task: (reference) => findTaskContainer(store.view(), reference),
-  connect: (nodeId, gone) =>
-    gone
-      ? reach.openWhenBack(nodeId, ReachDoor.DOOR_TASKS, self(), gone)
+  connect: (nodeId, signal) =>
+    signal
+      ? reach.openWithRetry(nodeId, ReachDoor.DOOR_TASKS, self(), signal)
       : reach.open(nodeId, ReachDoor.DOOR_TASKS, self()),
-  lookForImage: (reference) => images.find(FindImageRequest.create({ reference, nodeId: self(), isLook: true })),
+  queryImage: (reference) => images.find(FindImageRequest.create({ reference, nodeId: self(), isLook: true })),
   permitImage: (reference, nodeIds) => images.permit(PermitImageRequest.create({ reference, nodeIds: [...nodeIds] })),
   nodes(serviceId) {
     const view = store.view()

@@ -23,17 +23,17 @@ import {
   unavailable,
 } from '../../common/index.js'
 import type { Dispatcher } from '../dispatcher/index.js'
-import type { LeaderLink } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-link.js'
 import type { Store } from '../store/index.js'
-import { ANSWER_MS, BACK_LOOK_MS, BACK_MS, TUNNELS_MAX } from './options.js'
+import { TUNNEL_OPEN_TIMEOUT_MS, RECONNECT_POLL_MS, RECONNECT_TIMEOUT_MS, TUNNELS_MAX } from './options.js'
 
 type Call = grpc.ServerDuplexStream<ReachFrame, ReachFrame>
 
-export interface ReachModules {
+export interface TunnelBrokerModules {
   readonly store: Store
   readonly clock: Clock
   readonly dispatcher: Pick<Dispatcher, 'holds' | 'call'>
-  readonly link: Pick<LeaderLink, 'read' | 'leading'>
+  readonly link: Pick<LeaderConnection, 'read' | 'leading'>
   /** On the leader: the manager that holds the node's session. */
   readonly managerOf: (nodeId: string) => string | null
   readonly identity: () => TlsIdentity
@@ -50,11 +50,11 @@ const LOCATE_MS = 5_000
  *     caller ── Open ──> [this manager ── Open ──>] manager of the session ──ReachCall──> agent
  *                                                               ^────────── Answer ─────────┘
  */
-export class ReachDesk {
-  readonly #called = new Map<string, { readonly nodeId: string; readonly take: (answer: Tunnel) => void }>()
+export class TunnelBroker {
+  readonly #pending = new Map<string, { readonly nodeId: string; readonly take: (answer: Tunnel) => void }>()
   #open = 0
 
-  constructor(private readonly deps: ReachModules) {}
+  constructor(private readonly deps: TunnelBrokerModules) {}
 
   /** `askerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
   async open(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
@@ -74,16 +74,16 @@ export class ReachDesk {
   /**
    * The same, but retries while the node switches managers and has no session: until it is down, or `signal` aborts.
    */
-  async openWhenBack(nodeId: string, endpoint: ReachDoor, askerId: string, gone: AbortSignal): Promise<Duplex> {
-    const giveUpMs = this.deps.clock.monotonic() + BACK_MS
+  async openWithRetry(nodeId: string, endpoint: ReachDoor, askerId: string, signal: AbortSignal): Promise<Duplex> {
+    const deadlineMs = this.deps.clock.monotonic() + RECONNECT_TIMEOUT_MS
     for (;;) {
       try {
         return await this.open(nodeId, endpoint, askerId)
       } catch (e) {
         const isDown = this.deps.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
-        if (!isKind(e, 'unavailable') || isDown || this.deps.clock.monotonic() >= giveUpMs) throw e
+        if (!isKind(e, 'unavailable') || isDown || this.deps.clock.monotonic() >= deadlineMs) throw e
       }
-      await this.deps.clock.sleep(BACK_LOOK_MS, gone)
+      await this.deps.clock.sleep(RECONNECT_POLL_MS, signal)
     }
   }
 
@@ -98,11 +98,11 @@ export class ReachDesk {
   #managerAddress(nodeId: string): string {
     const manager = this.deps.managerOf(nodeId)
     const address = manager === null ? '' : (this.deps.store.view().get('node', manager)?.managerStatus?.address ?? '')
-    if (address === '') throw this.#isAway(nodeId)
+    if (address === '') throw this.#notConnected(nodeId)
     return address
   }
 
-  #isAway(nodeId: string): ShoalError {
+  #notConnected(nodeId: string): ShoalError {
     const name = this.deps.store.view().get('node', nodeId)?.description?.hostname || nodeId
     return unavailable('nodeDown', `node ${name} is not connected to any manager now: see \`docker node ls\``)
   }
@@ -112,16 +112,16 @@ export class ReachDesk {
       throw unavailable('tooManyTunnels', `this manager has reached its limit of ${TUNNELS_MAX} tunnels to nodes: close some`)
     const callId = newObjectId()
     const answer = new Promise<Tunnel>((resolve, reject) => {
-      const late = this.deps.clock.after(ANSWER_MS, () => {
-        this.#called.delete(callId)
-        reject(unavailable('nodeSilent', `node ${nodeId} did not open a stream within ${ANSWER_MS} ms`))
+      const timeout = this.deps.clock.after(TUNNEL_OPEN_TIMEOUT_MS, () => {
+        this.#pending.delete(callId)
+        reject(unavailable('nodeSilent', `node ${nodeId} did not open a stream within ${TUNNEL_OPEN_TIMEOUT_MS} ms`))
       })
       const take = (tunnel: Tunnel): void => {
-        late.cancel()
-        this.#called.delete(callId)
+        timeout.cancel()
+        this.#pending.delete(callId)
         resolve(tunnel)
       }
-      this.#called.set(callId, { nodeId, take })
+      this.#pending.set(callId, { nodeId, take })
     })
     this.#open++
     try {
@@ -130,7 +130,7 @@ export class ReachDesk {
       return tunnel.once('close', () => this.#open--)
     } catch (e) {
       this.#open--
-      this.#called.delete(callId)
+      this.#pending.delete(callId)
       answer.catch(() => {})
       throw e
     }
@@ -138,8 +138,8 @@ export class ReachDesk {
 
   handlers(): grpc.UntypedServiceImplementation {
     return {
-      Open: (call: Call) => firstFrame(call, (first) => this.#opened(call, first)),
-      Answer: (call: Call) => firstFrame(call, async (first) => this.#answered(call, first)),
+      Open: (call: Call) => firstFrame(call, (first) => this.#handleOpen(call, first)),
+      Answer: (call: Call) => firstFrame(call, async (first) => this.#handleAnswer(call, first)),
       Locate: unary(async ({ nodeId }: LocateNodeRequest, call) => {
         this.deps.authorise(peerOf(call), 'manager')
         if (!this.deps.link.leading) throw unavailable('notLeader', 'this manager is not the leader')
@@ -148,14 +148,14 @@ export class ReachDesk {
     } as grpc.UntypedServiceImplementation
   }
 
-  async #opened(call: Call, first: ReachFrame): Promise<void> {
+  async #handleOpen(call: Call, first: ReachFrame): Promise<void> {
     const peer = this.deps.authorise(peerOf(call), 'any')
     const isManager = peer.role === 'manager'
     // The node that has the image checks whether the managers have authorized this peer. Only managers may access task
     // containers.
     if (!isManager && first.door !== ReachDoor.DOOR_IMAGES)
       throw forbidden('notManager', `node ${peer.nodeId} is not a manager and may not access tasks of other nodes`)
-    if (first.isPassedOn && !this.deps.dispatcher.holds(first.nodeId)) throw this.#isAway(first.nodeId)
+    if (first.isPassedOn && !this.deps.dispatcher.holds(first.nodeId)) throw this.#notConnected(first.nodeId)
     const askerId = isManager && first.isPassedOn ? first.askerId : peer.nodeId
     const node = await this.open(first.nodeId, first.door, askerId)
     if (call.cancelled) {
@@ -166,9 +166,9 @@ export class ReachDesk {
     join(new Tunnel(call), node)
   }
 
-  #answered(call: Call, first: ReachFrame): void {
+  #handleAnswer(call: Call, first: ReachFrame): void {
     const peer = this.deps.authorise(peerOf(call), 'any')
-    const called = this.#called.get(first.callId)
+    const called = this.#pending.get(first.callId)
     if (called?.nodeId !== peer.nodeId) throw notFound('noSuchCall', 'no pending tunnel request for this stream')
     called.take(new Tunnel(call))
   }

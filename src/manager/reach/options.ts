@@ -1,8 +1,8 @@
 /** How long a node may take to open the stream that it was asked for, in ms. */
-export const ANSWER_MS = 10_000
+export const TUNNEL_OPEN_TIMEOUT_MS = 10_000
 /** The retry interval for a node without a session, in ms. */
-export const BACK_LOOK_MS = 200
+export const RECONNECT_POLL_MS = 200
 /** For how long, in ms. After that, the managers count the node as down if it is. */
-export const BACK_MS = 10_000
+export const RECONNECT_TIMEOUT_MS = 10_000
 /** The maximum number of open tunnels on this manager: far above normal use, far below what exhausts the process. */
 export const TUNNELS_MAX = 4_096

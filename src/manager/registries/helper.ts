@@ -3,7 +3,7 @@ import { RegistryLogin } from '#proto'
 import { invalid, unavailable } from '../../common/index.js'
 
 /** How long a helper may take, in ms. It has to ask its cloud for a token. */
-const HELPER_MS = 20_000
+const HELPER_TIMEOUT_MS = 20_000
 /** The name by which helpers know Docker Hub. */
 const HUB = 'https://index.docker.io/v1/'
 /** The user name with which an identity token is stored. */
@@ -22,10 +22,10 @@ export function checkHelper(name: string): void {
  * Asks `docker-credential-NAME get` for the login at a registry. Its tokens expire soon, so nothing of the answer is
  * kept. @throws unavailable if the helper fails
  */
-export function askHelper({ registry, helper }: RegistryLogin): Promise<RegistryLogin> {
+export function runCredentialHelper({ registry, helper }: RegistryLogin): Promise<RegistryLogin> {
   const program = `docker-credential-${helper}`
   return new Promise((resolve, reject) => {
-    const child = execFile(program, ['get'], { timeout: HELPER_MS }, (error, stdout) => {
+    const child = execFile(program, ['get'], { timeout: HELPER_TIMEOUT_MS }, (error, stdout) => {
       const isMissing = (error as NodeJS.ErrnoException | null)?.code === 'ENOENT'
       const why = isMissing ? 'it is not in the PATH of shoald on this manager' : stdout.trim() || error?.message
       if (error) return reject(unavailable('helperFailed', `${program} for ${registry}: ${why}`, { registry }))

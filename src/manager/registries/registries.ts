@@ -3,13 +3,13 @@ import { type CredentialsRequest, Empty, Registries, RegistryLogin, type Registr
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { forbidden, invalid, notFound, unavailable } from '../../common/index.js'
 import { needsImage } from '../images/index.js'
-import type { LeaderLink } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-link.js'
 import type { Store } from '../store/index.js'
-import { askHelper, checkHelper } from './helper.js'
+import { runCredentialHelper, checkHelper } from './helper.js'
 
 export interface RegistryModules {
   readonly store: Store
-  readonly link: Pick<LeaderLink, 'call' | 'leading'>
+  readonly link: Pick<LeaderConnection, 'call' | 'leading'>
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
 
@@ -41,7 +41,7 @@ export class RegistryLogins {
   async login(login: RegistryLogin): Promise<void> {
     if (login.helper !== '') checkHelper(login.helper)
     await this.deps.link.call(
-      () => this.#keep(login),
+      () => this.#save(login),
       (client) => callUnary(client, Registries.Login, login, { deadlineMs: CALL_MS }),
     )
   }
@@ -61,10 +61,10 @@ export class RegistryLogins {
       .cluster()
       ?.registryLogins.find((l) => l.registry === registry)
     if (!login) return null
-    return login.helper === '' ? login : askHelper(login)
+    return login.helper === '' ? login : runCredentialHelper(login)
   }
 
-  async #keep(login: RegistryLogin): Promise<Empty> {
+  async #save(login: RegistryLogin): Promise<Empty> {
     if (login.registry === '') throw invalid('noRegistry', 'a registry is required')
     return this.#change((all) => [...all.filter((l) => l.registry !== login.registry), login])
   }
@@ -83,17 +83,17 @@ export class RegistryLogins {
 
   handlers(): grpc.UntypedServiceImplementation {
     const { authorise, link, store } = this.deps
-    const leads = (call: Parameters<typeof peerOf>[0]): void => {
+    const requireLeader = (call: Parameters<typeof peerOf>[0]): void => {
       authorise(peerOf(call), 'manager')
       if (!link.leading) throw unavailable('notLeader', 'this manager is not the leader')
     }
     return {
       Login: unary(async (login: RegistryLogin, call) => {
-        leads(call)
-        return this.#keep(login)
+        requireLeader(call)
+        return this.#save(login)
       }),
       Logout: unary(async ({ registry }: RegistryNameRequest, call) => {
-        leads(call)
+        requireLeader(call)
         return this.#change((all) => without(all, registry))
       }),
       Credentials: unary(async ({ reference }: CredentialsRequest, call) => {

@@ -15,9 +15,9 @@ import {
 import type { ReadView } from '../store/contract.js'
 import { earlierExits } from './earlier-exits.js'
 import { Explanation, FILTERS } from './filters.js'
-import { NodeMirror, ServiceCounts } from './node-mirror.js'
+import { NodeInfo, ServiceCounts } from './node-mirror.js'
 import { placeGroup } from './placement.js'
-import { endedBadly } from './scheduler.js'
+import { hasFailed } from './scheduler.js'
 
 /** The answer of one filter for one node. */
 export interface FilterVerdict {
@@ -66,21 +66,21 @@ export interface ServiceVerdict {
 type View = Pick<ReadView, 'get' | 'list' | 'tasksOfService'>
 
 /** The nodes as the scheduler sees them, without the task that is being placed. */
-class Field {
+class NodeSet {
   readonly counts = new ServiceCounts()
-  readonly nodes = new Map<string, NodeMirror>()
+  readonly nodes = new Map<string, NodeInfo>()
 
   constructor(view: View, without: Task | null) {
-    for (const node of view.list('node')) this.nodes.set(node.id, new NodeMirror(node, this.counts))
+    for (const node of view.list('node')) this.nodes.set(node.id, new NodeInfo(node, this.counts))
     for (const task of view.list('task')) {
       const node = this.nodes.get(task.nodeId)
       if (node === undefined || task.id === without?.id) continue
-      node.note(task)
-      if (endedBadly(task)) node.noteFailure(task)
+      node.updateTask(task)
+      if (hasFailed(task)) node.recordFailure(task)
     }
   }
 
-  verdicts(task: Task, nowMs: number, nodes: Iterable<NodeMirror> = this.nodes.values()): NodeVerdict[] {
+  verdicts(task: Task, nowMs: number, nodes: Iterable<NodeInfo> = this.nodes.values()): NodeVerdict[] {
     return [...nodes].map((mirror) => {
       const filters = FILTERS.map((f) => ({
         filter: f.name,
@@ -102,7 +102,7 @@ class Field {
   /** Where the scheduler would put the task now. */
   choice(task: Task, nowMs: number): { readonly node: Node | null; readonly reason: string } {
     let node: Node | null = null
-    const place = (_: Task, mirror: NodeMirror): void => {
+    const place = (_: Task, mirror: NodeInfo): void => {
       node = mirror.node
     }
     const { reason } = placeGroup({ tasks: [task], nodes: this.nodes.values(), counts: this.counts, nowMs, place })
@@ -166,13 +166,13 @@ function explainTask(
   hasNodes: boolean,
   nowMs: number,
 ): Pick<TaskVerdict, 'why' | 'nodes'> {
-  const field = hasNodes ? new Field(view, task) : null
+  const nodeSet = hasNodes ? new NodeSet(view, task) : null
   const isBound = isGlobal(service)
-  const own = field?.nodes.get(task.nodeId)
-  const nodes = field?.verdicts(task, nowMs, isBound && own ? [own] : undefined) ?? []
-  const why = whyOf(view, service, task, nowMs)
-  if (field === null || isBound || !isWanted(task) || stateOf(task) < TaskState.TASK_ASSIGNED) return { why, nodes }
-  const { node, reason } = field.choice(task, nowMs)
+  const own = nodeSet?.nodes.get(task.nodeId)
+  const nodes = nodeSet?.verdicts(task, nowMs, isBound && own ? [own] : undefined) ?? []
+  const why = explainState(view, service, task, nowMs)
+  if (nodeSet === null || isBound || !isWanted(task) || stateOf(task) < TaskState.TASK_ASSIGNED) return { why, nodes }
+  const { node, reason } = nodeSet.choice(task, nowMs)
   const now =
     node === null
       ? `there would be ${reason} for it now`
@@ -182,7 +182,7 @@ function explainTask(
   return { why: `${why}; ${now}`, nodes }
 }
 
-function whyOf(view: View, service: Service, task: Task, nowMs: number): string {
+function explainState(view: View, service: Service, task: Task, nowMs: number): string {
   const state = stateOf(task)
   const error = task.status?.err ?? ''
   const node = nameOf(view.get('node', task.nodeId))
@@ -220,8 +220,8 @@ function policyOf(task: Task): string {
   return 'its service asks for no more'
 }
 
-interface Without {
-  readonly field: Field
+interface NodesWithoutTask {
+  readonly nodeSet: NodeSet
   /** A task as the service would make it. */
   readonly task: Task
   /** From a node to the numbers of the first filter that refuses it; "" if none does. */
@@ -232,33 +232,33 @@ interface Without {
  * The nodes on which a global service has no task that is to run, except for those where it was stopped or has ended
  * for good.
  */
-function nodesWithout(view: View, service: Service, places: ReadonlyMap<string, readonly Task[]>): Without {
-  const field = new Field(view, null)
+function nodesWithout(view: View, service: Service, places: ReadonlyMap<string, readonly Task[]>): NodesWithoutTask {
+  const nodeSet = new NodeSet(view, null)
   const task = TaskType.create({
     serviceId: service.id,
     spec: service.spec?.task ?? null,
     endpoint: { spec: service.spec?.endpoint ?? null, ports: [], virtualIps: [] },
   })
   const refused = new Map<string, string>()
-  for (const mirror of field.nodes.values()) {
+  for (const mirror of nodeSet.nodes.values()) {
     const { id } = mirror.node
     const tasks = places.get(id) ?? []
     if (tasks.some((t) => isWanted(t) || stateOf(t) === TaskState.TASK_COMPLETE) || isHalted(service, id)) continue
     const refusal = new Explanation(task).check(task, mirror)
     if (refusal !== null || tasks.length === 0) refused.set(id, refusal?.compare(task, mirror) ?? '')
   }
-  return { field, task, refused }
+  return { nodeSet, task, refused }
 }
 
 function verdictsWithout(
-  { field, task, refused }: Without,
+  { nodeSet, task, refused }: NodesWithoutTask,
   service: Service,
   name: string,
   place: string | null,
   nowMs: number,
 ): TaskVerdict[] {
   return [...refused].flatMap(([id, numbers]) => {
-    const mirror = field.nodes.get(id)!
+    const mirror = nodeSet.nodes.get(id)!
     const hostname = nameOf(mirror.node)
     if (place !== null && place !== id && place.toLowerCase() !== hostname.toLowerCase()) return []
     const none = isJob(service) ? 'has none: it did not fit when the job began' : 'has none yet'
@@ -268,7 +268,7 @@ function verdictsWithout(
       name: `${name}.${hostname}`,
       state: TaskState.TASK_NEW,
       why: numbers === '' ? none : `has none: ${numbers}`,
-      nodes: place === null ? [] : field.verdicts(task, nowMs, [mirror]),
+      nodes: place === null ? [] : nodeSet.verdicts(task, nowMs, [mirror]),
     }
   })
 }

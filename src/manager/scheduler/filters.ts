@@ -1,29 +1,29 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
 import { constraintValue, matchesConstraints, normalArch, parseConstraint } from './constraints.js'
-import { hostPortsOf, type NodeMirror } from './node-mirror.js'
-import { fits, isNothing, type Reservation, reservationsOf, totalsOf } from './resources.js'
+import { hostPortsOf, type NodeInfo } from './node-mirror.js'
+import { fits, isEmptyReservation, type Reservation, reservationsOf, totalsOf } from './resources.js'
 
 /** One reason to reject a node. `explain` returns Docker's message, since people search for it. */
 export interface Filter {
   readonly name: string
-  fits(task: Task, node: NodeMirror): boolean
-  words(nodes: number): string
+  fits(task: Task, node: NodeInfo): boolean
+  explain(nodes: number): string
   /** What the task requests, if that is the same for all nodes; "" for nothing. It follows Docker's message. */
-  asks(task: Task): string
+  requested(task: Task): string
   /** What is asked for and what this node has, in numbers; "" if nothing is asked for. */
-  compare(task: Task, node: NodeMirror): string
+  compare(task: Task, node: NodeInfo): string
 }
 
 const on = (reason: string) => (nodes: number) => `${reason} on ${nodes} node${nodes === 1 ? '' : 's'}`
 
-const STATE_WORDS: Readonly<Record<NodeState, string>> = {
+const STATE_TEXT: Readonly<Record<NodeState, string>> = {
   [NodeState.NODE_UNKNOWN]: 'no heartbeat since the leader changed',
   [NodeState.NODE_DOWN]: 'down',
   [NodeState.NODE_READY]: 'ready',
   [NodeState.NODE_DISCONNECTED]: 'disconnected',
 }
-const AVAILABILITY_WORDS: Readonly<Record<NodeAvailability, string>> = {
+const AVAILABILITY_TEXT: Readonly<Record<NodeAvailability, string>> = {
   [NodeAvailability.ACTIVE]: 'active',
   [NodeAvailability.PAUSE]: 'paused: it takes no new tasks',
   [NodeAvailability.DRAIN]: 'drained: it takes no tasks',
@@ -32,10 +32,10 @@ const AVAILABILITY_WORDS: Readonly<Record<NodeAvailability, string>> = {
 const ready: Filter = {
   name: 'ready',
   fits: (_task, node) => node.isReady,
-  words: (nodes) => `${nodes} node${nodes === 1 ? '' : 's'} not available for new tasks`,
-  asks: () => '',
+  explain: (nodes) => `${nodes} node${nodes === 1 ? '' : 's'} not available for new tasks`,
+  requested: () => '',
   compare: (_task, { node }) =>
-    `${STATE_WORDS[node.status?.state ?? NodeState.NODE_UNKNOWN]}, ${AVAILABILITY_WORDS[node.spec?.availability ?? NodeAvailability.ACTIVE]}`,
+    `${STATE_TEXT[node.status?.state ?? NodeState.NODE_UNKNOWN]}, ${AVAILABILITY_TEXT[node.spec?.availability ?? NodeAvailability.ACTIVE]}`,
 }
 
 const cpus = (nano: number): string => String(Math.round(nano / 1e6) / 1e3)
@@ -54,10 +54,10 @@ const resources: Filter = {
   name: 'resources',
   fits: (task, node) => {
     const wants: Reservation = reservationsOf(task)
-    return isNothing(wants) || fits(wants, node.available)
+    return isEmptyReservation(wants) || fits(wants, node.available)
   },
-  words: on('insufficient resources'),
-  asks: (task) => {
+  explain: on('insufficient resources'),
+  requested: (task) => {
     const wants = reservationsOf(task)
     return [
       ...(wants.nanoCpus > 0 ? [`${cpus(wants.nanoCpus)} CPUs`] : []),
@@ -107,7 +107,7 @@ function* pluginsOf(task: Task): Iterable<Wanted> {
  * Whether the node has the plugin. If it lists no plugins of a kind, it has not said what it has, and may find out
  * itself.
  */
-function hasPlugin({ node }: NodeMirror, { type, name }: Wanted): boolean {
+function hasPlugin({ node }: NodeInfo, { type, name }: Wanted): boolean {
   if (BUILT_IN.has(name)) return true
   const present = node.description?.plugins ?? []
   return (
@@ -116,7 +116,7 @@ function hasPlugin({ node }: NodeMirror, { type, name }: Wanted): boolean {
   )
 }
 
-const pluginWords = ({ type, name }: Wanted): string => `${type.toLowerCase()} driver ${name}`
+const formatPlugin = ({ type, name }: Wanted): string => `${type.toLowerCase()} driver ${name}`
 
 const plugins: Filter = {
   name: 'plugins',
@@ -124,16 +124,16 @@ const plugins: Filter = {
     for (const wanted of pluginsOf(task)) if (!hasPlugin(node, wanted)) return false
     return true
   },
-  words: on('missing plugin'),
-  asks: (task) =>
+  explain: on('missing plugin'),
+  requested: (task) =>
     [...pluginsOf(task)]
       .filter((p) => !BUILT_IN.has(p.name))
-      .map(pluginWords)
+      .map(formatPlugin)
       .join(', '),
   compare: (task, node) =>
     [...pluginsOf(task)]
       .filter((p) => !BUILT_IN.has(p.name))
-      .map((p) => `${pluginWords(p)}: ${hasPlugin(node, p) ? 'present' : 'missing'}`)
+      .map((p) => `${formatPlugin(p)}: ${hasPlugin(node, p) ? 'present' : 'missing'}`)
       .join('; '),
 }
 
@@ -143,8 +143,8 @@ const constraints: Filter = {
     const wanted = task.spec?.placement?.constraints
     return !wanted?.length || matchesConstraints(wanted, node)
   },
-  words: on('scheduling constraints not satisfied'),
-  asks: (task) => (task.spec?.placement?.constraints ?? []).join(', '),
+  explain: on('scheduling constraints not satisfied'),
+  requested: (task) => (task.spec?.placement?.constraints ?? []).join(', '),
   compare: (task, { node }) =>
     (task.spec?.placement?.constraints ?? [])
       .map((text) => {
@@ -154,7 +154,7 @@ const constraints: Filter = {
       .join('; '),
 }
 
-const platformWords = (p: { readonly os: string; readonly architecture: string }): string =>
+const formatPlatform = (p: { readonly os: string; readonly architecture: string }): string =>
   [p.os, normalArch(p.architecture)].filter(Boolean).join('/') || 'any'
 
 const platform: Filter = {
@@ -170,26 +170,26 @@ const platform: Filter = {
         (p.architecture === '' || normalArch(p.architecture) === normalArch(have.architecture)),
     )
   },
-  words: on('unsupported platform'),
-  asks: (task) => (task.spec?.placement?.platforms ?? []).map(platformWords).join(' or '),
+  explain: on('unsupported platform'),
+  requested: (task) => (task.spec?.placement?.platforms ?? []).map(formatPlatform).join(' or '),
   compare: (task, { node }) => {
     const wanted = task.spec?.placement?.platforms ?? []
     const have = node.description?.platform
     return wanted.length === 0
       ? ''
-      : `${wanted.map(platformWords).join(' or ')} wanted, it is ${have ? platformWords(have) : 'unknown'}`
+      : `${wanted.map(formatPlatform).join(' or ')} wanted, it is ${have ? formatPlatform(have) : 'unknown'}`
   },
 }
 
-const PROTOCOL_WORDS: Readonly<Record<PortProtocol, string>> = {
+const PROTOCOL_NAMES: Readonly<Record<PortProtocol, string>> = {
   [PortProtocol.TCP]: 'tcp',
   [PortProtocol.UDP]: 'udp',
   [PortProtocol.SCTP]: 'sctp',
 }
 /** Translates "0/8080" to "8080/tcp". */
-const portWords = (key: string): string => {
+const formatPort = (key: string): string => {
   const [protocol, port] = key.split('/')
-  return `${port}/${PROTOCOL_WORDS[Number(protocol) as PortProtocol]}`
+  return `${port}/${PROTOCOL_NAMES[Number(protocol) as PortProtocol]}`
 }
 
 const hostPort: Filter = {
@@ -198,11 +198,11 @@ const hostPort: Filter = {
     for (const port of hostPortsOf(task)) if (node.usesPort(port)) return false
     return true
   },
-  words: on('host-mode port already in use'),
-  asks: (task) => hostPortsOf(task).map(portWords).join(', '),
+  explain: on('host-mode port already in use'),
+  requested: (task) => hostPortsOf(task).map(formatPort).join(', '),
   compare: (task, node) =>
     hostPortsOf(task)
-      .map((port) => `port ${portWords(port)} is ${node.usesPort(port) ? 'in use' : 'free'}`)
+      .map((port) => `port ${formatPort(port)} is ${node.usesPort(port) ? 'in use' : 'free'}`)
       .join('; '),
 }
 
@@ -212,8 +212,8 @@ const maxReplicas: Filter = {
     const most = task.spec?.placement?.maxReplicas ?? 0
     return most === 0 || node.tasksOfService(task.serviceId) < most
   },
-  words: () => 'max replicas per node limit exceed',
-  asks: (task) => {
+  explain: () => 'max replicas per node limit exceed',
+  requested: (task) => {
     const most = task.spec?.placement?.maxReplicas ?? 0
     return most === 0 ? '' : `${most} per node`
   },
@@ -236,7 +236,7 @@ export class Explanation {
   constructor(private readonly task: Task) {}
 
   /** Returns the first filter that refuses the node, and counts it; null if the node fits. */
-  check(task: Task, node: NodeMirror, filters: readonly Filter[] = FILTERS): Filter | null {
+  check(task: Task, node: NodeInfo, filters: readonly Filter[] = FILTERS): Filter | null {
     for (const filter of filters) {
       if (filter.fits(task, node)) continue
       this.count(filter)
@@ -257,8 +257,8 @@ export class Explanation {
   toString(): string {
     const reasons = [...this.#counts].sort((a, b) => b[1] - a[1] || FILTERS.indexOf(a[0]) - FILTERS.indexOf(b[0]))
     if (reasons.length === 0) return 'no suitable node'
-    const words = reasons.map(([filter, nodes]) => filter.words(nodes)).join('; ')
-    const asked = reasons.flatMap(([filter]) => filter.asks(this.task) || []).join('; ')
-    return `no suitable node (${words})${asked === '' ? '' : `: ${asked}`}`
+    const explain = reasons.map(([filter, nodes]) => filter.explain(nodes)).join('; ')
+    const asked = reasons.flatMap(([filter]) => filter.requested(this.task) || []).join('; ')
+    return `no suitable node (${explain})${asked === '' ? '' : `: ${asked}`}`
   }
 }

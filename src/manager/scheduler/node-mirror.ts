@@ -15,7 +15,7 @@ export const FAILURES_MAX = 5
 /** The length of that window, in ms. */
 export const FAILURE_WINDOW_MS = 5 * 60_000
 
-interface Held {
+interface TaskUsage {
   readonly serviceId: string
   readonly reservation: Reservation
   readonly hostPorts: readonly string[]
@@ -28,13 +28,13 @@ interface Held {
  * small map.
  */
 export class ServiceCounts {
-  readonly #byService = new Map<string, Map<NodeMirror, number>>()
+  readonly #byService = new Map<string, Map<NodeInfo, number>>()
 
-  of(serviceId: string): ReadonlyMap<NodeMirror, number> {
+  of(serviceId: string): ReadonlyMap<NodeInfo, number> {
     return this.#byService.get(serviceId) ?? NO_COUNTS
   }
 
-  add(serviceId: string, node: NodeMirror, by: 1 | -1): void {
+  add(serviceId: string, node: NodeInfo, by: 1 | -1): void {
     let counts = this.#byService.get(serviceId)
     if (counts === undefined) {
       counts = new Map()
@@ -46,20 +46,20 @@ export class ServiceCounts {
     if (counts.size === 0) this.#byService.delete(serviceId)
   }
 
-  forget(node: NodeMirror): void {
+  forget(node: NodeInfo): void {
     for (const counts of this.#byService.values()) counts.delete(node)
   }
 }
 
-const NO_COUNTS: ReadonlyMap<NodeMirror, number> = new Map()
+const NO_COUNTS: ReadonlyMap<NodeInfo, number> = new Map()
 
 /**
  * One node as the scheduler sees it: what is left of its resources, and which tasks it has. It is kept up to date by
  * single changes.
  */
-export class NodeMirror {
+export class NodeInfo {
   readonly available: ResourcePool
-  readonly #held = new Map<string, Held>()
+  readonly #held = new Map<string, TaskUsage>()
   readonly #ports = new Map<string, number>()
   /** From a service's version to the times of failures, in ms of the wall clock, the oldest first. */
   readonly #failures = new Map<string, number[]>()
@@ -74,13 +74,13 @@ export class NodeMirror {
     private readonly services: ServiceCounts,
   ) {
     this.available = totalsOf(node)
-    this.isReady = isOpen(node)
+    this.isReady = isSchedulable(node)
   }
 
   /** Applies a changed node object: totals are recomputed, and task reservations stay. */
   setNode(node: Node): void {
     this.node = node
-    this.isReady = isOpen(node)
+    this.isReady = isSchedulable(node)
     const totals = totalsOf(node)
     this.available.nanoCpus = totals.nanoCpus
     this.available.memoryBytes = totals.memoryBytes
@@ -102,13 +102,13 @@ export class NodeMirror {
   }
 
   /** Records the task's current usage, which may be none. Idempotent. Returns whether that freed something. */
-  note(task: Task): boolean {
+  updateTask(task: Task): boolean {
     const before = this.#held.get(task.id)
     if (task.nodeId !== this.node.id || !holdsNode(task)) return this.forget(task.id)
     const isCounted = isWanted(task)
     if (before?.isCounted === isCounted) return false
     if (before !== undefined) this.#drop(task.id, before)
-    const held: Held = {
+    const held: TaskUsage = {
       serviceId: task.serviceId,
       reservation: reservationsOf(task),
       hostPorts: hostPortsOf(task),
@@ -131,7 +131,7 @@ export class NodeMirror {
     return true
   }
 
-  noteFailure(task: Task): void {
+  recordFailure(task: Task): void {
     const key = failureKey(task)
     const list = this.#failures.get(key) ?? []
     list.push(statusMs(task))
@@ -149,7 +149,7 @@ export class NodeMirror {
     return list.length >= FAILURES_MAX
   }
 
-  #drop(taskId: string, held: Held): void {
+  #drop(taskId: string, held: TaskUsage): void {
     this.#held.delete(taskId)
     addResources(this.available, held.reservation)
     for (const p of held.hostPorts) {
@@ -163,7 +163,7 @@ export class NodeMirror {
   }
 }
 
-const isOpen = (node: Node): boolean =>
+const isSchedulable = (node: Node): boolean =>
   node.status?.state === NodeState.NODE_READY && node.spec?.availability === NodeAvailability.ACTIVE
 
 const failureKey = (task: Task): string => `${task.serviceId}/${task.specVersion?.index ?? ''}`

@@ -1,6 +1,6 @@
 import type { Task } from '#proto'
 import { Explanation, FILTERS } from './filters.js'
-import type { NodeMirror, ServiceCounts } from './node-mirror.js'
+import type { NodeInfo, ServiceCounts } from './node-mirror.js'
 
 const [READY, ...OTHERS] = FILTERS
 
@@ -14,14 +14,14 @@ const OF_SERVICE = 2 ** 25
 const PLACED = OF_SERVICE + 1
 
 /** The nodes among which one group is placed, by position. */
-interface Field {
-  readonly nodes: readonly NodeMirror[]
+interface Candidates {
+  readonly nodes: readonly NodeInfo[]
   readonly ranks: Float64Array
   readonly ofService: Int32Array
 }
 
 /** A binary heap of positions among the candidates, with the best node first. */
-class Ranking {
+class NodeHeap {
   #length: number
 
   constructor(
@@ -69,7 +69,7 @@ class Ranking {
 interface Branch {
   tasks: number
   readonly children: Branch[] | null
-  readonly ranking: Ranking | null
+  readonly ranking: NodeHeap | null
   isExhausted: boolean
 }
 
@@ -81,21 +81,21 @@ interface Branch {
  */
 export function placeGroup(options: {
   readonly tasks: readonly Task[]
-  readonly nodes: Iterable<NodeMirror>
+  readonly nodes: Iterable<NodeInfo>
   readonly counts: ServiceCounts
   readonly nowMs: number
-  readonly place: (task: Task, node: NodeMirror) => void
+  readonly place: (task: Task, node: NodeInfo) => void
 }): { readonly unplaced: readonly Task[]; readonly reason: string } {
   const { tasks, nowMs, place } = options
   const sample = tasks[0]
   if (sample === undefined) return { unplaced: [], reason: '' }
   const explanation = new Explanation(sample)
-  const nodes: NodeMirror[] = []
+  const nodes: NodeInfo[] = []
   for (const node of options.nodes) {
     if (node.isReady) nodes.push(node)
     else explanation.count(READY!)
   }
-  const field: Field = {
+  const candidates: Candidates = {
     nodes,
     ranks: new Float64Array(nodes.length),
     ofService: new Int32Array(nodes.length),
@@ -103,43 +103,43 @@ export function placeGroup(options: {
   for (let i = 0; i < nodes.length; i++) {
     const node = nodes[i]!
     node.position = i
-    field.ranks[i] = (node.isFailing(sample, nowMs) ? FAILING : 0) + node.totalTasks
+    candidates.ranks[i] = (node.isFailing(sample, nowMs) ? FAILING : 0) + node.totalTasks
   }
   for (const [node, count] of options.counts.of(sample.serviceId)) {
     if (nodes[node.position] !== node) continue
-    field.ofService[node.position] = count
-    field.ranks[node.position] = field.ranks[node.position]! + count * OF_SERVICE
+    candidates.ofService[node.position] = count
+    candidates.ranks[node.position] = candidates.ranks[node.position]! + count * OF_SERVICE
   }
   const preferences = (sample.spec?.placement?.preferences ?? []).map((p) => p.spreadOver)
-  const root = grow(field, Int32Array.from(nodes.keys()), preferences)
+  const root = buildTree(candidates, Int32Array.from(nodes.keys()), preferences)
   for (let i = 0; i < tasks.length; i++) {
     const task = tasks[i]!
-    const node = pick(root, task, field, explanation)
+    const node = pick(root, task, candidates, explanation)
     if (node === null) return { unplaced: tasks.slice(i), reason: explanation.toString() }
     place(task, node)
   }
   return { unplaced: [], reason: '' }
 }
 
-function grow(field: Field, positions: Int32Array, preferences: readonly string[]): Branch {
+function buildTree(candidates: Candidates, positions: Int32Array, preferences: readonly string[]): Branch {
   let tasks = 0
-  for (const i of positions) tasks += field.ofService[i]!
+  for (const i of positions) tasks += candidates.ofService[i]!
   const [first, ...rest] = preferences
   if (first === undefined)
-    return { tasks, children: null, ranking: new Ranking(field.ranks, positions), isExhausted: false }
+    return { tasks, children: null, ranking: new NodeHeap(candidates.ranks, positions), isExhausted: false }
   const byValue = new Map<string, number[]>()
   for (const i of positions) {
-    const value = labelOf(field.nodes[i]!, first)
+    const value = labelOf(candidates.nodes[i]!, first)
     const list = byValue.get(value)
     if (list) list.push(i)
     else byValue.set(value, [i])
   }
-  const children = [...byValue.keys()].sort().map((value) => grow(field, Int32Array.from(byValue.get(value)!), rest))
+  const children = [...byValue.keys()].sort().map((value) => buildTree(candidates, Int32Array.from(byValue.get(value)!), rest))
   return { tasks, children, ranking: null, isExhausted: false }
 }
 
 /** Nodes without the label are one more branch. */
-function labelOf({ node }: NodeMirror, descriptor: string): string {
+function labelOf({ node }: NodeInfo, descriptor: string): string {
   const word = descriptor.toLowerCase()
   if (word.startsWith('node.labels.')) return node.spec?.annotations?.labels[descriptor.slice(12)] ?? ''
   if (word.startsWith('engine.labels.')) return node.description?.engineLabels[descriptor.slice(14)] ?? ''
@@ -147,14 +147,14 @@ function labelOf({ node }: NodeMirror, descriptor: string): string {
 }
 
 /** The best node of the branch that has the fewest tasks and still has a node; null if none fits. */
-function pick(branch: Branch, task: Task, field: Field, explanation: Explanation): NodeMirror | null {
+function pick(branch: Branch, task: Task, candidates: Candidates, explanation: Explanation): NodeInfo | null {
   if (branch.isExhausted) return null
   const { ranking } = branch
   if (ranking !== null) {
     for (let best = ranking.best; best >= 0; best = ranking.best) {
-      const node = field.nodes[best]!
+      const node = candidates.nodes[best]!
       if (explanation.check(task, node, OTHERS) === null) {
-        field.ranks[best] = field.ranks[best]! + PLACED
+        candidates.ranks[best] = candidates.ranks[best]! + PLACED
         ranking.lowerBest()
         branch.tasks++
         return node
@@ -169,7 +169,7 @@ function pick(branch: Branch, task: Task, field: Field, explanation: Explanation
     for (const child of branch.children!)
       if (!child.isExhausted && (least === null || child.tasks < least.tasks)) least = child
     if (least === null) break
-    const node = pick(least, task, field, explanation)
+    const node = pick(least, task, candidates, explanation)
     if (node === null) continue
     branch.tasks++
     return node

@@ -26,7 +26,7 @@ export interface Reservation {
 const NOTHING: Reservation = { nanoCpus: 0, memoryBytes: 0, generic: [] }
 
 /** Whether the task reserves nothing. */
-export const isNothing = (r: Reservation): boolean => r.nanoCpus === 0 && r.memoryBytes === 0 && r.generic.length === 0
+export const isEmptyReservation = (r: Reservation): boolean => r.nanoCpus === 0 && r.memoryBytes === 0 && r.generic.length === 0
 
 /** All resources that the node has described. */
 export function totalsOf(node: Node): ResourcePool {
@@ -36,7 +36,7 @@ export function totalsOf(node: Node): ResourcePool {
     memoryBytes: resources?.memoryBytes ?? 0,
     generic: new Map(),
   }
-  for (const r of resources?.generic ?? []) give(pool, r)
+  for (const r of resources?.generic ?? []) addGeneric(pool, r)
   return pool
 }
 
@@ -83,7 +83,7 @@ export function subtractResources(pool: ResourcePool, taken: Reservation): void 
 export function addResources(pool: ResourcePool, freed: Reservation): void {
   pool.nanoCpus += freed.nanoCpus
   pool.memoryBytes += freed.memoryBytes
-  for (const r of freed.generic) give(pool, r)
+  for (const r of freed.generic) addGeneric(pool, r)
 }
 
 /**
@@ -103,7 +103,7 @@ export function claimGeneric(wants: Reservation, pool: ResourcePool): GenericRes
   return claimed
 }
 
-function give(pool: ResourcePool, r: GenericResource): void {
+function addGeneric(pool: ResourcePool, r: GenericResource): void {
   let have = pool.generic.get(r.kind)
   if (have === undefined) {
     have = { count: 0, names: new Set() }

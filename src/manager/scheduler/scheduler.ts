@@ -10,11 +10,11 @@ import {
   timestamp,
   WorkLoop,
   writePlanned,
-  writeReason,
+  writePendingReason,
 } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
 import { Explanation } from './filters.js'
-import { NodeMirror, ServiceCounts } from './node-mirror.js'
+import { NodeInfo, ServiceCounts } from './node-mirror.js'
 import { placeGroup } from './placement.js'
 import { claimGeneric, fits, reservationsOf } from './resources.js'
 
@@ -22,7 +22,7 @@ import { claimGeneric, fits, reservationsOf } from './resources.js'
  * How many tasks are placed in one pass. More follow in the next one, while the first are already on their way to their
  * nodes.
  */
-const TASKS_A_PASS = 20_000
+const TASKS_PER_PASS = 20_000
 /**
  * A burst of new tasks is gathered until none came for the first of these times, and at most for the second, both in
  * ms. A single task is placed at once.
@@ -46,13 +46,13 @@ export interface SchedulerModules {
 export class Scheduler {
   readonly #modules: SchedulerModules
   readonly #loop: WorkLoop
-  readonly #nodes = new Map<string, NodeMirror>()
+  readonly #nodes = new Map<string, NodeInfo>()
   #counts = new ServiceCounts()
   /** From a group to its tasks without a node. */
   readonly #groups = new Map<string, Map<string, Task>>()
   readonly #dirty = new Set<string>()
   /** Groups with tasks for which the last attempt found no node. */
-  readonly #parked = new Set<string>()
+  readonly #unschedulable = new Set<string>()
   /** Tasks whose assignment is being written. */
   readonly #inFlight = new Set<string>()
   #retry: Timer | null = null
@@ -88,22 +88,22 @@ export class Scheduler {
     this.#counts = new ServiceCounts()
     this.#groups.clear()
     this.#dirty.clear()
-    this.#parked.clear()
+    this.#unschedulable.clear()
     this.#inFlight.clear()
-    for (const node of view.list('node')) this.#nodes.set(node.id, new NodeMirror(node, this.#counts))
+    for (const node of view.list('node')) this.#nodes.set(node.id, new NodeInfo(node, this.#counts))
     for (const task of view.list('task')) {
       this.#noteTask(task)
-      if (endedBadly(task)) this.#nodes.get(task.nodeId)?.noteFailure(task)
+      if (hasFailed(task)) this.#nodes.get(task.nodeId)?.recordFailure(task)
     }
     if (this.#dirty.size > 0) this.#loop.kick()
   }
 
   #onCommit(commit: Commit): void {
     for (const event of commit.events) this.#onEvent(event)
-    if (this.#dirty.size > 0) this.#soon()
+    if (this.#dirty.size > 0) this.#schedulePass()
   }
 
-  #soon(): void {
+  #schedulePass(): void {
     if (this.#arrived <= 1) {
       this.#loop.kick()
       return
@@ -122,29 +122,29 @@ export class Scheduler {
     if (event.kind === 'task') {
       if (event.action === 'remove') {
         this.#forgetPending(event.object)
-        if (this.#nodes.get(event.object.nodeId)?.forget(event.object.id)) this.#retryParked()
+        if (this.#nodes.get(event.object.nodeId)?.forget(event.object.id)) this.#retryUnschedulable()
         return
       }
       this.#noteTask(event.object)
-      if (event.action === 'update' && endedBadly(event.object) && !endedBadly(event.old))
-        this.#nodes.get(event.object.nodeId)?.noteFailure(event.object)
+      if (event.action === 'update' && hasFailed(event.object) && !hasFailed(event.old))
+        this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
   }
 
   #noteNode(action: StoreEvent['action'], node: Node): void {
-    const mirror = this.#nodes.get(node.id)
+    const nodeInfo = this.#nodes.get(node.id)
     if (action === 'remove') {
       this.#nodes.delete(node.id)
-      if (mirror !== undefined) this.#counts.forget(mirror)
+      if (nodeInfo !== undefined) this.#counts.forget(nodeInfo)
       return
     }
-    if (mirror === undefined) {
-      const fresh = new NodeMirror(node, this.#counts)
+    if (nodeInfo === undefined) {
+      const fresh = new NodeInfo(node, this.#counts)
       this.#nodes.set(node.id, fresh)
-      for (const task of this.#modules.store.view().tasksOfNode(node.id)) fresh.note(task)
+      for (const task of this.#modules.store.view().tasksOfNode(node.id)) fresh.updateTask(task)
     } else {
-      const before = mirror.node
-      mirror.setNode(node)
+      const before = nodeInfo.node
+      nodeInfo.setNode(node)
       if (
         before.status?.state === node.status?.state &&
         before.status?.address === node.status?.address &&
@@ -154,11 +154,11 @@ export class Scheduler {
       )
         return
     }
-    this.#retryParked()
+    this.#retryUnschedulable()
   }
 
   #noteTask(task: Task): void {
-    if (task.nodeId !== '' && this.#nodes.get(task.nodeId)?.note(task)) this.#retryParked()
+    if (task.nodeId !== '' && this.#nodes.get(task.nodeId)?.updateTask(task)) this.#retryUnschedulable()
     if (this.#inFlight.has(task.id)) return
     // The container of an attachment is on its node already. All that it waits for is its address.
     if (stateOf(task) !== TaskState.TASK_PENDING || !isWanted(task) || task.spec?.attachment != null) {
@@ -185,14 +185,14 @@ export class Scheduler {
     if (!group?.delete(task.id) || group.size > 0) return
     this.#groups.delete(key)
     this.#dirty.delete(key)
-    this.#parked.delete(key)
+    this.#unschedulable.delete(key)
   }
 
-  #retryParked(): void {
-    if (this.#parked.size === 0 || this.#retry !== null) return
+  #retryUnschedulable(): void {
+    if (this.#unschedulable.size === 0 || this.#retry !== null) return
     this.#retry = this.#modules.clock.after(RETRY_DEBOUNCE_MS, () => {
       this.#retry = null
-      for (const key of this.#parked) this.#dirty.add(key)
+      for (const key of this.#unschedulable) this.#dirty.add(key)
       this.#loop.kick()
     })
   }
@@ -202,31 +202,31 @@ export class Scheduler {
     this.#arrived = 0
     const writes: (PlannedWrite & { readonly task: Task })[] = []
     let placedCount = 0
-    const place = (task: Task, node: NodeMirror): void => {
+    const place = (task: Task, node: NodeInfo): void => {
       const assigned = assign(task, node, nowMs)
-      node.note(assigned)
+      node.updateTask(assigned)
       this.#forgetPending(task)
       this.#inFlight.add(task.id)
       writes.push({ task, write: writeAssignment(assigned) })
       placedCount++
     }
     for (const key of [...this.#dirty]) {
-      if (placedCount >= TASKS_A_PASS) break
+      if (placedCount >= TASKS_PER_PASS) break
       this.#dirty.delete(key)
-      this.#parked.delete(key)
+      this.#unschedulable.delete(key)
       const group = this.#groups.get(key)
       if (group === undefined) continue
       const tasks = [...group.values()]
       const { unplaced, reason } =
         tasks[0]!.nodeId !== ''
-          ? this.#placeBound(tasks, place)
+          ? this.#placePreassigned(tasks, place)
           : placeGroup({ tasks, nodes: this.#nodes.values(), counts: this.#counts, nowMs, place })
-      if (unplaced.length > 0) this.#parked.add(key)
+      if (unplaced.length > 0) this.#unschedulable.add(key)
       for (const task of unplaced)
         if (task.status?.err !== reason)
           writes.push({
             task,
-            write: writeReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs }),
+            write: writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs }),
           })
     }
     if (this.#dirty.size > 0) this.#loop.kick()
@@ -246,14 +246,14 @@ export class Scheduler {
       const present = view.get('task', task.id)
       if (present !== null) this.#noteTask(present)
     }
-    if (refused.length > 0) this.#loop.again()
+    if (refused.length > 0) this.#loop.requeue()
     else if (this.#dirty.size > 0) this.#loop.kick()
   }
 
   /** Places tasks that were made for one node, which are those of global services. */
-  #placeBound(
+  #placePreassigned(
     tasks: readonly Task[],
-    place: (task: Task, node: NodeMirror) => void,
+    place: (task: Task, node: NodeInfo) => void,
   ): { readonly unplaced: readonly Task[]; readonly reason: string } {
     const unplaced: Task[] = []
     let reason = 'no suitable node'
@@ -279,12 +279,12 @@ const groupOf = (task: Task): string =>
       : `${task.serviceId}/${task.specVersion?.index ?? task.id}`
 
 /** Whether the task has failed by itself. */
-export const endedBadly = (task: Task): boolean => {
+export const hasFailed = (task: Task): boolean => {
   const state = stateOf(task)
   return task.nodeId !== '' && (state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED)
 }
 
-function assign(task: Task, node: NodeMirror, nowMs: number): Task {
+function assign(task: Task, node: NodeInfo, nowMs: number): Task {
   const wants = reservationsOf(task)
   return {
     ...task,

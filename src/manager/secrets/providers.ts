@@ -21,7 +21,7 @@ export const noDrivers: SecretDriver = async (plugin) => {
 }
 
 /** How long to wait for a task to be replicated here, in ms. The node may have it from a manager that is ahead. */
-const APPEARS_MS = 1_000
+const TASK_WAIT_MS = 1_000
 
 /** Gets secrets from driver plugins. The manager that the task's node calls queries the plugin once for each task. */
 export class SecretProviders {
@@ -38,7 +38,7 @@ export class SecretProviders {
 
   async provide({ id, taskId }: ProvideSecretRequest, nodeId: string): Promise<Uint8Array> {
     if (id === '') throw invalid('noSecret', 'a secret id is required')
-    const { secret, task } = await this.#needed(id, taskId, nodeId)
+    const { secret, task } = await this.#authorize(id, taskId, nodeId)
     const { annotations, driver } = secret.spec!
     const name = annotations?.name ?? id
     if (!driver) throw invalid('noDriver', `secret ${name} has no driver: its data is stored in the cluster`)
@@ -64,26 +64,26 @@ export class SecretProviders {
   }
 
   /** @throws forbidden `notManager` if no task of the node needs the secret */
-  async #needed(id: string, taskId: string, nodeId: string): Promise<{ secret: Secret; task: Task }> {
+  async #authorize(id: string, taskId: string, nodeId: string): Promise<{ secret: Secret; task: Task }> {
     const { store, clock } = this.deps
-    const look = () => {
+    const find = () => {
       const view = store.view()
       const [secret, task] = [view.get('secret', id), view.get('task', taskId)]
       const isNeeded =
         task?.nodeId === nodeId && isWanted(task) && task.spec?.container?.secrets.some((s) => s.secretId === id)
       return secret && task && isNeeded ? { secret, task } : null
     }
-    const known = look()
+    const known = find()
     if (known) return known
     return new Promise((resolve, reject) => {
       const stop = store.onCommit(() => {
-        const found = look()
+        const found = find()
         if (!found) return
         late.cancel()
         stop()
         resolve(found)
       })
-      const late = clock.after(APPEARS_MS, () => {
+      const late = clock.after(TASK_WAIT_MS, () => {
         stop()
         reject(forbidden('notManager', `no task of node ${nodeId} needs the secret ${id}`))
       })

@@ -5,7 +5,7 @@ import type { StoreEvent, Tables } from './contract.js'
 /** Kinds whose objects hold, beside the spec that clients write, status that managers write. */
 export type Specified = 'cluster' | 'node' | 'service'
 
-interface Noted {
+interface Versioned {
   readonly id: string
   readonly meta: { readonly version: Version | null } | null
   readonly spec: unknown
@@ -13,8 +13,8 @@ interface Noted {
   readonly specVersion?: unknown
 }
 
-const indexOf = (object: Noted): number => object.meta?.version?.index ?? 0
-const hasSameSpecification = (a: Noted, b: Noted): boolean =>
+const indexOf = (object: Versioned): number => object.meta?.version?.index ?? 0
+const hasSameSpecification = (a: Versioned, b: Versioned): boolean =>
   equal(a.spec, b.spec) && equal(a.specVersion, b.specVersion)
 
 /**
@@ -29,16 +29,16 @@ export class ReadVersions {
   readonly #since = new Map<string, number>()
 
   /** To be called with everything that is applied, in order. */
-  note(events: readonly StoreEvent[]): void {
+  record(events: readonly StoreEvent[]): void {
     for (const { kind, action, object, old } of events) {
       if (kind !== 'cluster' && kind !== 'node' && kind !== 'service') continue
-      const [now, before] = [object as Noted, old as Noted | null]
+      const [now, before] = [object as Versioned, old as Versioned | null]
       if (action !== 'update' || before === null || !hasSameSpecification(before, now)) this.#since.delete(now.id)
       else if (!this.#since.has(now.id)) this.#since.set(now.id, indexOf(before))
     }
   }
 
-  forget(): void {
+  clear(): void {
     this.#since.clear()
   }
 

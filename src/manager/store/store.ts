@@ -292,7 +292,7 @@ class RaftStore implements ReplicatedStore {
     }
     this.#rebase(state, events)
     this.#applied = state
-    this.#reads.note(events)
+    this.#reads.record(events)
     if (events.length > 0) this.#commits.emit({ version: index, events, reset: false })
     for (const s of settled) s()
   }
@@ -321,7 +321,7 @@ class RaftStore implements ReplicatedStore {
 
   async restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
     this.#applied = await decodeState(index, pieces)
-    this.#reads.forget()
+    this.#reads.clear()
     const dropped = [...this.#inFlight.values()]
     for (const p of dropped) this.#forget(p)
     this.#rewind()

@@ -3,15 +3,15 @@ import { join } from 'node:path'
 import { chainIds } from '../../common/digest.js'
 import { type Blob, layoutArchive } from '../archive.js'
 import type { Bucket } from '../bolt.js'
-import type { Digest, ImageSource, Left } from '../contract.js'
-import { parseJson, readBolt, readIfThere } from '../files.js'
+import type { Digest, ImageSource, Skipped } from '../contract.js'
+import { parseJson, readBolt, readIfExists } from '../files.js'
 import type { ContainerLayers } from './containers.js'
 
 /** The namespace that dockerd uses in containerd, unless its settings name another. */
 const NAMESPACE = 'moby'
 const DRIVER = 'overlayfs'
 const PARENT_LABEL = 'org.mobyproject.image.parent'
-const NAMELESS = 'moby-dangling@'
+const DANGLING_PREFIX = 'moby-dangling@'
 const MACHINES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm', ppc64: 'ppc64le' }
 
 const hexOf = (digest: Digest): string => digest.slice('sha256:'.length)
@@ -27,7 +27,7 @@ interface Manifest {
 }
 
 /** One image as docker has it, with everything that its names refer to. */
-interface Named {
+interface NamedImage {
   readonly target: Digest
   readonly names: string[]
   readonly parent: Digest | null
@@ -40,7 +40,7 @@ interface Named {
  */
 export async function readContainerdStore(
   roots: readonly string[],
-): Promise<(ContainerLayers & { readonly left: readonly Left[] }) | null> {
+): Promise<(ContainerLayers & { readonly left: readonly Skipped[] }) | null> {
   for (const root of roots) {
     const own = (await readBolt(join(root, 'io.containerd.metadata.v1.bolt/meta.db')))?.bucket('v1', NAMESPACE)
     const images = own?.bucket('images')
@@ -54,7 +54,7 @@ class ContainerdStore {
   readonly #images = new Map<Digest, ImageSource>()
   /** Digest that a name refers to → digest of the configuration. */
   readonly #ids = new Map<Digest, Digest>()
-  readonly #left: Left[] = []
+  readonly #skipped: Skipped[] = []
 
   constructor(
     private readonly root: string,
@@ -63,7 +63,7 @@ class ContainerdStore {
     this.#blobs = join(root, 'io.containerd.content.v1.content/blobs/sha256')
   }
 
-  async read(images: Bucket): Promise<ContainerLayers & { readonly left: readonly Left[] }> {
+  async read(images: Bucket): Promise<ContainerLayers & { readonly left: readonly Skipped[] }> {
     const named = [...namedImages(images).values()]
     const configs = new Map<Digest, { manifest: Descriptor; config: Blob; layers: readonly Blob[] }>()
     for (const { target, names } of named)
@@ -72,7 +72,7 @@ class ContainerdStore {
         configs.set(target, found)
         this.#ids.set(target, found.config.digest)
       } catch (e) {
-        this.#left.push({ kind: 'images', name: names[0] ?? hexOf(target).slice(0, 12), reason: (e as Error).message })
+        this.#skipped.push({ kind: 'images', name: names[0] ?? hexOf(target).slice(0, 12), reason: (e as Error).message })
       }
     for (const n of named) {
       const found = configs.get(n.target)
@@ -81,7 +81,7 @@ class ContainerdStore {
     const snapshots = await readBolt(join(this.root, 'io.containerd.snapshotter.v1.overlayfs/metadata.db'))
     return {
       images: [...this.#images.values()],
-      left: this.#left,
+      left: this.#skipped,
       driver: DRIVER,
       imageOf: (id) => this.#ids.get(id) ?? (this.#images.has(id) ? id : null),
       upperOf: async (containerId) => {
@@ -95,7 +95,7 @@ class ContainerdStore {
   }
 
   async #add(
-    n: Named,
+    n: NamedImage,
     { manifest, config, layers }: { manifest: Descriptor; config: Blob; layers: readonly Blob[] },
   ): Promise<void> {
     const id = config.digest
@@ -133,7 +133,7 @@ class ContainerdStore {
   }
 
   async #blob(digest: Digest): Promise<Buffer> {
-    const data = await readIfThere(join(this.#blobs, hexOf(digest)))
+    const data = await readIfExists(join(this.#blobs, hexOf(digest)))
     if (!data) throw new Error(`its blob ${digest} is missing: pull the image again`)
     return data
   }
@@ -146,7 +146,7 @@ class ContainerdStore {
     const data = await this.#blob(target)
     const top = parseJson(data, target) as unknown as Manifest & { mediaType?: string }
     if (top.config && top.layers) {
-      for (const l of [top.config, ...top.layers]) await this.#need(l)
+      for (const l of [top.config, ...top.layers]) await this.#checkBlob(l)
       const mediaType = top.mediaType ?? 'application/vnd.oci.image.manifest.v1+json'
       return { manifest: { mediaType, digest: target, size: data.length }, config: top.config, layers: top.layers }
     }
@@ -163,21 +163,21 @@ class ContainerdStore {
     throw reason
   }
 
-  async #need(b: Blob): Promise<void> {
+  async #checkBlob(b: Blob): Promise<void> {
     const found = await stat(join(this.#blobs, hexOf(b.digest))).catch(() => null)
     if (found?.size !== b.size) throw new Error(`its blob ${b.digest} is missing or truncated: pull the image again`)
   }
 }
 
-function namedImages(images: Bucket): Map<Digest, Named> {
-  const all = new Map<Digest, Named>()
+function namedImages(images: Bucket): Map<Digest, NamedImage> {
+  const all = new Map<Digest, NamedImage>()
   for (const [name, record] of images.buckets()) {
     const target = record.bucket('target')?.value('digest')?.toString()
     if (!target) continue
     const parent = record.bucket('labels')?.value(PARENT_LABEL)?.toString() ?? null
     const known = all.get(target) ?? { target, names: [], parent }
     all.set(target, known)
-    if (!name.startsWith(NAMELESS)) known.names.push(name)
+    if (!name.startsWith(DANGLING_PREFIX)) known.names.push(name)
   }
   return all
 }

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import type { ContainerSource, HostConfig, ImageSource, Left, MountSource } from '../contract.js'
-import { listIfThere, millisOf, readJson, stringMap } from '../files.js'
+import type { ContainerSource, HostConfig, ImageSource, Skipped, MountSource } from '../contract.js'
+import { listIfExists, millisOf, readJson, stringMap } from '../files.js'
 
 /** What docker's stores know of a container beside its own record. */
 export interface ContainerLayers {
@@ -14,7 +14,7 @@ export interface ContainerLayers {
 }
 
 /** Fields of HostConfig that are for other systems, or whose value leaves the choice to the engine. */
-const FOREIGN = ['CpuCount', 'CpuPercent', 'IOMaximumIOps', 'IOMaximumBandwidth', 'ContainerIDFile', 'ConsoleSize']
+const IGNORED_FIELDS = ['CpuCount', 'CpuPercent', 'IOMaximumIOps', 'IOMaximumBandwidth', 'ContainerIDFile', 'ConsoleSize']
 const USUAL_RUNTIMES = ['runc', 'io.containerd.runc.v2', 'io.containerd.runtime.v1.linux']
 const TASK_LABEL = 'com.docker.swarm.task.id'
 
@@ -37,7 +37,7 @@ interface MountRecord {
   readonly Spec?: { readonly Source?: string }
 }
 
-interface Record_ {
+interface ContainerRecord {
   readonly ID: string
   readonly Name: string
   readonly Created: string
@@ -65,7 +65,7 @@ interface Record_ {
 /** The containers that were found, and what cannot be migrated. */
 export interface FoundContainers {
   readonly containers: ContainerSource[]
-  readonly left: Left[]
+  readonly left: Skipped[]
   /** Containers that were running when their records were last written. */
   readonly processes: readonly { readonly id: string; readonly name: string; readonly pid: number }[]
 }
@@ -73,19 +73,19 @@ export interface FoundContainers {
 /** Reads dockerd's records of containers. */
 export async function readContainers(root: string, layers: ContainerLayers): Promise<FoundContainers> {
   const containers: ContainerSource[] = []
-  const left: Left[] = []
+  const left: Skipped[] = []
   const processes: { id: string; name: string; pid: number }[] = []
-  for (const id of await listIfThere(join(root, 'containers'))) {
+  for (const id of await listIfExists(join(root, 'containers'))) {
     const directory = join(root, 'containers', id)
     let name = id.slice(0, 12)
     try {
-      const record = (await readJson(join(directory, 'config.v2.json'))) as unknown as Record_ | null
+      const record = (await readJson(join(directory, 'config.v2.json'))) as unknown as ContainerRecord | null
       const hostConfig = (await readJson(join(directory, 'hostconfig.json'))) as HostConfig | null
       if (!record || !hostConfig) throw new Error(`${directory} lacks ${record ? 'hostconfig.json' : 'config.v2.json'}`)
       if (record.ID !== id) throw new Error(`${directory}/config.v2.json is the record of ${record.ID}`)
       name = record.Name.replace(/^\//, '')
       if (record.State.Running && record.State.Pid) processes.push({ id, name, pid: record.State.Pid })
-      const reason = reasonToLeave(record, hostConfig, layers.driver)
+      const reason = skipReason(record, hostConfig, layers.driver)
       if (reason) left.push({ kind: 'containers', name, reason })
       else containers.push(await containerOf(record, hostConfig, directory, layers))
     } catch (e) {
@@ -95,7 +95,7 @@ export async function readContainers(root: string, layers: ContainerLayers): Pro
   return { containers: containers.sort((a, b) => a.createdMs - b.createdMs), left, processes }
 }
 
-function reasonToLeave(r: Record_, host: HostConfig, driver: string | null): string | null {
+function skipReason(r: ContainerRecord, host: HostConfig, driver: string | null): string | null {
   if (stringMap(r.Config.Labels)?.[TASK_LABEL]) return 'a task of a swarm service: redeploy the service'
   if (r.State.Dead || r.State.RemovalInProgress) return 'docker was removing it'
   if (host.AutoRemove === true) return 'created with --rm: docker removes it when it starts'
@@ -105,7 +105,7 @@ function reasonToLeave(r: Record_, host: HostConfig, driver: string | null): str
 }
 
 async function containerOf(
-  r: Record_,
+  r: ContainerRecord,
   host: HostConfig,
   directory: string,
   layers: ContainerLayers,
@@ -147,14 +147,14 @@ async function containerOf(
       (policy === 'always' || (policy === 'unless-stopped' && !r.HasBeenManuallyStopped)),
     layer,
     logs: isFile
-      ? (await listIfThere(directory)).filter((f) => f.startsWith(`${r.ID}-json.log`)).map((f) => join(directory, f))
+      ? (await listIfExists(directory)).filter((f) => f.startsWith(`${r.ID}-json.log`)).map((f) => join(directory, f))
       : [],
     note: notes.length > 0 ? notes.join(', ') : null,
   }
 }
 
 function hostConfigOf(host: HostConfig): HostConfig {
-  const own = Object.fromEntries(Object.entries(host).filter(([field]) => !FOREIGN.includes(field)))
+  const own = Object.fromEntries(Object.entries(host).filter(([field]) => !IGNORED_FIELDS.includes(field)))
   return { ...own, StorageOpt: null, Runtime: USUAL_RUNTIMES.includes(String(host.Runtime)) ? '' : host.Runtime }
 }
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { invalid } from '../../common/errors.js'
-import type { Inventory, Left } from '../contract.js'
-import { listIfThere, readIfThere } from '../files.js'
+import type { Inventory, Skipped } from '../contract.js'
+import { listIfExists, readIfExists } from '../files.js'
 import { readContainerdStore } from './containerd-store.js'
 import { type ContainerLayers, type FoundContainers, readContainers } from './containers.js'
 import { readLayerStore } from './layer-store.js'
@@ -18,7 +18,7 @@ export async function readDocker(root: DockerRoot): Promise<Inventory & Pick<Fou
   ]
   const { containers, left: lostContainers, processes } = await readContainers(root.path, layers)
   // dockerd has had an id in its data root since version 23.
-  const id = (await readIfThere(join(root.path, 'engine-id')))?.toString('utf8').trim() || noneId
+  const id = (await readIfExists(join(root.path, 'engine-id')))?.toString('utf8').trim() || noneId
   return {
     engine: `docker ${id}`.trim(),
     images: layers.images,
@@ -26,11 +26,11 @@ export async function readDocker(root: DockerRoot): Promise<Inventory & Pick<Fou
     networks,
     containers,
     processes,
-    left: [...layers.left, ...lostVolumes, ...lostNetworks, ...lostContainers, ...(await leftAside(root))],
+    left: [...layers.left, ...lostVolumes, ...lostNetworks, ...lostContainers, ...(await unsupportedObjects(root))],
   }
 }
 
-type Store = ContainerLayers & { readonly left: readonly Left[] }
+type Store = ContainerLayers & { readonly left: readonly Skipped[] }
 
 /** Stands for image stores that cannot be read. Volumes and networks can still be migrated. */
 const unusable = (reason: string): Store => ({
@@ -48,8 +48,8 @@ const unusable = (reason: string): Store => ({
  * images of its own.
  */
 async function storeOf(root: DockerRoot): Promise<Store> {
-  const drivers = await listIfThere(join(root.path, 'image'))
-  const hasOwn = (await listIfThere(join(root.path, 'image/overlay2/imagedb/content/sha256'))).length > 0
+  const drivers = await listIfExists(join(root.path, 'image'))
+  const hasOwn = (await listIfExists(join(root.path, 'image/overlay2/imagedb/content/sha256'))).length > 0
   if (root.usesContainerd ?? !hasOwn) {
     const found = await readContainerdStore(root.containerd)
     if (found) return found
@@ -65,15 +65,15 @@ async function storeOf(root: DockerRoot): Promise<Store> {
 }
 
 /** Objects of kinds that Shoal does not have. */
-async function leftAside(root: DockerRoot): Promise<Left[]> {
-  const left: Left[] = []
-  if ((await listIfThere(join(root.path, 'swarm'))).length > 0)
+async function unsupportedObjects(root: DockerRoot): Promise<Skipped[]> {
+  const left: Skipped[] = []
+  if ((await listIfExists(join(root.path, 'swarm'))).length > 0)
     left.push({
       kind: 'swarm',
       name: 'services, secrets, configs',
       reason: 'a docker swarm is not migrated: create one with "shoal swarm init" and redeploy its services',
     })
-  const plugins = (await listIfThere(join(root.path, 'plugins'))).filter((n) => /^[0-9a-f]{64}$/.test(n))
+  const plugins = (await listIfExists(join(root.path, 'plugins'))).filter((n) => /^[0-9a-f]{64}$/.test(n))
   if (plugins.length > 0)
     left.push({
       kind: 'plugins',

@@ -2,25 +2,25 @@ import { join } from 'node:path'
 import { chainIds, digestOf } from '../../common/digest.js'
 import { invalid } from '../../common/errors.js'
 import { type ConfigFile, dockerArchive, type LayerFile } from '../archive.js'
-import type { Digest, ImageSource, KnownLayer, LayerSource, Left } from '../contract.js'
-import { listIfThere, parseJson, readIfThere, readJson } from '../files.js'
+import type { Digest, ImageSource, KnownLayer, LayerSource, Skipped } from '../contract.js'
+import { listIfExists, parseJson, readIfExists, readJson } from '../files.js'
 import { assembleTar, tarBytes } from '../tar-split.js'
 import type { ContainerLayers } from './containers.js'
 
 const DRIVER = 'overlay2'
 const hexOf = (digest: Digest): string => digest.slice('sha256:'.length)
-const text = async (path: string): Promise<string | null> => (await readIfThere(path))?.toString('utf8').trim() ?? null
+const text = async (path: string): Promise<string | null> => (await readIfExists(path))?.toString('utf8').trim() ?? null
 
 /**
  * Reads dockerd's own image store: imagedb/ has configurations by their digest, layerdb/ layers by chain id, each with
  * the name of its directory in overlay2/ and what that lacks of the layer's tar.
  */
-export async function readLayerStore(root: string): Promise<ContainerLayers & { readonly left: readonly Left[] }> {
+export async function readLayerStore(root: string): Promise<ContainerLayers & { readonly left: readonly Skipped[] }> {
   const store = join(root, 'image', DRIVER)
   const names = await namesOf(store)
   const images = new Map<Digest, ImageSource>()
-  const left: Left[] = []
-  for (const hex of await listIfThere(join(store, 'imagedb/content/sha256'))) {
+  const left: Skipped[] = []
+  for (const hex of await listIfExists(join(store, 'imagedb/content/sha256'))) {
     const id = `sha256:${hex}`
     const own = names.get(id) ?? []
     try {
@@ -36,7 +36,7 @@ export async function readLayerStore(root: string): Promise<ContainerLayers & { 
     imageOf: (id) => (images.has(id) ? id : null),
     async upperOf(containerId) {
       const mount = await text(join(store, 'layerdb/mounts', containerId, 'mount-id'))
-      return mount && (await listIfThere(join(root, DRIVER, mount))).includes('diff')
+      return mount && (await listIfExists(join(root, DRIVER, mount))).includes('diff')
         ? join(root, DRIVER, mount, 'diff')
         : null
     },
@@ -72,7 +72,7 @@ async function imageOf(root: string, store: string, id: Digest, names: readonly 
 
 /** What dockerd recorded about pulls and pushes of a layer. Neither dockerd nor the migration depends on it. */
 async function knownLayer(store: string, diffId: Digest): Promise<KnownLayer[]> {
-  const data = await readIfThere(join(store, 'distribution/v2metadata-by-diffid/sha256', hexOf(diffId)))
+  const data = await readIfExists(join(store, 'distribution/v2metadata-by-diffid/sha256', hexOf(diffId)))
   try {
     const seen = JSON.parse(data?.toString('utf8') ?? '[]') as { Digest: Digest; SourceRepository: string }[]
     return seen.map((s) => ({ diffId, digest: s.Digest, repository: s.SourceRepository }))
@@ -90,7 +90,7 @@ async function parentOf(store: string, id: Digest): Promise<(ConfigFile & { read
 
 async function configOf(store: string, id: Digest): Promise<{ config: Buffer; diffIds: readonly Digest[] }> {
   const path = join(store, 'imagedb/content/sha256', hexOf(id))
-  const config = (await readIfThere(path)) ?? Buffer.alloc(0)
+  const config = (await readIfExists(path)) ?? Buffer.alloc(0)
   if (digestOf(config) !== id) throw new Error(`${path} does not have the content of its digest: pull the image again`)
   const { rootfs } = parseJson(config, path) as { rootfs?: { diff_ids?: readonly Digest[] | null } }
   return { config, diffIds: rootfs?.diff_ids ?? [] }
@@ -104,7 +104,7 @@ async function layerOf(root: string, store: string, chainId: Digest, diffId: Dig
     throw invalid('noLayer', `its layer ${chainId} is missing or damaged in ${path}: ${remedy}`)
   const split = join(path, 'tar-split.json.gz')
   const files = join(root, DRIVER, cache, 'diff')
-  const there = [...(await listIfThere(path)), ...(await listIfThere(join(root, DRIVER, cache)))]
+  const there = [...(await listIfExists(path)), ...(await listIfExists(join(root, DRIVER, cache)))]
   for (const [name, of] of [
     ['tar-split.json.gz', split],
     ['diff', files],

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import { conflict } from '../../common/errors.js'
-import type { ContainerSource, Kind, Left } from '../contract.js'
+import type { ContainerSource, Kind, Skipped } from '../contract.js'
 import { millisOf } from '../files.js'
-import { leftOf, makePlan } from '../plan.js'
-import { containersNamedBy, isCalled } from '../references.js'
+import { skippedOf, makePlan } from '../plan.js'
+import { referencedContainers, matchesReference } from '../references.js'
 import { runPlan } from '../run.js'
 import { type Api, createBody, type Info, readState } from '../shoal.js'
 import { neededBytes, type Space, spaceOf, stepBytes } from '../sizes.js'
@@ -24,12 +24,12 @@ export interface MigrateOptions {
 }
 
 /** A plan, with everything that is needed to execute it. */
-export interface Prepared {
+export interface PreparedMigration {
   readonly root: DockerRoot
   readonly engine: string
   readonly state: ShoalState
   readonly steps: readonly { readonly step: Step; readonly bytes: number }[]
-  readonly left: readonly Left[]
+  readonly left: readonly Skipped[]
   readonly space: Space
   readonly neededBytes: number
   /** Where Shoal keeps its data. */
@@ -37,7 +37,7 @@ export interface Prepared {
 }
 
 /** Reads both engines and decides what to do. Changes neither. */
-export async function prepare(api: Api, o: MigrateOptions): Promise<Prepared> {
+export async function prepare(api: Api, o: MigrateOptions): Promise<PreparedMigration> {
   const root = await findDockerRoot(o.from)
   if (!o.isDry) await refuseWhileRunning(root.path)
   const all = await readDocker(root)
@@ -62,7 +62,7 @@ export async function prepare(api: Api, o: MigrateOptions): Promise<Prepared> {
     engine: all.engine,
     state,
     steps,
-    left: leftOf(all, o),
+    left: skippedOf(all, o),
     space,
     neededBytes: neededBytes(steps, space),
     dataRoot: info.DockerRootDir,
@@ -93,7 +93,7 @@ async function refusalsOf(api: Api, containers: readonly ContainerSource[]): Pro
 /** Executes the plan. Returns how many objects could not be migrated. */
 export async function migrate(
   api: Api,
-  p: Prepared,
+  p: PreparedMigration,
   o: Pick<Parameters<typeof runPlan>[2], 'onBegin' | 'onBytes' | 'onEnd'>,
 ): Promise<number> {
   return runPlan(
@@ -109,7 +109,7 @@ export async function migrate(
  */
 export async function* startContainers(
   api: Api,
-  p: Prepared,
+  p: PreparedMigration,
 ): AsyncGenerator<{ readonly name: string; readonly reason: string | null }> {
   const here = p.steps.flatMap(({ step }) =>
     step.kind === 'containers' && step.action !== 'left' ? [step.container] : [],
@@ -118,7 +118,7 @@ export async function* startContainers(
   const want = (c: ContainerSource): void => {
     if (wanted.has(c)) return
     wanted.add(c)
-    for (const reference of containersNamedBy(c)) here.filter((x) => isCalled(x, reference)).forEach(want)
+    for (const reference of referencedContainers(c)) here.filter((x) => matchesReference(x, reference)).forEach(want)
   }
   here.filter((c) => c.startsWithEngine).forEach(want)
   // The list is in the order in which containers need each other.

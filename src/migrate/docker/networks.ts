@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Left, NetworkSource, PoolSource } from '../contract.js'
+import type { Skipped, NetworkSource, PoolSource } from '../contract.js'
 import { parseJson, readBolt, stringMap } from '../files.js'
 
 const PREFIX = 'docker/network/v1.0/network/'
@@ -18,7 +18,7 @@ interface Ipam {
 /** The networks that were found, and what cannot be migrated. */
 export interface FoundNetworks {
   readonly networks: NetworkSource[]
-  readonly left: Left[]
+  readonly left: Skipped[]
   /** The id of the network "none", which every data root has from the beginning. */
   readonly noneId: string
 }
@@ -30,7 +30,7 @@ export interface FoundNetworks {
 export async function readNetworks(root: string): Promise<FoundNetworks> {
   const path = join(root, 'network', 'files', 'local-kv.db')
   const networks: NetworkSource[] = []
-  const left: Left[] = []
+  const left: Skipped[] = []
   let noneId = ''
   const records: (readonly [string, Buffer])[] = []
   try {

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { invalid } from '../../common/errors.js'
-import { listIfThere, readIfThere, readJson } from '../files.js'
+import { listIfExists, readIfExists, readJson } from '../files.js'
 
 const SETTINGS = '/etc/docker/daemon.json'
 const DEFAULT_ROOT = '/var/lib/docker'
@@ -35,7 +35,7 @@ export async function findDockerRoot(from: string | null, settings = SETTINGS): 
       `there is no data root of dockerd at ${path}: name it with --from DIR (dockerd's setting "data-root")`,
       { path },
     )
-  const names = await listIfThere(path)
+  const names = await listIfExists(path)
   if (!names.includes('containers') || !names.some((n) => n === 'image' || n === 'network'))
     throw invalid(
       'noDockerRoot',
@@ -65,7 +65,7 @@ export async function findDockerRoot(from: string | null, settings = SETTINGS): 
 
 /** The value of `root` before the first table of containerd's settings. */
 async function containerdRoot(): Promise<string> {
-  const text = (await readIfThere(CONTAINERD_SETTINGS))?.toString('utf8') ?? ''
+  const text = (await readIfExists(CONTAINERD_SETTINGS))?.toString('utf8') ?? ''
   const top = text.split(/^\s*\[/m)[0]!
   return /^\s*root\s*=\s*["'](.+?)["']/m.exec(top)?.[1] ?? CONTAINERD_ROOT
 }

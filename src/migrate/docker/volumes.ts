@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Left, VolumeSource } from '../contract.js'
-import { listIfThere, parseJson, readBolt, readJson, stringMap } from '../files.js'
+import type { Skipped, VolumeSource } from '../contract.js'
+import { listIfExists, parseJson, readBolt, readJson, stringMap } from '../files.js'
 
 /**
  * The label that dockerd gives to volumes without a name since version 23. For older ones only the form of the name
@@ -19,9 +19,9 @@ interface Known {
  * Reads the volumes. Those of the local driver are the directories of volumes/; metadata.db has the labels of all, and
  * the drivers of the others.
  */
-export async function readVolumes(root: string): Promise<{ volumes: VolumeSource[]; left: Left[] }> {
+export async function readVolumes(root: string): Promise<{ volumes: VolumeSource[]; left: Skipped[] }> {
   const directory = join(root, 'volumes')
-  const left: Left[] = []
+  const left: Skipped[] = []
   const known = new Map<string, Known>()
   const records: (readonly [string, Buffer])[] = []
   let note: string | null = null
@@ -44,7 +44,7 @@ export async function readVolumes(root: string): Promise<{ volumes: VolumeSource
       left.push({ kind: 'volumes', name, reason: (e as Error).message })
     }
   const volumes: VolumeSource[] = []
-  for (const name of await listIfThere(directory)) {
+  for (const name of await listIfExists(directory)) {
     const own = await stat(join(directory, name))
     const k = known.get(name)
     if (!own.isDirectory() || (k && k.driver !== 'local')) continue

@@ -1,6 +1,6 @@
-import { ELEMENTS_A_COMMAND, renderDifference, type SetModel, type TableModel } from '../firewall/table.js'
+import { ELEMENTS_PER_COMMAND, renderDifference, type SetModel, type TableModel } from '../firewall/table.js'
 import { isV6 } from '../ipam/ip.js'
-import { drawing, drawingNumber, isDrawing, slotsOf } from './slots.js'
+import { slotStatement, slotChainNumber, isSlotChain, slotsOf } from './slots.js'
 
 /** A service as one container sees it on one of its networks. */
 export interface BalancedService {
@@ -23,31 +23,31 @@ export type Family = 'ip' | 'ip6'
 const addressType = (family: Family): string => (family === 'ip' ? 'ipv4_addr' : 'ipv6_addr')
 
 /** The set of addresses that had an endpoint until a short while ago. */
-export const DEAD = 'dead'
+export const REMOVED_SET = 'dead'
 /** An empty one. */
-export const deadSet = (family: Family): SetModel => ({
+export const removedSet = (family: Family): SetModel => ({
   kind: 'set',
   spec: `type ${addressType(family)}; flags timeout;`,
   elements: new Map(),
 })
 
 /** Sets with more elements than this are created with a size hint. */
-const MOST_WITHOUT_ROOM = 600
+const MAX_UNSIZED_ELEMENTS = 600
 /** The smallest size hint. The kernel allocates a power of two of buckets, at a load factor of 3/4. */
-const LEAST_ROOM = 768
+const MIN_SET_CAPACITY = 768
 
 /**
  * Adds a size hint with some headroom to a large set. Without one, the kernel rehashes the set repeatedly as it grows.
  */
-function withRoom(spec: string, count: number): string {
-  if (count <= MOST_WITHOUT_ROOM) return spec
-  let room = LEAST_ROOM
-  while (room < count * 1.125) room *= 2
-  return `${spec} size ${room};`
+function withCapacity(spec: string, count: number): string {
+  if (count <= MAX_UNSIZED_ELEMENTS) return spec
+  let capacity = MIN_SET_CAPACITY
+  while (capacity < count * 1.125) capacity *= 2
+  return `${spec} size ${capacity};`
 }
 
 /** The most elements that a set can hold. */
-const roomOf = ({ spec }: SetModel): number => Number(/ size (\d+);/.exec(spec)?.[1] ?? Number.POSITIVE_INFINITY)
+const capacityOf = ({ spec }: SetModel): number => Number(/ size (\d+);/.exec(spec)?.[1] ?? Number.POSITIVE_INFINITY)
 
 /**
  * The nftables table of one family in a container's namespace: DNS redirection and load balancing for virtual IPs.
@@ -77,9 +77,9 @@ export function containerTable(
       empty.set(s.virtualIp, '')
       continue
     }
-    vips.set(s.virtualIp, String(drawingNumber(chain)))
+    vips.set(s.virtualIp, String(slotChainNumber(chain)))
     for (const [i, b] of backends.entries()) be.set(`${i} . ${s.virtualIp}`, b)
-    chains[chain] ??= [drawing(chain, family), `dnat to meta mark . ${to} map @be`]
+    chains[chain] ??= [slotStatement(chain, family), `dnat to meta mark . ${to} map @be`]
   }
   const server = dns ? `${dns.address}:${dns.port}` : ''
   const names = dns
@@ -98,11 +98,11 @@ export function containerTable(
     family,
     name,
     sets: {
-      vips: { kind: 'map', spec: withRoom(`type ${type} : mark;`, vips.size), elements: vips },
-      draws: drawsOf(Object.keys(chains)),
-      be: { kind: 'map', spec: withRoom(`type mark . ${type} : ${type};`, be.size), elements: be },
+      vips: { kind: 'map', spec: withCapacity(`type ${type} : mark;`, vips.size), elements: vips },
+      draws: slotVerdictMap(Object.keys(chains)),
+      be: { kind: 'map', spec: withCapacity(`type mark . ${type} : ${type};`, be.size), elements: be },
       empty: { kind: 'set', spec: `type ${type};`, elements: empty },
-      [DEAD]: deadSet(family),
+      [REMOVED_SET]: removedSet(family),
     },
     chains: {
       ...chains,
@@ -112,17 +112,17 @@ export function containerTable(
       forw: [
         'type filter hook forward priority filter; policy accept;',
         ...rejectEmpty,
-        `${to} @${DEAD} meta l4proto tcp reject with tcp reset`,
+        `${to} @${REMOVED_SET} meta l4proto tcp reject with tcp reset`,
       ],
     },
   }
 }
 
 /** Maps a chain number to the chain that selects a slot. */
-const drawsOf = (chains: readonly string[]): SetModel => ({
+const slotVerdictMap = (chains: readonly string[]): SetModel => ({
   kind: 'map',
   spec: 'type mark : verdict;',
-  elements: new Map(chains.filter(isDrawing).map((c) => [String(drawingNumber(c)), `goto ${c}`])),
+  elements: new Map(chains.filter(isSlotChain).map((c) => [String(slotChainNumber(c)), `goto ${c}`])),
 })
 
 /** Sets whose elements say where a service's connections go. */
@@ -148,13 +148,13 @@ export function changedTable(
     const elements = table.sets[name]!.elements as Map<string, string>
     for (const key of before.sets[name]!.elements.keys()) elements.delete(key)
     for (const [key, value] of after.sets[name]!.elements) elements.set(key, value)
-    if (elements.size > roomOf(table.sets[name]!)) return null
+    if (elements.size > capacityOf(table.sets[name]!)) return null
   }
   const used = new Set(table.sets.vips!.elements.values())
   const chains: Record<string, readonly string[]> = {}
   for (const [name, lines] of Object.entries({ ...after.chains, ...table.chains }))
-    if (!isDrawing(name) || used.has(String(drawingNumber(name)))) chains[name] = lines
-  const draws = drawsOf(Object.keys(chains))
+    if (!isSlotChain(name) || used.has(String(slotChainNumber(name)))) chains[name] = lines
+  const draws = slotVerdictMap(Object.keys(chains))
   const text = renderDifference(
     { ...before, chains: table.chains, sets: { ...before.sets, draws: table.sets.draws! } },
     { ...after, chains, sets: { ...after.sets, draws } },
@@ -163,27 +163,27 @@ export function changedTable(
 }
 
 /** How long connections to a removed task are refused. New tasks rarely get its address earlier. */
-const DEAD_MINUTES = 5
-export const DEAD_MS = DEAD_MINUTES * 60_000
+const REMOVED_TTL_MINUTES = 5
+export const REMOVED_TTL_MS = REMOVED_TTL_MINUTES * 60_000
 
 /**
  * Commands for elements of `dead`, which are addresses of the table's family. An element is added before it is removed,
  * so that it is no error if it has expired.
  */
-export function deadCommands(
+export function removedSetCommands(
   table: Pick<TableModel, 'family' | 'name'>,
-  died: readonly string[],
-  revived: readonly string[],
+  removed: readonly string[],
+  added: readonly string[],
 ): string[] {
   const at = `element ${table.family} ${table.name} dead`
   const ours = (ips: readonly string[]): string[][] => {
     const own = ips.filter((ip) => isV6(ip) === (table.family === 'ip6'))
-    return Array.from({ length: Math.ceil(own.length / ELEMENTS_A_COMMAND) }, (_, i) =>
-      own.slice(i * ELEMENTS_A_COMMAND, (i + 1) * ELEMENTS_A_COMMAND),
+    return Array.from({ length: Math.ceil(own.length / ELEMENTS_PER_COMMAND) }, (_, i) =>
+      own.slice(i * ELEMENTS_PER_COMMAND, (i + 1) * ELEMENTS_PER_COMMAND),
     )
   }
   return [
-    ...ours(revived).flatMap((ips) => [`add ${at} { ${ips.join(', ')} }`, `delete ${at} { ${ips.join(', ')} }`]),
-    ...ours(died).map((ips) => `add ${at} { ${ips.map((ip) => `${ip} timeout ${DEAD_MINUTES}m`).join(', ')} }`),
+    ...ours(added).flatMap((ips) => [`add ${at} { ${ips.join(', ')} }`, `delete ${at} { ${ips.join(', ')} }`]),
+    ...ours(removed).map((ips) => `add ${at} { ${ips.map((ip) => `${ip} timeout ${REMOVED_TTL_MINUTES}m`).join(', ')} }`),
   ]
 }

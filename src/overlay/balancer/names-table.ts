@@ -1,5 +1,5 @@
 import type { TableModel } from '../firewall/table.js'
-import { DEAD, deadSet, type NameServer } from './container-table.js'
+import { REMOVED_SET, removedSet, type NameServer } from './container-table.js'
 
 const DNS = 53
 
@@ -11,11 +11,11 @@ const DNS = 53
  * If the container uses conntrack itself, it sees port 53 in both directions: queries are rewritten after conntrack,
  * and responses before it.
  */
-export function namesTable(name: string, dns: NameServer | null): TableModel {
-  const exchange = (which: 'sport' | 'dport', from: number, to: number): string[] =>
+export function dnsRedirectTable(name: string, dns: NameServer | null): TableModel {
+  const rewritePort = (which: 'sport' | 'dport', from: number, to: number): string[] =>
     ['udp', 'tcp'].map((protocol) => `${protocol} ${which} ${from} ${protocol} ${which} set ${to}`)
   // A container that has just left its last overlay network may still get updates about removed addresses.
-  const sets = { [DEAD]: deadSet('ip') }
+  const sets = { [REMOVED_SET]: removedSet('ip') }
   if (!dns) return { family: 'ip', name, sets, chains: {} }
   const { address, port } = dns
   return {
@@ -26,12 +26,12 @@ export function namesTable(name: string, dns: NameServer | null): TableModel {
       ask: [
         'type filter hook output priority filter; policy accept;',
         `ip daddr != ${address} accept`,
-        ...exchange('dport', DNS, port),
+        ...rewritePort('dport', DNS, port),
       ],
       answer: [
         'type filter hook output priority raw; policy accept;',
         `ip saddr != ${address} accept`,
-        ...exchange('sport', port, DNS),
+        ...rewritePort('sport', port, DNS),
       ],
     },
   }

@@ -3,10 +3,10 @@ import type { TableModel } from '../firewall/table.js'
 import type { TableWriter } from '../firewall/table-writer.js'
 import { isV6 } from '../ipam/ip.js'
 import { hasErrno } from '../native.js'
-import { DEAD, DEAD_MS, deadCommands } from './container-table.js'
+import { REMOVED_SET, REMOVED_TTL_MS, removedSetCommands } from './container-table.js'
 
 /** The chain that resets connections to removed tasks. */
-export const REFUSING = 'outf'
+export const RESET_CHAIN = 'outf'
 
 type TableName = Pick<TableModel, 'family' | 'name'>
 
@@ -14,25 +14,25 @@ type TableName = Pick<TableModel, 'family' | 'name'>
  * Makes the tables of containers and of the host reset connections to removed tasks. Every outgoing packet passes that
  * rule, so it exists only while there are such addresses.
  */
-export class Refusals {
+export class ResetRules {
   /** For tables with the rule: removes it. */
-  readonly #ends = new Map<TableWriter, Timer>()
+  readonly #expiryTimers = new Map<TableWriter, Timer>()
 
   /** `rule`: the rule for a table, if not the one for containers. */
   constructor(
     private readonly deps: { readonly clock: Pick<Clock, 'after'>; readonly log: Logger },
     private readonly rule = (table: TableName): string =>
-      `${table.family} daddr @${DEAD} meta l4proto tcp reject with tcp reset`,
+      `${table.family} daddr @${REMOVED_SET} meta l4proto tcp reject with tcp reset`,
   ) {}
 
   /** Writes a table, in one transaction with the addresses that have lost their endpoint, or have one again. */
-  write(writer: TableWriter, table: TableModel, died: readonly string[], revived: readonly string[]): Promise<void> {
-    const commands = deadCommands(table, died, revived)
-    if (!died.some((a) => isV6(a) === (table.family === 'ip6'))) return writer.write(table, commands)
+  write(writer: TableWriter, table: TableModel, removed: readonly string[], added: readonly string[]): Promise<void> {
+    const commands = removedSetCommands(table, removed, added)
+    if (!removed.some((a) => isV6(a) === (table.family === 'ip6'))) return writer.write(table, commands)
     this.forget(writer)
-    this.#ends.set(
+    this.#expiryTimers.set(
       writer,
-      this.deps.clock.after(DEAD_MS, () => void this.#end(writer, table)),
+      this.deps.clock.after(REMOVED_TTL_MS, () => void this.#removeRule(writer, table)),
     )
     if (writer.additions.length > 0) return writer.write(table, commands)
     writer.additions = [...emptyChain(table), `add rule ${chainOf(table)} ${this.rule(table)}`]
@@ -41,17 +41,17 @@ export class Refusals {
 
   /** To be called when the container has exited. */
   forget(writer: TableWriter): void {
-    this.#ends.get(writer)?.cancel()
-    this.#ends.delete(writer)
+    this.#expiryTimers.get(writer)?.cancel()
+    this.#expiryTimers.delete(writer)
   }
 
   /** The rules stay until the next daemon rewrites the tables. */
   stop(): void {
-    for (const writer of [...this.#ends.keys()]) this.forget(writer)
+    for (const writer of [...this.#expiryTimers.keys()]) this.forget(writer)
   }
 
-  async #end(writer: TableWriter, table: TableName): Promise<void> {
-    this.#ends.delete(writer)
+  async #removeRule(writer: TableWriter, table: TableName): Promise<void> {
+    this.#expiryTimers.delete(writer)
     writer.additions = []
     try {
       await writer.run([...emptyChain(table), `delete chain ${chainOf(table)}`])
@@ -63,7 +63,7 @@ export class Refusals {
   }
 }
 
-const chainOf = ({ family, name }: TableName): string => `${family} ${name} ${REFUSING}`
+const chainOf = ({ family, name }: TableName): string => `${family} ${name} ${RESET_CHAIN}`
 
 /** These succeed whether or not the chain exists. */
 const emptyChain = (table: TableName): string[] => [

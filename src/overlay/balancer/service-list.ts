@@ -12,7 +12,7 @@ export interface ServiceList {
 }
 
 /** After this many steps a new series begins, since somebody may still hold the first list of this one. */
-const MOST_STEPS = 1000
+const MAX_STEPS = 1000
 
 /** What changed from one list to the next. */
 export interface Step {
@@ -39,7 +39,7 @@ export function changedList(
 ): ServiceList | null {
   const gone = addresses.flatMap((a) => list.services.get(a) ?? [])
   if (JSON.stringify(gone) === JSON.stringify(now)) return list
-  if (list.age >= MOST_STEPS) return null
+  if (list.age >= MAX_STEPS) return null
   const services = list.services as Map<string, BalancedService>
   for (const s of gone) services.delete(s.virtualIp)
   for (const s of now) services.set(s.virtualIp, s)

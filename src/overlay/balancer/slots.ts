@@ -4,7 +4,7 @@
  */
 const EXACT_SLOTS = 64
 /** The minimum number of slots of a service with client affinity. */
-const LEAST_KEPT_SLOTS = 256
+const MIN_AFFINITY_SLOTS = 256
 /** The same on all nodes, so that all of them send a client to the same backend. */
 const HASH_SEED = '0x5e0a1'
 
@@ -36,11 +36,11 @@ export function slotsOf(backends: readonly string[], affinity = false): Slots {
     const count = slotsFor(backends.length)
     return { chain: `lb${count}`, backends: Array.from({ length: count }, (_, i) => backends[i % backends.length]!) }
   }
-  const count = Math.max(LEAST_KEPT_SLOTS, slotsFor(backends.length))
-  return { chain: `keep${count}`, backends: Array.from({ length: count }, (_, i) => highest(backends, i)) }
+  const count = Math.max(MIN_AFFINITY_SLOTS, slotsFor(backends.length))
+  return { chain: `keep${count}`, backends: Array.from({ length: count }, (_, i) => rendezvousWinner(backends, i)) }
 }
 
-function highest(backends: readonly string[], slot: number): string {
+function rendezvousWinner(backends: readonly string[], slot: number): string {
   let best = ''
   let most = -1
   for (const b of backends) {
@@ -63,17 +63,17 @@ function hash(text: string): number {
 }
 
 /** Whether this is the name of a chain that selects a slot. */
-export const isDrawing = (chain: string): boolean => /^(lb|keep)\d+$/.test(chain)
+export const isSlotChain = (chain: string): boolean => /^(lb|keep)\d+$/.test(chain)
 
 /** Affinity chains are numbered from here, above those that select at random. */
-const KEEPING = 0x1000000
+const AFFINITY_CHAIN_BASE = 0x1000000
 
 /** The number that maps a service's virtual IP to the chain. */
-export const drawingNumber = (chain: string): number =>
-  Number(chain.replace(/^\D+/, '')) + (chain.startsWith('keep') ? KEEPING : 0)
+export const slotChainNumber = (chain: string): number =>
+  Number(chain.replace(/^\D+/, '')) + (chain.startsWith('keep') ? AFFINITY_CHAIN_BASE : 0)
 
 /** The statement that selects a slot, for the chain of that name. `offset`: the first mark. */
-export function drawing(chain: string, family: 'ip' | 'ip6', offset = 0): string {
+export function slotStatement(chain: string, family: 'ip' | 'ip6', offset = 0): string {
   const count = chain.replace(/^\D+/, '')
   const by = chain.startsWith('keep') ? `jhash ${family} saddr` : 'numgen random'
   const seed = chain.startsWith('keep') ? ` seed ${HASH_SEED}` : ''

@@ -1,4 +1,4 @@
-import type { Touched } from '../touched.js'
+import type { ChangeScope } from '../touched.js'
 
 /** The names of one network, in lower case. */
 export interface NameTable {
@@ -24,7 +24,7 @@ export class NameTableBuilder {
 
   constructor(
     private readonly network: string,
-    private readonly only: Touched | null = null,
+    private readonly only: ChangeScope | null = null,
   ) {}
 
   /** Names in lower case and addresses by which everything wanted can be found; null if everything is wanted. */

@@ -1,8 +1,8 @@
-import type { Touched } from '../touched.js'
+import type { ChangeScope } from '../touched.js'
 import type { NameTable } from './names.js'
 
 /** What the resolver has to know to answer one container. */
-export interface Box {
+export interface SandboxDnsConfig {
   /** The container's networks, in the order in which they are asked. */
   readonly memberships: readonly {
     readonly network: string
@@ -39,7 +39,7 @@ export function tableLines(
 }
 
 /** The same for the part of the table with these names and addresses. It also updates `sent`. */
-export function partLines(id: string, t: NameTable, sent: Map<string, string>, only: Touched): string[] {
+export function partialTableLines(id: string, t: NameTable, sent: Map<string, string>, only: ChangeScope): string[] {
   const { table } = tableLines(id, t, null)
   const text: string[] = []
   for (const key of [...[...only.names].map((n) => `name\t${n}`), ...[...only.addresses].map((a) => `pointer\t${a}`)]) {
@@ -53,7 +53,7 @@ export function partLines(id: string, t: NameTable, sent: Map<string, string>, o
 }
 
 /** The line about a container, without its sockets. Pure. */
-export function boxLines(id: string, b: Box): string {
+export function sandboxLines(id: string, b: SandboxDnsConfig): string {
   const out = [`box\t${id}`]
   if (b.servers === 'host') out.push('outside\thost')
   else if (b.servers !== null)

@@ -1,32 +1,32 @@
 import type { OverlayContext } from '../context.js'
-import type { NetworkFault } from '../contract.js'
+import type { NetworkProblem } from '../contract.js'
 import { hasErrno, type LinkState } from '../native.js'
 import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
-import { fault, REPAIR } from './fault.js'
-import type { ContainerHere, NetworkHere } from './here.js'
+import { problem, REPAIR_HINT } from './fault.js'
+import type { LocalContainer, ExpectedNetwork } from './here.js'
 
 type Native = Pick<OverlayContext, 'native'>
 
 /** Checks the address and interface by which this node's VXLAN packets leave and arrive. */
-export async function underlayFaults({ native }: Native, networks: readonly NetworkHere[]): Promise<NetworkFault[]> {
+export async function checkUnderlay({ native }: Native, networks: readonly ExpectedNetwork[]): Promise<NetworkProblem[]> {
   const local = networks.find((n) => n.wire.local !== '')?.wire.local
   if (!local) return []
   const dev = (await native.netAddresses(null)).find((a) => a.address === local)?.dev
   const link = (await native.netLinks(null)).find((l) => l.name === dev)
   if (!link)
     return [
-      fault({
+      problem({
         kind: 'dataPath',
         cause: `no interface of this node has its data path address ${local}`,
         remedy: 'give an interface that address, or leave the swarm and join it with another --data-path-addr',
       }),
     ]
   if (!link.up)
-    return [fault({ kind: 'dataPath', cause: `interface ${link.name} is down`, remedy: `ip link set ${link.name} up` })]
+    return [problem({ kind: 'dataPath', cause: `interface ${link.name} is down`, remedy: `ip link set ${link.name} up` })]
   return networks
     .filter((n) => n.packetMtu + VXLAN_OVERHEAD > link.mtu)
     .map((n) =>
-      fault({
+      problem({
         kind: 'pathMtu',
         network: n.record.name,
         cause: `its packets have up to ${n.packetMtu + VXLAN_OVERHEAD} bytes, interface ${link.name} carries ${link.mtu}`,
@@ -46,12 +46,12 @@ async function linksOf({ native }: Native, netns: string): Promise<Map<string, L
 }
 
 /** Checks the network's own devices, and its containers' interfaces. */
-export async function deviceFaults(ctx: Native, n: NetworkHere): Promise<NetworkFault[]> {
+export async function checkDevices(ctx: Native, n: ExpectedNetwork): Promise<NetworkProblem[]> {
   const network = n.record.name
-  const device = (cause: string, remedy = REPAIR): NetworkFault => fault({ kind: 'device', network, cause, remedy })
+  const device = (cause: string, remedy = REPAIR_HINT): NetworkProblem => problem({ kind: 'device', network, cause, remedy })
   const links = await linksOf(ctx, n.netns)
   if (!links) return [device('its namespace on this node is gone')]
-  const faults: NetworkFault[] = []
+  const faults: NetworkProblem[] = []
   for (const { index } of n.segments)
     for (const [name, what] of [
       [`br${index}`, 'bridge'],
@@ -64,22 +64,22 @@ export async function deviceFaults(ctx: Native, n: NetworkHere): Promise<Network
         faults.push(device(`its ${what} ${name} is not attached to its bridge`))
     }
   for (const c of n.containers) {
-    const cause = await interfaceFault(ctx, c, links)
+    const cause = await checkInterface(ctx, c, links)
     if (cause) faults.push(device(`container ${c.attachment.record.name}: ${cause.text}`, cause.remedy))
   }
   return faults
 }
 
-async function interfaceFault(
+async function checkInterface(
   ctx: Native,
-  { attachment, netns }: ContainerHere,
+  { attachment, netns }: LocalContainer,
   outer: ReadonlyMap<string, LinkState>,
 ): Promise<{ readonly text: string; readonly remedy: string } | null> {
   const { interfaceName, name, ipv4Address, ipv6Address } = attachment.record
   const outside = outer.get(attachment.hostLink)
   const restart = `shoal restart ${name}, or for a task: shoal service restart SERVICE.TASK`
   if (!outside) return { text: `its interface ${interfaceName} is gone`, remedy: restart }
-  if (!outside.up || outside.master === '') return { text: `the outer end of ${interfaceName} is down`, remedy: REPAIR }
+  if (!outside.up || outside.master === '') return { text: `the outer end of ${interfaceName} is down`, remedy: REPAIR_HINT }
   const inside = (await linksOf(ctx, netns))?.get(interfaceName)
   if (!inside) return { text: `it has renamed or removed ${interfaceName}`, remedy: restart }
   if (!inside.up) return { text: `its interface ${interfaceName} is down`, remedy: restart }

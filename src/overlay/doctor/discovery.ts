@@ -1,37 +1,37 @@
 import type { OverlayContext } from '../context.js'
-import type { NetworkFault } from '../contract.js'
+import type { NetworkProblem } from '../contract.js'
 import { type NameTable, NameTableBuilder } from '../dns/names.js'
 import { DNS_ADDRESS } from '../dns/resolver.js'
 import { TableReader } from '../firewall/table-reader.js'
 import { hasErrno } from '../native.js'
 import { addNames, balancedServices } from '../swarm/network-state.js'
-import { ask } from './exchange.js'
-import { fault, REPAIR, some } from './fault.js'
-import type { ContainerHere, NetworkHere } from './here.js'
+import { sendProbe } from './exchange.js'
+import { problem, REPAIR_HINT, summarizeNames } from './fault.js'
+import type { LocalContainer, ExpectedNetwork } from './here.js'
 
 type Context = Pick<OverlayContext, 'native' | 'clock' | 'options'>
 
 /** How many names are queried in each container. One shows that DNS responds, three that it is up to date. */
-const NAMES = 3
+const NAMES_TO_CHECK = 3
 /** How many containers of a network are checked. */
-const CONTAINERS = 64
+const CONTAINERS_TO_CHECK = 64
 
 /** Checks names and virtual addresses as each container on the network finds them. */
-export async function discoveryFaults(ctx: Context, n: NetworkHere): Promise<NetworkFault[]> {
+export async function checkServiceDiscovery(ctx: Context, n: ExpectedNetwork): Promise<NetworkProblem[]> {
   const builder = new NameTableBuilder(n.record.name)
   addNames(n.state, builder)
   const names = builder.build()
   const found = await Promise.all(
     n.containers
-      .slice(0, CONTAINERS)
-      .map(async (c) => [...(await nameFaults(ctx, n, c, names)), ...(await addressFaults(ctx, n, c))]),
+      .slice(0, CONTAINERS_TO_CHECK)
+      .map(async (c) => [...(await checkNames(ctx, n, c, names)), ...(await checkVirtualIps(ctx, n, c))]),
   )
   return found.flat()
 }
 
-async function nameFaults(ctx: Context, n: NetworkHere, c: ContainerHere, names: NameTable): Promise<NetworkFault[]> {
+async function checkNames(ctx: Context, n: ExpectedNetwork, c: LocalContainer, names: NameTable): Promise<NetworkProblem[]> {
   const { name: container } = c.attachment.record
-  const wanted = [...names.addresses].filter(([, a]) => a.some((x) => !x.includes(':'))).slice(0, NAMES)
+  const wanted = [...names.addresses].filter(([, a]) => a.some((x) => !x.includes(':'))).slice(0, NAMES_TO_CHECK)
   for (const [name, addresses] of wanted) {
     const answer = await addressesFor(ctx, c.netns, `${name}.${n.record.name}`)
     const cause =
@@ -39,8 +39,8 @@ async function nameFaults(ctx: Context, n: NetworkHere, c: ContainerHere, names:
         ? `container ${container} gets no answer from its name server ${DNS_ADDRESS}`
         : answer.some((a) => addresses.includes(a))
           ? null
-          : `${name} resolves to ${answer.length === 0 ? 'nothing' : some(answer)} for container ${container}, expected ${some(addresses)}`
-    if (cause) return [fault({ kind: 'name', network: n.record.name, cause, remedy: REPAIR })]
+          : `${name} resolves to ${answer.length === 0 ? 'nothing' : summarizeNames(answer)} for container ${container}, expected ${summarizeNames(addresses)}`
+    if (cause) return [problem({ kind: 'name', network: n.record.name, cause, remedy: REPAIR_HINT })]
   }
   return []
 }
@@ -50,13 +50,13 @@ async function addressesFor(ctx: Context, netns: string, name: string): Promise<
   const labels = name.split('.').flatMap((l) => [Buffer.byteLength(l), ...Buffer.from(l)])
   const question = [...labels, 0, 0, 1, 0, 1] // type A, class IN
   const message = Uint8Array.from([0x5a, 0x0a, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...question])
-  const m = await ask(ctx, {
+  const m = await sendProbe(ctx, {
     netns,
     protocol: 'udp',
     to: DNS_ADDRESS,
     port: 53,
     message,
-    isAnswer: (a) => a[0] === 0x5a && a[1] === 0x0a,
+    isResponse: (a) => a[0] === 0x5a && a[1] === 0x0a,
   })
   if (!m || (m[3]! & 0xf) !== 0) return m && []
   // Our records follow the question section, each with a compressed name: 12 bytes, then the address.
@@ -67,19 +67,19 @@ async function addressesFor(ctx: Context, netns: string, name: string): Promise<
 }
 
 /** Checks that the container's table maps each virtual IP to the service's ready tasks. */
-async function addressFaults(ctx: Context, n: NetworkHere, c: ContainerHere): Promise<NetworkFault[]> {
+async function checkVirtualIps(ctx: Context, n: ExpectedNetwork, c: LocalContainer): Promise<NetworkProblem[]> {
   const services = balancedServices(n.state).filter((s) => s.backends.length > 0 && !s.virtualIp.includes(':'))
   if (services.length === 0) return []
-  const led = await backendsIn(ctx, c.netns)
-  const lost = services.filter((s) => {
-    const to = led.get(s.virtualIp)
+  const actual = await backendsIn(ctx, c.netns)
+  const broken = services.filter((s) => {
+    const to = actual.get(s.virtualIp)
     return !to || s.backends.some((b) => !to.has(b)) || to.size !== s.backends.length
   })
-  if (lost.length === 0) return []
+  if (broken.length === 0) return []
   const nameOf = (ip: string): string => Object.values(n.state.services).find((s) => s.virtualIp === ip)?.name ?? ip
-  const of = some(lost.map((s) => `${nameOf(s.virtualIp)} (${s.virtualIp})`))
-  const cause = `in container ${c.attachment.record.name} the virtual address of ${of} does not forward to its tasks`
-  return [fault({ kind: 'virtualAddress', network: n.record.name, cause, remedy: REPAIR })]
+  const serviceNames = summarizeNames(broken.map((s) => `${nameOf(s.virtualIp)} (${s.virtualIp})`))
+  const cause = `in container ${c.attachment.record.name} the virtual address of ${serviceNames} does not forward to its tasks`
+  return [problem({ kind: 'virtualAddress', network: n.record.name, cause, remedy: REPAIR_HINT })]
 }
 
 async function backendsIn(ctx: Context, netns: string): Promise<Map<string, Set<string>>> {

@@ -1,16 +1,16 @@
 import type { OverlayContext } from '../context.js'
-import type { NetworkFault } from '../contract.js'
-import { deviceFaults, underlayFaults } from './devices.js'
-import { discoveryFaults } from './discovery.js'
-import { entryFaults } from './entries.js'
-import type { NetworkHere } from './here.js'
-import { pathFaults } from './paths.js'
-import { type MeshView, portFaults } from './ports.js'
+import type { NetworkProblem } from '../contract.js'
+import { checkDevices, checkUnderlay } from './devices.js'
+import { checkServiceDiscovery } from './discovery.js'
+import { checkForwarding } from './entries.js'
+import type { ExpectedNetwork } from './here.js'
+import { checkConnectivity } from './paths.js'
+import { type MeshView, checkPublishedPorts } from './ports.js'
 
 /** What the checks need of networking. */
 export interface DoctorModules {
   /** The cluster's networks on this node, as they are now. */
-  readonly networks: (ids: readonly string[]) => readonly NetworkHere[]
+  readonly networks: (ids: readonly string[]) => readonly ExpectedNetwork[]
   readonly mesh: () => MeshView
   /** Makes what is missing of a network on this node. */
   readonly repair: (networkId: string) => Promise<void>
@@ -27,38 +27,38 @@ export class Doctor {
   ) {}
 
   /** Without ids, checks all networks. It reports only what two checks find; on a healthy node there is only one. */
-  async examine(ids: readonly string[], repair: boolean): Promise<readonly NetworkFault[]> {
-    const first = await this.#look(ids)
+  async examine(ids: readonly string[], repair: boolean): Promise<readonly NetworkProblem[]> {
+    const first = await this.#runChecks(ids)
     if (first.length === 0) return []
     if (repair) for (const n of this.deps.networks(ids)) await this.deps.repair(n.record.id)
     await this.ctx.clock.sleep(SETTLE_MS)
     const before = new Set(first.map(keyOf))
-    return (await this.#look(ids)).filter((f) => before.has(keyOf(f)))
+    return (await this.#runChecks(ids)).filter((f) => before.has(keyOf(f)))
   }
 
-  async #look(ids: readonly string[]): Promise<readonly NetworkFault[]> {
+  async #runChecks(ids: readonly string[]): Promise<readonly NetworkProblem[]> {
     const networks = this.deps.networks(ids)
     if (networks.length === 0) return []
     const { ctx } = this
     const found = await Promise.all([
-      underlayFaults(ctx, networks),
-      pathFaults(ctx, networks),
-      ...networks.map((n) => deviceFaults(ctx, n)),
-      ...networks.map((n) => entryFaults(n)),
-      ...networks.filter((n) => !n.record.ingress).map((n) => discoveryFaults(ctx, n)),
-      ...networks.filter((n) => n.record.ingress).map((n) => portFaults(ctx, n, this.deps.mesh())),
+      checkUnderlay(ctx, networks),
+      checkConnectivity(ctx, networks),
+      ...networks.map((n) => checkDevices(ctx, n)),
+      ...networks.map((n) => checkForwarding(n)),
+      ...networks.filter((n) => !n.record.ingress).map((n) => checkServiceDiscovery(ctx, n)),
+      ...networks.filter((n) => n.record.ingress).map((n) => checkPublishedPorts(ctx, n, this.deps.mesh())),
     ])
-    return effectsLeftOut(found.flat())
+    return rootCauses(found.flat())
   }
 }
 
-const keyOf = (f: NetworkFault): string => `${f.kind} ${f.network} ${f.peer}`
+const keyOf = (f: NetworkProblem): string => `${f.kind} ${f.network} ${f.peer}`
 
 /** Drops problems that are only symptoms of another problem on this node. Pure. */
-export function effectsLeftOut(faults: readonly NetworkFault[]): readonly NetworkFault[] {
-  const isAbout = (f: NetworkFault, network: string): boolean =>
+export function rootCauses(faults: readonly NetworkProblem[]): readonly NetworkProblem[] {
+  const isAbout = (f: NetworkProblem, network: string): boolean =>
     f.network === '' || f.network.split(', ').includes(network)
-  const follows = (f: NetworkFault, from: NetworkFault): boolean =>
+  const follows = (f: NetworkProblem, from: NetworkProblem): boolean =>
     f.kind === 'unreachable'
       ? from.kind === 'dataPath' ||
         (from.kind === 'device' && isAbout(f, from.network)) ||

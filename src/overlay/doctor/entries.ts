@@ -1,12 +1,12 @@
 import type { NetworkEndpoint } from '#proto'
-import type { NetworkFault } from '../contract.js'
+import type { NetworkProblem } from '../contract.js'
 import { hasErrno } from '../native.js'
 import type { ForwardingPlan } from '../swarm/forwarding-plan.js'
-import { fault, REPAIR, some } from './fault.js'
-import type { NetworkHere } from './here.js'
+import { problem, REPAIR_HINT, summarizeNames } from './fault.js'
+import type { ExpectedNetwork } from './here.js'
 
 /** Checks the kernel's forwarding entries for each remote endpoint. Reports at most one problem for each node. */
-export async function entryFaults(n: NetworkHere): Promise<NetworkFault[]> {
+export async function checkForwarding(n: ExpectedNetwork): Promise<NetworkProblem[]> {
   let present: ForwardingPlan
   try {
     present = await n.present()
@@ -19,9 +19,9 @@ export async function entryFaults(n: NetworkHere): Promise<NetworkFault[]> {
 
 /** Compares the plan with what the kernel has; pure. */
 export function wrongEntries(
-  n: Pick<NetworkHere, 'record' | 'state' | 'peers' | 'plan'>,
+  n: Pick<ExpectedNetwork, 'record' | 'state' | 'peers' | 'plan'>,
   present: ForwardingPlan,
-): NetworkFault[] {
+): NetworkProblem[] {
   const isWrong = (endpoints: readonly NetworkEndpoint[]): boolean =>
     [...n.plan(endpoints)].some(([key, e]) => present.get(key)?.value !== e.value)
   const all = Object.values(n.state.endpoints)
@@ -29,8 +29,8 @@ export function wrongEntries(
   const faults = n.peers.flatMap((peer) => {
     const lost = all.filter((e) => e.nodeId === peer.nodeId && isWrong([e]))
     if (lost.length === 0) return []
-    const cause = `forwarding entries of ${some(lost.map((e) => e.name || e.id))} are missing or incorrect`
-    return [fault({ kind: 'forwarding', network: n.record.name, peer: peer.hostname, cause, remedy: REPAIR })]
+    const cause = `forwarding entries of ${summarizeNames(lost.map((e) => e.name || e.id))} are missing or incorrect`
+    return [problem({ kind: 'forwarding', network: n.record.name, peer: peer.hostname, cause, remedy: REPAIR_HINT })]
   })
   return faults
 }

@@ -3,17 +3,17 @@ import type { NetworkRecord } from '../contract.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { ForwardingPlan } from '../swarm/forwarding-plan.js'
 import type { NetworkState } from '../swarm/network-state.js'
-import type { Wire } from '../swarm/overlay-sandbox.js'
+import type { VxlanConfig } from '../swarm/overlay-sandbox.js'
 import type { Segment } from '../swarm/segments.js'
 
 /** One of the cluster's networks as it ought to be on this node. */
-export interface NetworkHere {
+export interface ExpectedNetwork {
   readonly record: NetworkRecord
   readonly state: NetworkState
   readonly segments: readonly Segment[]
   /** The path of the network's namespace. */
   readonly netns: string
-  readonly wire: Wire
+  readonly wire: VxlanConfig
   /** The largest packet that its containers send, in bytes. */
   readonly packetMtu: number
   readonly nodeId: string
@@ -23,11 +23,11 @@ export interface NetworkHere {
   readonly plan: (endpoints: readonly NetworkEndpoint[]) => ForwardingPlan
   /** The entries that the kernel has. @throws if the namespace is gone */
   readonly present: () => Promise<ForwardingPlan>
-  readonly containers: readonly ContainerHere[]
+  readonly containers: readonly LocalContainer[]
 }
 
 /** A container on the network. */
-export interface ContainerHere {
+export interface LocalContainer {
   readonly attachment: Attachment
   /** Path of the container's namespace. */
   readonly netns: string

@@ -1,14 +1,14 @@
 import type { ClusterMember } from '#proto'
 import type { OverlayContext } from '../context.js'
-import type { NetworkFault } from '../contract.js'
+import type { NetworkProblem } from '../contract.js'
 import { tunnelPorts } from '../encryption/keys.js'
 import { mappedAddress } from '../ingress/host-route.js'
 import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
 import { addressesOf, ENCRYPTED } from '../swarm/network-state.js'
-import { isReached } from './exchange.js'
-import { fault } from './fault.js'
-import type { NetworkHere } from './here.js'
-import { tcpAnswer } from './tcp-answer.js'
+import { ping } from './exchange.js'
+import { problem } from './fault.js'
+import type { ExpectedNetwork } from './here.js'
+import { probeTcp } from './tcp-answer.js'
 
 type Context = Pick<OverlayContext, 'native' | 'clock'>
 
@@ -21,7 +21,7 @@ const TARGETS = 3
  */
 const KNOWN_MTUS = [8951, 8500, 1492, 1480, 1476, 1460, 1454, 1450, 1440, 1420, 1400, 1380, 1350, 1300, 1280]
 /** How long a node may take to refuse a connection, ms. */
-const REFUSE_MS = 1000
+const CONNECT_TIMEOUT_MS = 1000
 
 /** Where packets to other nodes' containers can be sent from. */
 interface Source {
@@ -34,46 +34,46 @@ interface Source {
  * Pings containers on each other node from a local one: first with small packets, then with the largest. The ingress
  * network is probed from the host namespace, like the host's own clients of published ports.
  */
-export async function pathFaults(ctx: Context, networks: readonly NetworkHere[]): Promise<NetworkFault[]> {
+export async function checkConnectivity(ctx: Context, networks: readonly ExpectedNetwork[]): Promise<NetworkProblem[]> {
   const peers = networks[0]?.peers ?? []
-  return (await Promise.all(peers.map((peer) => toPeer(ctx, networks, peer)))).flat()
+  return (await Promise.all(peers.map((peer) => checkPeer(ctx, networks, peer)))).flat()
 }
 
-async function toPeer(ctx: Context, all: readonly NetworkHere[], peer: ClusterMember): Promise<NetworkFault[]> {
-  const keyless = all.filter((n) => isSecret(n) && !peer.dataPathKeys?.length && isOn(n, peer))
+async function checkPeer(ctx: Context, all: readonly ExpectedNetwork[], peer: ClusterMember): Promise<NetworkProblem[]> {
+  const keyless = all.filter((n) => usesEncryption(n) && !peer.dataPathKeys?.length && isOn(n, peer))
   if (keyless.length > 0) {
     const network = keyless.map((n) => n.record.name).join(', ')
     const cause = 'it has no keys for encrypted networks'
     const remedy = `install wireguard-tools there, and wireguard-go where its kernel has no WireGuard; then restart shoald`
-    const others = await toPeer(
+    const others = await checkPeer(
       ctx,
       all.filter((n) => !keyless.includes(n)),
       peer,
     )
-    return [fault({ kind: 'encryption', network, peer: peer.hostname, cause, remedy }), ...others]
+    return [problem({ kind: 'encryption', network, peer: peer.hostname, cause, remedy }), ...others]
   }
-  return cutOrNarrow(ctx, all, peer)
+  return checkPath(ctx, all, peer)
 }
 
-const isSecret = (n: NetworkHere): boolean => n.record.options[ENCRYPTED] !== undefined
-const isOn = (n: NetworkHere, peer: ClusterMember): boolean =>
+const usesEncryption = (n: ExpectedNetwork): boolean => n.record.options[ENCRYPTED] !== undefined
+const isOn = (n: ExpectedNetwork, peer: ClusterMember): boolean =>
   Object.values(n.state.endpoints).some((e) => e.nodeId === peer.nodeId)
 
-async function cutOrNarrow(
+async function checkPath(
   ctx: Context,
-  networks: readonly NetworkHere[],
+  networks: readonly ExpectedNetwork[],
   peer: ClusterMember,
-): Promise<NetworkFault[]> {
-  const found = await Promise.all(networks.map(async (n) => ({ n, bytes: await carried(ctx, n, peer) })))
-  const cut = found.filter((f) => f.bytes === 0).map((f) => f.n)
-  if (cut.length > 0) {
-    const network = cut.length < networks.length ? cut.map((n) => n.record.name).join(', ') : ''
-    return [fault({ kind: 'unreachable', network, peer: peer.hostname, ...(await whyCut(cut, peer)) })]
+): Promise<NetworkProblem[]> {
+  const found = await Promise.all(networks.map(async (n) => ({ n, bytes: await probePathMtu(ctx, n, peer) })))
+  const unreachable = found.filter((f) => f.bytes === 0).map((f) => f.n)
+  if (unreachable.length > 0) {
+    const network = unreachable.length < networks.length ? unreachable.map((n) => n.record.name).join(', ') : ''
+    return [problem({ kind: 'unreachable', network, peer: peer.hostname, ...(await diagnoseUnreachable(unreachable, peer)) })]
   }
   return found.flatMap(({ n, bytes }) =>
     bytes === null || bytes >= n.packetMtu
       ? []
-      : fault({
+      : problem({
           kind: 'pathMtu',
           network: n.record.name,
           peer: peer.hostname,
@@ -86,22 +86,22 @@ async function cutOrNarrow(
 /**
  * The largest packet that gets to the node's containers and back; 0 if none does; null if there is no container to ask.
  */
-async function carried(ctx: Context, n: NetworkHere, peer: ClusterMember): Promise<number | null> {
+async function probePathMtu(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Promise<number | null> {
   const there = Object.values(n.state.endpoints).filter((e) => e.nodeId === peer.nodeId && e.ready)
   const source = sourceOf(n)
   if (!source || there.length === 0) return null
   const addresses = there.slice(0, TARGETS).map((e) => addressesOf(e)[0]!)
   const targets = n.record.ingress ? addresses.map(mappedAddress) : addresses
-  const reached = await Promise.all(targets.map((to) => isReached(ctx, { ...source, to, bytes: SMALL_BYTES })))
+  const reached = await Promise.all(targets.map((to) => ping(ctx, { ...source, to, bytes: SMALL_BYTES })))
   const to = targets[reached.indexOf(true)]
   if (to === undefined) return 0
-  if (await isReached(ctx, { ...source, to, bytes: n.packetMtu })) return n.packetMtu
+  if (await ping(ctx, { ...source, to, bytes: n.packetMtu })) return n.packetMtu
   const smaller = KNOWN_MTUS.map((m) => m - VXLAN_OVERHEAD).filter((m) => m < n.packetMtu)
-  const fits = await Promise.all(smaller.map((bytes) => isReached(ctx, { ...source, to, bytes })))
+  const fits = await Promise.all(smaller.map((bytes) => ping(ctx, { ...source, to, bytes })))
   return smaller[fits.indexOf(true)] ?? SMALL_BYTES
 }
 
-function sourceOf(n: NetworkHere): Source | null {
+function sourceOf(n: ExpectedNetwork): Source | null {
   if (n.record.ingress) return { netns: null }
   const c = n.containers[0]
   return c ? { netns: c.netns, from: c.attachment.record.ipv4Address || c.attachment.record.ipv6Address } : null
@@ -111,12 +111,12 @@ function sourceOf(n: NetworkHere): Source | null {
  * Finds out why no packet arrives. If the host refuses a connection, it is up and accepts packets of others, so
  * something drops only VXLAN.
  */
-async function whyCut(cut: readonly NetworkHere[], peer: ClusterMember): Promise<{ cause: string; remedy: string }> {
-  const { port } = cut[0]!.wire
+async function diagnoseUnreachable(unreachable: readonly ExpectedNetwork[], peer: ClusterMember): Promise<{ cause: string; remedy: string }> {
+  const { port } = unreachable[0]!.wire
   const at = peer.dataPathAddress
-  const used = [...(cut.every(isSecret) ? [] : [port]), ...(cut.some(isSecret) ? tunnelPorts(port) : [])]
+  const used = [...(unreachable.every(usesEncryption) ? [] : [port]), ...(unreachable.some(usesEncryption) ? tunnelPorts(port) : [])]
   const ports = `UDP port${used.length > 1 ? 's' : ''} ${used.join(', ')}`
-  return (await tcpAnswer(at, port, REFUSE_MS)) !== 'silence'
+  return (await probeTcp(at, port, CONNECT_TIMEOUT_MS)) !== 'silence'
     ? {
         cause: `${at} answers, but overlay packets do not get there and back`,
         remedy: `open ${ports} between all nodes, in both directions`,

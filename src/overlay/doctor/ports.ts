@@ -1,12 +1,12 @@
 import type { OverlayContext } from '../context.js'
-import type { NetworkFault } from '../contract.js'
+import type { NetworkProblem } from '../contract.js'
 import { TYPES } from '../firewall/data-types.js'
 import { TableReader } from '../firewall/table-reader.js'
 import { mappedAddress } from '../ingress/host-route.js'
 import { type MeshPort, meshPorts } from '../ingress/ingress-plan.js'
-import { fault, REPAIR } from './fault.js'
-import type { NetworkHere } from './here.js'
-import { tcpAnswer } from './tcp-answer.js'
+import { problem, REPAIR_HINT } from './fault.js'
+import type { ExpectedNetwork } from './here.js'
+import { probeTcp } from './tcp-answer.js'
 
 /** What the mesh knows of this node's part. */
 export interface MeshView {
@@ -18,36 +18,36 @@ export interface MeshView {
 }
 
 /** How long a task may take to accept or refuse a connection, ms. */
-const ACCEPT_MS = 1500
+const CONNECT_TIMEOUT_MS = 1500
 
 /** Checks the published ports on this node, and that its own tasks listen on their target ports. */
-export async function portFaults(
+export async function checkPublishedPorts(
   ctx: Pick<OverlayContext, 'native'>,
-  n: NetworkHere,
+  n: ExpectedNetwork,
   mesh: MeshView,
-): Promise<NetworkFault[]> {
+): Promise<NetworkProblem[]> {
   const ports = meshPorts(n.state, n.nodeId)
   if (ports.length === 0) return []
   const link = (await ctx.native.netLinks(null)).find((l) => l.name === mesh.link)
-  const published = (cause: string, remedy = REPAIR): NetworkFault =>
-    fault({ kind: 'publishedPort', network: n.record.name, cause, remedy })
-  const isLed = (await ctx.native.netRoutes(null)).some((r) => r.dev === mesh.link && r.via !== '')
-  if (!link?.up || !isLed) {
+  const published = (cause: string, remedy = REPAIR_HINT): NetworkProblem =>
+    problem({ kind: 'publishedPort', network: n.record.name, cause, remedy })
+  const hasRoute = (await ctx.native.netRoutes(null)).some((r) => r.dev === mesh.link && r.via !== '')
+  if (!link?.up || !hasRoute) {
     const why = link?.up ? 'has no route to its tasks' : link ? 'is down' : 'is gone'
     const cause = `no published port answers: interface ${mesh.link} ${why}`
-    return [fault({ kind: 'device', network: n.record.name, cause, remedy: REPAIR })]
+    return [problem({ kind: 'device', network: n.record.name, cause, remedy: REPAIR_HINT })]
   }
-  const led = await portsIn(ctx, mesh.table)
+  const forwarded = await portsIn(ctx, mesh.table)
   const faults = ports.flatMap((p) => {
     const name = `${p.publishedPort}/${p.protocol}`
     const why = mesh.refused.get(`${p.protocol}/${p.publishedPort}`)
     if (why)
       return [published(`port ${name} is not served on this node: ${why}`, 'stop what holds it, or publish another')]
-    return p.backends.length === 0 || led.has(`${p.protocol}/${p.publishedPort}`)
+    return p.backends.length === 0 || forwarded.has(`${p.protocol}/${p.publishedPort}`)
       ? []
       : [published(`port ${name} is not forwarded on this node: its rule is missing`)]
   })
-  return [...faults, ...(await deafTasks(n, ports)).map((d) => published(d.cause, d.remedy))]
+  return [...faults, ...(await tasksNotListening(n, ports)).map((d) => published(d.cause, d.remedy))]
 }
 
 async function portsIn({ native }: Pick<OverlayContext, 'native'>, table: string): Promise<Set<string>> {
@@ -61,13 +61,13 @@ async function portsIn({ native }: Pick<OverlayContext, 'native'>, table: string
  * Finds tasks of this node that refuse the connections of a published port. Their programs listen on another port, or
  * on 127.0.0.1.
  */
-async function deafTasks(n: NetworkHere, ports: readonly MeshPort[]): Promise<{ cause: string; remedy: string }[]> {
+async function tasksNotListening(n: ExpectedNetwork, ports: readonly MeshPort[]): Promise<{ cause: string; remedy: string }[]> {
   const own = new Set(n.containers.map((c) => c.attachment.record.ipv4Address))
   const asked = ports
     .filter((p) => p.protocol === 'tcp')
     .flatMap((p) => p.backends.filter((b) => own.has(b)).map((address) => ({ p, address })))
   const found = await Promise.all(
-    asked.map(async (a) => ({ ...a, answer: await tcpAnswer(mappedAddress(a.address), a.p.targetPort, ACCEPT_MS) })),
+    asked.map(async (a) => ({ ...a, answer: await probeTcp(mappedAddress(a.address), a.p.targetPort, CONNECT_TIMEOUT_MS) })),
   )
   return found
     .filter((f) => f.answer === 'refusal')

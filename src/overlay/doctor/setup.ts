@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import type { Network, NetworkUpdate } from '#proto'
 import { humanDuration, ShoalError } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
-import type { NetworkFault, NetworkRecord } from '../contract.js'
+import type { NetworkProblem, NetworkRecord } from '../contract.js'
 import { vnisOf } from '../swarm/entry.js'
-import { fault } from './fault.js'
+import { problem } from './fault.js'
 
 /** How long a failure is reported, in ms, if its cause cannot be checked again. Each new task renews it. */
 const REPORTED_MS = 10 * 60_000
@@ -17,7 +17,7 @@ const DOCKER_NETNS_DIR = '/run/docker/netns'
 /** What is needed of the cluster's networks on this node. */
 export interface SetupTarget {
   list(): readonly NetworkRecord[]
-  here(ids: readonly string[]): readonly unknown[]
+  expectedNetworks(ids: readonly string[]): readonly unknown[]
   ensureSwarmNetwork(network: Network): Promise<NetworkRecord>
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
 }
@@ -56,15 +56,15 @@ export class NetworkSetup {
   }
 
   /** The networks of `ids`, or all, that cannot be set up. `repair` retries those that the managers still want here. */
-  async faults(ids: readonly string[], repair: boolean): Promise<NetworkFault[]> {
-    const faults: NetworkFault[] = []
+  async faults(ids: readonly string[], repair: boolean): Promise<NetworkProblem[]> {
+    const faults: NetworkProblem[] = []
     for (const [id, failure] of [...this.#failures]) {
       if (ids.length > 0 && !ids.includes(id)) continue
       // Setting up a network that was removed could take the VXLAN id from its successor.
       if (repair && this.target.list().some((n) => n.id === id && !n.isUnsure))
         await this.ensure(failure.network).catch(() => {}) // reported below
       const current = this.#failures.get(id)
-      const found = current && !this.#isSetUp(id) ? await this.#faultOf(current) : null
+      const found = current && !this.#isSetUp(id) ? await this.#problemOf(current) : null
       if (found) faults.push(found)
       else if (this.#failures.get(id) === current) this.#failures.delete(id)
     }
@@ -72,7 +72,7 @@ export class NetworkSetup {
   }
 
   #isSetUp(id: string): boolean {
-    return this.target.here([id]).length > 0
+    return this.target.expectedNetworks([id]).length > 0
   }
 
   async #recording<T>(network: Network, work: Promise<T>): Promise<T> {
@@ -81,7 +81,7 @@ export class NetworkSetup {
     } catch (e) {
       if (this.#isSetUp(network.id)) throw e // something else has failed
       const error = ShoalError.from(e)
-      const hadHolder = error.code === 'overlaySetup' && (await this.#holder(network)) !== null
+      const hadHolder = error.code === 'overlaySetup' && (await this.#findVniOwner(network)) !== null
       this.#failures.delete(network.id)
       this.#failures.set(network.id, { network, error, hadHolder, atMs: this.ctx.clock.monotonic() })
       if (this.#failures.size > FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
@@ -90,20 +90,20 @@ export class NetworkSetup {
   }
 
   /** Null if the cause is gone, or the failure is too old to be trusted. */
-  async #faultOf({ network, error, atMs, hadHolder }: Failure): Promise<NetworkFault | null> {
+  async #problemOf({ network, error, atMs, hadHolder }: Failure): Promise<NetworkProblem | null> {
     const about = { kind: 'setup', network: network.spec?.annotations?.name ?? network.id } as const
     const otherId = 'create the network again with another --opt com.docker.network.driver.overlay.vxlanid_list'
     if (hadHolder) {
-      const holder = await this.#holder(network)
+      const holder = await this.#findVniOwner(network)
       return (
         holder &&
-        fault({ ...about, cause: `cannot be set up: ${holder.cause}`, remedy: `${holder.remedy}, or ${otherId}` })
+        problem({ ...about, cause: `cannot be set up: ${holder.cause}`, remedy: `${holder.remedy}, or ${otherId}` })
       )
     }
     const ageMs = this.ctx.clock.monotonic() - atMs
     if (ageMs > REPORTED_MS) return null
     const reason = error.message.replace(/^cannot set up overlay network \S+ on this node: /, '')
-    return fault({
+    return problem({
       ...about,
       cause: `cannot be set up (last attempt ${humanDuration(ageMs).toLowerCase()} ago): ${reason}`,
       remedy: /^VXLAN id .* in use/.test(reason)
@@ -113,7 +113,7 @@ export class NetworkSetup {
   }
 
   /** The device that has one of the network's VXLAN ids: on the host, or in one of dockerd's overlay networks. */
-  async #holder(network: Network): Promise<{ readonly cause: string; readonly remedy: string } | null> {
+  async #findVniOwner(network: Network): Promise<{ readonly cause: string; readonly remedy: string } | null> {
     const vnis = vnisOf(network)
     const ofDocker = await readdir(DOCKER_NETNS_DIR).catch(() => []) // most hosts have no dockerd
     for (const netns of [null, ...ofDocker.map((name) => join(DOCKER_NETNS_DIR, name))]) {

@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 
 /** The result of a TCP connect. "silence": no response within `timeoutMs`, or no route. */
-export const tcpAnswer = (
+export const probeTcp = (
   host: string,
   port: number,
   timeoutMs: number,

@@ -5,8 +5,8 @@ import { isV6, LOCAL_MAC, macOf, parseCidr } from '../ipam/ip.js'
 import type { LinkOperation, LinkState } from '../native.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, isInterConnected, mtuOf } from './bridge-options.js'
 import type { Attachment, NetworkDriver } from './driver.js'
-import { bringUp, ipv6Sysctls, takeAddresses } from './interface.js'
-import { isOfShoal, linkAlias } from './link-alias.js'
+import { bringUp, ipv6Sysctls, removeAddresses } from './interface.js'
+import { isShoalLink, linkAlias } from './link-alias.js'
 
 /** The address that every bridge with IPv6 has, as with Docker. */
 const LINK_LOCAL = { address: 'fe80::1', prefix: 64 }
@@ -20,8 +20,8 @@ export class BridgeDriver implements NetworkDriver {
     const name = bridgeName(n)
     const mtu = mtuOf(n, this.ctx.options.mtu)
     try {
-      const foreign = await this.#foreign(n)
-      if (foreign) return await this.#useForeign(n, foreign)
+      const foreign = await this.#externalBridge(n)
+      if (foreign) return await this.#useExternalBridge(n, foreign)
       // The bridge gets a MAC address of its own. Otherwise it would have the lowest one of its ports, and change with
       // them.
       await this.ctx.native.netLink(null, [
@@ -47,7 +47,7 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   /** Removes the gateways' addresses with the prefix lengths of earlier, narrower subnets. */
-  async narrow(old: NetworkRecord, now: NetworkRecord): Promise<void> {
+  async removeOldAddresses(old: NetworkRecord, now: NetworkRecord): Promise<void> {
     const gone = old.ipam.pools.filter((p, i) => p.subnet !== now.ipam.pools[i]?.subnet)
     await this.ctx.native.netLink(
       null,
@@ -60,19 +60,19 @@ export class BridgeDriver implements NetworkDriver {
 
   /** Removes the bridge, and its addresses with it. A bridge that somebody else has made stays. */
   async destroy(n: NetworkRecord): Promise<void> {
-    if (await this.#foreign(n)) return
+    if (await this.#externalBridge(n)) return
     await this.ctx.native.netLink(null, [{ op: 'linkDel', name: bridgeName(n), tolerate: ['ENODEV'] }])
   }
 
   /** The existing link that the user has named, if it does not have our mark; null otherwise. */
-  async #foreign(n: NetworkRecord): Promise<LinkState | null> {
+  async #externalBridge(n: NetworkRecord): Promise<LinkState | null> {
     const name = n.options[BRIDGE_OPTION.name]
     // A link with our own name is ours even without the mark, since a crash may have come before it was set.
     if (name === undefined || name.startsWith(this.ctx.options.instance)) return null
     const link = (await this.ctx.native.netLinks(null)).find((l) => l.name === name)
     if (link === undefined) return null
     const isOurs = DOCKERS_BRIDGES.includes(name)
-      ? isOfShoal(this.ctx, link.alias)
+      ? isShoalLink(this.ctx, link.alias)
       : link.alias.startsWith(linkAlias(this.ctx, ''))
     return isOurs ? null : link
   }
@@ -82,7 +82,7 @@ export class BridgeDriver implements NetworkDriver {
    * address, the one that it has. Otherwise that would change with the bridge's ports, and others would send to an
    * address that is gone until they ask again.
    */
-  async #useForeign(n: NetworkRecord, { mac }: LinkState): Promise<void> {
+  async #useExternalBridge(n: NetworkRecord, { mac }: LinkState): Promise<void> {
     await this.ctx.native.netLink(null, [{ op: 'linkSet', name: bridgeName(n), mac, up: true }])
     await this.#setUp(n)
   }
@@ -149,7 +149,7 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   mute(a: Attachment, netns: string): Promise<void> {
-    return takeAddresses(this.ctx, a, netns)
+    return removeAddresses(this.ctx, a, netns)
   }
 
   async detach(_n: NetworkRecord, a: Attachment): Promise<void> {

@@ -13,11 +13,11 @@ export function addressesOf({ record: e, linkLocalAddresses }: Attachment): { ad
 }
 
 /** Brings the endpoint's interface up with its addresses. `acceptRa`: whether it accepts router advertisements. */
-export async function bringUp(ctx: OverlayContext, a: Attachment, netns: string, listens = false): Promise<void> {
+export async function bringUp(ctx: OverlayContext, a: Attachment, netns: string, acceptRa = false): Promise<void> {
   const dev = a.record.interfaceName
   const addresses = addressesOf(a)
   if (ctx.kernelIpv6 && addresses.some((x) => isV6(x.address)))
-    await ctx.native.netSysctl(netns, ipv6Sysctls(dev, listens))
+    await ctx.native.netSysctl(netns, ipv6Sysctls(dev, acceptRa))
   await ctx.native.netLink(netns, [
     ...addresses.map((x): LinkOperation => ({ op: 'addrAdd', dev, ...x })),
     { op: 'linkSet', name: dev, up: true },
@@ -25,7 +25,7 @@ export async function bringUp(ctx: OverlayContext, a: Attachment, netns: string,
 }
 
 /** Removes the addresses. From then on nothing reaches the endpoint, and nothing leaves it. */
-export const takeAddresses = (ctx: OverlayContext, a: Attachment, netns: string): Promise<void> =>
+export const removeAddresses = (ctx: OverlayContext, a: Attachment, netns: string): Promise<void> =>
   ctx.native.netLink(
     netns,
     addressesOf(a).map(
@@ -42,11 +42,11 @@ export const takeAddresses = (ctx: OverlayContext, a: Attachment, netns: string)
  * IPv6 sysctls of an interface. Duplicate address detection is off: IPAM prevents duplicates, and it costs a second.
  * Router advertisements are accepted only on external networks, since a container could spoof them (CVE-2020-13401).
  */
-export function ipv6Sysctls(dev: string, listens: boolean): Record<string, string> {
+export function ipv6Sysctls(dev: string, acceptRa: boolean): Record<string, string> {
   const at = `net.ipv6.conf.${dev.replaceAll('.', '/')}`
   return {
     [`${at}.disable_ipv6`]: '0',
     [`${at}.dad_transmits`]: '0',
-    ...(listens ? {} : { [`${at}.accept_ra`]: '0' }),
+    ...(acceptRa ? {} : { [`${at}.accept_ra`]: '0' }),
   }
 }

@@ -11,5 +11,5 @@ export const linkAlias = (
 ): string => `${instance}:${createHash('sha256').update(runDir).digest('hex').slice(0, 8)}:${what}`
 
 /** Whether the alias is that of a daemon with this name, whatever data root it has. */
-export const isOfShoal = ({ options: { instance } }: OverlayContext, alias: string): boolean =>
+export const isShoalLink = ({ options: { instance } }: OverlayContext, alias: string): boolean =>
   alias.startsWith(`${instance}:`)

@@ -5,7 +5,7 @@ import { isV6, parseCidr, parseIp } from '../ipam/ip.js'
 import { poolsOf } from '../ipam/subnets.js'
 import { hasErrno, type LinkOperation } from '../native.js'
 import { isUnknownMethod, type PluginCall, type PluginCalls } from '../plugins/calls.js'
-import type { PluginDebts } from '../plugins/debts.js'
+import type { PendingReleases } from '../plugins/debts.js'
 import type { Attachment, NetworkDriver } from './driver.js'
 import { bringUp } from './interface.js'
 
@@ -33,19 +33,19 @@ export class RemoteDriver implements NetworkDriver {
   constructor(
     private readonly ctx: OverlayContext,
     private readonly calls: PluginCalls,
-    private readonly debts: PluginDebts,
+    private readonly releases: PendingReleases,
   ) {}
 
   /** @throws notFound `noSuchPlugin`; forbidden if the plugin wants its networks to be the cluster's */
   async createNetwork(n: NetworkRecord): Promise<void> {
-    const { Scope } = await this.calls.ask(call(n, 'GetCapabilities', {}))
+    const { Scope } = await this.calls.request(call(n, 'GetCapabilities', {}))
     if (Scope !== 'local')
       throw invalid(
         'driverScope',
         `network ${n.name}: plugin "${n.driver}" has scope "${text(Scope)}", only local scope is supported`,
         { driver: n.driver },
       )
-    await this.debts.askOwing(
+    await this.releases.allocate(
       n.id,
       call(n, 'CreateNetwork', {
         NetworkID: n.id,
@@ -63,7 +63,7 @@ export class RemoteDriver implements NetworkDriver {
 
   /** @throws what the plugin says; the network then stays */
   deleteNetwork(n: NetworkRecord): Promise<void> {
-    return this.debts.pay(n.id, `${NETWORK_DRIVER}.DeleteNetwork`)
+    return this.releases.releaseOne(n.id, `${NETWORK_DRIVER}.DeleteNetwork`)
   }
 
   async attach(n: NetworkRecord, given: Attachment, netns: string): Promise<Attachment> {
@@ -71,7 +71,7 @@ export class RemoteDriver implements NetworkDriver {
     let a = given
     try {
       a = { ...a, record: await this.#createEndpoint(n, a.record) }
-      const joined = await this.debts.askOwing(
+      const joined = await this.releases.allocate(
         ids.EndpointID,
         call(n, 'Join', { ...ids, SandboxKey: netns, Options: {} }),
         call(n, 'Leave', ids),
@@ -80,16 +80,16 @@ export class RemoteDriver implements NetworkDriver {
       const routes = routesOf(n, joined.StaticRoutes)
       const gateway = addressOrNone(n, 'Gateway', joined.Gateway, 32)
       const ipv6Gateway = addressOrNone(n, 'GatewayIPv6', joined.GatewayIPv6, 128)
-      const leadsOut = gateway !== '' || routes.some((r) => r.to === '0.0.0.0/0')
+      const hasDefaultRoute = gateway !== '' || routes.some((r) => r.to === '0.0.0.0/0')
       a = {
         ...a,
         remote: {
           sourceName: text(name.SrcName),
-          needsNoEgress: leadsOut || joined.DisableGatewayService === true,
+          needsNoEgress: hasDefaultRoute || joined.DisableGatewayService === true,
         },
         record: { ...a.record, gateway, ipv6Gateway },
       }
-      return a.remote!.sourceName === '' ? a : await this.#take(a, netns, text(name.DstPrefix) || 'eth', routes)
+      return a.remote!.sourceName === '' ? a : await this.#moveInterface(a, netns, text(name.DstPrefix) || 'eth', routes)
     } catch (error) {
       await this.detach(n, a, netns)
       throw error
@@ -105,7 +105,7 @@ export class RemoteDriver implements NetworkDriver {
       AddressIPv6: cidr(e.ipv6Address, e.ipv6PrefixLength),
       MacAddress: e.macAddress,
     }
-    const answer = await this.debts.askOwing(
+    const answer = await this.releases.allocate(
       e.endpointId,
       call(n, 'CreateEndpoint', {
         ...ids,
@@ -128,19 +128,19 @@ export class RemoteDriver implements NetworkDriver {
     const address = (field: 'Address' | 'AddressIPv6'): [string, number] => {
       const value = choice(field)
       const block = value === '' ? null : parseCidr(value)
-      if (value !== '' && !block) throw broken(n, field, value)
+      if (value !== '' && !block) throw invalidResponse(n, field, value)
       return block ? [value.split('/')[0]!, block.prefix] : ['', 0]
     }
     const macAddress = choice('MacAddress').toLowerCase()
     if (macAddress !== '' && !/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(macAddress))
-      throw broken(n, 'MacAddress', macAddress)
+      throw invalidResponse(n, 'MacAddress', macAddress)
     const [ipv4Address, ipv4PrefixLength] = address('Address')
     const [ipv6Address, ipv6PrefixLength] = address('AddressIPv6')
     return { ...e, macAddress, ipv4Address, ipv4PrefixLength, ipv6Address, ipv6PrefixLength }
   }
 
   /** Moves the plugin's interface into the namespace, with a name of ours. */
-  async #take(a: Attachment, netns: string, prefix: string, routes: readonly Route[]): Promise<Attachment> {
+  async #moveInterface(a: Attachment, netns: string, prefix: string, routes: readonly Route[]): Promise<Attachment> {
     const { native } = this.ctx
     const { sourceName } = a.remote!
     const used = new Set((await native.netLinks(netns)).map((l) => l.name))
@@ -190,8 +190,8 @@ export class RemoteDriver implements NetworkDriver {
     if (a.remote?.programmed === programmed) return a
     const ids = { NetworkID: n.id, EndpointID: a.record.endpointId }
     await this.unprogram(n, a)
-    const able = await this.debts
-      .askOwing(
+    const able = await this.releases
+      .allocate(
         ids.EndpointID,
         call(n, 'ProgramExternalConnectivity', {
           ...ids,
@@ -217,7 +217,7 @@ export class RemoteDriver implements NetworkDriver {
   }
 
   async unprogram(_n: NetworkRecord, a: Attachment): Promise<Attachment> {
-    await this.debts.pay(a.record.endpointId, `${NETWORK_DRIVER}.RevokeExternalConnectivity`)
+    await this.releases.releaseOne(a.record.endpointId, `${NETWORK_DRIVER}.RevokeExternalConnectivity`)
     const { programmed: _, ...remote } = a.remote!
     return { ...a, remote }
   }
@@ -247,14 +247,14 @@ function poolData(n: NetworkRecord, p: IpamPool): object {
   }
 }
 
-const broken = (n: NetworkRecord, field: string, value: string): Error =>
+const invalidResponse = (n: NetworkRecord, field: string, value: string): Error =>
   internal('pluginBroken', `plugin "${n.driver}" returned an invalid ${field} "${value}"`, {
     plugin: n.driver,
   })
 
 function addressOrNone(n: NetworkRecord, field: string, value: unknown, bits: 32 | 128): string {
   const address = text(value)
-  if (address !== '' && parseIp(address)?.bits !== bits) throw broken(n, field, address)
+  if (address !== '' && parseIp(address)?.bits !== bits) throw invalidResponse(n, field, address)
   return address
 }
 
@@ -262,7 +262,7 @@ function routesOf(n: NetworkRecord, routes: unknown): Route[] {
   return (Array.isArray(routes) ? routes : []).map((r) => {
     const { Destination, RouteType, NextHop } = record(r)
     const to = text(Destination)
-    if (!parseCidr(to)) throw broken(n, 'Destination', to)
+    if (!parseCidr(to)) throw invalidResponse(n, 'Destination', to)
     const via = RouteType === CONNECTED ? '' : addressOrNone(n, 'NextHop', NextHop, isV6(to) ? 128 : 32)
     return { to, via }
   })

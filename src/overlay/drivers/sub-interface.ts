@@ -20,7 +20,7 @@ type Choice = keyof typeof CHOICES
 const chosen = (n: Pick<NetworkRecord, 'options'>, option: Choice): string => n.options[option] || CHOICES[option][0]
 
 /** What is wrong with the options; null if nothing is. Pure. */
-export function subInterfaceFault(n: Pick<NetworkRecord, 'driver' | 'options'>): string | null {
+export function validateSubInterfaceOptions(n: Pick<NetworkRecord, 'driver' | 'options'>): string | null {
   for (const option of Object.keys(CHOICES) as Choice[])
     if (option.startsWith(n.driver) && !(CHOICES[option] as readonly string[]).includes(chosen(n, option)))
       return `${option}=${n.options[option]}: use ${CHOICES[option].join(', ')}`
@@ -32,7 +32,7 @@ export const parentOf = (n: Pick<NetworkRecord, 'id' | 'options'>): string =>
   n.options.parent || `dm-${n.id.slice(0, 12)}`
 
 /** The error if the kernel lacks a driver, with the way to get it. */
-const lacking = (n: NetworkRecord, what: string, module: string): Error =>
+const missingModuleError = (n: NetworkRecord, what: string, module: string): Error =>
   unavailable(
     'kernelLacks',
     `network ${n.name}: this kernel has no ${what}: load its module with modprobe ${module}, or use a kernel with CONFIG_${module === '8021q' ? 'VLAN_8021Q' : module.toUpperCase()}`,
@@ -49,7 +49,7 @@ export class SubInterfaceDriver implements NetworkDriver {
   /** @throws if this host lacks the parent or, for a new network, the kernel's driver */
   async ensure(n: NetworkRecord, isNew: boolean): Promise<void> {
     const links = await this.ctx.native.netLinks(null)
-    if (!links.some((l) => l.name === parentOf(n))) await this.#makeParent(n, links)
+    if (!links.some((l) => l.name === parentOf(n))) await this.#createParent(n, links)
     if (!isNew) return
     // One link is made and removed, to find out whether containers can have any.
     const name = `${this.ctx.options.instance}-try`
@@ -57,12 +57,12 @@ export class SubInterfaceDriver implements NetworkDriver {
     try {
       await this.ctx.native.netLink(null, [gone, this.#link(n, { name }), gone])
     } catch (e) {
-      if (hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP')) throw lacking(n, n.driver, n.driver)
-      throw this.#refused(n, e)
+      if (hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP')) throw missingModuleError(n, n.driver, n.driver)
+      throw this.#linkError(n, e)
     }
   }
 
-  async #makeParent(n: NetworkRecord, links: readonly LinkState[]): Promise<void> {
+  async #createParent(n: NetworkRecord, links: readonly LinkState[]): Promise<void> {
     const name = parentOf(n)
     const made: LinkOperation = { op: 'linkSet', name, up: true, alias: linkAlias(this.ctx, 'parent') }
     if (!n.options.parent) {
@@ -83,7 +83,7 @@ export class SubInterfaceDriver implements NetworkDriver {
         made,
       ])
     } catch (e) {
-      throw hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP') ? lacking(n, 'VLANs', '8021q') : e
+      throw hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP') ? missingModuleError(n, 'VLANs', '8021q') : e
     }
   }
 
@@ -99,12 +99,12 @@ export class SubInterfaceDriver implements NetworkDriver {
   async attach(n: NetworkRecord, a: Attachment, netns: string): Promise<Attachment> {
     const { interfaceName: name, macAddress: mac, endpointId } = a.record
     // Kernels before 6.14 refuse a name that the host has, such as eth0, even if the link is made in another namespace.
-    const born = `ep${endpointId.slice(0, 12)}`
+    const tempName = `ep${endpointId.slice(0, 12)}`
     try {
-      await this.ctx.native.netLink(null, [this.#link(n, { name: born, netns, mac })])
-      await this.ctx.native.netLink(netns, [{ op: 'linkSet', name: born, rename: name }])
+      await this.ctx.native.netLink(null, [this.#link(n, { name: tempName, netns, mac })])
+      await this.ctx.native.netLink(netns, [{ op: 'linkSet', name: tempName, rename: name }])
     } catch (error) {
-      throw this.#refused(n, error)
+      throw this.#linkError(n, error)
     }
     try {
       await bringUp(this.ctx, a, netns, true)
@@ -141,7 +141,7 @@ export class SubInterfaceDriver implements NetworkDriver {
       : { op: 'linkAdd', kind: 'macvlan', parent, mode: chosen(n, 'macvlan_mode'), ...rest, ...(mac ? { mac } : {}) }
   }
 
-  #refused(n: NetworkRecord, error: unknown): Error {
+  #linkError(n: NetworkRecord, error: unknown): Error {
     const parent = parentOf(n)
     const isTaken = hasErrno(error, 'EEXIST', 'EBUSY', 'EINVAL')
     const why = isTaken

@@ -10,25 +10,25 @@ export type Slot = 0 | 1
 export const SLOTS: readonly Slot[] = [0, 1]
 
 /** How long packets use one slot, in ms. */
-const TURN_MS = 12 * 3600_000
+const ROTATION_PERIOD_MS = 12 * 3600_000
 
 /**
  * The slot that is used at this time of the wall clock. Small differences between the nodes' clocks do no harm, since
  * both slots accept packets. Pure.
  */
-export const slotAt = (now: number): Slot => (Math.floor(now / TURN_MS) % 2) as Slot
+export const slotAt = (now: number): Slot => (Math.floor(now / ROTATION_PERIOD_MS) % 2) as Slot
 
 /** When the key of a slot was last due for rotation: half-way through its last idle period. Pure. */
 export function dueSince(now: number, slot: Slot): number {
-  const half = TURN_MS / 2
-  const turn = Math.floor((now - half) / TURN_MS)
+  const half = ROTATION_PERIOD_MS / 2
+  const period = Math.floor((now - half) / ROTATION_PERIOD_MS)
   // `period` is offset by half a rotation. A slot's key is generated in the middle of the other slot's active period.
-  const last = turn % 2 === slot ? turn - 1 : turn
-  return last * TURN_MS + half
+  const last = period % 2 === slot ? period - 1 : period
+  return last * ROTATION_PERIOD_MS + half
 }
 
 /** How long it is until the next change of slot or key, in ms. Pure. */
-export const untilNext = (now: number): number => TURN_MS / 2 - (now % (TURN_MS / 2))
+export const msUntilRotation = (now: number): number => ROTATION_PERIOD_MS / 2 - (now % (ROTATION_PERIOD_MS / 2))
 
 /** The key of one slot. */
 export interface Key {
@@ -38,16 +38,16 @@ export interface Key {
   readonly madeMs: number
 }
 
-export function makeKey(now: number): Key {
+export function generateKey(now: number): Key {
   const { x, d } = generateKeyPairSync('x25519').privateKey.export({ format: 'jwk' })
   const base64 = (text: string): string => Buffer.from(text, 'base64url').toString('base64')
   return { secret: base64(d!), public: base64(x!), madeMs: now }
 }
 
 /** The keys, with new ones in place of those that are due; the same array if none is. */
-export function renewed(keys: readonly Key[], now: number): readonly Key[] {
+export function rotateKeys(keys: readonly Key[], now: number): readonly Key[] {
   const isOld = (slot: Slot): boolean => !keys[slot] || keys[slot].madeMs < dueSince(now, slot)
-  return SLOTS.some(isOld) ? SLOTS.map((slot) => (isOld(slot) ? makeKey(now) : keys[slot]!)) : keys
+  return SLOTS.some(isOld) ? SLOTS.map((slot) => (isOld(slot) ? generateKey(now) : keys[slot]!)) : keys
 }
 
 /**

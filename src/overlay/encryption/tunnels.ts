@@ -10,21 +10,21 @@ import { hasErrno, OWN_ROUTE_METRIC } from '../native.js'
 import { programPath } from '../programs.js'
 import {
   type Key,
-  renewed,
+  rotateKeys,
   SLOTS,
   type Slot,
   slotAt,
   tunnelAddress,
   tunnelConfig,
   tunnelNet,
-  untilNext,
+  msUntilRotation,
 } from './keys.js'
 
 /** The WireGuard implementation: the kernel's, or else the userspace one. */
-type Maker = 'kernel' | 'wireguard-go'
+type WireGuardBackend = 'kernel' | 'wireguard-go'
 
 /** How long such a program may take, in ms. */
-const PROGRAM_MS = 20_000
+const PROGRAM_TIMEOUT_MS = 20_000
 
 /** Where tunnels run, and who is at their other ends. */
 export interface Underlay {
@@ -41,15 +41,15 @@ export interface Underlay {
  */
 export class Tunnels {
   #keys: readonly Key[] = []
-  #maker: Maker | null | undefined
-  #told = ''
+  #backend: WireGuardBackend | null | undefined
+  #appliedConfig = ''
   #timer: Timer | null = null
   #isUp = false
 
   /** `onRotation`: called when the active slot changes, or a key is rotated. */
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly turned: () => Promise<void>,
+    private readonly onRotation: () => Promise<void>,
   ) {}
 
   get #file(): string {
@@ -72,12 +72,12 @@ export class Tunnels {
 
   /** The public keys by slot, for the other nodes; empty if this host cannot encrypt. */
   async publicKeys(): Promise<string[]> {
-    return (await this.#findMaker()) === null ? [] : this.#ownKeys().map((k) => k.public)
+    return (await this.#detectBackend()) === null ? [] : this.#ownKeys().map((k) => k.public)
   }
 
   /** @throws unimplemented `encryptedOverlay` if the host lacks something. Nothing is ever sent in clear instead */
-  async demand(network: string): Promise<void> {
-    if ((await this.#findMaker()) === null)
+  async requireSupport(network: string): Promise<void> {
+    if ((await this.#detectBackend()) === null)
       throw unimplemented(
         'encryptedOverlay',
         `overlay network ${network} asks for encryption, which this node cannot do; it is never carried in plain text: install wireguard-tools, and where the kernel has no WireGuard wireguard-go`,
@@ -103,12 +103,12 @@ export class Tunnels {
       }))
     const configs = SLOTS.map((slot) => tunnelConfig(slot, keys[slot]!, peers, u.dataPathPort))
     const wanted = JSON.stringify([configs, u.mtu])
-    if (wanted === this.#told) return
+    if (wanted === this.#appliedConfig) return
     const there = new Set((await this.ctx.native.netLinks(null)).map((l) => l.name))
     this.#isUp = true // from here on there is something to remove
     for (const slot of SLOTS) {
       const name = this.#link(slot)
-      if (!there.has(name)) await this.#make(name)
+      if (!there.has(name)) await this.#createLink(name)
       await this.#configure(name, configs[slot]!)
       const address = tunnelAddress(self.ingressIndex, slot)
       await this.ctx.native.netLink(null, [
@@ -117,8 +117,8 @@ export class Tunnels {
         { op: 'routeReplace', to: tunnelNet(slot), dev: name, source: address, metric: OWN_ROUTE_METRIC },
       ])
     }
-    this.#told = wanted
-    this.#wait()
+    this.#appliedConfig = wanted
+    this.#scheduleRotation()
   }
 
   /** To be called when no encrypted network is left here. */
@@ -127,7 +127,7 @@ export class Tunnels {
       this.stop()
       if (!this.#isUp) return
       this.#isUp = false
-      this.#told = ''
+      this.#appliedConfig = ''
       for (const name of this.links())
         await this.ctx.native.netLink(null, [{ op: 'linkDel', name, tolerate: ['ENODEV'] }])
     })
@@ -139,11 +139,11 @@ export class Tunnels {
     this.#timer = null
   }
 
-  #wait(): void {
+  #scheduleRotation(): void {
     this.#timer?.cancel()
-    this.#timer = this.ctx.clock.after(untilNext(this.ctx.clock.now()) + 1000, () => {
-      this.#wait()
-      void this.turned().catch((error: unknown) =>
+    this.#timer = this.ctx.clock.after(msUntilRotation(this.ctx.clock.now()) + 1000, () => {
+      this.#scheduleRotation()
+      void this.onRotation().catch((error: unknown) =>
         this.ctx.log.error('WireGuard key rotation failed', { error: String(error) }),
       )
     })
@@ -156,7 +156,7 @@ export class Tunnels {
       } catch (error) {
         this.ctx.log.warn('failed to read WireGuard keys, generating new ones', { error: String(error) })
       }
-    const keys = renewed(this.#keys, this.ctx.clock.now())
+    const keys = rotateKeys(this.#keys, this.ctx.clock.now())
     if (keys === this.#keys) return keys
     writeFileSync(this.#file, JSON.stringify(keys), { mode: 0o600 })
     chmodSync(this.#file, 0o600) // an existing file keeps its mode
@@ -164,8 +164,8 @@ export class Tunnels {
     return keys
   }
 
-  async #findMaker(): Promise<Maker | null> {
-    if (this.#maker !== undefined) return this.#maker
+  async #detectBackend(): Promise<WireGuardBackend | null> {
+    if (this.#backend !== undefined) return this.#backend
     if (!(await programPath('wg'))) return null // it may still be installed
     const name = `${this.ctx.options.instance}_wgtry`
     try {
@@ -173,13 +173,13 @@ export class Tunnels {
         { op: 'linkAdd', name, kind: 'wireguard' },
         { op: 'linkDel', name },
       ])
-      this.#maker = 'kernel'
+      this.#backend = 'kernel'
     } catch (e) {
       if (!hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP', 'EPERM')) throw e
       if (!existsSync('/dev/net/tun') || !(await programPath('wireguard-go'))) return null
-      this.#maker = 'wireguard-go'
+      this.#backend = 'wireguard-go'
     }
-    return this.#maker
+    return this.#backend
   }
 
   /** Configures the interface by a file that nobody else can read, and that is removed afterwards. */
@@ -194,8 +194,8 @@ export class Tunnels {
     }
   }
 
-  async #make(name: string): Promise<void> {
-    if ((await this.#findMaker()) === 'kernel')
+  async #createLink(name: string): Promise<void> {
+    if ((await this.#detectBackend()) === 'kernel')
       await this.ctx.native.netLink(null, [{ op: 'linkAdd', name, kind: 'wireguard', tolerate: ['EEXIST'] }])
     else await run('wireguard-go', [name]) // the program continues in the background, and ends with the interface
   }
@@ -205,16 +205,16 @@ export class Tunnels {
 async function run(program: string, args: readonly string[]): Promise<void> {
   const path = (await programPath(program)) ?? program
   await new Promise<void>((resolve, reject) => {
-    const child = spawn(path, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: PROGRAM_MS })
-    let said = ''
+    const child = spawn(path, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: PROGRAM_TIMEOUT_MS })
+    let stderr = ''
     child.stderr.on('data', (d) => {
-      said += d
+      stderr += d
     })
     child.on('error', reject)
     child.on('exit', (code) =>
       code === 0
         ? resolve()
-        : reject(unavailable('tunnel', `${program} ${args.join(' ')}: ${said.trim() || `exit status ${code}`}`)),
+        : reject(unavailable('tunnel', `${program} ${args.join(' ')}: ${stderr.trim() || `exit status ${code}`}`)),
     )
   })
 }

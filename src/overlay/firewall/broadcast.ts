@@ -3,9 +3,9 @@ import type { SetSpecs } from './table.js'
 import { tableBatch } from './table-batch.js'
 
 /** The most namespaces that one thread of the addon changes. */
-const SHARE = 25
+const NAMESPACES_PER_CALL = 25
 
-interface Listener {
+interface BatchTarget {
   readonly netns: string
   readonly resolve: () => void
   readonly reject: (e: unknown) => void
@@ -14,21 +14,21 @@ interface Listener {
 type Native = Pick<NetNative, 'netNft'> & Partial<Pick<NetNative, 'netBatch'>>
 
 /** The changes of this event loop iteration, by their commands. Namespaces with the same commands share one batch. */
-const waiting = new Map<string, { readonly batch: Buffer | null; readonly listeners: Listener[] }>()
+const waiting = new Map<string, { readonly batch: Buffer | null; readonly listeners: BatchTarget[] }>()
 
 /**
  * Changes a table of a namespace in one transaction. If many namespaces get the same commands in one event loop
  * iteration, the netlink messages are built once. `sets` has the definitions of the table's sets.
  */
-export async function tell(native: Native, netns: string | null, commands: string, sets: SetSpecs = {}): Promise<void> {
+export async function sendCommands(native: Native, netns: string | null, commands: string, sets: SetSpecs = {}): Promise<void> {
   if (!native.netBatch || netns === null) return void (await native.netNft(netns, commands, sets))
-  let told = waiting.get(commands)
-  if (!told) {
-    told = { batch: tableBatch(commands, sets), listeners: [] }
-    waiting.set(commands, told)
+  let group = waiting.get(commands)
+  if (!group) {
+    group = { batch: tableBatch(commands, sets), listeners: [] }
+    waiting.set(commands, group)
     setImmediate(() => waiting.delete(commands))
   }
-  const { batch, listeners } = told
+  const { batch, listeners } = group
   if (!batch) return void (await native.netNft(netns, commands, sets))
   await new Promise<void>((resolve, reject) => {
     listeners.push({ netns, resolve, reject })
@@ -36,9 +36,9 @@ export async function tell(native: Native, netns: string | null, commands: strin
   })
 }
 
-function send(native: Native, listeners: readonly Listener[], batch: Buffer): void {
-  for (let i = 0; i < listeners.length; i += SHARE) {
-    const share = listeners.slice(i, i + SHARE)
+function send(native: Native, listeners: readonly BatchTarget[], batch: Buffer): void {
+  for (let i = 0; i < listeners.length; i += NAMESPACES_PER_CALL) {
+    const share = listeners.slice(i, i + NAMESPACES_PER_CALL)
     native.netBatch!(
       share.map((l) => l.netns),
       batch,

@@ -5,12 +5,12 @@ import {
   type BridgeState,
   type HostState,
   hostTable,
-  type OpenWay,
+  type LinkRule,
   type PortForward,
   type RelayedPort,
 } from './host-table.js'
 import { PortIsolation } from './port-isolation.js'
-import { portRuns } from './port-runs.js'
+import { mergePortRanges } from './port-runs.js'
 import { TableWriter } from './table-writer.js'
 
 /** The addresses of a sandbox that its published ports are forwarded to; "" if it has none of that family. */
@@ -32,8 +32,8 @@ export class HostFirewall {
   readonly #bridges = new Map<string, BridgeState>()
   readonly #forwards = new Map<string, PortForward[]>()
   readonly #relayed = new Map<string, RelayedPort[]>()
-  readonly #ways = new Map<string, readonly OpenWay[]>()
-  #neighbours: HostState['neighbours'] = []
+  readonly #linkRules = new Map<string, readonly LinkRule[]>()
+  #foreignBridges: HostState['neighbours'] = []
   #closed: HostState['closed'] = []
   readonly writer: TableWriter
   readonly isolation: PortIsolation
@@ -60,9 +60,9 @@ export class HostFirewall {
   }
 
   /** Sets the bridges that belong to networks of other programs. Returns whether they have changed. */
-  setNeighbours(names: readonly string[]): boolean {
-    if (names.join() === this.#neighbours.join()) return false
-    this.#neighbours = names
+  setForeignBridges(names: readonly string[]): boolean {
+    if (names.join() === this.#foreignBridges.join()) return false
+    this.#foreignBridges = names
     return true
   }
 
@@ -85,7 +85,7 @@ export class HostFirewall {
         ? `${f.protocol} ${f.targetIp}`
         : `${f.protocol} ${f.hostIp} ${f.hostPort}`
     if (forwards.length === 0) this.#forwards.delete(owner)
-    else this.#forwards.set(owner, portRuns(forwards, groupOf))
+    else this.#forwards.set(owner, mergePortRanges(forwards, groupOf))
   }
 
   /** Sets the IPv6 ports on which the relay accepts connections from other hosts. */
@@ -99,13 +99,13 @@ export class HostFirewall {
     else
       this.#relayed.set(
         owner,
-        portRuns(relayed, (r) => `${r.protocol} ${r.hostIp}`),
+        mergePortRanges(relayed, (r) => `${r.protocol} ${r.hostIp}`),
       )
   }
 
-  setWays(owner: string, ways: readonly OpenWay[]): void {
-    if (ways.length > 0) this.#ways.set(owner, ways)
-    else this.#ways.delete(owner)
+  setLinkRules(owner: string, linkRules: readonly LinkRule[]): void {
+    if (linkRules.length > 0) this.#linkRules.set(owner, linkRules)
+    else this.#linkRules.delete(owner)
   }
 
   /** Writes the table. Resolves when the kernel has everything that was set so far. */
@@ -117,8 +117,8 @@ export class HostFirewall {
         bridges: this.bridges,
         forwards: [...this.#forwards.values()].flat(),
         relayed: this.relayed,
-        ways: [...this.#ways.values()].flat(),
-        neighbours: this.#neighbours,
+        ways: [...this.#linkRules.values()].flat(),
+        neighbours: this.#foreignBridges,
         closed: this.#closed,
         withIpv6: packetRules6,
       }),

@@ -1,7 +1,7 @@
 import { meshLink } from '../ingress/ingress-plan.js'
 import { isV6 } from '../ipam/ip.js'
 import { PASS_CHAINS, PASS_PRIORITY } from './pass-mark.js'
-import { type PortRun, portsOf, runText } from './port-runs.js'
+import { type HostPortRange, portsOf, formatPortRange } from './port-runs.js'
 import type { SetModel, TableModel } from './table.js'
 
 /** What the host's table needs to know about a bridge. */
@@ -19,7 +19,7 @@ export interface BridgeState {
 }
 
 /** A published port, or a range of ports on all addresses that map to the same numbers in the container. */
-export interface PortForward extends PortRun {
+export interface PortForward extends HostPortRange {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
   /** "" for all addresses of the host in the target's family. */
   readonly hostIp: string
@@ -32,7 +32,7 @@ export interface PortForward extends PortRun {
  * Lets one endpoint use one port of another on the same bridge, although the bridge's endpoints cannot reach each
  * other.
  */
-export interface OpenWay {
+export interface LinkRule {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
   readonly fromIp: string
   readonly toIp: string
@@ -40,7 +40,7 @@ export interface OpenWay {
 }
 
 /** A published port of IPv6 whose connections the relay accepts (relays.ts). */
-export interface RelayedPort extends PortRun {
+export interface RelayedPort extends HostPortRange {
   readonly protocol: 'tcp' | 'udp'
   /** "" for all addresses. */
   readonly hostIp: string
@@ -50,7 +50,7 @@ export interface RelayedPort extends PortRun {
 export interface HostState {
   readonly bridges: readonly BridgeState[]
   readonly forwards: readonly PortForward[]
-  readonly ways: readonly OpenWay[]
+  readonly ways: readonly LinkRule[]
   readonly relayed: readonly RelayedPort[]
   /** Bridges that other programs use for their own containers or virtual machines. */
   readonly neighbours: readonly string[]
@@ -113,7 +113,7 @@ function familySets(
         `runs-${protocol}${v}`,
         mapOf(
           `type inet_service : ${type}; flags interval;`,
-          runs.filter((f) => f.protocol === protocol).map((f) => [runText(f), f.targetIp]),
+          runs.filter((f) => f.protocol === protocol).map((f) => [formatPortRange(f), f.targetIp]),
         ),
       ]),
     ),
@@ -173,7 +173,7 @@ export function hostTable(name: string, s: HostState): TableModel {
           `relay-${protocol}6`,
           setOf(
             'type inet_service; flags interval;',
-            relayed.filter((r) => r.hostIp === '' && r.protocol === protocol).map(runText),
+            relayed.filter((r) => r.hostIp === '' && r.protocol === protocol).map(formatPortRange),
           ),
         ]),
       ),

@@ -1,8 +1,8 @@
 import type { Timer } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
-import { neighbourBridges } from '../neighbours.js'
-import type { Passes } from './foreign/firewalld.js'
+import { foreignBridges } from '../neighbours.js'
+import type { AllowedTraffic } from './foreign/firewalld.js'
 import type { ForeignFirewalls } from './foreign/firewalls.js'
 import type { HostFirewall } from './host-firewall.js'
 import type { TableWriter } from './table-writer.js'
@@ -11,31 +11,31 @@ import type { TableWriter } from './table-writer.js'
  * Other programs change their rules in several steps. Ours are added once there was no change for this long, in
  * milliseconds.
  */
-const QUIET_MS = 50
+const DEBOUNCE_MS = 50
 /** The longest wait after the first change, in milliseconds. */
-const PATIENCE_MS = 300
+const MAX_DEBOUNCE_MS = 300
 /**
  * The time between two full checks, in milliseconds. The kernel reports changes in nftables, so a check only finds
  * those that were missed.
  */
-const LOOK_MS = 60_000
+const POLL_INTERVAL_MS = 60_000
 /** The same while iptables-legacy is in use. The kernel does not report its changes, so only the checks find them. */
-const LEGACY_LOOK_MS = 5_000
+const LEGACY_POLL_INTERVAL_MS = 5_000
 /** The shortest time between two restorations, in milliseconds, for the case that somebody keeps removing a table. */
-const AGAIN_MS = 200
+const MIN_RESTORE_INTERVAL_MS = 200
 /** How long to wait after a failed attempt, in milliseconds. */
 const RETRY_MS = 1000
 /** The names of the addon's threads, which are the same in every shoald. */
 const SHOAL_THREAD = /^shoal-net-/
 
-export interface KeeperModules {
+export interface FirewallReconcilerModules {
   readonly firewall: HostFirewall
   /** Our tables in the host's network namespace. */
   readonly tables: readonly TableWriter[]
   readonly foreign: ForeignFirewalls
-  passes(): Passes
+  passes(): AllowedTraffic
   /** Called after others have changed the firewall, which engines do for each network that they create. */
-  lookAround(): Promise<void>
+  checkSubnetConflicts(): Promise<void>
 }
 
 /**
@@ -43,25 +43,25 @@ export interface KeeperModules {
  * tables, guards first, and our rules in the tables of others. It sleeps until the kernel reports a change that this
  * process did not make.
  */
-export class FirewallKeeper {
+export class FirewallReconciler {
   #unwatch: (() => void) | null = null
-  #look: Timer | null = null
-  readonly #lost = new Set<TableWriter>()
+  #pollTimer: Timer | null = null
+  readonly #damagedTables = new Set<TableWriter>()
   /** Whether the tables of others must be checked. */
   #isDue = false
   /** Whether a change was reported without the names of the tables. */
-  #isUnsure = false
+  #needsFullCheck = false
   #running: Promise<void> | null = null
   /** The times of the first and last change by others, in milliseconds of the monotonic clock. */
   #since = 0
   #last = 0
-  #restored = -AGAIN_MS
+  #restored = -MIN_RESTORE_INTERVAL_MS
   #hasWarned = false
-  #told = ''
+  #appliedTraffic = ''
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly deps: KeeperModules,
+    private readonly deps: FirewallReconcilerModules,
   ) {}
 
   /** Starts watching. Our tables must exist already. Resolves when the firewalls of others let our traffic pass. */
@@ -73,37 +73,37 @@ export class FirewallKeeper {
     } catch (e) {
       this.ctx.log.warn('failed to watch nftables, polling once a minute', { error: String(e) })
     }
-    this.#lookLater()
-    if (!packetRules) return this.deps.foreign.leave() // removes what a daemon with other settings left
+    this.#schedulePoll()
+    if (!packetRules) return this.deps.foreign.removeRules() // removes what a daemon with other settings left
     this.#isDue = true
     while (this.#isDue) await this.#work()
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     const { clock } = this.ctx
-    this.#look = clock.after(this.deps.foreign.hasLegacy ? LEGACY_LOOK_MS : LOOK_MS, () => {
+    this.#pollTimer = clock.after(this.deps.foreign.hasLegacy ? LEGACY_POLL_INTERVAL_MS : POLL_INTERVAL_MS, () => {
       this.#changed(['*'], '')
-      this.#lookLater()
+      this.#schedulePoll()
     })
   }
 
-  /** Stops watching. With `forGood`, our rules are also removed from the firewalls of others. */
-  async stop(forGood: boolean): Promise<void> {
+  /** Stops watching. With `removeRules`, our rules are also removed from the firewalls of others. */
+  async stop(removeRules: boolean): Promise<void> {
     this.#unwatch?.()
-    this.#look?.cancel()
+    this.#pollTimer?.cancel()
     this.#unwatch = null
-    this.#look = null
-    this.#lost.clear()
+    this.#pollTimer = null
+    this.#damagedTables.clear()
     this.#isDue = false
     await this.#running
-    if (forGood && this.ctx.options.packetRules) await this.deps.foreign.leave()
+    if (removeRules && this.ctx.options.packetRules) await this.deps.foreign.removeRules()
   }
 
   /** Call this when networks, members or relayed ports may have changed. Resolves when they can be used. */
-  async follow(): Promise<void> {
-    if (!this.#look || !this.ctx.options.packetRules || JSON.stringify(this.deps.passes()) === this.#told) return
+  async sync(): Promise<void> {
+    if (!this.#pollTimer || !this.ctx.options.packetRules || JSON.stringify(this.deps.passes()) === this.#appliedTraffic) return
     this.#isDue = true
-    if (this.deps.foreign.mustBeTold) while (this.#isDue) await this.#work()
+    if (this.deps.foreign.needsExplicitUpdate) while (this.#isDue) await this.#work()
     else void this.#work()
   }
 
@@ -118,8 +118,8 @@ export class FirewallKeeper {
       this.#hasWarned = true
       return
     }
-    if (isUnsure) this.#isUnsure = true
-    else for (const t of hit) this.#lost.add(t)
+    if (isUnsure) this.#needsFullCheck = true
+    else for (const t of hit) this.#damagedTables.add(t)
     this.#last = this.ctx.clock.monotonic()
     if (!this.#isDue) this.#since = this.#last
     this.#isDue = true
@@ -133,36 +133,36 @@ export class FirewallKeeper {
       )
       .finally(() => {
         this.#running = null
-        if (this.#look && (this.#lost.size > 0 || this.#isDue)) void this.#work()
+        if (this.#pollTimer && (this.#damagedTables.size > 0 || this.#isDue)) void this.#work()
       })
     return this.#running
   }
 
   async #run(): Promise<void> {
-    const doubted = this.#isUnsure ? this.deps.tables : []
-    this.#isUnsure = false
-    for (const t of doubted) if (!(await t.isWhole())) this.#lost.add(t)
+    const toVerify = this.#needsFullCheck ? this.deps.tables : []
+    this.#needsFullCheck = false
+    for (const t of toVerify) if (!(await t.isIntact())) this.#damagedTables.add(t)
     await this.#restore()
     // The tables of others are handled once they have stopped changing.
     const { clock } = this.ctx
-    while (this.#isDue && this.#lost.size === 0) {
+    while (this.#isDue && this.#damagedTables.size === 0) {
       const now = clock.monotonic()
-      const wait = Math.min(this.#last + QUIET_MS, this.#since + PATIENCE_MS) - now
+      const wait = Math.min(this.#last + DEBOUNCE_MS, this.#since + MAX_DEBOUNCE_MS) - now
       if (wait <= 0) break
       await clock.sleep(wait)
     }
-    if (this.#lost.size > 0 || !this.#isDue) return
+    if (this.#damagedTables.size > 0 || !this.#isDue) return
     this.#isDue = false
-    if (this.ctx.options.packetRules) await this.#settle()
+    if (this.ctx.options.packetRules) await this.#reconcileForeign()
   }
 
   /** Restores those of our tables that somebody removed or changed. */
   async #restore(): Promise<void> {
-    const lost = [...this.#lost]
+    const lost = [...this.#damagedTables]
     if (lost.length === 0) return
-    this.#lost.clear()
+    this.#damagedTables.clear()
     const { clock, log } = this.ctx
-    const early = this.#restored + AGAIN_MS - clock.monotonic()
+    const early = this.#restored + MIN_RESTORE_INTERVAL_MS - clock.monotonic()
     if (early > 0) await clock.sleep(early)
     this.#restored = clock.monotonic()
     try {
@@ -175,15 +175,15 @@ export class FirewallKeeper {
     log.info('restored firewall rules that another program removed', { tables: lost.map((t) => t.table) })
   }
 
-  async #settle(): Promise<void> {
+  async #reconcileForeign(): Promise<void> {
     const { firewall, foreign } = this.deps
     const links = await this.ctx.native.netLinks(null)
     // The bridges are read after the links, so that they include those that were created in between.
     const own = new Set(firewall.bridges.map((b) => b.bridge))
-    if (firewall.setNeighbours(neighbourBridges(links, own, linkAlias(this.ctx, '')))) await firewall.apply()
+    if (firewall.setForeignBridges(foreignBridges(links, own, linkAlias(this.ctx, '')))) await firewall.apply()
     const passes = this.deps.passes()
-    await foreign.settle(passes)
-    this.#told = JSON.stringify(passes) // set last, because whoever created a network waits until it is open
-    await this.deps.lookAround()
+    await foreign.reconcile(passes)
+    this.#appliedTraffic = JSON.stringify(passes) // set last, because whoever created a network waits until it is open
+    await this.deps.checkSubnetConflicts()
   }
 }

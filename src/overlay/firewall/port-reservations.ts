@@ -14,16 +14,16 @@ export const MESH_OWNER = 'ingress'
 /** The most ports of one range that are tried. */
 const MAX_TRIES = 4096
 /** From this number of ports on, they are bound in one call. */
-const MANY = 16
+const BULK_BIND_MIN = 16
 
-interface Held {
+interface Reservation {
   readonly owner: string
-  readonly holder: Holding['holder']
+  readonly holder: ReserveOptions['holder']
   readonly fd: number | null
 }
 
 /** How a caller's ports are held. */
-export interface Holding {
+export interface ReserveOptions {
   /** Whether "all addresses" includes those of IPv6. */
   readonly ipv6: boolean
   /** Whether the relay accepts connections on the port's socket for that address (Relays). */
@@ -46,7 +46,7 @@ export type ReleaseListener = (owner: string, ports: readonly PortPublication[])
  * except for those whose connections the relay accepts.
  */
 export class PortReservations {
-  readonly #held = new Map<string, Held>()
+  readonly #held = new Map<string, Reservation>()
   /** The next dynamic port. It moves on, so that a port is not used again right after it was released. */
   #cursor = DYNAMIC_PORTS.first
   readonly #listeners = new Set<ReleaseListener>()
@@ -59,14 +59,14 @@ export class PortReservations {
    *
    * @throws conflict `portInUse`, unavailable `noFreePort`, or invalid if an address or number cannot be used
    */
-  async reserve(owner: string, ports: readonly PortPublication[], how: Holding): Promise<PortPublication[]> {
-    const many = await this.#many(owner, ports, how)
+  async reserve(owner: string, ports: readonly PortPublication[], how: ReserveOptions): Promise<PortPublication[]> {
+    const many = await this.#reserveBulk(owner, ports, how)
     if (many) return many
     const done = new Map<PortPublication, PortPublication[]>()
     try {
       for (const p of ports.toSorted((a, b) => choices(a) - choices(b))) {
         const hostIps = normalAddresses(p, how.ipv6)
-        const hostPort = await this.#one({ owner, how, p, hostIps })
+        const hostPort = await this.#reserveOne({ owner, how, p, hostIps })
         done.set(
           p,
           hostIps.map((hostIp) => ({ containerPort: p.containerPort, protocol: p.protocol, hostIp, hostPort })),
@@ -83,10 +83,10 @@ export class PortReservations {
    * Binds many ports in one call, as telephony and TURN servers publish ranges of thousands. Null if there are few, or
    * if one of them is not available. They are then bound one by one, which finds out the port and the reason.
    */
-  async #many(owner: string, ports: readonly PortPublication[], how: Holding): Promise<PortPublication[] | null> {
+  async #reserveBulk(owner: string, ports: readonly PortPublication[], how: ReserveOptions): Promise<PortPublication[] | null> {
     const isPlain = (p: PortPublication): boolean =>
       p.hostPort !== 0 && (p.hostPortEnd ?? p.hostPort) === p.hostPort && p.protocol !== 'sctp'
-    if (ports.length < MANY || !ports.every(isPlain)) return null
+    if (ports.length < BULK_BIND_MIN || !ports.every(isPlain)) return null
     const bound = ports.flatMap((p) =>
       normalAddresses(p, how.ipv6).map((hostIp) => ({
         containerPort: p.containerPort,
@@ -139,20 +139,20 @@ export class PortReservations {
     return this.#held.get(keyOf(p.protocol, p.hostIp, p.hostPort))?.fd ?? null
   }
 
-  async #one(wish: Wish): Promise<number> {
-    const { p, hostIps } = wish
+  async #reserveOne(request: BindRequest): Promise<number> {
+    const { p, hostIps } = request
     if (p.hostPort !== 0) {
       const last = p.hostPortEnd ?? p.hostPort
       let refusal: unknown = null
       for (let port = p.hostPort; port <= last && port < p.hostPort + MAX_TRIES; port++) {
         try {
-          await this.#bindAll(wish, port)
+          await this.#bindAll(request, port)
           return port
         } catch (e) {
           refusal = e
         }
       }
-      throw await this.#named(refusal, wish)
+      throw await this.#withOwnerName(refusal, request)
     }
     const count = DYNAMIC_PORTS.last - DYNAMIC_PORTS.first + 1
     for (let i = 0; i < MAX_TRIES; i++) {
@@ -160,7 +160,7 @@ export class PortReservations {
       this.#cursor = DYNAMIC_PORTS.first + ((port - DYNAMIC_PORTS.first + 1) % count)
       if (hostIps.some((hostIp) => this.#held.has(keyOf(p.protocol, hostIp, port)))) continue
       try {
-        await this.#bindAll(wish, port)
+        await this.#bindAll(request, port)
         return port
       } catch (e) {
         if (!(e instanceof Error) || (e as { code?: unknown }).code !== 'portInUse') throw e
@@ -177,7 +177,7 @@ export class PortReservations {
    * Adds the name of the port's user to a refusal: a container or service here, or another program, which may belong to
    * another engine.
    */
-  async #named(refusal: unknown, { p, how }: Wish): Promise<unknown> {
+  async #withOwnerName(refusal: unknown, { p, how }: BindRequest): Promise<unknown> {
     if (
       how.isRetry ||
       !(refusal instanceof ShoalError) ||
@@ -201,7 +201,7 @@ export class PortReservations {
   }
 
   /** Binds the same port number on all addresses of the request, or on none. */
-  async #bindAll({ owner, how, p, hostIps }: Wish, port: number): Promise<void> {
+  async #bindAll({ owner, how, p, hostIps }: BindRequest, port: number): Promise<void> {
     const bound: PortPublication[] = []
     try {
       for (const hostIp of hostIps) {
@@ -214,7 +214,7 @@ export class PortReservations {
     }
   }
 
-  async #bind(owner: string, p: PortPublication, { isServed, holder }: Holding): Promise<void> {
+  async #bind(owner: string, p: PortPublication, { isServed, holder }: ReserveOptions): Promise<void> {
     const { hostIp, hostPort: port } = p
     const key = keyOf(p.protocol, hostIp, port)
     if (this.#held.has(key)) throw portInUse(hostIp, port, p.protocol)
@@ -272,9 +272,9 @@ const choices = (p: PortPublication): number =>
 
 const keyOf = (protocol: string, hostIp: string, port: number): string => `${protocol}/${hostIp}/${port}`
 
-interface Wish {
+interface BindRequest {
   readonly owner: string
-  readonly how: Holding
+  readonly how: ReserveOptions
   readonly p: PortPublication
   readonly hostIps: readonly string[]
 }

@@ -1,5 +1,5 @@
 /** One port of the host, or all from `hostPort` to `lastPort`, both included. */
-export interface PortRun {
+export interface HostPortRange {
   readonly hostPort: number
   readonly lastPort?: number
 }
@@ -8,7 +8,7 @@ export interface PortRun {
  * Joins consecutive ports into ranges, as telephony servers publish thousands of ports. Only ports with the same
  * `groupOf` are joined. Pure.
  */
-export function portRuns<P extends PortRun>(ports: readonly P[], groupOf: (port: P) => string): P[] {
+export function mergePortRanges<P extends HostPortRange>(ports: readonly P[], groupOf: (port: P) => string): P[] {
   const runs: (P & { lastPort: number })[] = []
   const open = new Map<string, { lastPort: number }>()
   for (const port of ports.toSorted((a, b) => a.hostPort - b.hostPort)) {
@@ -26,9 +26,9 @@ export function portRuns<P extends PortRun>(ports: readonly P[], groupOf: (port:
 }
 
 /** A port or range as nftables writes it: "80", "20000-25999". */
-export const runText = ({ hostPort, lastPort = hostPort }: PortRun): string =>
+export const formatPortRange = ({ hostPort, lastPort = hostPort }: HostPortRange): string =>
   lastPort === hostPort ? String(hostPort) : `${hostPort}-${lastPort}`
 
 /** All port numbers of a range. */
-export const portsOf = ({ hostPort, lastPort = hostPort }: PortRun): number[] =>
+export const portsOf = ({ hostPort, lastPort = hostPort }: HostPortRange): number[] =>
   Array.from({ length: lastPort - hostPort + 1 }, (_, i) => hostPort + i)

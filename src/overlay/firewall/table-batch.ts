@@ -1,7 +1,7 @@
 import { keyword, parseNumber, UnsupportedSyntax, unsupported } from './data-types.js'
 import { NetlinkWriter } from './netlink-writer.js'
 import { ANONYMOUS_SET, compileRule, FAMILIES, type TableFamily } from './rule-expressions.js'
-import { ELEMENTS_A_COMMAND, type SetSpecs } from './table.js'
+import { ELEMENTS_PER_COMMAND, type SetSpecs } from './table.js'
 import { elementsOf, parseSetType, type SetType, VERDICTS, writeElements, writeSetType } from './table-sets.js'
 
 /**
@@ -162,10 +162,10 @@ class Transaction {
       w.text(2, ANONYMOUS_SET)
       writeSetType(w, type, id)
     })
-    for (let i = 0; i < elements.length; i += ELEMENTS_A_COMMAND)
+    for (let i = 0; i < elements.length; i += ELEMENTS_PER_COMMAND)
       this.#message({ ...rule, verb: 'add element', flags: 0 }, () => {
         w.attributes({ 2: ANONYMOUS_SET, 4: id })
-        writeElements(w, type, elements.slice(i, i + ELEMENTS_A_COMMAND))
+        writeElements(w, type, elements.slice(i, i + ELEMENTS_PER_COMMAND))
       })
     return id
   }

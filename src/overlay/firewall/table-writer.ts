@@ -1,7 +1,7 @@
 import type { Logger } from '../../common/index.js'
 import type { NetNative } from '../native.js'
-import { tell } from './broadcast.js'
-import { deleteTable, isBase, renderAnew, renderDifference, renderGuards, type TableModel } from './table.js'
+import { sendCommands } from './broadcast.js'
+import { deleteTable, isBase, renderReplace, renderDifference, renderGuards, type TableModel } from './table.js'
 import { TableReader } from './table-reader.js'
 
 /**
@@ -13,12 +13,12 @@ const successors = new WeakMap<TableModel, { readonly to: TableModel; readonly t
 /**
  * Records that `to` replaced `from` and has taken over and changed its sets. `text` has the commands for the change.
  */
-export function succeed(from: TableModel, to: TableModel, text: string): void {
+export function recordSuccessor(from: TableModel, to: TableModel, text: string): void {
   if (from !== to) successors.set(from, { to, text })
 }
 
 /** The last model that replaced `from`, directly or not, and the commands that produce it. It stops at `end`. */
-function followed(from: TableModel, end: TableModel | null): { readonly model: TableModel; readonly text: string } {
+function latestSuccessor(from: TableModel, end: TableModel | null): { readonly model: TableModel; readonly text: string } {
   let [model, text] = [from, '']
   for (let next = successors.get(model); next && model !== end; next = successors.get(model)) {
     text += next.text
@@ -31,7 +31,7 @@ function followed(from: TableModel, end: TableModel | null): { readonly model: T
 const compared = new WeakMap<TableModel, WeakMap<TableModel, { readonly text: string | null }>>()
 
 function differenceOf(from: TableModel, to: TableModel): string | null {
-  const { model, text } = followed(from, to)
+  const { model, text } = latestSuccessor(from, to)
   if (model === to) return text
   const rest = comparedOnce(model, to)
   return rest === null ? null : text + rest
@@ -54,14 +54,14 @@ function comparedOnce(from: TableModel, to: TableModel): string | null {
 /**
  * Caches a model's text for one event loop iteration: after a daemon restart, many namespaces start with the same one.
  */
-const begun = new Map<TableModel, string>()
+const renderCache = new Map<TableModel, string>()
 
-function anew(model: TableModel): string {
-  let text = begun.get(model)
+function renderCached(model: TableModel): string {
+  let text = renderCache.get(model)
   if (text === undefined) {
-    text = renderAnew(model)
-    begun.set(model, text)
-    setImmediate(() => begun.delete(model))
+    text = renderReplace(model)
+    renderCache.set(model, text)
+    setImmediate(() => renderCache.delete(model))
   }
   return text
 }
@@ -76,7 +76,7 @@ export class TableWriter {
   #applied: TableModel | null = null
   #wanted: TableModel | null = null
   /** Whether the table may have been changed by others, so that it must be written whole. */
-  #isLost = false
+  #needsRewrite = false
   #commands: string[] = []
   /** Commands for what the table has for a while beside its model. They run whenever it is written whole. */
   additions: readonly string[] = []
@@ -101,8 +101,8 @@ export class TableWriter {
       return this.#running
     }
     this.#next ??= this.#running.then(
-      () => this.#turn(),
-      () => this.#turn(),
+      () => this.#runNext(),
+      () => this.#runNext(),
     )
     return this.#next
   }
@@ -129,12 +129,12 @@ export class TableWriter {
   /** Writes the whole table, whatever the kernel has. */
   async restore(): Promise<void> {
     if (!this.#wanted) return
-    this.#isLost = true
+    this.#needsRewrite = true
     await this.write(this.#wanted)
   }
 
   /** Whether all chains exist with the right number of rules. Elements of sets are not checked. */
-  async isWhole(): Promise<boolean> {
+  async isIntact(): Promise<boolean> {
     const model = this.#wanted
     if (!model || this.#running) return true // it is being written
     const counts = await new TableReader(this.native, this.netns).ruleCounts(model.family, model.name)
@@ -153,7 +153,7 @@ export class TableWriter {
     if (model) await this.native.netNft(this.netns, deleteTable(model))
   }
 
-  #turn(): Promise<void> {
+  #runNext(): Promise<void> {
     this.#next = null
     this.#running = this.#run()
     return this.#running
@@ -161,18 +161,18 @@ export class TableWriter {
 
   async #run(): Promise<void> {
     await null // lets the caller set #running before it can be cleared, and batches the changes of this tick
-    const model = this.#wanted && followed(this.#wanted, null).model
+    const model = this.#wanted && latestSuccessor(this.#wanted, null).model
     const commands = this.#commands
     this.#commands = []
     try {
       if (!model) return // removed meanwhile
       const tail = lines(commands)
-      const difference = this.#applied && !this.#isLost ? differenceOf(this.#applied, model) : null
-      this.#isLost = false
+      const difference = this.#applied && !this.#needsRewrite ? differenceOf(this.#applied, model) : null
+      this.#needsRewrite = false
       if (difference === '' && tail === '') return
       if (difference !== null) {
         try {
-          await tell(this.native, this.netns, difference + tail, model.sets)
+          await sendCommands(this.native, this.netns, difference + tail, model.sets)
           this.#applied = model
           return
         } catch (e) {
@@ -185,7 +185,7 @@ export class TableWriter {
         }
       }
       this.#applied = null
-      await tell(this.native, this.netns, anew(model) + lines(this.additions) + tail, model.sets)
+      await sendCommands(this.native, this.netns, renderCached(model) + lines(this.additions) + tail, model.sets)
       this.#applied = model
     } finally {
       this.#running = null

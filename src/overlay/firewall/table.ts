@@ -28,7 +28,7 @@ export interface SetModel {
 export type SetSpecs = Readonly<Record<string, Pick<SetModel, 'spec'>>>
 
 /** The most elements in one command. Longer lists are split. */
-export const ELEMENTS_A_COMMAND = 500
+export const ELEMENTS_PER_COMMAND = 500
 
 const setLine = (name: string, s: SetModel): string => {
   const elements = s.elements.size === 0 ? '' : ` elements = { ${[...s.elements].map(element).join(', ')} };`
@@ -48,7 +48,7 @@ export function renderTable(m: TableModel): string {
 }
 
 /** The same with one command for each object. `tableBatch` compiles these into netlink messages. */
-export function renderAnew(m: TableModel): string {
+export function renderReplace(m: TableModel): string {
   return deleteTable(m) + addObjects(m, Object.entries(m.sets), Object.entries(m.chains), false)
 }
 
@@ -87,8 +87,8 @@ export const deleteTable = (m: Pick<TableModel, 'family' | 'name'>): string =>
   `add table ${m.family} ${m.name}\ndelete table ${m.family} ${m.name}\n`
 
 const elementLines = (verb: 'add' | 'delete', table: string, set: string, items: readonly string[]): string[] =>
-  Array.from({ length: Math.ceil(items.length / ELEMENTS_A_COMMAND) }, (_, i) => {
-    const some = items.slice(i * ELEMENTS_A_COMMAND, (i + 1) * ELEMENTS_A_COMMAND)
+  Array.from({ length: Math.ceil(items.length / ELEMENTS_PER_COMMAND) }, (_, i) => {
+    const some = items.slice(i * ELEMENTS_PER_COMMAND, (i + 1) * ELEMENTS_PER_COMMAND)
     return `${verb} element ${table} ${set} { ${some.join(', ')} }`
   })
 

@@ -1,12 +1,12 @@
 import type { OverlayContext } from '../context.js'
 import type { Attachment } from '../drivers/driver.js'
 import { hasErrno } from '../native.js'
-import { answersTable, RETURN_PRIORITY, RETURN_TABLE } from './ingress-plan.js'
+import { udpReplyTable, RETURN_PRIORITY, RETURN_TABLE } from './ingress-plan.js'
 
 type Context = Pick<OverlayContext, 'native' | 'options'>
 
 /** Routes replies from the ingress address back into the mesh, regardless of the container's default route. */
-export async function answerIntoMesh(
+export async function addReturnPath(
   { native, options }: Context,
   a: Attachment,
   segment: { readonly subnet: string; readonly gateway: string },
@@ -20,11 +20,11 @@ export async function answerIntoMesh(
     { op: 'routeReplace', to: segment.subnet, dev, table: RETURN_TABLE },
     { op: 'routeReplace', to: 'default', via: segment.gateway, dev, table: RETURN_TABLE },
   ])
-  await native.netNft(netns, answersTable(options.instance, dev, from))
+  await native.netNft(netns, udpReplyTable(options.instance, dev, from))
 }
 
-/** Undoes `answerIntoMesh`. */
-export async function stopAnswering({ native }: Context, a: Attachment, netns: string): Promise<void> {
+/** Undoes `addReturnPath`. */
+export async function removeReturnPath({ native }: Context, a: Attachment, netns: string): Promise<void> {
   const from = a.record.ipv4Address
   try {
     await native.netLink(netns, [

@@ -1,5 +1,5 @@
 import type { OverlayContext } from '../context.js'
-import { renderAnew } from '../firewall/table.js'
+import { renderReplace } from '../firewall/table.js'
 import { formatCidr, overlaps, parseCidr } from '../ipam/ip.js'
 import { type LinkOperation, OWN_ROUTE_METRIC } from '../native.js'
 
@@ -27,7 +27,7 @@ export function unmappingTable(instance: string, subnets: readonly string[]): st
     (s) => `iifname "up0" ip daddr ${mappedSubnet(s)} dnat to ip daddr & 0.255.255.255 | ${s.split('.')[0]}.0.0.0`,
   )
   const chains = { in: ['type nat hook prerouting priority dstnat; policy accept;', ...rules] }
-  return renderAnew({ family: 'ip', name: `${instance}-unmap`, sets: {}, chains })
+  return renderReplace({ family: 'ip', name: `${instance}-unmap`, sets: {}, chains })
 }
 
 /** The host's routes into the ingress sandbox. */

@@ -1,9 +1,9 @@
 import type { ClusterMember, NetworkServiceEntry } from '#proto'
 import { PortProtocol, PublishMode } from '#proto'
-import { drawing, slotsOf } from '../balancer/slots.js'
+import { slotStatement, slotsOf } from '../balancer/slots.js'
 import { tunnelPorts } from '../encryption/keys.js'
 import { PASS_CHAINS, PASS_PRIORITY } from '../firewall/pass-mark.js'
-import { renderAnew, type TableModel } from '../firewall/table.js'
+import { renderReplace, type TableModel } from '../firewall/table.js'
 import { addressAt, macOf, parseCidr } from '../ipam/ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
 import { type NetworkState, readyIn } from '../swarm/network-state.js'
@@ -162,9 +162,9 @@ export function sandboxTables(
  * A table for a task's own namespace. It gives a UDP reply the source address that the request was sent to. A server
  * bound to 0.0.0.0 would use that of its default route, and the client would discard the reply.
  */
-export function answersTable(instance: string, dev: string, address: string): string {
+export function udpReplyTable(instance: string, dev: string, address: string): string {
   const spec = 'type ipv4_addr . inet_service . inet_service; flags dynamic,timeout; size 65535; timeout 3m;'
-  return renderAnew({
+  return renderReplace({
     family: 'ip',
     name: `${instance}-answers`,
     sets: { asked: { kind: 'set', spec, elements: new Map() } },
@@ -228,7 +228,7 @@ export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
  * member's address as their own, nor those that get this host's address by masquerading, nor programs. The kernel's own
  * frames have no socket of this namespace. Frames that the host forwards between members pass, masqueraded or not.
  */
-function frameGuards(dataPathPort: number, s: Secured): Record<'guard' | 'vx-in' | 'vx-out', string[]> {
+function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard' | 'vx-in' | 'vx-out', string[]> {
   const vxlan = `udp dport ${dataPathPort}`
   // The VXLAN id is in the second half of the header that follows UDP's.
   const secret = `${vxlan} @th,96,24 { ${s.vnis.join(', ')} }`
@@ -269,15 +269,15 @@ function frameGuards(dataPathPort: number, s: Secured): Record<'guard' | 'vx-in'
 }
 
 /** Encrypted networks. Frames with these VXLAN ids come and go only by these links, and nothing else does. */
-export interface Secured {
+export interface EncryptedOverlays {
   readonly links: readonly string[]
   readonly vnis: readonly number[]
 }
 /** A node without encrypted networks. */
-export const NONE_SECURED: Secured = { links: [], vnis: [] }
+export const NO_ENCRYPTION: EncryptedOverlays = { links: [], vnis: [] }
 
 /** A set with a size hint has faster lookups. The table is recreated when the set has to grow. */
-const roomFor = (members: number): number => 2 ** Math.ceil(Math.log2(Math.max(members, 64) + 1))
+const capacityFor = (members: number): number => 2 ** Math.ceil(Math.log2(Math.max(members, 64) + 1))
 
 /** Resets connections from outside the mesh, which are always translated, to tasks that were removed. */
 export const RESET_REMOVED = 'ct status dnat ip daddr @dead meta l4proto tcp reject with tcp reset'
@@ -297,7 +297,7 @@ export function clusterTable(
   members: readonly string[],
   dataPathPort: number,
   ports: readonly MeshPort[],
-  secured = NONE_SECURED,
+  secured = NO_ENCRYPTION,
   isAlone = false,
   subnets: readonly string[] = [],
 ): TableModel {
@@ -311,7 +311,7 @@ export function clusterTable(
     for (const [i, b] of backends.entries())
       be.set(`${PICK_BASE + i} . ${p.protocol} . ${p.publishedPort}`, `${mappedAddress(b)} . ${p.targetPort}`)
     chains[chain] ??= [
-      drawing(chain, 'ip', PICK_BASE),
+      slotStatement(chain, 'ip', PICK_BASE),
       'meta l4proto { tcp, udp, sctp } dnat ip to meta mark . meta l4proto . th dport map @be',
     ]
   }
@@ -323,7 +323,7 @@ export function clusterTable(
     sets: {
       nodes: {
         kind: 'set',
-        spec: `type ipv4_addr; size ${roomFor(members.length)};`,
+        spec: `type ipv4_addr; size ${capacityFor(members.length)};`,
         elements: new Map(members.map((m) => [m, ''])),
       },
       ports: { kind: 'map', spec: 'type inet_proto . inet_service : verdict;', elements: verdicts },

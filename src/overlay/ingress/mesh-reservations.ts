@@ -2,7 +2,7 @@ import type { OverlayContext } from '../context.js'
 import type { PortPublication } from '../contract.js'
 import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
-import { type Leg, Relays } from '../firewall/relays.js'
+import { type RelayTarget, RelaySupervisor } from '../firewall/relays.js'
 import type { MeshPort } from './ingress-plan.js'
 
 /** One port of the mesh on this node. */
@@ -23,7 +23,7 @@ export class MeshReservations {
   /** By "protocol/port". */
   readonly #ports = new Map<string, Reservation>()
   readonly #refused = new Map<string, string>()
-  readonly #relays: Relays
+  readonly #relays: RelaySupervisor
   /** The ports of each relay. Ports that were published together share one. */
   readonly #relayed = new Map<string, readonly string[]>()
   #relayNumber = 0
@@ -33,7 +33,7 @@ export class MeshReservations {
     private readonly reservations: PortReservations,
     private readonly firewall: HostFirewall,
   ) {
-    this.#relays = new Relays(ctx)
+    this.#relays = new RelaySupervisor(ctx)
   }
 
   /** The ports ("protocol/port") that are not served, with the reason. */
@@ -149,12 +149,12 @@ export class MeshReservations {
       else this.#relayed.delete(relay)
       this.#relays.set(
         relay,
-        left.flatMap((key) => this.#legs(key)),
+        left.flatMap((key) => this.#relayTargets(key)),
       )
     }
   }
 
-  #legs(key: string): Leg[] {
+  #relayTargets(key: string): RelayTarget[] {
     return this.#ports.get(key)!.bound.flatMap((p) => {
       const fd = p.hostIp === '::' ? this.reservations.descriptor(p) : null
       return fd === null || p.protocol === 'sctp'

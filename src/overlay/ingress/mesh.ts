@@ -1,6 +1,6 @@
 import type { ClusterMember } from '#proto'
 import type { Timer } from '../../common/index.js'
-import { Refusals } from '../balancer/refusals.js'
+import { ResetRules } from '../balancer/refusals.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { tunnelPorts } from '../encryption/keys.js'
@@ -18,11 +18,11 @@ import {
   MARK,
   type MeshPort,
   meshLink,
-  NONE_SECURED,
+  NO_ENCRYPTION,
   RESET_REMOVED,
   RETURN_PRIORITY,
   RETURN_TABLE,
-  type Secured,
+  type EncryptedOverlays,
   sandboxTables,
 } from './ingress-plan.js'
 import { MeshReservations } from './mesh-reservations.js'
@@ -35,7 +35,7 @@ const PORTS_LOCK = 'mesh-ports'
 export class IngressMesh {
   readonly host: TableWriter
   readonly #routes: IngressRoutes
-  readonly #refusals: Refusals
+  readonly #resetRules: ResetRules
   #ip: TableWriter | null = null
   #bridge: TableWriter | null = null
   readonly #reserved: MeshReservations
@@ -46,7 +46,7 @@ export class IngressMesh {
   #retryTimer: Timer | null = null
   #members: readonly string[] = []
   #dataPathPort = 0
-  #secured = NONE_SECURED
+  #secured = NO_ENCRYPTION
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -54,7 +54,7 @@ export class IngressMesh {
     firewall: HostFirewall,
   ) {
     this.#routes = new IngressRoutes(ctx)
-    this.#refusals = new Refusals(ctx, () => RESET_REMOVED)
+    this.#resetRules = new ResetRules(ctx, () => RESET_REMOVED)
     this.#reserved = new MeshReservations(ctx, reservations, firewall)
     reservations.onRelease((owner, ports) => {
       if (owner !== MESH_OWNER && this.#reserved.needsAny(ports)) this.#retry()
@@ -73,7 +73,7 @@ export class IngressMesh {
   }
 
   /** Resolves when no frame of these networks can pass in clear. */
-  async secure(secured: Secured): Promise<void> {
+  async secure(secured: EncryptedOverlays): Promise<void> {
     if (JSON.stringify(secured) === JSON.stringify(this.#secured)) return
     this.#secured = secured
     await this.apply()
@@ -119,7 +119,7 @@ export class IngressMesh {
   }
 
   /** Updates the sandbox's tables with the cluster's nodes. */
-  async followNodes(
+  async updateNodes(
     sandbox: OverlaySandbox,
     members: readonly ClusterMember[],
     self: string,
@@ -146,7 +146,7 @@ export class IngressMesh {
    * Updates published ports in the host's table. A port that is in use on this host is logged, and is served as soon as
    * it is free.
    */
-  followPorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
+  syncPorts(wanted: readonly MeshPort[], died: readonly string[], revived: readonly string[]): Promise<void> {
     return this.ctx.locks.run(PORTS_LOCK, () => this.#updatePorts(wanted, died, revived))
   }
 
@@ -180,7 +180,7 @@ export class IngressMesh {
     this.#wanted = []
     this.#retryTimer?.cancel()
     this.#reserved.stop()
-    this.#refusals.stop()
+    this.#resetRules.stop()
   }
 
   /** Removes everything outside of the sandbox, which is removed separately. */
@@ -195,7 +195,7 @@ export class IngressMesh {
   /** Removes the host's table too, when the node has left its cluster. */
   async removeTable(): Promise<void> {
     this.#members = []
-    this.#refusals.stop()
+    this.#resetRules.stop()
     this.host.additions = []
     await this.host.remove()
     await this.ctx.native.netNft(null, deleteTable({ family: 'inet', name: this.table }))
@@ -212,7 +212,7 @@ export class IngressMesh {
       !this.ctx.options.packetRules,
       this.#routes.subnets,
     )
-    return this.#refusals.write(this.host, model, this.#routes.destinations(died), this.#routes.destinations(revived))
+    return this.#resetRules.write(this.host, model, this.#routes.destinations(died), this.#routes.destinations(revived))
   }
 }
 

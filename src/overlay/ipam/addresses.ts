@@ -10,7 +10,7 @@ import { poolsOf } from './subnets.js'
 export const GATEWAY_OF_ENDPOINTS = { 4: 'DefaultGatewayIPv4', 6: 'DefaultGatewayIPv6' } as const
 
 /** The address that an endpoint has of one family; everything is empty if the network has none. */
-export interface Lent {
+export interface AllocatedAddress {
   readonly ip: string
   readonly prefix: number
   readonly gateway: string
@@ -28,16 +28,16 @@ export interface AddressRequest {
   readonly reserved?: readonly string[]
 }
 
-const NONE: Lent = { ip: '', prefix: 0, gateway: '' }
+const NONE: AllocatedAddress = { ip: '', prefix: 0, gateway: '' }
 
 /** Allocates the addresses of this host's networks, from the built-in pools or from plugins (RemoteIpam). */
-export class Addresses {
+export class AddressAllocator {
   readonly #pools = new Map<string, AddressPool[]>()
 
   constructor(private readonly remote: RemoteIpam) {}
 
   /** To be called when addresses of the network can be asked for. */
-  admit(n: NetworkRecord): void {
+  addNetwork(n: NetworkRecord): void {
     if (n.configOnly || n.ipam.driver !== 'default') return
     const pools = n.ipam.pools.map((p) => {
       const pool = new AddressPool(parseCidr(p.subnet)!, p.range ? parseCidr(p.range) : null)
@@ -47,25 +47,25 @@ export class Addresses {
     this.#pools.set(n.id, pools)
   }
 
-  drop(networkId: string): void {
+  removeNetwork(networkId: string): void {
     this.#pools.delete(networkId)
   }
 
   /**
    * @throws invalid `addressOutside`, forbidden `addressInUse`, unavailable `noFreeAddress`, or a plugin's own error
    */
-  async lend(n: NetworkRecord, r: AddressRequest): Promise<Lent> {
+  async allocate(n: NetworkRecord, r: AddressRequest): Promise<AllocatedAddress> {
     const pools = poolsOf(n.ipam.pools, r.family)
     const wanted = r.wanted?.split('/')[0] || undefined
     if (n.ipam.driver === 'null' || pools.length === 0) {
       if (wanted !== undefined) throw outside(n, r)
       return NONE
     }
-    if (n.ipam.driver !== 'default') return this.#ofPlugin(n, pools, { ...r, wanted })
-    return lentIn(n, this.#ofOurs(n, { ...r, wanted }))
+    if (n.ipam.driver !== 'default') return this.#allocateFromPlugin(n, pools, { ...r, wanted })
+    return allocatedIn(n, this.#allocateFromPools(n, { ...r, wanted }))
   }
 
-  async #ofPlugin(n: NetworkRecord, pools: readonly IpamPool[], r: AddressRequest): Promise<Lent> {
+  async #allocateFromPlugin(n: NetworkRecord, pools: readonly IpamPool[], r: AddressRequest): Promise<AllocatedAddress> {
     const ip = r.wanted === undefined ? null : parseIp(r.wanted)
     const pool = pools.find((p) => r.wanted === undefined || (ip && contains(parseCidr(p.subnet)!, ip)))
     if (!pool) throw outside(n, r)
@@ -73,7 +73,7 @@ export class Addresses {
     return { ...got, gateway: pool.gateway ?? '' }
   }
 
-  #ofOurs(n: NetworkRecord, r: AddressRequest): string {
+  #allocateFromPools(n: NetworkRecord, r: AddressRequest): string {
     const bits = r.family === 4 ? 32 : 128
     const pools = this.#poolsOf(n.id).filter((p) => p.subnet.bits === bits)
     if (r.wanted !== undefined) {
@@ -124,7 +124,7 @@ export class Addresses {
 }
 
 /** Completes an address with the subnet that it belongs to. @throws invalid `addressOutside` */
-export function lentIn(n: NetworkRecord, address: string): Lent {
+export function allocatedIn(n: NetworkRecord, address: string): AllocatedAddress {
   const ip = parseIp(address)
   for (const p of n.ipam.pools) {
     const block = parseCidr(p.subnet)

@@ -17,13 +17,13 @@ const familyOf = (c: Cidr): string => (c.bits === 32 ? 'IPv4' : 'IPv6')
 /**
  * Everything that is wrong with the subnets that a user gives a network, in docker's words; null if nothing is. Pure.
  */
-export function poolFaults(pools: readonly IpamPool[], ipv6: boolean): string | null {
-  const faults = pools.filter((p) => ipv6 || !isV6(p.subnet)).flatMap(faultsOf)
-  if (faults.length === 0) return null
-  return `invalid network config: ${faults.join('; ')}`
+export function validatePools(pools: readonly IpamPool[], ipv6: boolean): string | null {
+  const errors = pools.filter((p) => ipv6 || !isV6(p.subnet)).flatMap(poolErrors)
+  if (errors.length === 0) return null
+  return `invalid network config: ${errors.join('; ')}`
 }
 
-function faultsOf(p: IpamPool): string[] {
+function poolErrors(p: IpamPool): string[] {
   const block = parseCidr(p.subnet)
   if (!block) return [`invalid subnet ${p.subnet}: invalid CIDR block notation`]
   const never = FORBIDDEN.find((f) => overlaps(f.block, block))
@@ -31,21 +31,21 @@ function faultsOf(p: IpamPool): string[] {
     return [`invalid subnet ${p.subnet}: ${formatCidr(never.block)} in it ${never.why}, give private addresses`]
   if (block.bits - block.prefix < 2)
     return [`invalid subnet ${p.subnet}: it has no room for containers, give /${block.bits - 2} or wider`]
-  const faults = p.range ? rangeFaults(p.range, p.subnet, block) : []
-  const wrong = (text: string): string | null => addressFault(text, p.subnet, block)
+  const errors = p.range ? rangeErrors(p.range, p.subnet, block) : []
+  const wrong = (text: string): string | null => addressError(text, p.subnet, block)
   const gateway = p.gateway ? wrong(p.gateway) : null
-  if (gateway) faults.push(`invalid gateway ${p.gateway}: ${gateway}`)
+  if (gateway) errors.push(`invalid gateway ${p.gateway}: ${gateway}`)
   const taken = new Map(p.gateway ? [[p.gateway, 'the gateway']] : [])
   for (const [name, address] of Object.entries(p.reserved ?? {})) {
     const other = taken.get(address)
-    const fault = wrong(address) ?? (other ? `Address already in use: ${address} is that of ${other}` : null)
-    if (fault) faults.push(`invalid auxiliary address ${name}: ${fault}`)
+    const error = wrong(address) ?? (other ? `Address already in use: ${address} is that of ${other}` : null)
+    if (error) errors.push(`invalid auxiliary address ${name}: ${error}`)
     taken.set(address, name)
   }
-  return faults
+  return errors
 }
 
-function rangeFaults(range: string, subnet: string, block: Cidr): string[] {
+function rangeErrors(range: string, subnet: string, block: Cidr): string[] {
   const part = parseCidr(range)
   if (!part) return [`invalid ip-range ${range}: invalid CIDR block notation`]
   if (part.bits !== block.bits) return [`invalid ip-range ${range}: parent subnet is an ${familyOf(block)} block`]
@@ -54,7 +54,7 @@ function rangeFaults(range: string, subnet: string, block: Cidr): string[] {
   return overlaps(block, part) ? [] : [`invalid ip-range ${range}: parent subnet ${subnet} doesn't contain ip-range`]
 }
 
-function addressFault(text: string, subnet: string, block: Cidr): string | null {
+function addressError(text: string, subnet: string, block: Cidr): string | null {
   const ip = parseIp(text)
   if (!ip) return 'invalid address'
   if (ip.bits !== block.bits) return `parent subnet is an ${familyOf(block)} block`
@@ -62,17 +62,17 @@ function addressFault(text: string, subnet: string, block: Cidr): string | null 
 }
 
 /** The smallest packet that every link has to carry (RFC 791, RFC 8200). */
-const LEAST_MTU = { 4: 68, 6: 1280 }
+const MIN_MTU = { 4: 68, 6: 1280 }
 
 /** What is wrong with the MTU that a network is to have; null if nothing is, or if none is asked for. Pure. */
-export function mtuFault(
+export function validateMtu(
   options: Readonly<Record<string, string>>,
   n: { readonly driver: string; readonly ipv6: boolean },
 ): string | null {
   const text = options[BRIDGE_OPTION.mtu]
   if (text === undefined) return null
   const isOverlay = n.driver === 'overlay'
-  const least = LEAST_MTU[n.ipv6 ? 6 : 4] + (isOverlay ? VXLAN_OVERHEAD : 0)
+  const least = MIN_MTU[n.ipv6 ? 6 : 4] + (isOverlay ? VXLAN_OVERHEAD : 0)
   if (/^\d{1,5}$/.test(text) && Number(text) >= least && Number(text) <= 65535) return null
   const of = isOverlay ? ", the path's between nodes, " : ' '
   return `invalid MTU number: ${text}: ${BRIDGE_OPTION.mtu}${of}is ${least} to 65535 bytes`

@@ -23,7 +23,7 @@ export const MESH_LINK = '169.254.254.0/30'
 type Family = 4 | 6
 
 /** Allocates the subnets of this host's networks: validates given ones, or picks free ones from the address pools. */
-export class Subnets {
+export class SubnetAllocator {
   /**
    * `inUse`: networks that exist, or are being made or removed; `clusterSubnets`: the blocks of the cluster's networks.
    */
@@ -36,7 +36,7 @@ export class Subnets {
   /** The network's pools with their subnets and gateways, those of IPv4 first. */
   async plan(spec: LocalNetworkSpec): Promise<IpamPool[]> {
     const pools = [...(await this.#family(spec, 4)), ...(spec.ipv6 ? await this.#family(spec, 6) : [])]
-    this.admit(spec, pools)
+    this.checkOverlap(spec, pools)
     return pools
   }
 
@@ -46,7 +46,7 @@ export class Subnets {
     const block =
       family === 4
         ? await this.#freeBlock(spec.name, spec.options[BRIDGE_OPTION.name])
-        : { subnet: await this.free(spec.name, 6) }
+        : { subnet: await this.findFree(spec.name, 6) }
     return [completePool(spec.name, { isAutomatic: true, ...block })]
   }
 
@@ -54,9 +54,9 @@ export class Subnets {
    * @throws if pools overlap each other or those of another network. `id`: that of the network itself, if it exists
    * already
    */
-  admit(spec: LocalNetworkSpec, pools: readonly IpamPool[], id = ''): void {
+  checkOverlap(spec: LocalNetworkSpec, pools: readonly IpamPool[], id = ''): void {
     const others = this.inUse().flatMap((n) =>
-      n.id !== id && keepsBlocks(n) ? n.ipam.pools.map((p) => ({ ...p, of: n.name })) : [],
+      n.id !== id && reservesSubnets(n) ? n.ipam.pools.map((p) => ({ ...p, of: n.name })) : [],
     )
     pools.forEach((pool, i) => {
       const block = parseCidr(pool.subnet)!
@@ -79,7 +79,7 @@ export class Subnets {
         : undefined
     const block = left ? parseCidr(`${left.address}/${left.prefix}`) : null
     if (!left || !block || this.inUse().some((n) => n.ipam.pools.some((p) => overlaps(block, parseCidr(p.subnet)!))))
-      return { subnet: await this.free(network, 4) }
+      return { subnet: await this.findFree(network, 4) }
     return { subnet: formatCidr(block), gateway: left.address }
   }
 
@@ -104,7 +104,7 @@ export class Subnets {
     return used
   }
 
-  async free(network: string, family: Family): Promise<string> {
+  async findFree(network: string, family: Family): Promise<string> {
     const { defaultAddressPools, uniqueLocalSeed } = this.ctx.options
     const used = await this.#used()
     const pools = defaultAddressPools.filter((p) => isV6(p.base) === (family === 6))
@@ -130,7 +130,7 @@ export const poolsOf = (pools: readonly IpamPool[], family: Family): IpamPool[] 
  * The network's pools with this subnet in place of the one that it contains. Gateway and reserved addresses stay. Pure.
  * @throws invalid `ipam`
  */
-export function grownPools(n: NetworkRecord, subnet: string): IpamPool[] {
+export function expandPools(n: NetworkRecord, subnet: string): IpamPool[] {
   const block = parseCidr(subnet)
   if (!block) throw invalid('ipam', `invalid network config: invalid subnet ${subnet}: invalid CIDR block notation`)
   const at = n.ipam.pools.findIndex((p) => {
@@ -154,7 +154,7 @@ export function grownPools(n: NetworkRecord, subnet: string): IpamPool[] {
  * Whether other networks have to avoid the network's blocks. Config-only networks use no addresses, and the block of
  * the null IPAM driver is everything.
  */
-const keepsBlocks = (n: NetworkRecord): boolean => !n.configOnly && n.ipam.driver !== 'null'
+const reservesSubnets = (n: NetworkRecord): boolean => !n.configOnly && n.ipam.driver !== 'null'
 
 /** The block fdXX:XXXX:XXXX::/48 (RFC 4193) of this seed. It is always the same. */
 function uniqueLocalBlock(seed: string): string {

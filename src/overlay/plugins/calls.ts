@@ -30,9 +30,9 @@ export interface PluginCall {
 }
 
 /** The timeout of a call that a user waits for, in ms. It is enough for a plugin that is restarting. */
-const ASK_MS = 60_000
+const REQUEST_TIMEOUT_MS = 60_000
 /** The timeout of a release call, in ms. A hung plugin must not block the removal of a container. */
-const TELL_MS = 10_000
+const NO_RETRY_TIMEOUT_MS = 10_000
 
 /** Calls plugins for networks and addresses. Errors contain the plugin's name and its own message. */
 export class PluginCalls {
@@ -45,19 +45,19 @@ export class PluginCalls {
     this.#stop.abort(unavailable('stopping', 'this daemon is stopping'))
   }
 
-  async ask(call: PluginCall): Promise<Record<string, unknown>> {
-    return this.#call(call, { timeoutMs: ASK_MS, retry: true })
+  async request(call: PluginCall): Promise<Record<string, unknown>> {
+    return this.#call(call, { timeoutMs: REQUEST_TIMEOUT_MS, retry: true })
   }
 
   /** Calls the plugin without waiting for one that is not there. */
-  async tell(call: PluginCall): Promise<Record<string, unknown>> {
-    return this.#call(call, { timeoutMs: TELL_MS })
+  async requestOnce(call: PluginCall): Promise<Record<string, unknown>> {
+    return this.#call(call, { timeoutMs: NO_RETRY_TIMEOUT_MS })
   }
 
   /** Null if the plugin does not know the method or fails, since not every plugin has it. */
-  async askIfAble(call: PluginCall): Promise<Record<string, unknown> | null> {
+  async requestOptional(call: PluginCall): Promise<Record<string, unknown> | null> {
     try {
-      return await this.ask(call)
+      return await this.request(call)
     } catch (caught) {
       if (isRefusal(caught)) return null
       throw caught

@@ -10,8 +10,8 @@ const NODE_DISCOVERY = 1
 export class NodeDiscovery {
   /** From a data path address to whether it is this node's. */
   #nodes: ReadonlyMap<string, boolean> = new Map()
-  readonly #told = new Map<string, Set<string>>()
-  #turn: Promise<void> = Promise.resolve()
+  readonly #announced = new Map<string, Set<string>>()
+  #queue: Promise<void> = Promise.resolve()
 
   /** `drivers`: the plugins that there are networks of. */
   constructor(
@@ -22,15 +22,15 @@ export class NodeDiscovery {
 
   set(nodes: ReadonlyMap<string, boolean>): void {
     this.#nodes = nodes
-    this.tell()
+    this.notify()
   }
 
   /** To be called when there may be other nodes, or drivers that do not know the nodes yet. */
-  tell(): void {
-    this.#turn = this.#turn.then(async () => {
+  notify(): void {
+    this.#queue = this.#queue.then(async () => {
       await Promise.all(
         [...this.drivers()].map((driver) =>
-          this.#tellOne(driver).catch((error: unknown) =>
+          this.#notifyDriver(driver).catch((error: unknown) =>
             this.ctx.log.warn('failed to send node discovery to plugin', { plugin: driver, error: String(error) }),
           ),
         ),
@@ -38,28 +38,28 @@ export class NodeDiscovery {
     })
   }
 
-  async #tellOne(driver: string): Promise<void> {
-    const told = this.#told.get(driver) ?? new Set<string>()
-    const come = [...this.#nodes].filter(([address]) => !told.has(address))
-    const gone = [...told].filter((address) => !this.#nodes.has(address))
-    if (come.length + gone.length === 0) return
-    const { Scope, ConnectivityScope } = await this.calls.tell(of(driver, 'GetCapabilities', {}))
+  async #notifyDriver(driver: string): Promise<void> {
+    const announced = this.#announced.get(driver) ?? new Set<string>()
+    const joined = [...this.#nodes].filter(([address]) => !announced.has(address))
+    const gone = [...announced].filter((address) => !this.#nodes.has(address))
+    if (joined.length + gone.length === 0) return
+    const { Scope, ConnectivityScope } = await this.calls.requestOnce(driverCall(driver, 'GetCapabilities', {}))
     if ((ConnectivityScope || Scope) !== 'global') return
-    this.#told.set(driver, told)
-    for (const [address, isSelf] of come) {
-      await this.calls.tell(of(driver, 'DiscoverNew', about(address, isSelf)))
-      told.add(address)
+    this.#announced.set(driver, announced)
+    for (const [address, isSelf] of joined) {
+      await this.calls.requestOnce(driverCall(driver, 'DiscoverNew', discoveryBody(address, isSelf)))
+      announced.add(address)
     }
     for (const address of gone) {
-      await this.calls.tell(of(driver, 'DiscoverDelete', about(address, false)))
-      told.delete(address)
+      await this.calls.requestOnce(driverCall(driver, 'DiscoverDelete', discoveryBody(address, false)))
+      announced.delete(address)
     }
   }
 }
 
-const of = (plugin: string, method: string, body: object) => ({ plugin, method: `NetworkDriver.${method}`, body })
+const driverCall = (plugin: string, method: string, body: object) => ({ plugin, method: `NetworkDriver.${method}`, body })
 
-const about = (address: string, isSelf: boolean) => ({
+const discoveryBody = (address: string, isSelf: boolean) => ({
   DiscoveryType: NODE_DISCOVERY,
   DiscoveryData: { Address: address, BindAddress: isSelf ? address : '', Self: isSelf },
 })

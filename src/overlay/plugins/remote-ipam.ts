@@ -3,7 +3,7 @@ import type { IpamPool, LocalNetworkSpec, NetworkRecord } from '../contract.js'
 import { contains, formatIp, isV6, parseCidr, parseIp } from '../ipam/ip.js'
 import { poolsOf } from '../ipam/subnets.js'
 import type { PluginCall, PluginCalls } from './calls.js'
-import type { PluginDebts } from './debts.js'
+import type { PendingReleases } from './debts.js'
 
 /** The subsystem in libnetwork's remote protocol (docs: "IPAM driver"). */
 const IPAM_DRIVER = 'IpamDriver'
@@ -29,7 +29,7 @@ const text = (value: unknown): string => (typeof value === 'string' ? value : ''
 export class RemoteIpam {
   constructor(
     private readonly calls: PluginCalls,
-    private readonly debts: PluginDebts,
+    private readonly releases: PendingReleases,
   ) {}
 
   /**
@@ -38,7 +38,7 @@ export class RemoteIpam {
    */
   async requestPools(spec: LocalNetworkSpec, owner: string): Promise<IpamPool[]> {
     const plugin = spec.ipam.driver
-    const spaces = await this.calls.ask(call(plugin, 'GetDefaultAddressSpaces', {}))
+    const spaces = await this.calls.request(call(plugin, 'GetDefaultAddressSpaces', {}))
     const space = text(spaces.LocalDefaultAddressSpace)
     const given = [4, ...(spec.ipv6 ? [6] : [])].flatMap((family) => {
       const pools = poolsOf(spec.ipam.pools, family as 4 | 6)
@@ -53,26 +53,26 @@ export class RemoteIpam {
   }
 
   async #requestPool(
-    of: { readonly spec: LocalNetworkSpec; readonly owner: string; readonly space: string; readonly v6: boolean },
+    target: { readonly spec: LocalNetworkSpec; readonly owner: string; readonly space: string; readonly v6: boolean },
     given: IpamPool,
   ): Promise<IpamPool> {
-    const { spec, owner } = of
+    const { spec, owner } = target
     const plugin = spec.ipam.driver
-    const answer = await this.calls.ask(
+    const answer = await this.calls.request(
       call(plugin, 'RequestPool', {
-        AddressSpace: of.space,
+        AddressSpace: target.space,
         Pool: given.subnet,
         SubPool: given.range ?? '',
         Options: spec.ipam.options,
-        V6: of.v6,
+        V6: target.v6,
       }),
     )
     const poolId = text(answer.PoolID)
-    await this.debts.add(owner, call(plugin, 'ReleasePool', { PoolID: poolId }))
+    await this.releases.add(owner, call(plugin, 'ReleasePool', { PoolID: poolId }))
     const subnet = text(answer.Pool)
-    if (!parseCidr(subnet) || isV6(subnet) !== of.v6) throw bad(plugin, 'RequestPool', 'Pool', subnet)
-    const lent = (answer.Data as Record<string, unknown> | null | undefined)?.[GATEWAY]
-    let gateway = parseCidr(text(lent))?.address
+    if (!parseCidr(subnet) || isV6(subnet) !== target.v6) throw invalidResponse(plugin, 'RequestPool', 'Pool', subnet)
+    const offeredGateway = (answer.Data as Record<string, unknown> | null | undefined)?.[GATEWAY]
+    let gateway = parseCidr(text(offeredGateway))?.address
     const request = (address: string, options: Record<string, string>): Promise<PluginAddress> =>
       this.#requestAddress({ plugin, poolId, owner }, address, options)
     if (given.gateway || !gateway)
@@ -102,14 +102,14 @@ export class RemoteIpam {
     options: Readonly<Record<string, string>>,
   ): Promise<PluginAddress> {
     const { plugin, poolId, owner } = at
-    const ask = call(plugin, 'RequestAddress', { PoolID: poolId, Address: address, Options: options })
+    const allocateCall = call(plugin, 'RequestAddress', { PoolID: poolId, Address: address, Options: options })
     const release = (ip: string): PluginCall => call(plugin, 'ReleaseAddress', { PoolID: poolId, Address: ip })
     // The release of a static address is recorded before the request. Any other is known only from the response.
-    const answer = await (address === '' ? this.calls.ask(ask) : this.debts.askOwing(owner, ask, release(address)))
+    const answer = await (address === '' ? this.calls.request(allocateCall) : this.releases.allocate(owner, allocateCall, release(address)))
     const got = parseCidr(text(answer.Address))
-    if (!got) throw bad(plugin, 'RequestAddress', 'Address', text(answer.Address))
+    if (!got) throw invalidResponse(plugin, 'RequestAddress', 'Address', text(answer.Address))
     const ip = formatIp(got.address)
-    if (address === '') await this.debts.add(owner, release(ip))
+    if (address === '') await this.releases.add(owner, release(ip))
     return { ip, prefix: got.prefix }
   }
 
@@ -117,9 +117,9 @@ export class RemoteIpam {
   async replay(n: NetworkRecord, addresses: readonly string[]): Promise<void> {
     const plugin = n.ipam.driver
     if (!(await this.#capabilities(plugin)).needsReplay) return
-    const { LocalDefaultAddressSpace } = await this.calls.ask(call(plugin, 'GetDefaultAddressSpaces', {}))
+    const { LocalDefaultAddressSpace } = await this.calls.request(call(plugin, 'GetDefaultAddressSpaces', {}))
     for (const pool of n.ipam.pools) {
-      await this.calls.ask(
+      await this.calls.request(
         call(plugin, 'RequestPool', {
           AddressSpace: text(LocalDefaultAddressSpace),
           Pool: pool.subnet,
@@ -129,19 +129,19 @@ export class RemoteIpam {
         }),
       )
       const block = parseCidr(pool.subnet)!
-      const again = (address: string, options: Record<string, string>) =>
-        this.calls.ask(
+      const replayAddress = (address: string, options: Record<string, string>) =>
+        this.calls.request(
           call(plugin, 'RequestAddress', { PoolID: pool.poolId ?? '', Address: address, Options: options }),
         )
-      if (pool.gateway) await again(pool.gateway, { [ADDRESS_TYPE]: GATEWAY })
-      for (const address of Object.values(pool.reserved ?? {})) await again(address, {})
-      for (const address of addresses) if (contains(block, parseIp(address)!)) await again(address, {})
+      if (pool.gateway) await replayAddress(pool.gateway, { [ADDRESS_TYPE]: GATEWAY })
+      for (const address of Object.values(pool.reserved ?? {})) await replayAddress(address, {})
+      for (const address of addresses) if (contains(block, parseIp(address)!)) await replayAddress(address, {})
     }
   }
 
   /** A plugin without this method has none of these capabilities. */
   async #capabilities(plugin: string): Promise<Capabilities> {
-    const answer = await this.calls.askIfAble(call(plugin, 'GetCapabilities', {}))
+    const answer = await this.calls.requestOptional(call(plugin, 'GetCapabilities', {}))
     return { needsMac: answer?.RequiresMACAddress === true, needsReplay: answer?.RequiresRequestReplay === true }
   }
 }
@@ -152,7 +152,7 @@ const call = (plugin: string, method: string, body: object): PluginCall => ({
   body,
 })
 
-const bad = (plugin: string, method: string, field: string, value: string): Error =>
+const invalidResponse = (plugin: string, method: string, field: string, value: string): Error =>
   internal('pluginBroken', `plugin "${plugin}" returned an invalid ${field} "${value}" from ${method}`, {
     plugin,
   })

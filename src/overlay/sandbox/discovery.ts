@@ -1,20 +1,20 @@
 import { changedTable, containerTable } from '../balancer/container-table.js'
-import { namesTable } from '../balancer/names-table.js'
-import { Refusals } from '../balancer/refusals.js'
+import { dnsRedirectTable } from '../balancer/names-table.js'
+import { ResetRules } from '../balancer/refusals.js'
 import { type ServiceList, type Step, stepsTo } from '../balancer/service-list.js'
-import type { ClusterSide } from '../cluster-side.js'
+import type { ClusterNetworkProvider } from '../cluster-side.js'
 import type { OverlayContext } from '../context.js'
 import type { NetworkRecord } from '../contract.js'
 import { type NameTable, NameTableBuilder } from '../dns/names.js'
-import { DNS_ADDRESS, DNS_PORT, Resolver } from '../dns/resolver.js'
-import type { Box } from '../dns/resolver-lines.js'
+import { DNS_ADDRESS, DNS_PORT, ResolverSupervisor } from '../dns/resolver.js'
+import type { SandboxDnsConfig } from '../dns/resolver-lines.js'
 import { isDefaultBridge } from '../drivers/bridge-options.js'
 import type { Attachment } from '../drivers/driver.js'
-import { tell } from '../firewall/broadcast.js'
+import { sendCommands } from '../firewall/broadcast.js'
 import type { TableModel } from '../firewall/table.js'
-import { succeed, TableWriter } from '../firewall/table-writer.js'
-import type { Touched } from '../touched.js'
-import { type Live, ownsNetns } from './live.js'
+import { recordSuccessor, TableWriter } from '../firewall/table-writer.js'
+import type { ChangeScope } from '../touched.js'
+import { type SandboxState, ownsNetns } from './live.js'
 import type { SandboxFiles, ServersInFile } from './sandbox-files.js'
 
 /**
@@ -26,7 +26,7 @@ export const hasNames = (n: NetworkRecord | null): boolean =>
 
 /** What discovery needs of networking. */
 export interface DiscoveryModules {
-  readonly cluster: ClusterSide
+  readonly cluster: ClusterNetworkProvider
   readonly files: SandboxFiles
   networkOf(id: string): NetworkRecord | null
   attachmentsOf(networkId: string): readonly Attachment[]
@@ -45,15 +45,15 @@ export class Discovery {
   /** Tables by what they are made of. Containers on the same networks share one, and its comparison with the next. */
   readonly #models = new Map<string, { readonly parts: readonly ServiceList[]; readonly tables: Tables }>()
 
-  readonly #resolver: Resolver
-  readonly #refusals: Refusals
+  readonly #resolver: ResolverSupervisor
+  readonly #resetRules: ResetRules
 
   constructor(
     private readonly ctx: OverlayContext,
     private readonly deps: DiscoveryModules,
   ) {
-    this.#resolver = new Resolver(ctx, (id, only) => this.#nameTable(id, only))
-    this.#refusals = new Refusals(ctx)
+    this.#resolver = new ResolverSupervisor(ctx, (id, only) => this.#nameTable(id, only))
+    this.#resetRules = new ResetRules(ctx)
   }
 
   /** Finds the resolver of an earlier daemon. */
@@ -68,17 +68,17 @@ export class Discovery {
 
   /** `ends`: no container keeps running. */
   async stop(ends: boolean): Promise<void> {
-    this.#refusals.stop()
+    this.#resetRules.stop()
     await this.#resolver.stop(ends)
   }
 
   /** Resolves when containers get answers with the present names. */
-  tell(): Promise<void> {
+  flush(): Promise<void> {
     return this.#resolver.flush()
   }
 
   /** Marks names of the network as changed: only these, or with null all. They are collected at the next `flush`. */
-  forget(networkId: string, only: Touched | null = null): void {
+  invalidate(networkId: string, only: ChangeScope | null = null): void {
     this.#resolver.change(networkId, only)
   }
 
@@ -88,17 +88,17 @@ export class Discovery {
   }
 
   /** Closes the name server and the tables of a container. */
-  async close(s: Live): Promise<void> {
+  async close(s: SandboxState): Promise<void> {
     if (s.isServed) this.#resolver.drop(s.spec.id)
     if (s.isServed) await this.#resolver.flush()
-    for (const table of [s.table, s.table6]) if (table) this.#refusals.forget(table)
+    for (const table of [s.table, s.table6]) if (table) this.#resetRules.forget(table)
     s.isServed = false
     s.table = null
     s.table6 = null
   }
 
   /** Writes a container's tables completely, since somebody may have changed them. */
-  async repair(s: Live): Promise<void> {
+  async repair(s: SandboxState): Promise<void> {
     await Promise.all([s.table?.restore(), s.table6?.restore()])
   }
 
@@ -106,19 +106,19 @@ export class Discovery {
    * To be called once after `reconcile` for a container of an earlier daemon. That one may have been killed before it could
    * remove tables that the container does not need any more.
    */
-  async tidy(s: Live): Promise<void> {
+  async removeStaleTables(s: SandboxState): Promise<void> {
     if (!ownsNetns(s)) return
     const families = [s.table ? [] : ['ip'], s.table6 || !this.ctx.kernelIpv6 ? [] : ['ip6']].flat()
     const tables = families.map((family) => `table ${family} ${this.ctx.options.instance}`)
-    if (tables.length > 0) await tell(this.ctx.native, s.netns, tables.map((t) => `add ${t}\ndelete ${t}\n`).join(''))
+    if (tables.length > 0) await sendCommands(this.ctx.native, s.netns, tables.map((t) => `add ${t}\ndelete ${t}\n`).join(''))
   }
 
   /** Brings name server and virtual addresses in line with the container's attachments. */
-  async settle(s: Live): Promise<void> {
+  async reconcile(s: SandboxState): Promise<void> {
     const named = s.attachments.some((a) => !a.hidden && hasNames(this.deps.networkOf(a.record.networkId)))
     const hasIpv6 = s.attachments.some((a) => a.record.ipv6Address !== '')
     const wanted = named || (await this.deps.files.needsForwarder(s.spec, hasIpv6))
-    if (wanted) this.#resolver.set(s.spec.id, s.netns!, this.#box(s))
+    if (wanted) this.#resolver.set(s.spec.id, s.netns!, this.#dnsConfig(s))
     else if (s.isServed) this.#resolver.drop(s.spec.id)
     s.isServed = wanted
     await Promise.all([
@@ -128,25 +128,25 @@ export class Discovery {
     ])
   }
 
-  async #writeResolvConf(s: Live, wanted: ServersInFile): Promise<void> {
+  async #writeResolvConf(s: SandboxState, wanted: ServersInFile): Promise<void> {
     if (s.namesInFile === wanted) return
     await this.deps.files.writeResolvConf(s.spec, wanted)
     s.namesInFile = wanted
   }
 
   /** Writes the table in the container's namespace: the redirected DNS port, and virtual addresses. */
-  async balance(s: Live, died: readonly string[], revived: readonly string[]): Promise<void> {
+  async balance(s: SandboxState, died: readonly string[], revived: readonly string[]): Promise<void> {
     if (!ownsNetns(s)) return
     const { ip, ip6 } = this.#tables(s)
     if (s.table || s.isServed || hasServices(ip)) s.table ??= new TableWriter(this.ctx.native, s.netns, this.ctx.log)
     if (s.table6 || hasServices(ip6)) s.table6 ??= new TableWriter(this.ctx.native, s.netns, this.ctx.log)
     await Promise.all([
-      s.table && this.#refusals.write(s.table, ip, died, revived),
-      s.table6 && this.#refusals.write(s.table6, ip6, died, revived),
+      s.table && this.#resetRules.write(s.table, ip, died, revived),
+      s.table6 && this.#resetRules.write(s.table6, ip6, died, revived),
     ])
   }
 
-  #tables(s: Live): Tables {
+  #tables(s: SandboxState): Tables {
     const networks = networksOf(s)
     const key = `${s.isServed ? 'dns' : ''} ${networks.join(' ')}`
     const parts = networks.map((id) => this.deps.cluster.services(id))
@@ -163,7 +163,7 @@ export class Discovery {
     const tables = {
       ip: networks.some((id) => this.deps.networkOf(id)?.driver === 'overlay')
         ? containerTable(instance, dns, services)
-        : namesTable(instance, dns),
+        : dnsRedirectTable(instance, dns),
       ip6: containerTable(instance, null, services, 'ip6'),
     }
     if (this.#models.size >= MAX_MODELS) this.#models.clear()
@@ -171,24 +171,24 @@ export class Discovery {
     return tables
   }
 
-  #box(s: Live): Box {
+  #dnsConfig(s: SandboxState): SandboxDnsConfig {
     return {
       memberships: s.attachments
         .filter((a) => !a.hidden)
         .map(({ record, links }) => ({ network: record.networkId, aliases: links ?? {} })),
       stack: s.spec.stack,
-      servers: this.#hasWayOut(s) ? this.deps.files.upstreams(s.spec) : null,
+      servers: this.#hasExternalAccess(s) ? this.deps.files.upstreams(s.spec) : null,
     }
   }
 
   /**
    * Whether queries may be forwarded. A container on internal networks could exfiltrate data in them (CVE-2024-29018).
    */
-  #hasWayOut = (s: Live): boolean =>
+  #hasExternalAccess = (s: SandboxState): boolean =>
     s.attachments.some((a) => !a.hidden && this.deps.networkOf(a.record.networkId)?.internal === false)
 
   /** The names of one network, or a part of them. */
-  #nameTable(networkId: string, only: Touched | null): NameTable {
+  #nameTable(networkId: string, only: ChangeScope | null): NameTable {
     const network = this.deps.networkOf(networkId)
     const b = new NameTableBuilder(network?.name ?? '', only)
     if (network && hasNames(network)) {
@@ -211,14 +211,14 @@ export class Discovery {
 function changedTables(tables: Tables | null, { gone, now }: Step): Tables | null {
   const follow = (from: TableModel | undefined): TableModel | null => {
     const changed = from && changedTable(from, gone, now)
-    if (changed) succeed(from, changed.table, changed.text)
+    if (changed) recordSuccessor(from, changed.table, changed.text)
     return changed?.table ?? null
   }
   const [ip, ip6] = [follow(tables?.ip), follow(tables?.ip6)]
   return ip && ip6 && { ip, ip6 }
 }
 
-const networksOf = (s: Live): string[] => s.attachments.filter((a) => !a.hidden).map((a) => a.record.networkId)
+const networksOf = (s: SandboxState): string[] => s.attachments.filter((a) => !a.hidden).map((a) => a.record.networkId)
 
 /** For how many combinations of networks the tables are remembered. */
 const MAX_MODELS = 256

@@ -1,18 +1,18 @@
 import { invalid, newHexId, unavailable } from '../../common/index.js'
-import type { ClusterSide } from '../cluster-side.js'
+import type { ClusterNetworkProvider } from '../cluster-side.js'
 import type { OverlayContext } from '../context.js'
 import type { EndpointRecord, JoinRequest, NetworkRecord } from '../contract.js'
 import type { Attachment, NetworkDriver } from '../drivers/driver.js'
 import { addressesOf } from '../drivers/interface.js'
 import { SUB_INTERFACES } from '../drivers/sub-interface.js'
-import { type Lent, lentIn } from '../ipam/addresses.js'
+import { type AllocatedAddress, allocatedIn } from '../ipam/addresses.js'
 import { contains, LOCAL_MAC, macOf, parseCidr, parseIp } from '../ipam/ip.js'
 import type { LocalNetworks } from '../local-networks.js'
 import { isNativeError } from '../native.js'
-import type { PluginDebts } from '../plugins/debts.js'
+import type { PendingReleases } from '../plugins/debts.js'
 import { hasNames } from './discovery.js'
 import { dnsNamesOf, nextInterface } from './gateway.js'
-import type { Live } from './live.js'
+import type { SandboxState } from './live.js'
 
 /** Docker's option for the name of an interface. */
 const IFNAME_OPTION = 'com.docker.network.endpoint.ifname'
@@ -21,9 +21,9 @@ const LINK_LOCAL = [parseCidr('169.254.0.0/16')!, parseCidr('fe80::/10')!]
 /** What endpoints need of networking. */
 export interface EndpointsModules {
   readonly local: LocalNetworks
-  readonly cluster: ClusterSide
-  readonly debts: PluginDebts
-  save(s: Live): Promise<void>
+  readonly cluster: ClusterNetworkProvider
+  readonly releases: PendingReleases
+  save(s: SandboxState): Promise<void>
   /** Called when names of the endpoint's network have changed. */
   changed(endpoint: EndpointRecord): void
 }
@@ -33,7 +33,7 @@ export interface EndpointsModules {
  */
 export class Endpoints {
   /** The links that are being removed. */
-  readonly #going = new Set<Promise<void>>()
+  readonly #pendingDeletes = new Set<Promise<void>>()
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -42,10 +42,10 @@ export class Endpoints {
 
   /** Resolves when all of them are gone. */
   async settled(): Promise<void> {
-    await Promise.all(this.#going)
+    await Promise.all(this.#pendingDeletes)
   }
 
-  async attach(s: Live, network: NetworkRecord, request: JoinRequest, hidden: boolean): Promise<Attachment> {
+  async attach(s: SandboxState, network: NetworkRecord, request: JoinRequest, hidden: boolean): Promise<Attachment> {
     const driver = this.driver(network)
     const interfaceName = driver ? (request.driverOptions?.[IFNAME_OPTION] ?? nextInterface(s.attachments)) : ''
     if (interfaceName.length > 15)
@@ -56,9 +56,9 @@ export class Endpoints {
     const isRemote = driver === this.deps.local.remote
     let addresses: Addressed
     try {
-      addresses = driver ? await this.#lend(s, network, endpointId, request) : UNADDRESSED
+      addresses = driver ? await this.#allocateAddresses(s, network, endpointId, request) : UNADDRESSED
     } catch (e) {
-      await this.deps.debts.release(endpointId)
+      await this.deps.releases.release(endpointId)
       throw e
     }
     const { v4, v6, mac } = addresses
@@ -92,7 +92,7 @@ export class Endpoints {
     await this.deps.save(s)
     try {
       const { isUnfinished: _, ...made } = (await driver?.attach(network, attachment, s.netns!)) ?? attachment
-      attachment = await this.become(s, attachment, made)
+      attachment = await this.replaceAttachment(s, attachment, made)
     } catch (e) {
       await this.detach(s, attachment)
       if (!isNativeError(e)) throw e
@@ -108,7 +108,7 @@ export class Endpoints {
   }
 
   /** Records how the driver has changed the attachment. */
-  async become(s: Live, from: Attachment, to: Attachment): Promise<Attachment> {
+  async replaceAttachment(s: SandboxState, from: Attachment, to: Attachment): Promise<Attachment> {
     if (from === to) return from
     s.attachments = s.attachments.map((x) => (x === from ? to : x))
     await this.deps.save(s)
@@ -116,12 +116,12 @@ export class Endpoints {
   }
 
   /** Removes an endpoint. If a crash interrupts that, the next start finishes it. */
-  async detach(s: Live, given: Attachment): Promise<void> {
-    const a = given.isUnfinished ? given : await this.become(s, given, { ...given, isUnfinished: true })
+  async detach(s: SandboxState, given: Attachment): Promise<void> {
+    const a = given.isUnfinished ? given : await this.replaceAttachment(s, given, { ...given, isUnfinished: true })
     try {
-      await this.#takeDown(s, a)
+      await this.#deleteLink(s, a)
     } catch (e) {
-      await this.become(s, a, given)
+      await this.replaceAttachment(s, a, given)
       throw e
     }
     await this.#free(a)
@@ -133,7 +133,7 @@ export class Endpoints {
    * Removes an endpoint of a container that has exited. Deleting a link takes the kernel 10 ms or more, so it runs in
    * the background if the addresses can be removed first. A link that a crash leaves is removed at the next start.
    */
-  async letGo(s: Live, a: Attachment): Promise<void> {
+  async detachInBackground(s: SandboxState, a: Attachment): Promise<void> {
     const network = this.networkOrNull(a.record.networkId)
     const driver = network && this.driver(network)
     if (
@@ -143,15 +143,15 @@ export class Endpoints {
         () => false,
       ))
     ) {
-      const going: Promise<void> = this.#takeDown(s, a)
+      const deleting: Promise<void> = this.#deleteLink(s, a)
         .catch((e) => this.ctx.log.error('failed to remove link', { link: a.hostLink, error: String(e) }))
-        .finally(() => this.#going.delete(going))
-      this.#going.add(going)
-    } else await this.#takeDown(s, a)
+        .finally(() => this.#pendingDeletes.delete(deleting))
+      this.#pendingDeletes.add(deleting)
+    } else await this.#deleteLink(s, a)
     await this.#free(a)
   }
 
-  async #takeDown(s: Live, a: Attachment): Promise<void> {
+  async #deleteLink(s: SandboxState, a: Attachment): Promise<void> {
     const network = this.networkOrNull(a.record.networkId)
     if (network) await this.driver(network)?.detach(network, a, s.netns!)
     else if (a.hostLink !== '')
@@ -162,20 +162,20 @@ export class Endpoints {
     const { networkId, endpointId } = a.record
     for (const { address } of addressesOf(a)) this.deps.local.addresses.release(networkId, address)
     this.deps.changed(a.record)
-    await this.deps.debts.release(endpointId)
+    await this.deps.releases.release(endpointId)
   }
 
   /** Marks the endpoints' addresses as allocated, after a restart. */
-  claim(s: Live): void {
+  claim(s: SandboxState): void {
     for (const a of s.attachments) {
       const n = this.deps.local.get(a.record.networkId)
       if (n) for (const { address } of addressesOf(a)) this.deps.local.addresses.claim(n, address)
     }
   }
 
-  async #lend(s: Live, n: NetworkRecord, endpointId: string, r: JoinRequest): Promise<Addressed> {
+  async #allocateAddresses(s: SandboxState, n: NetworkRecord, endpointId: string, r: JoinRequest): Promise<Addressed> {
     if (n.driver === 'overlay') {
-      const [v4, v6] = [r.ipv4Address, r.ipv6Address].map((a) => (a ? lentIn(n, a.split('/')[0]!) : NOTHING))
+      const [v4, v6] = [r.ipv4Address, r.ipv6Address].map((a) => (a ? allocatedIn(n, a.split('/')[0]!) : NOTHING))
       const first = v4!.ip || v6!.ip
       if (first === '')
         throw invalid('addressMissing', `network ${n.name} belongs to the cluster: its managers choose addresses`, {
@@ -186,13 +186,13 @@ export class Endpoints {
     const { addresses } = this.deps.local
     const about = { endpointId, container: s.spec.name, reserved: r.reservedAddresses ?? [] }
     const given = r.macAddress ?? ''
-    const v4 = await addresses.lend(n, { ...about, family: 4, wanted: r.ipv4Address, mac: given })
+    const v4 = await addresses.allocate(n, { ...about, family: 4, wanted: r.ipv4Address, mac: given })
     // A plugin chooses the MAC address itself, unless the user does.
     const random = `${LOCAL_MAC}:${endpointId.slice(0, 8).replace(/..(?=.)/g, '$&:')}`
     const made = this.driver(n) === this.deps.local.remote ? '' : v4.ip === '' ? random : macOf(v4.ip, LOCAL_MAC)
     const mac = (given || made).toLowerCase()
     try {
-      const v6 = await addresses.lend(n, { ...about, family: 6, wanted: n.ipv6 ? r.ipv6Address : '', mac })
+      const v6 = await addresses.allocate(n, { ...about, family: 6, wanted: n.ipv6 ? r.ipv6Address : '', mac })
       return { v4, v6, mac }
     } catch (e) {
       if (v4.ip !== '') addresses.release(n.id, v4.ip)
@@ -211,12 +211,12 @@ export class Endpoints {
 }
 
 interface Addressed {
-  readonly v4: Lent
-  readonly v6: Lent
+  readonly v4: AllocatedAddress
+  readonly v6: AllocatedAddress
   readonly mac: string
 }
 
-const NOTHING: Lent = { ip: '', prefix: 0, gateway: '' }
+const NOTHING: AllocatedAddress = { ip: '', prefix: 0, gateway: '' }
 const UNADDRESSED: Addressed = { v4: NOTHING, v6: NOTHING, mac: '' }
 
 function checkLinkLocal(address: string): void {

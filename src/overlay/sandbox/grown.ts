@@ -4,13 +4,13 @@ import { contains, parseCidr, parseIp } from '../ipam/ip.js'
 import type { LinkOperation } from '../native.js'
 
 /** How a container has to be changed after its network has grown. */
-export interface Grown {
+export interface SubnetExpansion {
   readonly attachment: Attachment
   readonly routes: readonly LinkOperation[]
 }
 
 /** The endpoint on its network's wider subnet, and the routes to the new part; null if nothing has changed. Pure. */
-export function grownBy(a: Attachment, network: NetworkRecord): Grown | null {
+export function planExpansion(a: Attachment, network: NetworkRecord): SubnetExpansion | null {
   const e = a.record
   if (e.networkId !== network.id || a.hidden) return null
   const routes: LinkOperation[] = []

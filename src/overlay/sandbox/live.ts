@@ -14,7 +14,7 @@ export interface SandboxRecord {
 }
 
 /** A container's networking, with the parts that live in this process. */
-export interface Live extends SandboxRecord {
+export interface SandboxState extends SandboxRecord {
   /** Whether the resolver answers the container's DNS queries. */
   isServed: boolean
   table: TableWriter | null

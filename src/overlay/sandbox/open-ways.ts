@@ -1,11 +1,11 @@
 import type { NetworkRecord } from '../contract.js'
-import type { OpenWay } from '../firewall/host-table.js'
+import type { LinkRule } from '../firewall/host-table.js'
 import { contains, parseCidr, parseIp } from '../ipam/ip.js'
 import { poolsOf } from '../ipam/subnets.js'
 import type { SandboxRecord } from './live.js'
 
 /** The rules that let a sandbox reach the ports of its legacy links on the same bridge. */
-export function waysOf(s: SandboxRecord, networkOf: (id: string) => NetworkRecord | null): OpenWay[] {
+export function linkRulesOf(s: SandboxRecord, networkOf: (id: string) => NetworkRecord | null): LinkRule[] {
   return s.attachments.flatMap(({ record: { networkId, ipv4Address } }) => {
     const network = networkOf(networkId)
     if (network?.driver !== 'bridge' || ipv4Address === '') return []

@@ -4,12 +4,12 @@ import { BRIDGE_OPTION, isInterConnected } from '../drivers/bridge-options.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { HostFirewall, Target } from '../firewall/host-firewall.js'
 import { NO_TARGET } from '../firewall/host-firewall.js'
-import type { Holding, PortReservations } from '../firewall/port-reservations.js'
-import { type Leg, Relays } from '../firewall/relays.js'
+import type { ReserveOptions, PortReservations } from '../firewall/port-reservations.js'
+import { type RelayTarget, RelaySupervisor } from '../firewall/relays.js'
 import { isV6 } from '../ipam/ip.js'
 import { chooseGateway, chooseIpv6Gateway } from './gateway.js'
-import type { Live } from './live.js'
-import { waysOf } from './open-ways.js'
+import type { SandboxState } from './live.js'
+import { linkRulesOf } from './open-ways.js'
 
 /** What published ports need of networking. */
 export interface PublishedPortsModules {
@@ -31,56 +31,56 @@ const MESH_RELEASE_TIMEOUT_MS = 3000
  * DNAT cannot. It also opens the ports of links.
  */
 export class PublishedPorts {
-  readonly #relays: Relays
+  readonly #relays: RelaySupervisor
 
   constructor(
     private readonly ctx: OverlayContext,
     private readonly deps: PublishedPortsModules,
   ) {
-    this.#relays = new Relays(ctx)
+    this.#relays = new RelaySupervisor(ctx)
   }
 
-  stop(sandboxes: Iterable<Live>): void {
+  stop(sandboxes: Iterable<SandboxState>): void {
     this.#relays.stop()
     for (const s of sandboxes) this.deps.reservations.release(s.spec.id, s.ports)
   }
 
   /** The attachment by which the container's ports are reached. If it is a plugin's, the plugin publishes them. */
-  way(s: Live): Attachment | null {
+  publishingEndpoint(s: SandboxState): Attachment | null {
     const choice = chooseGateway(s.attachments, this.deps.networkOf)
     return choice.by === 'attachment' ? choice.attachment : (s.attachments.find((a) => a.hidden) ?? null)
   }
 
   /** Replaces the ports, all of them or none. `save`: makes the container's new state durable. */
-  async replace(s: Live, wanted: readonly PortPublication[], save: () => Promise<void>): Promise<void> {
+  async replace(s: SandboxState, wanted: readonly PortPublication[], save: () => Promise<void>): Promise<void> {
     const id = s.spec.id
     const { ports: before, published } = s
-    const standard = this.#standardAddress(s)
-    const asked = wanted.map((p) => (p.hostIp === '' ? { ...p, hostIp: standard } : p))
-    const kept = before.filter((p) => asked.some((a) => answers(p, a)))
-    const dropped = before.filter((p) => !kept.includes(p))
-    await this.#waitForMesh(asked)
+    const standard = this.#defaultHostIp(s)
+    const requested = wanted.map((p) => (p.hostIp === '' ? { ...p, hostIp: standard } : p))
+    const unchanged = before.filter((p) => requested.some((a) => matchesRequest(p, a)))
+    const dropped = before.filter((p) => !unchanged.includes(p))
+    await this.#waitForMesh(requested)
     const added = await this.deps.reservations.reserve(
       id,
-      asked.filter((a) => !kept.some((p) => answers(p, a))),
-      this.#holding(s),
+      requested.filter((a) => !unchanged.some((p) => matchesRequest(p, a))),
+      this.#reserveOptions(s),
     )
-    s.ports = [...kept, ...added]
-    s.published = { wanted, by: this.way(s)?.record.endpointId ?? null }
+    s.ports = [...unchanged, ...added]
+    s.published = { wanted, by: this.publishingEndpoint(s)?.record.endpointId ?? null }
     try {
       await this.forward(s)
       await save()
     } catch (e) {
       s.ports = before
       s.published = published
-      this.lead(s)
+      this.stageRules(s)
       await this.#relays.exited()
       this.deps.reservations.release(id, added)
       throw e
     }
     if (dropped.length > 0) await this.#relays.exited()
     this.deps.reservations.release(id, dropped)
-    await this.#forgetFlows([...added, ...dropped])
+    await this.#flushConntrack([...added, ...dropped])
   }
 
   /** Resolves when the routing mesh has none of these ports, or after the timeout. */
@@ -105,36 +105,36 @@ export class PublishedPorts {
    * To be called when the container's endpoints have changed. As with dockerd, a dynamic port is reallocated when it
    * moves to another endpoint.
    */
-  async follow(s: Live, save: () => Promise<void>): Promise<void> {
-    const by = this.way(s)?.record.endpointId ?? null
+  async updateEndpoint(s: SandboxState, save: () => Promise<void>): Promise<void> {
+    const by = this.publishingEndpoint(s)?.record.endpointId ?? null
     if (by === null || !s.published || s.published.by === by) await this.forward(s)
     else await this.replace(s, s.published.wanted, save)
   }
 
   /** Resolves when the kernel forwards the ports to their current endpoint. */
-  async forward(s: Live): Promise<void> {
+  async forward(s: SandboxState): Promise<void> {
     const hadLink = this.deps.firewall.isolation.has(s.spec.id)
-    this.lead(s)
+    this.stageRules(s)
     await this.deps.firewall.apply()
     if (hadLink || this.deps.firewall.isolation.has(s.spec.id)) await this.deps.firewall.isolation.apply()
   }
 
   /** The same, but the kernel is only changed by the next `apply`. */
-  lead(s: Live): void {
+  stageRules(s: SandboxState): void {
     const target = this.#target(s)
     this.deps.firewall.setForwards(s.spec.id, s.ports, target)
-    this.deps.firewall.setWays(s.spec.id, waysOf(s, this.deps.networkOf))
+    this.deps.firewall.setLinkRules(s.spec.id, linkRulesOf(s, this.deps.networkOf))
     this.deps.firewall.isolation.set(s.spec.id, this.#publishingLink(s))
     const isRelayed = this.ctx.options.relay !== null && (target.v4 !== '' || target.v6 !== '')
     this.deps.firewall.setRelayed(s.spec.id, isRelayed ? s.ports : [])
-    this.#relays.set(s.spec.id, this.#legs(s.ports, target))
+    this.#relays.set(s.spec.id, this.#relayTargets(s.ports, target))
   }
 
-  async release(s: Live): Promise<void> {
+  async release(s: SandboxState): Promise<void> {
     const { id } = s.spec
     if (s.ports.length === 0 && !s.spec.links?.length) return
     this.deps.firewall.setForwards(id, [], NO_TARGET)
-    this.deps.firewall.setWays(id, [])
+    this.deps.firewall.setLinkRules(id, [])
     this.deps.firewall.setRelayed(id, [])
     this.#relays.set(id, [])
     this.deps.firewall.isolation.set(id, null)
@@ -142,18 +142,18 @@ export class PublishedPorts {
     if (this.#isolatedLinks(s).length > 0) await this.deps.firewall.isolation.apply()
     await this.#relays.exited()
     this.deps.reservations.release(id, s.ports)
-    await this.#forgetFlows(s.ports)
+    await this.#flushConntrack(s.ports)
     s.ports = []
   }
 
   /** Reserves the ports again, after a restart. */
-  async resume(s: Live): Promise<void> {
+  async resume(s: SandboxState): Promise<void> {
     // The previous daemon may have cleared the flag of a link that this one does not list in its table.
     if (s.ports.length > 0)
       await this.deps.firewall.isolation.isolate(this.#isolatedLinks(s).filter((l) => l !== this.#publishingLink(s)))
     for (const p of s.ports) {
       try {
-        await this.deps.reservations.reserve(s.spec.id, [p], this.#holding(s))
+        await this.deps.reservations.reserve(s.spec.id, [p], this.#reserveOptions(s))
       } catch (e) {
         this.ctx.log.warn('a published port was taken while the daemon was down', {
           sandbox: s.spec.id,
@@ -165,7 +165,7 @@ export class PublishedPorts {
   }
 
   /** How the container's ports are reserved. Without a relay, only a container with IPv6 can be reached by IPv6. */
-  #holding(s: Live): Holding {
+  #reserveOptions(s: SandboxState): ReserveOptions {
     const hasRelay = this.ctx.options.relay !== null
     return {
       ipv6: this.ctx.kernelIpv6 && (hasRelay || this.#target(s).v6 !== ''),
@@ -175,7 +175,7 @@ export class PublishedPorts {
   }
 
   /** The container's links on bridges with `icc=false`. */
-  #isolatedLinks(s: Live): string[] {
+  #isolatedLinks(s: SandboxState): string[] {
     return s.attachments.flatMap((a) => {
       const network = a.driver === 'bridge' ? this.deps.networkOf(a.record.networkId) : null
       return network && !isInterConnected(network) ? [a.hostLink] : []
@@ -183,8 +183,8 @@ export class PublishedPorts {
   }
 
   /** The one of these that published ports are forwarded to by DNAT; null if there is none. */
-  #publishingLink(s: Live): string | null {
-    const link = s.ports.length > 0 && this.ctx.options.packetRules ? this.way(s)?.hostLink : undefined
+  #publishingLink(s: SandboxState): string | null {
+    const link = s.ports.length > 0 && this.ctx.options.packetRules ? this.publishingEndpoint(s)?.hostLink : undefined
     return link !== undefined && this.#isolatedLinks(s).includes(link) ? link : null
   }
 
@@ -192,9 +192,9 @@ export class PublishedPorts {
     return isV6(hostIp) || !this.ctx.options.packetRules
   }
 
-  #legs(ports: readonly PortPublication[], target: Target): Leg[] {
+  #relayTargets(ports: readonly PortPublication[], target: Target): RelayTarget[] {
     if (this.ctx.options.relay === null) return []
-    return ports.flatMap((p): Leg[] => {
+    return ports.flatMap((p): RelayTarget[] => {
       const targetIp = isV6(p.hostIp) ? target.v6 || target.v4 : target.v4
       const fd = this.deps.reservations.descriptor(p)
       if (!this.#needsRelay(p.hostIp) || p.protocol === 'sctp' || targetIp === '' || fd === null) return []
@@ -203,7 +203,7 @@ export class PublishedPorts {
   }
 
   /** Where ports without an address are published: the network's own setting, or else the daemon's. */
-  #standardAddress(s: Live): string {
+  #defaultHostIp(s: SandboxState): string {
     const choice = chooseGateway(s.attachments, this.deps.networkOf)
     const network = choice.by === 'attachment' ? this.deps.networkOf(choice.attachment.record.networkId) : null
     const own = network?.options[BRIDGE_OPTION.hostBinding] ?? ''
@@ -213,8 +213,8 @@ export class PublishedPorts {
   /**
    * The targets of published ports: the addresses of the endpoints with the default routes, if these are on a bridge.
    */
-  #target(s: Live): Target {
-    const v4 = this.way(s)
+  #target(s: SandboxState): Target {
+    const v4 = this.publishingEndpoint(s)
     const v6 = chooseIpv6Gateway(s.attachments, this.deps.networkOf)
     return {
       v4: v4?.driver === 'bridge' ? v4.record.ipv4Address : '',
@@ -223,7 +223,7 @@ export class PublishedPorts {
   }
 
   /** Deletes the tracked flows of these ports. Otherwise a UDP sender from before would still reach the old place. */
-  async #forgetFlows(ports: readonly PortPublication[]): Promise<void> {
+  async #flushConntrack(ports: readonly PortPublication[]): Promise<void> {
     const numbers = new Set(ports.flatMap((p) => (p.protocol === 'udp' ? [String(p.hostPort)] : [])))
     if (numbers.size > 0)
       await this.ctx.native.netConntrackDelete(null, { protocol: 'udp', originalDestinationPorts: [...numbers] })
@@ -231,8 +231,8 @@ export class PublishedPorts {
 }
 
 /** Whether the port that was reserved is the one that was asked for. */
-const answers = (bound: PortPublication, asked: PortPublication): boolean =>
-  bound.protocol === asked.protocol &&
-  bound.containerPort === asked.containerPort &&
-  bound.hostPort === asked.hostPort &&
-  (bound.hostIp === asked.hostIp || (asked.hostIp === '' && ANY.includes(bound.hostIp)))
+const matchesRequest = (bound: PortPublication, requested: PortPublication): boolean =>
+  bound.protocol === requested.protocol &&
+  bound.containerPort === requested.containerPort &&
+  bound.hostPort === requested.hostPort &&
+  (bound.hostIp === requested.hostIp || (requested.hostIp === '' && ANY.includes(bound.hostIp)))

@@ -4,7 +4,7 @@ import { type FileStep, invalid, readSmallFile, writeSmallFiles } from '../../co
 import type { OverlayContext } from '../context.js'
 import type { SandboxLink, SandboxSpec } from '../contract.js'
 import { DNS_ADDRESS } from '../dns/resolver.js'
-import type { Box } from '../dns/resolver-lines.js'
+import type { SandboxDnsConfig } from '../dns/resolver-lines.js'
 import {
   editHosts,
   type HostsEntry,
@@ -75,7 +75,7 @@ export class SandboxFiles {
   }
 
   async #resolvConf(spec: SandboxSpec, named: ServersInFile): Promise<string> {
-    if (spec.mode === 'host' && !this.#isTold(spec)) return this.#hostText()
+    if (spec.mode === 'host' && !this.#hasDnsConfig(spec)) return this.#hostText()
     const host = await this.#readHostConf()
     this.#conf = { readAt: this.ctx.clock.monotonic(), value: Promise.resolve(host) }
     const pick = (own: readonly string[], daemon: readonly string[], last: readonly string[]): readonly string[] =>
@@ -97,7 +97,7 @@ export class SandboxFiles {
    * The servers for names outside. A loopback address that the container's user has named means a server inside the
    * container.
    */
-  upstreams(spec: SandboxSpec): Exclude<Box['servers'], null> {
+  upstreams(spec: SandboxSpec): Exclude<SandboxDnsConfig['servers'], null> {
     const named = this.#namedServers(spec)
     const isOwn = (s: string): boolean => spec.dns.servers.length > 0 && (s.startsWith('127.') || s === '::1')
     return named.length > 0 ? named.map((address) => ({ address, home: isOwn(address) })) : 'host'
@@ -115,7 +115,7 @@ export class SandboxFiles {
   }
 
   /** Whether the user or the daemon's settings say what the container's resolv.conf is to contain. */
-  #isTold({ dns }: SandboxSpec): boolean {
+  #hasDnsConfig({ dns }: SandboxSpec): boolean {
     const all = [dns, this.ctx.options.dns]
     return all.some((d) => d.servers.length + d.search.length + d.options.length > 0)
   }
@@ -140,14 +140,14 @@ export class SandboxFiles {
   /** Removes and adds the container's own addresses. */
   editHosts(spec: SandboxSpec, remove: readonly string[], add: readonly string[]): Promise<void> {
     const entry = (address: string): HostsEntry => ({ address, names: ownNames(spec.hostname, spec.domainname) })
-    return this.#exchange(spec, remove.map(entry), add.map(entry))
+    return this.#replaceHostsEntries(spec, remove.map(entry), add.map(entry))
   }
 
-  exchangeLinks(spec: SandboxSpec, before: readonly SandboxLink[], after: readonly SandboxLink[]): Promise<void> {
-    return this.#exchange(spec, linkEntries(before), linkEntries(after))
+  replaceLinks(spec: SandboxSpec, before: readonly SandboxLink[], after: readonly SandboxLink[]): Promise<void> {
+    return this.#replaceHostsEntries(spec, linkEntries(before), linkEntries(after))
   }
 
-  async #exchange(spec: SandboxSpec, remove: readonly HostsEntry[], add: readonly HostsEntry[]): Promise<void> {
+  async #replaceHostsEntries(spec: SandboxSpec, remove: readonly HostsEntry[], add: readonly HostsEntry[]): Promise<void> {
     const path = this.#path(spec, 'hosts')
     let text: string
     try {

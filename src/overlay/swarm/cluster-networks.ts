@@ -2,27 +2,27 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ClusterMembers, Network, NetworkUpdate } from '#proto'
 import { conflict, forbidden, invalid, notFound, type Timer } from '../../common/index.js'
-import { DeadAddresses } from '../balancer/dead-addresses.js'
+import { RemovedAddresses } from '../balancer/dead-addresses.js'
 import { changedList, type ServiceList, serviceList } from '../balancer/service-list.js'
-import type { ClusterSide, NetworkChange } from '../cluster-side.js'
+import type { ClusterNetworkProvider, NetworkChange } from '../cluster-side.js'
 import type { OverlayContext } from '../context.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
 import type { NameTableBuilder } from '../dns/names.js'
-import type { ContainerHere, NetworkHere } from '../doctor/here.js'
+import type { LocalContainer, ExpectedNetwork } from '../doctor/here.js'
 import { EGRESS_NETWORK, egressSpec } from '../drivers/bridge-options.js'
 import type { Attachment, NetworkDriver } from '../drivers/driver.js'
-import { takeAddresses } from '../drivers/interface.js'
+import { removeAddresses } from '../drivers/interface.js'
 import { Tunnels } from '../encryption/tunnels.js'
-import { answerIntoMesh, stopAnswering } from '../ingress/answers.js'
+import { addReturnPath, removeReturnPath } from '../ingress/answers.js'
 import { ingressPlan, meshPorts } from '../ingress/ingress-plan.js'
 import type { IngressMesh } from '../ingress/mesh.js'
 import { isV6 } from '../ipam/ip.js'
-import type { CreatedAs } from '../local-networks.js'
+import type { CreateNetworkOptions } from '../local-networks.js'
 import { PREDEFINED } from '../network-checks.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './entry.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './forwarding-plan.js'
 import { Membership, type Self } from './membership.js'
-import { NetworkRecords } from './network-records.js'
+import { NetworkStore } from './network-records.js'
 import {
   addNames,
   advance,
@@ -35,8 +35,8 @@ import {
   recordOf,
   type StateTouched,
 } from './network-state.js'
-import type { Wire } from './overlay-sandbox.js'
-import { SandboxMaker } from './sandbox-maker.js'
+import type { VxlanConfig } from './overlay-sandbox.js'
+import { SandboxProvisioner } from './sandbox-maker.js'
 import { segmentOf, segmentsOf } from './segments.js'
 import { throughTunnel } from './underlay.js'
 
@@ -44,20 +44,20 @@ import { throughTunnel } from './underlay.js'
 const UNUSED_MS = 30_000
 
 /** What the containers' side offers the cluster's networks. */
-export interface SandboxSide {
+export interface SandboxProvider {
   attachmentsOf(networkId: string): readonly Attachment[]
-  containersOf(networkId: string): readonly ContainerHere[]
+  containersOf(networkId: string): readonly LocalContainer[]
   networkChanged(networkId: string, change: NetworkChange): Promise<void>
   dropNetwork(networkId: string): Promise<void>
   repair(networkId: string): Promise<void>
-  grown(network: NetworkRecord): Promise<void>
+  subnetExpanded(network: NetworkRecord): Promise<void>
 }
 
 /** Creates and removes the hidden bridge, which is one of the local networks. */
-export interface LocalSide {
+export interface LocalNetworkProvider {
   byName(name: string): NetworkRecord | null
   get(id: string): NetworkRecord | null
-  create(spec: LocalNetworkSpec, as?: CreatedAs): Promise<NetworkRecord>
+  create(spec: LocalNetworkSpec, as?: CreateNetworkOptions): Promise<NetworkRecord>
   remove(id: string, attached: () => readonly Attachment[]): Promise<void>
 }
 
@@ -67,14 +67,14 @@ const UNKNOWN: NetworkChange = { died: [], revived: [], touched: null }
  * The cluster's networks on this node. Managers send their state. It is on disk before the kernel has it, and applies
  * as it is while no manager answers. All work on one network runs in order.
  */
-export class ClusterNetworks implements ClusterSide {
+export class ClusterNetworks implements ClusterNetworkProvider {
   readonly #entries = new Map<string, Entry>()
-  readonly #store: NetworkRecords<SavedNetwork>
+  readonly #store: NetworkStore<SavedNetwork>
   readonly #membership: Membership
-  readonly #maker: SandboxMaker
+  readonly #provisioner: SandboxProvisioner
   /** Timers that remove a network unless a container has joined, by network id. */
   readonly #unused = new Map<string, Timer>()
-  #sandboxes: SandboxSide | null = null
+  #sandboxes: SandboxProvider | null = null
   #egress: Promise<NetworkRecord> | null = null
   /** The endpoints on this node were counted. Before that, a network may only seem unused. */
   #resumed = false
@@ -85,20 +85,20 @@ export class ClusterNetworks implements ClusterSide {
       return a
     },
     detach: (n, a, netns) => this.#detach(n, a, netns),
-    mute: (a, netns) => takeAddresses(this.ctx, a, netns),
+    mute: (a, netns) => removeAddresses(this.ctx, a, netns),
   }
 
   readonly tunnels: Tunnels
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly local: LocalSide,
+    private readonly local: LocalNetworkProvider,
     private readonly mesh: IngressMesh,
   ) {
-    this.tunnels = new Tunnels(ctx, () => this.#realizeAll())
-    this.#store = new NetworkRecords(join(ctx.options.root, 'cluster'), ctx.log)
+    this.tunnels = new Tunnels(ctx, () => this.#reconcileAll())
+    this.#store = new NetworkStore(join(ctx.options.root, 'cluster'), ctx.log)
     this.#membership = new Membership(ctx)
-    this.#maker = new SandboxMaker(ctx, {
+    this.#provisioner = new SandboxProvisioner(ctx, {
       tunnels: this.tunnels,
       mesh,
       membership: this.#membership,
@@ -110,7 +110,7 @@ export class ClusterNetworks implements ClusterSide {
   // ------------------------------------------------------------ start, stop
 
   /** Reads what the managers said last, and changes nothing. */
-  async load(sandboxes: SandboxSide): Promise<void> {
+  async load(sandboxes: SandboxProvider): Promise<void> {
     this.#sandboxes = sandboxes
     await mkdir(join(this.ctx.options.root, 'cluster'), { recursive: true, mode: 0o700 })
     await this.#membership.load()
@@ -138,16 +138,16 @@ export class ClusterNetworks implements ClusterSide {
       for (const a of isNodeLocal(e.record) ? [] : this.#sandboxes!.attachmentsOf(e.record.id))
         e.locals.set(a.record.endpointId, ownAddresses(a))
       try {
-        await this.#locked(e, () => (this.#isUnwanted(e) ? this.#forget(e) : this.#realize(e, UNKNOWN)))
+        await this.#locked(e, () => (this.#isUnwanted(e) ? this.#remove(e) : this.#reconcile(e, UNKNOWN)))
       } catch (error) {
         this.ctx.log.error('failed to restore cluster network', { network: e.record.name, error: String(error) })
       }
     }
-    await this.#followMembers()
+    await this.#syncMembers()
   }
 
   /** Sets who may send frames to this node. */
-  async #followMembers(): Promise<void> {
+  async #syncMembers(): Promise<void> {
     const { underlay } = this.#membership
     this.mesh.setMembers(underlay.members, underlay.port)
     await this.mesh.apply()
@@ -179,14 +179,14 @@ export class ClusterNetworks implements ClusterSide {
   }
 
   /** The paths of namespaces and the names of links that are in use. Everything else of ours is a leftover. */
-  belongings(): { readonly netns: readonly string[]; readonly links: readonly string[] } {
+  resourcesInUse(): { readonly netns: readonly string[]; readonly links: readonly string[] } {
     return {
-      netns: [...this.#entries.values()].map((e) => this.#maker.path(e.state.network.id)),
-      links: this.#membership.self ? [this.mesh.link, ...(this.#maker.hasSecret ? this.tunnels.links() : [])] : [],
+      netns: [...this.#entries.values()].map((e) => this.#provisioner.path(e.state.network.id)),
+      links: this.#membership.self ? [this.mesh.link, ...(this.#provisioner.hasEncryptedNetworks ? this.tunnels.links() : [])] : [],
     }
   }
 
-  // ------------------------------------------------------------ ClusterSide
+  // ------------------------------------------------------------ ClusterNetworkProvider
 
   list(): readonly NetworkRecord[] {
     return [...this.#entries.values()]
@@ -223,7 +223,7 @@ export class ClusterNetworks implements ClusterSide {
 
   async left(networkId: string): Promise<void> {
     const e = this.#entries.get(networkId)
-    if (e && isNodeLocal(e.record)) await this.#locked(e, () => this.#forgetUnwanted(e))
+    if (e && isNodeLocal(e.record)) await this.#locked(e, () => this.#removeIfUnused(e))
   }
 
   // ------------------------------------------------------------ NetworkService
@@ -232,15 +232,15 @@ export class ClusterNetworks implements ClusterSide {
     const known = this.#membership.self
     if (known && known.nodeId !== self.nodeId) await this.clusterLeft()
     await this.#membership.join(self)
-    if (known?.nodeId === self.nodeId && known.dataPathAddress !== self.dataPathAddress) await this.#realizeAll()
-    await this.#followMembers()
+    if (known?.nodeId === self.nodeId && known.dataPathAddress !== self.dataPathAddress) await this.#reconcileAll()
+    await this.#syncMembers()
   }
 
   async clusterLeft(): Promise<void> {
     for (const id of [...this.#entries.keys()]) {
       await this.#sandboxes!.dropNetwork(id)
       const e = this.#entries.get(id)
-      if (e) await this.#locked(e, () => this.#forget(e))
+      if (e) await this.#locked(e, () => this.#remove(e))
     }
     await this.mesh.destroy()
     await this.mesh.removeTable()
@@ -253,16 +253,16 @@ export class ClusterNetworks implements ClusterSide {
   }
 
   async applyMembers(members: ClusterMembers): Promise<void> {
-    this.#membership.demand('members')
-    await this.#membership.follow(members)
-    await this.#followMembers()
-    await this.#realizeAll()
+    this.#membership.requireCluster('members')
+    await this.#membership.setMembers(members)
+    await this.#syncMembers()
+    await this.#reconcileAll()
   }
 
   async applyNetworkUpdate(u: NetworkUpdate): Promise<void> {
-    this.#membership.demand(`network ${u.networkId}`)
+    this.#membership.requireCluster(`network ${u.networkId}`)
     if (u.withdrawn) return this.#withdraw(u.networkId)
-    if (u.network) await this.#takeVnis(u.network)
+    if (u.network) await this.#reclaimVnis(u.network)
     const old = this.#entries.get(u.networkId)
     const key = `net:${u.networkId}`
     await this.ctx.locks.run(key, async () => {
@@ -276,12 +276,12 @@ export class ClusterNetworks implements ClusterSide {
         )
       await this.#check(result.state.network)
       const wasWithdrawn = current?.withdrawn
-      const e = this.#admit(result.state, result.touched)
+      const e = this.#register(result.state, result.touched)
       e.withdrawn = false
       if (result.touched && !wasWithdrawn) await this.#store.change(u.networkId, u, savedAs(e))
       else await this.#save(e)
-      await this.#realize(e, { ...result, revived: e.dead.revived(result.died, result.revived) })
-      if (!e.record.ingress && !result.touched) await this.#sandboxes!.grown(e.record)
+      await this.#reconcile(e, { ...result, revived: e.dead.revived(result.died, result.revived) })
+      if (!e.record.ingress && !result.touched) await this.#sandboxes!.subnetExpanded(e.record)
     })
   }
 
@@ -291,19 +291,19 @@ export class ClusterNetworks implements ClusterSide {
   }
 
   async ensureSwarmNetwork(network: Network): Promise<NetworkRecord> {
-    this.#membership.demand(`network ${network.spec?.annotations?.name ?? network.id}`)
+    this.#membership.requireCluster(`network ${network.spec?.annotations?.name ?? network.id}`)
     const predefined = PREDEFINED.includes(network.id) ? this.local.byName(network.id) : null
     if (predefined) return predefined
-    await this.#takeVnis(network)
+    await this.#reclaimVnis(network)
     return this.ctx.locks.run(`net:${network.id}`, async () => {
       const known = this.#entries.get(network.id)
       if (known?.sandbox) return known.record
       await this.#check(network)
-      const e = known ?? this.#admit({ network, version: 0, endpoints: {}, services: {} })
+      const e = known ?? this.#register({ network, version: 0, endpoints: {}, services: {} })
       await this.#save(e)
-      this.#forgetLater(e)
+      this.#scheduleCleanup(e)
       if (isNodeLocal(e.record)) return this.#ownNetwork(e.record)
-      await this.#realize(e, UNKNOWN)
+      await this.#reconcile(e, UNKNOWN)
       return e.record
     })
   }
@@ -338,15 +338,15 @@ export class ClusterNetworks implements ClusterSide {
           network: name,
         },
       )
-    if (isEncrypted(n)) await this.tunnels.demand(name)
+    if (isEncrypted(n)) await this.tunnels.requireSupport(name)
   }
 
-  #entry(state: NetworkState, wire: Wire | null, withdrawn: boolean): Entry {
+  #entry(state: NetworkState, wire: VxlanConfig | null, withdrawn: boolean): Entry {
     const known = { state, record: recordOf(state), wire, withdrawn }
-    return { ...known, sandbox: null, balanced: null, locals: new Map(), dead: new DeadAddresses(this.ctx.clock) }
+    return { ...known, sandbox: null, balanced: null, locals: new Map(), dead: new RemovedAddresses(this.ctx.clock) }
   }
 
-  #admit(state: NetworkState, part: StateTouched | null = null): Entry {
+  #register(state: NetworkState, part: StateTouched | null = null): Entry {
     const known = this.#entries.get(state.network.id)
     if (known) {
       known.balanced =
@@ -366,40 +366,40 @@ export class ClusterNetworks implements ClusterSide {
    * Changes things in this order: the sandbox, new entries, what containers see, and last the entries of endpoints that
    * are gone.
    */
-  async #realize(e: Entry, change: NetworkChange): Promise<void> {
+  async #reconcile(e: Entry, change: NetworkChange): Promise<void> {
     if (isNodeLocal(e.record)) return
     const only = e.sandbox ? change.touched?.addresses : undefined
-    if (!e.sandbox) await this.#maker.ensure(e)
+    if (!e.sandbox) await this.#provisioner.ensure(e)
     const { died, revived } = change
     const between = async (): Promise<void> => {
       if (e.record.ingress)
-        await this.mesh.followPorts(meshPorts(e.state, this.#membership.self!.nodeId), died, revived)
+        await this.mesh.syncPorts(meshPorts(e.state, this.#membership.self!.nodeId), died, revived)
       await this.#sandboxes!.networkChanged(e.state.network.id, change)
     }
-    await this.#follow(e, between, only)
+    await this.#syncForwarding(e, between, only)
   }
 
   /**
    * Updates the entries for endpoints on other nodes. `between` runs when the new ones exist and the old ones still do.
    */
-  async #follow(e: Entry, between: () => Promise<void>, only?: ReadonlySet<string>): Promise<void> {
+  async #syncForwarding(e: Entry, between: () => Promise<void>, only?: ReadonlySet<string>): Promise<void> {
     if (!e.sandbox) return // the ingress sandbox is created once this node has its ingress index
     const { segments } = e.sandbox.layout
     // Without IPv4, two endpoints can have the same MAC address.
-    if (!only || !e.sandbox.isFollowed || segments.some((s) => isV6(s.subnet)))
-      return e.sandbox.follow(this.#plan(e, e.state), between)
+    if (!only || !e.sandbox.isSynced || segments.some((s) => isV6(s.subnet)))
+      return e.sandbox.syncForwarding(this.#plan(e, e.state), between)
     const endpoints = Object.fromEntries(endpointsAt(e.state, only).map((x) => [x.id, x]))
-    await e.sandbox.follow(this.#plan(e, { ...e.state, endpoints }), between, keysFor(segments, only))
+    await e.sandbox.syncForwarding(this.#plan(e, { ...e.state, endpoints }), between, keysFor(segments, only))
   }
 
   #plan(e: Entry, state: NetworkState): ForwardingPlan {
     const { members } = this.#membership
     const { nodeId } = this.#membership.self!
     const locals = new Set([...e.locals.values()].flat())
-    if (e.record.ingress) return ingressPlan(state, members, nodeId, locals, this.#maker.gateways)
+    if (e.record.ingress) return ingressPlan(state, members, nodeId, locals, this.#provisioner.gateways)
     const { slot } = this.tunnels
-    const ways = isEncrypted(state.network) ? members.map((m) => throughTunnel(m, slot)) : members
-    return forwardingPlan(state, segmentsOf(state.network), ways, nodeId, locals)
+    const peers = isEncrypted(state.network) ? members.map((m) => throughTunnel(m, slot)) : members
+    return forwardingPlan(state, segmentsOf(state.network), peers, nodeId, locals)
   }
 
   // ------------------------------------------------------------ the doctor
@@ -408,7 +408,7 @@ export class ClusterNetworks implements ClusterSide {
    * The expected state of these networks, or of all. It omits node-local networks, and the ingress network until this
    * node has its ingress index.
    */
-  here(ids: readonly string[]): readonly NetworkHere[] {
+  expectedNetworks(ids: readonly string[]): readonly ExpectedNetwork[] {
     return [...this.#entries.values()].flatMap((e) => {
       const { sandbox, state, record } = e
       if (!sandbox || (ids.length > 0 && !ids.includes(record.id))) return []
@@ -438,10 +438,10 @@ export class ClusterNetworks implements ClusterSide {
     if (!e?.sandbox) return
     await this.#locked(e, async () => {
       e.sandbox = null
-      await this.#realize(e, UNKNOWN)
+      await this.#reconcile(e, UNKNOWN)
       for (const { attachment } of this.#sandboxes!.containersOf(id)) {
         const segment = segmentOf(segmentsOf(e.state.network), ownAddresses(attachment)[0] ?? '')
-        if (segment) await e.sandbox!.mend(segment, attachment)
+        if (segment) await e.sandbox!.repairPort(segment, attachment)
       }
       await this.#sandboxes!.repair(id)
       if (e.record.ingress) await this.mesh.host.restore()
@@ -451,13 +451,13 @@ export class ClusterNetworks implements ClusterSide {
   // ------------------------------------------------------------ creating and removing
 
   /** To be called when the members have changed, or this node's place among them. */
-  async #realizeAll(): Promise<void> {
+  async #reconcileAll(): Promise<void> {
     const results = await Promise.allSettled(
       [...this.#entries.values()].map((e) =>
         this.#locked(e, async () => {
           if (isNodeLocal(e.record) || (e.withdrawn && !e.sandbox)) return
-          await this.#maker.ensure(e)
-          await this.#realize(e, UNKNOWN)
+          await this.#provisioner.ensure(e)
+          await this.#reconcile(e, UNKNOWN)
         }),
       ),
     )
@@ -471,7 +471,7 @@ export class ClusterNetworks implements ClusterSide {
       e.withdrawn = true
       // A task that is still stopping keeps its network until it has left.
       if (this.#isUsed(e)) return this.#save(e)
-      await this.#forget(e)
+      await this.#remove(e)
     })
   }
 
@@ -479,31 +479,31 @@ export class ClusterNetworks implements ClusterSide {
    * Managers reallocate a VXLAN id once its network is removed. This node may have missed that, or has containers that
    * are still leaving it. These lose connectivity to other nodes.
    */
-  async #takeVnis(n: Network): Promise<void> {
+  async #reclaimVnis(n: Network): Promise<void> {
     const taken = new Set(vnisOf(n))
     for (const e of [...this.#entries.values()])
       if (e.state.network.id !== n.id && vnisOf(e.state.network).some((vni) => taken.has(vni)))
         await this.#locked(e, async () => {
           e.withdrawn = true
-          if (!this.#isUsed(e)) return this.#forget(e)
-          await this.#maker.of(e).cutOff()
+          if (!this.#isUsed(e)) return this.#remove(e)
+          await this.#provisioner.sandboxOf(e).removeVxlanDevices()
           e.sandbox = null
           await this.#save(e)
         })
   }
 
-  async #forget(e: Entry): Promise<void> {
+  async #remove(e: Entry): Promise<void> {
     const id = e.state.network.id
     if (this.#entries.get(id) !== e) return
     if (e.record.ingress) {
-      await this.mesh.followPorts([], [], [])
+      await this.mesh.syncPorts([], [], [])
       await this.mesh.destroy()
     }
-    if (!isNodeLocal(e.record)) await this.#maker.of(e).destroy()
+    if (!isNodeLocal(e.record)) await this.#provisioner.sandboxOf(e).destroy()
     else if (this.local.get(id)) await this.local.remove(id, () => this.#sandboxes!.attachmentsOf(id))
     await this.#store.delete(id)
     this.#entries.delete(id)
-    if (isEncrypted(e.state.network)) await this.#maker.secure()
+    if (isEncrypted(e.state.network)) await this.#provisioner.syncEncryption()
   }
 
   #attach(n: NetworkRecord, a: Attachment, netns: string): Promise<void> {
@@ -516,30 +516,30 @@ export class ClusterNetworks implements ClusterSide {
       const segment = segmentOf(segments, own[0] ?? '')
       if (!segment)
         throw invalid('addressOutside', `address ${own[0]} is in no subnet of network ${n.name}`, { network: n.name })
-      const here = new Map(this.#sandboxes!.attachmentsOf(n.id).map((x) => [x.record.endpointId, x.record.name]))
+      const expectedNetworks = new Map(this.#sandboxes!.attachmentsOf(n.id).map((x) => [x.record.endpointId, x.record.name]))
       for (const [id, its] of e.locals) {
         const taken = own.find((x) => its.includes(x))
         if (!taken) continue
-        if (here.has(id))
+        if (expectedNetworks.has(id))
           throw forbidden(
             'addressInUse',
-            `address ${taken} is already used on this node in network ${n.name}, by ${here.get(id)}`,
-            { network: n.name, container: here.get(id) },
+            `address ${taken} is already used on this node in network ${n.name}, by ${expectedNetworks.get(id)}`,
+            { network: n.name, container: expectedNetworks.get(id) },
           )
         // The endpoint has left although its link could not be removed, and managers reallocate its address.
         e.locals.delete(id)
       }
       e.locals.set(a.record.endpointId, own)
       try {
-        if (!e.sandbox) await this.#realize(e, UNKNOWN)
-        else await this.#follow(e, noMore, new Set(own))
+        if (!e.sandbox) await this.#reconcile(e, UNKNOWN)
+        else await this.#syncForwarding(e, noop, new Set(own))
         if (!e.sandbox)
           throw conflict(
             'ingressNotReady',
             `network ${n.name} is not usable yet: this node has not received its ingress index`,
           )
         await e.sandbox.attach(segment, a, netns)
-        if (n.ingress) await answerIntoMesh(this.ctx, a, segment, netns)
+        if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)
       } catch (error) {
         e.locals.delete(a.record.endpointId)
         throw error
@@ -551,12 +551,12 @@ export class ClusterNetworks implements ClusterSide {
     return this.ctx.locks.run(`net:${n.id}`, async () => {
       const e = this.#entries.get(n.id)
       if (!e) return
-      await this.#maker.of(e).detach(a)
-      if (n.ingress) await stopAnswering(this.ctx, a, netns)
+      await this.#provisioner.sandboxOf(e).detach(a)
+      if (n.ingress) await removeReturnPath(this.ctx, a, netns)
       e.locals.delete(a.record.endpointId)
       // The address may already belong to a container on another node. Now the managers decide about it again.
-      await this.#follow(e, noMore, new Set(ownAddresses(a)))
-      await this.#forgetUnwanted(e)
+      await this.#syncForwarding(e, noop, new Set(ownAddresses(a)))
+      await this.#removeIfUnused(e)
     })
   }
 
@@ -564,12 +564,12 @@ export class ClusterNetworks implements ClusterSide {
    * The container that a network was set up for may never join it. This node would then miss the network's removal, and
    * not find a new one of the same name.
    */
-  #forgetLater(e: Entry): void {
+  #scheduleCleanup(e: Entry): void {
     const { id } = e.state.network
     this.#unused.get(id)?.cancel()
     const timer = this.ctx.clock.after(UNUSED_MS, () => {
       this.#unused.delete(id)
-      void this.#locked(e, () => this.#forgetUnwanted(e)).catch((error: unknown) =>
+      void this.#locked(e, () => this.#removeIfUnused(e)).catch((error: unknown) =>
         this.ctx.log.warn('failed to remove unused cluster network', {
           network: e.record.name,
           error: String(error),
@@ -579,8 +579,8 @@ export class ClusterNetworks implements ClusterSide {
     this.#unused.set(id, timer)
   }
 
-  async #forgetUnwanted(e: Entry): Promise<void> {
-    if (this.#resumed && this.#isUnwanted(e)) await this.#forget(e)
+  async #removeIfUnused(e: Entry): Promise<void> {
+    if (this.#resumed && this.#isUnwanted(e)) await this.#remove(e)
   }
 
   /** Whether no container is on the network, and no manager has said that this node needs it. */
@@ -600,6 +600,6 @@ export class ClusterNetworks implements ClusterSide {
 }
 
 /** Containers need no update, since an address has only moved between nodes. */
-const noMore = async (): Promise<void> => {}
+const noop = async (): Promise<void> => {}
 
 const NONE = serviceList([])

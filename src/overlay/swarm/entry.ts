@@ -1,10 +1,10 @@
 import type { Network } from '#proto'
-import type { DeadAddresses } from '../balancer/dead-addresses.js'
+import type { RemovedAddresses } from '../balancer/dead-addresses.js'
 import type { ServiceList } from '../balancer/service-list.js'
 import type { NetworkRecord } from '../contract.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { NetworkState } from './network-state.js'
-import type { OverlaySandbox, Wire } from './overlay-sandbox.js'
+import type { OverlaySandbox, VxlanConfig } from './overlay-sandbox.js'
 import { segmentsOf } from './segments.js'
 
 /** One of the cluster's networks on this node. */
@@ -12,20 +12,20 @@ export interface Entry {
   state: NetworkState
   record: NetworkRecord
   sandbox: OverlaySandbox | null
-  wire: Wire | null
+  wire: VxlanConfig | null
   /** The managers do not need this node on the network any more. It is removed when its last container has left. */
   withdrawn: boolean
   /** The services with virtual addresses; null if the list has to be made when it is needed. */
   balanced: ServiceList | null
   /** The addresses of endpoints on this node, by their ids. They need no VXLAN forwarding entry. */
   readonly locals: Map<string, readonly string[]>
-  readonly dead: DeadAddresses
+  readonly dead: RemovedAddresses
 }
 
 /** What is on disk of it. */
 export interface SavedNetwork {
   readonly state: NetworkState
-  readonly wire: Wire | null
+  readonly wire: VxlanConfig | null
   readonly withdrawn: boolean
 }
 

@@ -21,41 +21,41 @@ export interface Underlay {
   readonly members: readonly string[]
 }
 
-const NOBODY: ClusterMembers = { members: [], dataPathPort: 0 }
+const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0 }
 
 /**
  * This node's place in its cluster, and the members, as the managers said last. It is on disk, since it applies while no
  * manager answers.
  */
 export class Membership {
-  readonly #facts: RecordStore<unknown>
+  readonly #store: RecordStore<unknown>
   #self: Self | null = null
-  #told = NOBODY
+  #cluster = NO_MEMBERS
 
   constructor(ctx: OverlayContext) {
-    this.#facts = new RecordStore(join(ctx.options.root, 'cluster', 'node'), 'power', ctx.log)
+    this.#store = new RecordStore(join(ctx.options.root, 'cluster', 'node'), 'power', ctx.log)
   }
 
   async load(): Promise<void> {
-    const facts = await this.#facts.load()
-    this.#self = (facts.get('self') as Self | undefined) ?? null
-    this.#told = (facts.get('members') as ClusterMembers | undefined) ?? NOBODY
+    const records = await this.#store.load()
+    this.#self = (records.get('self') as Self | undefined) ?? null
+    this.#cluster = (records.get('members') as ClusterMembers | undefined) ?? NO_MEMBERS
   }
 
   async join({ nodeId, dataPathAddress }: Self): Promise<void> {
     this.#self = { nodeId, dataPathAddress }
-    await this.#facts.put('self', this.#self)
+    await this.#store.put('self', this.#self)
   }
 
-  async follow(told: ClusterMembers): Promise<void> {
-    this.#told = told
-    await this.#facts.put('members', told)
+  async setMembers(members: ClusterMembers): Promise<void> {
+    this.#cluster = members
+    await this.#store.put('members', members)
   }
 
   /** What is on disk is the caller's to remove. */
   leave(): void {
     this.#self = null
-    this.#told = NOBODY
+    this.#cluster = NO_MEMBERS
   }
 
   /** Null while this node is in no cluster. */
@@ -64,20 +64,20 @@ export class Membership {
   }
 
   get members(): ClusterMembers['members'] {
-    return this.#told.members
+    return this.#cluster.members
   }
 
   /** Where this node's VXLAN packets arrive, and who may send them. */
   get underlay(): Underlay {
     return {
       address: this.#self?.dataPathAddress ?? '',
-      port: this.#told.dataPathPort || DEFAULT_DATA_PATH_PORT,
+      port: this.#cluster.dataPathPort || DEFAULT_DATA_PATH_PORT,
       members: [...new Set(this.members.map((m) => m.dataPathAddress).filter(isIpv4))],
     }
   }
 
   /** @throws conflict `notInCluster`, which names what was to be done */
-  demand(what: string): void {
+  requireCluster(what: string): void {
     if (!this.#self) throw conflict('notInCluster', `${what}: this node is not part of a cluster`, {})
   }
 }

@@ -8,14 +8,14 @@ import { RecordStore } from '../record-store.js'
 import { advance, type NetworkState } from './network-state.js'
 
 /** How many journal entries a record may have before it is compacted. */
-const MOST_CHANGES = 500
+const MAX_JOURNAL_ENTRIES = 500
 
 interface Saved {
   readonly state: NetworkState
 }
 
 /** The journal of a record. */
-interface Changes {
+interface Journal {
   count: number
   /** Opened with the first entry and kept open, which saves two thread pool round trips for each. */
   fd: number | null
@@ -27,24 +27,24 @@ const append = promisify<number, string>(appendFile)
  * Persists the cluster's networks. Each has a snapshot and an append-only journal with a line for each change since. If
  * a crash has damaged a line, the changes from there on are dropped, and the managers resend them.
  */
-export class NetworkRecords<T extends Saved> {
+export class NetworkStore<T extends Saved> {
   readonly #store: RecordStore<T>
-  readonly #changes: string
-  readonly #since = new Map<string, Changes>()
+  readonly #journalDir: string
+  readonly #journals = new Map<string, Journal>()
 
   constructor(dir: string, log: Logger) {
     this.#store = new RecordStore(join(dir, 'networks'), 'process', log)
-    this.#changes = join(dir, 'changes')
+    this.#journalDir = join(dir, 'changes')
   }
 
   async load(): Promise<Map<string, T>> {
     this.close()
-    await mkdir(this.#changes, { recursive: true, mode: 0o700 })
+    await mkdir(this.#journalDir, { recursive: true, mode: 0o700 })
     const found = await this.#store.load()
     for (const [id, record] of found) {
       const lines = await readFile(this.#file(id), 'utf8').catch(() => '')
       if (lines === '') continue
-      const whole = { ...record, state: replayed(record.state, lines) }
+      const whole = { ...record, state: replayJournal(record.state, lines) }
       found.set(id, whole)
       await this.put(id, whole)
     }
@@ -55,16 +55,16 @@ export class NetworkRecords<T extends Saved> {
     await this.#store.put(id, record)
     // The changes are older than the new record. If the file stays, they do not fit to it and are skipped.
     await this.#drop(id)
-    this.#since.set(id, { count: 0, fd: null })
+    this.#journals.set(id, { count: 0, fd: null })
   }
 
   /** `record`: the network after the update, which is an incremental one. */
   async change(id: string, u: NetworkUpdate, record: T): Promise<void> {
-    const since = this.#since.get(id)
-    if (!since || since.count >= MOST_CHANGES) return this.put(id, record)
-    since.count++
-    since.fd ??= openSync(this.#file(id), 'a', 0o600)
-    await append(since.fd, `${JSON.stringify(u)}\n`)
+    const journal = this.#journals.get(id)
+    if (!journal || journal.count >= MAX_JOURNAL_ENTRIES) return this.put(id, record)
+    journal.count++
+    journal.fd ??= openSync(this.#file(id), 'a', 0o600)
+    await append(journal.fd, `${JSON.stringify(u)}\n`)
   }
 
   async delete(id: string): Promise<void> {
@@ -74,24 +74,24 @@ export class NetworkRecords<T extends Saved> {
 
   /** Closes all files. */
   close(): void {
-    for (const { fd } of this.#since.values()) if (fd !== null) closeSync(fd)
-    this.#since.clear()
+    for (const { fd } of this.#journals.values()) if (fd !== null) closeSync(fd)
+    this.#journals.clear()
   }
 
   async #drop(id: string): Promise<void> {
-    const fd = this.#since.get(id)?.fd
-    this.#since.delete(id)
+    const fd = this.#journals.get(id)?.fd
+    this.#journals.delete(id)
     if (fd != null) closeSync(fd)
     await rm(this.#file(id), { force: true })
   }
 
   #file(id: string): string {
-    return join(this.#changes, `${id}.jsonl`)
+    return join(this.#journalDir, `${id}.jsonl`)
   }
 }
 
 /** The state after the changes in such a file. `from` must not be used any more. */
-export function replayed(from: NetworkState, lines: string): NetworkState {
+export function replayJournal(from: NetworkState, lines: string): NetworkState {
   let state = from
   for (const line of lines.split('\n').slice(0, -1)) {
     const update = parsed(line)

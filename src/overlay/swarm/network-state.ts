@@ -4,8 +4,8 @@ import type { BalancedService } from '../balancer/container-table.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
 import { type NameTableBuilder, withStackNames } from '../dns/names.js'
 import { isV6 } from '../ipam/ip.js'
-import { type Touched, touched } from '../touched.js'
-import { Lookup } from './lookup.js'
+import { type ChangeScope, changeScope } from '../touched.js'
+import { InvertedIndex } from './lookup.js'
 import { subnetsOf } from './segments.js'
 
 /** Everything that this node knows of one cluster network. It is plain data, and is on disk in this form. */
@@ -44,24 +44,24 @@ const endpointNames = (e: NetworkEndpoint): string[] => [e.name, ...e.aliases, .
 const lower = (names: readonly string[]): string[] => names.map((n) => n.toLowerCase())
 
 /** Lookups by the tables of a state, which later states share. */
-const endpointLookups = new WeakMap<object, Lookup<NetworkEndpoint>>()
-const serviceLookups = new WeakMap<object, Lookup<NetworkServiceEntry>>()
+const endpointLookups = new WeakMap<object, InvertedIndex<NetworkEndpoint>>()
+const serviceLookups = new WeakMap<object, InvertedIndex<NetworkServiceEntry>>()
 
 /** Finds endpoints by names, addresses and the ids of their services. */
-function endpointLookup({ endpoints }: Pick<NetworkState, 'endpoints'>): Lookup<NetworkEndpoint> {
+function endpointLookup({ endpoints }: Pick<NetworkState, 'endpoints'>): InvertedIndex<NetworkEndpoint> {
   let lookup = endpointLookups.get(endpoints)
   if (!lookup) {
-    lookup = new Lookup(endpoints, (e) => [e.serviceId, ...addressesOf(e), ...lower(endpointNames(e))])
+    lookup = new InvertedIndex(endpoints, (e) => [e.serviceId, ...addressesOf(e), ...lower(endpointNames(e))])
     endpointLookups.set(endpoints, lookup)
   }
   return lookup
 }
 
 /** Finds services by names and virtual addresses. */
-function serviceLookup({ services }: Pick<NetworkState, 'services'>): Lookup<NetworkServiceEntry> {
+function serviceLookup({ services }: Pick<NetworkState, 'services'>): InvertedIndex<NetworkServiceEntry> {
   let lookup = serviceLookups.get(services)
   if (!lookup) {
-    lookup = new Lookup(services, (v) => [...lower(serviceNames(v)), ...virtualAddressesOf(v)])
+    lookup = new InvertedIndex(services, (v) => [...lower(serviceNames(v)), ...virtualAddressesOf(v)])
     serviceLookups.set(services, lookup)
   }
   return lookup
@@ -82,7 +82,7 @@ function addressesIn(s: NetworkState | null, among: ReadonlySet<string> | null):
 }
 
 /** What an update may have changed in a state. */
-export interface StateTouched extends Touched {
+export interface StateTouched extends ChangeScope {
   /** The ids of services. */
   readonly services: ReadonlySet<string>
 }
@@ -98,7 +98,7 @@ function touchedBy(old: NetworkState, u: NetworkUpdate): StateTouched {
   ])
   const entries = [...u.services, ...[...services].flatMap((id) => old.services[id] ?? [])]
   return {
-    ...touched(
+    ...changeScope(
       [...endpoints.flatMap(endpointNames), ...entries.flatMap(serviceNames)],
       [...endpoints.flatMap(addressesOf), ...entries.flatMap(virtualAddressesOf)],
     ),
@@ -120,8 +120,8 @@ export function advance(old: NetworkState | null, u: NetworkUpdate): UpdateResul
   const before = addressesIn(old, among)
   const { endpoints, services } = u.full ? { endpoints: {}, services: {} } : old!
   const state: NetworkState = { network, version: u.toVersion, endpoints, services }
-  exchange(endpoints, u.removedEndpoints, u.endpoints, (e) => e.id, u.full ? null : endpointLookup(state))
-  exchange(services, u.removedServices, u.services, (v) => v.serviceId, u.full ? null : serviceLookup(state))
+  applyChanges(endpoints, u.removedEndpoints, u.endpoints, (e) => e.id, u.full ? null : endpointLookup(state))
+  applyChanges(services, u.removedServices, u.services, (v) => v.serviceId, u.full ? null : serviceLookup(state))
   if (u.full) {
     // The lookup is made now, so that the first change need not wait for it.
     endpointLookup(state)
@@ -137,12 +137,12 @@ export function advance(old: NetworkState | null, u: NetworkUpdate): UpdateResul
   }
 }
 
-function exchange<T>(
+function applyChanges<T>(
   table: Record<string, T>,
   removed: readonly string[],
   put: readonly T[],
   idOf: (record: T) => string,
-  lookup: Lookup<T> | null,
+  lookup: InvertedIndex<T> | null,
 ): void {
   for (const id of removed) {
     lookup?.change(id, table[id], undefined)

@@ -11,7 +11,7 @@ import { type ForwardingPlan, type PlanEntry, planChanges, planOf } from './forw
 import type { Segment } from './segments.js'
 
 /** The settings of the VXLAN devices. If they change, the devices must be recreated. */
-export interface Wire {
+export interface VxlanConfig {
   readonly port: number
   /** The source of the packets; "" to let the route decide. */
   readonly local: string
@@ -22,7 +22,7 @@ export interface Wire {
 /** What the sandbox is made of. */
 export interface Layout {
   readonly segments: readonly Segment[]
-  readonly wire: Wire
+  readonly wire: VxlanConfig
   /** The largest packet of containers, and of what the bridge itself sends, in bytes. */
   readonly packetMtu: number
   /** The gateway's MAC address. With null, it is derived from the gateway's address, and so the same on every node. */
@@ -44,14 +44,14 @@ const NO_LAYOUT: Layout = {
 }
 
 /** The name of a VXLAN device after it was made in the host's namespace and before it was moved. */
-const unbornName = (ctx: OverlayContext, vni: number): string => `${ctx.options.instance}vx${vni}`
+const tempVxlanName = (ctx: OverlayContext, vni: number): string => `${ctx.options.instance}vx${vni}`
 
 /** Whether this is a device that a crash has left there. It would keep its VXLAN id in use. */
-export const isUnbornVxlan = (ctx: OverlayContext, name: string, kind: string): boolean =>
-  kind === 'vxlan' && name.startsWith(unbornName(ctx, 0).slice(0, -1))
+export const isTempVxlan = (ctx: OverlayContext, name: string, kind: string): boolean =>
+  kind === 'vxlan' && name.startsWith(tempVxlanName(ctx, 0).slice(0, -1))
 
 /** How many changes the addon gets at once. */
-const OPERATIONS_A_CALL = 500
+const OPERATIONS_PER_CALL = 500
 
 /**
  * One cluster network on this node. It has a namespace of its own with a bridge and a VXLAN device for each subnet. The
@@ -73,7 +73,7 @@ export class OverlaySandbox {
     try {
       if (!(await this.#exists())) {
         await this.ctx.native.netnsDelete(this.netns)
-        await this.ctx.native.netnsCreate(this.netns, this.#birthSysctls())
+        await this.ctx.native.netnsCreate(this.netns, this.#initialSysctls())
         this.#applied = new Map()
       }
       const there = new Set((await this.ctx.native.netLinks(this.netns)).map((l) => l.name))
@@ -105,7 +105,7 @@ export class OverlaySandbox {
   }
 
   /** Removes the VXLAN devices, so that their ids are free. Containers of this node still reach each other. */
-  cutOff(): Promise<void> {
+  removeVxlanDevices(): Promise<void> {
     return this.#remove((l) => l.kind === 'vxlan')
   }
 
@@ -153,7 +153,7 @@ export class OverlaySandbox {
   }
 
   /** Reattaches the host end of a container's veth pair to its bridge. */
-  async mend(segment: Segment, a: Attachment): Promise<void> {
+  async repairPort(segment: Segment, a: Attachment): Promise<void> {
     const tolerate = ['ENODEV'] // it disappeared with the container's end
     await this.ctx.native.netLink(this.netns, [
       { op: 'linkSet', name: a.hostLink, master: `br${segment.index}`, up: true, tolerate },
@@ -193,7 +193,7 @@ export class OverlaySandbox {
   #bridgeMac = (s: Segment): string => this.layout.bridgeMac ?? macOf(s.gateway)
 
   /** Whether this process knows what the kernel has, so that a part of the plan is enough. */
-  get isFollowed(): boolean {
+  get isSynced(): boolean {
     return this.#applied !== null
   }
 
@@ -201,7 +201,7 @@ export class OverlaySandbox {
    * Brings the kernel's entries in line with the plan. `between` runs when the new ones exist and the old ones still
    * do. `part`: the keys of the only entries that may differ; the plan then needs to contain no others.
    */
-  async follow(plan: ForwardingPlan, between: () => Promise<void>, part?: readonly string[]): Promise<void> {
+  async syncForwarding(plan: ForwardingPlan, between: () => Promise<void>, part?: readonly string[]): Promise<void> {
     const present = this.#applied ?? new Map(await this.read())
     const keys = part && new Set([...part, ...plan.keys()])
     const from = keys ? new Map([...keys].flatMap((k) => (present.has(k) ? [[k, present.get(k)!]] : []))) : present
@@ -217,8 +217,8 @@ export class OverlaySandbox {
 
   /** Applies the changes in pieces, so that a long list does not block the event loop. */
   async #run(operations: readonly LinkOperation[]): Promise<void> {
-    for (let i = 0; i < operations.length; i += OPERATIONS_A_CALL)
-      await this.ctx.native.netLink(this.netns, operations.slice(i, i + OPERATIONS_A_CALL))
+    for (let i = 0; i < operations.length; i += OPERATIONS_PER_CALL)
+      await this.ctx.native.netLink(this.netns, operations.slice(i, i + OPERATIONS_PER_CALL))
   }
 
   async #exists(): Promise<boolean> {
@@ -269,15 +269,15 @@ export class OverlaySandbox {
     ])
     if (there.has(vxlan) && !fresh)
       return this.ctx.native.netLink(this.netns, [{ op: 'linkSet', name: vxlan, master: bridge, up: true }])
-    const born = unbornName(this.ctx, s.vni)
+    const tempName = tempVxlanName(this.ctx, s.vni)
     if (there.has(vxlan))
       await this.ctx.native.netLink(this.netns, [{ op: 'linkDel', name: vxlan, tolerate: ['ENODEV'] }])
     this.#applied = null
     await this.ctx.native.netLink(null, [
-      { op: 'linkDel', name: born, tolerate: ['ENODEV'] }, // left by a crash between making and moving
+      { op: 'linkDel', name: tempName, tolerate: ['ENODEV'] }, // left by a crash between making and moving
       {
         op: 'linkAdd',
-        name: born,
+        name: tempName,
         kind: 'vxlan',
         vni: s.vni,
         port,
@@ -286,8 +286,8 @@ export class OverlaySandbox {
         proxy: true,
         udpChecksum: true,
       },
-      { op: 'linkSet', name: born, alias: linkAlias(this.ctx, `vx:${s.vni}`) },
-      { op: 'linkSet', name: born, netns: this.netns, rename: vxlan },
+      { op: 'linkSet', name: tempName, alias: linkAlias(this.ctx, `vx:${s.vni}`) },
+      { op: 'linkSet', name: tempName, netns: this.netns, rename: vxlan },
     ])
     // Neighbours can be added only if the device has IPv6. It gets no address, and sends nothing by itself.
     if (ipv6 && this.ctx.kernelIpv6) {
@@ -302,7 +302,7 @@ export class OverlaySandbox {
     ])
   }
 
-  #birthSysctls(): Record<string, string> {
+  #initialSysctls(): Record<string, string> {
     const bridged = existsSync('/proc/sys/net/bridge')
     return {
       // Bridged frames must not pass rules that are meant for the host, whatever new namespaces inherit.

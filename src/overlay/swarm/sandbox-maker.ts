@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import type { OverlayContext } from '../context.js'
 import { TUNNEL_OVERHEAD } from '../encryption/keys.js'
 import type { Tunnels } from '../encryption/tunnels.js'
-import { gateways, INGRESS_GATEWAYS, NONE_SECURED } from '../ingress/ingress-plan.js'
+import { gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } from '../ingress/ingress-plan.js'
 import type { IngressMesh } from '../ingress/mesh.js'
 import { isV6 } from '../ipam/ip.js'
 import type { Entry } from './entry.js'
@@ -10,9 +10,9 @@ import type { Membership } from './membership.js'
 import { isEncrypted, isNodeLocal } from './network-state.js'
 import { OverlaySandbox } from './overlay-sandbox.js'
 import { segmentsOf } from './segments.js'
-import { sameWire, underlayMtu, wireOf } from './underlay.js'
+import { sameVxlanConfig, underlayMtu, vxlanConfigOf } from './underlay.js'
 
-export interface SandboxMakerModules {
+export interface SandboxProvisionerModules {
   readonly membership: Membership
   readonly tunnels: Tunnels
   readonly mesh: IngressMesh
@@ -22,12 +22,12 @@ export interface SandboxMakerModules {
 }
 
 /** Creates the namespaces of the cluster's networks, and the routing mesh or WireGuard tunnels that they need. */
-export class SandboxMaker {
+export class SandboxProvisioner {
   readonly gateways = gateways(INGRESS_GATEWAYS)
 
   constructor(
     private readonly ctx: OverlayContext,
-    private readonly deps: SandboxMakerModules,
+    private readonly deps: SandboxProvisionerModules,
   ) {}
 
   path(networkId: string): string {
@@ -35,7 +35,7 @@ export class SandboxMaker {
   }
 
   /** What there is of the network in the kernel, whether this process has made it or not. */
-  of({ sandbox, state, record }: Entry): OverlaySandbox {
+  sandboxOf({ sandbox, state, record }: Entry): OverlaySandbox {
     return sandbox ?? new OverlaySandbox(this.ctx, this.path(state.network.id), record.name)
   }
 
@@ -48,11 +48,11 @@ export class SandboxMaker {
     // The mesh needs this node's ingress index, which the managers send with the members.
     if (ingress && index === 0) return
     const mac = ingress ? this.gateways.macOf(index) : null
-    if (isEncrypted(e.state.network)) await this.secure()
-    const { wire, packetMtu } = await wireOf(this.ctx.native, e.record, membership.underlay)
+    if (isEncrypted(e.state.network)) await this.syncEncryption()
+    const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay)
     const made = e.sandbox?.layout
-    if (!e.sandbox || !made || !sameWire(made.wire, wire) || made.bridgeMac !== mac) {
-      const fresh = e.wire !== null && !sameWire(e.wire, wire)
+    if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac) {
+      const fresh = e.wire !== null && !sameVxlanConfig(e.wire, wire)
       const sandbox = new OverlaySandbox(this.ctx, this.path(id), name, {
         segments: segmentsOf(e.state.network),
         wire,
@@ -67,25 +67,25 @@ export class SandboxMaker {
       e.wire = wire
       await this.deps.save(e)
     }
-    if (ingress) await mesh.followNodes(e.sandbox, membership.members, nodeId, this.gateways)
+    if (ingress) await mesh.updateNodes(e.sandbox, membership.members, nodeId, this.gateways)
   }
 
-  get hasSecret(): boolean {
-    return this.#secret().length > 0
+  get hasEncryptedNetworks(): boolean {
+    return this.#encryptedNetworks().length > 0
   }
 
   /** To be called when encrypted networks were added or removed. Blocks clear text first, then sets up the tunnels. */
-  async secure(): Promise<void> {
+  async syncEncryption(): Promise<void> {
     const { membership, mesh, tunnels } = this.deps
-    const vnis = this.#secret().flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
-    await mesh.secure(vnis.length > 0 ? { links: tunnels.links(), vnis } : NONE_SECURED)
+    const vnis = this.#encryptedNetworks().flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
+    await mesh.secure(vnis.length > 0 ? { links: tunnels.links(), vnis } : NO_ENCRYPTION)
     if (vnis.length === 0) return tunnels.remove()
     const { members, self, underlay } = membership
     const mtu = (await underlayMtu(this.ctx.native, self!.dataPathAddress)) - TUNNEL_OVERHEAD
     await tunnels.ensure({ ...self!, members, dataPathPort: underlay.port, mtu })
   }
 
-  #secret(): Entry[] {
+  #encryptedNetworks(): Entry[] {
     return this.deps.entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
   }
 }

@@ -4,7 +4,7 @@ import { type Slot, TUNNEL_OVERHEAD, tunnelAddress } from '../encryption/keys.js
 import type { NetNative } from '../native.js'
 import { overlayMtus } from './mtu.js'
 import { ENCRYPTED } from './network-state.js'
-import type { Wire } from './overlay-sandbox.js'
+import type { VxlanConfig } from './overlay-sandbox.js'
 
 type Listings = Pick<NetNative, 'netAddresses' | 'netLinks'>
 
@@ -15,23 +15,23 @@ export async function underlayMtu(native: Listings, address: string): Promise<nu
 }
 
 /** What a network's VXLAN devices are made with, and the largest packet of its containers. */
-export async function wireOf(
+export async function vxlanConfigOf(
   native: Listings,
   n: NetworkRecord,
   self: { readonly address: string; readonly port: number },
-): Promise<{ readonly wire: Wire; readonly packetMtu: number }> {
-  const isSecret = n.options[ENCRYPTED] !== undefined
+): Promise<{ readonly wire: VxlanConfig; readonly packetMtu: number }> {
+  const usesEncryption = n.options[ENCRYPTED] !== undefined
   const { devices, containers } = overlayMtus(
     n,
     await underlayMtu(native, self.address),
-    isSecret ? TUNNEL_OVERHEAD : 0,
+    usesEncryption ? TUNNEL_OVERHEAD : 0,
   )
   // Through a tunnel, the source is the tunnel's own address.
-  return { wire: { port: self.port, local: isSecret ? '' : self.address, mtu: devices }, packetMtu: containers }
+  return { wire: { port: self.port, local: usesEncryption ? '' : self.address, mtu: devices }, packetMtu: containers }
 }
 
 /** Whether devices that were made with one can serve for the other. */
-export const sameWire = (a: Wire, b: Wire): boolean => a.port === b.port && a.local === b.local && a.mtu === b.mtu
+export const sameVxlanConfig = (a: VxlanConfig, b: VxlanConfig): boolean => a.port === b.port && a.local === b.local && a.mtu === b.mtu
 
 /**
  * The node with the address of its tunnel in place of its data path address. A node without a tunnel is not reached.

@@ -34,7 +34,7 @@ import {
 } from './records.js'
 import { Sealer } from './seal.js'
 import { readSnapshot, type SnapshotDigest, SnapshotWriter, snapshotName } from './snapshot-file.js'
-import { type LogKept, Tail } from './tail.js'
+import { type LogRetention, Tail } from './tail.js'
 
 /** What a new log begins with. */
 export interface LogInit {
@@ -94,7 +94,7 @@ export class DurableLog implements StorageReader {
   /** The snapshot files that are being sent, by name. */
   readonly #pinned = new Map<string, { readonly index: number; readers: number }>()
   /** The size of the entries that are kept although the current snapshot contains them. */
-  #keptBytes = 0
+  #retainedBytes = 0
 
   private constructor(
     private readonly options: LogOptions & { readonly randomBytes: (length: number) => Uint8Array },
@@ -105,7 +105,7 @@ export class DurableLog implements StorageReader {
     private head: Head,
     private readonly tail: Tail,
   ) {
-    this.#keptBytes = tail.bytes - tail.bytesAfter(pointer.index)
+    this.#retainedBytes = tail.bytes - tail.bytesAfter(pointer.index)
   }
 
   /**
@@ -130,7 +130,7 @@ export class DurableLog implements StorageReader {
     const epoch = await openEpoch(options, key)
     try {
       const log = await DurableLog.#load(options, epoch)
-      await log.#removeStrays(true)
+      await log.#removeStaleSnapshots(true)
       return log
     } catch (e) {
       await closeEpoch(epoch)
@@ -225,7 +225,7 @@ export class DurableLog implements StorageReader {
   }
   /** Bytes of entries that the current snapshot does not contain. */
   get bytesSinceSnapshot(): number {
-    return this.tail.bytes - this.#keptBytes
+    return this.tail.bytes - this.#retainedBytes
   }
   get failure(): ShoalError | null {
     return this.#failure
@@ -307,7 +307,7 @@ export class DurableLog implements StorageReader {
     meta: SnapshotMeta,
     membership: Membership,
     pieces: Iterable<Uint8Array>,
-    keep: LogKept & { readonly bytesWhileSent: number },
+    keep: LogRetention & { readonly bytesWhileSent: number },
   ): Promise<void> {
     const writer = await this.createSnapshot(meta.term, meta.index)
     try {
@@ -319,10 +319,10 @@ export class DurableLog implements StorageReader {
     }
     await this.#exclusive(async () => {
       if (writer.epoch !== this.epoch.key.epoch || meta.index <= this.pointer.index) return
-      let cut = this.tail.cutBehind(meta.index, keep)
+      let cut = this.tail.compactionIndex(meta.index, keep)
       if (this.tail.bytes <= keep.bytesWhileSent) for (const p of this.#pinned.values()) cut = Math.min(cut, p.index)
       cut = Math.max(cut, this.tail.compactedIndex)
-      await this.#point(meta, membership, writer.digest(), cut)
+      await this.#setSnapshotPointer(meta, membership, writer.digest(), cut)
     })
   }
 
@@ -380,12 +380,12 @@ export class DurableLog implements StorageReader {
       })
       this.pointer = pointer
       this.tail.reset(meta.index, meta.term, anchor)
-      this.#keptBytes = 0
-      await this.#removeStrays()
+      this.#retainedBytes = 0
+      await this.#removeStaleSnapshots()
     })
   }
 
-  async #point(meta: SnapshotMeta, membership: Membership, digest: SnapshotDigest, cut: number): Promise<void> {
+  async #setSnapshotPointer(meta: SnapshotMeta, membership: Membership, digest: SnapshotDigest, cut: number): Promise<void> {
     const pointer: Pointer = {
       ...meta,
       membership,
@@ -403,7 +403,7 @@ export class DurableLog implements StorageReader {
     })
     this.pointer = pointer
     this.tail.compact(cut)
-    this.#keptBytes = this.tail.bytes - this.tail.bytesAfter(meta.index)
+    this.#retainedBytes = this.tail.bytes - this.tail.bytesAfter(meta.index)
     const { store } = this.epoch
     // This runs in the background. A crash leaves records that the next start ignores. The next compaction deletes them,
     // since it begins at the first place of the log.
@@ -412,14 +412,14 @@ export class DurableLog implements StorageReader {
       .catch((e) => {
         this.options.logger.warn('failed to delete old raft entries, retrying at the next compaction', { error: String(e) })
       })
-    await this.#removeStrays()
+    await this.#removeStaleSnapshots()
   }
 
   /**
    * Removes the snapshot files of earlier compactions and interrupted transfers. Whoever reads one has it open, and can
    * finish.
    */
-  async #removeStrays(newerToo = false): Promise<void> {
+  async #removeStaleSnapshots(newerToo = false): Promise<void> {
     const { snapshots } = this.epoch
     const { term, index } = this.pointer
     for (const name of await this.options.disk.list(snapshots)) {
@@ -558,9 +558,9 @@ export class DurableLog implements StorageReader {
                 {},
                 { cause: e },
               )
-        const told = e instanceof Error && e.name === 'InvariantError' ? e : this.#failure
-        this.options.failed?.(told)
-        throw told
+        const reported = e instanceof Error && e.name === 'InvariantError' ? e : this.#failure
+        this.options.failed?.(reported)
+        throw reported
       }
     }
     if (this.#closed) return Promise.reject(unavailable('logClosed', `the raft log in ${this.options.dir} is closed`))

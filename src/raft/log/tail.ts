@@ -3,7 +3,7 @@ import type { Entry, StorageFault } from '../core/index.js'
 import { entrySize } from '../core/index.js'
 
 /** How much of the log stays behind a snapshot, for followers that are a little behind. Both limits apply. */
-export interface LogKept {
+export interface LogRetention {
   readonly entries: number
   readonly bytes: number
 }
@@ -45,7 +45,7 @@ export class Tail {
   }
 
   /** Where a compaction at `index` may cut, so that no more than `keep` stays before `index`. */
-  cutBehind(index: number, keep: LogKept): number {
+  compactionIndex(index: number, keep: LogRetention): number {
     let cut = Math.min(index, this.lastIndex)
     for (let bytes = 0; cut > this.compactedIndex && index - cut < keep.entries; cut--) {
       bytes += this.entry(cut).data.length

@@ -208,11 +208,11 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
   return {
     transport: (self, inbox) => {
       if (live !== null) throw new Error('a raft transport is already open in this process')
-      const made = new LiveTransport(options, self, inbox, () => {
-        if (live === made) live = null
+      const transport = new LiveTransport(options, self, inbox, () => {
+        if (live === transport) live = null
       })
-      live = made
-      return made
+      live = transport
+      return transport
     },
     attach: (n) => {
       node = n
@@ -392,13 +392,13 @@ class LiveTransport implements RaftTransport {
   }
 
   /** Whether the certificate's node may send messages with this id. */
-  #vouch(from: RaftId, caller: Caller): boolean {
+  #ownsRaftId(from: RaftId, caller: Caller): boolean {
     const member = this.#members.get(from) ?? this.#introduced.get(from)
     return member !== undefined && member.nodeId === caller.nodeId
   }
 
   /** Notes the sender of a new stream, whose node id is that of its certificate. */
-  #hearOf(sender: RaftMember): void {
+  #registerSender(sender: RaftMember): void {
     const { raftId, nodeId, address } = sender
     const member = this.#members.get(raftId)
     if (member === undefined) this.#introduced.set(raftId, sender)
@@ -421,11 +421,11 @@ class LiveTransport implements RaftTransport {
     if (frame.sender !== null) {
       if (frame.sender.nodeId !== caller.nodeId)
         throw forbidden('foreignNode', `node ${caller.nodeId} sends as node ${frame.sender.nodeId}`)
-      this.#hearOf(frame.sender)
+      this.#registerSender(frame.sender)
     }
     const messages: Message[] = []
     for (const wire of frame.messages) {
-      if (!this.#vouch(wire.from, caller))
+      if (!this.#ownsRaftId(wire.from, caller))
         throw forbidden(
           'foreignMember',
           `node ${caller.nodeId} sends as raft member ${wire.from}, which is not its own`,
@@ -438,7 +438,7 @@ class LiveTransport implements RaftTransport {
       messages.push(m)
     }
     if (messages.length > 0) {
-      this.#peers.get(messages[0]!.from)?.heard()
+      this.#peers.get(messages[0]!.from)?.markActive()
       this.inbox.receive(messages)
     }
     return 'taken'

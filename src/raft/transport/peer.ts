@@ -6,7 +6,7 @@ import type { Logger } from '../../common/log.js'
 import type { Message } from '../core/index.js'
 import {
   COMMIT_HOLD_MS,
-  FRAME_BYTES_WANTED,
+  FRAME_BYTES_TARGET,
   FRAME_MESSAGES_MAX,
   HEALTH_DEADLINE_MS,
   HEALTH_INTERVAL_MS,
@@ -48,7 +48,7 @@ export class Peer {
   /** Whether frames were passed to gRPC that it has not sent yet. */
   #writing = false
   #writingSince = 0
-  #named = false
+  #sentIdentity = false
   readonly #urgent: Queue = { messages: [], bytes: 0 }
   readonly #bulk: Queue = { messages: [], bytes: 0 }
   /** The last append without entries. It waits until one with entries makes it needless, or until its time is up. */
@@ -124,7 +124,7 @@ export class Peer {
   }
 
   /** To be called when something has arrived from this member. */
-  heard(): void {
+  markActive(): void {
     this.#lastOkAt = this.modules.clock.monotonic()
     this.#failed = false
   }
@@ -139,7 +139,7 @@ export class Peer {
     this.#closed = true
     this.#watch.cancel()
     this.#retry?.cancel()
-    this.#hangUp()
+    this.#disconnect()
   }
 
   #open(): void {
@@ -156,14 +156,14 @@ export class Peer {
       this.#lost(error?.message ?? 'the receiver ended the stream')
     })
     this.#stream = stream
-    this.#named = false
+    this.#sentIdentity = false
     this.#writing = false
     // The callback above gets errors as well. Without a listener they would end the process.
     stream.on('error', () => {})
     stream.on('metadata', () => {
       if (this.#stream !== stream) return
       this.#accepted = true
-      this.heard()
+      this.markActive()
     })
     stream.on('drain', () => this.#flush())
     this.#flush()
@@ -174,9 +174,9 @@ export class Peer {
     if (stream === null || this.#writing) return
     const messages = this.#take()
     // The first frame identifies this member, even without messages. So an idle follower learns that it was removed.
-    if (messages.length === 0 && this.#named) return
-    const frame: RaftFrame = { messages, sender: this.#named ? null : this.modules.self() }
-    this.#named = true
+    if (messages.length === 0 && this.#sentIdentity) return
+    const frame: RaftFrame = { messages, sender: this.#sentIdentity ? null : this.modules.self() }
+    this.#sentIdentity = true
     this.#writing = true
     this.#writingSince = this.modules.clock.monotonic()
     stream.write(frame, (error?: Error | null) => {
@@ -195,7 +195,7 @@ export class Peer {
     let bytes = 0
     for (const queue of [this.#urgent, this.#bulk]) {
       let n = 0
-      while (n < queue.messages.length && frame.length < FRAME_MESSAGES_MAX && bytes < FRAME_BYTES_WANTED) {
+      while (n < queue.messages.length && frame.length < FRAME_MESSAGES_MAX && bytes < FRAME_BYTES_TARGET) {
         const m = queue.messages[n++]!
         const size = messageBytes(m)
         queue.bytes -= size
@@ -208,7 +208,7 @@ export class Peer {
   }
 
   #lost(why: string): void {
-    this.#hangUp()
+    this.#disconnect()
     if (this.#closed) return
     if (!this.#failed)
       this.modules.logger.info('lost connection to raft member', {
@@ -225,11 +225,11 @@ export class Peer {
 
   #redial(): void {
     this.#retry?.cancel()
-    this.#hangUp()
+    this.#disconnect()
     this.#open()
   }
 
-  #hangUp(): void {
+  #disconnect(): void {
     const stream = this.#stream
     this.#stream = null
     this.#accepted = false
@@ -265,7 +265,7 @@ export class Peer {
     callUnary(client, Raft.Health, Empty.create(), { deadlineMs: HEALTH_DEADLINE_MS }).then(
       () => {
         this.#healthRunning = false
-        if (client === this.#client) this.heard()
+        if (client === this.#client) this.markActive()
       },
       () => {
         // The next check, or the end of the stream, will tell more. For now the member counts as unreachable.

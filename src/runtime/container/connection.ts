@@ -41,7 +41,7 @@ export interface ShimEvent {
 }
 
 interface Pending {
-  resolve(answer: Record<string, unknown>): void
+  resolve(response: Record<string, unknown>): void
   reject(error: ShoalError): void
 }
 
@@ -138,9 +138,9 @@ export class ShimConnection {
         )
       })
       this.#pending.set(id, {
-        resolve: (answer) => {
+        resolve: (response) => {
           timer.cancel()
-          resolve(answer)
+          resolve(response)
         },
         reject: (error) => {
           timer.cancel()

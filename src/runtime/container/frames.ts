@@ -39,21 +39,21 @@ export class FrameError extends Error {
 
 /** Cuts a byte stream into frames. Whole frames inside one chunk are not copied. */
 export class FrameReader {
-  #held: Buffer[] = []
-  #heldBytes = 0
+  #buffered: Buffer[] = []
+  #bufferedBytes = 0
   /** How many bytes are needed before the next frame can be returned. */
   #needed = HEADER_BYTES;
 
   /** Frames completed by this chunk, in order. @throws FrameError on an unknown type or a payload that is too long. */
   *push(chunk: Buffer): Generator<Frame> {
     let bytes = chunk
-    if (this.#heldBytes > 0) {
-      this.#held.push(chunk)
-      this.#heldBytes += chunk.length
-      if (this.#heldBytes < this.#needed) return
-      bytes = Buffer.concat(this.#held, this.#heldBytes)
-      this.#held = []
-      this.#heldBytes = 0
+    if (this.#bufferedBytes > 0) {
+      this.#buffered.push(chunk)
+      this.#bufferedBytes += chunk.length
+      if (this.#bufferedBytes < this.#needed) return
+      bytes = Buffer.concat(this.#buffered, this.#bufferedBytes)
+      this.#buffered = []
+      this.#bufferedBytes = 0
     }
     let at = 0
     this.#needed = HEADER_BYTES
@@ -73,8 +73,8 @@ export class FrameReader {
     }
     if (at < bytes.length) {
       const rest = bytes.subarray(at)
-      this.#held = [rest]
-      this.#heldBytes = rest.length
+      this.#buffered = [rest]
+      this.#bufferedBytes = rest.length
     }
   }
 }

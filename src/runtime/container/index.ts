@@ -25,7 +25,7 @@ export {
   slicePath,
   systemdRoot,
 } from './cgroup.js'
-export { endShims } from './end-shims.js'
+export { stopShims } from './end-shims.js'
 export type { ContainerRuntimeModules, ContainerRuntimeOptions, DataRootName, ProcessCalls } from './options.js'
 export { type RunDirOwner, runDirOwners } from './run-dir.js'
 
@@ -67,10 +67,10 @@ class ShimRuntime implements ContainerRuntime {
       } finally {
         closeSync(logFd)
       }
-      const pid = await this.#untilCreated(launch.id, status, dir)
+      const pid = await this.#waitUntilCreated(launch.id, status, dir)
       const connection = await ShimConnection.connect(dir.socket, this.modules.clock, launch.id)
       // These are answered in order, before `start` is, so there is no need to wait for them here.
-      const greeted = Promise.all([connection.request('hello', { version: 1 }), connection.request('subscribe')])
+      const handshake = Promise.all([connection.request('hello', { version: 1 }), connection.request('subscribe')])
       const live = new ShimContainer(
         this.modules,
         dir,
@@ -83,12 +83,12 @@ class ShimRuntime implements ContainerRuntime {
           isPaused: false,
         },
         connection,
-        greeted,
+        handshake,
       )
       this.#remember(live)
       return live
     } catch (caught) {
-      if (shim?.ticks != null) await this.#endShim(shim.pid, shim.ticks)
+      if (shim?.ticks != null) await this.#killShim(shim.pid, shim.ticks)
       else if (shim) await this.modules.native.pidfdWait(shim.pid, 0).catch(() => {}) // reaps one that has ended
       await destroyCgroup(this.modules.clock, launch.cgroup, DELETE_TIMEOUT_MS)
       await dir.remove()
@@ -107,7 +107,7 @@ class ShimRuntime implements ContainerRuntime {
     if (await isAlive(state.shimPid, state.shimStartTicks)) {
       try {
         const connection = await ShimConnection.connect(dir.socket, this.modules.clock, id)
-        const [greeting] = await Promise.all([
+        const [hello] = await Promise.all([
           connection.request('hello', { version: 1 }),
           connection.request('subscribe'),
         ])
@@ -115,7 +115,7 @@ class ShimRuntime implements ContainerRuntime {
           this.modules,
           dir,
           // Somebody may have frozen or thawed the container meanwhile, so the kernel's answer counts.
-          { ...state, cgroup: state.cgroupPath, isPaused: greeting['status'] === 'paused' },
+          { ...state, cgroup: state.cgroupPath, isPaused: hello['status'] === 'paused' },
           connection,
         )
         this.#remember(live)
@@ -124,7 +124,7 @@ class ShimRuntime implements ContainerRuntime {
         // The container was just ending. If it lives on and still refuses the connection, it cannot be used.
         if (!(caught instanceof ShoalError)) throw caught
         this.modules.logger.warn('shim is not responding; killing it', { containerId: id, error: caught.message })
-        await this.#endShim(state.shimPid, state.shimStartTicks)
+        await this.#killShim(state.shimPid, state.shimStartTicks)
       }
     }
     const late = await dir.exit()
@@ -141,18 +141,18 @@ class ShimRuntime implements ContainerRuntime {
       // After the container's exit, the shim ends by itself. This only hurries one that still has a process.
       const gone = live.shimGone
       await Promise.race([live.exited, live.requestDelete()])
-      if (!(await this.#within(gone, DELETE_TIMEOUT_MS))) await this.#endShim(live.shimPid, live.shimStartTicks)
+      if (!(await this.#within(gone, DELETE_TIMEOUT_MS))) await this.#killShim(live.shimPid, live.shimStartTicks)
       // This reads exit.json, so it has to be done before the directory is removed.
       await live.exited
       this.#live.delete(id)
     } else if (state) {
       if (await isAlive(state.shimPid, state.shimStartTicks))
-        await this.#deleteByOrder(dir, state.shimPid, state.shimStartTicks)
+        await this.#requestDelete(dir, state.shimPid, state.shimStartTicks)
       if (await isAlive(state.pid, state.startTicks)) sendSignal(state.pid, 9)
     } else if (shimJson) {
       for (const pid of await findByLastArgument(dir.path)) {
         const ticks = await startTicksOf(pid)
-        if (ticks !== null) await this.#endShim(pid, ticks)
+        if (ticks !== null) await this.#killShim(pid, ticks)
       }
     }
     const cgroup = live?.cgroup ?? state?.cgroupPath ?? shimJson?.cgroup
@@ -173,7 +173,7 @@ class ShimRuntime implements ContainerRuntime {
     this.#live.set(live.id, live)
   }
 
-  async #deleteByOrder(dir: RunDir, shimPid: number, ticks: number): Promise<void> {
+  async #requestDelete(dir: RunDir, shimPid: number, ticks: number): Promise<void> {
     try {
       const connection = await ShimConnection.connect(dir.socket, this.modules.clock, dir.id)
       try {
@@ -188,10 +188,10 @@ class ShimRuntime implements ContainerRuntime {
       })
     }
     if (!(await this.#within(this.modules.native.pidfdWait(shimPid, ticks), DELETE_TIMEOUT_MS)))
-      await this.#endShim(shimPid, ticks)
+      await this.#killShim(shimPid, ticks)
   }
 
-  async #endShim(pid: number, ticks: number): Promise<void> {
+  async #killShim(pid: number, ticks: number): Promise<void> {
     if (await isAlive(pid, ticks)) sendSignal(pid, 9)
     await this.modules.native.pidfdWait(pid, ticks).catch((caught: NodeJS.ErrnoException) => {
       if (caught.code !== 'ESRCH') throw caught // ESRCH: gone already
@@ -219,7 +219,7 @@ class ShimRuntime implements ContainerRuntime {
     }
   }
 
-  async #untilCreated(id: string, status: StatusPipe, dir: RunDir): Promise<number> {
+  async #waitUntilCreated(id: string, status: StatusPipe, dir: RunDir): Promise<number> {
     const timer = this.modules.clock.after(CREATE_TIMEOUT_MS, () =>
       status.fail(
         unavailable('shimTimeout', `create container ${id}: shim did not respond within ${CREATE_TIMEOUT_MS} ms`),
@@ -234,8 +234,8 @@ class ShimRuntime implements ContainerRuntime {
       timer.cancel()
       status.close()
     }
-    const said = await dir.readLog()
-    throw internal('shimDied', `create container ${id}: shim exited without a response${said ? `: ${said}` : ''}`, {
+    const shimLog = await dir.readLog()
+    throw internal('shimDied', `create container ${id}: shim exited without a response${shimLog ? `: ${shimLog}` : ''}`, {
       id,
     })
   }

@@ -44,7 +44,7 @@ export class ShimContainer implements LiveContainer {
   #startedAtMs: number
   #isPaused: boolean
   #resolveExit!: (record: ExitRecord) => void
-  #hasEnded = false
+  #hasExited = false
   /** Pending while the container is frozen; execs wait for it. */
   #thawed: Promise<void> = Promise.resolve()
   #thaw: () => void = () => {}
@@ -58,9 +58,9 @@ export class ShimContainer implements LiveContainer {
     private readonly identity: Identity,
     private connection: ShimConnection,
     /** Resolves when the events are subscribed to. The start waits for it. */
-    private readonly greeted: Promise<unknown> = Promise.resolve(),
+    private readonly handshake: Promise<unknown> = Promise.resolve(),
   ) {
-    greeted.catch(() => {}) // the start, or the end of the connection, reports it
+    handshake.catch(() => {}) // the start, or the end of the connection, reports it
     this.id = dir.id
     this.pid = identity.pid
     this.cgroup = identity.cgroup
@@ -91,10 +91,10 @@ export class ShimContainer implements LiveContainer {
   }
 
   async start(): Promise<void> {
-    const [answer] = await Promise.all([this.connection.request('start', {}, SLOW_REQUEST_TIMEOUT_MS), this.greeted])
+    const [response] = await Promise.all([this.connection.request('start', {}, SLOW_REQUEST_TIMEOUT_MS), this.handshake])
     // The shim's own time is used, since a daemon that adopts the container will read that one too.
     this.#startedAtMs =
-      Number(answer.startedAtMs ?? 0) || (await this.dir.state())?.startedAtMs || this.modules.clock.now()
+      Number(response.startedAtMs ?? 0) || (await this.dir.state())?.startedAtMs || this.modules.clock.now()
   }
 
   async attach(request: AttachRequest): Promise<AttachedStreams> {
@@ -116,18 +116,18 @@ export class ShimContainer implements LiveContainer {
     let pid: number
     try {
       await this.#thawed
-      const answer = await this.connection.request(
+      const response = await this.connection.request(
         'exec',
         { exec: spec.id, process: spec.process, tty: spec.tty, stdin: spec.stdin },
         SLOW_REQUEST_TIMEOUT_MS,
       )
-      pid = Number(answer.pid)
+      pid = Number(response.pid)
     } catch (caught) {
       this.#execExits.delete(spec.id)
       dropSpare()
       throw caught
     }
-    if (this.#hasEnded) this.#endExecs()
+    if (this.#hasExited) this.#endExecs()
     return {
       pid,
       exited,
@@ -239,7 +239,7 @@ export class ShimContainer implements LiveContainer {
   }
 
   async #onDisconnect(): Promise<void> {
-    if (this.#hasEnded) return
+    if (this.#hasExited) return
     const { clock, logger } = this.modules
     for (let attempt = 0; attempt < RECONNECT_ATTEMPTS; attempt++) {
       if (!(await isAlive(this.identity.shimPid, this.identity.shimStartTicks))) break
@@ -248,7 +248,7 @@ export class ShimContainer implements LiveContainer {
       try {
         const connection = await this.#openConnection()
         await connection.request('subscribe')
-        if (this.#hasEnded) return connection.close()
+        if (this.#hasExited) return connection.close()
         this.connection = connection
         this.#listen(connection)
         return
@@ -285,8 +285,8 @@ export class ShimContainer implements LiveContainer {
   }
 
   #end(record: ExitRecord): void {
-    if (this.#hasEnded) return
-    this.#hasEnded = true
+    if (this.#hasExited) return
+    this.#hasExited = true
     this.#thaw()
     this.#endExecs()
     this.#ended.emit()

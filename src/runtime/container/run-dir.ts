@@ -1,7 +1,7 @@
 import { mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { readdir, readFile, rm, rmdir, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { conflict, type UserMaps, withMaker } from '../../common/index.js'
+import { conflict, type UserMaps, withMounter } from '../../common/index.js'
 import type { ExitRecord, LaunchSpec } from '../contract.js'
 import type { DataRootName } from './options.js'
 import { isAlive } from './processes.js'
@@ -19,7 +19,7 @@ export interface ShimState {
 }
 
 /** The part of shim.json that the daemon reads again. */
-interface ShimDocument {
+interface ShimConfig {
   readonly cgroup: string
   readonly rootfs: { readonly upper: string } | null
   readonly log: { readonly path: string | null } | null
@@ -60,7 +60,7 @@ export class RunDir {
       } else throw caught
     }
     this.#put('config.json', JSON.stringify(launch.spec))
-    this.#put('shim.json', JSON.stringify(shimDocument(launch, dataRoot)))
+    this.#put('shim.json', JSON.stringify(shimConfig(launch, dataRoot)))
     if (launch.seccomp) this.#put('seccomp.bpf', launch.seccomp)
   }
 
@@ -97,8 +97,8 @@ export class RunDir {
     return this.#json<ExitRecord>('exit.json')
   }
 
-  shimJson(): Promise<ShimDocument | null> {
-    return this.#json<ShimDocument>('shim.json')
+  shimJson(): Promise<ShimConfig | null> {
+    return this.#json<ShimConfig>('shim.json')
   }
 
   /** The first process of a container that was started and has not ended; null otherwise. */
@@ -180,7 +180,7 @@ export async function runDirOwners(execRoot: string): Promise<readonly RunDirOwn
 }
 
 /** Older run directories do not name their data root. It then follows from the paths of the container's files. */
-function dataRootOf({ dataRoot, rootfs, log }: ShimDocument): DataRootName | null {
+function dataRootOf({ dataRoot, rootfs, log }: ShimConfig): DataRootName | null {
   if (dataRoot) return dataRoot
   const path = /^(.+?)\/(?:image\/containers|docker\/containers|containers|plugins)\/[0-9a-f]{64}\//.exec(
     rootfs?.upper ?? log?.path ?? '',
@@ -191,7 +191,7 @@ function dataRootOf({ dataRoot, rootfs, log }: ShimDocument): DataRootName | nul
 /** The part of shim.json that the OCI document has no place for. */
 const mappings = ({ uids, gids }: UserMaps): object => ({ uidMappings: uids, gidMappings: gids })
 
-const shimDocument = (launch: LaunchSpec, dataRoot: DataRootName | null): object => ({
+const shimConfig = (launch: LaunchSpec, dataRoot: DataRootName | null): object => ({
   version: 1,
   id: launch.id,
   dataRoot,
@@ -203,7 +203,7 @@ const shimDocument = (launch: LaunchSpec, dataRoot: DataRootName | null): object
       ...(launch.mountLabel ? [`context=${launch.mountLabel}`] : []),
       ...(launch.rootfs.isVolatile ? ['volatile'] : []),
     ],
-    ...(launch.users ? mappings(withMaker(launch.users)) : {}),
+    ...(launch.users ? mappings(withMounter(launch.users)) : {}),
   },
   tty: launch.tty,
   ttyWidth: 0,

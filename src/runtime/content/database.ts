@@ -88,7 +88,7 @@ export interface SourceRecord {
 }
 
 /** A layer that was packed again here, and the digests under which registries have it. */
-export interface TwinRecord {
+export interface LayerAliasRecord {
   readonly diffId: Digest
   readonly digests: readonly Digest[]
 }
@@ -99,7 +99,7 @@ interface Tables {
   layer: LayerRecord
   snapshot: SnapshotRecord
   source: SourceRecord
-  twin: TwinRecord
+  twin: LayerAliasRecord
   cached: CachedLayerRecord
 }
 type Table = keyof Tables
@@ -122,7 +122,7 @@ const keyOf = (put: Table, record: Tables[Table]): string => {
     case 'source':
       return (record as SourceRecord).digest
     case 'twin':
-      return (record as TwinRecord).diffId
+      return (record as LayerAliasRecord).diffId
     case 'cached':
       return (record as CachedLayerRecord).id
   }
@@ -138,7 +138,7 @@ export class ImageDatabase {
   readonly layers = new Map<Digest, LayerRecord>()
   readonly snapshots = new Map<string, SnapshotRecord>()
   readonly sources = new Map<Digest, SourceRecord>()
-  readonly twins = new Map<Digest, TwinRecord>()
+  readonly aliases = new Map<Digest, LayerAliasRecord>()
   readonly cached = new Map<string, CachedLayerRecord>()
   readonly #database: RecordDatabase<unknown>
 
@@ -185,7 +185,7 @@ export class ImageDatabase {
       case 'source':
         return this.sources
       case 'twin':
-        return this.twins
+        return this.aliases
       case 'cached':
         return this.cached
       default:

@@ -7,5 +7,5 @@ export const SMALL_BLOB_BYTES = 1024 * 1024
 /**
  * A blob's share of a transfer slot: four small layers count as one large one, unless the limit is a single transfer.
  */
-export const placeFor = ({ size }: Descriptor, places: Limiter): number =>
-  size < SMALL_BLOB_BYTES && places.limit > 1 ? 1 / 4 : 1
+export const transferWeight = ({ size }: Descriptor, limiter: Limiter): number =>
+  size < SMALL_BLOB_BYTES && limiter.limit > 1 ? 1 / 4 : 1

@@ -5,7 +5,7 @@ import type { LayerProgress } from './progress.js'
 import type { ImageSource } from './source.js'
 
 /** How a blob is downloaded. */
-export interface FeedOptions {
+export interface DownloadOptions {
   readonly progress: LayerProgress
   readonly retry: RetryPolicy
   readonly signal?: AbortSignal
@@ -15,11 +15,11 @@ export interface FeedOptions {
  * Downloads a blob from byte `from` on, and opens new connections when one breaks. It gives up after `attemptsMax`
  * connections in a row without a single byte.
  */
-export async function feedBlob(
+export async function downloadBlob(
   write: (chunk: Uint8Array) => Promise<void> | void,
   repository: ImageSource,
   d: Descriptor,
-  o: FeedOptions,
+  o: DownloadOptions,
   from: number,
 ): Promise<void> {
   let sent = from

@@ -7,9 +7,9 @@ import { familiarString } from '../registry/reference.js'
 import { chainIds } from '../snapshot/layer-store.js'
 import type { LayerResult } from '../snapshot/layer-tool.js'
 import { encodeJson } from './config.js'
-import { layerDescriptor, makeManifest, packInto, targetReference } from './made.js'
+import { layerDescriptor, createManifest, packInto, targetReference } from './made.js'
 import { type ImageStore, type Lease, noSuchImage } from './store.js'
-import { packedTwin, twinsOf } from './twins.js'
+import { findAliasBlob, aliasesOf } from './twins.js'
 
 /** A layer of an image, or one that only the build cache has. */
 export type TreeLayer = { readonly chainId: Digest; readonly blob: Descriptor } | { readonly cached: string }
@@ -20,7 +20,7 @@ export type TreeLayer = { readonly chainId: Digest; readonly blob: Descriptor } 
  *
  * @throws notFound `noSuchImage`
  */
-export async function holdLayers(store: ImageStore, lease: Lease, image: Digest): Promise<readonly TreeLayer[]> {
+export async function leaseLayers(store: ImageStore, lease: Lease, image: Digest): Promise<readonly TreeLayer[]> {
   const record = store.db.images.get(image)
   if (!record) throw noSuchImage(image)
   await lease.pin(image, ...record.layers, ...record.blobs.map((b) => b.digest))
@@ -50,7 +50,7 @@ export const diffIdsOf = async (store: ImageStore, layers: readonly TreeLayer[])
 const layerGone = (chainId: Digest): Error =>
   notFound('layerGone', `the layer ${chainId} was removed meanwhile: build again`)
 
-interface Described {
+interface LayerDescription {
   readonly diffId: Digest
   readonly blob: Descriptor
 }
@@ -80,7 +80,7 @@ export async function installBuilt(
     const id = digestOf(raw)
     o.onDescribed?.(id)
     const blobs = described.map((d) => d.blob)
-    const manifest = makeManifest({ mediaType: MEDIA.dockerConfig, digest: id, size: raw.length }, blobs)
+    const manifest = createManifest({ mediaType: MEDIA.dockerConfig, digest: id, size: raw.length }, blobs)
     await lease.pin(id, manifest.descriptor.digest, ...chain, ...blobs.map((b) => b.digest))
     const changes: Change[] = []
     let flushed = (): readonly Change[] => []
@@ -124,7 +124,7 @@ export async function installBuilt(
   })
 }
 
-async function describe(store: ImageStore, lease: Lease, layer: TreeLayer): Promise<Described> {
+async function describe(store: ImageStore, lease: Lease, layer: TreeLayer): Promise<LayerDescription> {
   if (!('cached' in layer)) {
     const record = store.db.layers.get(layer.chainId)
     if (!record) throw layerGone(layer.chainId)
@@ -145,8 +145,8 @@ export async function packOnDemand(store: ImageStore, lease: Lease, chainId: Dig
   if (!record) throw layerGone(chainId)
   const { diffId } = record
   return store.transfers.run(diffId, async () => {
-    const known = twinsOf(store, diffId)
-    const earlier = await packedTwin(store, lease, diffId)
+    const known = aliasesOf(store, diffId)
+    const earlier = await findAliasBlob(store, lease, diffId)
     if (earlier) return { mediaType: MEDIA.dockerLayer, ...earlier }
     const blob = await packBlob(store, lease, store.layers.diffPath(chainId), diffId)
     await store.layers.sync()

@@ -1,14 +1,14 @@
 import { notFound, ShoalError, unavailable } from '../../common/index.js'
 import type { RegistryAuth } from '../contract.js'
-import { faultsOf, faultText, statusOf } from '../registry/errors.js'
+import { registryErrorsOf, registryErrorText, statusOf } from '../registry/errors.js'
 import { familiarName, familiarString, type Reference } from '../registry/reference.js'
 import { Repository } from '../registry/repository.js'
-import { growingPauses, type RetryPolicy } from '../registry/retry.js'
+import { exponentialBackoff, type RetryPolicy } from '../registry/retry.js'
 import { Transport } from '../registry/transport.js'
 import type { ImageStore } from './store.js'
 
 /** How often and when requests to a registry are repeated. */
-export const retryPolicy = (store: ImageStore): RetryPolicy => growingPauses(store.options.attemptsMax, store.modules)
+export const retryPolicy = (store: ImageStore): RetryPolicy => exponentialBackoff(store.options.attemptsMax, store.modules)
 
 /** Opens connections to a registry, with the settings for registries. The caller must close them. */
 export function openTransport(store: ImageStore, endpoint: string, auth: RegistryAuth | undefined): Transport {
@@ -19,30 +19,30 @@ export function openTransport(store: ImageStore, endpoint: string, auth: Registr
 
 /** Converts a failed pull to Docker's error messages, which tools depend on. */
 export function pullError(e: unknown, ref: Reference): unknown {
-  const faults = faultsOf(e)
+  const registryErrors = registryErrorsOf(e)
   const status = statusOf(e)
-  const fault = faults[0]
+  const first = registryErrors[0]
   const cause = { cause: e }
   const fields = { reference: familiarString(ref), status }
-  if (fault?.code === 'MANIFEST_UNKNOWN')
+  if (first?.code === 'MANIFEST_UNKNOWN')
     return notFound(
       'manifestUnknown',
-      `manifest for ${familiarString(ref)} not found: ${faultText(fault)}`,
+      `manifest for ${familiarString(ref)} not found: ${registryErrorText(first)}`,
       fields,
       cause,
     )
-  if (fault?.code === 'NAME_UNKNOWN')
+  if (first?.code === 'NAME_UNKNOWN')
     return notFound(
       'repositoryUnknown',
-      `repository ${familiarName(ref)} not found: ${faultText(fault)}`,
+      `repository ${familiarName(ref)} not found: ${registryErrorText(first)}`,
       fields,
       cause,
     )
-  if (fault?.code === 'DENIED' || fault?.code === 'UNAUTHORIZED' || status === 401 || status === 403)
+  if (first?.code === 'DENIED' || first?.code === 'UNAUTHORIZED' || status === 401 || status === 403)
     return new ShoalError(
       'notFound',
       'pullDenied',
-      `pull access denied for ${familiarName(ref)}, repository does not exist or may require 'docker login'${fault ? `: ${faultText(fault)}` : ''}`,
+      `pull access denied for ${familiarName(ref)}, repository does not exist or may require 'docker login'${first ? `: ${registryErrorText(first)}` : ''}`,
       fields,
       cause,
     )

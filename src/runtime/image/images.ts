@@ -3,7 +3,7 @@ import { invalid } from '../../common/index.js'
 import type { Digest, Image, ImagePlatform, ImageService } from '../contract.js'
 import { type ImageOptions, type ResolvedImageOptions, type RuntimeModules, resolveImageOptions } from '../options.js'
 import { familiarString } from '../registry/reference.js'
-import { searchPlace, searchRegistry } from '../registry/search.js'
+import { parseSearchTerm, searchRegistry } from '../registry/search.js'
 import { openTransport } from './endpoints.js'
 import { loadImages } from './load.js'
 import { commitImage, deriveImage, importImage, targetReference } from './made.js'
@@ -15,7 +15,7 @@ import { saveImages } from './save.js'
 import { ImageShare } from './share.js'
 import type { ImageSource } from './source.js'
 import { type ImageEvent, ImageStore } from './store.js'
-import { type KnownLayer, recognise } from './twins.js'
+import { type KnownLayer, addLayerAliases } from './twins.js'
 import { isUnlisted } from './unlisted.js'
 
 /** The image service, with the store that the snapshot service also uses. */
@@ -34,7 +34,7 @@ export interface LocalImageService extends ImageService {
   ): void
 }
 
-class Service implements LocalImageService {
+class LocalImages implements LocalImageService {
   readonly share: ImageShare
 
   constructor(readonly store: ImageStore) {
@@ -108,7 +108,7 @@ class Service implements LocalImageService {
 
   async get(referenceOrId: string, platform?: ImagePlatform): Promise<Image> {
     if (platform) return imageFor(this.store, referenceOrId, platform)
-    return this.store.image(this.store.need(referenceOrId).record.id)
+    return this.store.image(this.store.mustFind(referenceOrId).record.id)
   }
 
   async unpacked(referenceOrId: string, platform: ImagePlatform): Promise<Image> {
@@ -132,8 +132,8 @@ class Service implements LocalImageService {
     return ids
   }
 
-  async recognise(layers: readonly KnownLayer[]): Promise<void> {
-    await recognise(this.store, layers)
+  async addLayerAliases(layers: readonly KnownLayer[]): Promise<void> {
+    await addLayerAliases(this.store, layers)
   }
 
   async tag(source: string, target: string): Promise<void> {
@@ -141,7 +141,7 @@ class Service implements LocalImageService {
     if (ref.path === 'library/sha256')
       throw invalid('badReference', 'refusing to create an ambiguous tag using digest algorithm as name')
     await this.store.exclusive(async () => {
-      const { record, reference } = this.store.need(source)
+      const { record, reference } = this.store.mustFind(source)
       await this.store.db.commit([
         this.store.nameImage(ref, record.id, reference?.manifest ?? null, reference?.parts),
         { put: 'image', record: { ...record, lastTaggedMs: this.store.modules.clock.now() } },
@@ -173,8 +173,8 @@ class Service implements LocalImageService {
 
   async setParent(id: Digest, parent: Digest): Promise<void> {
     await this.store.exclusive(async () => {
-      const { record } = this.store.need(id)
-      this.store.need(parent)
+      const { record } = this.store.mustFind(id)
+      this.store.mustFind(parent)
       await this.store.db.commit([{ put: 'image', record: { ...record, parent } }])
     })
   }
@@ -182,14 +182,14 @@ class Service implements LocalImageService {
   async login(host: string, options: Parameters<ImageService['login']>[1]): Promise<string> {
     const transport = openTransport(this.store, host === 'index.docker.io' ? 'docker.io' : host, options.auth)
     try {
-      return await transport.login(this.store.untilStop(options.signal))
+      return await transport.login(this.store.withStopSignal(options.signal))
     } finally {
       await transport.close()
     }
   }
 
   async search(term: string, options: Parameters<ImageService['search']>[1]): ReturnType<ImageService['search']> {
-    const place = searchPlace(term)
+    const place = parseSearchTerm(term)
     if (place.term === '') throw invalid('noTerm', `search: "${term}" names no term; use [HOST[:PORT]/]TERM`)
     const transport = openTransport(this.store, place.host, options.auth)
     try {
@@ -221,5 +221,5 @@ class Service implements LocalImageService {
 
 /** Creates the service. Wait for `start` before you call anything else. `stop` waits until all records are written. */
 export function createImageService(options: ImageOptions, modules: RuntimeModules): LocalImageService {
-  return new Service(new ImageStore(resolveImageOptions(options), modules))
+  return new LocalImages(new ImageStore(resolveImageOptions(options), modules))
 }

@@ -59,12 +59,12 @@ export async function installImage(store: ImageStore, lease: Lease, o: InstallOp
     // Layers and blobs must be on the disk before a record names them. If all of them were there before, nothing is
     // flushed.
     const before = store.db.images.get(o.id)
-    const hasNews = records.length > 0 || o.hasNewBlobs || (!before && !o.areBlobsSynced)
+    const needsFlush = records.length > 0 || o.hasNewBlobs || (!before && !o.areBlobsSynced)
     const isLater = o.documents !== undefined
-    if (hasNews && o.documents) {
+    if (needsFlush && o.documents) {
       const digests = [o.id, o.manifest.digest, ...o.documents, ...o.blobs.map((b) => b.digest)]
       await batch.run('flush', ['--', ...store.blobs.flushed(digests)])
-    } else if (hasNews) await store.layers.sync()
+    } else if (needsFlush) await store.layers.sync()
     await store.exclusive(async () => {
       const now = store.modules.clock.now()
       await store.db.commit([

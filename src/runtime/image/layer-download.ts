@@ -1,18 +1,18 @@
 import { rm, stat, writeFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { invalid, ShoalError } from '../../common/index.js'
-import { placeFor, SMALL_BLOB_BYTES } from '../content/small-blob.js'
+import { transferWeight, SMALL_BLOB_BYTES } from '../content/small-blob.js'
 import type { Descriptor, Digest } from '../contract.js'
 import type { LayerBatch } from '../snapshot/layer-batch.js'
 import type { UnpackedLayer } from '../snapshot/layer-store.js'
 import type { AppliedLayer, LayerProcess } from '../snapshot/layer-tool.js'
 import { unpackBlob } from '../snapshot/unpack-blob.js'
-import { type FeedOptions, feedBlob } from './blob-feed.js'
+import { type DownloadOptions, downloadBlob } from './blob-feed.js'
 import type { ImageSource } from './source.js'
 import type { ImageStore } from './store.js'
 
 /** How a layer is fetched. */
-export interface FetchOptions extends FeedOptions {
+export interface FetchOptions extends DownloadOptions {
   /** For small layers, which are unpacked together. Without it each layer gets a process of its own. */
   readonly small?: {
     readonly batch: LayerBatch
@@ -22,10 +22,10 @@ export interface FetchOptions extends FeedOptions {
 }
 
 /** Waits for a layer whose bytes have arrived to be unpacked. */
-type Arrived = () => Promise<UnpackedLayer>
+type PendingUnpack = () => Promise<UnpackedLayer>
 
 /** Sources that redirect or need another form of request. `blob` can handle that, `blobConnection` cannot. */
-const answersOtherwise = new WeakSet<ImageSource>()
+const noDirectConnection = new WeakSet<ImageSource>()
 
 const fileSize = (path: string): Promise<number> =>
   stat(path).then(
@@ -52,13 +52,13 @@ export async function fetchLayer(
     const arrived = await store.downloads.run(
       () => begin(store, repository, d, o),
       o.signal,
-      placeFor(d, store.downloads),
+      transferWeight(d, store.downloads),
     )
     return arrived()
   })
 }
 
-async function begin(store: ImageStore, repository: ImageSource, d: Descriptor, o: FetchOptions): Promise<Arrived> {
+async function begin(store: ImageStore, repository: ImageSource, d: Descriptor, o: FetchOptions): Promise<PendingUnpack> {
   if (await store.blobs.has(d.digest)) {
     const onBytes = (bytes: number): void => o.progress.advance('Extracting', bytes, d.size)
     const unpacked = await unpackBlob(store, d, { onBytes, batch: o.small?.batch })
@@ -76,14 +76,14 @@ async function downloadLarge(
   d: Descriptor,
   o: FetchOptions,
 ): Promise<UnpackedLayer> {
-  const kept = await fileSize(store.blobs.partialPath(d.digest))
+  const resumeOffset = await fileSize(store.blobs.partialPath(d.digest))
   try {
-    return await download(store, repository, d, o, kept <= d.size ? kept : 0)
+    return await download(store, repository, d, o, resumeOffset <= d.size ? resumeOffset : 0)
   } catch (e) {
     const damaged = e instanceof ShoalError && (e.code === 'digestMismatch' || e.code === 'layerTool')
     if (!damaged) throw e
     await rm(store.blobs.partialPath(d.digest), { force: true })
-    if (kept === 0 || o.signal?.aborted) throw e
+    if (resumeOffset === 0 || o.signal?.aborted) throw e
     store.modules.logger.warn('partial download is corrupt; starting over', { digest: d.digest })
     return download(store, repository, d, o, 0)
   }
@@ -94,24 +94,24 @@ async function download(
   repository: ImageSource,
   d: Descriptor,
   o: FetchOptions,
-  kept: number,
+  resumeOffset: number,
 ): Promise<UnpackedLayer> {
   const partial = store.blobs.partialPath(d.digest)
-  if (kept === 0) await rm(partial, { force: true })
-  const connection = await connect(repository, d, o, kept)
+  if (resumeOffset === 0) await rm(partial, { force: true })
+  const connection = await connect(repository, d, o, resumeOffset)
   const answer = connection && { connection, sizeBytes: d.size, idleMs: store.options.idleTimeoutMs }
   const { directory, process } = await store.layers
-    .unpack({ blob: partial, resume: kept > 0, answer })
+    .unpack({ blob: partial, resume: resumeOffset > 0, answer })
     // The process has its own copy of the descriptor.
     .finally(() => connection?.destroy())
   try {
-    const sent = connection ? await receive(process, repository, d, o, kept) : kept
-    await feedBlob((chunk) => process.write(chunk), repository, d, o, sent)
-    o.progress.say('Verifying Checksum')
+    const sent = connection ? await receive(process, repository, d, o, resumeOffset) : resumeOffset
+    await downloadBlob((chunk) => process.write(chunk), repository, d, o, sent)
+    o.progress.setStatus('Verifying Checksum')
     const result = (await process.finish()) as unknown as AppliedLayer
     checkDigest(result, d)
     await store.blobs.adopt(partial, d.digest)
-    o.progress.say('Download complete')
+    o.progress.setStatus('Download complete')
     return { directory, result }
   } catch (e) {
     await process.kill()
@@ -127,12 +127,12 @@ async function downloadSmall(
   d: Descriptor,
   o: FetchOptions,
   batch: LayerBatch,
-): Promise<Arrived> {
+): Promise<PendingUnpack> {
   const blob = store.blobs.partialPath(d.digest)
   const chunks: Uint8Array[] = []
-  o.progress.tellLater()
+  o.progress.suppressInitial()
   try {
-    await feedBlob((chunk) => void chunks.push(chunk), repository, d, o, 0)
+    await downloadBlob((chunk) => void chunks.push(chunk), repository, d, o, 0)
   } catch (e) {
     if (chunks.length > 0) await writeFile(blob, chunks, { mode: 0o600 })
     throw e
@@ -142,9 +142,9 @@ async function downloadSmall(
   return async () => {
     try {
       const result = await done
-      o.progress.say('Verifying Checksum')
+      o.progress.setStatus('Verifying Checksum')
       checkDigest(result, d)
-      o.progress.say('Download complete')
+      o.progress.setStatus('Download complete')
       return { directory, result }
     } catch (e) {
       await store.layers.discard(directory)
@@ -163,10 +163,10 @@ function checkDigest({ compressedDigest: actual }: AppliedLayer, { digest: expec
  * Opens a connection that the unpacking process reads itself. Null if the bytes must go through the daemon, or if they
  * are too few for a new connection, as others are open already.
  */
-async function connect(repository: ImageSource, d: Descriptor, o: FetchOptions, kept: number): Promise<Socket | null> {
-  if (!repository.blobConnection || d.size - kept < SMALL_BLOB_BYTES || answersOtherwise.has(repository)) return null
+async function connect(repository: ImageSource, d: Descriptor, o: FetchOptions, resumeOffset: number): Promise<Socket | null> {
+  if (!repository.blobConnection || d.size - resumeOffset < SMALL_BLOB_BYTES || noDirectConnection.has(repository)) return null
   try {
-    return await repository.blobConnection(d, kept, o.signal)
+    return await repository.blobConnection(d, resumeOffset, o.signal)
   } catch {
     o.signal?.throwIfAborted()
     // `blob` tries again and reports the cause.
@@ -180,14 +180,14 @@ async function receive(
   repository: ImageSource,
   d: Descriptor,
   o: FetchOptions,
-  kept: number,
+  resumeOffset: number,
 ): Promise<number> {
   const stop = (): void => void process.kill()
   o.signal?.addEventListener('abort', stop)
   try {
     o.signal?.throwIfAborted()
     const there = await process.received((bytes) => o.progress.advance('Downloading', bytes, d.size))
-    if (there === kept) answersOtherwise.add(repository)
+    if (there === resumeOffset) noDirectConnection.add(repository)
     return there
   } catch (e) {
     o.signal?.throwIfAborted()

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises'
 import type { Descriptor, Digest } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
 import type { Reference } from '../registry/reference.js'
-import { leadsOn, partsOf } from './parts.js'
+import { isManifestOrIndex, walkManifest } from './parts.js'
 import type { ImageStore, Lease } from './store.js'
 
 /** Finds the blobs of an image layout. */
@@ -15,7 +15,7 @@ export interface Layout {
 }
 
 /** Copies a file of a layout to the store's blobs. Returns false if its content does not match its name. */
-async function take(store: ImageStore, path: string, digest: Digest): Promise<boolean> {
+async function importBlob(store: ImageStore, path: string, digest: Digest): Promise<boolean> {
   if (await store.blobs.has(digest)) return true
   const hash = createHash('sha256')
   await pipeline(createReadStream(path, { highWaterMark: 1 << 20 }), hash)
@@ -35,7 +35,7 @@ async function take(store: ImageStore, path: string, digest: Digest): Promise<bo
  * Points names at a multi-platform index. The host's platform must have been loaded under these names already. Does
  * nothing if the layout lacks a referenced blob.
  */
-export async function loadParts(
+export async function loadIndex(
   store: ImageStore,
   lease: Lease,
   o: {
@@ -46,20 +46,20 @@ export async function loadParts(
   },
 ): Promise<void> {
   const found = new Map<Digest, Descriptor>()
-  const isWhole = async (d: Descriptor): Promise<boolean> => {
+  const isComplete = async (d: Descriptor): Promise<boolean> => {
     if (found.has(d.digest)) return true
     found.set(d.digest, d)
     await lease.pin(d.digest)
-    if (!(await o.layout.has(d)) || !(await take(store, await o.layout.path(d), d.digest))) return false
-    if (!leadsOn(d)) return true
+    if (!(await o.layout.has(d)) || !(await importBlob(store, await o.layout.path(d), d.digest))) return false
+    if (!isManifestOrIndex(d)) return true
     const doc = parseManifest(await store.blobs.read(d.digest), d.mediaType)
     for (const next of isIndex(doc) ? doc.manifests : [doc.config, ...doc.layers])
-      if (!(await isWhole(next))) return false
+      if (!(await isComplete(next))) return false
     return true
   }
-  if (o.names.length === 0 || !(await isWhole(o.top))) return
+  if (o.names.length === 0 || !(await isComplete(o.top))) return
   const { mediaType, digest, size } = o.top
-  const parts = (await partsOf(store, o.top)).map((d) => d.digest)
+  const parts = (await walkManifest(store, o.top)).map((d) => d.digest)
   await store.layers.sync()
   await store.exclusive(() =>
     store.db.commit(o.names.map((n) => store.nameImage(n, o.image, { mediaType, digest, size }, parts))),

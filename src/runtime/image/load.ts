@@ -18,8 +18,8 @@ import { LayerBatch } from '../snapshot/layer-batch.js'
 import { chainIds, type UnpackedLayer } from '../snapshot/layer-store.js'
 import { encodeJson, parseConfig } from './config.js'
 import { installImage } from './install.js'
-import { loadParts } from './load-parts.js'
-import { ingestLayer, installMade } from './made.js'
+import { loadIndex } from './load-parts.js'
+import { ingestLayer, installCreated } from './made.js'
 import { LayerProgress } from './progress.js'
 import { NAME_ANNOTATION, TAG_ANNOTATION } from './save.js'
 import { type ImageStore, type Lease, noSuchImage } from './store.js'
@@ -118,7 +118,7 @@ export async function loadImages(store: ImageStore, tar: Readable, o: LoadOption
 }
 
 /** Tells the client about names that belonged to another image until now. */
-function tellMoved(store: ImageStore, o: LoadOptions, id: Digest, names: readonly Reference[]): void {
+function reportRetagged(store: ImageStore, o: LoadOptions, id: Digest, names: readonly Reference[]): void {
   for (const n of names) {
     const before = store.db.references.get(canonicalString(n))?.image
     if (before && before !== id)
@@ -215,7 +215,7 @@ async function loadLayout(store: ImageStore, archive: Archive, o: LoadOptions): 
         has: (d: Descriptor) => archive.has(blobName(d)),
         path: (d: Descriptor) => archive.path(blobName(d)),
       }
-      if (top !== descriptor) await loadParts(store, lease, { layout, top, image: id, names })
+      if (top !== descriptor) await loadIndex(store, lease, { layout, top, image: id, names })
     })
   return loaded
 }
@@ -260,13 +260,13 @@ async function loadManifest(
   await lease.pin(id, descriptor.digest, ...chain, ...manifest.layers.map((l) => l.digest))
   await store.blobs.put(rawConfig, id)
   await store.blobs.put(data, descriptor.digest)
-  tellMoved(store, o, id, names)
+  reportRetagged(store, o, id, names)
   // Layers that exist here may have been packed differently. The blobs from the archive are still needed for push and
   // save.
   let hasNewBlobs = false
   for (const [i, l] of manifest.layers.entries())
     if (store.db.layers.has(chain[i]!) && !(await store.blobs.has(l.digest))) {
-      const extra = await takeLayer(store, archive, l, config.rootfs.diff_ids[i]!, o)
+      const extra = await importLayer(store, archive, l, config.rootfs.diff_ids[i]!, o)
       await store.layers.discard(extra.directory)
       hasNewBlobs = true
     }
@@ -276,14 +276,14 @@ async function loadManifest(
     manifest: { mediaType: mediaTypeOf(manifest, descriptor.mediaType), digest: descriptor.digest, size: data.length },
     blobs: manifest.layers,
     hasNewBlobs,
-    unpack: (i, batch) => takeLayer(store, archive, manifest.layers[i]!, config.rootfs.diff_ids[i]!, o, batch),
+    unpack: (i, batch) => importLayer(store, archive, manifest.layers[i]!, config.rootfs.diff_ids[i]!, o, batch),
     changes: () => names.map((n) => store.nameImage(n, id, null)),
   })
   return report(store, o, id, names)
 }
 
 /** Hashes, stores and unpacks a layer file of the archive. */
-async function takeLayer(
+async function importLayer(
   store: ImageStore,
   archive: Archive,
   d: Descriptor,
@@ -388,18 +388,18 @@ async function loadDockerImage(
       known: await store.packedLayer(lease, chain[i]!),
     })),
   )
-  if (store.db.images.has(id) && layers.every((l) => l.known)) return nameKnown(store, id, names, o)
+  if (store.db.images.has(id) && layers.every((l) => l.known)) return tagExisting(store, id, names, o)
   return installLayers(store, lease, archive, layers, names, o, () => ({ config, rawConfig }))
 }
 
 /** Names an image that exists already. It keeps the manifest by which registries know it. */
-async function nameKnown(
+async function tagExisting(
   store: ImageStore,
   id: Digest,
   names: readonly Reference[],
   o: LoadOptions,
 ): Promise<string[]> {
-  tellMoved(store, o, id, names)
+  reportRetagged(store, o, id, names)
   const isNew = (n: Reference): boolean => store.db.references.get(canonicalString(n))?.image !== id
   await store.exclusive(async () => {
     if (!store.db.images.has(id)) throw noSuchImage(id) // removed meanwhile
@@ -451,8 +451,8 @@ async function installLayers(
       blobs.push(layer.blob)
     }
     const described = describe(diffIds)
-    tellMoved(store, o, digestOf(described.rawConfig ?? encodeJson(described.config)), names)
-    const id = await installMade(store, lease, {
+    reportRetagged(store, o, digestOf(described.rawConfig ?? encodeJson(described.config)), names)
+    const id = await installCreated(store, lease, {
       ...described,
       blobs,
       names,

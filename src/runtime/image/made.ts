@@ -36,7 +36,7 @@ export const layerDescriptor = (r: LayerResult): Descriptor => ({
  * The manifest for an image that was created here. It is Docker's, unless the compression of a layer only exists in
  * OCI's.
  */
-export function makeManifest(
+export function createManifest(
   config: Descriptor,
   layers: readonly Descriptor[],
 ): { data: Buffer; descriptor: Descriptor } {
@@ -61,7 +61,7 @@ export async function writeManifest(
   config: Descriptor,
   layers: readonly Descriptor[],
 ): Promise<Descriptor> {
-  const { data, descriptor } = makeManifest(config, layers)
+  const { data, descriptor } = createManifest(config, layers)
   await lease.pin(descriptor.digest)
   await store.blobs.put(data, descriptor.digest)
   return descriptor
@@ -99,7 +99,7 @@ export async function ingestLayer(
 }
 
 /** Writes configuration and manifest, and installs the image with its names. */
-export async function installMade(
+export async function installCreated(
   store: ImageStore,
   lease: Lease,
   o: {
@@ -154,7 +154,7 @@ export async function importImage(store: ImageStore, tar: Readable, o: ImportOpt
     const platform = o.platform ?? hostPlatform()
     let taken = false
     try {
-      const id = await installMade(store, lease, {
+      const id = await installCreated(store, lease, {
         config: {
           architecture: platform.architecture,
           ...(platform.variant ? { variant: platform.variant } : {}),
@@ -214,7 +214,7 @@ export async function deriveImage(store: ImageStore, o: DeriveOptions): Promise<
     }
     const top = o.upper === null ? null : await packUpper(store, lease, o.upper)
     const blobs = top ? [...below, top.blob] : below
-    const id = await installMade(store, lease, {
+    const id = await installCreated(store, lease, {
       config: o.config(baseConfig, top?.diffId ?? null),
       blobs,
       unpack: (i, batch) => unpackBlob(store, blobs[i]!, { batch }),

@@ -12,7 +12,7 @@ import { type InstallOptions, installImage } from './install.js'
 import type { ImageStore } from './store.js'
 
 /** The image that a name stands for on one platform. */
-export interface Member {
+export interface PlatformImage {
   /** The same as `ReferenceRecord.name`. */
   readonly name: string
   readonly top: Descriptor
@@ -24,7 +24,7 @@ export interface Member {
 /**
  * Finds the image of a name for a platform. Null if the name stands for a single image, or has none for this platform.
  */
-export async function findMember(store: ImageStore, text: string, platform: ImagePlatform): Promise<Member | null> {
+export async function findPlatformImage(store: ImageStore, text: string, platform: ImagePlatform): Promise<PlatformImage | null> {
   const { reference } = store.find(text) ?? {}
   if (!reference?.manifest || !reference.parts) return null
   let top = reference.manifest
@@ -42,8 +42,8 @@ export async function findMember(store: ImageStore, text: string, platform: Imag
 }
 
 /** Whether a name stands for several platforms, and has an image for this one. */
-export const hasMember = async (store: ImageStore, text: string, platform: ImagePlatform): Promise<boolean> =>
-  (await findMember(store, text, platform)) !== null
+export const hasPlatformImage = async (store: ImageStore, text: string, platform: ImagePlatform): Promise<boolean> =>
+  (await findPlatformImage(store, text, platform)) !== null
 
 /** @throws notFound `noSuchImage` if the image is for another platform, with the message that makes clients pull it */
 function checkPlatform(text: string, config: ImagePlatform, platform: ImagePlatform): void {
@@ -56,14 +56,14 @@ function checkPlatform(text: string, config: ImagePlatform, platform: ImagePlatf
 
 /** Describes the image for a platform. Its layers may only exist as blobs. */
 export async function imageFor(store: ImageStore, text: string, platform: ImagePlatform): Promise<Image> {
-  const { record } = store.need(text)
+  const { record } = store.mustFind(text)
   const own = await store.image(record.id)
-  const member = await findMember(store, text, platform)
-  checkPlatform(text, member?.config ?? own.config, platform)
-  if (!member || member.manifest.config.digest === own.id) return own
-  const { top, manifest, config, rawConfig } = member
+  const platformImage = await findPlatformImage(store, text, platform)
+  checkPlatform(text, platformImage?.config ?? own.config, platform)
+  if (!platformImage || platformImage.manifest.config.digest === own.id) return own
+  const { top, manifest, config, rawConfig } = platformImage
   const id = manifest.config.digest
-  const ref = parseReference(member.name)
+  const ref = parseReference(platformImage.name)
   const repoTags = [familiarString(ref)]
   if (store.db.images.has(id)) return { ...(await store.image(id)), repoTags }
   const layerSizes = manifest.layers.map((l) => l.size)
@@ -85,14 +85,14 @@ export async function unpackFor(
   platform: ImagePlatform,
 ): Promise<{ readonly id: Digest; readonly isNew: boolean }> {
   return store.leased(async (lease) => {
-    const { record, reference } = store.need(text)
+    const { record, reference } = store.mustFind(text)
     await lease.pin(record.id, ...(reference?.parts ?? []))
-    const member = await findMember(store, text, platform)
-    if (!member) {
+    const platformImage = await findPlatformImage(store, text, platform)
+    if (!platformImage) {
       checkPlatform(text, (await store.config(record.id)).config, platform)
       return { id: record.id, isNew: false }
     }
-    const { top, manifest, config, name } = member
+    const { top, manifest, config, name } = platformImage
     checkPlatform(text, config, platform)
     const id = manifest.config.digest
     return store.imports.run(id, async () => {

@@ -9,7 +9,7 @@ import type { LayerResult } from '../snapshot/layer-tool.js'
 import { diffIdsOf, type TreeLayer, unchanged } from './built.js'
 import { packInto, targetReference } from './made.js'
 import type { ImageStore, Lease } from './store.js'
-import { packedTwin } from './twins.js'
+import { findAliasBlob } from './twins.js'
 
 /** How a layer is packed. */
 export type Compression = 'gzip' | 'zstd' | 'uncompressed'
@@ -25,7 +25,7 @@ export const compressionOf = ({ mediaType }: Pick<Descriptor, 'mediaType'>): Com
   /[+.]zstd$/.test(mediaType) ? 'zstd' : /[+.]gzip$/.test(mediaType) ? 'gzip' : 'uncompressed'
 
 /** Whether a descriptor references other blobs. */
-export const leadsOn = ({ mediaType }: Pick<Descriptor, 'mediaType'>): boolean =>
+export const isManifestOrIndex = ({ mediaType }: Pick<Descriptor, 'mediaType'>): boolean =>
   isIndexType(mediaType) || mediaType === MEDIA.ociManifest || mediaType === MEDIA.dockerManifest
 
 /**
@@ -47,15 +47,15 @@ export async function packedLayer(
   const directory = 'cached' in layer ? store.cached.path(layer.cached) : store.layers.diffPath(layer.chainId)
   const { compression } = o
   const blob = await store.transfers.run(`${diffId} ${compression}`, async () => {
-    const earlier = compression === 'gzip' ? await packedTwin(store, lease, diffId) : null
+    const earlier = compression === 'gzip' ? await findAliasBlob(store, lease, diffId) : null
     if (earlier) return { mediaType: TYPES.gzip, ...earlier }
-    const kept = 'cached' in layer ? store.cached.beside(layer.cached, '') : null
-    const before = kept && (await findKept(store, lease, kept, compression))
+    const cacheDir = 'cached' in layer ? store.cached.beside(layer.cached, '') : null
+    const before = cacheDir && (await findCachedBlob(store, lease, cacheDir, compression))
     if (before) return before
     const packed = await pack(store, lease, { directory, diffId, compression })
     // The next build may use the same layer, so the blob is also kept beside it.
-    if (kept && compression !== 'uncompressed')
-      await link(store.blobs.path(packed.digest), join(kept, nameOf(compression, packed.digest))).catch(ignoreThere)
+    if (cacheDir && compression !== 'uncompressed')
+      await link(store.blobs.path(packed.digest), join(cacheDir, nameOf(compression, packed.digest))).catch(ignoreExists)
     return packed
   })
   return { diffId, blob }
@@ -63,23 +63,23 @@ export async function packedLayer(
 
 const nameOf = (compression: Compression, digest: Digest): string => `${compression}-${digest.slice('sha256:'.length)}`
 
-function ignoreThere(caught: NodeJS.ErrnoException): void {
+function ignoreExists(caught: NodeJS.ErrnoException): void {
   if (caught.code !== 'EEXIST') throw caught
 }
 
 /** Finds a blob cached beside its layer, and links it into the store. */
-async function findKept(
+async function findCachedBlob(
   store: ImageStore,
   lease: Lease,
-  folder: string,
+  dir: string,
   compression: Compression,
 ): Promise<Descriptor | null> {
-  const name = (await readdir(folder)).find((n) => n.startsWith(`${compression}-`))
+  const name = (await readdir(dir)).find((n) => n.startsWith(`${compression}-`))
   if (!name) return null
   const digest: Digest = `sha256:${name.slice(compression.length + 1)}`
   await lease.pin(digest)
-  await link(join(folder, name), store.blobs.path(digest)).catch(ignoreThere)
-  return { mediaType: TYPES[compression], digest, size: (await stat(join(folder, name))).size }
+  await link(join(dir, name), store.blobs.path(digest)).catch(ignoreExists)
+  return { mediaType: TYPES[compression], digest, size: (await stat(join(dir, name))).size }
 }
 
 async function pack(
@@ -96,7 +96,7 @@ async function pack(
 }
 
 /** Writes a small document to the store. The lease protects it. */
-export async function writePart(
+export async function writeSmallBlob(
   store: ImageStore,
   lease: Lease,
   data: Uint8Array,
@@ -109,11 +109,11 @@ export async function writePart(
 }
 
 /** All descriptors reachable from `top`, each once, in post-order: `top` is the last. */
-export async function partsOf(store: Pick<ImageStore, 'blobs'>, top: Descriptor): Promise<readonly Descriptor[]> {
+export async function walkManifest(store: Pick<ImageStore, 'blobs'>, top: Descriptor): Promise<readonly Descriptor[]> {
   const found = new Map<Digest, Descriptor>()
   const visit = async (d: Descriptor): Promise<void> => {
     if (found.has(d.digest)) return
-    if (leadsOn(d)) {
+    if (isManifestOrIndex(d)) {
       const doc = parseManifest(await store.blobs.read(d.digest), d.mediaType)
       for (const next of isIndex(doc) ? doc.manifests : [doc.config, ...doc.layers]) await visit(next)
     }
@@ -124,15 +124,15 @@ export async function partsOf(store: Pick<ImageStore, 'blobs'>, top: Descriptor)
 }
 
 /** Tags an image. The names refer to `top` and everything that it references. */
-export async function nameParts(
+export async function tagIndex(
   store: ImageStore,
   o: { readonly image: Digest; readonly names: readonly string[]; readonly top: Descriptor },
 ): Promise<Image> {
   const names = o.names.map(targetReference)
-  const parts = (await partsOf(store, o.top)).map((d) => d.digest)
+  const parts = (await walkManifest(store, o.top)).map((d) => d.digest)
   await store.layers.sync()
   await store.exclusive(async () => {
-    const { record } = store.need(o.image)
+    const { record } = store.mustFind(o.image)
     await store.db.commit([
       { put: 'image', record: { ...record, lastTaggedMs: store.modules.clock.now() } },
       ...names.map((n) => store.nameImage(n, record.id, o.top, parts)),
@@ -148,7 +148,7 @@ export async function ownManifest(
   top: Descriptor,
   image: Digest,
 ): Promise<{ readonly descriptor: Descriptor; readonly manifest: Manifest } | null> {
-  for (const descriptor of (await partsOf(store, top)).filter(leadsOn)) {
+  for (const descriptor of (await walkManifest(store, top)).filter(isManifestOrIndex)) {
     const manifest = parseManifest(await store.blobs.read(descriptor.digest), descriptor.mediaType)
     if (!isIndex(manifest) && manifest.config.digest === image) return { descriptor, manifest }
   }

@@ -26,12 +26,12 @@ export class LayerProgress {
     private readonly emit: OnProgress,
   ) {}
 
-  say(status: string): void {
+  setStatus(status: string): void {
     this.emit({ status, progressDetail: {}, id: this.id })
   }
 
   /** Suppresses progress messages for the first interval, since a small layer may be done by then. */
-  tellLater(): void {
+  suppressInitial(): void {
     this.#lastMs = this.clock.monotonic()
     this.#isQuiet = true
   }

@@ -35,7 +35,7 @@ import { writeManifest } from './made.js'
 import { LayerProgress } from './progress.js'
 import type { ImageSource } from './source.js'
 import type { ImageStore, Lease } from './store.js'
-import { ownLayers } from './twins.js'
+import { preferLocalBlobs } from './twins.js'
 
 /** Tags of what belongs to another image, such as signatures and attestations (cosign, referrers of OCI). */
 const COMPANION = /^sha256-[0-9a-f]{64}(\.[a-z]+)?$/
@@ -51,7 +51,7 @@ interface ChosenManifest {
  * Makes a function that returns a manifest from this host, so that it is not fetched again; null if it is not here.
  * Undefined for the first pull from a repository, which then needs one request less.
  */
-function manifestsHere(
+function localManifests(
   store: ImageStore,
   ref: Reference,
 ): ((digest: Digest) => Promise<Uint8Array | null>) | undefined {
@@ -76,7 +76,7 @@ export async function chooseManifest(
   signal?: AbortSignal,
 ): Promise<ChosenManifest> {
   const platform = wanted ?? runnablePlatform()
-  const known = manifestsHere(store, ref)
+  const known = localManifests(store, ref)
   const top = await repository.manifest(ref.digest ?? ref.tag!, signal, known)
   let own = top
   // An index can lead to another one. Nobody publishes more than two levels.
@@ -97,7 +97,7 @@ export async function chooseManifest(
 
 /** Pulls an image from a mirror or its registry. With `allTags`, it resolves with the last of them. */
 export async function pullImage(store: ImageStore, reference: string, options: PullOptions): Promise<Image> {
-  const o = { ...options, signal: store.untilStop(options.signal) }
+  const o = { ...options, signal: store.withStopSignal(options.signal) }
   const named = parseReference(reference)
   const emit: OnProgress = o.onProgress ?? (() => {})
   if (o.allTags && named.digest) throw invalid('badReference', 'tag can not be used with --all-tags/-a')
@@ -132,7 +132,7 @@ export async function pullFrom(
   reference: string,
   o: PullOptions,
 ): Promise<Image> {
-  const signal = store.untilStop(o.signal)
+  const signal = store.withStopSignal(o.signal)
   return pullOne(store, source, withDefaultTag(parseReference(reference)), { ...o, signal }, o.onProgress ?? (() => {}))
 }
 
@@ -187,7 +187,7 @@ async function installPulled(
   const isFlushedLater = hasNewLayers(store, chain)
   await store.blobs.put(own.data, own.descriptor.digest, isFlushedLater)
   await store.blobs.put(top.data, top.descriptor.digest, isFlushedLater)
-  const layers = await ownLayers(store, lease, manifest.layers, chain)
+  const layers = await preferLocalBlobs(store, lease, manifest.layers, chain)
   const batch = new LayerBatch(store.tool)
   let unpacked = new Map<number, UnpackedLayer>()
   try {
@@ -210,7 +210,7 @@ async function installPulled(
         const onBytes = (bytes: number): void => progress[i]!.advance('Extracting', bytes, size)
         return unpackBlob(store, layers[i]!, { onBytes, batch })
       },
-      onPlaced: (i) => progress[i]!.say('Pull complete'),
+      onPlaced: (i) => progress[i]!.setStatus('Pull complete'),
       changes: () => [
         store.nameImage(ref, id, top.descriptor),
         // As in docker, the digest that the tag has now becomes a reference too.
@@ -281,14 +281,14 @@ async function fetchLayers(
   // As in docker, there are no messages about layers if the whole image is here.
   if (store.db.images.has(wanted.id) && present.every((p) => p)) return unpacked
   for (const [i, layer] of wanted.layers.entries()) {
-    if (present[i]) wanted.progress[i]!.say('Already exists')
+    if (present[i]) wanted.progress[i]!.setStatus('Already exists')
     else {
-      wanted.progress[i]!.say('Pulling fs layer')
+      wanted.progress[i]!.setStatus('Pulling fs layer')
       // If an image has the same layer twice, it is downloaded once and then unpacked from the blob.
       if (!missing.some((m) => wanted.layers[m]!.digest === layer.digest)) missing.push(i)
     }
   }
-  for (const i of missing.slice(store.options.downloadsMax)) wanted.progress[i]!.say('Waiting')
+  for (const i of missing.slice(store.options.downloadsMax)) wanted.progress[i]!.setStatus('Waiting')
   let failure: { readonly reason: unknown } | null = null
   const small = { batch: wanted.batch, parts: await store.blobs.partials() }
   await Promise.all(
@@ -311,14 +311,14 @@ async function fetchLayers(
 }
 
 /** Reads something about an image from its registry or a mirror, without pulling it. */
-async function ask<T>(
+async function queryRegistry<T>(
   store: ImageStore,
   reference: string,
   o: { readonly auth?: RegistryAuth; readonly signal?: AbortSignal },
   read: (repository: Repository, ref: Reference, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const ref = withDefaultTag(parseReference(reference))
-  const signal = store.untilStop(o.signal)
+  const signal = store.withStopSignal(o.signal)
   return onEndpoints(store, ref, o.auth, (repository) => read(repository, ref, signal), signal)
 }
 
@@ -328,7 +328,7 @@ export function describeImage(
   reference: string,
   o: Pick<PullOptions, 'platform' | 'auth' | 'signal'>,
 ): Promise<DescribedImage> {
-  return ask(store, reference, o, async (repository, ref, signal) => {
+  return queryRegistry(store, reference, o, async (repository, ref, signal) => {
     const { top, own, manifest } = await chooseManifest(store, repository, ref, o.platform, signal)
     return {
       reference: `${repositoryOf(ref)}${ref.tag ? `:${ref.tag}` : ''}@${top.descriptor.digest}`,
@@ -345,8 +345,8 @@ export function resolveRemote(
   reference: string,
   o: { readonly auth?: RegistryAuth; readonly signal?: AbortSignal },
 ): Promise<RemoteImage> {
-  return ask(store, reference, o, async (repository, ref, signal) => {
-    const top = await repository.manifest(ref.digest ?? ref.tag!, signal, manifestsHere(store, ref))
+  return queryRegistry(store, reference, o, async (repository, ref, signal) => {
+    const top = await repository.manifest(ref.digest ?? ref.tag!, signal, localManifests(store, ref))
     if (isIndex(top.manifest))
       return {
         descriptor: top.descriptor,

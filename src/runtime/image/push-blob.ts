@@ -1,6 +1,6 @@
 import { ShoalError } from '../../common/index.js'
 import type { Descriptor, Digest, ImagePlatform, OnProgress, RegistryAuth } from '../contract.js'
-import { faultsOf, faultText, statusOf } from '../registry/errors.js'
+import { registryErrorsOf, registryErrorText, statusOf } from '../registry/errors.js'
 import { MEDIA } from '../registry/media-types.js'
 import { familiarName, parseReference, type Reference } from '../registry/reference.js'
 import type { Repository } from '../registry/repository.js'
@@ -18,13 +18,13 @@ export interface PushOptions {
 
 /** Turns a registry's refusal of a push into a `forbidden` error with the registry's own words. */
 export function pushError(e: unknown, ref: Reference): unknown {
-  const fault = faultsOf(e)[0]
+  const first = registryErrorsOf(e)[0]
   const status = statusOf(e)
-  if (status !== 401 && status !== 403 && fault?.code !== 'DENIED') return e
+  if (status !== 401 && status !== 403 && first?.code !== 'DENIED') return e
   return new ShoalError(
     'forbidden',
     'pushDenied',
-    fault ? faultText(fault) : (e as Error).message,
+    first ? registryErrorText(first) : (e as Error).message,
     { reference: familiarName(ref), status },
     { cause: e },
   )
@@ -61,7 +61,7 @@ export async function pushBlob(
   for (const digest of isMissing ? [] : digests) {
     const found = await find(digest)
     if (!found) continue
-    progress.say('Layer already exists')
+    progress.setStatus('Layer already exists')
     return found
   }
   let place: string | undefined
@@ -77,7 +77,7 @@ export async function pushBlob(
       })
       const found = mount.isMounted ? (digest === blob.digest ? blob : await find(digest)) : null
       if (found) {
-        progress.say(`Mounted from ${from.path}`)
+        progress.setStatus(`Mounted from ${from.path}`)
         return found
       }
       place = mount.place ?? place
@@ -86,7 +86,7 @@ export async function pushBlob(
   const sent = !isPlain && (await store.blobs.has(blob.digest)) ? blob : await pack()
   const onSent = (bytes: number): void => progress.advance('Pushing', bytes, sent.size)
   await upload(store, repository, sent, { onSent, ...(place && { place }) }, signal)
-  progress.say('Pushed')
+  progress.setStatus('Pushed')
   return sent
 }
 
@@ -109,7 +109,7 @@ export async function upload(
     })
   } catch (e) {
     // The registry found another digest. `verify` finds out whether the file on this disk is damaged.
-    if (faultsOf(e).some((f) => f.code === 'DIGEST_INVALID')) await store.blobs.verify(blob.digest)
+    if (registryErrorsOf(e).some((f) => f.code === 'DIGEST_INVALID')) await store.blobs.verify(blob.digest)
     throw e
   }
 }

@@ -1,12 +1,12 @@
 import { setMaxListeners } from 'node:events'
 import { invalid } from '../../common/index.js'
 import type { ReferenceRecord } from '../content/database.js'
-import { placeFor } from '../content/small-blob.js'
+import { transferWeight } from '../content/small-blob.js'
 import type { Descriptor, OnProgress } from '../contract.js'
 import { familiarName, parseReference, type Reference, repositoryOf, withDefaultTag } from '../registry/reference.js'
 import { Repository } from '../registry/repository.js'
 import { openTransport, retryPolicy } from './endpoints.js'
-import { leadsOn, partsOf } from './parts.js'
+import { isManifestOrIndex, walkManifest } from './parts.js'
 import { LayerProgress } from './progress.js'
 import { type PushOptions, pushBlob, pushError } from './push-blob.js'
 import type { ImageStore } from './store.js'
@@ -15,19 +15,19 @@ import type { ImageStore } from './store.js'
  * Pushes a manifest or index as `ref`, after all blobs that it references. `fetch` gets blobs that are neither on disk
  * nor in the registry.
  */
-export async function pushParts(
+export async function pushManifestGraph(
   store: ImageStore,
   repository: Repository,
   ref: Reference,
   top: Descriptor,
   o: { readonly emit: OnProgress; readonly signal: AbortSignal; readonly fetch?: (part: Descriptor) => Promise<void> },
 ): Promise<void> {
-  const parts = await partsOf(store, top)
+  const parts = await walkManifest(store, top)
   const stop = new AbortController()
   const signal = AbortSignal.any([o.signal, stop.signal])
   setMaxListeners(0, signal)
   const sending = parts
-    .filter((part) => !leadsOn(part))
+    .filter((part) => !isManifestOrIndex(part))
     .map((blob) => {
       const progress = new LayerProgress(blob.digest.slice(7, 19), store.modules.clock, o.emit)
       const pack = async (): Promise<Descriptor> => {
@@ -37,7 +37,7 @@ export async function pushParts(
       const send = (): Promise<Descriptor> =>
         pushBlob(store, repository, ref, { blob, aliases: [], pack, progress }, signal)
       const alone = (): Promise<Descriptor> => store.transfers.run(`${repositoryOf(ref)} ${blob.digest}`, send)
-      return store.uploads.run(alone, signal, placeFor(blob, store.uploads))
+      return store.uploads.run(alone, signal, transferWeight(blob, store.uploads))
     })
   try {
     await Promise.all(sending)
@@ -46,7 +46,7 @@ export async function pushParts(
     await Promise.allSettled(sending)
     throw caught
   }
-  for (const { digest, mediaType } of parts.filter(leadsOn))
+  for (const { digest, mediaType } of parts.filter(isManifestOrIndex))
     await repository.putManifest(
       digest === top.digest ? ref.tag! : digest,
       await store.blobs.read(digest),
@@ -56,7 +56,7 @@ export async function pushParts(
 }
 
 /** Records and reports a finished push, after which the registry has the image under this digest. */
-export async function noteParts(
+export async function recordPush(
   store: ImageStore,
   ref: Reference,
   r: Pick<ReferenceRecord, 'image' | 'parts'> & { readonly manifest: Descriptor },
@@ -74,7 +74,7 @@ export async function noteParts(
 }
 
 /** Pushes a manifest that belongs to no image on this host, such as a build cache. */
-export async function pushDocument(
+export async function pushArtifact(
   store: ImageStore,
   reference: string,
   top: Descriptor,
@@ -85,8 +85,8 @@ export async function pushDocument(
   const transport = openTransport(store, ref.domain, o.auth)
   try {
     const repository = new Repository(transport, ref.path, retryPolicy(store))
-    const signal = store.untilStop(o.signal)
-    await pushParts(store, repository, ref, top, {
+    const signal = store.withStopSignal(o.signal)
+    await pushManifestGraph(store, repository, ref, top, {
       emit: o.onProgress ?? (() => {}),
       signal,
       ...(o.fetch && { fetch: o.fetch }),

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { invalid, notFound } from '../../common/index.js'
 import type { ImageRecord, ReferenceRecord } from '../content/database.js'
-import { placeFor, SMALL_BLOB_BYTES } from '../content/small-blob.js'
+import { transferWeight, SMALL_BLOB_BYTES } from '../content/small-blob.js'
 import type { Descriptor, OnProgress } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
 import { familiarName, parseReference, type Reference, repositoryOf } from '../registry/reference.js'
@@ -9,19 +9,19 @@ import { Repository } from '../registry/repository.js'
 import { packOnDemand } from './built.js'
 import { openTransport, retryPolicy } from './endpoints.js'
 import { writeManifest } from './made.js'
-import { findMember, imageFor } from './member.js'
+import { findPlatformImage, imageFor } from './member.js'
 import { LayerProgress } from './progress.js'
 import { type PushOptions, pushBlob, pushError, upload } from './push-blob.js'
-import { noteParts, pushParts } from './push-parts.js'
+import { recordPush, pushManifestGraph } from './push-parts.js'
 import { type ImageStore, type Lease, noSuchImage } from './store.js'
-import { twinsOf } from './twins.js'
+import { aliasesOf } from './twins.js'
 
 /**
  * Pushes an image. Without a tag, all tags of the repository are pushed. Several layers are sent at once, except those
  * that the registry already has.
  */
 export async function pushImage(store: ImageStore, reference: string, options: PushOptions): Promise<void> {
-  const o = { ...options, signal: store.untilStop(options.signal) }
+  const o = { ...options, signal: store.withStopSignal(options.signal) }
   const ref = parseReference(reference)
   if (ref.digest) throw invalid('badReference', 'cannot push a digest reference')
   const names: ReferenceRecord[] = []
@@ -52,10 +52,10 @@ export async function pushImage(store: ImageStore, reference: string, options: P
         if (o.platform) await imageFor(store, r.name, o.platform)
         if (!r.parts) return pushOne(store, lease, { repository, sent }, own, image, emit, o.signal)
         await lease.pin(...r.parts)
-        const member = o.platform ? await findMember(store, r.name, o.platform) : null
+        const member = o.platform ? await findPlatformImage(store, r.name, o.platform) : null
         const whole = { image: member?.manifest.config.digest ?? r.image, manifest: member?.top ?? r.manifest! }
-        await pushParts(store, repository, own, whole.manifest, { emit, signal: o.signal })
-        await noteParts(store, own, member ? whole : { ...whole, parts: r.parts }, emit)
+        await pushManifestGraph(store, repository, own, whole.manifest, { emit, signal: o.signal })
+        await recordPush(store, own, member ? whole : { ...whole, parts: r.parts }, emit)
       })
   } catch (e) {
     throw pushError(e, ref)
@@ -95,12 +95,12 @@ async function pushOne(
       blob,
       isPlain,
       pack,
-      aliases: twinsOf(store, diffId),
+      aliases: aliasesOf(store, diffId),
       progress: new LayerProgress(shown, store.modules.clock, emit),
     }
   })
   rows.reverse()
-  for (const { progress } of rows) progress.say('Preparing')
+  for (const { progress } of rows) progress.setStatus('Preparing')
   const stop = new AbortController()
   const both = signal ? AbortSignal.any([signal, stop.signal]) : stop.signal
   // Each transfer adds a listener, and there are as many as layers, so Node's warning about that is turned off.
@@ -114,7 +114,7 @@ async function pushOne(
     const earlier = sent.get(blob.digest)
     if (earlier) {
       await earlier
-      progress.say('Layer already exists')
+      progress.setStatus('Layer already exists')
       return
     }
     // If two pushes to the same repository run at once, the second one finds the layers of the first.
@@ -122,7 +122,7 @@ async function pushOne(
       store.transfers.run(`${repositoryOf(ref)} ${blob.digest}`, () =>
         pushBlob(store, repository, ref, { ...layer, progress, isMissing: isNew && small.includes(row) }, both),
       )
-    const job = store.uploads.run(alone, both, placeFor(blob, store.uploads))
+    const job = store.uploads.run(alone, both, transferWeight(blob, store.uploads))
     sent.set(blob.digest, job)
     await job
   }
@@ -130,7 +130,7 @@ async function pushOne(
     if (!(await repository.hasBlob(image.id, both)))
       await upload(store, repository, manifest.config, { onSent: () => {} }, both)
   }
-  const jobs = [...rows.map(sendLayer), store.uploads.run(sendConfig, both, placeFor(manifest.config, store.uploads))]
+  const jobs = [...rows.map(sendLayer), store.uploads.run(sendConfig, both, transferWeight(manifest.config, store.uploads))]
   await Promise.all(
     jobs.map((job) =>
       job.catch((reason: unknown) => {

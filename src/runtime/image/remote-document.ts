@@ -10,23 +10,23 @@ import type { ImageStore } from './store.js'
 type Options = Pick<PullOptions, 'auth' | 'signal'>
 
 /** Fetches the manifest under a name or digest: an image, an index or a build cache. */
-export async function fetchDocument(store: ImageStore, reference: string, o: Options): Promise<FetchedManifest> {
+export async function fetchRemoteManifest(store: ImageStore, reference: string, o: Options): Promise<FetchedManifest> {
   const ref = withDefaultTag(parseReference(reference))
-  const signal = store.untilStop(o.signal)
+  const signal = store.withStopSignal(o.signal)
   return onEndpoints(store, ref, o.auth, (r) => r.manifest(ref.digest ?? ref.tag!, signal), signal)
 }
 
 /**
  * Fetches one blob of such a manifest: the bytes of a small file, or an unpacked layer. The caller holds a lease on it.
  */
-export async function fetchPart<K extends 'data' | 'files'>(
+export async function fetchRemoteBlob<K extends 'data' | 'files'>(
   store: ImageStore,
   reference: string,
   part: Descriptor,
   kind: K,
   o: Options,
 ): Promise<K extends 'data' ? Uint8Array : UnpackedLayer>
-export async function fetchPart(
+export async function fetchRemoteBlob(
   store: ImageStore,
   reference: string,
   part: Descriptor,
@@ -34,7 +34,7 @@ export async function fetchPart(
   o: Options,
 ): Promise<Uint8Array | UnpackedLayer> {
   const ref = withDefaultTag(parseReference(reference))
-  const signal = store.untilStop(o.signal)
+  const signal = store.withStopSignal(o.signal)
   const progress = new LayerProgress(part.digest.slice(7, 19), store.modules.clock, () => {})
   return onEndpoints<Uint8Array | UnpackedLayer>(
     store,

@@ -47,7 +47,7 @@ export async function removeImage(
   o: RemoveOptions,
 ): Promise<readonly ImageDeletion[]> {
   return store.exclusive(async () => {
-    const { record, reference: named } = store.need(reference)
+    const { record, reference: named } = store.mustFind(reference)
     const all = store.referencesOf(record.id)
     const report: ImageDeletion[] = []
     const changes: Change[] = []

@@ -7,8 +7,8 @@ import { familiarString, parseReference, type Reference, repositoryOf } from '..
 import { chainIds } from '../snapshot/layer-store.js'
 import { layerTar } from './built.js'
 import { encodeJson } from './config.js'
-import { findMember, imageFor } from './member.js'
-import { ownManifest, partsOf } from './parts.js'
+import { findPlatformImage, imageFor } from './member.js'
+import { ownManifest, walkManifest } from './parts.js'
 import { type ImageStore, noSuchImage } from './store.js'
 
 export { tarHeader } from '../../common/index.js'
@@ -34,7 +34,7 @@ function wholeOf(store: ImageStore, names: readonly Reference[]): ReferenceRecor
 async function narrowed(store: ImageStore, c: Chosen, platform: ImagePlatform): Promise<Chosen> {
   const name = wholeOf(store, c.names)?.name ?? (c.names[0] ? familiarString(c.names[0]) : c.record.id)
   await imageFor(store, name, platform)
-  const member = await findMember(store, name, platform)
+  const member = await findPlatformImage(store, name, platform)
   if (!member || member.manifest.config.digest === c.record.id) return { ...c, isAlone: true }
   const { manifest, top, config } = member
   const layers = chainIds(config.rootfs.diff_ids)
@@ -114,7 +114,7 @@ async function* write(store: ImageStore, chosen: readonly Chosen[]): AsyncGenera
         own?.manifest ?? parseManifest(await store.blobs.read(c.record.manifest.digest), c.record.manifest.mediaType)
       if (isIndex(manifest)) throw invalid('badManifest', `the image ${c.record.id} is recorded with an index`)
       const parts = own
-        ? await partsOf(store, whole.manifest!)
+        ? await walkManifest(store, whole.manifest!)
         : [c.record.manifest, manifest.config, ...manifest.layers]
       for (const d of parts) {
         if (written.has(d.digest)) continue

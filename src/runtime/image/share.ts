@@ -6,7 +6,7 @@ import type { Digest } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../registry/reference.js'
 import type { ImageStore } from './store.js'
-import { twinsOf } from './twins.js'
+import { aliasesOf } from './twins.js'
 
 /** An image that other nodes of the cluster can get from this host. */
 export interface SharedImage {
@@ -19,9 +19,9 @@ export interface SharedImage {
 }
 
 /** The longest wait for a notification that a file has grown, in milliseconds. After this, the file is read anyway. */
-const GROWTH_MS = 500
+const GROWTH_POLL_INTERVAL_MS = 500
 /** The time between two checks whether an expected blob has begun to arrive, in milliseconds. */
-const BEGIN_MS = 50
+const BLOB_POLL_INTERVAL_MS = 50
 const CHUNK_BYTES = 256 * 1024
 
 /**
@@ -55,7 +55,7 @@ export class ImageShare {
     const repository = repositoryOf(withDefaultTag(parseReference(reference)))
     const { layers, sources } = this.store.db
     return record.blobs.every((b, i) =>
-      [b.digest, ...twinsOf(this.store, layers.get(record.layers[i]!)?.diffId)].some((digest) =>
+      [b.digest, ...aliasesOf(this.store, layers.get(record.layers[i]!)?.diffId)].some((digest) =>
         sources.get(digest)?.repositories.includes(repository),
       ),
     )
@@ -91,7 +91,7 @@ export class ImageShare {
   async hasDocument(digest: Digest, isExpected: () => boolean, signal: AbortSignal): Promise<boolean> {
     while (!(await this.store.blobs.has(digest))) {
       if (!isExpected()) return false
-      await this.store.modules.clock.sleep(BEGIN_MS, signal)
+      await this.store.modules.clock.sleep(BLOB_POLL_INTERVAL_MS, signal)
     }
     return true
   }
@@ -119,7 +119,7 @@ export class ImageShare {
     signal: AbortSignal,
   ): AsyncGenerator<Uint8Array> {
     const { path, file, isWhole } = await this.#open(digest, isExpected, signal)
-    const growth = new Growth(path, this.store.modules.clock)
+    const growth = new FileGrowthWatcher(path, this.store.modules.clock)
     let isLast = isWhole
     try {
       for (let at = range.from; at < range.to; ) {
@@ -144,14 +144,14 @@ export class ImageShare {
     const { blobs, transfers } = this.store
     for (;;) {
       signal.throwIfAborted()
-      const whole = await openIfThere(blobs.path(digest), true)
+      const whole = await openIfExists(blobs.path(digest), true)
       if (whole) return whole
-      if (!transfers.isHeld(digest)) this.#packUnlessCommon(digest)
-      const part = transfers.isHeld(digest) ? await openIfThere(blobs.partialPath(digest), false) : null
+      if (!transfers.isHeld(digest)) this.#packBuiltLayer(digest)
+      const part = transfers.isHeld(digest) ? await openIfExists(blobs.partialPath(digest), false) : null
       if (part) return part
       if (!transfers.isHeld(digest) && !isExpected())
         throw notFound('blobMissing', `the blob ${digest} is not here`, { digest })
-      await this.store.modules.clock.sleep(BEGIN_MS, signal)
+      await this.store.modules.clock.sleep(BLOB_POLL_INTERVAL_MS, signal)
     }
   }
 
@@ -159,7 +159,7 @@ export class ImageShare {
    * Packs a layer that was built here and has no blob yet. The plain tar is written to the path of a download, so that
    * it can be read while it grows.
    */
-  #packUnlessCommon(digest: Digest): void {
+  #packBuiltLayer(digest: Digest): void {
     const { db, blobs, layers, tool, transfers } = this.store
     const chainId = [...db.images.values()].flatMap((i) => {
       const at = i.blobs.findIndex((b) => b.digest === digest)
@@ -194,7 +194,7 @@ interface OpenBlob {
   readonly isWhole: boolean
 }
 
-async function openIfThere(path: string, isWhole: boolean): Promise<OpenBlob | null> {
+async function openIfExists(path: string, isWhole: boolean): Promise<OpenBlob | null> {
   try {
     return { path, file: await open(path, 'r'), isWhole }
   } catch (e) {
@@ -204,7 +204,7 @@ async function openIfThere(path: string, isWhole: boolean): Promise<OpenBlob | n
 }
 
 /** Notices when a file grows. The file is only watched once somebody has to wait. */
-class Growth {
+class FileGrowthWatcher {
   #watcher: FSWatcher | null = null
   #hasGrown = false
   #woken = new AbortController()
@@ -232,7 +232,7 @@ class Growth {
     }
     if (this.#hasGrown) return
     this.#woken = new AbortController()
-    await this.clock.sleep(GROWTH_MS, AbortSignal.any([signal, this.#woken.signal])).catch(() => {})
+    await this.clock.sleep(GROWTH_POLL_INTERVAL_MS, AbortSignal.any([signal, this.#woken.signal])).catch(() => {})
   }
 
   close(): void {

@@ -127,7 +127,7 @@ export class ImageStore {
   }
 
   /** A signal that aborts with the caller's or when the service stops. */
-  untilStop(signal: AbortSignal | undefined): AbortSignal {
+  withStopSignal(signal: AbortSignal | undefined): AbortSignal {
     const both = AbortSignal.any(signal ? [signal, this.#stopping.signal] : [this.#stopping.signal])
     // Each request adds a listener, and there are several for every layer, so Node's warning about that is turned off.
     setMaxListeners(0, both)
@@ -216,7 +216,7 @@ export class ImageStore {
       }
     const diffIds = new Set([...layers].map((l) => this.db.layers.get(l)?.diffId))
     // For an alias that only a registry has, just the digest is known. There is no file, but its sources are kept.
-    for (const { diffId, digests } of this.db.twins.values())
+    for (const { diffId, digests } of this.db.aliases.values())
       if (diffIds.has(diffId)) for (const d of digests) blobs.add(d)
       else changes.push({ delete: 'twin', key: diffId })
     let isCached = false
@@ -338,7 +338,7 @@ export class ImageStore {
     return null
   }
 
-  need(text: string): { record: ImageRecord; reference: ReferenceRecord | null } {
+  mustFind(text: string): { record: ImageRecord; reference: ReferenceRecord | null } {
     const found = this.find(text)
     if (!found) throw noSuchImage(text)
     return found

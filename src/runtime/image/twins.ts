@@ -15,11 +15,11 @@ export interface KnownLayer {
  * Records what another engine knew about its layers. They came here unpacked and get other digests when they are packed
  * again. With these records, a push does not send and a pull does not fetch what the other side has already.
  */
-export async function recognise(store: ImageStore, known: readonly KnownLayer[]): Promise<void> {
+export async function addLayerAliases(store: ImageStore, known: readonly KnownLayer[]): Promise<void> {
   await store.exclusive(async () => {
     const digests = new Map<Digest, Set<Digest>>()
     for (const { diffId, digest } of known)
-      digests.set(diffId, (digests.get(diffId) ?? new Set(twinsOf(store, diffId))).add(digest))
+      digests.set(diffId, (digests.get(diffId) ?? new Set(aliasesOf(store, diffId))).add(digest))
     const changes: Change[] = [...digests].map(([diffId, all]) => ({
       put: 'twin' as const,
       record: { diffId, digests: [...all] },
@@ -30,16 +30,16 @@ export async function recognise(store: ImageStore, known: readonly KnownLayer[])
 }
 
 /** The digests under which registries have the same content. */
-export const twinsOf = (store: ImageStore, diffId: Digest | undefined): readonly Digest[] =>
-  (diffId && store.db.twins.get(diffId)?.digests) || []
+export const aliasesOf = (store: ImageStore, diffId: Digest | undefined): readonly Digest[] =>
+  (diffId && store.db.aliases.get(diffId)?.digests) || []
 
 /** A packed blob on this host with the same content; null if there is none. The lease protects it. */
-export async function packedTwin(
+export async function findAliasBlob(
   store: ImageStore,
   lease: Lease,
   diffId: Digest,
 ): Promise<Pick<Descriptor, 'digest' | 'size'> | null> {
-  const known = twinsOf(store, diffId)
+  const known = aliasesOf(store, diffId)
   await lease.pin(...known)
   for (const digest of known) {
     const size = await store.blobs.size(digest)
@@ -52,7 +52,7 @@ export async function packedTwin(
  * Replaces layers of a registry's manifest by this host's own blobs, if they have the same content. The lease protects
  * them.
  */
-export async function ownLayers(
+export async function preferLocalBlobs(
   store: ImageStore,
   lease: Lease,
   layers: readonly Descriptor[],
@@ -61,7 +61,7 @@ export async function ownLayers(
   return Promise.all(
     layers.map(async (l, i) => {
       const here = store.db.layers.get(chain[i]!)
-      if (!twinsOf(store, here?.diffId).includes(l.digest) || (await store.blobs.has(l.digest))) return l
+      if (!aliasesOf(store, here?.diffId).includes(l.digest) || (await store.blobs.has(l.digest))) return l
       return (await store.packedLayer(lease, chain[i]!)) ?? l
     }),
   )

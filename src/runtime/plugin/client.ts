@@ -26,14 +26,14 @@ export interface CallOptions {
 
 /** docs: "plugin API", version 1.2. */
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json'
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024
+const RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 /**
  * The waits between attempts, in ms. They are dockerd's, which gives up once the next wait would end later than 30 s
  * after the first attempt.
  */
 export const RETRY_WAITS_MS = [1000, 2000, 4000, 8000]
 /** Errors that mean that nobody is there, or that the connection broke before an answer began. */
-const NOT_THERE = new Set(['ECONNREFUSED', 'ENOENT', 'ECONNRESET', 'EPIPE'])
+const CONNECTION_ERRORS = new Set(['ECONNREFUSED', 'ENOENT', 'ECONNRESET', 'EPIPE'])
 
 const addressText = (a: PluginAddress): string =>
   'socket' in a ? `unix://${a.socket}` : `${a.tls ? 'https' : 'http'}://${a.host}:${a.port}`
@@ -65,8 +65,8 @@ export class PluginClient {
   /** What the plugin implements. It is asked once; a failure is not remembered. */
   implements(options: CallOptions): Promise<readonly string[]> {
     this.#implements ??= this.call('Plugin.Activate', {}, options)
-      .then((answer) => {
-        const list = answer.Implements
+      .then((response) => {
+        const list = response.Implements
         if (!Array.isArray(list)) throw this.#bad('Plugin.Activate', 'returned no Implements list')
         return list.map(String)
       })
@@ -89,7 +89,7 @@ export class PluginClient {
       } catch (caught) {
         const code = (caught as NodeJS.ErrnoException).code ?? ''
         const wait = RETRY_WAITS_MS[attempt]
-        if (options.retry && NOT_THERE.has(code) && wait !== undefined && this.clock.monotonic() + wait < deadline) {
+        if (options.retry && CONNECTION_ERRORS.has(code) && wait !== undefined && this.clock.monotonic() + wait < deadline) {
           await this.clock.sleep(wait)
           continue
         }
@@ -134,7 +134,7 @@ export class PluginClient {
         let size = 0
         res.on('data', (b: Buffer) => {
           size += b.length
-          if (size > ANSWER_BYTES_MAX) req.destroy(this.#bad(method, `returned more than ${ANSWER_BYTES_MAX} bytes`))
+          if (size > RESPONSE_BYTES_MAX) req.destroy(this.#bad(method, `returned more than ${RESPONSE_BYTES_MAX} bytes`))
           else parts.push(b)
         })
         // Once an answer has begun, nothing is tried again, since the plugin may have done it.
@@ -143,7 +143,7 @@ export class PluginClient {
         )
         res.once('end', () => {
           try {
-            resolve(this.#answer(method, res.statusCode ?? 0, Buffer.concat(parts).toString('utf8')))
+            resolve(this.#parseResponse(method, res.statusCode ?? 0, Buffer.concat(parts).toString('utf8')))
           } catch (caught) {
             reject(caught)
           }
@@ -163,14 +163,14 @@ export class PluginClient {
     })
   }
 
-  #answer(method: string, status: number, text: string): Record<string, unknown> {
-    let answer: unknown
+  #parseResponse(method: string, status: number, text: string): Record<string, unknown> {
+    let response: unknown
     try {
-      answer = firstDocument(text || '{}')
+      response = firstDocument(text || '{}')
     } catch {
       if (status === 200) throw this.#bad(method, `returned invalid JSON: ${text.slice(0, 200)}`)
     }
-    const fields = answer !== null && typeof answer === 'object' ? (answer as Record<string, unknown>) : {}
+    const fields = response !== null && typeof response === 'object' ? (response as Record<string, unknown>) : {}
     const said = typeof fields.Err === 'string' ? fields.Err : ''
     if (status !== 200) throw this.#failed(method, said || text.trim().slice(0, 500) || `status ${status}`, status)
     if (said) throw this.#failed(method, said, status)

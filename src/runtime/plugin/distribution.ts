@@ -96,7 +96,7 @@ export class PluginDistribution {
             actual: result.compressedDigest,
           })
         checkDiffId(config, result)
-        progress.say('Pull complete')
+        progress.setStatus('Pull complete')
         await writeFile(join(dir, 'config.json'), config)
         await writeFile(join(dir, 'manifest.json'), data)
         const digest = digestOf(data)
@@ -145,16 +145,16 @@ export class PluginDistribution {
       ] as const) {
         const progress = new LayerProgress(blob.digest.slice(7, 19), this.store.modules.clock, emit)
         if (await repository.hasBlob(blob.digest, options.signal)) {
-          progress.say('Layer already exists')
+          progress.setStatus('Layer already exists')
           continue
         }
-        progress.say('Preparing')
+        progress.setStatus('Preparing')
         await repository.uploadBlob(blob, join(dir, file), {
           chunkBytes: this.store.options.uploadChunkBytes,
           onSent: (sent) => progress.advance('Pushing', sent, blob.size),
           ...(options.signal && { signal: options.signal }),
         })
-        progress.say('Pushed')
+        progress.setStatus('Pushed')
       }
       await repository.putManifest(ref.tag!, data, manifest.mediaType ?? MEDIA.dockerManifest, options.signal)
       emit({ status: `${ref.tag}: digest: ${digestOf(data)} size: ${data.length}` })

@@ -4,9 +4,9 @@ import { PluginClient, RETRY_WAITS_MS } from './client.js'
 import { findPlugin, type PluginDirs, pluginNames } from './discovery.js'
 
 /** How long the activation of a plugin may take, in ms. */
-const ACTIVATE_MS = 30_000
+const ACTIVATE_TIMEOUT_MS = 30_000
 /** How long a plugin may take to appear in lists, in ms. A slower one is left out. */
-const LOOK_MS = 5_000
+const LIST_TIMEOUT_MS = 5_000
 
 /** An enabled plugin that Shoal runs itself. */
 export interface ManagedPlugin {
@@ -54,7 +54,7 @@ export class Plugins {
   /**
    * Waits for a plugin that is still being started, as dockerd does. It also resolves if the plugin has not appeared.
    */
-  async awaited(name: string): Promise<void> {
+  async waitForPlugin(name: string): Promise<void> {
     for (const wait of RETRY_WAITS_MS) {
       if (this.#managed.has(this.canonical(name)) || this.#dropped.has(name) || this.#dropped.has(`${name}:latest`))
         return
@@ -80,8 +80,8 @@ export class Plugins {
     }
     const client = await this.#legacy(name)
     if (!client) throw this.#missing(name)
-    const able = await client.implements({ timeoutMs: retry ? ACTIVATE_MS : LOOK_MS, retry })
-    if (!able.includes(subsystem)) throw this.#missing(name)
+    const subsystems = await client.implements({ timeoutMs: retry ? ACTIVATE_TIMEOUT_MS : LIST_TIMEOUT_MS, retry })
+    if (!subsystems.includes(subsystem)) throw this.#missing(name)
     return { name, client, hostPath: async (path) => path }
   }
 
@@ -93,7 +93,7 @@ export class Plugins {
       (await pluginNames(this.dirs)).map(async (name) => {
         try {
           const client = await this.#legacy(name)
-          if ((await client?.implements({ timeoutMs: LOOK_MS }))?.includes(subsystem)) names.push(name)
+          if ((await client?.implements({ timeoutMs: LIST_TIMEOUT_MS }))?.includes(subsystem)) names.push(name)
         } catch (caught) {
           warnings.push((caught as Error).message)
         }

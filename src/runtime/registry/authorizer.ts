@@ -6,7 +6,7 @@ import { statusError } from './errors.js'
 type Parameters = Readonly<Record<string, string>>
 
 /** A request that the registry refused because of missing or outdated credentials. */
-export interface Refused {
+export interface UnauthorizedRequest {
   readonly method: string
   readonly url: string
   readonly scope: string
@@ -33,10 +33,10 @@ export interface AuthorizerOptions {
     headers: Readonly<Record<string, string>>,
     body: Uint8Array | undefined,
     signal: AbortSignal | undefined,
-  ) => Promise<TokenAnswer>
+  ) => Promise<TokenResponse>
 }
 
-interface TokenAnswer {
+interface TokenResponse {
   readonly status: number
   readonly text: string
   /** The Retry-After header, which a service sends when it gets too many requests. */
@@ -61,12 +61,12 @@ const TOKEN_RESERVE_MS = 10_000
 export class Authorizer {
   readonly #tokens = new Map<string, Token>()
   /** Requests for tokens that are under way, by scope, so that parallel parts of a push share one. */
-  readonly #asked = new Map<string, Promise<string>>()
+  readonly #pendingTokens = new Map<string, Promise<string>>()
   /**
    * Wider scopes that the registry demanded, by the scope of the request. Behind a proxy that rewrites paths, a
    * repository has another name for the registry.
    */
-  readonly #wider = new Map<string, string>()
+  readonly #extraScopes = new Map<string, string>()
   #bearer: Parameters | null = null
   #basic: string | null = null
   #identity = ''
@@ -106,7 +106,7 @@ export class Authorizer {
    *
    * @throws internal `noCredentials`, or the refusal itself if nothing else could be sent
    */
-  async answer(refused: Refused, signal?: AbortSignal): Promise<string> {
+  async answer(refused: UnauthorizedRequest, signal?: AbortSignal): Promise<string> {
     const { auth, host } = this.options
     const challenges = parseChallenges(refused.challenge)
     // Google's registries only answer 401 in that case
@@ -119,7 +119,7 @@ export class Authorizer {
       this.#tokens.delete(refused.scope)
       this.#bearer ??= bearer
       if (refused.shown !== null && /^repository:/.test(bearer.scope ?? ''))
-        this.#wider.set(refused.scope, bearer.scope!)
+        this.#extraScopes.set(refused.scope, bearer.scope!)
       return this.#token(bearer, refused.scope, refused.isLogin, signal)
     }
     if (!challenges.some((c) => c.scheme === 'basic')) throw refusalOf(refused)
@@ -141,10 +141,10 @@ export class Authorizer {
 
   #token(p: Parameters, scope: string, isLogin: boolean, signal?: AbortSignal): Promise<string> {
     const key = `${isLogin} ${scope}`
-    let asked = this.#asked.get(key)
+    let asked = this.#pendingTokens.get(key)
     if (!asked) {
-      asked = this.#fetchToken(p, scope, isLogin, signal).finally(() => this.#asked.delete(key))
-      this.#asked.set(key, asked)
+      asked = this.#fetchToken(p, scope, isLogin, signal).finally(() => this.#pendingTokens.delete(key))
+      this.#pendingTokens.set(key, asked)
     }
     return asked
   }
@@ -157,8 +157,8 @@ export class Authorizer {
     const { auth, ask, now } = this.options
     const realm = await this.#realmOf(p)
     const credentials = credentialsOf(auth)
-    const scopes = [...new Set(`${scope} ${this.#wider.get(scope) ?? ''}`.split(' ').filter(Boolean))]
-    let answer: TokenAnswer
+    const scopes = [...new Set(`${scope} ${this.#extraScopes.get(scope) ?? ''}`.split(' ').filter(Boolean))]
+    let answer: TokenResponse
     if (auth?.identitytoken) {
       const form = new URLSearchParams({
         grant_type: 'refresh_token',
@@ -240,7 +240,7 @@ function parseToken(text: string, realm: URL): { token: string; refreshToken: st
   }
 }
 
-const refusalOf = (r: Refused): ShoalError => statusError(r.method, r.url, 401, r.body)
+const refusalOf = (r: UnauthorizedRequest): ShoalError => statusError(r.method, r.url, 401, r.body)
 
 /** A method as Go's HTTP client writes it in errors, `Get "https://...": reason`, which users search for. */
 export const titled = (method: string): string => method[0]! + method.slice(1).toLowerCase()

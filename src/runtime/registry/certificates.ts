@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createSecureContext, type SecureContext } from 'node:tls'
-import { authoritiesIn, systemAuthorities, systemContext } from '../../common/authorities.js'
+import { readCaCertificates, systemCaFile, systemContext } from '../../common/authorities.js'
 import { invalid } from '../../common/index.js'
 
 const read = (path: string): string => readFileSync(path, 'utf8')
@@ -13,7 +13,7 @@ const read = (path: string): string => readFileSync(path, 'utf8')
  *
  * @throws invalid `missingKey`
  */
-export function secureContextOf(host: string, dirs: readonly string[], system = systemAuthorities()): SecureContext {
+export function secureContextOf(host: string, dirs: readonly string[], system = systemCaFile()): SecureContext {
   const dir = dirs.map((d) => join(d, host)).find((d) => existsSync(d))
   if (dir === undefined) return systemContext(system)
   const names = readdirSync(dir).sort()
@@ -27,7 +27,7 @@ export function secureContextOf(host: string, dirs: readonly string[], system = 
       { dir },
     )
   return createSecureContext({
-    ca: [...authoritiesIn(system), ...authorities],
+    ca: [...readCaCertificates(system), ...authorities],
     ...(client && key ? { cert: read(join(dir, client)), key: read(join(dir, key)) } : {}),
   })
 }

@@ -2,13 +2,13 @@ import { STATUS_CODES } from 'node:http'
 import { type ErrorKind, ShoalError } from '../../common/index.js'
 
 /** One error from the body of a registry's response (distribution-spec, Error Codes). */
-export interface RegistryFault {
+export interface RegistryErrorEntry {
   readonly code: string
   readonly message: string
 }
 
 /** Reads the errors from the body of a response. Empty if it contains none that can be read. */
-export function parseFaults(body: string): RegistryFault[] {
+export function parseRegistryErrors(body: string): RegistryErrorEntry[] {
   try {
     const doc = JSON.parse(body) as { errors?: unknown; details?: unknown }
     if (Array.isArray(doc.errors))
@@ -29,7 +29,7 @@ const anyCase = (e: Readonly<Record<string, unknown>>, name: string): unknown =>
 /**
  * An error as docker's client prints it, the code in words and then the message: "manifest unknown: manifest unknown".
  */
-export const faultText = (f: RegistryFault): string =>
+export const registryErrorText = (f: RegistryErrorEntry): string =>
   `${f.code.toLowerCase().replaceAll('_', ' ')}: ${f.message || 'unknown error'}`
 
 const KIND_BY_STATUS: Readonly<Record<number, ErrorKind>> = {
@@ -76,13 +76,13 @@ export function statusError(
   retryAfter: string | null = null,
   nowMs = 0,
 ): ShoalError {
-  const told = parseFaults(body)
+  const parsed = parseRegistryErrors(body)
   const faults =
-    told.length === 0 && status === 401 ? [{ code: 'UNAUTHORIZED', message: 'authentication required' }] : told
+    parsed.length === 0 && status === 401 ? [{ code: 'UNAUTHORIZED', message: 'authentication required' }] : parsed
   return new ShoalError(
     KIND_BY_STATUS[status] ?? (status >= 500 ? 'unavailable' : 'internal'),
     'registryStatus',
-    faults.length > 0 ? faults.map(faultText).join(', ') : unreadable(status, body),
+    faults.length > 0 ? faults.map(registryErrorText).join(', ') : unreadable(status, body),
     { status, faults, url, method, retryAfterMs: waitOf(retryAfter, nowMs) },
   )
 }
@@ -92,5 +92,5 @@ export const statusOf = (e: unknown): number | null =>
   e instanceof ShoalError && e.code === 'registryStatus' ? (e.fields.status as number) : null
 
 /** The registry's own errors in such an error; empty for other errors. */
-export const faultsOf = (e: unknown): readonly RegistryFault[] =>
-  e instanceof ShoalError && e.code === 'registryStatus' ? (e.fields.faults as RegistryFault[]) : []
+export const registryErrorsOf = (e: unknown): readonly RegistryErrorEntry[] =>
+  e instanceof ShoalError && e.code === 'registryStatus' ? (e.fields.faults as RegistryErrorEntry[]) : []

@@ -23,7 +23,7 @@ export function isInsecure(host: string, listed: readonly string[]): boolean {
 }
 
 /** The same, but a name also counts if it resolves to an address in such a range. */
-export async function leadsToInsecure(
+export async function resolvesToInsecure(
   host: string,
   listed: readonly string[],
   find: (name: string) => Promise<readonly string[]> = addressesOf,

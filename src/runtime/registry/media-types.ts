@@ -131,8 +131,8 @@ export const isIndex = (m: Manifest | ManifestIndex): m is ManifestIndex => 'man
  * plain web server sends text/plain or application/json, in which case the type follows from the entries.
  */
 export function mediaTypeOf(m: Manifest | ManifestIndex, header: string): string {
-  const told = m.mediaType || header.split(';')[0]!.trim().toLowerCase()
-  if (KNOWN_TYPES.has(told)) return told
+  const declared = m.mediaType || header.split(';')[0]!.trim().toLowerCase()
+  if (KNOWN_TYPES.has(declared)) return declared
   const named = isIndex(m) ? m.manifests[0]?.mediaType : m.config.mediaType
   const isDocker = named?.startsWith('application/vnd.docker.') ?? false
   if (isIndex(m)) return isDocker ? MEDIA.dockerList : MEDIA.ociIndex

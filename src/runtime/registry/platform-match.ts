@@ -56,8 +56,8 @@ const DEFAULT_VARIANTS: ReadonlyMap<string, string> = new Map([
 function kindOf({ architecture, variant }: Partial<ImagePlatform>): string {
   const lower = String(architecture ?? '').toLowerCase()
   const [name, own] = ALIASES.get(lower) ?? [lower]
-  const said = variant && /^\d/.test(variant) ? `v${variant}` : variant
-  return `${name}/${own ?? (said || DEFAULT_VARIANTS.get(name) || '')}`
+  const normalized = variant && /^\d/.test(variant) ? `v${variant}` : variant
+  return `${name}/${own ?? (normalized || DEFAULT_VARIANTS.get(name) || '')}`
 }
 
 /**

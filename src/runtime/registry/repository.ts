@@ -2,9 +2,9 @@ import type { Socket } from 'node:net'
 import { invalid, ShoalError } from '../../common/index.js'
 import { digestOf, isDigest } from '../content/blob-store.js'
 import type { Descriptor, Digest } from '../contract.js'
-import { faultsOf, statusOf } from './errors.js'
+import { registryErrorsOf, statusOf } from './errors.js'
 import { MANIFEST_ACCEPT, type Manifest, type ManifestIndex, mediaTypeOf, parseManifest } from './media-types.js'
-import { type RetryPolicy, retried } from './retry.js'
+import { type RetryPolicy, withRetry } from './retry.js'
 import { headerOf, type RegistryRequest, type RegistryResponse, readBody, type Transport } from './transport.js'
 import { Upload, type UploadOptions } from './upload.js'
 
@@ -231,7 +231,7 @@ export class Repository {
       return false
     } catch (e) {
       if (statusOf(e) === null) throw e
-      return faultsOf(e).some((f) => f.code === 'NAME_UNKNOWN')
+      return registryErrorsOf(e).some((f) => f.code === 'NAME_UNKNOWN')
     }
   }
 
@@ -256,7 +256,7 @@ export class Repository {
   }
 
   #retried<T>(fn: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    return retried(this.retry, fn, signal)
+    return withRetry(this.retry, fn, signal)
   }
 }
 

@@ -3,13 +3,13 @@ import type { SearchResult } from '../contract.js'
 import { statusOf } from './errors.js'
 import { readBody, type Transport } from './transport.js'
 
-const ANSWER_BYTES_MAX = 8 * 1024 * 1024
+const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The number of names in one page of a catalogue, and the most pages that are read. */
 const CATALOGUE_PAGE = 1000
 const CATALOGUE_PAGES_MAX = 50
 
 /** Splits "localhost:5000/web" into the registry and "web". Without a registry, Docker Hub is searched. */
-export function searchPlace(term: string): { readonly host: string; readonly term: string } {
+export function parseSearchTerm(term: string): { readonly host: string; readonly term: string } {
   const slash = term.indexOf('/')
   const first = slash < 0 ? '' : term.slice(0, slash)
   const hasHost = /[.:]/.test(first) || first === 'localhost'
@@ -29,7 +29,7 @@ export async function searchRegistry(
   const path = `/v1/search?q=${encodeURIComponent(query.term)}&n=${query.limit}`
   try {
     const r = await transport.send({ method: 'GET', path, expect: [200], scope: '' })
-    const found = JSON.parse((await readBody(r.body, ANSWER_BYTES_MAX)).toString('utf8')) as { results?: unknown }
+    const found = JSON.parse((await readBody(r.body, RESPONSE_BYTES_MAX)).toString('utf8')) as { results?: unknown }
     if (Array.isArray(found.results)) return found.results.filter(isObject).map(resultOf).slice(0, query.limit)
   } catch (caught) {
     if (caught instanceof SyntaxError || [404, 405, 501].includes(statusOf(caught) ?? 0)) {
@@ -71,7 +71,7 @@ async function catalogue(transport: Transport): Promise<string[]> {
       expect: [200],
       scope: 'registry:catalog:*',
     })
-    const doc = JSON.parse((await readBody(r.body, ANSWER_BYTES_MAX)).toString('utf8')) as { repositories?: unknown }
+    const doc = JSON.parse((await readBody(r.body, RESPONSE_BYTES_MAX)).toString('utf8')) as { repositories?: unknown }
     const some = Array.isArray(doc.repositories) ? doc.repositories.filter((n) => typeof n === 'string') : []
     names.push(...some)
     if (some.length < CATALOGUE_PAGE) break

@@ -16,7 +16,7 @@ import type { RegistryAuth } from '../contract.js'
 import { Authorizer, titled } from './authorizer.js'
 import { secureContextOf } from './certificates.js'
 import { statusError, statusOf, statusText } from './errors.js'
-import { isInsecure, leadsToInsecure } from './insecure.js'
+import { isInsecure, resolvesToInsecure } from './insecure.js'
 
 /** Settings for connections to registries. */
 export interface TransportOptions {
@@ -125,7 +125,7 @@ export class Transport {
       trusts: async (realm) =>
         realm.protocol === 'https:' ||
         !this.#base?.startsWith('https:') ||
-        leadsToInsecure(realm.host, options.insecureRegistries),
+        resolvesToInsecure(realm.host, options.insecureRegistries),
       // A URL with another port belongs to another server.
       place: (realm) => (['', new URL(this.#base!).port].includes(new URL(realm).port) ? this.place(realm) : realm),
       ask: async (method, at, headers, body, signal) => {
@@ -241,9 +241,9 @@ export class Transport {
     const listed = this.options.insecureRegistries
     // If connections go through a proxy, external names may not be resolvable here, and trying it takes long.
     const isNear = host === this.host && proxyFor(new URL(`https://${host}`), this.#proxies) === null
-    const mayBeClear = isNear ? await leadsToInsecure(host, listed) : isInsecure(host, listed)
-    const schemes = mayBeClear ? ['https', 'http'] : ['https']
-    this.#agent ??= this.#newAgent(mayBeClear)
+    const allowsPlainHttp = isNear ? await resolvesToInsecure(host, listed) : isInsecure(host, listed)
+    const schemes = allowsPlainHttp ? ['https', 'http'] : ['https']
+    this.#agent ??= this.#newAgent(allowsPlainHttp)
     let failure: unknown
     for (const scheme of schemes) {
       try {
@@ -355,12 +355,12 @@ export class Transport {
       : connectionFailure(cause)
   }
 
-  #newAgent(mayBeClear: boolean): OutboundAgent {
+  #newAgent(allowsPlainHttp: boolean): OutboundAgent {
     return new OutboundAgent(this.#proxies, {
       bodyTimeout: this.options.idleTimeoutMs,
       connect: {
         timeout: Math.min(this.options.idleTimeoutMs, CONNECT_TIMEOUT_MS),
-        rejectUnauthorized: !mayBeClear,
+        rejectUnauthorized: !allowsPlainHttp,
         secureContext: secureContextOf(this.host, this.options.certsDirs),
       },
     })

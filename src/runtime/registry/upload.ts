@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { ShoalError } from '../../common/index.js'
 import { SMALL_BLOB_BYTES } from '../content/small-blob.js'
 import type { Descriptor, Digest } from '../contract.js'
-import { faultsOf, statusOf } from './errors.js'
+import { registryErrorsOf, statusOf } from './errors.js'
 import { isTransient, type RetryPolicy } from './retry.js'
 import { headerOf, type RegistryRequest, type RegistryResponse, type Transport } from './transport.js'
 
@@ -27,7 +27,7 @@ export interface UploadOptions {
 }
 
 /** The state of an upload at the registry. */
-interface Place {
+interface UploadSession {
   readonly url: string
   /** The number of bytes that the registry has. */
   readonly offset: number
@@ -51,13 +51,13 @@ const LOST_CODES = ['BLOB_UPLOAD_UNKNOWN', 'BLOB_UPLOAD_INVALID']
  */
 export class Upload {
   /** The size of pieces; null if the file is sent as a whole. */
-  #pieceBytes: number | null = null
+  #chunkBytes: number | null = null
   /** The remaining alternatives. Each is tried once. */
-  readonly #ways = new Set(['one', 'resume', 'length', 'renew'])
+  readonly #fallbacks = new Set(['one', 'resume', 'length', 'renew'])
   /**
    * Whether the upload continues a broken one, or was opened for a mount. A refusal may then only concern this upload.
    */
-  #isDoubtful: boolean
+  #mayBeStale: boolean
   /** The error that made pieces necessary. If they are refused too, it is the better one to report. */
   #reason: unknown = null
   #sentBytes = 0
@@ -68,29 +68,29 @@ export class Upload {
     private readonly path: string,
     private readonly options: UploadOptions,
   ) {
-    this.#isDoubtful = options.place !== undefined
+    this.#mayBeStale = options.place !== undefined
   }
 
   async run(): Promise<void> {
     const { signal, place: offered } = this.options
     const { retry } = this.repository
-    let place: Place | null = offered === undefined ? null : { url: offered, offset: 0 }
+    let place: UploadSession | null = offered === undefined ? null : { url: offered, offset: 0 }
     let failures = 0
     for (;;) {
-      let isInOne = false
+      let isMonolithic = false
       try {
         place ??= await this.#open()
-        isInOne = place.offset === 0 && this.blob.size < SMALL_BLOB_BYTES && this.#ways.delete('one')
-        while (!isInOne && place.offset < this.blob.size) place = await this.#send(place)
-        await this.#commit(place, isInOne ? await readFile(this.path) : null)
+        isMonolithic = place.offset === 0 && this.blob.size < SMALL_BLOB_BYTES && this.#fallbacks.delete('one')
+        while (!isMonolithic && place.offset < this.blob.size) place = await this.#send(place)
+        await this.#commit(place, isMonolithic ? await readFile(this.path) : null)
         return
       } catch (e) {
         if (signal?.aborted) throw e
         // A load balancer may have given up before the registry was done. The response is lost then, but the layer has
         // arrived.
-        if ((isInOne || place?.offset === this.blob.size) && (await this.#isThere())) return
-        if (isInOne) place = null
-        if (isInOne && isRefusal(e)) continue
+        if ((isMonolithic || place?.offset === this.blob.size) && (await this.#blobExists())) return
+        if (isMonolithic) place = null
+        if (isMonolithic && isRefusal(e)) continue
         if (place && this.#adapt(e)) {
           place = null
           continue
@@ -98,9 +98,9 @@ export class Upload {
         if (!isTransient(e) || ++failures >= retry.attemptsMax) throw (statusOf(e) !== null && this.#reason) || e
         await retry.pause(failures, signal, e)
         const before: number = place?.offset ?? 0
-        place = place && this.#ways.has('resume') ? await this.#state(place) : null
+        place = place && this.#fallbacks.has('resume') ? await this.#state(place) : null
         if (place && place.offset > before) failures = 0
-        this.#isDoubtful = place !== null && place.offset < this.blob.size
+        this.#mayBeStale = place !== null && place.offset < this.blob.size
       }
     }
   }
@@ -108,22 +108,22 @@ export class Upload {
   /** Decides after a refusal whether a new upload in another form may succeed. */
   #adapt(e: unknown): boolean {
     const status = statusOf(e)
-    if (status === 411) return this.#ways.delete('length')
+    if (status === 411) return this.#fallbacks.delete('length')
     // The token had expired before the first byte was read, and not while a proxy collected the whole file.
-    if (status === 401 && this.#sentBytes < this.blob.size) return this.#ways.delete('renew')
-    if ((status === 413 || status === 401) && this.#pieceBytes === null) {
-      this.#pieceBytes = this.options.chunkBytes
+    if (status === 401 && this.#sentBytes < this.blob.size) return this.#fallbacks.delete('renew')
+    if ((status === 413 || status === 401) && this.#chunkBytes === null) {
+      this.#chunkBytes = this.options.chunkBytes
       this.#reason = e
       return true
     }
-    const isLost = this.#isDoubtful || faultsOf(e).some((f) => LOST_CODES.includes(f.code))
+    const isLost = this.#mayBeStale || registryErrorsOf(e).some((f) => LOST_CODES.includes(f.code))
     if (!isLost || !LOST_STATUSES.includes(status ?? 0)) return false
-    this.#isDoubtful = false
-    return this.#ways.delete('resume')
+    this.#mayBeStale = false
+    return this.#fallbacks.delete('resume')
   }
 
-  async #open(): Promise<Place> {
-    const r = await this.#ask({ method: 'POST', path: `/v2/${this.repository.path}/blobs/uploads/`, expect: [202] })
+  async #open(): Promise<UploadSession> {
+    const r = await this.#request({ method: 'POST', path: `/v2/${this.repository.path}/blobs/uploads/`, expect: [202] })
     const location = headerOf(r, 'location')
     if (!location)
       throw new ShoalError(
@@ -134,30 +134,30 @@ export class Upload {
     return { url: this.repository.transport.place(location, r.url), offset: 0 }
   }
 
-  async #send(place: Place): Promise<Place> {
+  async #send(place: UploadSession): Promise<UploadSession> {
     const { size } = this.blob
-    const end = Math.min(place.offset + (this.#pieceBytes ?? size), size)
-    const isPiece = place.offset > 0 || end < size
+    const end = Math.min(place.offset + (this.#chunkBytes ?? size), size)
+    const isChunk = place.offset > 0 || end < size
     const onSent = (bytes: number): void => {
       this.#sentBytes = bytes
       this.options.onSent(bytes)
     }
-    const r = await this.#ask({
+    const r = await this.#request({
       method: 'PATCH',
       path: place.url,
       headers: {
         'content-type': 'application/octet-stream',
-        ...((isPiece || !this.#ways.has('length')) && { 'content-length': String(end - place.offset) }),
-        ...(isPiece && { 'content-range': `${place.offset}-${end - 1}` }),
+        ...((isChunk || !this.#fallbacks.has('length')) && { 'content-length': String(end - place.offset) }),
+        ...(isChunk && { 'content-range': `${place.offset}-${end - 1}` }),
       },
-      body: () => Readable.from(readPiece(this.path, place.offset, end, onSent), { objectMode: false }),
+      body: () => Readable.from(readChunk(this.path, place.offset, end, onSent), { objectMode: false }),
       // Amazon's registry answers 201.
       expect: [200, 201, 202, 204],
       isLarge: true,
     })
     const has = lastByte(r)
     if (place.offset > 0 && has !== null && has < end - 1) {
-      this.#ways.delete('resume')
+      this.#fallbacks.delete('resume')
       throw new ShoalError(
         'unavailable',
         'registryBroken',
@@ -173,10 +173,10 @@ export class Upload {
   }
 
   /** Ends the upload. `data` is the whole content, if nothing was sent before. */
-  async #commit(place: Place, data: Uint8Array | null): Promise<void> {
+  async #commit(place: UploadSession, data: Uint8Array | null): Promise<void> {
     // The URL may be signed, so it must not be changed except for the addition.
     const digest = `digest=${encodeURIComponent(this.blob.digest)}`
-    await this.#ask({
+    await this.#request({
       method: 'PUT',
       path: `${place.url}${place.url.includes('?') ? '&' : '?'}${digest}`,
       headers: { 'content-length': String(data?.length ?? 0), 'content-type': 'application/octet-stream' },
@@ -186,7 +186,7 @@ export class Upload {
     if (data) this.options.onSent(data.length)
   }
 
-  async #isThere(): Promise<boolean> {
+  async #blobExists(): Promise<boolean> {
     return this.repository.hasBlob(this.blob.digest, this.options.signal).catch((e) => {
       if (this.options.signal?.aborted) throw e
       return false
@@ -197,9 +197,9 @@ export class Upload {
    * Asks how many bytes of an upload have arrived, and where it continues. Null if the registry does not know it any
    * more.
    */
-  async #state(place: Place): Promise<Place | null> {
+  async #state(place: UploadSession): Promise<UploadSession | null> {
     try {
-      const r = await this.#ask({ method: 'GET', path: place.url, expect: [200, 202, 204] })
+      const r = await this.#request({ method: 'GET', path: place.url, expect: [200, 202, 204] })
       const last = lastByte(r)
       // "0-0" can mean no byte or one. Starting again is right in both cases.
       if (last === null || last === 0 || last >= this.blob.size) return null
@@ -211,7 +211,7 @@ export class Upload {
     }
   }
 
-  async #ask(r: Omit<RegistryRequest, 'scope' | 'signal'>): Promise<RegistryResponse> {
+  async #request(r: Omit<RegistryRequest, 'scope' | 'signal'>): Promise<RegistryResponse> {
     const { signal } = this.options
     const empty = r.method === 'POST' ? { headers: { 'content-length': '0' } } : {}
     const answer = await this.repository.transport.send({
@@ -245,7 +245,7 @@ const BUFFER_BYTES = 256 * 1024
  * Reads a part of a file, piece by piece on demand, so that nothing is read before there is a connection. The buffers
  * are reused, since new ones would take up memory until the garbage collector runs, which is after some 50 MB.
  */
-export async function* readPiece(
+export async function* readChunk(
   path: string,
   start: number,
   end: number,

@@ -104,8 +104,8 @@ export class CachedLayers {
    * Measures the layers' disk usage. `remeasure`: includes those measured before, since other layers may share their
    * files now.
    */
-  async measure(ids: readonly string[], isAnew = false): Promise<void> {
-    const wanted = ids.filter((id) => isAnew || this.all.get(id)?.sizeBytes === null)
+  async measure(ids: readonly string[], remeasure = false): Promise<void> {
+    const wanted = ids.filter((id) => remeasure || this.all.get(id)?.sizeBytes === null)
     for (let at = 0; at < wanted.length; at += MEASURED_MAX) {
       const some = wanted.slice(at, at + MEASURED_MAX)
       const args = ['--', ...some.map((id) => this.path(id))]

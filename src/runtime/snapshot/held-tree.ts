@@ -3,7 +3,7 @@ import { internal } from '../../common/index.js'
 import type { LayerProcess, LayerTool } from './layer-tool.js'
 
 /** Creates a detached overlay mount. It exists until `finish` is called on the process. */
-export async function holdTree(
+export async function openDetachedMount(
   tool: LayerTool,
   args: readonly string[],
 ): Promise<{ readonly process: LayerProcess; readonly root: string }> {

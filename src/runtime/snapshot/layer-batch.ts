@@ -6,7 +6,7 @@ type Result = Record<string, unknown>
 /** Who runs one command: a process of its own, or a batch. */
 export type Runner = Pick<LayerTool, 'run'>
 
-interface Asked {
+interface PendingCommand {
   readonly command: string
   readonly resolve: (result: Result) => void
   readonly reject: (reason: unknown) => void
@@ -23,7 +23,7 @@ export class LayerBatch {
   #process: LayerProcess | null = null
   #count = 0
   #unread: Buffer = Buffer.alloc(0)
-  readonly #asked = new Map<number, Asked>()
+  readonly #pending = new Map<number, PendingCommand>()
   readonly #writing = new Mutex()
 
   constructor(private readonly tool: LayerTool) {}
@@ -37,7 +37,7 @@ export class LayerBatch {
     const inputBytes = input.reduce((sum, b) => sum + b.length, 0)
     const head = Buffer.from(new Uint32Array([id, words.length, inputBytes]).buffer)
     const done = new Promise<Result>((resolve, reject) => {
-      this.#asked.set(id, { command: args[0] ?? '', resolve, reject })
+      this.#pending.set(id, { command: args[0] ?? '', resolve, reject })
     })
     // Whoever awaits the result sees the failure. Until then, it must not count as unhandled.
     done.catch(() => {})
@@ -60,8 +60,8 @@ export class LayerBatch {
     const process = this.tool.start('batch', [])
     process.stdout.on('data', (chunk: Buffer) => this.#read(chunk))
     const drop = (reason: unknown): void => {
-      for (const { reject } of this.#asked.values()) reject(reason)
-      this.#asked.clear()
+      for (const { reject } of this.#pending.values()) reject(reason)
+      this.#pending.clear()
     }
     process.done.then(() => drop(new Error('the layer tool exited with commands pending')), drop)
     return process
@@ -75,11 +75,11 @@ export class LayerBatch {
       if (this.#unread.length < end) return
       const report = this.#unread.toString('utf8', HEAD_BYTES, end)
       this.#unread = this.#unread.subarray(end)
-      const asked = this.#asked.get(id!)
-      this.#asked.delete(id!)
-      const outcome: Result | ShoalError = readOutcome(asked?.command ?? '', report, status!, null)
-      if (outcome instanceof Error) asked?.reject(outcome)
-      else asked?.resolve(outcome)
+      const pending = this.#pending.get(id!)
+      this.#pending.delete(id!)
+      const outcome: Result | ShoalError = readOutcome(pending?.command ?? '', report, status!, null)
+      if (outcome instanceof Error) pending?.reject(outcome)
+      else pending?.resolve(outcome)
     }
   }
 }

@@ -2,7 +2,7 @@ import { type ChildProcessByStdio, type StdioOptions, spawn } from 'node:child_p
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
-import { type ErrorKind, notFound, ShoalError, type UserMaps, withMaker } from '../../common/index.js'
+import { type ErrorKind, notFound, ShoalError, type UserMaps, withMounter } from '../../common/index.js'
 
 /** What `apply` and `pack` print (native/layer). */
 export interface LayerResult {
@@ -32,7 +32,7 @@ export interface Owner {
 }
 
 /** A connection with an unread HTTP response that carries the blob's bytes after the partial download. */
-export interface ComingAnswer {
+export interface PendingResponse {
   readonly connection: Socket
   /** The size of the whole blob, in bytes. */
   readonly sizeBytes: number
@@ -54,7 +54,7 @@ export interface ApplyOptions {
   /** Whether to continue after what the blob's file contains. */
   readonly resume?: boolean
   /** A connection that brings the blob. The caller writes what it does not bring, from `received` on. */
-  readonly answer?: ComingAnswer | null
+  readonly answer?: PendingResponse | null
   /** Whether to keep gzip and zstd as they come, and to pack everything else with gzip. */
   readonly recompress?: boolean
   /** The absolute path of a file for the list of directories that no entry has described. */
@@ -331,7 +331,7 @@ export class LayerTool {
 
   /** Rejects if a container's root file system below `root` cannot be shown with these ids. */
   async checkIds(root: string, users: UserMaps): Promise<void> {
-    await this.run('ids', ['--root', root, ...idArgs(withMaker(users))])
+    await this.run('ids', ['--root', root, ...idArgs(withMounter(users))])
   }
 
   /** Whether a file is a tar, compressed or not, with anything in it. */

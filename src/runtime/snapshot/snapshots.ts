@@ -3,14 +3,14 @@ import { join } from 'node:path'
 import { KeyedMutex, Mutex, writeSmallFiles } from '../../common/index.js'
 import type { ChangeKind, Digest, RootfsPlan, SnapshotService } from '../contract.js'
 import { type ImageStore, noSuchImage } from '../image/store.js'
-import { holdTree } from './held-tree.js'
+import { openDetachedMount } from './held-tree.js'
 import { type LayerProcess, overlayArgs } from './layer-tool.js'
 
 /**
  * A merged tree that a helper process holds. Several callers share it, since an upper directory must not be mounted
  * twice.
  */
-interface Held {
+interface SharedMount {
   readonly process: LayerProcess
   readonly root: string
   users: number
@@ -18,10 +18,10 @@ interface Held {
 
 class Snapshots implements SnapshotService {
   readonly #perContainer = new KeyedMutex()
-  readonly #held = new Map<string, Held>()
+  readonly #mounts = new Map<string, SharedMount>()
   readonly #mounting = new Mutex()
   /** Containers whose records are removed with the next change of the database. */
-  #leaving: { readonly ids: string[]; readonly done: Promise<void> } | null = null
+  #pendingDeletes: { readonly ids: string[]; readonly done: Promise<void> } | null = null
 
   constructor(private readonly store: ImageStore) {}
 
@@ -52,7 +52,7 @@ class Snapshots implements SnapshotService {
     return this.#perContainer.run(containerId, async () => {
       if (this.store.db.snapshots.has(containerId)) return this.get(containerId)
       try {
-        return await this.#make(containerId, image, options)
+        return await this.#create(containerId, image, options)
       } catch (caught) {
         // This happens on a full disk, for example. What was made is removed at once, not only at the next start.
         await this.store.tool.run('remove', ['--root', this.store.containerPath(containerId)])
@@ -61,7 +61,7 @@ class Snapshots implements SnapshotService {
     })
   }
 
-  async #make(
+  async #create(
     containerId: string,
     image: Digest | null,
     { isBare = false, isSynced = true }: { readonly isBare?: boolean; readonly isSynced?: boolean },
@@ -107,19 +107,19 @@ class Snapshots implements SnapshotService {
     await this.#perContainer.run(containerId, async () => {
       // The files are removed first, since on a full disk that makes the room for removing the record.
       await this.store.tool.remove(this.store.containerPath(containerId))
-      if (this.store.db.snapshots.has(containerId)) await this.#forget(containerId)
+      if (this.store.db.snapshots.has(containerId)) await this.#deleteRecord(containerId)
     })
   }
 
   /** Removes records. Those that are to go at the same time are removed together. */
-  #forget(containerId: string): Promise<void> {
-    if (this.#leaving) {
-      this.#leaving.ids.push(containerId)
-      return this.#leaving.done
+  #deleteRecord(containerId: string): Promise<void> {
+    if (this.#pendingDeletes) {
+      this.#pendingDeletes.ids.push(containerId)
+      return this.#pendingDeletes.done
     }
     const ids = [containerId]
     const done = this.store.exclusive(async () => {
-      this.#leaving = null
+      this.#pendingDeletes = null
       const { images, snapshots } = this.store.db
       const gone = ids.map((key) => ({ delete: 'snapshot' as const, key }))
       // Layers of an image that was removed while the container existed have waited for this.
@@ -130,7 +130,7 @@ class Snapshots implements SnapshotService {
       await this.store.db.commit(gone)
       if (isLast) await this.store.collect()
     })
-    this.#leaving = { ids, done }
+    this.#pendingDeletes = { ids, done }
     return done
   }
 
@@ -159,36 +159,36 @@ class Snapshots implements SnapshotService {
   }
 
   async withMounted<T>(containerId: string, fn: (root: string) => Promise<T>): Promise<T> {
-    const held = await this.#mounting.run(() => this.#hold(containerId))
+    const held = await this.#mounting.run(() => this.#acquireMount(containerId))
     try {
       return await fn(held.root)
     } finally {
       await this.#mounting.run(async () => {
         if (--held.users > 0) return
-        this.#held.delete(containerId)
+        this.#mounts.delete(containerId)
         await held.process.finish()
       })
     }
   }
 
-  async #hold(containerId: string): Promise<Held> {
-    const there = this.#held.get(containerId)
+  async #acquireMount(containerId: string): Promise<SharedMount> {
+    const there = this.#mounts.get(containerId)
     if (there) {
       there.users++
       return there
     }
     const { lower, upper, work } = await this.get(containerId)
     const held = {
-      ...(await holdTree(this.store.tool, [...overlayArgs(lower), '--upper', upper, '--work', work])),
+      ...(await openDetachedMount(this.store.tool, [...overlayArgs(lower), '--upper', upper, '--work', work])),
       users: 1,
     }
-    this.#held.set(containerId, held)
+    this.#mounts.set(containerId, held)
     return held
   }
 
   async withView<T>(containerId: string, fn: (root: string) => Promise<T>): Promise<T> {
     const { lower, upper } = await this.get(containerId)
-    const { root, process } = await holdTree(this.store.tool, [...overlayArgs(lower), '--upper', upper])
+    const { root, process } = await openDetachedMount(this.store.tool, [...overlayArgs(lower), '--upper', upper])
     try {
       return await fn(root)
     } finally {

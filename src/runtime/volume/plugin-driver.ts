@@ -3,13 +3,13 @@ import { internal, isKind, notFound } from '../../common/index.js'
 import type { Plugins } from '../plugin/registry.js'
 
 /** dockerd's limit for calls that may have to provide storage, in ms. Others are shorter. */
-const LONG_MS = 120_000
-const SHORT_MS = 60_000
+const LONG_TIMEOUT_MS = 120_000
+const SHORT_TIMEOUT_MS = 60_000
 /**
  * The limit where every plugin is asked, in ms. One that hangs must delay neither `volume ls` nor the first use of
  * another's volume.
  */
-const LIST_MS = 10_000
+const LIST_TIMEOUT_MS = 10_000
 
 /** The subsystem's name in the plugin API. */
 export const VOLUME_DRIVER = 'VolumeDriver'
@@ -58,21 +58,21 @@ export class PluginDriver {
   }
 
   /** Waits for a plugin that is being started. */
-  awaited(): Promise<void> {
-    return this.plugins.awaited(this.name)
+  waitForPlugin(): Promise<void> {
+    return this.plugins.waitForPlugin(this.name)
   }
 
   async create(name: string, options: Readonly<Record<string, string>>): Promise<void> {
-    await this.#call('Create', { Name: name, Opts: options }, LONG_MS)
+    await this.#call('Create', { Name: name, Opts: options }, LONG_TIMEOUT_MS)
   }
 
   async remove(name: string): Promise<void> {
-    await this.#call('Remove', { Name: name }, SHORT_MS)
+    await this.#call('Remove', { Name: name }, SHORT_TIMEOUT_MS)
   }
 
   /** Mounts a volume. `id`: identifies the user, since the plugin may count users. */
   async mount(name: string, id: string): Promise<string> {
-    const { answer, hostPath } = await this.#call('Mount', { Name: name, ID: id }, LONG_MS)
+    const { answer, hostPath } = await this.#call('Mount', { Name: name, ID: id }, LONG_TIMEOUT_MS)
     const path = answer.Mountpoint
     if (typeof path !== 'string' || !isAbsolute(path))
       throw internal(
@@ -84,13 +84,13 @@ export class PluginDriver {
   }
 
   async unmount(name: string, id: string): Promise<void> {
-    await this.#call('Unmount', { Name: name, ID: id }, SHORT_MS)
+    await this.#call('Unmount', { Name: name, ID: id }, SHORT_TIMEOUT_MS)
   }
 
   /** Null if the plugin does not know the volume. `failFast`: uses a short timeout and no retries. */
-  async get(name: string, isLook = false): Promise<PluginVolume | null> {
+  async get(name: string, failFast = false): Promise<PluginVolume | null> {
     try {
-      const { answer, hostPath } = await this.#call('Get', { Name: name }, isLook ? LIST_MS : SHORT_MS, !isLook)
+      const { answer, hostPath } = await this.#call('Get', { Name: name }, failFast ? LIST_TIMEOUT_MS : SHORT_TIMEOUT_MS, !failFast)
       return await this.#volume(answer.Volume, hostPath)
     } catch (caught) {
       // The protocol has no way to say "no such volume", so an error of the plugin itself means that.
@@ -100,7 +100,7 @@ export class PluginDriver {
   }
 
   async list(): Promise<PluginVolume[]> {
-    const { answer, hostPath } = await this.#call('List', {}, LIST_MS, false)
+    const { answer, hostPath } = await this.#call('List', {}, LIST_TIMEOUT_MS, false)
     const list = Array.isArray(answer.Volumes) ? answer.Volumes : []
     const volumes = await Promise.all(list.map((v) => this.#volume(v, hostPath)))
     return volumes.filter((v) => v !== null)
@@ -109,7 +109,7 @@ export class PluginDriver {
   /** Local, if the plugin does not say. */
   async scope(): Promise<'local' | 'global'> {
     if (this.#scope === null) {
-      const capabilities = await this.#call('Capabilities', {}, SHORT_MS, false).then(
+      const capabilities = await this.#call('Capabilities', {}, SHORT_TIMEOUT_MS, false).then(
         ({ answer }) => record(answer.Capabilities),
         (caught: unknown): Record<string, unknown> => {
           if (isFailed(caught)) return {}

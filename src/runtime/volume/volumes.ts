@@ -85,7 +85,7 @@ class Volumes implements VolumeService {
   readonly #unclaimed = new Set<string>()
   readonly #drivers = new Map<string, PluginDriver>()
   readonly #locks = new KeyedMutex()
-  readonly #made = new Emitter<VolumeRecord>()
+  readonly #created = new Emitter<VolumeRecord>()
 
   constructor(
     options: VolumeOptions,
@@ -144,8 +144,8 @@ class Volumes implements VolumeService {
     return driver
   }
 
-  onMade(listener: (volume: VolumeRecord) => void): () => void {
-    return this.#made.on(listener)
+  onCreate(listener: (volume: VolumeRecord) => void): () => void {
+    return this.#created.on(listener)
   }
 
   async create(spec: Parameters<VolumeService['create']>[0]): Promise<VolumeRecord> {
@@ -172,10 +172,10 @@ class Volumes implements VolumeService {
         name,
       })
     return this.#locks.run(name, async () => {
-      const there = await this.#usable(name, spec.driver ? driver : null, spec.isHeld)
-      if (there && spec.inherited)
+      const existing = await this.#usable(name, spec.driver ? driver : null, spec.isHeld)
+      if (existing && spec.inherited)
         throw conflict('volumeExists', `create ${name}: a volume with this name already exists`, { name })
-      if (there) return there
+      if (existing) return existing
       const record: VolumeRecord = {
         name,
         driver,
@@ -188,7 +188,7 @@ class Volumes implements VolumeService {
       }
       // The plugin comes first, since a record must not name a volume that was never made. Without a record, the plugin
       // still lists the volume.
-      const made = driver === 'local' ? record : await this.#make(record)
+      const created = driver === 'local' ? record : await this.#createInPlugin(record)
       const temporary = join(this.#root, `.tmp-${randomBytes(12).toString('hex')}`)
       await mkdir(driver === 'local' ? join(temporary, '_data') : temporary, { recursive: true, mode: 0o755 })
       try {
@@ -205,8 +205,8 @@ class Volumes implements VolumeService {
       }
       this.#records.set(name, record)
       if (spec.isUnclaimed) this.#unclaimed.add(name)
-      this.#made.emit(made)
-      return made
+      this.#created.emit(created)
+      return created
     })
   }
 
@@ -242,7 +242,7 @@ class Volumes implements VolumeService {
     if (!record) return null
     const clash = (why: string): ShoalError =>
       conflict('volumeExists', `create ${name}: ${why}: volume name must be unique`, { name })
-    const found = await this.#look(record).catch((e: unknown) => {
+    const found = await this.#refresh(record).catch((e: unknown) => {
       throw clash(
         `found reference to volume '${name}' in driver '${record.driver}', but got an error while checking the driver: ${(e as Error).message}`,
       )
@@ -254,45 +254,45 @@ class Volumes implements VolumeService {
       throw clash(
         `found references to volume '${name}' in driver '${record.driver}' but the volume was not found in the driver -- you may need to remove containers referencing this volume or force remove the volume to re-create it`,
       )
-    await this.#forget(name)
+    await this.#deleteRecord(name)
     return null
   }
 
-  async #make(record: VolumeRecord): Promise<VolumeRecord> {
+  async #createInPlugin(record: VolumeRecord): Promise<VolumeRecord> {
     const driver = this.#driver(record.driver)
     try {
-      await driver.awaited()
+      await driver.waitForPlugin()
       // If the plugin has the volume already, it is used as it is.
       if (!(await driver.get(record.name))) await driver.create(record.name, record.options ?? {})
       // The plugin's answer about the new volume decides nothing.
-      return (await this.#look(record)) ?? { ...record, scope: await driver.scope() }
+      return (await this.#refresh(record)) ?? { ...record, scope: await driver.scope() }
     } catch (caught) {
-      throw named(`create ${record.name}`, caught)
+      throw withOperation(`create ${record.name}`, caught)
     }
   }
 
   /** A record with what its plugin says now; null if the plugin does not know the volume. */
-  async #look(record: VolumeRecord): Promise<VolumeRecord | null> {
+  async #refresh(record: VolumeRecord): Promise<VolumeRecord | null> {
     if (record.driver === 'local') return record
     const driver = this.#driver(record.driver)
-    const said = await driver.get(record.name)
-    return said && merged(record, said, await driver.scope())
+    const reported = await driver.get(record.name)
+    return reported && merged(record, reported, await driver.scope())
   }
 
   async get(name: string): Promise<VolumeRecord> {
     const record = this.#records.get(name)
     if (record) {
-      const known = await this.#look(record)
+      const known = await this.#refresh(record)
       if (known) return known
       throw notFound('noSuchVolume', `get ${name}: no such volume`, { name })
     }
     const found = await Promise.all(
       (await this.#plugins()).names.map(async (driver) => {
         // A plugin that cannot answer counts as one that does not know the volume.
-        const said = await this.#driver(driver)
+        const reported = await this.#driver(driver)
           .get(name, true)
           .catch(() => null)
-        return said && merged(foreign(driver, name), said, await this.#driver(driver).scope())
+        return reported && merged(foreign(driver, name), reported, await this.#driver(driver).scope())
       }),
     )
     for (const volume of found) if (volume) return volume
@@ -363,20 +363,20 @@ class Volumes implements VolumeService {
         try {
           await this.#driver(record.driver).remove(name)
         } catch (caught) {
-          if (!options.force) throw named(`remove ${name}`, caught)
+          if (!options.force) throw withOperation(`remove ${name}`, caught)
           this.modules.logger.warn('plugin failed to remove volume; deleting its record anyway', {
             name,
             driver: record.driver,
             reason: (caught as Error).message,
           })
         }
-      if (this.#records.has(name)) await this.#forget(name)
+      if (this.#records.has(name)) await this.#deleteRecord(name)
       return record
     })
   }
 
   /** Removes a volume's directory with everything in it. */
-  async #forget(name: string): Promise<void> {
+  async #deleteRecord(name: string): Promise<void> {
     const doomed = join(this.#root, `.tmp-${randomBytes(12).toString('hex')}`)
     await rename(this.#directory(name), doomed).catch((caught) => {
       if (caught.code !== 'ENOENT') throw caught // somebody has removed it by hand
@@ -441,7 +441,7 @@ class Volumes implements VolumeService {
       } catch (caught) {
         users.delete(containerId)
         await this.#saveUsers(name)
-        throw record.driver === 'local' ? caught : named(`mount ${name}`, caught)
+        throw record.driver === 'local' ? caught : withOperation(`mount ${name}`, caught)
       }
     })
   }
@@ -449,12 +449,12 @@ class Volumes implements VolumeService {
   /** Records a volume that only its plugin knew, for its first user. */
   async #adopted(name: string): Promise<VolumeRecord> {
     const { mountpoint: _, status: __, scope: ___, ...record } = await this.get(name)
-    const kept: VolumeRecord = { ...record, mountpoint: '' }
+    const stored: VolumeRecord = { ...record, mountpoint: '' }
     await mkdir(this.#directory(name), { recursive: true, mode: 0o755 })
-    await writeDurable(join(this.#directory(name), 'volume.json'), JSON.stringify(kept))
+    await writeDurable(join(this.#directory(name), 'volume.json'), JSON.stringify(stored))
     await syncDirectory(this.#root)
-    this.#records.set(name, kept)
-    return kept
+    this.#records.set(name, stored)
+    return stored
   }
 
   async #saveUsers(name: string): Promise<void> {
@@ -550,16 +550,16 @@ const foreign = (driver: string, name: string): VolumeRecord => ({
   anonymous: false,
 })
 
-const merged = (record: VolumeRecord, said: PluginVolume, scope: 'local' | 'global'): VolumeRecord => ({
+const merged = (record: VolumeRecord, reported: PluginVolume, scope: 'local' | 'global'): VolumeRecord => ({
   ...record,
-  mountpoint: said.mountpoint,
-  createdMs: record.createdMs || Date.parse(said.createdAt) || 0,
+  mountpoint: reported.mountpoint,
+  createdMs: record.createdMs || Date.parse(reported.createdAt) || 0,
   scope,
-  ...(said.status ? { status: said.status } : {}),
+  ...(reported.status ? { status: reported.status } : {}),
 })
 
 /** Adds what was tried before the reason, as dockerd does. */
-function named(what: string, caught: unknown): ShoalError {
+function withOperation(what: string, caught: unknown): ShoalError {
   const e = ShoalError.from(caught)
   return new ShoalError(e.kind, e.code, `${what}: ${e.message}`, e.fields, { cause: caught })
 }

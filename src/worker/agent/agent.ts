@@ -1,10 +1,10 @@
 import type { SessionInfo } from '#proto'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
-import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, GOOD_SESSION_MS, REBALANCE_MS } from '../options.js'
+import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, STABLE_SESSION_MS, REBALANCE_MS } from '../options.js'
 import { TaskSet } from '../tasks/index.js'
 import { ManagerSelector } from './manager-selector.js'
-import { Session, type SessionMemory } from './session.js'
+import { Session, type SessionState } from './session.js'
 import { StatusReporter } from './status-reporter.js'
 import { type Check, checkDispatcher, type Dial, dialDispatcher } from './stream.js'
 
@@ -29,7 +29,7 @@ export function createAgent(options: AgentOptions, modules: AgentModules & Trans
 class SessionAgent implements Agent {
   readonly #tasks: TaskSet
   readonly #reporter: StatusReporter
-  readonly #memory: SessionMemory = { sessionId: '', node: null, resyncMs: Number.NEGATIVE_INFINITY }
+  readonly #memory: SessionState = { sessionId: '', node: null, resyncMs: Number.NEGATIVE_INFINITY }
   readonly #dial: Dial
   readonly #selector: ManagerSelector
   /** The manager of the current session. */
@@ -57,7 +57,7 @@ class SessionAgent implements Agent {
       clock: modules.clock,
       logger: modules.logger,
       executor: modules.executor,
-      onStatus: (taskId, status) => this.#reporter.note(taskId, status),
+      onStatus: (taskId, status) => this.#reporter.enqueue(taskId, status),
     })
   }
 
@@ -110,7 +110,7 @@ class SessionAgent implements Agent {
       const startedMs = clock.monotonic()
       if (address !== null) {
         try {
-          await this.#converse(address)
+          await this.#runSession(address)
           logger.info('the session ended', { manager: address })
           if (!this.#wasRegistered && this.#target === null) this.modules.onFailure?.(address)
         } catch (caught) {
@@ -126,20 +126,20 @@ class SessionAgent implements Agent {
       }
       if (this.#isStopped) return
       const elapsedMs = clock.monotonic() - startedMs
-      if (this.#wasRegistered && elapsedMs >= GOOD_SESSION_MS) {
+      if (this.#wasRegistered && elapsedMs >= STABLE_SESSION_MS) {
         backoffMs = BACKOFF_MIN_MS
         this.#selector.forgetFailures(this.#unavailable)
       }
       if (this.#target !== null) backoffMs = BACKOFF_MIN_MS
       else if (address !== null) this.#selector.noteFailure(address)
       // The backoff counts from the start of the attempt, so that a timeout is not followed by a long wait.
-      await this.#pause(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs))
+      await this.#backOff(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs))
       backoffMs = Math.min(BACKOFF_MAX_MS, backoffMs * 2)
     }
   }
 
   /** Resolves when the session has ended normally. */
-  async #converse(address: string): Promise<void> {
+  async #runSession(address: string): Promise<void> {
     this.#wasRegistered = false
     const { modules } = this
     const session = new Session(this.#dial(address, modules.identity()), {
@@ -150,7 +150,7 @@ class SessionAgent implements Agent {
       reporter: this.#reporter,
       memory: this.#memory,
       onInfo: (info) => this.#onInfo(info),
-      ...(modules.doors && { doors: modules.doors }),
+      ...(modules.endpoints && { endpoints: modules.endpoints }),
     })
     this.#session = session
     this.#address = address
@@ -204,7 +204,7 @@ class SessionAgent implements Agent {
   }
 
   /** Waits for 50-100% of `ms`. The jitter avoids a thundering herd when a manager with many nodes fails. */
-  async #pause(ms: number): Promise<void> {
+  async #backOff(ms: number): Promise<void> {
     const { clock, rng } = this.modules
     this.#wait = new AbortController()
     // `reconnect` or `stop` abort the wait; then this continues at once.

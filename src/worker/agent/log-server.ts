@@ -77,7 +77,7 @@ export class LogServer {
         const next = source.next()
         // Lines that are there already share a chunk. Before waiting for more, send what was read.
         const isWaiting =
-          (await Promise.race([next.then(() => false), nextTurn().then(() => true)])) && lines.length > 0
+          (await Promise.race([next.then(() => false), nextLoopIteration().then(() => true)])) && lines.length > 0
         if (isWaiting) await flush()
         const { done, value } = await next
         if (done || signal.aborted) break
@@ -96,4 +96,4 @@ export class LogServer {
   }
 }
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const nextLoopIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

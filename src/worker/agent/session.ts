@@ -13,15 +13,15 @@ import {
 import type { Clock, Timer } from '../../common/index.js'
 import { unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { Executor, NodeDoors } from '../contract.js'
-import { BEAT_MS, DESCRIBE_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
+import type { Executor, NodeEndpoints } from '../contract.js'
+import { HEARTBEAT_INTERVAL_MS, DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
 import { LogServer } from './log-server.js'
 import type { StatusReporter } from './status-reporter.js'
 import type { AgentStream } from './stream.js'
 
 /** What the next session needs to know about this one. */
-export interface SessionMemory {
+export interface SessionState {
   sessionId: string
   node: Node | null
   /** When the complete network state was last requested again, in ms of the monotonic clock. */
@@ -35,10 +35,10 @@ export interface SessionModules {
   readonly executor: Executor
   readonly tasks: TaskSet
   readonly reporter: StatusReporter
-  readonly memory: SessionMemory
+  readonly memory: SessionState
   /** Called when the manager has accepted this node, and with each later SessionInfo. */
   readonly onInfo: (info: SessionInfo) => void
-  readonly doors?: NodeDoors
+  readonly endpoints?: NodeEndpoints
 }
 
 /**
@@ -48,9 +48,9 @@ export interface SessionModules {
 export class Session {
   #assignmentVersion = -1
   readonly #networkVersions = new Map<string, number>()
-  #described: Uint8Array | null = null
-  #beat: Timer | null = null
-  #beatMs = 0
+  #lastDescription: Uint8Array | null = null
+  #heartbeatTimer: Timer | null = null
+  #heartbeatMs = 0
   readonly #timers: Timer[] = []
   readonly #logs: LogServer
   #isRegistered = false
@@ -85,16 +85,16 @@ export class Session {
           if (!this.#isRegistered)
             this.#fail(unavailable('registerTimeout', `the manager did not answer within ${REGISTER_TIMEOUT_MS} ms`))
         }),
-        clock.every(DESCRIBE_MS, () => void this.#register(false)),
+        clock.every(DESCRIBE_INTERVAL_MS, () => void this.#register(false)),
       )
-      this.#setBeat(BEAT_MS)
+      this.#setHeartbeat(HEARTBEAT_INTERVAL_MS)
       for await (const message of this.stream.messages) {
         if (this.#end !== null) break
         await this.#handle(message)
       }
       if (this.#end !== null) throw this.#end
     } finally {
-      this.#beat?.cancel()
+      this.#heartbeatTimer?.cancel()
       for (const timer of this.#timers) timer.cancel()
       this.#logs.close()
       reporter.detach()
@@ -118,9 +118,9 @@ export class Session {
     try {
       const description = await executor.describe()
       const bytes = NodeDescription.encode(description)
-      if (!always && this.#described !== null && Buffer.compare(bytes, this.#described) === 0) return
-      this.#described = bytes
-      const isReachable = this.modules.doors !== undefined && this.stream.answer !== undefined
+      if (!always && this.#lastDescription !== null && Buffer.compare(bytes, this.#lastDescription) === 0) return
+      this.#lastDescription = bytes
+      const isReachable = this.modules.endpoints !== undefined && this.stream.answer !== undefined
       const register = { description, sessionId: memory.sessionId, isReachable }
       this.stream.send(AgentMessage.create({ register }))
     } catch (error) {
@@ -129,11 +129,11 @@ export class Session {
     }
   }
 
-  #setBeat(ms: number): void {
-    if (this.#beatMs === ms) return
-    this.#beatMs = ms
-    this.#beat?.cancel()
-    this.#beat = this.modules.clock.every(ms, () => this.stream.send(AgentMessage.create({ beat: {} })))
+  #setHeartbeat(ms: number): void {
+    if (this.#heartbeatMs === ms) return
+    this.#heartbeatMs = ms
+    this.#heartbeatTimer?.cancel()
+    this.#heartbeatTimer = this.modules.clock.every(ms, () => this.stream.send(AgentMessage.create({ beat: {} })))
   }
 
   async #handle(message: ManagerMessage): Promise<void> {
@@ -142,24 +142,24 @@ export class Session {
     else if (message.assignments) await this.#onAssignments(message.assignments)
     else if (message.members) {
       const members = message.members
-      await this.#tell('cluster members', () => executor.applyMembers(members))
+      await this.#applyState('cluster members', () => executor.applyMembers(members))
     } else if (message.network) await this.#onNetwork(message.network)
     else if (message.ack) reporter.acknowledge(message.ack.sequence)
     else if (message.log) this.#logs.handle(message.log)
-    else if (message.reach) this.#letIn(message.reach)
-    else if (message.image) void this.#answerImage(message.image)
+    else if (message.reach) this.#acceptTunnel(message.reach)
+    else if (message.image) void this.#handleImageQuery(message.image)
   }
 
-  #letIn({ callId, door, askerId }: ReachCall): void {
+  #acceptTunnel({ callId, door: endpoint, askerId }: ReachCall): void {
     const connection = this.stream.answer?.(callId)
-    if (connection) this.modules.doors?.enter(door, connection, askerId)
+    if (connection) this.modules.endpoints?.accept(endpoint, connection, askerId)
   }
 
   /** Always answers, since a manager waits for it. */
-  async #answerImage(query: ImageQuery): Promise<void> {
+  async #handleImageQuery(query: ImageQuery): Promise<void> {
     let image: ImageAnswer | undefined
     try {
-      image = await this.modules.doors?.image(query)
+      image = await this.modules.endpoints?.image(query)
     } catch (error) {
       this.modules.logger.warn('failed to look up image for manager', { error: String(error) })
     }
@@ -169,8 +169,8 @@ export class Session {
   async #onInfo(info: SessionInfo): Promise<void> {
     const { memory, executor, reporter, onInfo } = this.modules
     memory.sessionId = info.sessionId
-    const wanted = info.beatPeriod > 0 ? Math.floor(info.beatPeriod / 1e6) : BEAT_MS
-    this.#setBeat(Math.max(100, Math.min(BEAT_MS, wanted)))
+    const wanted = info.beatPeriod > 0 ? Math.floor(info.beatPeriod / 1e6) : HEARTBEAT_INTERVAL_MS
+    this.#setHeartbeat(Math.max(100, Math.min(HEARTBEAT_INTERVAL_MS, wanted)))
     if (!this.#isRegistered) {
       this.#isRegistered = true
       reporter.attach((m) => this.stream.send(m))
@@ -179,7 +179,7 @@ export class Session {
     const node = info.node
     if (node !== null && node.meta?.version?.index !== memory.node?.meta?.version?.index) {
       memory.node = node
-      await this.#tell('node object', () => executor.configureNode(node, () => void this.#register(false)))
+      await this.#applyState('node object', () => executor.configureNode(node, () => void this.#register(false)))
     }
   }
 
@@ -191,7 +191,7 @@ export class Session {
       )
     // Managers send all of a node's networks before its full assignments. Any others were removed while it was offline.
     if (assignments.full)
-      await this.#tell('networks', () => this.modules.executor.keepNetworks([...this.#networkVersions.keys()]))
+      await this.#applyState('networks', () => this.modules.executor.keepNetworks([...this.#networkVersions.keys()]))
     await this.modules.tasks.apply(assignments)
     this.#assignmentVersion = assignments.resultsIn
   }
@@ -205,14 +205,14 @@ export class Session {
       )
     if (update.withdrawn) this.#networkVersions.delete(update.networkId)
     else this.#networkVersions.set(update.networkId, update.toVersion)
-    await this.#tell('network update', () => this.modules.executor.applyNetworkUpdate(update))
+    await this.#applyState('network update', () => this.modules.executor.applyNetworkUpdate(update))
   }
 
   /**
    * Passes state to the executor. A failure must not block tasks on other networks, so it is logged, and a rate-limited
    * new session requests the full state.
    */
-  async #tell(what: string, fn: () => Promise<void>): Promise<void> {
+  async #applyState(what: string, fn: () => Promise<void>): Promise<void> {
     const { clock, logger, memory } = this.modules
     try {
       await fn()

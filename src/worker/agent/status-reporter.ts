@@ -1,6 +1,6 @@
 import { AgentMessage, type TaskStatus, TaskStatusBatch } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
-import { STATUS_GATHER_MS, STATUSES_MAX } from '../options.js'
+import { STATUS_BATCH_DELAY_MS, STATUSES_MAX } from '../options.js'
 
 /**
  * Queues task statuses until a manager acknowledges them, only the latest for each task. One batch is in flight at a
@@ -9,7 +9,7 @@ import { STATUS_GATHER_MS, STATUSES_MAX } from '../options.js'
 export class StatusReporter {
   readonly #unacknowledged = new Map<string, TaskStatus>()
   /** The status in the current batch, by task. */
-  #underWay: Map<string, TaskStatus> | null = null
+  #inFlight: Map<string, TaskStatus> | null = null
   #sequence = 0
   #send: ((message: AgentMessage) => void) | null = null
   #timer: Timer | null = null
@@ -20,55 +20,55 @@ export class StatusReporter {
     private readonly isMoreComing: () => boolean = () => false,
   ) {}
 
-  note(taskId: string, status: TaskStatus): void {
+  enqueue(taskId: string, status: TaskStatus): void {
     this.#unacknowledged.set(taskId, status)
-    this.#soon()
+    this.#scheduleFlush()
   }
 
   /** Call it when a session is registered. Its sequence numbers begin again. */
   attach(send: (message: AgentMessage) => void): void {
     this.#send = send
-    this.#underWay = null
+    this.#inFlight = null
     this.#sequence = 0
-    this.#soon()
+    this.#scheduleFlush()
   }
 
   detach(): void {
     this.#send = null
-    this.#underWay = null
+    this.#inFlight = null
     this.#timer?.cancel()
     this.#timer = null
   }
 
   /** Call it when the manager has stored the batch. */
   acknowledge(sequence: number): void {
-    if (this.#underWay === null || sequence < this.#sequence) return
-    for (const [taskId, status] of this.#underWay)
+    if (this.#inFlight === null || sequence < this.#sequence) return
+    for (const [taskId, status] of this.#inFlight)
       if (this.#unacknowledged.get(taskId) === status) this.#unacknowledged.delete(taskId)
-    this.#underWay = null
-    this.#soon()
+    this.#inFlight = null
+    this.#scheduleFlush()
   }
 
   get pending(): number {
     return this.#unacknowledged.size
   }
 
-  #soon(): void {
-    if (this.#send === null || this.#underWay !== null || this.#unacknowledged.size === 0) return
-    if (this.isMoreComing()) this.#timer ??= this.clock.after(STATUS_GATHER_MS, () => this.#flush())
+  #scheduleFlush(): void {
+    if (this.#send === null || this.#inFlight !== null || this.#unacknowledged.size === 0) return
+    if (this.isMoreComing()) this.#timer ??= this.clock.after(STATUS_BATCH_DELAY_MS, () => this.#flush())
     else this.#flush()
   }
 
   #flush(): void {
     this.#timer?.cancel()
     this.#timer = null
-    if (this.#send === null || this.#underWay !== null || this.#unacknowledged.size === 0) return
-    this.#underWay = new Map()
+    if (this.#send === null || this.#inFlight !== null || this.#unacknowledged.size === 0) return
+    this.#inFlight = new Map()
     for (const [taskId, status] of this.#unacknowledged) {
-      if (this.#underWay.size >= STATUSES_MAX) break
-      this.#underWay.set(taskId, status)
+      if (this.#inFlight.size >= STATUSES_MAX) break
+      this.#inFlight.set(taskId, status)
     }
-    const updates = [...this.#underWay].map(([taskId, status]) => ({ taskId, status }))
+    const updates = [...this.#inFlight].map(([taskId, status]) => ({ taskId, status }))
     this.#send(AgentMessage.create({ statuses: TaskStatusBatch.create({ sequence: ++this.#sequence, updates }) }))
   }
 }

@@ -82,8 +82,8 @@ export const dialDispatcher: Dial = (address, identity) => {
     answer(callId) {
       // This connection is separate from the session, so that it neither delays heartbeats nor ends when a certificate
       // is renewed.
-      const way = dialGrpc({ address, identity })
-      return beginTunnel(way, Reach.Answer, { callId }).once('close', () => way.close())
+      const tunnelClient = dialGrpc({ address, identity })
+      return beginTunnel(tunnelClient, Reach.Answer, { callId }).once('close', () => tunnelClient.close())
     },
     messages: messages(),
     close,

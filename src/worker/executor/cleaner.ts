@@ -4,7 +4,7 @@ import { type Clock, millisOf, replaceFile, ShoalError } from '../../common/inde
 import type { Logger } from '../../common/log.js'
 
 /** What the clean-up needs from the daemon. */
-export interface CleanerModules {
+export interface PrunerModules {
   readonly clock: Clock
   readonly logger: Logger
   /** Removes unused data like `system prune`. Resolves with the number of bytes that this has freed. */
@@ -14,38 +14,38 @@ export interface CleanerModules {
 }
 
 /** Runs a cluster-wide prune on this node, once for each request. */
-export class Cleaner {
+export class Pruner {
   #id = ''
   /** The result of the last clean-up; null if there was none since this daemon started. */
   cleaned: CleanedUp | null = null
 
-  constructor(private readonly deps: CleanerModules) {}
+  constructor(private readonly deps: PrunerModules) {}
 
-  follow({ cleanUp }: Node, done: () => void): void {
+  handleNodeUpdate({ cleanUp }: Node, done: () => void): void {
     if (!cleanUp || cleanUp.id === this.#id) return
     this.#id = cleanUp.id
     if (this.deps.clock.now() > millisOf(cleanUp.until?.seconds ?? 0, cleanUp.until?.nanos ?? 0)) return
-    void this.#clean(cleanUp).then((cleaned) => {
+    void this.#prune(cleanUp).then((cleaned) => {
       this.cleaned = cleaned
       done()
     })
   }
 
-  async #clean(wanted: CleanUp): Promise<CleanedUp> {
+  async #prune(wanted: CleanUp): Promise<CleanedUp> {
     const { id } = wanted
     try {
-      const earlier = await this.#recorded()
+      const earlier = await this.#readResult()
       if (earlier?.id === id) return earlier
-      await this.#record(CleanedUp.create({ id, error: 'the daemon restarted during the prune: run it again' }))
+      await this.#writeResult(CleanedUp.create({ id, error: 'the daemon restarted during the prune: run it again' }))
       const reclaimedBytes = await this.deps.cleanUp(wanted)
       this.deps.logger.info('cluster prune finished', { reclaimedBytes })
-      return await this.#record(CleanedUp.create({ id, reclaimedBytes }))
+      return await this.#writeResult(CleanedUp.create({ id, reclaimedBytes }))
     } catch (e) {
-      return this.#record(CleanedUp.create({ id, error: ShoalError.from(e).message }))
+      return this.#writeResult(CleanedUp.create({ id, error: ShoalError.from(e).message }))
     }
   }
 
-  async #recorded(): Promise<CleanedUp | null> {
+  async #readResult(): Promise<CleanedUp | null> {
     if (!this.deps.cleanUpFile) return null
     try {
       return CleanedUp.create(JSON.parse(await readFile(this.deps.cleanUpFile, 'utf8')))
@@ -55,7 +55,7 @@ export class Cleaner {
   }
 
   /** Never rejects: a full disk must not prevent the prune that frees it. */
-  async #record(result: CleanedUp): Promise<CleanedUp> {
+  async #writeResult(result: CleanedUp): Promise<CleanedUp> {
     const { cleanUpFile, logger } = this.deps
     if (cleanUpFile)
       await replaceFile(cleanUpFile, JSON.stringify(result)).catch((e: unknown) =>

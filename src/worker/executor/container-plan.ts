@@ -221,8 +221,8 @@ function endpoints(t: Task): Record<string, EndpointSettings> {
   const out: Record<string, EndpointSettings> = {}
   for (const a of t.networks) {
     if (!a.network) continue
-    const of = (isV6: boolean) => a.addresses.find((x) => x.includes(':') === isV6)?.replace(/\/\d+$/, '')
-    const [v4, v6] = [of(false), of(true)]
+    const addressOf = (isV6: boolean) => a.addresses.find((x) => x.includes(':') === isV6)?.replace(/\/\d+$/, '')
+    const [v4, v6] = [addressOf(false), addressOf(true)]
     out[a.network.id] = {
       NetworkID: a.network.id,
       DNSNames: [...(isOverlay(a.network) ? [] : [t.serviceAnnotations?.name ?? '']), ...a.aliases].filter(Boolean),

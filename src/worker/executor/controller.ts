@@ -12,8 +12,8 @@ import { isKind, millisOf, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { Dependencies, TaskController } from '../contract.js'
-import { type AskSecret, expandContainerSpec, taskName, withDriven } from '../dependencies/index.js'
-import type { NodeImages } from '../images/index.js'
+import { type FetchSecret, expandContainerSpec, taskName, withDriverSecrets } from '../dependencies/index.js'
+import type { ImageDistribution } from '../images/index.js'
 import { containerBody, TASK_LABEL } from './container-plan.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
 import { withChosenDevices } from './task-devices.js'
@@ -40,9 +40,9 @@ export interface ControllerModules {
   readonly files: TaskFiles
   readonly preferLocalImages: boolean
   /** Missing if images only come from registries. */
-  readonly images?: Pick<NodeImages, 'fetch' | 'isBuilt' | 'credentials'>
+  readonly images?: Pick<ImageDistribution, 'fetch' | 'isBuilt' | 'credentials'>
   /** Missing if no secret has a driver. */
-  readonly askSecret?: AskSecret
+  readonly fetchSecret?: FetchSecret
   /** This node's object, for templates. */
   readonly node: () => Promise<Pick<Node, 'id' | 'description'>>
 }
@@ -79,7 +79,7 @@ export class ContainerController implements TaskController {
     }
   }
 
-  #must(): ContainerView {
+  #requireContainer(): ContainerView {
     const c = this.#container()
     if (!c) throw new ShoalError('notFound', 'taskContainerGone', `the container of task ${this.#task.id} is gone`)
     return c
@@ -97,10 +97,10 @@ export class ContainerController implements TaskController {
   }
 
   async #create(): Promise<void> {
-    const { files, askSecret } = this.modules
+    const { files, fetchSecret } = this.modules
     const node = await this.modules.node()
     const given = this.modules.dependencies
-    const dependencies = askSecret ? await withDriven(this.#task, given, askSecret) : given
+    const dependencies = fetchSecret ? await withDriverSecrets(this.#task, given, fetchSecret) : given
     const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node))
     const wanted = filesOf(this.#task, spec, node, dependencies)
     const paths = await files.write(this.#task.id, wanted)
@@ -144,7 +144,7 @@ export class ContainerController implements TaskController {
   }
 
   async start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean> {
-    const c = this.#must()
+    const c = this.#requireContainer()
     const events = new AbortController()
     const stop = (): void => events.abort()
     signal.addEventListener('abort', stop, { once: true })
@@ -157,11 +157,11 @@ export class ContainerController implements TaskController {
       await this.engine.containers.start(c.id).catch((e: unknown) => {
         if (!isKind(e, 'notModified')) throw e
       })
-      const isRunning = (): boolean => ['running', 'paused'].includes(this.#must().state.status)
+      const isRunning = (): boolean => ['running', 'paused'].includes(this.#requireContainer().state.status)
       const settled = (): boolean => {
         if (!isRunning()) return true
-        const health = this.#must().state.health?.status ?? 'none'
-        if (health === 'unhealthy') throw unhealthy(this.#must())
+        const health = this.#requireContainer().state.health?.status ?? 'none'
+        if (health === 'unhealthy') throw unhealthy(this.#requireContainer())
         return health !== 'starting'
       }
       if (settled()) return isRunning()
@@ -178,7 +178,7 @@ export class ContainerController implements TaskController {
   }
 
   async wait(signal: AbortSignal): Promise<{ exitCode: number; message: string }> {
-    const c = this.#must()
+    const c = this.#requireContainer()
     const both = new AbortController()
     const stop = (): void => both.abort(signal.reason)
     signal.addEventListener('abort', stop, { once: true })
@@ -202,7 +202,7 @@ export class ContainerController implements TaskController {
   async #untilUnhealthy(id: string, signal: AbortSignal): Promise<never> {
     for await (const e of this.engine.events.subscribe({ sinceMs: null, untilMs: null, signal })) {
       if (e.type === 'container' && e.actorId === id && e.action === 'health_status: unhealthy')
-        throw unhealthy(this.#must())
+        throw unhealthy(this.#requireContainer())
     }
     return new Promise(() => {})
   }
@@ -257,7 +257,7 @@ export class ContainerController implements TaskController {
   }
 
   async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogLine> {
-    const c = this.#must()
+    const c = this.#requireContainer()
     const since = request.since
     const labels = {
       'com.docker.swarm.node.id': this.#task.nodeId,

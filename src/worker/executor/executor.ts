@@ -11,9 +11,9 @@ import {
 import { isKind, type UserMaps } from '../../common/index.js'
 import { type Engine, LOG_DRIVERS } from '../../engine/index.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
-import type { AskSecret } from '../dependencies/index.js'
-import type { NodeImages } from '../images/index.js'
-import { Cleaner, type CleanerModules } from './cleaner.js'
+import type { FetchSecret } from '../dependencies/index.js'
+import type { ImageDistribution } from '../images/index.js'
+import { Pruner, type PrunerModules } from './cleaner.js'
 import { TASK_LABEL } from './container-plan.js'
 import { ContainerController } from './controller.js'
 import { gpusOf } from './task-devices.js'
@@ -33,11 +33,11 @@ export interface ExecutorOptions {
 }
 
 /** What the executor needs from the daemon. */
-export interface ExecutorModules extends CleanerModules {
+export interface ExecutorModules extends PrunerModules {
   readonly engine: Engine
   readonly mounts: MountCalls
-  readonly images?: NodeImages
-  readonly askSecret?: AskSecret
+  readonly images?: ImageDistribution
+  readonly fetchSecret?: FetchSecret
   /**
    * The root and certificate in PEM, and the address that this node's VXLAN packets come from; null outside a swarm.
    */
@@ -52,7 +52,7 @@ export interface ExecutorModules extends CleanerModules {
 /** Runs tasks as containers of this host's engine. */
 export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Executor {
   const files = new TaskFiles(options.filesDir, m.mounts, options.users)
-  const cleaner = new Cleaner(m)
+  const cleaner = new Pruner(m)
   const platform = {
     architecture: { x64: 'x86_64', arm64: 'aarch64' }[process.arch as string] ?? process.arch,
     os: 'linux',
@@ -96,7 +96,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         files,
         preferLocalImages: options.preferLocalImages,
         ...(m.images && { images: m.images }),
-        ...(m.askSecret && { askSecret: m.askSecret }),
+        ...(m.fetchSecret && { fetchSecret: m.fetchSecret }),
         // Only what templates may use, since the rest takes long to find out.
         node: async () => ({
           id: m.membership()?.nodeId ?? '',
@@ -117,7 +117,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         })
       await files.remove(taskId)
     },
-    configureNode: async (node, describeAgain) => cleaner.follow(node, describeAgain),
+    configureNode: async (node, describeAgain) => cleaner.handleNodeUpdate(node, describeAgain),
     applyMembers: (members: ClusterMembers) => m.engine.networks.applyMembers(members),
     applyNetworkUpdate: (update: NetworkUpdate) => m.engine.networks.applyNetworkUpdate(update),
     keepNetworks: (ids: readonly string[]) => m.engine.networks.keepNetworks(ids),

@@ -1,3 +1,3 @@
 export * from './images.js'
-export type { NodePlace } from './place.js'
+export type { SwarmContext } from './place.js'
 export { listServiceImages } from './ways.js'

@@ -3,14 +3,14 @@ import type { Duplex } from 'node:stream'
 import { connect } from 'node:tls'
 import type { ImageSource } from '#proto'
 import { type Clock, notFound, unavailable } from '../../common/index.js'
-import { DIRECT_MS, INDIRECT_MS, LANES_PER_SOURCE, SILENT_MS } from './options.js'
-import { type NodePlace, reachImages } from './place.js'
+import { DIRECT_CONNECT_TIMEOUT_MS, TUNNEL_FALLBACK_MS, FETCHERS_PER_SOURCE, PEER_IDLE_TIMEOUT_MS } from './options.js'
+import { type SwarmContext, openImageTunnel } from './place.js'
 
 /** Addresses that accepted no connection, with the time until which they are not tried again (monotonic ms). */
 export type Unreachable = Map<string, number>
 
 /** Another node that sends one image. A simulated cluster has an implementation of its own. */
-export interface PeerLink {
+export interface PeerClient {
   readonly nodeId: string
   /** The node's name, for messages. */
   readonly name: string
@@ -29,7 +29,7 @@ export interface PeerLink {
 /** Connections to one node. Each is used for many requests. */
 class PeerAgent extends Agent {
   constructor(private readonly dial: () => Promise<Duplex>) {
-    super({ keepAlive: true, maxSockets: LANES_PER_SOURCE * 3 })
+    super({ keepAlive: true, maxSockets: FETCHERS_PER_SOURCE * 3 })
   }
 
   override createConnection(
@@ -44,7 +44,7 @@ class PeerAgent extends Agent {
 }
 
 /** Another node that sends an image: directly if its port can be reached, else through the managers. */
-export class Peer implements PeerLink {
+export class HttpPeerClient implements PeerClient {
   readonly nodeId: string
   readonly name: string
   readonly #agent: PeerAgent
@@ -52,7 +52,7 @@ export class Peer implements PeerLink {
   constructor(
     private readonly source: Pick<ImageSource, 'nodeId' | 'address' | 'hostname'>,
     private readonly image: string,
-    private readonly deps: { readonly place: NodePlace; readonly clock: Clock; readonly unreachable: Unreachable },
+    private readonly deps: { readonly swarm: SwarmContext; readonly clock: Clock; readonly unreachable: Unreachable },
   ) {
     this.nodeId = source.nodeId
     this.name = source.hostname || source.nodeId
@@ -95,22 +95,22 @@ export class Peer implements PeerLink {
 
   #get(digest: string, range: { from: number; to: number } | null, signal?: AbortSignal): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const ask = request({
+      const req = request({
         agent: this.#agent,
         path: `/${this.image}/${digest}`,
         headers: range ? { range: `bytes=${range.from}-${range.to - 1}` } : {},
         ...(signal && { signal }),
       })
-      let heard = this.deps.clock.monotonic()
-      const silence = this.deps.clock.every(SILENT_MS / 3, () => {
-        if (this.deps.clock.monotonic() - heard > SILENT_MS)
-          ask.destroy(unavailable('peerSilent', `node ${this.name} sent nothing for ${SILENT_MS} ms`))
+      let lastDataMs = this.deps.clock.monotonic()
+      const idleTimer = this.deps.clock.every(PEER_IDLE_TIMEOUT_MS / 3, () => {
+        if (this.deps.clock.monotonic() - lastDataMs > PEER_IDLE_TIMEOUT_MS)
+          req.destroy(unavailable('peerSilent', `node ${this.name} sent nothing for ${PEER_IDLE_TIMEOUT_MS} ms`))
       })
-      ask.on('close', () => silence.cancel())
-      ask.on('error', reject)
-      ask.on('response', (response) => {
+      req.on('close', () => idleTimer.cancel())
+      req.on('error', reject)
+      req.on('response', (response) => {
         response.on('data', () => {
-          heard = this.deps.clock.monotonic()
+          lastDataMs = this.deps.clock.monotonic()
         })
         response.pause()
         if (response.statusCode === (range ? 206 : 200)) return resolve(response)
@@ -118,27 +118,27 @@ export class Peer implements PeerLink {
         const why = `failed to fetch ${digest} from node ${this.name}: status ${response.statusCode}`
         reject(response.statusCode === 404 ? notFound('blobMissing', why) : unavailable('peerRefused', why))
       })
-      ask.end()
+      req.end()
     })
   }
 
   async #dial(): Promise<Duplex> {
     const { address } = this.source
-    const { clock, unreachable, place } = this.deps
+    const { clock, unreachable, swarm } = this.deps
     if (address !== '' && (unreachable.get(address) ?? 0) < clock.monotonic()) {
       try {
         return await this.#direct(address)
       } catch {
         // A firewall may block the port, or another program may use it. Fall back to a tunnel through the managers.
-        unreachable.set(address, clock.monotonic() + INDIRECT_MS)
+        unreachable.set(address, clock.monotonic() + TUNNEL_FALLBACK_MS)
       }
     }
-    return reachImages(place, this.nodeId)
+    return openImageTunnel(swarm, this.nodeId)
   }
 
   #direct(address: string): Promise<Duplex> {
     const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
-    const { key, cert, ca } = this.deps.place.identity
+    const { key, cert, ca } = this.deps.swarm.identity
     return new Promise((resolve, reject) => {
       const socket = connect({
         ...{ host, port: Number(port), key, cert, ca },
@@ -147,10 +147,10 @@ export class Peer implements PeerLink {
         checkServerIdentity: (_host, { subject }) =>
           String(subject.CN) === this.nodeId ? undefined : new Error(`${address} is not node ${this.nodeId}`),
       })
-      const late = this.deps.clock.after(DIRECT_MS, () => socket.destroy(new Error(`timed out connecting to ${address}`)))
+      const connectTimer = this.deps.clock.after(DIRECT_CONNECT_TIMEOUT_MS, () => socket.destroy(new Error(`timed out connecting to ${address}`)))
       socket.once('error', reject)
       socket.once('secureConnect', () => {
-        late.cancel()
+        connectTimer.cancel()
         socket.off('error', reject)
         resolve(socket)
       })

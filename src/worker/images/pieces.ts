@@ -1,120 +1,120 @@
 import { ShoalError } from '../../common/index.js'
 
 /** One source for chunks of a blob. */
-export interface Lane {
+export interface ChunkFetcher {
   /** Gets the bytes from `from` to before `to`. Rejects if the source can no longer be used. */
   fetch(from: number, to: number, signal: AbortSignal): Promise<readonly Uint8Array[]>
 }
 
 /** Which part of a blob is wanted, and how it is divided. */
-export interface PieceOptions {
+export interface ChunkedDownloadOptions {
   readonly from: number
   readonly size: number
-  readonly pieceBytes: number
+  readonly chunkBytes: number
   /** How many chunks may be in flight or buffered. */
   readonly ahead: number
   /** Called when a fetcher has failed. Another one may be added before this returns. */
-  readonly onFailure: (lane: Lane, error: unknown) => void | Promise<void>
+  readonly onFailure: (fetcher: ChunkFetcher, error: unknown) => void | Promise<void>
 }
 
 /**
  * Streams a blob in order. Fetchers download chunks in parallel, and take over those of a fetcher that fails.
  * @throws unavailable `registryBroken` if no fetcher is left
  */
-export class PieceStream implements AsyncIterable<Uint8Array> {
-  readonly #here = new Map<number, readonly Uint8Array[]>()
-  readonly #underWay = new Set<number>()
-  #again: number[] = []
+export class ChunkedDownload implements AsyncIterable<Uint8Array> {
+  readonly #received = new Map<number, readonly Uint8Array[]>()
+  readonly #inFlight = new Set<number>()
+  #retryQueue: number[] = []
   readonly #stop = new AbortController()
-  #next: number
-  #out: number
-  #lanes = 0
+  #nextOffset: number
+  #readOffset: number
+  #fetcherCount = 0
   #waiting: (() => void)[] = []
 
-  constructor(private readonly o: PieceOptions) {
-    this.#next = o.from
-    this.#out = o.from
+  constructor(private readonly o: ChunkedDownloadOptions) {
+    this.#nextOffset = o.from
+    this.#readOffset = o.from
   }
 
-  add(lane: Lane): void {
+  add(fetcher: ChunkFetcher): void {
     if (this.#stop.signal.aborted) return
-    this.#lanes++
-    void this.#run(lane).finally(() => {
-      this.#lanes--
-      this.#ring()
+    this.#fetcherCount++
+    void this.#run(fetcher).finally(() => {
+      this.#fetcherCount--
+      this.#notify()
     })
   }
 
   /** Lets idle fetchers duplicate the requests in flight, when the download has stalled. */
-  repeat(): void {
-    this.#again = [...new Set([...this.#again, ...this.#underWay])]
-    this.#ring()
+  retryInFlight(): void {
+    this.#retryQueue = [...new Set([...this.#retryQueue, ...this.#inFlight])]
+    this.#notify()
   }
 
-  #isHere(from: number): boolean {
-    return from < this.#out || this.#here.has(from)
+  #isReceived(from: number): boolean {
+    return from < this.#readOffset || this.#received.has(from)
   }
 
-  async #run(lane: Lane): Promise<void> {
+  async #run(fetcher: ChunkFetcher): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {
       const from = this.#take()
       if (from === null) {
-        await this.#change()
+        await this.#waitForChange()
         continue
       }
-      this.#underWay.add(from)
+      this.#inFlight.add(from)
       try {
-        const piece = await lane.fetch(from, Math.min(from + this.o.pieceBytes, this.o.size), signal)
-        this.#underWay.delete(from)
-        if (!this.#isHere(from)) this.#here.set(from, piece)
+        const piece = await fetcher.fetch(from, Math.min(from + this.o.chunkBytes, this.o.size), signal)
+        this.#inFlight.delete(from)
+        if (!this.#isReceived(from)) this.#received.set(from, piece)
       } catch (error) {
-        this.#underWay.delete(from)
-        this.#again.push(from)
-        this.#ring()
-        if (!signal.aborted) await this.o.onFailure(lane, error)
+        this.#inFlight.delete(from)
+        this.#retryQueue.push(from)
+        this.#notify()
+        if (!signal.aborted) await this.o.onFailure(fetcher, error)
         return
       }
-      this.#ring()
+      this.#notify()
     }
   }
 
   /** The first chunk that is not in flight; null if there is nothing to do now. */
   #take(): number | null {
-    this.#again = this.#again.filter((from) => !this.#isHere(from)).sort((a, b) => a - b)
-    const again = this.#again.shift()
-    if (again !== undefined) return again
-    const { size, pieceBytes, ahead } = this.o
-    if (this.#next >= size || this.#next >= this.#out + ahead * pieceBytes) return null
-    const from = this.#next
-    this.#next += pieceBytes
+    this.#retryQueue = this.#retryQueue.filter((from) => !this.#isReceived(from)).sort((a, b) => a - b)
+    const retry = this.#retryQueue.shift()
+    if (retry !== undefined) return retry
+    const { size, chunkBytes, ahead } = this.o
+    if (this.#nextOffset >= size || this.#nextOffset >= this.#readOffset + ahead * chunkBytes) return null
+    const from = this.#nextOffset
+    this.#nextOffset += chunkBytes
     return from
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     try {
-      while (this.#out < this.o.size) {
-        const piece = this.#here.get(this.#out)
+      while (this.#readOffset < this.o.size) {
+        const piece = this.#received.get(this.#readOffset)
         if (piece) {
           for (const chunk of piece) yield chunk
-          this.#here.delete(this.#out)
-          this.#out = Math.min(this.#out + this.o.pieceBytes, this.o.size)
-          this.#ring()
-        } else if (this.#lanes === 0)
+          this.#received.delete(this.#readOffset)
+          this.#readOffset = Math.min(this.#readOffset + this.o.chunkBytes, this.o.size)
+          this.#notify()
+        } else if (this.#fetcherCount === 0)
           throw new ShoalError('unavailable', 'registryBroken', 'failed to fetch the rest of a layer from any node')
-        else await this.#change()
+        else await this.#waitForChange()
       }
     } finally {
       this.#stop.abort()
-      this.#ring()
+      this.#notify()
     }
   }
 
-  #change(): Promise<void> {
+  #waitForChange(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve))
   }
 
-  #ring(): void {
+  #notify(): void {
     const all = this.#waiting
     this.#waiting = []
     for (const wake of all) wake()

@@ -7,8 +7,8 @@ import { createServer as createTlsServer, type TLSSocket, type Server as TlsServ
 import { type Clock, isKind, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ImageShare } from '../../runtime/index.js'
-import { GRANT_MS, PEER_PORT } from './options.js'
-import type { NodePlace } from './place.js'
+import { GRANT_TTL_MS, PEER_PORT } from './options.js'
+import type { SwarmContext } from './place.js'
 
 const DIGEST = '(sha256:[0-9a-f]{64})'
 const PATH = new RegExp(`^/${DIGEST}/${DIGEST}$`)
@@ -20,7 +20,7 @@ export interface PeerServerModules {
   readonly logger: Logger
   readonly share: ImageShare
   /** Whether an image is being transferred to this node. */
-  readonly isComing: (image: string) => boolean
+  readonly isPulling: (image: string) => boolean
 }
 
 /**
@@ -32,27 +32,27 @@ export class PeerServer {
   /** Image and node → end of the permission, in ms of the monotonic clock. */
   readonly #grants = new Map<string, number>()
   /** Connection → node at its other end. */
-  readonly #askers = new WeakMap<object, string>()
+  readonly #clientNodeIds = new WeakMap<object, string>()
   readonly #connections = new Set<Duplex>()
   #tls: TlsServer | null = null
   #opening: Promise<number> | null = null
   #certificate = ''
-  #closing: Timer | null = null
+  #closeTimer: Timer | null = null
 
   constructor(private readonly deps: PeerServerModules) {
-    this.#http = createServer((request, response) => void this.#answer(request, response))
+    this.#http = createServer((request, response) => void this.#handleRequest(request, response))
     this.#http.keepAliveTimeout = 30_000
   }
 
   grant(image: string, nodeIds: readonly string[]): void {
     const now = this.deps.clock.monotonic()
     for (const [key, until] of this.#grants) if (until < now) this.#grants.delete(key)
-    for (const id of nodeIds) this.#grants.set(`${image} ${id}`, now + GRANT_MS)
+    for (const id of nodeIds) this.#grants.set(`${image} ${id}`, now + GRANT_TTL_MS)
   }
 
   /** Serves a connection. The other node is known already, from the managers or from its certificate. */
   accept(connection: Duplex, askerId: string): void {
-    this.#askers.set(connection, askerId)
+    this.#clientNodeIds.set(connection, askerId)
     this.#connections.add(connection)
     connection.once('close', () => this.#connections.delete(connection))
     connection.on('error', () => {})
@@ -60,18 +60,18 @@ export class PeerServer {
   }
 
   /** The port to which other nodes can connect directly; 0 if another program has it. */
-  async listen(place: NodePlace): Promise<number> {
-    this.#closing?.cancel()
+  async listen(swarm: SwarmContext): Promise<number> {
+    this.#closeTimer?.cancel()
     // Closing the port does not end running transfers.
-    this.#closing = this.deps.clock.after(GRANT_MS, () => this.#shut())
-    const { key, cert, ca } = place.identity
+    this.#closeTimer = this.deps.clock.after(GRANT_TTL_MS, () => this.#closeListener())
+    const { key, cert, ca } = swarm.identity
     if (this.#tls && this.#certificate !== cert) this.#tls.setSecureContext({ key, cert, ca, minVersion: 'TLSv1.3' })
     this.#certificate = cert
-    this.#opening ??= this.#open(place)
+    this.#opening ??= this.#open(swarm)
     return this.#opening
   }
 
-  #open({ identity: { key, cert, ca }, listenHost }: NodePlace): Promise<number> {
+  #open({ identity: { key, cert, ca }, listenHost }: SwarmContext): Promise<number> {
     const server = createTlsServer(
       { key, cert, ca, minVersion: 'TLSv1.3', requestCert: true, rejectUnauthorized: true },
       (socket: TLSSocket) => {
@@ -95,33 +95,33 @@ export class PeerServer {
     })
   }
 
-  #shut(): void {
-    this.#closing?.cancel()
+  #closeListener(): void {
+    this.#closeTimer?.cancel()
     this.#tls?.close()
     this.#tls = null
     this.#opening = null
   }
 
   close(): void {
-    this.#shut()
+    this.#closeListener()
     for (const connection of this.#connections) connection.destroy()
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const refuse = (status: number): void => void response.writeHead(status, { 'content-length': '0' }).end()
     const [, image, blob] = PATH.exec(request.url ?? '') ?? []
     if (request.method !== 'GET' || !image || !blob) return refuse(400)
-    const key = `${image} ${this.#askers.get(request.socket) ?? ''}`
+    const key = `${image} ${this.#clientNodeIds.get(request.socket) ?? ''}`
     if ((this.#grants.get(key) ?? 0) < this.deps.clock.monotonic()) return refuse(403)
-    this.#grants.set(key, this.deps.clock.monotonic() + GRANT_MS)
+    this.#grants.set(key, this.deps.clock.monotonic() + GRANT_TTL_MS)
     const gone = new AbortController()
     response.on('close', () => gone.abort())
-    const isComing = (): boolean => this.deps.isComing(image)
+    const isPulling = (): boolean => this.deps.isPulling(image)
     try {
-      if (!(await this.deps.share.hasDocument(image, isComing, gone.signal))) return refuse(404)
+      if (!(await this.deps.share.hasDocument(image, isPulling, gone.signal))) return refuse(404)
       if (!(await this.deps.share.isPartOf(image, blob))) return refuse(404)
       if (request.headers.range === undefined) {
-        if (!(await this.deps.share.hasDocument(blob, isComing, gone.signal))) return refuse(404)
+        if (!(await this.deps.share.hasDocument(blob, isPulling, gone.signal))) return refuse(404)
         const data = await this.deps.share.document(blob)
         response.writeHead(200, { 'content-length': data.length }).end(data)
         return
@@ -129,7 +129,7 @@ export class PeerServer {
       const [, from, last] = RANGE.exec(request.headers.range) ?? []
       if (from === undefined || Number(last) < Number(from)) return refuse(416)
       const range = { from: Number(from), to: Number(last) + 1 }
-      const bytes = this.deps.share.read(blob, range, isComing, gone.signal)
+      const bytes = this.deps.share.read(blob, range, isPulling, gone.signal)
       const first = await bytes.next()
       response.writeHead(206, { 'content-length': range.to - range.from })
       if (!first.done) response.write(first.value)

@@ -1,5 +1,5 @@
-export { advanced, nextStep, type Step } from './step.js'
-export { TaskRecords } from './task-records.js'
+export { withState, nextStep, type Step } from './step.js'
+export { TaskStore } from './task-records.js'
 export { TaskRunner } from './task-runner.js'
 export { TaskSet } from './task-set.js'
 export { timestampOf } from './time.js'

@@ -42,7 +42,7 @@ const MESSAGES: Readonly<Partial<Record<TaskState, string>>> = {
 }
 
 /** The task with a new observed state; null if that would be a step back. */
-export function advanced(
+export function withState(
   task: Task,
   state: TaskState,
   change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>>,

@@ -2,7 +2,7 @@ import { Task, TaskState } from '#proto'
 import { RecordDatabase, unavailable } from '../../common/index.js'
 
 /** Where the records are. */
-export interface TaskRecordsOptions {
+export interface TaskStoreOptions {
   /** Directory of the database. */
   readonly dir: string
   /** A directory in memory, for a copy of the database while the disk is full (RecordDatabase). */
@@ -15,10 +15,10 @@ export interface TaskRecordsOptions {
  * resend the assignments. Secrets are never written: their data are not part of a task, and registry credentials are
  * stripped.
  */
-export class TaskRecords {
+export class TaskStore {
   readonly #db: RecordDatabase<Uint8Array>
 
-  constructor(private readonly options: TaskRecordsOptions) {
+  constructor(private readonly options: TaskStoreOptions) {
     this.#db = new RecordDatabase({ path: options.dir, scratchDir: options.scratchDir, valueEncoding: 'view' })
   }
 

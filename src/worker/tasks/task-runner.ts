@@ -3,8 +3,8 @@ import type { Clock, Timer } from '../../common/index.js'
 import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { TaskController } from '../contract.js'
-import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, PASSING_MS } from '../options.js'
-import { advanced, nextStep } from './step.js'
+import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
+import { withState, nextStep } from './step.js'
 
 /** What a runner needs of the set of tasks. */
 export interface RunnerModules {
@@ -39,7 +39,7 @@ export class TaskRunner {
   #running: Promise<void> | null = null
   #kicked = false
   /** Fires when a slow task's transient state is due to be reported. */
-  #untold: Timer | null = null
+  #reportTimer: Timer | null = null
 
   constructor(
     task: Task,
@@ -64,7 +64,7 @@ export class TaskRunner {
   /** Whether the task will run in a moment. */
   get isStarting(): boolean {
     const { desiredState } = this.#task
-    return this.#untold !== null && desiredState >= TaskState.TASK_RUNNING && desiredState < TaskState.TASK_SHUTDOWN
+    return this.#reportTimer !== null && desiredState >= TaskState.TASK_RUNNING && desiredState < TaskState.TASK_SHUTDOWN
   }
 
   /** For reading logs, which may happen beside the other calls. */
@@ -110,7 +110,7 @@ export class TaskRunner {
   /** Call it when the daemon stops. Leaves the container as it is, and resolves when no call is running. */
   async release(): Promise<void> {
     this.#isReleased = true
-    this.#untold?.cancel()
+    this.#reportTimer?.cancel()
     this.#interrupt('release')
     await this.#running
   }
@@ -154,14 +154,14 @@ export class TaskRunner {
   async #step(step: 'accept' | 'prepare' | 'adopt' | 'start' | 'wait' | 'stop'): Promise<void> {
     switch (step) {
       case 'accept':
-        return this.#reach(TaskState.TASK_ACCEPTED)
+        return this.#transition(TaskState.TASK_ACCEPTED)
       case 'prepare':
-        await this.#reach(TaskState.TASK_PREPARING)
-        if (await this.#call((c, signal) => c.prepare(signal))) await this.#reach(TaskState.TASK_READY)
+        await this.#transition(TaskState.TASK_PREPARING)
+        if (await this.#call((c, signal) => c.prepare(signal))) await this.#transition(TaskState.TASK_READY)
         return
       case 'adopt':
         if (this.observed >= TaskState.TASK_STARTING && !this.hasContainer)
-          return this.#reach(TaskState.TASK_FAILED, {
+          return this.#transition(TaskState.TASK_FAILED, {
             err: 'its container is gone: it was removed while the daemon was down',
           })
         if (await this.#call((c, signal) => c.prepare(signal))) this.#isAdopted = true
@@ -173,7 +173,7 @@ export class TaskRunner {
           this.#updatePending = false
           if (!(await this.#call((c) => c.update(this.#task)))) return
         }
-        await this.#call(async (c, signal) => this.#ended(await c.wait(signal)))
+        await this.#call(async (c, signal) => this.#handleExit(await c.wait(signal)))
         return
       case 'stop':
         return this.#stop()
@@ -185,28 +185,28 @@ export class TaskRunner {
    * check.
    */
   async #start(): Promise<void> {
-    await this.#reach(TaskState.TASK_STARTING)
-    const runs = async (): Promise<void> => {
-      await this.#reach(TaskState.TASK_STARTING, await this.#look())
-      this.#tell()
+    await this.#transition(TaskState.TASK_STARTING)
+    const onRunning = async (): Promise<void> => {
+      await this.#transition(TaskState.TASK_STARTING, await this.#containerStatus())
+      this.#reportStatus()
     }
     let isRunning = false
     const isDone = await this.#call(async (c, signal) => {
-      isRunning = await c.start(signal, runs)
+      isRunning = await c.start(signal, onRunning)
       // Never reported as running: a start-first update would stop the old task for it.
-      if (!isRunning) await this.#ended(await c.wait(signal))
+      if (!isRunning) await this.#handleExit(await c.wait(signal))
     })
-    if (isDone && isRunning) await this.#reach(TaskState.TASK_RUNNING, await this.#look())
+    if (isDone && isRunning) await this.#transition(TaskState.TASK_RUNNING, await this.#containerStatus())
   }
 
   /** Handles a container that exited by itself. */
-  async #ended({ exitCode, message }: { readonly exitCode: number; readonly message: string }): Promise<void> {
-    const seen = await this.#look()
+  async #handleExit({ exitCode, message }: { readonly exitCode: number; readonly message: string }): Promise<void> {
+    const seen = await this.#containerStatus()
     const container = { ...(seen.container ?? { containerId: '', pid: 0 }), pid: 0, exitCode }
-    if (exitCode === 0) return this.#reach(TaskState.TASK_COMPLETE, { ...seen, container })
+    if (exitCode === 0) return this.#transition(TaskState.TASK_COMPLETE, { ...seen, container })
     const base = `task: non-zero exit (${exitCode})`
     const err = message === '' ? base : message.startsWith(base) ? message : `${base}: ${message}`
-    return this.#reach(TaskState.TASK_FAILED, { ...seen, container, err })
+    return this.#transition(TaskState.TASK_FAILED, { ...seen, container, err })
   }
 
   /**
@@ -224,14 +224,14 @@ export class TaskRunner {
       return !this.#isReleased
     } catch (caught) {
       if (abort.signal.aborted) return false
-      await this.#failed(ShoalError.from(caught))
+      await this.#handleFailure(ShoalError.from(caught))
       return false
     } finally {
       this.#abort = null
     }
   }
 
-  async #failed(error: ShoalError): Promise<void> {
+  async #handleFailure(error: ShoalError): Promise<void> {
     const { logger } = this.modules
     // A container that was half started, or became unhealthy, must not continue beside its replacement.
     if (this.observed >= TaskState.TASK_STARTING)
@@ -241,7 +241,7 @@ export class TaskRunner {
     // As in Swarm, a task that never got as far as a start is rejected.
     const isRejected = this.observed < TaskState.TASK_STARTING || error.fields.rejected === true
     const state = isRejected ? TaskState.TASK_REJECTED : TaskState.TASK_FAILED
-    await this.#reach(state, { ...(await this.#look()), err: error.message })
+    await this.#transition(state, { ...(await this.#containerStatus()), err: error.message })
   }
 
   async #stop(): Promise<void> {
@@ -250,16 +250,16 @@ export class TaskRunner {
       await this.#pause(HANDOVER_MS)
       if (this.#isReleased) return
     }
-    if (this.observed >= TaskState.TASK_PREPARING) await this.#untilDone('stopping', () => this.controller.shutdown())
+    if (this.observed >= TaskState.TASK_PREPARING) await this.#retryWithBackoff('stopping', () => this.controller.shutdown())
     if (this.#isReleased) return
-    const seen = this.observed >= TaskState.TASK_PREPARING ? await this.#look() : {}
-    await this.#reach(TaskState.TASK_SHUTDOWN, seen)
+    const seen = this.observed >= TaskState.TASK_PREPARING ? await this.#containerStatus() : {}
+    await this.#transition(TaskState.TASK_SHUTDOWN, seen)
   }
 
   async #removeAll(): Promise<void> {
     if (this.observed <= TaskState.TASK_RUNNING) await this.#stop()
     if (this.#isReleased) return
-    await this.#untilDone('removing', () => this.controller.remove())
+    await this.#retryWithBackoff('removing', () => this.controller.remove())
     if (this.#isReleased) return
     await this.modules.forget(this.#task.id)
     this.#isReleased = true
@@ -268,7 +268,7 @@ export class TaskRunner {
   /**
    * Reads the state of container and ports. What cannot be found out is left out, since the step itself has succeeded.
    */
-  async #look(): Promise<Partial<Pick<TaskStatus, 'container' | 'ports'>>> {
+  async #containerStatus(): Promise<Partial<Pick<TaskStatus, 'container' | 'ports'>>> {
     try {
       const { container, ports } = await this.controller.status()
       const known: ContainerStatus | null = container ?? this.#task.status?.container ?? null
@@ -279,7 +279,7 @@ export class TaskRunner {
     }
   }
 
-  async #untilDone(what: string, fn: () => Promise<void>): Promise<void> {
+  async #retryWithBackoff(what: string, fn: () => Promise<void>): Promise<void> {
     const { logger } = this.modules
     for (let waitMs = CLEANUP_MIN_MS; !this.#isReleased; waitMs = Math.min(CLEANUP_MAX_MS, waitMs * 2)) {
       try {
@@ -307,8 +307,8 @@ export class TaskRunner {
    * States before STARTING are not persisted, since their steps are idempotent. Transient states are reported only if a
    * task is slow, since each report is a Raft write.
    */
-  async #reach(state: TaskState, change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>> = {}): Promise<void> {
-    const next = advanced(this.#task, state, change, this.modules.clock.now())
+  async #transition(state: TaskState, change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>> = {}): Promise<void> {
+    const next = withState(this.#task, state, change, this.modules.clock.now())
     if (next === null || (this.observed === state && this.#task.status !== null && Object.keys(change).length === 0))
       return
     const before = this.#task.status
@@ -319,18 +319,18 @@ export class TaskRunner {
       this.#task = { ...this.#task, status: before }
       throw error
     }
-    if (state >= TaskState.TASK_RUNNING) this.#tell()
-    else if (!this.#isReleased) this.#untold ??= this.modules.clock.after(PASSING_MS, () => this.#tellLate())
+    if (state >= TaskState.TASK_RUNNING) this.#reportStatus()
+    else if (!this.#isReleased) this.#reportTimer ??= this.modules.clock.after(TRANSIENT_STATUS_DELAY_MS, () => this.#reportTransientStatus())
   }
 
-  #tellLate(): void {
-    this.#untold = null
-    if (this.observed < TaskState.TASK_RUNNING) this.#tell() // else it is just being written
+  #reportTransientStatus(): void {
+    this.#reportTimer = null
+    if (this.observed < TaskState.TASK_RUNNING) this.#reportStatus() // else it is just being written
   }
 
-  #tell(): void {
-    this.#untold?.cancel()
-    this.#untold = null
+  #reportStatus(): void {
+    this.#reportTimer?.cancel()
+    this.#reportTimer = null
     this.modules.onStatus(this.#task.id, this.#task.status!)
   }
 }

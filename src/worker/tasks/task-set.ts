@@ -4,7 +4,7 @@ import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Executor, TaskController } from '../contract.js'
 import { DependencyStore } from '../dependencies/index.js'
-import { TaskRecords, type TaskRecordsOptions } from './task-records.js'
+import { TaskStore, type TaskStoreOptions } from './task-records.js'
 import { TaskRunner } from './task-runner.js'
 
 /**
@@ -15,11 +15,11 @@ export class TaskSet {
   readonly #runners = new Map<string, TaskRunner>()
   /** Removed tasks whose containers still exist. */
   readonly #leaving = new Map<string, TaskRunner>()
-  readonly #records: TaskRecords
+  readonly #records: TaskStore
   readonly dependencies = new DependencyStore()
 
   constructor(
-    records: TaskRecordsOptions,
+    records: TaskStoreOptions,
     private readonly modules: {
       readonly clock: Clock
       readonly logger: Logger
@@ -27,7 +27,7 @@ export class TaskSet {
       readonly onStatus: (taskId: string, status: TaskStatus) => void
     },
   ) {
-    this.#records = new TaskRecords(records)
+    this.#records = new TaskStore(records)
   }
 
   /** Continues the tasks of an earlier daemon, and removes containers of tasks that have no record. */

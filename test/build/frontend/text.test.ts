@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: Dockerfiles have such variables too
 // Texts: variables with all modifiers, heredocs, lines of any editor, limits.
 import test from 'ava'
-import { Budget } from '../../../src/build/dockerfile/budget.js'
+import { ExpansionBudget } from '../../../src/build/dockerfile/budget.js'
 import { Expander } from '../../../src/build/dockerfile/expand.js'
 import type { ExpandOptions } from '../../../src/build/dockerfile/expansion.js'
 import { splitMarks, wholeMark } from '../../../src/build/frontend/heredoc.js'
@@ -18,7 +18,7 @@ const ENV = new Map([
   ['STARS', 'a*b?c'],
 ])
 const expand = (text: string, options?: ExpandOptions): string =>
-  new Expander('\\', new Budget()).expand(text, ENV, options).text
+  new Expander('\\', new ExpansionBudget()).expand(text, ENV, options).text
 
 const EXPANDED: Readonly<Record<string, string>> = {
   '$A-$NONE-${A}b': 'a--ab',
@@ -64,7 +64,7 @@ test('a text for a shell keeps its quotes and what nobody set; a heredoc keeps a
 
 test('words come of variables, not of quotes', (t) => {
   const words = (text: string): readonly string[] =>
-    new Expander('\\', new Budget()).expand(text, ENV, { asWords: true }).words
+    new Expander('\\', new ExpansionBudget()).expand(text, ENV, { asWords: true }).words
   t.deepEqual(words('$LIST "a b" c$LIST'), ['80', '443', 'a b', 'c80', '443'])
 })
 

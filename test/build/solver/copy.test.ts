@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CopyStep } from '../../../src/build/graph.js'
-import { toExpression } from '../../../src/build/solver/expressions.js'
+import { toRegex } from '../../../src/build/solver/expressions.js'
 import { copy, image, local, path, plan, run, workdir } from './plans.js'
 import { ran, solverLab } from './solver-lab.js'
 
@@ -166,7 +166,7 @@ it('patterns become expressions that fit the same names', (t) => {
       'printf "%s\\n" "$1" | grep -cE -e "$2" || true',
       'sh',
       name,
-      toExpression(pattern),
+      toRegex(pattern),
     ])
     return found.toString().trim() === '1'
   }
@@ -179,7 +179,7 @@ it('patterns become expressions that fit the same names', (t) => {
     fits('[a-c]x', 'bx') && fits('[^a-c]x', 'dx') && !fits('[^a-c]x', 'bx') && fits('[]]', ']') && fits('[\\^]', '^'),
   )
   t.true(fits('\\*', '*') && !fits('\\*', 'x') && fits('[a\\-c]', '-') && !fits('[a\\-c]', 'b'))
-  t.throws(() => toExpression('[a'), { message: /syntax error in the pattern "\[a"/ })
+  t.throws(() => toRegex('[a'), { message: /syntax error in the pattern "\[a"/ })
 })
 
 it('files of one COPY with the same name: the last one counts, also in a directory that was just made', async (t) => {

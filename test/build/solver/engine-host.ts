@@ -18,7 +18,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import type { BuildClient, ContentStore, KeptCopy } from '../../../src/build/client.js'
+import type { BuildClient, ContentStore, CachedCopy } from '../../../src/build/client.js'
 import type { Plan } from '../../../src/build/graph.js'
 import type { BuildProgress } from '../../../src/build/progress.js'
 import {
@@ -119,7 +119,7 @@ async function listed(folder: string): Promise<string> {
   return JSON.stringify(await Promise.all(all))
 }
 
-async function update(from: string, copy: KeptCopy, onBytes: (n: number) => void): Promise<boolean> {
+async function update(from: string, copy: CachedCopy, onBytes: (n: number) => void): Promise<boolean> {
   const list = await listed(from)
   if (copy.before !== null && (await readFile(copy.before, 'utf8')) === list) return false
   const place = await copy.open()

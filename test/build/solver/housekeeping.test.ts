@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { BuildCache } from '../../../src/build/solver/cache.js'
-import { Housekeeping } from '../../../src/build/solver/housekeeping.js'
+import { GarbageCollector } from '../../../src/build/solver/housekeeping.js'
 import { nullLogger, systemClock } from '../../../src/common/index.js'
 import { newHost } from '../../runtime/image-kit.js'
 
@@ -28,7 +28,7 @@ test('after the last build the cache is brought below its limit, the least recen
   const keep = async (key: string): Promise<string> => {
     const draft = await cache.layers.begin()
     writeFileSync(join(draft.path, 'f'), 'x'.repeat(1000))
-    return cache.keep(draft, { type: 'regular', description: key, key, parents: [] })
+    return cache.commit(draft, { type: 'regular', description: key, key, parents: [] })
   }
   await keep('old')
   const used = await keep('used')
@@ -36,26 +36,26 @@ test('after the last build the cache is brought below its limit, the least recen
   await keep('newest')
   cache.find('used')
   cache.hold([held])
-  const keeper = new Housekeeping({ cache, store, clock, logger: nullLogger })
-  keeper.wake()
-  keeper.wake()
+  const collector = new GarbageCollector({ cache, store, clock, logger: nullLogger })
+  collector.schedule()
+  collector.schedule()
   t.deepEqual(
     timers.map((timer) => timer.isCancelled),
     [true, false],
   )
-  await keeper.tidy()
+  await collector.collect()
   t.deepEqual(
-    (await keeper.usage()).map((r) => r.id),
+    (await collector.usage()).map((r) => r.id),
     [used, held],
   )
   t.is(cache.find('old'), null)
 
   // A newer result with the same key: the one before is found by nobody.
   const again = await keep('used')
-  await keeper.tidy()
+  await collector.collect()
   t.deepEqual(
-    (await keeper.usage()).map((r) => r.id),
+    (await collector.usage()).map((r) => r.id),
     [held, again],
   )
-  await keeper.stop()
+  await collector.stop()
 })

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { anew, bind, cacheMount, copy, image, local, path, plan, run } from './plans.js'
+import { withoutCache, bind, cacheMount, copy, image, local, path, plan, run } from './plans.js'
 import { named, ran, solverLab } from './solver-lab.js'
 
 const { it, lab } = solverLab()
@@ -72,7 +72,7 @@ it('a cache mount outlives builds; a build without the cache recreates it, once'
     ])
   await lab.build(log(1))
   t.deepEqual((await lab.build(log(2), { files: ['seen', 'owner'] })).files, { seen: '1\n2\n', owner: '700 33:33\n' })
-  t.is((await lab.build(anew(log(3)), { files: ['seen'] })).files.seen, '3\n')
+  t.is((await lab.build(withoutCache(log(3)), { files: ['seen'] })).files.seen, '3\n')
   t.is((await lab.build(log(4), { files: ['seen'] })).files.seen, '3\n4\n')
 })
 
@@ -163,7 +163,7 @@ it('secrets are files and variables of one command, in no layer, and no part of 
   t.deepEqual(ran(await lab.build(p, { client: { secrets: { pw: 'another' } } })), [])
   const found = execFileSync('sh', ['-c', `grep -rl ${word} ${lab.host.root} || true`], { encoding: 'utf8' })
   t.is(found, '')
-  const missing = await lab.build(anew(p))
+  const missing = await lab.build(withoutCache(p))
   t.is(missing.error?.message, 'secret pw: not found')
 })
 
@@ -194,7 +194,7 @@ it('the client’s agent answers at the socket, whose path is in the environment
   t.is(built.error, null)
   t.is(built.files.s, '600 socket\n')
   t.is(find('*/build-secrets/*/agent'), '')
-  t.is((await lab.build(anew(p))).error?.message, 'unset ssh forward key default')
+  t.is((await lab.build(withoutCache(p))).error?.message, 'unset ssh forward key default')
 })
 
 it('a cancelled build’s command is killed at once, unless another build waits for it', async (t) => {

@@ -140,4 +140,4 @@ export function plan(steps: readonly Step[], over: Partial<Plan> = {}): Plan {
 }
 
 /** All steps done anew. */
-export const anew = (p: Plan): Plan => ({ ...p, steps: p.steps.map((s) => ({ ...s, ignoreCache: true })) })
+export const withoutCache = (p: Plan): Plan => ({ ...p, steps: p.steps.map((s) => ({ ...s, ignoreCache: true })) })

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { chmodSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { anew, copy, image, local, path, plan, run, workdir } from './plans.js'
+import { withoutCache, copy, image, local, path, plan, run, workdir } from './plans.js'
 import { ran, solverLab } from './solver-lab.js'
 
 const { it, lab } = solverLab()
@@ -83,7 +83,7 @@ it('a stage that is rebuilt with the same result does not rebuild who copies fro
 
 it('the same command twice runs once, also without the cache', async (t) => {
   const uuid = 'cat /proc/sys/kernel/random/uuid > /x'
-  const p = anew(
+  const p = withoutCache(
     plan([
       image('base:1'),
       run(0, uuid),

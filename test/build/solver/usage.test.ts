@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { CacheRecord } from '../../../src/build/solver/contract.js'
-import { cacheFilter, lostLayers, planPrune } from '../../../src/build/solver/usage.js'
+import { cacheFilter, unreachableLayers, planPrune } from '../../../src/build/solver/usage.js'
 
 const record = (id: string, over: Partial<CacheRecord> = {}): CacheRecord => ({
   id,
@@ -76,5 +76,5 @@ test('a layer is lost when a newer one has its key, or that of one below it', (t
     ['what changed', note('l', ['first copy'], 'source.local')],
     ['forgotten copy', note(null, [], 'source.local')],
   ])
-  t.deepEqual(lostLayers(notes), ['old', 'on old', 'forgotten copy'])
+  t.deepEqual(unreachableLayers(notes), ['old', 'on old', 'forgotten copy'])
 })

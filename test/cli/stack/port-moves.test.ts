@@ -1,5 +1,5 @@
 import test from 'ava'
-import { PortMoves, type PortMovesModules } from '../../../src/cli/stack/port-moves.js'
+import { PortMoves, type PortMovesDeps } from '../../../src/cli/stack/port-moves.js'
 import type { Undo } from '../../../src/cli/stack/rollback.js'
 import type { ServiceSpec, ServiceStep } from '../../../src/compose/stack/index.js'
 import type { Json } from '../../../src/compose/stack/types.js'
@@ -33,7 +33,7 @@ function setUp(steps: readonly ServiceStep[]): { moves: PortMoves; calls: string
     get: async () => ({ Version: { Index: 2 } }),
   }
   const watch = { until: async (name: string) => void calls.push(`wait ${name}`) }
-  const modules = { api, watch, progress: { report() {} }, undos } as unknown as PortMovesModules
+  const modules = { api, watch, progress: { report() {} }, undos } as unknown as PortMovesDeps
   return { moves: new PortMoves(modules, steps), calls, undos }
 }
 

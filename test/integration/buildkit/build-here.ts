@@ -1,14 +1,14 @@
 // The client's half of BuildKit's protocol in this very process, as `shoal build` has it. No program has to start, which takes longer than a small build.
 import { Control } from '#proto/buildkit'
-import { BuildEngine } from '../../../src/cli/build/engine.js'
+import { BuildKitClient } from '../../../src/cli/build/engine.js'
 import { showBuild } from '../../../src/cli/build/progress.js'
 import { readRequest } from '../../../src/cli/build/request.js'
 import { solve } from '../../../src/cli/build/solve.js'
 import type { BuildStep } from '../../../src/cli/build/steps.js'
 import type { LabHost } from '../support.js'
 
-async function withEngine<T>(host: LabHost, use: (engine: BuildEngine) => Promise<T>): Promise<T> {
-  const engine = await BuildEngine.open({ host: `unix://${host.socket}`, tls: null })
+async function withEngine<T>(host: LabHost, use: (engine: BuildKitClient) => Promise<T>): Promise<T> {
+  const engine = await BuildKitClient.open({ host: `unix://${host.socket}`, tls: null })
   try {
     return await use(engine)
   } finally {

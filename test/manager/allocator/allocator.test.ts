@@ -1,7 +1,7 @@
 import test from 'ava'
 import { type Network, PublishMode, TaskState } from '#proto'
 import { networkUsage } from '../../../src/manager/allocator/usage.js'
-import { resized } from '../../../src/manager/control/resize.js'
+import { resizeSubnets } from '../../../src/manager/control/resize.js'
 import { isTerminal, isWanted, stateOf } from '../../../src/manager/objects/index.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 
@@ -338,7 +338,7 @@ test('a network in use grows: what is allocated stays, and whoever waited gets a
   const before = addresses(c, web)
   t.is(c.running(web).length, 4)
   t.deepEqual(networkUsage(network(c, tiny), c.store.view()), [{ subnet: '10.9.0.0/29', total: 5, used: 5 }])
-  const configs = resized(network(c, tiny), ipam('10.9.0.0/24').ipam.configs)!
+  const configs = resizeSubnets(network(c, tiny), ipam('10.9.0.0/24').ipam.configs)!
   await c.store.update((tx) => {
     const n = tx.get('network', tiny)!
     tx.update('network', { ...n, ipam: { ...n.ipam!, configs } })
@@ -347,8 +347,8 @@ test('a network in use grows: what is allocated stays, and whoever waited gets a
   t.is(c.running(web).length, 6)
   for (const a of before) t.true(addresses(c, web).includes(a))
   t.deepEqual(networkUsage(network(c, tiny), c.store.view()), [{ subnet: '10.9.0.0/24', total: 253, used: 7 }])
-  t.is(resized(network(c, tiny), ipam('10.9.0.0/24').ipam.configs), null)
-  t.throws(() => resized(network(c, tiny), ipam('10.8.0.0/24').ipam.configs), {
+  t.is(resizeSubnets(network(c, tiny), ipam('10.9.0.0/24').ipam.configs), null)
+  t.throws(() => resizeSubnets(network(c, tiny), ipam('10.8.0.0/24').ipam.configs), {
     message: /does not contain the subnet of network tiny/,
   })
   await c.stop()

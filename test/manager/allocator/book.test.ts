@@ -2,7 +2,7 @@ import test from 'ava'
 import { Network, NetworkSpec } from '#proto'
 import { seededRng } from '../../../src/common/index.js'
 import { AddressPool } from '../../../src/manager/allocator/address-pool.js'
-import { AllocationBook } from '../../../src/manager/allocator/book.js'
+import { AllocationState } from '../../../src/manager/allocator/book.js'
 import { formatCidr, formatIp, overlaps, parseCidr, parseIp } from '../../../src/manager/allocator/cidr.js'
 import { SubnetPool } from '../../../src/manager/allocator/subnet-pool.js'
 
@@ -23,19 +23,19 @@ test('addresses of both families are read and written alike', (t) => {
 test('a /29 allocates five addresses: not its own, not broadcast, not the gateway', (t) => {
   const p = pool('10.0.0.0/29')
   t.deepEqual(
-    Array.from({ length: 6 }, (_, i) => p.take(`o${i}`)),
+    Array.from({ length: 6 }, (_, i) => p.allocate(`o${i}`)),
     ['10.0.0.2/29', '10.0.0.3/29', '10.0.0.4/29', '10.0.0.5/29', '10.0.0.6/29', null],
   )
   t.deepEqual(p.usage, { used: 5, total: 5 })
   t.true(p.release('10.0.0.4/29', 'o2'))
   t.false(p.release('10.0.0.3/29', 'someone else'))
-  t.is(p.take('o9'), '10.0.0.4/29')
+  t.is(p.allocate('o9'), '10.0.0.4/29')
 })
 
 test('a range bounds what is allocated, reserved addresses are left out, a given address may be outside of the range', (t) => {
   const p = pool('10.0.0.0/24', { range: '10.0.0.128/30', reserved: { router: '10.0.0.129' } })
   t.deepEqual(
-    [p.take('a'), p.take('b'), p.take('c'), p.take('d')],
+    [p.allocate('a'), p.allocate('b'), p.allocate('c'), p.allocate('d')],
     ['10.0.0.128/24', '10.0.0.130/24', '10.0.0.131/24', null],
   )
   t.true(p.claim('10.0.0.7', 'e'))
@@ -44,18 +44,18 @@ test('a range bounds what is allocated, reserved addresses are left out, a given
 
 test('an address given back rests until the others had their turn', (t) => {
   const p = pool('10.0.0.0/28')
-  const first = p.take('a')!
+  const first = p.allocate('a')!
   p.release(first, 'a')
-  t.not(p.take('b'), first)
+  t.not(p.allocate('b'), first)
 })
 
 test('a new leader goes on behind the VXLAN ids that are in use, and begins again at the end', (t) => {
   const network = (id: string, vnis: number[] = []): Network =>
     Network.create({ id, spec: NetworkSpec.create(), driverState: { name: 'overlay', options: {} }, vnis })
   const next = (inUse: number): number[] => {
-    const allocations = new AllocationBook()
-    allocations.noteNetwork(network('a', [inUse]))
-    const taken = allocations.takeNetwork({ ...network('b'), driverState: null }, true)
+    const allocations = new AllocationState()
+    allocations.restoreNetwork(network('a', [inUse]))
+    const taken = allocations.allocateNetwork({ ...network('b'), driverState: null }, true)
     return taken.ok ? taken.value.vnis : []
   }
   t.deepEqual(next(4_200), [4_201])
@@ -65,7 +65,7 @@ test('a new leader goes on behind the VXLAN ids that are in use, and begins agai
 test('a large IPv6 subnet allocates from its start', (t) => {
   const p = pool('fd00:1::/64')
   t.is(p.gateway, 'fd00:1::1')
-  t.is(p.take('a'), 'fd00:1::2/64')
+  t.is(p.allocate('a'), 'fd00:1::2/64')
 })
 
 test("whatever is taken and given back, no owner gets another's address (seed 7)", (t) => {
@@ -74,7 +74,7 @@ test("whatever is taken and given back, no owner gets another's address (seed 7)
   const held = new Map<string, string>()
   for (let i = 0; i < 5_000; i++) {
     if (rng.random() < 0.55) {
-      const address = p.take(`o${i}`)
+      const address = p.allocate(`o${i}`)
       if (address === null) t.is(held.size, 61)
       else {
         t.false(held.has(address))
@@ -95,13 +95,13 @@ test('subnets are cut in order around those in use, and a pool may be used up', 
   s.configure(['10.0.0.0/22', '192.168.0.0/24'], 24)
   s.use('10.0.1.16/28')
   t.deepEqual(
-    [s.take(), s.take(), s.take(), s.take(), s.take()],
+    [s.allocate(), s.allocate(), s.allocate(), s.allocate(), s.allocate()],
     ['10.0.0.0/24', '10.0.2.0/24', '10.0.3.0/24', '192.168.0.0/24', null],
   )
   s.release('10.0.2.0/24')
-  t.is(s.take(), '10.0.2.0/24')
+  t.is(s.allocate(), '10.0.2.0/24')
   const large = new SubnetPool()
   large.configure(['10.0.0.0/8'], 24)
   large.use('10.0.0.0/9')
-  t.is(large.take(), '10.128.0.0/24')
+  t.is(large.allocate(), '10.128.0.0/24')
 })

@@ -11,9 +11,9 @@ import {
   newJoinToken,
   newSigningRequest,
   readIdentity,
-  refusalLog,
+  rejectedCertificateLogger,
   signLeaf,
-  timeTrouble,
+  diagnoseCertificateTime,
 } from '../../../src/manager/ca/index.js'
 
 const DAY = 24 * 3_600_000
@@ -81,7 +81,7 @@ test('a renewal that a manager refuses for the time names the clocks', async (t)
 test("a manager's log names the address that it refuses for the time, not at each attempt", async (t) => {
   const root = await createRoot(systemClock.now() - 10 * YEAR)
   const lines: object[] = []
-  const log = refusalLog({
+  const log = rejectedCertificateLogger({
     clock: systemClock,
     logger: { ...nullLogger, warn: (message, fields) => lines.push({ message, ...fields }) },
   })
@@ -91,7 +91,7 @@ test("a manager's log names the address that it refuses for the time, not at eac
     port: 0,
     identity: await identityAt(root, systemClock.now(), 'manager'),
     register: () => {},
-    onOutOfTime: (address) => {
+    onCertificateOutsideValidity: (address) => {
       refusals++
       log(address)
     },
@@ -131,7 +131,7 @@ test('the diagnosis on a node: its clock, another clock, or an expired certifica
   const at = (text: string): number => Date.parse(text)
   const certificate = { validFromMs: at('2026-03-01'), expiresAtMs: at('2026-06-01') }
   const say = (now: string, manager: string | null): string =>
-    timeTrouble({
+    diagnoseCertificateTime({
       nowMs: at(now),
       certificate,
       manager: manager === null ? null : { address: '10.0.0.1:2377', nowMs: at(manager) },

@@ -10,7 +10,7 @@ import {
   CertificateAuthority,
   createRoot,
   crossSign,
-  ExternalAuthority,
+  ExternalCaClient,
   isIssuedBy,
   newSigningRequest,
   publicKeyOf,
@@ -73,7 +73,7 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
     expiryMs: 3_600_000,
   } as const
   const identity = { key: me.key, cert: await signLeaf(own, me.csr, about), ca: own.cert }
-  const external = new ExternalAuthority({ identity: () => identity, logger: nullLogger })
+  const external = new ExternalCaClient({ identity: () => identity, logger: nullLogger })
   const control = new ClusterControl(store, systemClock, external)
   const rotate = async (change: Partial<CAConfig>): Promise<void> => {
     const { id, meta, spec } = cluster()

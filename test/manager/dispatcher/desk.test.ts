@@ -15,7 +15,7 @@ import {
   TaskStatusUpdate,
 } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
-import { PresenceDesk } from '../../../src/manager/dispatcher/index.js'
+import { NodeLivenessTracker } from '../../../src/manager/dispatcher/index.js'
 import { createStore, type ReplicatedStore } from '../../../src/manager/index.js'
 import { ENFORCER_MESSAGE, mayStillRun } from '../../../src/manager/objects/index.js'
 import { MemoryLog } from '../memory-log.js'
@@ -26,7 +26,7 @@ const node = (id: string, state: NodeState): Node => Node.create({ id, status: N
 const settled = (): Promise<void> => new Promise((r) => setImmediate(() => setImmediate(r)))
 
 interface Fixture {
-  readonly tracker: PresenceDesk
+  readonly tracker: NodeLivenessTracker
   readonly clock: FakeClock
   readonly store: ReplicatedStore
   state(id: string): NodeState | undefined
@@ -48,7 +48,7 @@ async function startTracker(nodes: readonly Node[], periodNanos = 5e9): Promise<
     )
     for (const n of nodes) tx.create('node', n)
   })
-  const made = new PresenceDesk(store, 'leader', clock, nullLogger)
+  const made = new NodeLivenessTracker(store, 'leader', clock, nullLogger)
   await settled()
   let sequence = 0
   return {
@@ -273,7 +273,7 @@ test('a node that joins and never comes is down too; a stopped tracker takes not
   const d = await startTracker([])
   const n = node('late', NODE_UNKNOWN)
   await d.store.update((tx) => tx.create('node', n))
-  d.tracker.noteNode(n, false)
+  d.tracker.observeNode(n, false)
   await d.clock.advance(11_000)
   await settled()
   t.is(d.state('late'), NODE_DOWN)

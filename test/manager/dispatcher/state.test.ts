@@ -84,7 +84,7 @@ test('property: a node that applies every change knows exactly its tasks and the
     }
     version = set.full(s.view()).resultsIn
     s.onCommit((c) => {
-      for (const e of c.events) if (e.kind === 'task') set.note(e.old, e.action === 'remove' ? null : e.object)
+      for (const e of c.events) if (e.kind === 'task') set.updateTask(e.old, e.action === 'remove' ? null : e.object)
     })
     for (let i = 0; i < 150; i++) {
       await s.update((tx) => {
@@ -135,13 +135,13 @@ test("a task's own status is not sent back to its node", (t) => {
   const set = new AssignmentSet('me')
   const task = Task.create({ id: 'a', nodeId: 'me', status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
   const view = store().view()
-  set.note(null, task)
+  set.updateTask(null, task)
   t.is(set.changes(view)?.upserts.length, 1)
   // As a follower decodes it: equal, but not the same objects.
   const again = Task.decode(Task.encode({ ...task, status: TaskStatus.create({ state: TaskState.TASK_RUNNING }) }))
-  set.note(task, again)
+  set.updateTask(task, again)
   t.is(set.changes(view), null)
-  set.note(again, { ...again, desiredState: TaskState.TASK_SHUTDOWN })
+  set.updateTask(again, { ...again, desiredState: TaskState.TASK_SHUTDOWN })
   t.is(set.changes(view)?.upserts.length, 1)
 })
 
@@ -149,7 +149,7 @@ test("a task's host name is announced from its assignment until its shutdown", a
   const s = store()
   const state = new NetworkState()
   s.onCommit((c) => {
-    for (const e of c.events) state.note(e)
+    for (const e of c.events) state.handleEvent(e)
   })
   const net = network('n1')
   const task = Task.create({
@@ -188,7 +188,7 @@ test('property: deltas put on the first full state give the full state of now, f
     })
     const state = new NetworkState()
     state.reset(s.view(), s.version)
-    t.deepEqual(state.meshes(), ['ingress'])
+    t.deepEqual(state.ingressNetworks(), ['ingress'])
     const known = new Map<string, { e: Map<string, unknown>; s: Map<string, unknown>; v: number }>()
     const full = (u: NetworkUpdate) => ({
       e: new Map(u.endpoints.map((x) => [x.id, x])),
@@ -208,7 +208,7 @@ test('property: deltas put on the first full state give the full state of now, f
       }
     }
     s.onCommit((c) => {
-      for (const e of c.events as readonly StoreEvent[]) state.note(e)
+      for (const e of c.events as readonly StoreEvent[]) state.handleEvent(e)
     })
     const attach = () =>
       nets
@@ -300,11 +300,11 @@ test('an endpoint is ready only while its task runs and shall run; an attached c
 test('a network is sent once it has its addresses; a new mesh beside the old one is one too', async (t) => {
   const s = store()
   const state = new NetworkState()
-  s.onCommit((c) => c.events.forEach((e) => void state.note(e)))
+  s.onCommit((c) => c.events.forEach((e) => void state.handleEvent(e)))
   await s.update((tx) => tx.create('network', { ...network('old', true), pendingDelete: true }))
   await s.update((tx) => tx.create('network', { ...network('new', true), driverState: null }))
   state.flush(s.version)
-  t.deepEqual(state.meshes(), ['old', 'new'])
+  t.deepEqual(state.ingressNetworks(), ['old', 'new'])
   t.is(state.full('new'), null)
   await s.update((tx) => tx.update('network', { ...tx.get('network', 'new')!, driverState: Driver.create() }))
   t.true(state.flush(s.version).has('new'))

@@ -22,7 +22,7 @@ async function cluster(...taskIds: string[]) {
   const state = new NetworkState()
   const told = new Map<string, boolean>()
   store.onCommit((commit) => {
-    for (const event of commit.events) state.note(event)
+    for (const event of commit.events) state.handleEvent(event)
     const update = state.flush(store.version).get('net')
     for (const e of update?.endpoints ?? []) told.set(e.id, e.ready)
     for (const id of update?.removedEndpoints ?? []) told.delete(id)

@@ -11,7 +11,7 @@ import {
   TaskState,
 } from '#proto'
 import { systemClock } from '../../../src/common/index.js'
-import { ImageDirectory } from '../../../src/manager/images/directory.js'
+import { ImageSourceSelector } from '../../../src/manager/images/directory.js'
 import type { Store } from '../../../src/manager/store/index.js'
 
 const OLD = `sha256:${'0'.repeat(64)}`
@@ -41,7 +41,7 @@ function cluster(tasks: Readonly<Record<string, readonly Task[]>>) {
       for (const asker of query.askerIds) served.push(`${nodeId} serves ${asker}`)
       return [NodeAnswer.create({ nodeId, answer: ImageAnswer.create({ isWhole: true, port: 7946, ...answer }) })]
     })
-  const directory = new ImageDirectory({ store: { view: () => view } as unknown as Store, clock: systemClock, ask })
+  const directory = new ImageSourceSelector({ store: { view: () => view } as unknown as Store, clock: systemClock, ask })
   const find = (nodeId: string, reference: string, avoid: string[] = []): Promise<FindImageResponse> =>
     directory.find({ nodeId, reference, avoid, digest: '' })
   return { has, served, directory, find }

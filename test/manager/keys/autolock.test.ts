@@ -1,6 +1,6 @@
 import test from 'ava'
 import { nullLogger } from '../../../src/common/index.js'
-import { AutolockKeeper } from '../../../src/manager/keys/index.js'
+import { AutolockReconciler } from '../../../src/manager/keys/index.js'
 import type { Store } from '../../../src/manager/store/index.js'
 import { until } from '../../support/until.js'
 
@@ -22,7 +22,7 @@ test('unlock keys of the past, which a starting manager reads again, do not get 
   }
   const used: (Uint8Array | null)[] = []
   const raft = { rotateKek: async (k: Uint8Array | null) => void used.push(k), derivedKey: () => key(9) }
-  const reconciler = new AutolockKeeper(store, raft, async () => {}, nullLogger, key(3))
+  const reconciler = new AutolockReconciler(store, raft, async () => {}, nullLogger, key(3))
   for (const old of [1, 2, 3]) {
     becomes(key(old))
     await new Promise(setImmediate)

@@ -10,7 +10,7 @@ test('a pass that could not do its work comes again after a while, not at once, 
     async () => {
       passes++
       loop.kick()
-      if (passes < 5) loop.again()
+      if (passes < 5) loop.requeue()
     },
     { clock, logger: nullLogger },
   )

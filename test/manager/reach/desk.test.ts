@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Node, NodeState, NodeStatus, ReachDoor } from '#proto'
 import { conflict } from '../../../src/common/index.js'
-import { ReachDesk, type ReachModules } from '../../../src/manager/reach/desk.js'
+import { TunnelBroker, type TunnelBrokerModules } from '../../../src/manager/reach/desk.js'
 import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
 
@@ -11,7 +11,7 @@ test('a node that changes its manager is waited for, one that is down is not', a
   const is = (state: NodeState) => Node.create({ id: 'n1', status: NodeStatus.create({ state }) })
   await store.update((tx) => tx.create('node', is(NodeState.NODE_READY)))
   let isBack = false
-  const broker = new ReachDesk({
+  const broker = new TunnelBroker({
     ...{ store, clock, managerOf: () => null },
     link: { leading: true, read: (here: () => unknown) => here() },
     dispatcher: {
@@ -20,9 +20,9 @@ test('a node that changes its manager is waited for, one that is down is not', a
         throw conflict('called', 'the node was called')
       },
     },
-  } as unknown as ReachModules)
+  } as unknown as TunnelBrokerModules)
   const open = (gone = new AbortController().signal) =>
-    broker.openWhenBack('n1', ReachDoor.DOOR_TASKS, 'm1', gone).catch((e: { code?: string }) => e.code ?? String(e))
+    broker.openWithRetry('n1', ReachDoor.DOOR_TASKS, 'm1', gone).catch((e: { code?: string }) => e.code ?? String(e))
 
   const opened = open()
   await clock.advance(1_000)

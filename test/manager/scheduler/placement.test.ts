@@ -21,7 +21,7 @@ import {
 import { seededRng } from '../../../src/common/index.js'
 import {
   matchesConstraints,
-  NodeMirror,
+  NodeInfo,
   parseConstraint,
   placeGroup,
   ServiceCounts,
@@ -88,7 +88,7 @@ const task = (
 
 function place(
   tasks: readonly Task[],
-  nodes: readonly NodeMirror[],
+  nodes: readonly NodeInfo[],
   counts: ServiceCounts,
 ): ReturnType<typeof placeGroup> {
   return placeGroup({
@@ -96,7 +96,7 @@ function place(
     nodes,
     counts,
     nowMs: 0,
-    place: (x, n) => void n.note({ ...x, nodeId: n.node.id, status: { ...x.status!, state: TaskState.TASK_ASSIGNED } }),
+    place: (x, n) => void n.updateTask({ ...x, nodeId: n.node.id, status: { ...x.status!, state: TaskState.TASK_ASSIGNED } }),
   })
 }
 
@@ -106,7 +106,7 @@ test('on equal nodes any mix of services spreads evenly, each by itself and all 
     const counts = new ServiceCounts()
     const nodes = Array.from(
       { length: 3 + Math.floor(rng.random() * 6) },
-      (_, i) => new NodeMirror(node(`n${i}`), counts),
+      (_, i) => new NodeInfo(node(`n${i}`), counts),
     )
     let id = 0
     for (let s = 0; s < 10; s++) {
@@ -127,7 +127,7 @@ test('no node is ever given more than it has, and nothing that fits is left over
     const counts = new ServiceCounts()
     const nodes = Array.from(
       { length: 5 },
-      (_, i) => new NodeMirror(node(`n${i}`, {}, 1e9 * (1 + Math.floor(rng.random() * 8))), counts),
+      (_, i) => new NodeInfo(node(`n${i}`, {}, 1e9 * (1 + Math.floor(rng.random() * 8))), counts),
     )
     const nanoCpus = 3e8
     const room = nodes.reduce((sum, n) => sum + Math.floor(n.available.nanoCpus / nanoCpus), 0)
@@ -142,10 +142,10 @@ test('no node is ever given more than it has, and nothing that fits is left over
 test('two levels of preferences divide in their order; nodes without a label are one more branch', (t) => {
   const counts = new ServiceCounts()
   const nodes = [
-    new NodeMirror(node('a1', { dc: 'a', rack: '1' }), counts),
-    new NodeMirror(node('a2', { dc: 'a', rack: '2' }), counts),
-    new NodeMirror(node('b1', { dc: 'b', rack: '1' }), counts),
-    new NodeMirror(node('x'), counts),
+    new NodeInfo(node('a1', { dc: 'a', rack: '1' }), counts),
+    new NodeInfo(node('a2', { dc: 'a', rack: '2' }), counts),
+    new NodeInfo(node('b1', { dc: 'b', rack: '1' }), counts),
+    new NodeInfo(node('x'), counts),
   ]
   place(
     Array.from({ length: 12 }, (_, i) => task(`t${i}`, 's', { spread: ['node.labels.dc', 'node.labels.rack'] })),
@@ -160,18 +160,18 @@ test('two levels of preferences divide in their order; nodes without a label are
 
 test('a mirror is as before when all that it noted is gone', (t) => {
   const counts = new ServiceCounts()
-  const mirror = new NodeMirror(node('n'), counts)
+  const mirror = new NodeInfo(node('n'), counts)
   const x = {
     ...task('t', 's', { nanoCpus: 1e9 }),
     nodeId: 'n',
     status: TaskStatus.create({ state: TaskState.TASK_RUNNING }),
   }
-  mirror.note(x)
-  mirror.note(x)
+  mirror.updateTask(x)
+  mirror.updateTask(x)
   t.is(mirror.available.nanoCpus, 7e9)
   mirror.setNode(node('n', {}, 4e9))
   t.is(mirror.available.nanoCpus, 3e9)
-  t.is(mirror.note({ ...x, desiredState: TaskState.TASK_SHUTDOWN }), true)
+  t.is(mirror.updateTask({ ...x, desiredState: TaskState.TASK_SHUTDOWN }), true)
   t.is(mirror.totalTasks, 0)
   t.is(mirror.available.nanoCpus, 3e9, 'it holds its resources until it has stopped')
   t.true(mirror.forget('t'))

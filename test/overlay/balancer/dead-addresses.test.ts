@@ -1,9 +1,9 @@
 import test from 'ava'
-import { DeadAddresses } from '../../../src/overlay/balancer/dead-addresses.js'
+import { RemovedAddresses } from '../../../src/overlay/balancer/dead-addresses.js'
 
 test('tables are updated only for addresses that they may still reject', (t) => {
   let nowMs = 0
-  const dead = new DeadAddresses({ monotonic: () => nowMs })
+  const dead = new RemovedAddresses({ monotonic: () => nowMs })
   t.deepEqual(dead.revived([], ['10.0.1.2', '10.0.1.3']), [])
   t.deepEqual(dead.revived(['10.0.1.2', '10.0.1.3'], []), [])
   nowMs = 60_000

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { nullLogger } from '../../../src/common/index.js'
-import { containerTable, DEAD_MS } from '../../../src/overlay/balancer/container-table.js'
-import { Refusals } from '../../../src/overlay/balancer/refusals.js'
+import { containerTable, REMOVED_TTL_MS } from '../../../src/overlay/balancer/container-table.js'
+import { ResetRules } from '../../../src/overlay/balancer/refusals.js'
 import { TableWriter } from '../../../src/overlay/firewall/table-writer.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
@@ -29,7 +29,7 @@ for (const [family, gone, next, foreign] of [
       rmSync(dir, { recursive: true })
     })
     const clock = new FakeClock()
-    const refusals = new Refusals({ clock, log: nullLogger })
+    const refusals = new ResetRules({ clock, log: nullLogger })
     const writer = new TableWriter(native, netns, nullLogger)
     const table = containerTable('shoal', null, [], family)
     /** The rules of chains that see every packet of the container itself. */
@@ -44,9 +44,9 @@ for (const [family, gone, next, foreign] of [
     t.deepEqual(await rules(), [])
     await refusals.write(writer, table, [gone], [])
     t.deepEqual(await rules(), RESET)
-    await clock.advance(DEAD_MS - 1)
+    await clock.advance(REMOVED_TTL_MS - 1)
     await refusals.write(writer, table, [next], [])
-    await clock.advance(DEAD_MS - 1)
+    await clock.advance(REMOVED_TTL_MS - 1)
     t.deepEqual(await rules(), RESET, 'once, and for the second one')
     await clock.advance(1)
     t.deepEqual(await rules(), [])

@@ -2,7 +2,7 @@
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import test from 'ava'
-import { boxLines } from '../../../src/overlay/dns/resolver-lines.js'
+import { sandboxLines } from '../../../src/overlay/dns/resolver-lines.js'
 import { nativeProgram } from '../../../src/overlay/native.js'
 import { addressQuery, type DnsHabit, startNameServers } from '../../support/mock-dns.js'
 import { running } from '../support/resolver.js'
@@ -52,7 +52,7 @@ root("a name of the container's stack comes first, on whichever network it is", 
   const r = await running(t, [])
   const of = async (name: string) => ips(await r.ask(addressQuery(name)), name)
   const memberships = ['n1', 'n2'].map((network) => ({ network, aliases: {} }))
-  const inStack = (stack?: string) => r.tell(`${boxLines('c', { memberships, servers: null, stack })}\n`)
+  const inStack = (stack?: string) => r.tell(`${sandboxLines('c', { memberships, servers: null, stack })}\n`)
   t.is(await r.tell('network\tn2\tBack\nname\tweb@shop\t10.9.0.7\nname\tdb@blog\t10.9.0.8\n'), 'ok\n')
   t.is(await inStack('Shop'), 'ok\n')
   t.deepEqual(await of('web'), ['10.9.0.7'])

@@ -2,32 +2,32 @@ import { createPrivateKey, createPublicKey, diffieHellman } from 'node:crypto'
 import test from 'ava'
 import {
   dueSince,
-  makeKey,
-  renewed,
+  generateKey,
+  rotateKeys,
   slotAt,
   tunnelAddress,
   tunnelConfig,
-  untilNext,
+  msUntilRotation,
 } from '../../../src/overlay/encryption/keys.js'
 
 const HOUR = 3600_000
 
 test('a key is made anew in the middle of its rest, long before and after its turn', (t) => {
-  let keys = renewed([], 100 * HOUR)
+  let keys = rotateKeys([], 100 * HOUR)
   for (let hour = 100; hour < 200; hour++) {
     const now = hour * HOUR
-    const next = renewed(keys, now)
+    const next = rotateKeys(keys, now)
     const slot = slotAt(now)
     t.is(next[slot], keys[slot], `hour ${hour}: the key in use stays`)
     if (next !== keys) t.is(hour % 12, 6, `hour ${hour}`)
     t.true(dueSince(now, slot) <= now && now - dueSince(now, slot) < 24 * HOUR)
     keys = next
   }
-  t.is(untilNext(13 * HOUR), 5 * HOUR)
+  t.is(msUntilRotation(13 * HOUR), 5 * HOUR)
 })
 
 test('keys are those of WireGuard: two of them come to the same secret', (t) => {
-  const [a, b] = [makeKey(0), makeKey(0)]
+  const [a, b] = [generateKey(0), generateKey(0)]
   const url = (text: string): string => Buffer.from(text, 'base64').toString('base64url')
   const shared = (own: typeof a, other: typeof a): string =>
     diffieHellman({

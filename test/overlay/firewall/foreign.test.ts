@@ -1,7 +1,7 @@
 // Where our accept belongs in chains of other firewalls. Rules are written as iptables-save prints them.
 import test from 'ava'
 import {
-  followed,
+  unconditionalTargets,
   type ListedChain,
   type Placement,
   parseSaved,
@@ -87,7 +87,7 @@ test('our rule is known again in every form that it is listed in', (t) => {
     t.true(acceptsPassed(rule), rule)
   for (const rule of ['meta mark 0x2000000 accept', 'meta mark & 0x20000000 == 0x20000000 drop', 'accept'])
     t.false(acceptsPassed(rule), rule)
-  t.deepEqual(followed(parseSaved('ip', base('drop', '-j a', '-i x -j b', '-g c'))[0]!), ['a', 'c'])
+  t.deepEqual(unconditionalTargets(parseSaved('ip', base('drop', '-j a', '-i x -j b', '-g c'))[0]!), ['a', 'c'])
 })
 
 test('firewalld gets rules for subnets, members and ports, and nothing more', (t) => {

@@ -3,7 +3,7 @@ import test from 'ava'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { ForeignFirewalls } from '../../../src/overlay/firewall/foreign/firewalls.js'
 import type { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
-import { FirewallKeeper } from '../../../src/overlay/firewall/keeper.js'
+import { FirewallReconciler } from '../../../src/overlay/firewall/keeper.js'
 
 test('a new network is ready when the firewall has taken it, also if another change is being applied meanwhile', async (t) => {
   let changed = (_tables: string[], _by: string): void => {}
@@ -36,12 +36,12 @@ test('a new network is ready when the firewall has taken it, also if another cha
       for (const n of told) open.add(n)
     },
   }
-  const reconciler = new FirewallKeeper(ctx, {
+  const reconciler = new FirewallReconciler(ctx, {
     firewall: { bridges: [], setForeignBridges: () => false } as unknown as HostFirewall,
     tables: [],
     foreign: foreign as unknown as ForeignFirewalls,
     passes: () => ({ bridges: [...networks], relayed: [], members: [], dataPathPorts: [] }) as never,
-    lookAround: async () => {},
+    checkSubnetConflicts: async () => {},
   })
   await reconciler.start()
   t.true(open.has('first'))
@@ -53,7 +53,7 @@ test('a new network is ready when the firewall has taken it, also if another cha
   networks = ['first', 'late']
   changed(['inet firewalld'], 'firewalld')
   for (let i = 0; i < 5; i++) await turn()
-  const ready = reconciler.follow().then(() => open.has('late'))
+  const ready = reconciler.sync().then(() => open.has('late'))
   for (let i = 0; i < 5; i++) await turn()
   free()
   t.true(await ready)

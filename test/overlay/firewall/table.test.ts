@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { changedTable, containerTable, deadCommands } from '../../../src/overlay/balancer/container-table.js'
-import { namesTable } from '../../../src/overlay/balancer/names-table.js'
+import { changedTable, containerTable, removedSetCommands } from '../../../src/overlay/balancer/container-table.js'
+import { dnsRedirectTable } from '../../../src/overlay/balancer/names-table.js'
 import { slotsFor } from '../../../src/overlay/balancer/slots.js'
 import {
   type BridgeState,
@@ -13,9 +13,9 @@ import {
   type PortForward,
 } from '../../../src/overlay/firewall/host-table.js'
 import { isolationTable } from '../../../src/overlay/firewall/port-isolation.js'
-import { portRuns, runText } from '../../../src/overlay/firewall/port-runs.js'
+import { mergePortRanges, formatPortRange } from '../../../src/overlay/firewall/port-runs.js'
 import {
-  renderAnew,
+  renderReplace,
   renderDifference,
   renderGuards,
   renderTable,
@@ -23,7 +23,7 @@ import {
 } from '../../../src/overlay/firewall/table.js'
 import { tableBatch } from '../../../src/overlay/firewall/table-batch.js'
 import { unmappingTable } from '../../../src/overlay/ingress/host-route.js'
-import { answersTable, clusterTable, gateways, sandboxTables } from '../../../src/overlay/ingress/ingress-plan.js'
+import { udpReplyTable, clusterTable, gateways, sandboxTables } from '../../../src/overlay/ingress/ingress-plan.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { whyNoLab } from '../support/lab.js'
 
@@ -82,9 +82,9 @@ test('ports that follow each other are one, as far as they lead to their own num
     port(30, 80),
     port(31, 81),
   ]
-  const runs = portRuns(ports, (p) => (p.hostPort === p.targetPort ? p.place : `${p.hostPort}`))
+  const runs = mergePortRanges(ports, (p) => (p.hostPort === p.targetPort ? p.place : `${p.hostPort}`))
   t.deepEqual(
-    runs.map((r) => `${r.place} ${runText(r)}`),
+    runs.map((r) => `${r.place} ${formatPortRange(r)}`),
     ['a 20-21', 'b 20', 'b 22', 'a 23-24', 'a 30', 'a 31'],
   )
 })
@@ -165,7 +165,7 @@ test('a table with many services has room for some more, and is made anew when t
   t.is(full.table.sets.be!.spec, many.sets.be!.spec)
   t.is(changedTable(full.table, [], most.slice(-1)), null)
   t.is(renderDifference(full.table, containerTable('shoal', dns, most)), null)
-  t.truthy(tableBatch(renderAnew(full.table)))
+  t.truthy(tableBatch(renderReplace(full.table)))
 })
 
 test('other rules of a base chain mean writing the table whole', (t) => {
@@ -244,7 +244,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
       containerTable('shoal', dns, [{ ...vip(100, 3), affinity: true }]),
       containerTable('shoal', dns, []),
     ],
-    [namesTable('shoal', dns)],
+    [dnsRedirectTable('shoal', dns)],
     [
       containerTable('shoal', null, [{ virtualIp: 'fd00::1', backends: ['fd00::2', 'fd00::3'] }], 'ip6'),
       containerTable('shoal', null, [{ virtualIp: 'fd00::1', backends: ['fd00::2'], affinity: true }], 'ip6'),
@@ -283,7 +283,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
       }
       await native.netNft(byNft, renderTable(m))
       const wanted = await list(byNft)
-      for (const commands of [change ?? renderAnew(m), renderGuards(m)].filter((c) => c !== '')) {
+      for (const commands of [change ?? renderReplace(m), renderGuards(m)].filter((c) => c !== '')) {
         const batch = tableBatch(commands, m.sets)
         if (!batch) throw new Error(`not supported without nft:\n${commands}`)
         await native.netNftSend(netns, batch)
@@ -294,9 +294,9 @@ run('every table and every change is sent by netlink, and gives the ruleset that
   }
   const m = containerTable('shoal', dns, [])
   await native.netNft(netns, renderTable(m))
-  for (let i = 0; i < 2; i++) await native.netNft(netns, deadCommands(m, ['10.0.0.9'], ['10.0.0.8']).join('\n'))
+  for (let i = 0; i < 2; i++) await native.netNft(netns, removedSetCommands(m, ['10.0.0.9'], ['10.0.0.8']).join('\n'))
   t.regex(await native.netNft(netns, 'list set ip shoal dead'), /10\.0\.0\.9 timeout 5m/)
-  await native.netNft(netns, deadCommands(m, [], ['10.0.0.9']).join('\n'))
+  await native.netNft(netns, removedSetCommands(m, [], ['10.0.0.9']).join('\n'))
   t.notRegex(await native.netNft(netns, 'list set ip shoal dead'), /10\.0\.0\.9/)
 })
 
@@ -320,7 +320,7 @@ run(
         containerTable('shoal', dns, [vip(100, 70)]),
       ],
       [containerTable('shoal', null, [vip(100, 200), vip(101, 255)])],
-      [namesTable('shoal', null), namesTable('shoal', dns), containerTable('shoal', dns, [vip(100, 2)])],
+      [dnsRedirectTable('shoal', null), dnsRedirectTable('shoal', dns), containerTable('shoal', dns, [vip(100, 2)])],
       [
         containerTable('shoal', null, [{ ...six('1', 'fd00::9'), affinity: true }], 'ip6'),
         containerTable('shoal', null, [six('2', 'fd00::b', 'fd00::a:2'), six('3')], 'ip6'),
@@ -331,9 +331,9 @@ run(
       for (const m of models) {
         const list = async (path: string) =>
           sorted(await native.netNft(path, `list table ${m.family} shoal`)).map(withoutExpiry)
-        const dead = deadCommands(m, ['10.0.0.9', 'fd00::99'], []).join('\n')
+        const dead = removedSetCommands(m, ['10.0.0.9', 'fd00::99'], []).join('\n')
         const difference: string | null = last && renderDifference(last, m)
-        const batch = tableBatch(`${difference ?? renderAnew(m)}${dead}`, m.sets)!
+        const batch = tableBatch(`${difference ?? renderReplace(m)}${dead}`, m.sets)!
         t.deepEqual(await native.netBatch([...paths.slice(0, 2), join(dir, 'nobody')], batch), ['', '', 'ENOENT'])
         await native.netNft(paths[2]!, `${difference ?? renderTable(m)}${dead}`)
         const wanted = await list(paths[2]!)
@@ -376,8 +376,8 @@ run('other rules, and intervals at the ends of their range, are the same by netl
   const elements = new Map(['0-9', '10', '11-20', '65000-65535'].map((e) => [e, '']))
   const sets = { ports: { kind: 'set', spec: 'type inet_service; flags interval;', elements } } as const
   const m: TableModel = { family: 'inet', name: 'x', sets, chains: { c: RULES } }
-  const answers = answersTable('shoal', 'eth1', '10.0.0.5')
-  await native.netNftSend(ours.netns, tableBatch(renderAnew(m) + answers)!)
+  const answers = udpReplyTable('shoal', 'eth1', '10.0.0.5')
+  await native.netNftSend(ours.netns, tableBatch(renderReplace(m) + answers)!)
   await native.netNft(theirs.netns, renderTable(m) + answers)
   t.is(await native.netNft(ours.netns, 'list ruleset'), await native.netNft(theirs.netns, 'list ruleset'))
 })
@@ -389,7 +389,7 @@ test("the host's own packets pass no filter at the output hook, and the mesh's a
 })
 
 test('a command with unknown syntax or a value that does not fit is not compiled', (t) => {
-  const whole = renderAnew(containerTable('shoal', dns, [vip(100, 3)]))
+  const whole = renderReplace(containerTable('shoal', dns, [vip(100, 3)]))
   t.truthy(tableBatch(whole))
   for (const line of [
     'add rule ip shoal pick limit rate 1/second',

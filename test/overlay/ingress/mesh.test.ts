@@ -29,10 +29,10 @@ test('the host closes an IPv6 port of the mesh that goes, also if the ones besid
   }
   const firewall = new HostFirewall(ctx as unknown as OverlayContext)
   const mesh = new IngressMesh(ctx as unknown as OverlayContext, reservations as unknown as PortReservations, firewall)
-  await mesh.followPorts([8080, 8081, 8082].map(port), [], [])
+  await mesh.syncPorts([8080, 8081, 8082].map(port), [], [])
   t.regex(texts.join('\n'), /relay-tcp6 .*8080-8082/)
   texts.length = 0
-  await mesh.followPorts([8081, 8082].map(port), [], [])
+  await mesh.syncPorts([8081, 8082].map(port), [], [])
   t.regex(
     texts.join('\n'),
     /delete element inet shoal relay-tcp6 \{ 8080-8082 \}\nadd element inet shoal relay-tcp6 \{ 8081-8082 \}/,

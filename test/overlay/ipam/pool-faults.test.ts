@@ -1,10 +1,10 @@
 import test from 'ava'
 import type { IpamPool } from '../../../src/overlay/index.js'
-import { mtuFault, poolFaults } from '../../../src/overlay/ipam/pool-faults.js'
+import { validateMtu, validatePools } from '../../../src/overlay/ipam/pool-faults.js'
 import { overlayMtus } from '../../../src/overlay/swarm/mtu.js'
 
 const MTU = 'com.docker.network.driver.mtu'
-const one = (subnet: string, more: Partial<IpamPool> = {}): string | null => poolFaults([{ subnet, ...more }], true)
+const one = (subnet: string, more: Partial<IpamPool> = {}): string | null => validatePools([{ subnet, ...more }], true)
 
 test("an invalid subnet is rejected with Docker's message", (t) => {
   for (const good of ['10.1.0.0/24', '10.1.0.0/30', '172.16.5.4/16', 'fd00:1::/64']) t.is(one(good), null, good)
@@ -37,18 +37,18 @@ test("an invalid subnet is rejected with Docker's message", (t) => {
     ],
   ]
   for (const [subnet, more, text] of bad) t.is(one(subnet, more), `invalid network config: ${text}`)
-  t.is(poolFaults([{ subnet: 'fd00::/200' }], false), null, 'left out of a network without IPv6')
-  t.regex(poolFaults([{ subnet: 'a' }, { subnet: 'b' }], true)!, /invalid subnet a: .*; invalid subnet b: /)
+  t.is(validatePools([{ subnet: 'fd00::/200' }], false), null, 'left out of a network without IPv6')
+  t.regex(validatePools([{ subnet: 'a' }, { subnet: 'b' }], true)!, /invalid subnet a: .*; invalid subnet b: /)
 })
 
 test("an MTU that cannot be is refused; an overlay's is the path's, of which containers get 50 less", (t) => {
   const overlay = { driver: 'overlay', ipv6: false }
-  t.is(mtuFault({}, overlay), null)
-  t.is(mtuFault({ [MTU]: '1400' }, overlay), null)
+  t.is(validateMtu({}, overlay), null)
+  t.is(validateMtu({ [MTU]: '1400' }, overlay), null)
   for (const bad of ['', '0', '117', '65536', '1400x', '-5', '1e3'])
-    t.regex(mtuFault({ [MTU]: bad }, overlay)!, /^invalid MTU number: /)
-  t.is(mtuFault({ [MTU]: '68' }, { driver: 'bridge', ipv6: false }), null)
-  t.regex(mtuFault({ [MTU]: '1300' }, { driver: 'overlay', ipv6: true })!, /is 1330 to 65535 bytes/)
+    t.regex(validateMtu({ [MTU]: bad }, overlay)!, /^invalid MTU number: /)
+  t.is(validateMtu({ [MTU]: '68' }, { driver: 'bridge', ipv6: false }), null)
+  t.regex(validateMtu({ [MTU]: '1300' }, { driver: 'overlay', ipv6: true })!, /is 1330 to 65535 bytes/)
   t.deepEqual(overlayMtus({ options: { [MTU]: '1400' } }, 1500), { devices: 1400, containers: 1350 })
   t.deepEqual(overlayMtus({ options: {} }, 1500), { devices: 1450, containers: 1450 })
 })

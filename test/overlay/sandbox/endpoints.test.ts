@@ -3,7 +3,7 @@ import test from 'ava'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { Attachment } from '../../../src/overlay/drivers/driver.js'
 import { Endpoints, type EndpointsModules } from '../../../src/overlay/sandbox/endpoints.js'
-import type { Live } from '../../../src/overlay/sandbox/live.js'
+import type { SandboxState } from '../../../src/overlay/sandbox/live.js'
 
 async function steps(refusal: Error | null): Promise<{ log: string[]; error: Error | null }> {
   const log: string[] = []
@@ -13,7 +13,7 @@ async function steps(refusal: Error | null): Promise<{ log: string[]; error: Err
       if (refusal) throw refusal
     },
   }
-  const state = (s: Live): string =>
+  const state = (s: SandboxState): string =>
     s.attachments.map((a) => (a.isUnfinished ? 'unfinished' : 'whole')).join() || 'nothing'
   const endpoints = new Endpoints(
     {} as OverlayContext,
@@ -21,13 +21,13 @@ async function steps(refusal: Error | null): Promise<{ log: string[]; error: Err
       local: { get: () => ({ id: 'n', driver: 'bridge' }), driver: () => driver, addresses: { release: () => {} } },
       cluster: {},
       releases: { release: async () => {} },
-      save: async (s: Live) => void log.push(`on disk: ${state(s)}`),
+      save: async (s: SandboxState) => void log.push(`on disk: ${state(s)}`),
       changed: () => {},
     } as unknown as EndpointsModules,
   )
   const record = { networkId: 'n', endpointId: 'e', ipv4Address: '10.0.0.2', ipv6Address: '' }
   const attachment = { driver: 'bridge', hostLink: 'veth0', record } as unknown as Attachment
-  const live = { netns: '/ns', attachments: [attachment] } as unknown as Live
+  const live = { netns: '/ns', attachments: [attachment] } as unknown as SandboxState
   const error = await endpoints.detach(live, attachment).then(
     () => null,
     (e: Error) => e,

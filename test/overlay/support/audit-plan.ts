@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { KeyedMutex, nullLogger, systemClock, systemRng } from '../../../src/common/index.js'
 import { type BalancedService, containerTable } from '../../../src/overlay/balancer/container-table.js'
-import { namesTable } from '../../../src/overlay/balancer/names-table.js'
+import { dnsRedirectTable } from '../../../src/overlay/balancer/names-table.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import { DNS_ADDRESS, DNS_PORT } from '../../../src/overlay/dns/resolver.js'
 import { bridgeName, bridgeState } from '../../../src/overlay/drivers/bridge-options.js'
@@ -25,7 +25,7 @@ import { MESH_LINK } from '../../../src/overlay/ipam/subnets.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { overlayOptions } from '../../../src/overlay/options.js'
 import { chooseGateway, chooseIpv6Gateway } from '../../../src/overlay/sandbox/gateway.js'
-import type { Live, SandboxRecord } from '../../../src/overlay/sandbox/live.js'
+import type { SandboxState, SandboxRecord } from '../../../src/overlay/sandbox/live.js'
 import { PublishedPorts } from '../../../src/overlay/sandbox/published-ports.js'
 import { type ForwardingPlan, forwardingPlan } from '../../../src/overlay/swarm/forwarding-plan.js'
 import { balancedServices, type NetworkState, recordOf } from '../../../src/overlay/swarm/network-state.js'
@@ -68,7 +68,7 @@ export function containerWants(r: Records, s: SandboxRecord): Wants {
     renderTable(
       family === 'ip6' || networks.some((n) => n.driver === 'overlay')
         ? containerTable(instance, withNames && family === 'ip' ? dns : null, services, family)
-        : namesTable(instance, withNames ? dns : null),
+        : dnsRedirectTable(instance, withNames ? dns : null),
     )
   const isNamed = s.attachments.some((a) => a.record.dnsNames.length > 0)
   const has6 = services.some((v: BalancedService) => isV6(v.virtualIp))
@@ -150,7 +150,7 @@ async function hostText(r: Records, ingress: NetworkState | undefined): Promise<
   for (const n of r.local) if (n.driver === 'bridge' && !n.configOnly) firewall.setBridge(bridgeState(n))
   const reservations = { descriptor: () => null } as never
   const ports = new PublishedPorts(ctx, { firewall, reservations, networkOf: r.networkOf })
-  for (const s of r.sandboxes) ports.lead(s as Live)
+  for (const s of r.sandboxes) ports.stageRules(s as SandboxState)
   firewall.setRelayed(
     'ingress',
     (ingress ? meshPorts(ingress, r.nodeId) : []).map((p) => ({

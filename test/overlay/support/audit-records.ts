@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { ClusterMembers } from '#proto'
 import type { NetworkRecord } from '../../../src/overlay/index.js'
 import type { SandboxRecord } from '../../../src/overlay/sandbox/live.js'
-import { replayed } from '../../../src/overlay/swarm/network-records.js'
+import { replayJournal } from '../../../src/overlay/swarm/network-records.js'
 import { isNodeLocal, type NetworkState, recordOf } from '../../../src/overlay/swarm/network-state.js'
 
 /** A host of a lab, seen from outside. */
@@ -46,7 +46,7 @@ export function recordsOf(place: Place): Records {
     return existsSync(file) ? readFileSync(file, 'utf8') : ''
   }
   const cluster = all<{ state: NetworkState }>(join(root, 'cluster', 'networks'))
-    .map(({ state }) => replayed(state, changes(state.network.id)))
+    .map(({ state }) => replayJournal(state, changes(state.network.id)))
     .filter((s) => !isNodeLocal(recordOf(s)))
   const byId = new Map([...local, ...cluster.map(recordOf)].map((n) => [n.id, n]))
   return {

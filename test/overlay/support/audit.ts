@@ -1,7 +1,7 @@
 // What a daemon has on record of its host's networks, compared with the kernel: nothing may be missing, and nothing left over.
 import { existsSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { REFUSING } from '../../../src/overlay/balancer/refusals.js'
+import { RESET_CHAIN } from '../../../src/overlay/balancer/refusals.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import type { SandboxRecord } from '../../../src/overlay/sandbox/live.js'
 import { recordOf } from '../../../src/overlay/swarm/network-state.js'
@@ -46,7 +46,7 @@ async function tableLines(netns: string, table: string): Promise<string[]> {
       .map((e) => `${table}: ${name} { ${e} }`),
   )
   const chains = [...text.matchAll(/^\tchain (\S+) \{([\s\S]*?)^\t\}/gm)]
-    .filter(([, name]) => name !== REFUSING)
+    .filter(([, name]) => name !== RESET_CHAIN)
     .flatMap(([, name, body]) => body!.split('\n').map((rule) => `${table}: ${name}: ${rule.trim()}`))
   return [...sets, ...chains]
 }

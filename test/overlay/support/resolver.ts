@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { NameTableBuilder } from '../../../src/overlay/dns/names.js'
-import { boxLines, tableLines } from '../../../src/overlay/dns/resolver-lines.js'
+import { sandboxLines, tableLines } from '../../../src/overlay/dns/resolver-lines.js'
 import { loadNetNative, nativeProgram } from '../../../src/overlay/native.js'
 import { freePort } from '../../support/free-port.js'
 
@@ -49,7 +49,7 @@ export async function running(
   back.add('web', '10.9.0.9')
   back.add('db', '10.9.0.4')
   for (let i = 0; i < 100; i++) back.add('many', `10.9.1.${i}`)
-  const box = boxLines('c', {
+  const box = sandboxLines('c', {
     memberships: [
       { network: 'n1', aliases: {} },
       { network: 'n2', aliases: { store: 'db', idle2: 'nobody' } },

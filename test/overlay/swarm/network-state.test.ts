@@ -13,7 +13,7 @@ import {
   recordOf,
 } from '../../../src/overlay/swarm/network-state.js'
 import { segmentsOf } from '../../../src/overlay/swarm/segments.js'
-import type { Touched } from '../../../src/overlay/touched.js'
+import type { ChangeScope } from '../../../src/overlay/touched.js'
 import { change, fullUpdate, OVERLAY, overlayNetwork, port, service } from '../support/cluster.js'
 
 const at = (id: string, nodeId: string, address: string, fields: Partial<NetworkEndpoint> = {}) =>
@@ -61,7 +61,7 @@ test('whatever changes, the part that a change touches is what all of it made an
       one(3) === 0 ? { aliases: [`Box${one(6)}`], stack: one(2) === 0 ? 'shop' : '' } : {},
     )
   const some = <T>(n: number, make: () => T): T[] => Array.from({ length: one(n) }, make)
-  const names = (s: NetworkState, only: Touched | null): [string, unknown][] => {
+  const names = (s: NetworkState, only: ChangeScope | null): [string, unknown][] => {
     const b = new NameTableBuilder('ov1', only)
     addNames(s, b)
     const { addresses, names: pointers } = b.build()

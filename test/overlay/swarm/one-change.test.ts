@@ -9,11 +9,11 @@ import { changedTable, containerTable } from '../../../src/overlay/balancer/cont
 import { changedList, serviceList, stepsBetween } from '../../../src/overlay/balancer/service-list.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import { NameTableBuilder } from '../../../src/overlay/dns/names.js'
-import { partLines, tableLines } from '../../../src/overlay/dns/resolver-lines.js'
+import { partialTableLines, tableLines } from '../../../src/overlay/dns/resolver-lines.js'
 import { renderDifference } from '../../../src/overlay/firewall/table.js'
 import type { LinkOperation } from '../../../src/overlay/native.js'
 import { forwardingPlan, keysFor } from '../../../src/overlay/swarm/forwarding-plan.js'
-import { NetworkRecords } from '../../../src/overlay/swarm/network-records.js'
+import { NetworkStore } from '../../../src/overlay/swarm/network-records.js'
 import { addNames, applyUpdate, balancedServices, type NetworkState } from '../../../src/overlay/swarm/network-state.js'
 import { OverlaySandbox } from '../../../src/overlay/swarm/overlay-sandbox.js'
 import { segmentsOf } from '../../../src/overlay/swarm/segments.js'
@@ -59,11 +59,11 @@ async function costs(services: number, dir: string) {
   const sandbox = new OverlaySandbox({ native } as unknown as OverlayContext, 'ns', 'ov1')
   const segments = segmentsOf(net)
   const planOf = (s: NetworkState) => forwardingPlan(s, segments, [member], 'self', new Set())
-  await sandbox.follow(planOf(old), async () => {})
+  await sandbox.syncForwarding(planOf(old), async () => {})
   operations.length = 0
   const endpoints = Object.values(state.endpoints).filter((e) => touched.addresses.has(e.address))
   const part = { ...state, endpoints: Object.fromEntries(endpoints.map((e) => [e.id, e])) }
-  await sandbox.follow(planOf(part), async () => {}, keysFor(segments, touched.addresses))
+  await sandbox.syncForwarding(planOf(part), async () => {}, keysFor(segments, touched.addresses))
 
   const first = serviceList(balancedServices(old))
   const next = changedList(first, [at(20_003)], balancedServices(state, touched.services))!
@@ -78,14 +78,14 @@ async function costs(services: number, dir: string) {
     return b.build()
   }
   const sent = new Map(tableLines('n', names(old, null), null).table)
-  const lines = partLines('n', names(state, touched), sent, touched)
+  const lines = partialTableLines('n', names(state, touched), sent, touched)
 
-  const records = new NetworkRecords<{ state: NetworkState }>(dir, nullLogger)
+  const records = new NetworkStore<{ state: NetworkState }>(dir, nullLogger)
   await records.load()
   await records.put(OVERLAY, { state: old })
   await records.change(OVERLAY, update, { state })
   const bytes = statSync(join(dir, 'changes', `${OVERLAY}.jsonl`)).size
-  const loaded = (await new NetworkRecords<{ state: NetworkState }>(dir, nullLogger).load()).get(OVERLAY)!.state
+  const loaded = (await new NetworkStore<{ state: NetworkState }>(dir, nullLogger).load()).get(OVERLAY)!.state
   return {
     cost: { operations: operations.length, commands: changed.text.split('\n').length, lines: lines.length, bytes },
     isSame: {
@@ -115,7 +115,7 @@ for (const [how, rest] of Object.entries(DAMAGED))
   test(`a change that a crash has left ${how} is passed over, and one that is older than its record too`, async (t) => {
     const dir = mkdtempSync(join(tmpdir(), 'shoal-change-'))
     t.teardown(() => rmSync(dir, { recursive: true }))
-    const records = () => new NetworkRecords<{ state: NetworkState }>(dir, nullLogger)
+    const records = () => new NetworkStore<{ state: NetworkState }>(dir, nullLogger)
     const a = records()
     await a.load()
     const old = stateOf(1)

@@ -8,7 +8,7 @@ import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { Attachment } from '../../../src/overlay/drivers/driver.js'
 import type { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
 import { overlayOptions } from '../../../src/overlay/options.js'
-import { ClusterNetworks, type LocalSide, type SandboxSide } from '../../../src/overlay/swarm/cluster-networks.js'
+import { ClusterNetworks, type LocalNetworkProvider, type SandboxProvider } from '../../../src/overlay/swarm/cluster-networks.js'
 import { until } from '../../support/until.js'
 
 test('a network of the cluster that no container has joined in time is forgotten; one in use stays', async (t) => {
@@ -33,11 +33,11 @@ test('a network of the cluster that no container has joined in time is forgotten
   const mesh = { setMembers() {}, apply: done, destroy: done, removeTable: done }
   const networks = new ClusterNetworks(
     ctx as unknown as OverlayContext,
-    local as unknown as LocalSide,
+    local as unknown as LocalNetworkProvider,
     mesh as unknown as IngressMesh,
   )
   const attachmentsOf = (id: string): Attachment[] => (id === 'used' ? [{} as Attachment] : [])
-  await networks.load({ attachmentsOf } as unknown as SandboxSide)
+  await networks.load({ attachmentsOf } as unknown as SandboxProvider)
   await networks.resume()
   await networks.clusterJoined({ nodeId: 'node', dataPathAddress: '10.0.0.1' })
   for (const id of ['used', 'unused']) {

@@ -5,7 +5,7 @@ import type { TlsIdentity } from '../../../src/common/grpc/index.js'
 import { type Clock, forbidden, nullLogger, seededRng, systemClock, unavailable } from '../../../src/common/index.js'
 import { nodeDownMs } from '../../../src/manager/dispatcher/options.js'
 import { type Agent, createAgent } from '../../../src/worker/index.js'
-import { DESCRIBE_MS } from '../../../src/worker/options.js'
+import { DESCRIBE_INTERVAL_MS } from '../../../src/worker/options.js'
 import { until } from '../../support/until.js'
 import { testAuthority } from '../certificates.js'
 import { FakeExecutor, FakeHost } from '../fake-executor.js'
@@ -89,7 +89,7 @@ test('a description that changed is sent, one that did not is not', async (t) =>
     return { ...(await describe()), engineLabels }
   }
   // Twenty seconds pass in as many milliseconds.
-  const clock: Clock = { ...systemClock, every: (ms, fn) => systemClock.every(ms === DESCRIBE_MS ? 20 : ms, fn) }
+  const clock: Clock = { ...systemClock, every: (ms, fn) => systemClock.every(ms === DESCRIBE_INTERVAL_MS ? 20 : ms, fn) }
   await agent(t, { managers: () => [d.address], executor: host, clock })
   const told = (): object[] =>
     (d.sessions[0]?.messages ?? []).flatMap((m) => (m.register ? [m.register.description!.engineLabels] : []))

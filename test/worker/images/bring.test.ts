@@ -2,15 +2,15 @@ import test from 'ava'
 import { FindImageResponse } from '#proto'
 import { notFound, systemClock } from '../../../src/common/index.js'
 import { nullLogger } from '../../../src/common/log.js'
-import { NodeImages } from '../../../src/worker/images/index.js'
+import { ImageDistribution } from '../../../src/worker/images/index.js'
 
 test('an image that neither the registry nor a node has: the error names both', async (t) => {
-  const images = new NodeImages({
+  const images = new ImageDistribution({
     clock: systemClock,
     logger: nullLogger,
-    place: () => ({ nodeId: 'n1' }) as never,
+    swarm: () => ({ nodeId: 'n1' }) as never,
     images: {} as never,
-    ways: { find: async () => FindImageResponse.create({}) } as never,
+    transport: { find: async () => FindImageResponse.create({}) } as never,
     server: () => ({ close() {} }) as never,
   })
   const fetching = images.fetch(`app@sha256:${'a'.repeat(64)}`, {}, async () => {

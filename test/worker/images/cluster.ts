@@ -11,14 +11,14 @@ import {
 } from '#proto'
 import { type Clock, notFound, type Rng, ShoalError, seededRng, unavailable } from '../../../src/common/index.js'
 import { nullLogger } from '../../../src/common/log.js'
-import { ImageDirectory } from '../../../src/manager/images/directory.js'
+import { ImageSourceSelector } from '../../../src/manager/images/directory.js'
 import type { Store } from '../../../src/manager/store/index.js'
 import type { Descriptor } from '../../../src/runtime/index.js'
 import type { Manifest } from '../../../src/runtime/registry/media-types.js'
-import { NodeImages } from '../../../src/worker/images/images.js'
-import { PIECE_BYTES, SILENT_MS } from '../../../src/worker/images/options.js'
-import type { PeerLink } from '../../../src/worker/images/peer.js'
-import type { NodesAsSource } from '../../../src/worker/images/source.js'
+import { ImageDistribution } from '../../../src/worker/images/images.js'
+import { CHUNK_BYTES, PEER_IDLE_TIMEOUT_MS } from '../../../src/worker/images/options.js'
+import type { PeerClient } from '../../../src/worker/images/peer.js'
+import type { PeerImageSource } from '../../../src/worker/images/source.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 /** After so long without a sign of life the managers end a node's session, in ms. */
@@ -33,7 +33,7 @@ const LAYERS = [0.1, 3.5, 1].map((pieces, i) =>
   descriptor(
     'application/vnd.oci.image.layer.v1.tar+gzip',
     digestOf(Buffer.from([i])),
-    Math.round(pieces * PIECE_BYTES),
+    Math.round(pieces * CHUNK_BYTES),
   ),
 )
 const MANIFEST = Buffer.from(
@@ -46,7 +46,7 @@ const MANIFEST = Buffer.from(
 )
 export const IMAGE = digestOf(MANIFEST)
 const REFERENCE = `app@${IMAGE}`
-const BYTES = Buffer.alloc(PIECE_BYTES)
+const BYTES = Buffer.alloc(CHUNK_BYTES)
 
 /** A node's disk, and how it answers others. */
 class SimNode {
@@ -107,7 +107,7 @@ export class ImageCluster {
   /** When each node had all of it, in ms. */
   readonly done = new Map<string, number>()
   registryAsked = 0
-  #directory: ImageDirectory
+  #directory: ImageSourceSelector
 
   constructor(
     seed: number,
@@ -149,12 +149,12 @@ export class ImageCluster {
     return this.nodes.filter((n) => !n.isWhole && n.offSince > this.clock.now()).map((n) => n.id)
   }
 
-  #newLeader(): ImageDirectory {
+  #newLeader(): ImageSourceSelector {
     const view = {
       get: (_kind: string, id: string) =>
         Node.create({ id, role: NodeRole.MANAGER, status: NodeStatus.create({ address: id }) }),
     }
-    return new ImageDirectory({
+    return new ImageSourceSelector({
       clock: this.clock,
       store: { view: () => view } as unknown as Store,
       ask: async (ids, query, waitMs) => {
@@ -169,7 +169,7 @@ export class ImageCluster {
     const { clock } = this
     const late = new AbortController()
     const answer = await Promise.race([
-      this.#at(node).then(() => this.#images.get(node.id)!.answer(query)),
+      this.#at(node).then(() => this.#images.get(node.id)!.handleQuery(query)),
       clock.sleep(waitMs, late.signal).then(
         () => null,
         () => null,
@@ -180,7 +180,7 @@ export class ImageCluster {
     return NodeAnswer.create({ nodeId: node.id, answer: answer as ImageAnswer | null })
   }
 
-  readonly #images = new Map<string, NodeImages>()
+  readonly #images = new Map<string, ImageDistribution>()
 
   /** When something that was sent now is worked on there. */
   async #at(node: SimNode): Promise<void> {
@@ -213,18 +213,18 @@ export class ImageCluster {
     const logger = nullLogger
     for (const node of this.nodes) {
       const place = { nodeId: node.id } as never
-      const images = new NodeImages({
+      const images = new ImageDistribution({
         clock: this.clock as Clock,
         logger,
-        place: () => place,
+        swarm: () => place,
         images: {
           share: {
             find: async () =>
               node.isWhole ? { digest: IMAGE, id: digestOf(CONFIG), isPublished: false, createdMs: 1 } : null,
           },
-          pullFrom: (source: NodesAsSource) => this.#pull(node, source),
+          pullFrom: (source: PeerImageSource) => this.#pull(node, source),
         } as never,
-        ways: {
+        transport: {
           find: async (_place, request) => {
             await this.#at(node)
             if (request.isDone || request.gaveUp) {
@@ -247,7 +247,7 @@ export class ImageCluster {
   }
 
   /** As the image store does it: manifest, configuration, then all layers, with a few tries for each. */
-  async #pull(node: SimNode, source: NodesAsSource): Promise<never> {
+  async #pull(node: SimNode, source: PeerImageSource): Promise<never> {
     const manifest = (await source.manifest(IMAGE)).manifest as Manifest
     node.put(IMAGE, 1)
     await source.smallBlob(manifest.config)
@@ -270,12 +270,12 @@ export class ImageCluster {
     return undefined as never
   }
 
-  #link(node: SimNode, { nodeId }: ImageSource): PeerLink {
+  #link(node: SimNode, { nodeId }: ImageSource): PeerClient {
     const { clock } = this
     const answered = async <T>(bytes: () => Promise<T>, signal?: AbortSignal): Promise<T> => {
       const over = new AbortController()
       const both = signal ? AbortSignal.any([signal, over.signal]) : over.signal
-      const silent = clock.sleep(SILENT_MS, both).then((): never => {
+      const silent = clock.sleep(PEER_IDLE_TIMEOUT_MS, both).then((): never => {
         throw unavailable('peerSilent', `${nodeId} sent nothing`)
       })
       try {

@@ -1,10 +1,10 @@
 import test from 'ava'
-import { type Lane, PieceStream } from '../../../src/worker/images/pieces.js'
+import { type ChunkFetcher, ChunkedDownload } from '../../../src/worker/images/pieces.js'
 
 const DATA = Buffer.from(Array.from({ length: 1000 }, (_, i) => i % 251))
 
 /** Sends what it is asked for when the test lets it. */
-const lane = (name: string, log: string[], fail: (from: number) => boolean = () => false): Lane => ({
+const lane = (name: string, log: string[], fail: (from: number) => boolean = () => false): ChunkFetcher => ({
   async fetch(from, to) {
     await new Promise((resolve) => setImmediate(resolve))
     if (fail(from)) throw new Error(`${name} broke`)
@@ -21,7 +21,7 @@ const read = async (stream: AsyncIterable<Uint8Array>): Promise<Buffer> => {
 
 test('pieces of several lanes come out in order, from the offset on', async (t) => {
   const log: string[] = []
-  const stream = new PieceStream({ from: 130, size: 1000, pieceBytes: 64, ahead: 4, onFailure: () => {} })
+  const stream = new ChunkedDownload({ from: 130, size: 1000, chunkBytes: 64, ahead: 4, onFailure: () => {} })
   for (const name of ['a', 'b', 'c']) stream.add(lane(name, log))
   t.deepEqual(await read(stream), DATA.subarray(130))
   t.deepEqual([...new Set(log)].sort(), ['a', 'b', 'c'])
@@ -31,8 +31,8 @@ test('pieces of several lanes come out in order, from the offset on', async (t) 
 test('the chunks of a failed fetcher are retried by another, even one added later', async (t) => {
   const log: string[] = []
   const broken: string[] = []
-  const stream: PieceStream = new PieceStream({
-    ...{ from: 0, size: 1000, pieceBytes: 100, ahead: 4 },
+  const stream: ChunkedDownload = new ChunkedDownload({
+    ...{ from: 0, size: 1000, chunkBytes: 100, ahead: 4 },
     onFailure(_lane, error) {
       broken.push((error as Error).message)
       stream.add(lane('b', log))
@@ -45,7 +45,7 @@ test('the chunks of a failed fetcher are retried by another, even one added late
 })
 
 test('without a fetcher the reader gets an error, and can resume', async (t) => {
-  const stream = new PieceStream({ from: 0, size: 1000, pieceBytes: 100, ahead: 4, onFailure: () => {} })
+  const stream = new ChunkedDownload({ from: 0, size: 1000, chunkBytes: 100, ahead: 4, onFailure: () => {} })
   stream.add(lane('a', [], (from) => from === 200))
   const got: Uint8Array[] = []
   await t.throwsAsync(
@@ -59,7 +59,7 @@ test('without a fetcher the reader gets an error, and can resume', async (t) => 
 
 test('a slow reader holds the lanes up', async (t) => {
   const log: string[] = []
-  const stream = new PieceStream({ from: 0, size: 1000, pieceBytes: 100, ahead: 3, onFailure: () => {} })
+  const stream = new ChunkedDownload({ from: 0, size: 1000, chunkBytes: 100, ahead: 3, onFailure: () => {} })
   stream.add(lane('a', log))
   const reader = stream[Symbol.asyncIterator]()
   await reader.next()

@@ -3,7 +3,7 @@ import test from 'ava'
 import { listenGrpc } from '../../../src/common/grpc/index.js'
 import { systemClock } from '../../../src/common/index.js'
 import { createCaClient, createRoot } from '../../../src/manager/ca/index.js'
-import { askManagers } from '../../../src/worker/images/place.js'
+import { callManagers } from '../../../src/worker/images/place.js'
 
 test('a manager that takes a connection and says nothing does not hold up the next one', async (t) => {
   const root = await createRoot(systemClock.now())
@@ -17,7 +17,7 @@ test('a manager that takes a connection and says nothing does not hold up the ne
   const on = `127.0.0.1:${manager.port}`
   const place = { nodeId: 'n', identity, listenHost: '127.0.0.1', managers: [off, on] }
   const asked: string[] = []
-  await askManagers(place, async (client) => void asked.push(client.getChannel().getTarget()))
+  await callManagers(place, async (client) => void asked.push(client.getChannel().getTarget()))
   t.deepEqual(
     asked.map((target) => target.replace(/^dns:/, '')),
     [on],

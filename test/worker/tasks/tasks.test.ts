@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { Assignment, Assignments, Secret, SecretSpec, type Task, TaskState, type TaskStatus, UpdateOrder } from '#proto'
 import { type Clock, nullLogger, ShoalError, systemClock } from '../../../src/common/index.js'
-import { HANDOVER_MS, PASSING_MS } from '../../../src/worker/options.js'
+import { HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../../../src/worker/options.js'
 import { nextStep, TaskSet } from '../../../src/worker/tasks/index.js'
 import { until } from '../../support/until.js'
 import { FakeExecutor, FakeHost } from '../fake-executor.js'
@@ -22,7 +22,7 @@ interface Setup {
 const clockOf = (isSlow: boolean): Clock => ({
   ...systemClock,
   after: (ms, fn) =>
-    ms !== PASSING_MS ? systemClock.after(ms, fn) : isSlow ? systemClock.after(1, fn) : { cancel: () => {} },
+    ms !== TRANSIENT_STATUS_DELAY_MS ? systemClock.after(ms, fn) : isSlow ? systemClock.after(1, fn) : { cancel: () => {} },
 })
 
 async function setup(

@@ -41,7 +41,7 @@ export function readLintOptions(text: string): LintOptions {
 export class Linter {
   readonly warnings: BuildWarning[] = []
   /** What was reported. A stage may be checked twice, as itself and as another's base. */
-  readonly #said = new Set<string>()
+  readonly #reported = new Set<string>()
 
   constructor(private readonly options: LintOptions = NONE) {}
 
@@ -60,11 +60,11 @@ export class Linter {
     const { description, text, isExperimental = false }: Rule = RULES[rule]
     if (isExperimental ? !has('experimental') : has('skip')) return
     const { start, end } = place.range
-    const said = text(...words)
-    const key = `${start} ${said}`
-    if (this.#said.has(key)) return
-    this.#said.add(key)
-    this.warnings.push({ rule, text: said, description, url: ruleUrl(rule), ranges: [{ start, end }] })
+    const message = text(...words)
+    const key = `${start} ${message}`
+    if (this.#reported.has(key)) return
+    this.#reported.add(key)
+    this.warnings.push({ rule, text: message, description, url: ruleUrl(rule), ranges: [{ start, end }] })
   }
 
   #ownOptions(comments: readonly string[]): LintOptions {

@@ -8,7 +8,7 @@ export interface Rule {
   readonly text: (...words: readonly string[]) => string
 }
 
-const meant = (name: string | undefined, sign = ''): string => (name ? ` (did you mean ${sign}${name}?)` : '')
+const suggestion = (name: string | undefined, sign = ''): string => (name ? ` (did you mean ${sign}${name}?)` : '')
 
 /** The rules by name. */
 export const RULES = {
@@ -46,7 +46,7 @@ export const RULES = {
   },
   UndefinedArgInFrom: {
     description: 'FROM command must use declared ARGs',
-    text: (name, near) => `FROM argument '${name}' is not declared${meant(near)}`,
+    text: (name, near) => `FROM argument '${name}' is not declared${suggestion(near)}`,
   },
   WorkdirRelativePath: {
     description:
@@ -55,7 +55,7 @@ export const RULES = {
   },
   UndefinedVar: {
     description: 'Variables should be defined before their use',
-    text: (name, near) => `Usage of undefined variable '$${name}'${meant(near, '$')}`,
+    text: (name, near) => `Usage of undefined variable '$${name}'${suggestion(near, '$')}`,
   },
   MultipleInstructionsDisallowed: {
     description: 'Multiple instructions of the same type should not be used in the same stage',

@@ -13,7 +13,7 @@ import type { WrittenImage } from './contract.js'
 const blobPath = ({ digest }: Descriptor): string => `blobs/sha256/${digest.slice('sha256:'.length)}`
 
 /** The annotations by which containerd and docker find the names in the index of a layout. */
-const nameNote = (name: string): object => ({
+const nameAnnotations = (name: string): object => ({
   annotations: { 'io.containerd.image.name': name, 'org.opencontainers.image.ref.name': /:([^:/]+)$/.exec(name)?.[1] },
 })
 
@@ -26,7 +26,7 @@ export async function* archiveOf(
   { top, parts }: Pick<WrittenImage, 'top' | 'parts'>,
   o: { readonly names: readonly string[]; readonly isDocker: boolean },
 ): AsyncGenerator<Uint8Array> {
-  const entries = o.names.length > 0 ? o.names.map((name) => ({ ...top, ...nameNote(name) })) : [top]
+  const entries = o.names.length > 0 ? o.names.map((name) => ({ ...top, ...nameAnnotations(name) })) : [top]
   const documents: Record<string, unknown> = {
     'index.json': { schemaVersion: 2, mediaType: MEDIA.ociIndex, manifests: entries },
     'oci-layout': { imageLayoutVersion: '1.0.0' },

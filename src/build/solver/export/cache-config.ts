@@ -6,7 +6,7 @@ export const CACHE_CONFIG = 'application/vnd.buildkit.cacheconfig.v0'
  * The key of our part of that document. Each builder has its own keys for steps, so a cache without this part is of no
  * use here.
  */
-const OWN = 'shoal.build.cache'
+const EXTENSION_KEY = 'shoal.build.cache'
 
 /** A step in a cache for other hosts. */
 export interface CachedStep {
@@ -33,7 +33,7 @@ interface Layer {
 interface CacheConfig {
   readonly layers?: readonly Layer[]
   readonly records?: readonly { readonly digest: Digest; readonly layers?: readonly { readonly layer: number }[] }[]
-  readonly [OWN]?: { readonly version: 1; readonly steps: readonly Pick<CachedStep, 'below' | 'name'>[] }
+  readonly [EXTENSION_KEY]?: { readonly version: 1; readonly steps: readonly Pick<CachedStep, 'below' | 'name'>[] }
 }
 
 /**
@@ -52,7 +52,7 @@ export function cacheConfig(steps: readonly CachedStep[]): CacheConfig {
       layers: [{ layer, createdAt: time(s) }],
       digest: `sha256:${s.definition}`,
     })),
-    [OWN]: { version: 1, steps: steps.map(({ below, name }) => ({ below, name })) },
+    [EXTENSION_KEY]: { version: 1, steps: steps.map(({ below, name }) => ({ below, name })) },
   }
 }
 
@@ -67,7 +67,7 @@ export function readCacheConfig(data: Uint8Array): ReadonlyMap<string, CachedSte
   } catch {
     return null
   }
-  const own = config?.[OWN]
+  const own = config?.[EXTENSION_KEY]
   if (own?.version !== 1 || !Array.isArray(own.steps)) return null
   const steps = new Map<string, CachedStep>()
   for (const { digest, layers } of config.records ?? []) {

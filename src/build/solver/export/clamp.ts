@@ -1,7 +1,7 @@
 import type { TreeLayer } from '../../../runtime/index.js'
 import { diffIdsOf, treePaths } from '../../../runtime/index.js'
 import { makesLayer } from '../definitions.js'
-import type { SolverParts } from '../parts.js'
+import type { SolverDeps } from '../parts.js'
 import type { SolvedPlan } from '../solved.js'
 import { withView } from '../steps/copy.js'
 import { EMPTY, onTop, type Tree } from '../tree.js'
@@ -10,7 +10,7 @@ import { basesOf } from '../vertices.js'
 /**
  * Makes a copy of a layer in which no file is newer than the epoch. A layer that needs no change is returned as it is.
  */
-async function clampLayer(parts: SolverParts, layer: TreeLayer, epoch: number, below: Tree): Promise<TreeLayer> {
+async function clampLayer(parts: SolverDeps, layer: TreeLayer, epoch: number, below: Tree): Promise<TreeLayer> {
   const { cache, store } = parts
   const key = `clamped ${'cached' in layer ? layer.cached : layer.chainId} ${epoch}`
   return parts.locks.run(key, async () => {
@@ -28,7 +28,7 @@ async function clampLayer(parts: SolverParts, layer: TreeLayer, epoch: number, b
       const top = below.layers.at(-1)
       const description = `${'cached' in layer ? cache.notes.get(layer.cached)?.description : layer.chainId}, times up to ${epoch}`
       const parents = top && 'cached' in top ? [top.cached] : []
-      return { cached: await cache.keep(draft, { type: 'regular', description, key, parents }) }
+      return { cached: await cache.commit(draft, { type: 'regular', description, key, parents }) }
     } catch (caught) {
       await packer.kill()
       await cache.layers.discard(draft)
@@ -39,7 +39,7 @@ async function clampLayer(parts: SolverParts, layer: TreeLayer, epoch: number, b
 
 /** Implements `Outputs.clamp`. The layers of a base image are not changed. */
 export async function clampTimes(
-  parts: SolverParts,
+  parts: SolverDeps,
   solved: SolvedPlan,
   epoch: number,
   isAll: boolean,

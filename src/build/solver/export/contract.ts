@@ -111,7 +111,7 @@ export interface Outputs {
     o: { readonly auth: RegistryAuth | null; readonly signal: AbortSignal },
   ): Promise<void>
   /** Calls `fn` with a directory that has each result in a subdirectory of its name. */
-  withFolders<T>(results: Readonly<Record<string, Solved>>, fn: (root: string) => Promise<T>): Promise<T>
+  withDirectories<T>(results: Readonly<Record<string, Solved>>, fn: (root: string) => Promise<T>): Promise<T>
   /**
    * The image for another platform that a name on this host stands for; null if there is none. Only builds see it. Call
    * `release` after the build.

@@ -4,7 +4,7 @@ import type { Annotations, Statement } from './contract.js'
 const DOCKER_LAYER = 'application/vnd.docker.image.rootfs.diff.tar'
 const IN_TOTO = 'application/vnd.in-toto+json'
 /** The platform of attestation manifests, so that no runtime selects them. */
-export const NOWHERE = { architecture: 'unknown', os: 'unknown' }
+export const UNKNOWN_PLATFORM = { architecture: 'unknown', os: 'unknown' }
 
 const SUFFIX = {
   oci: { gzip: '+gzip', zstd: '+zstd', uncompressed: '' },
@@ -73,13 +73,13 @@ export function attestationOf(
 
 /** The configuration for such a manifest. */
 export const attestationConfig = (digests: readonly Digest[]): object => ({
-  ...NOWHERE,
+  ...UNKNOWN_PLATFORM,
   config: {},
   rootfs: { type: 'layers', diff_ids: digests },
 })
 
 /** The annotations in the index that connect an attestation with its image. */
-export const attestationNote = (image: Digest): Annotations => ({
+export const attestationAnnotations = (image: Digest): Annotations => ({
   'vnd.docker.reference.digest': image,
   'vnd.docker.reference.type': 'attestation-manifest',
 })

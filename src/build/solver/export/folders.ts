@@ -1,10 +1,10 @@
 import { selectionArgs } from '../contents.js'
-import type { SolverParts } from '../parts.js'
+import type { SolverDeps } from '../parts.js'
 import type { SolvedPlan } from '../solved.js'
 
 /** Calls `fn` with a directory that has each result in a subdirectory of its name, as hard links. */
-export async function withFolders<T>(
-  parts: SolverParts,
+export async function withDirectories<T>(
+  parts: SolverDeps,
   results: Readonly<Record<string, SolvedPlan>>,
   fn: (root: string) => Promise<T>,
 ): Promise<T> {

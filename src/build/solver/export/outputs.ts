@@ -3,32 +3,32 @@ import {
   type Descriptor,
   type Digest,
   familiarString,
-  hasMember,
+  hasPlatformImage,
   type Image,
   type ImagePlatform,
   installBuilt,
-  nameParts,
+  tagIndex,
   type OnProgress,
   parseReference,
-  pushDocument,
+  pushArtifact,
   type RegistryAuth,
   unlistImage,
   unpackFor,
   withDefaultTag,
 } from '../../../runtime/index.js'
 import type { Solved } from '../contract.js'
-import type { SolverParts } from '../parts.js'
+import type { SolverDeps } from '../parts.js'
 import type { SolvedPlan } from '../solved.js'
 import { IMAGE_KEY } from '../steps/image.js'
 import { archiveOf } from './archive.js'
 import { clampTimes } from './clamp.js'
 import type { ImageMember, Outputs, WriteOptions, WrittenImage } from './contract.js'
-import { withFolders } from './folders.js'
-import { type Written, writeImage } from './write.js'
+import { withDirectories } from './folders.js'
+import { type WrittenHostImage, writeImage } from './write.js'
 import { writeCache } from './write-cache.js'
 
 class LocalOutputs implements Outputs {
-  constructor(private readonly parts: SolverParts) {}
+  constructor(private readonly parts: SolverDeps) {}
 
   clamp(solved: Solved, epoch: number, isAll: boolean): Promise<Solved> {
     return clampTimes(this.parts, solved as SolvedPlan, epoch, isAll)
@@ -48,16 +48,16 @@ class LocalOutputs implements Outputs {
 
   async name(image: WrittenImage, names: readonly string[]): Promise<Image> {
     const { store } = this.parts
-    const { host, top } = image as Written
-    const made = await installBuilt(store, { layers: host.solved.tree.layers, names: [], config: () => host.config })
-    return names.length === 0 ? made : nameParts(store, { image: made.id, names, top })
+    const { host, top } = image as WrittenHostImage
+    const installed = await installBuilt(store, { layers: host.solved.tree.layers, names: [], config: () => host.config })
+    return names.length === 0 ? installed : tagIndex(store, { image: installed.id, names, top })
   }
 
   async push(name: string, { auth, onStatus, signal }: Parameters<Outputs['push']>[1]): Promise<Digest | null> {
     let digest: Digest | null = null
     const onProgress: OnProgress = ({ id, status, aux }) => {
-      const told = aux as { readonly Digest?: Digest } | undefined
-      if (told?.Digest) digest = told.Digest
+      const pushResult = aux as { readonly Digest?: Digest } | undefined
+      if (pushResult?.Digest) digest = pushResult.Digest
       if (id && status) onStatus(`pushing layer ${id}`, /^(?:Pushed|Mounted|Layer already)/.test(status))
     }
     const reference = familiarString(withDefaultTag(parseReference(name)))
@@ -74,16 +74,16 @@ class LocalOutputs implements Outputs {
     { top, fetch }: Parameters<Outputs['pushCache']>[1],
     { auth, signal }: { readonly auth: RegistryAuth | null; readonly signal: AbortSignal },
   ): Promise<void> {
-    await pushDocument(this.parts.store, reference, top, { fetch, signal, ...(auth ? { auth } : {}) })
+    await pushArtifact(this.parts.store, reference, top, { fetch, signal, ...(auth ? { auth } : {}) })
   }
 
-  withFolders<T>(results: Readonly<Record<string, Solved>>, fn: (root: string) => Promise<T>): Promise<T> {
-    return withFolders(this.parts, results as Readonly<Record<string, SolvedPlan>>, fn)
+  withDirectories<T>(results: Readonly<Record<string, Solved>>, fn: (root: string) => Promise<T>): Promise<T> {
+    return withDirectories(this.parts, results as Readonly<Record<string, SolvedPlan>>, fn)
   }
 
   async member(name: string, platform: ImagePlatform): ReturnType<Outputs['member']> {
     const { store } = this.parts
-    if (!(await hasMember(store, name, platform))) return null
+    if (!(await hasPlatformImage(store, name, platform))) return null
     const { id, isNew } = await unpackFor(store, name, platform)
     return this.#hold(id, isNew, 'unpacked from a multi-platform image')
   }
@@ -100,11 +100,11 @@ class LocalOutputs implements Outputs {
     const { store, cache } = this.parts
     if (!isNew || !(await unlistImage(store, id))) return { id, release: () => {} }
     const draft = await cache.layers.begin()
-    const record = await cache.keep(draft, { type: 'regular', description, key: `${IMAGE_KEY}${id}`, parents: [] })
+    const record = await cache.commit(draft, { type: 'regular', description, key: `${IMAGE_KEY}${id}`, parents: [] })
     cache.hold([record])
     return { id, release: () => cache.release([record]) }
   }
 }
 
 /** Creates the outputs of a solver. */
-export const createOutputs = (parts: SolverParts): Outputs => new LocalOutputs(parts)
+export const createOutputs = (parts: SolverDeps): Outputs => new LocalOutputs(parts)

@@ -5,11 +5,11 @@ import {
   diffIdsOf,
   type Lease,
   packedLayer,
-  partsOf,
-  writePart,
+  walkManifest,
+  writeSmallBlob,
 } from '../../../runtime/index.js'
 import type { RemoteCache } from '../cache-sources.js'
-import type { SolverParts } from '../parts.js'
+import type { SolverDeps } from '../parts.js'
 import type { CacheableLayer, SolvedPlan } from '../solved.js'
 import type { Tree } from '../tree.js'
 import { CACHE_CONFIG, type CachedStep, cacheConfig } from './cache-config.js'
@@ -17,7 +17,7 @@ import type { CacheFormat, WriteOptions, WrittenCache } from './contract.js'
 import { indexOf, layerAs, manifestOf } from './documents.js'
 
 /** The time when the top layer was created. For a layer from an image, only the results know it. */
-function createdMsOf(parts: SolverParts, { layers }: Tree, results: readonly SolvedPlan[]): number {
+function createdMsOf(parts: SolverDeps, { layers }: Tree, results: readonly SolvedPlan[]): number {
   const top = layers.at(-1)!
   if ('cached' in top) return parts.cache.notes.get(top.cached)?.createdMs ?? 0
   const at = layers.length - 1
@@ -25,7 +25,7 @@ function createdMsOf(parts: SolverParts, { layers }: Tree, results: readonly Sol
 }
 
 async function describe(
-  parts: SolverParts,
+  parts: SolverDeps,
   lease: Lease,
   c: CacheableLayer,
   o: { readonly format: CacheFormat; readonly signal: AbortSignal; readonly results: readonly SolvedPlan[] },
@@ -45,7 +45,7 @@ async function describe(
 
 /** Writes a cache for other hosts into the store. Layers that only another cache has are fetched when they are read. */
 export async function writeCache(
-  parts: SolverParts,
+  parts: SolverDeps,
   results: readonly SolvedPlan[],
   o: Pick<WriteOptions, 'onStatus' | 'signal'> & { readonly format: CacheFormat },
 ): Promise<WrittenCache | null> {
@@ -67,7 +67,7 @@ export async function writeCache(
       return null
     }
     const write = async (content: object, mediaType: string): Promise<Descriptor> =>
-      writePart(store, lease, Buffer.from(JSON.stringify(content)), mediaType)
+      writeSmallBlob(store, lease, Buffer.from(JSON.stringify(content)), mediaType)
     const config = await write(cacheConfig(steps), CACHE_CONFIG)
     // Two steps may have the same layer.
     const blobs = [...new Map(steps.map((s) => [s.blob.digest, s.blob])).values()]
@@ -83,7 +83,7 @@ export async function writeCache(
       if (!from || (await store.blobs.has(part.digest))) return
       await store.layers.discard((await from.unpack(part)).directory)
     }
-    return { top, parts: await partsOf(store, top), fetch, release }
+    return { top, parts: await walkManifest(store, top), fetch, release }
   } catch (caught) {
     await release()
     throw caught

@@ -5,38 +5,38 @@ import {
   type ImageConfig,
   type Lease,
   packedLayer,
-  partsOf,
+  walkManifest,
   runsOn,
-  writePart,
+  writeSmallBlob,
 } from '../../../runtime/index.js'
-import { imageDocument } from '../export.js'
+import { buildImageConfig } from '../export.js'
 import { INLINE_CACHE, type InlineCache } from '../imports.js'
-import type { SolverParts } from '../parts.js'
+import type { SolverDeps } from '../parts.js'
 import type { SolvedPlan } from '../solved.js'
 import type { ImageMember, WriteOptions, WrittenImage } from './contract.js'
 import {
   attestationConfig,
-  attestationNote,
+  attestationAnnotations,
   attestationOf,
   type Document,
   indexOf,
   manifestOf,
-  NOWHERE,
+  UNKNOWN_PLATFORM,
 } from './documents.js'
 import { purlOf } from './purl.js'
 
 /** One member of an image with its configuration, from which `Outputs.name` makes an image on this host. */
-export interface KeptMember {
+export interface ConfiguredMember {
   readonly solved: SolvedPlan
   readonly config: ImageConfig
 }
 
 /** A written image, with the member for this host. */
-export interface Written extends WrittenImage {
-  readonly host: KeptMember
+export interface WrittenHostImage extends WrittenImage {
+  readonly host: ConfiguredMember
 }
 
-interface WrittenMember extends KeptMember {
+interface WrittenMember extends ConfiguredMember {
   readonly id: Digest
   readonly manifest: Descriptor
   readonly attestation: Descriptor | null
@@ -48,7 +48,7 @@ const platformKey = ({ os, architecture, variant }: ImageMember['platform']): st
 /** Writes documents and packed layers into the store. The lease protects them. */
 class ImageWriter {
   constructor(
-    private readonly parts: SolverParts,
+    private readonly parts: SolverDeps,
     private readonly lease: Lease,
     private readonly o: WriteOptions,
   ) {}
@@ -60,7 +60,7 @@ class ImageWriter {
   }
 
   #json(content: object, mediaType: string): Promise<Descriptor> {
-    return writePart(this.parts.store, this.lease, Buffer.from(JSON.stringify(content)), mediaType)
+    return writeSmallBlob(this.parts.store, this.lease, Buffer.from(JSON.stringify(content)), mediaType)
   }
 
   async member(m: ImageMember): Promise<WrittenMember> {
@@ -78,11 +78,11 @@ class ImageWriter {
       : {}
     const epoch = plan.epoch ?? null
     const config: ImageConfig = {
-      ...imageDocument(plan, { diffIds, createdMs, epoch, nowMs: parts.clock.now() }),
+      ...buildImageConfig(plan, { diffIds, createdMs, epoch, nowMs: parts.clock.now() }),
       ...inline,
     }
     const { digest, size } = await this.document({ mediaType: 'config', content: config }, 'config')
-    const of = (all: Readonly<Record<string, Readonly<Record<string, string>>>>) => ({
+    const forPlatform = (all: Readonly<Record<string, Readonly<Record<string, string>>>>) => ({
       ...all[''],
       ...all[platformKey(m.platform)],
     })
@@ -91,11 +91,11 @@ class ImageWriter {
         config: { digest, size },
         layers,
         hasOciTypes: format.hasOciTypes,
-        annotations: of(format.annotations.manifest),
+        annotations: forPlatform(format.annotations.manifest),
       }),
       'manifest',
     )
-    const annotations = of(format.annotations.manifestDescriptor)
+    const annotations = forPlatform(format.annotations.manifestDescriptor)
     const manifest = {
       ...written,
       ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
@@ -119,7 +119,7 @@ class ImageWriter {
       size: config.size,
     })
     const attestation = await this.document(document, 'attestation manifest')
-    return { ...attestation, annotations: attestationNote(manifest.digest), platform: NOWHERE }
+    return { ...attestation, annotations: attestationAnnotations(manifest.digest), platform: UNKNOWN_PLATFORM }
   }
 }
 
@@ -128,10 +128,10 @@ class ImageWriter {
  * otherwise.
  */
 export async function writeImage(
-  parts: SolverParts,
+  parts: SolverDeps,
   members: readonly ImageMember[],
   o: WriteOptions,
-): Promise<Written> {
+): Promise<WrittenHostImage> {
   const { store } = parts
   const { format, onStatus } = o
   const lease = store.lease()
@@ -156,7 +156,7 @@ export async function writeImage(
     return {
       top: annotated ? { ...top, annotations: indexDescriptor } : top,
       id: host.id,
-      parts: await partsOf(store, top),
+      parts: await walkManifest(store, top),
       host,
       release,
     }

@@ -2,9 +2,9 @@ import { chmod, chown, stat } from 'node:fs/promises'
 import { resolveInRoot } from '../../../engine/index.js'
 import { CACHE_MODE, type RunMount } from '../../graph.js'
 import { selectionArgs } from '../contents.js'
-import type { SolverParts, StepRun } from '../parts.js'
+import type { SolverDeps, StepRun } from '../parts.js'
 import { digestOfJson, type Tree } from '../tree.js'
-import { takeAll, withLock } from '../turns.js'
+import { lockAll, withLock } from '../turns.js'
 import { withView } from './copy.js'
 
 type CacheMount = Extract<RunMount, { type: 'cache' }>
@@ -16,7 +16,7 @@ export interface OpenCacheMount {
 }
 
 /** Whether the mount has the default owner and mode. */
-const isRoots = ({ uid, gid, mode }: CacheMount): boolean => uid === 0 && gid === 0 && mode === CACHE_MODE
+const hasDefaultOwner = ({ uid, gid, mode }: CacheMount): boolean => uid === 0 && gid === 0 && mode === CACHE_MODE
 
 /**
  * The key of a cache mount. It includes the initial tree, so that changed files there are not missed, and the owner, as
@@ -27,7 +27,7 @@ const keyOf = (mount: CacheMount, first: Tree, number: number): string => {
   const from =
     first.layers.length > 0
       ? `:${digestOfJson([first.id, source])}`
-      : isRoots(mount)
+      : hasDefaultOwner(mount)
         ? ''
         : `:${uid}:${gid}:${mode.toString(8)}`
   return `cachemount:${id}${from}${number === 0 ? '' : `:${number}`}`
@@ -35,7 +35,7 @@ const keyOf = (mount: CacheMount, first: Tree, number: number): string => {
 
 /** Waits until no other build uses the `locked` cache mounts of a step. Resolves with a function that releases them. */
 export const lockCaches = ({ parts, signal }: StepRun, mounts: readonly RunMount[]): Promise<() => void> =>
-  takeAll(
+  lockAll(
     parts.locks,
     mounts.flatMap((m) => (m.type === 'cache' && m.sharing === 'locked' ? [`mount ${m.id}`] : [])),
     signal,
@@ -59,14 +59,14 @@ export async function openCacheMount(
     const key = keyOf(mount, first, number)
     const known = newCaches && !newCaches.has(key) ? null : cache.find(key)
     newCaches?.add(key)
-    const found = known ?? (await make(parts, mount, first, key))
+    const found = known ?? (await createCacheMount(parts, mount, first, key))
     cache.hold([found])
     return found
   })
   return { path: cache.layers.path(id), close: async () => cache.release([id]) }
 }
 
-async function make(parts: SolverParts, mount: CacheMount, first: Tree, key: string): Promise<string> {
+async function createCacheMount(parts: SolverDeps, mount: CacheMount, first: Tree, key: string): Promise<string> {
   const draft = await parts.cache.layers.begin()
   let { uid, gid, mode } = mount
   if (first.layers.length > 0) {
@@ -80,5 +80,5 @@ async function make(parts: SolverParts, mount: CacheMount, first: Tree, key: str
   await chown(draft.path, uid, gid)
   await chmod(draft.path, mode & 0o7777)
   const description = `cached mount ${mount.target} from exec`
-  return parts.cache.keep(draft, { type: 'exec.cachemount', description, key, parents: [] })
+  return parts.cache.commit(draft, { type: 'exec.cachemount', description, key, parents: [] })
 }

@@ -3,11 +3,11 @@ import { chmod, lstat, open, readdir, writeFile } from 'node:fs/promises'
 import { basename, join, posix, relative } from 'node:path'
 import { internal, matchesPattern, ShoalError } from '../../../common/index.js'
 import { resolveInRoot } from '../../../engine/index.js'
-import { holdTree, type LayerDraft, type Owner, treePaths } from '../../../runtime/index.js'
+import { openDetachedMount, type LayerDraft, type Owner, treePaths } from '../../../runtime/index.js'
 import type { CopyStep, StepIndex } from '../../graph.js'
-import { findOwner, firstGroupOf } from '../../owner.js'
+import { findOwner, primaryGroupOf } from '../../owner.js'
 import { contentDigest, type PathItem, parentsArgs, selectionArgs } from '../contents.js'
-import type { SolverParts, StepRun } from '../parts.js'
+import type { SolverDeps, StepRun } from '../parts.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
 
 /**
@@ -22,7 +22,7 @@ export type Inputs = (index: StepIndex | null) => Tree
 /**
  * The key of a COPY. It depends on the content, modes and names of what is copied, but not on where that comes from.
  */
-export async function copyKey(parts: SolverParts, step: CopyStep, inputs: Inputs): Promise<string> {
+export async function copyKey(parts: SolverDeps, step: CopyStep, inputs: Inputs): Promise<string> {
   const items = await Promise.all(
     step.items.map(async (item) =>
       item.type === 'content'
@@ -36,11 +36,11 @@ export async function copyKey(parts: SolverParts, step: CopyStep, inputs: Inputs
   // With --link, the base only matters in two ways: for the directories that the layer repeats, and for looking up
   // names of owners.
   const isNumeric = /^(?:\d+(?::\d+)?)?$/.test(chown ?? '')
-  const place = await placeOn(parts, base, destination)
+  const place = await destinationKey(parts, base, destination)
   return digestOfJson(['link', place, isNumeric ? '' : base.id, items, destination.endsWith('/'), chown, mode])
 }
 
-async function placeOn(parts: SolverParts, base: Tree, destination: string): Promise<object> {
+async function destinationKey(parts: SolverDeps, base: Tree, destination: string): Promise<object> {
   if (base.layers.length === 0) return { path: posix.normalize(`/${destination}`).replace(/^\/|\/$/g, ''), like: '' }
   const { path, like } = await parts.store.tool.run('place', [...lowerArgs(parts, base), '--to', destination])
   return { path, like }
@@ -63,24 +63,24 @@ export async function copy(o: StepRun, step: CopyStep, inputs: Inputs, draft: La
       continue
     }
     const tree = inputs(spec.from)
-    for (const item of await eachArchive(parts, tree, spec))
+    for (const item of await splitArchives(parts, tree, spec))
       if (!item.unpacks || !(await unpack(parts, { item, tree, base, step, owner, draft })))
         await copyItem(parts, tree, item, into)
   }
 }
 
 /** The arguments for the layers below a new one; empty for the first. */
-const lowerArgs = (parts: SolverParts, base: Tree): string[] =>
+const lowerArgs = (parts: SolverDeps, base: Tree): string[] =>
   base.layers.length === 0 ? [] : treePaths(parts.store, base.layers).flatMap((path) => ['--lower', path])
 
-async function copyItem(parts: SolverParts, tree: Tree, item: PathItem, into: readonly string[]): Promise<void> {
+async function copyItem(parts: SolverDeps, tree: Tree, item: PathItem, into: readonly string[]): Promise<void> {
   const args = [...into, '--contents', ...selectionArgs(parts, tree, item), ...parentsArgs(item), '--', item.path]
   await parts.store.tool.run('copy', args)
 }
 
 /** Copies the file of a heredoc. For this it is written into a tree of its own. */
 async function writeContent(
-  parts: SolverParts,
+  parts: SolverDeps,
   item: { readonly name: string; readonly content: string },
   into: readonly string[],
 ): Promise<void> {
@@ -95,12 +95,12 @@ async function writeContent(
 }
 
 /** Resolves `--chown`. A single number is both uid and gid. A single name means the user with its primary group. */
-async function ownerOf(parts: SolverParts, base: Tree, text: string): Promise<Owner> {
+async function ownerOf(parts: SolverDeps, base: Tree, text: string): Promise<Owner> {
   const [user = '', group] = text.split(':')
   const isNumeric = /^\d+$/.test(user)
   if (isNumeric && /^\d*$/.test(group ?? '')) return { uid: Number(user), gid: Number(group || user) }
   return withView(parts, base, async (root) =>
-    group ? findOwner(root, `${user || 0}:${group}`) : findOwner(root, `${user}:${await firstGroupOf(root, user)}`),
+    group ? findOwner(root, `${user || 0}:${group}`) : findOwner(root, `${user}:${await primaryGroupOf(root, user)}`),
   )
 }
 
@@ -118,11 +118,11 @@ async function ownerOrRoot(o: StepRun, base: Tree, text: string): Promise<Owner>
 }
 
 /** Calls `fn` with a read-only directory that has the merged tree. */
-export async function withView<T>(parts: SolverParts, tree: Tree, fn: (root: string) => Promise<T>): Promise<T> {
+export async function withView<T>(parts: SolverDeps, tree: Tree, fn: (root: string) => Promise<T>): Promise<T> {
   const paths = treePaths(parts.store, tree.layers)
   if (paths.length === 1) return fn(paths[0]!)
   const lower = paths.flatMap((path) => ['--lower', path])
-  const { process, root } = await holdTree(parts.store.tool, lower)
+  const { process, root } = await openDetachedMount(parts.store.tool, lower)
   try {
     return await fn(root)
   } finally {
@@ -135,13 +135,13 @@ const MAGIC = ['1f8b', '425a68', 'fd377a585a00', '28b52ffd']
 const TAR_MAGIC_AT = 257
 
 /** If wildcards of ADD match an archive, each matching name becomes an item of its own. */
-async function eachArchive(parts: SolverParts, tree: Tree, item: PathItem): Promise<readonly PathItem[]> {
+async function splitArchives(parts: SolverDeps, tree: Tree, item: PathItem): Promise<readonly PathItem[]> {
   if (!item.unpacks || !item.hasWildcards) return [item]
   return withView(parts, tree, async (root) => {
-    const names = await fitting(root, item.path)
+    const names = await expandWildcards(root, item.path)
     for (const name of names) {
       const path = await resolveInRoot(root, name)
-      if ((await lstat(path)).isFile() && (await looksPacked(path)))
+      if ((await lstat(path)).isFile() && (await looksLikeArchive(path)))
         return names.map((one) => ({ ...item, path: one, hasWildcards: false }))
     }
     return [item]
@@ -149,7 +149,7 @@ async function eachArchive(parts: SolverParts, tree: Tree, item: PathItem): Prom
 }
 
 /** The names in a tree that match a pattern of ADD, sorted. */
-async function fitting(root: string, pattern: string): Promise<string[]> {
+async function expandWildcards(root: string, pattern: string): Promise<string[]> {
   let found = ['']
   for (const part of pattern.split('/')) {
     const next: string[] = []
@@ -162,7 +162,7 @@ async function fitting(root: string, pattern: string): Promise<string[]> {
   return found
 }
 
-async function looksPacked(path: string): Promise<boolean> {
+async function looksLikeArchive(path: string): Promise<boolean> {
   const file = await open(path)
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(512), 0, 512, 0)
@@ -175,7 +175,7 @@ async function looksPacked(path: string): Promise<boolean> {
 
 /** Unpacks an archive for ADD. Returns false if the file is none and must be copied. */
 async function unpack(
-  parts: SolverParts,
+  parts: SolverDeps,
   o: {
     readonly item: PathItem
     readonly tree: Tree
@@ -189,14 +189,14 @@ async function unpack(
   return withView(parts, o.tree, async (from) => {
     const path = await resolveInRoot(from, o.item.path)
     const found = await lstat(path).catch(() => null)
-    if (!found?.isFile() || !(await looksPacked(path)) || !(await tool.isTar(from, relative(from, path)))) return false
+    if (!found?.isFile() || !(await looksLikeArchive(path)) || !(await tool.isTar(from, relative(from, path)))) return false
     const owner = o.owner ?? { uid: 0, gid: 0 }
     const to = o.step.destination.replace(/\/*$/, '/')
     const directory = ['--root', o.draft.path, ...lowerArgs(parts, o.base), '--to', to]
     await tool.run('copy', [...directory, '--owner', `${owner.uid}:${owner.gid}`])
     // Names in an archive may go through links of the base, so it is unpacked into the merged tree.
     const lower = treePaths(parts.store, o.base.layers).flatMap((p) => ['--lower', p])
-    const { process, root } = await holdTree(tool, [...lower, '--upper', o.draft.path, '--work', o.draft.work])
+    const { process, root } = await openDetachedMount(tool, [...lower, '--upper', o.draft.path, '--work', o.draft.work])
     try {
       const inside = relative(root, await resolveInRoot(root, to))
       await tool.apply({ root, path: inside, plain: true }).consume(createReadStream(path))
@@ -208,8 +208,8 @@ async function unpack(
 }
 
 /** Creates the directory for WORKDIR, and missing ones above it. */
-export async function makeFolder(
-  parts: SolverParts,
+export async function createWorkdir(
+  parts: SolverDeps,
   o: { readonly base: Tree; readonly path: string; readonly user: string; readonly draft: LayerDraft },
 ): Promise<void> {
   const nobody = { uid: 0, gid: 0 }
@@ -224,7 +224,7 @@ export async function makeFolder(
 }
 
 /** Copies files from a client or server into a layer that can be part of an image. */
-export async function asBase(parts: SolverParts, source: Tree, draft: LayerDraft): Promise<void> {
+export async function copyAsBase(parts: SolverDeps, source: Tree, draft: LayerDraft): Promise<void> {
   if (!source.isSource) throw internal('noSource', 'only a source tree can be copied as a base')
   const item = { path: '', hasWildcards: false, exclude: [] }
   const from = selectionArgs(parts, source.layers.length === 0 ? EMPTY : source, item)
@@ -236,6 +236,6 @@ export const copyError = (caught: unknown): unknown => {
   const e = ShoalError.from(caught)
   if (e.code !== 'layerTool') return caught
   const path = String(e.fields.path ?? '')
-  const said = e.message.replace(/: [^:]* \([^()]*\)$/, '')
-  return new ShoalError(e.kind, 'copyFailed', path ? `${said}: /${path}` : said, e.fields, { cause: caught })
+  const message = e.message.replace(/: [^:]* \([^()]*\)$/, '')
+  return new ShoalError(e.kind, 'copyFailed', path ? `${message}: /${path}` : message, e.fields, { cause: caught })
 }

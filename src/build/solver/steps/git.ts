@@ -53,7 +53,7 @@ async function fetchCommit(o: StepRun, step: GitStep, key: string, env: NodeJS.P
     const directory = await checkOut(source, clone.path, o.signal, env)
     if (!step.keepsGitDir) await dropGitFiles(clone.path)
     await store.tool.run('copy', ['--root', draft.path, '--to', '/', '--links', '--from', directory, '--', '.'])
-    return await cache.keep(draft, { type: 'source.git.checkout', description: step.url, key, parents: [] })
+    return await cache.commit(draft, { type: 'source.git.checkout', description: step.url, key, parents: [] })
   } catch (caught) {
     await cache.layers.discard(draft)
     throw caught

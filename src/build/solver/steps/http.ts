@@ -13,7 +13,7 @@ import { digestOfJson, type Tree } from '../tree.js'
 /** The URL of a file that the client got from its standard input. */
 const UPLOAD = /^https?:\/\/buildkit-session\/([^/]+)$/
 
-/** The keys of a cached file's notes in `LayerNote.contents`. */
+/** The keys of a cached file's notes in `CacheMetadata.contents`. */
 const [DIGEST, ETAG, MODIFIED] = ['digest', 'etag', 'last-modified']
 
 const treeOf = (id: string): Tree => ({ id: digestOfJson([id]), layers: [{ cached: id }], isSource: true })
@@ -51,7 +51,7 @@ export async function fetchFile(o: StepRun, step: HttpStep, onBytes: (bytes: num
     await chown(path, uid, gid)
     await chmod(path, mode)
     await utimes(path, file.modifiedMs / 1000, file.modifiedMs / 1000)
-    const id = await cache.keep(draft, { type: 'regular', description: url, key: upload ? null : key, parents: [] })
+    const id = await cache.commit(draft, { type: 'regular', description: url, key: upload ? null : key, parents: [] })
     cache.setContent(id, DIGEST, digest)
     if (file.etag) cache.setContent(id, ETAG, file.etag)
     if (file.modifiedMs > 0) cache.setContent(id, MODIFIED, new Date(file.modifiedMs).toUTCString())

@@ -1,5 +1,5 @@
 import { isKind, notFound } from '../../../common/index.js'
-import { holdLayers, type Lease, parseReference, unlistImage } from '../../../runtime/index.js'
+import { leaseLayers, type Lease, parseReference, unlistImage } from '../../../runtime/index.js'
 import type { ImageStep } from '../../graph.js'
 import type { StepRun } from '../parts.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
@@ -19,10 +19,10 @@ export async function openImage(o: StepRun, step: ImageStep, lease: Lease, onPul
   }
   const here = findImage(o, step)
   if (here === null) onPull()
-  const layers = await holdLayers(store, lease, here ?? (await pull(o, step))).catch(async (caught: unknown) => {
+  const layers = await leaseLayers(store, lease, here ?? (await pull(o, step))).catch(async (caught: unknown) => {
     // The image was removed after the plan had been made.
     if (!isKind(caught, 'notFound') || !step.manifest) throw caught
-    return holdLayers(store, lease, await pull(o, step))
+    return leaseLayers(store, lease, await pull(o, step))
   })
   if (here !== null) cache.find(`${IMAGE_KEY}${here}`)
   if (layers.length === 0) return EMPTY
@@ -31,7 +31,7 @@ export async function openImage(o: StepRun, step: ImageStep, lease: Lease, onPul
 }
 
 function findImage({ parts: { store } }: StepRun, { reference, manifest }: ImageStep): string | null {
-  if (!manifest) return store.need(reference).record.id
+  if (!manifest) return store.mustFind(reference).record.id
   for (const image of store.db.images.values()) if (image.manifest.digest === manifest.digest) return image.id
   const named = [...store.db.references.values()].find((r) => r.manifest?.digest === manifest.digest)
   return named && store.db.images.has(named.image) ? named.image : null
@@ -56,6 +56,6 @@ export async function pull(
   if (before.has(id) || !(await unlistImage(store, id))) return id
   const draft = await cache.layers.begin()
   const description = `pulled from ${step.reference}`
-  await cache.keep(draft, { type: 'regular', description, key: `${IMAGE_KEY}${id}`, parents: [] })
+  await cache.commit(draft, { type: 'regular', description, key: `${IMAGE_KEY}${id}`, parents: [] })
   return id
 }

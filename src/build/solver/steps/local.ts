@@ -1,7 +1,7 @@
 import { rename } from 'node:fs/promises'
 import { ShoalError } from '../../../common/index.js'
-import { holdTree, type LayerDraft, type LayerProcess, treePaths } from '../../../runtime/index.js'
-import type { KeptCopy } from '../../client.js'
+import { openDetachedMount, type LayerDraft, type LayerProcess, treePaths } from '../../../runtime/index.js'
+import type { CachedCopy } from '../../client.js'
 import type { LocalStep } from '../../graph.js'
 import type { StepRun } from '../parts.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
@@ -24,12 +24,12 @@ export async function receive(o: StepRun, step: LocalStep, onBytes: (bytes: numb
     } catch (caught) {
       // The copy comes from an earlier version, whose list is missing or in another form. All files are sent again.
       if (ShoalError.from(caught).code !== 'noKeptList') throw caught
-      return update(o, { step, key, before: NOTHING, onBytes })
+      return update(o, { step, key, before: EMPTY_SOURCE, onBytes })
     }
   })
 }
 
-const NOTHING: Tree = { ...EMPTY, isSource: true }
+const EMPTY_SOURCE: Tree = { ...EMPTY, isSource: true }
 /** The name of the file beside each copy that lists its contents, for the next transfer. */
 const LIST = 'files'
 
@@ -46,7 +46,7 @@ async function update(o: StepRun, { step, key, before, onBytes }: Copy): Promise
   const { folder, followPaths, excludePatterns } = step
   const top = topOf(before)
   const opened: { draft: LayerDraft | null; tree: LayerProcess | null } = { draft: null, tree: null }
-  const copy: KeptCopy = {
+  const copy: CachedCopy = {
     before: top && cache.layers.beside(top, LIST),
     open: async () => {
       const draft = await cache.layers.begin()
@@ -54,7 +54,7 @@ async function update(o: StepRun, { step, key, before, onBytes }: Copy): Promise
       const list = cache.layers.beside(draft.id, LIST)
       if (!top) return { into: draft.path, list }
       const lower = treePaths(o.parts.store, before.layers).flatMap((path) => ['--lower', path])
-      const { process, root } = await holdTree(o.parts.store.tool, [
+      const { process, root } = await openDetachedMount(o.parts.store.tool, [
         ...lower,
         ...['--upper', draft.path, '--work', draft.work],
       ])
@@ -72,8 +72,8 @@ async function update(o: StepRun, { step, key, before, onBytes }: Copy): Promise
   const { draft } = opened
   if (!draft) return before
   const parents = before.layers.flatMap((l) => ('cached' in l ? [l.cached] : []))
-  if (parents.length >= CHANGES_MAX) return bringTogether(o, { key, folder, draft, before })
-  const id = await cache.keep(draft, { type: 'source.local', description: describe(folder), key, parents })
+  if (parents.length >= CHANGES_MAX) return flatten(o, { key, folder, draft, before })
+  const id = await cache.commit(draft, { type: 'source.local', description: describe(folder), key, parents })
   return treeOf([...parents, id])
 }
 
@@ -93,13 +93,13 @@ const treeOf = (ids: readonly string[]): Tree => ({
 function lastCopy({ parts: { cache } }: StepRun, key: string): Tree {
   const id = cache.find(key)
   const parents = id === null ? [] : cache.notes.get(id)!.parents
-  if (id === null || !parents.every((p) => cache.notes.has(p))) return NOTHING
+  if (id === null || !parents.every((p) => cache.notes.has(p))) return EMPTY_SOURCE
   for (const p of parents) cache.touch(p)
   return treeOf([...parents, id])
 }
 
 /** Merges a copy and its changes into one directory. */
-async function bringTogether(
+async function flatten(
   o: StepRun,
   {
     key,
@@ -120,6 +120,6 @@ async function bringTogether(
   } finally {
     await cache.layers.discard(draft)
   }
-  const id = await cache.keep(all, { type: 'source.local', description: describe(folder), key, parents: [] })
+  const id = await cache.commit(all, { type: 'source.local', description: describe(folder), key, parents: [] })
   return treeOf([id])
 }

@@ -37,12 +37,12 @@ const bind = (source: string, destination: string, isWritable: boolean): OciMoun
 })
 
 /** Files that the engine mounts for every command. */
-const OWN_FILES = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf']
+const MANAGED_FILES = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf']
 
 /** The managed files that are symbolic links in the tree. Their targets may have to be created. */
 async function linkedFiles(base: readonly string[]): Promise<string[]> {
   const linked = await Promise.all(
-    OWN_FILES.map(async (file) => {
+    MANAGED_FILES.map(async (file) => {
       for (const layer of base) {
         const found = await lstat(join(layer, file)).catch(() => null)
         if (found) return found.isSymbolicLink() ? [`F:/${file}`] : []
@@ -67,7 +67,7 @@ export async function openMounts(
 ): Promise<OpenMounts> {
   const linked = await linkedFiles(how.base)
   if (how.mounts.length === 0 && linked.length === 0) return { oci: [], env: [], points: [], close: async () => {} }
-  const opener = new Opener(o, linked)
+  const opener = new MountPreparer(o, linked)
   try {
     for (const mount of how.mounts) await opener.open(mount, how.inputs, how.newCaches)
     return await opener.finish(how.base)
@@ -77,7 +77,7 @@ export async function openMounts(
   }
 }
 
-class Opener {
+class MountPreparer {
   readonly #oci: OciMount[] = []
   readonly #env: string[] = []
   /** What `close` must undo, in reverse order. */

@@ -2,8 +2,8 @@ import { ShoalError } from '../../../common/index.js'
 import { type LayerDraft, treePaths } from '../../../runtime/index.js'
 import type { RunMount, RunStep } from '../../graph.js'
 import { contentDigest } from '../contents.js'
-import type { SolverParts, StepRun } from '../parts.js'
-import { emulationRemedy } from '../platforms.js'
+import type { SolverDeps, StepRun } from '../parts.js'
+import { emulationHint } from '../platforms.js'
 import { digestOfJson } from '../tree.js'
 import type { Inputs } from './copy.js'
 import { openMounts } from './mounts.js'
@@ -23,7 +23,7 @@ export function runDefinition(step: RunStep): unknown {
 }
 
 /** The key of a command: its definition, its base and the content that it reads. */
-export async function runKey(parts: SolverParts, step: RunStep, inputs: Inputs): Promise<string> {
+export async function runKey(parts: SolverDeps, step: RunStep, inputs: Inputs): Promise<string> {
   const read = await Promise.all(
     step.mounts.map((m) =>
       m.type === 'bind' || (m.type === 'cache' && m.from !== null)
@@ -88,7 +88,7 @@ export async function run(
     const { code, message } = ShoalError.from(caught)
     if (code === 'unknownUser' || code === 'unknownGroup') throw failed(message, 1, caught)
     if (code !== 'execFailed') throw caught
-    onOutput('stderr', Buffer.from(`${message}\n${await emulationRemedy(step.platform)}`))
+    onOutput('stderr', Buffer.from(`${message}\n${await emulationHint(step.platform)}`))
     throw failed('exit code: 1', 1, caught)
   } finally {
     await mounts.close()

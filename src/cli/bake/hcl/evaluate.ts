@@ -1,7 +1,7 @@
 import { Exit } from '../../command.js'
-import { type Expression, errorAt, IT, type LoopExpression, type Place, type Value } from './syntax.js'
+import { type Expression, errorAt, IT, type LoopExpression, type SourceRange, type Value } from './syntax.js'
 import { typeOf } from './types.js'
-import { entriesOf, isList, isMap, isSame, kindOf, toFlag, toList, toNumber, toText, ValueError } from './values.js'
+import { entriesOf, isList, isMap, isSame, kindOf, toBool, toList, toNumber, toText, ValueError } from './values.js'
 
 /** A function that bake files can call. */
 export type HclFunction = (...args: readonly Value[]) => Value
@@ -60,11 +60,11 @@ function resultOf(e: Expression, scope: Scope): Value {
     case 'map':
       return Object.fromEntries(e.items.map(([k, v]) => [toText(of(k)), of(v)]))
     case 'unary':
-      return e.operator === '!' ? !toFlag(of(e.of)) : -toNumber(of(e.of))
+      return e.operator === '!' ? !toBool(of(e.of)) : -toNumber(of(e.of))
     case 'binary':
       return binary(e.operator, of(e.left), () => of(e.right))
     case 'choice':
-      return toFlag(of(e.test)) ? of(e.yes) : of(e.no)
+      return toBool(of(e.test)) ? of(e.yes) : of(e.no)
     case 'call':
       return call(e, scope)
     case 'index':
@@ -78,7 +78,7 @@ function resultOf(e: Expression, scope: Scope): Value {
   }
 }
 
-function at<T>(place: Place, fn: () => T): T {
+function at<T>(place: SourceRange, fn: () => T): T {
   try {
     return fn()
   } catch (caught) {
@@ -87,8 +87,8 @@ function at<T>(place: Place, fn: () => T): T {
 }
 
 function binary(operator: string, left: Value, right: () => Value): Value {
-  if (operator === '&&') return toFlag(left) && toFlag(right())
-  if (operator === '||') return toFlag(left) || toFlag(right())
+  if (operator === '&&') return toBool(left) && toBool(right())
+  if (operator === '||') return toBool(left) || toBool(right())
   if (operator === '==') return isSame(left, right())
   if (operator === '!=') return !isSame(left, right())
   return NUMBERS[operator]!(toNumber(left), toNumber(right()))
@@ -149,7 +149,7 @@ function loop(e: LoopExpression, scope: Scope): Value {
   for (const [key, value] of entriesOf(evaluate(e.of, scope))) {
     const [first, second] = e.names
     const inner = within(scope, { ...(first ? { [first]: key } : {}), [second]: value })
-    if (e.test && !toFlag(evaluate(e.test, inner))) continue
+    if (e.test && !toBool(evaluate(e.test, inner))) continue
     const made = evaluate(e.value, inner)
     if (!e.key) {
       list.push(made)

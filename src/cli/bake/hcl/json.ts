@@ -1,5 +1,5 @@
 import { GRAMMAR } from './expressions.js'
-import { type Block, type Body, type Expression, errorAt, type Place, type SourceFile } from './syntax.js'
+import { type Block, type Body, type Expression, errorAt, type SourceRange, type SourceFile } from './syntax.js'
 import { template } from './templates.js'
 
 /** How many names each type of block has before its contents. */
@@ -14,7 +14,7 @@ const isObject = (v: Json): v is { readonly [name: string]: Json } =>
  * its names.
  */
 export function parseJson(file: SourceFile): Body {
-  const place: Place = { file, start: 0, end: 0 }
+  const place: SourceRange = { file, start: 0, end: 0 }
   let content: Json
   try {
     content = JSON.parse(file.text) as Json
@@ -26,7 +26,7 @@ export function parseJson(file: SourceFile): Body {
   return body(content, place)
 }
 
-function body(content: { readonly [name: string]: Json }, place: Place): Body {
+function body(content: { readonly [name: string]: Json }, place: SourceRange): Body {
   const attributes = new Map<string, Expression>()
   const blocks: Block[] = []
   for (const [name, value] of Object.entries(content)) {
@@ -40,7 +40,7 @@ function body(content: { readonly [name: string]: Json }, place: Place): Body {
   return { attributes, blocks }
 }
 
-function blocksOf(type: string, value: Json, depth: number, labels: readonly string[], place: Place): Block[] {
+function blocksOf(type: string, value: Json, depth: number, labels: readonly string[], place: SourceRange): Block[] {
   if (Array.isArray(value)) return value.flatMap((v: Json) => blocksOf(type, v, depth, labels, place))
   if (value === null) return []
   if (!isObject(value)) throw errorAt(place, `"${[type, ...labels].join('.')}" must be an object`)
@@ -49,12 +49,12 @@ function blocksOf(type: string, value: Json, depth: number, labels: readonly str
 }
 
 /** Where a name first occurs, for errors. */
-function placeOf(name: string, place: Place): Place {
+function placeOf(name: string, place: SourceRange): SourceRange {
   const at = Math.max(0, place.file.text.indexOf(JSON.stringify(name)))
   return { ...place, start: at, end: at }
 }
 
-function expressionOf(value: Json, place: Place): Expression {
+function expressionOf(value: Json, place: SourceRange): Expression {
   if (typeof value === 'string') return template(value, placeOf(value, place), GRAMMAR)
   if (Array.isArray(value)) return { kind: 'list', items: value.map((v: Json) => expressionOf(v, place)), place }
   if (!isObject(value)) return { kind: 'literal', value: value as string | number | boolean | null, place }

@@ -1,5 +1,5 @@
 import type { Exit } from '../../command.js'
-import { errorAt, type Place, type SourceFile } from './syntax.js'
+import { errorAt, type SourceRange, type SourceFile } from './syntax.js'
 
 const NAME = /[\p{ID_Start}_][\p{ID_Continue}-]*/uy
 const BLANK = /(?:[ \t\r]|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)+/y
@@ -14,7 +14,7 @@ export class Scanner {
   constructor(
     readonly file: SourceFile,
     /** The place in the outer text, if this text is a part of one. Errors refer to it. */
-    private readonly within: Place | null = null,
+    private readonly within: SourceRange | null = null,
   ) {}
 
   get text(): string {
@@ -25,7 +25,7 @@ export class Scanner {
     return this.at >= this.text.length
   }
 
-  place(start: number, end = this.at): Place {
+  place(start: number, end = this.at): SourceRange {
     return this.within ?? { file: this.file, start, end }
   }
 

@@ -10,7 +10,7 @@ export interface SourceFile {
 }
 
 /** A range of a text, by offsets. */
-export interface Place {
+export interface SourceRange {
   readonly file: SourceFile
   readonly start: number
   readonly end: number
@@ -19,7 +19,7 @@ export interface Place {
 const lineAt = (text: string, at: number): number => text.slice(0, at).split('\n').length
 
 /** An error that shows the line with its neighbours, as errors in a build file do. */
-export function errorAt({ file, start, end }: Place, message: string): Exit {
+export function errorAt({ file, start, end }: SourceRange, message: string): Exit {
   const first = lineAt(file.text, start)
   const column = start - file.text.lastIndexOf('\n', start - 1)
   const ranges = [{ start: first, end: Math.max(first, lineAt(file.text, end)) }]
@@ -30,7 +30,7 @@ export function errorAt({ file, start, end }: Place, message: string): Exit {
 export type Value = string | number | boolean | null | readonly Value[] | { readonly [name: string]: Value }
 
 /** An expression that was parsed. */
-export type Expression = { readonly place: Place } & (
+export type Expression = { readonly place: SourceRange } & (
   | { readonly kind: 'literal'; readonly value: Value }
   /** A text with expressions in it. A single expression without text around it keeps its type. */
   | { readonly kind: 'template'; readonly parts: readonly Expression[] }
@@ -50,7 +50,7 @@ export type Expression = { readonly place: Place } & (
 /** A `for` expression or a template's `%{ for }`. */
 export interface LoopExpression {
   readonly kind: 'for'
-  readonly place: Place
+  readonly place: SourceRange
   /** The names for key and value. The first is "" if the key has none. */
   readonly names: readonly [string, string]
   readonly of: Expression
@@ -71,7 +71,7 @@ export const IT = '*'
 export interface Block extends Body {
   readonly type: string
   readonly labels: readonly string[]
-  readonly place: Place
+  readonly place: SourceRange
 }
 
 /** The contents of a file or block. */

@@ -1,5 +1,5 @@
 import { Scanner } from './scanner.js'
-import type { Expression, LoopExpression, Place } from './syntax.js'
+import type { Expression, LoopExpression, SourceRange } from './syntax.js'
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\' }
 
@@ -123,13 +123,13 @@ function trimEnd(parts: Expression[]): void {
 }
 
 /** A template whose value is always a text, even if it is a single expression. */
-const textOf = (parts: readonly Expression[], place: Place): Expression => ({
+const textOf = (parts: readonly Expression[], place: SourceRange): Expression => ({
   kind: 'template',
   parts: [{ kind: 'literal', value: '', place }, ...parts],
   place,
 })
 
-const whole = (parts: readonly Expression[], place: Place): Expression =>
+const whole = (parts: readonly Expression[], place: SourceRange): Expression =>
   parts.length === 0 ? { kind: 'literal', value: '', place } : { kind: 'template', parts, place }
 
 /** Reads a text in quotes, which may contain expressions. The scanner must be at the first quote. */
@@ -141,7 +141,7 @@ export function quoted(s: Scanner, grammar: Grammar): Expression {
 }
 
 /** Parses a text that is a template as a whole, such as one from a JSON file. */
-export function template(text: string, place: Place, grammar: Grammar): Expression {
+export function template(text: string, place: SourceRange, grammar: Grammar): Expression {
   const s = new Scanner({ name: place.file.name, text }, place)
   return whole(new TemplateReader(s, '', grammar).read().parts, place)
 }

@@ -1,5 +1,5 @@
 import { type Expression, errorAt, type Value } from './syntax.js'
-import { distinct, toFlag, toList, toMap, toNumber, toText, ValueError } from './values.js'
+import { distinct, toBool, toList, toMap, toNumber, toText, ValueError } from './values.js'
 
 /** A variable's type constraint, such as `list(string)`. */
 export interface Type {
@@ -14,7 +14,7 @@ const simple = (text: string, convert: (v: Value) => Value): Type => ({ text, co
 const SIMPLE: Readonly<Record<string, Type>> = {
   string: simple('string', toText),
   number: simple('number', toNumber),
-  bool: simple('bool', toFlag),
+  bool: simple('bool', toBool),
   any: simple('any', (v) => v),
 }
 

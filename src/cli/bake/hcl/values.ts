@@ -13,49 +13,49 @@ export const isMap = (v: Value): v is ValueMap => typeof v === 'object' && v !==
 export const kindOf = (v: Value): string =>
   v === null ? 'null' : isList(v) ? 'a list' : isMap(v) ? 'a map' : `the ${typeof v} ${JSON.stringify(v)}`
 
-const wrong = (wanted: string, v: Value): ValueError => new ValueError(`${wanted} is needed, not ${kindOf(v)}`)
+const typeMismatch = (wanted: string, v: Value): ValueError => new ValueError(`${wanted} is needed, not ${kindOf(v)}`)
 
 /** Converts to a string. @throws ValueError */
 export function toText(v: Value): string {
-  if (v === null || typeof v === 'object') throw wrong('a string', v)
+  if (v === null || typeof v === 'object') throw typeMismatch('a string', v)
   return String(v)
 }
 
 /** Converts to a number. @throws ValueError */
 export function toNumber(v: Value): number {
   const n = typeof v === 'string' && v.trim() !== '' ? Number(v) : v
-  if (typeof n !== 'number' || Number.isNaN(n)) throw wrong('a number', v)
+  if (typeof n !== 'number' || Number.isNaN(n)) throw typeMismatch('a number', v)
   return n
 }
 
 /** Converts to a whole number. @throws ValueError */
-export function toWhole(v: Value): number {
+export function toInteger(v: Value): number {
   const n = toNumber(v)
-  if (!Number.isInteger(n)) throw wrong('a whole number', v)
+  if (!Number.isInteger(n)) throw typeMismatch('a whole number', v)
   return n
 }
 
 /** Converts to a boolean. @throws ValueError */
-export function toFlag(v: Value): boolean {
+export function toBool(v: Value): boolean {
   if (v === true || v === 'true' || v === '1') return true
   if (v === false || v === 'false' || v === '0') return false
-  throw wrong('true or false', v)
+  throw typeMismatch('true or false', v)
 }
 
 /** Checks for a list. @throws ValueError */
 export function toList(v: Value): readonly Value[] {
-  if (!isList(v)) throw wrong('a list', v)
+  if (!isList(v)) throw typeMismatch('a list', v)
   return v
 }
 
 /** Checks for a map. @throws ValueError */
 export function toMap(v: Value): ValueMap {
-  if (!isMap(v)) throw wrong('a map', v)
+  if (!isMap(v)) throw typeMismatch('a map', v)
   return v
 }
 
 /** The elements of a list as texts. */
-export const toTexts = (v: Value): string[] => toList(v).map(toText)
+export const toStrings = (v: Value): string[] => toList(v).map(toText)
 
 /** Whether two values are equal, with all that they contain. */
 export function isSame(a: Value, b: Value): boolean {

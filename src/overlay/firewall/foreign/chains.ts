@@ -81,7 +81,7 @@ function savedVerdict(rule: string): Verdict | null {
 }
 
 /** The chains that packets go to without a condition. They decide what happens by default. */
-export const followed = (c: ListedChain): string[] =>
+export const unconditionalTargets = (c: ListedChain): string[] =>
   c.rules.flatMap(({ verdict }) => (verdict && 'to' in verdict ? [verdict.to] : []))
 
 /**
@@ -94,10 +94,10 @@ export function placeAccept(chain: ListedChain, others: ReadonlyMap<string, List
   const mine = chain.rules.filter((r) => r.isOurs)
   const remove = mine.map((r) => r.handle)
   let ufw: number | null = null
-  let end: { fate: Fate; at: number | null } = { fate: chain.base?.drops ? 'drop' : 'accept', at: null }
+  let end: { fate: DefaultAction; at: number | null } = { fate: chain.base?.drops ? 'drop' : 'accept', at: null }
   for (const r of rules) {
     if (ufw === null && r.verdict && 'to' in r.verdict && UFW_DEFAULT.test(r.verdict.to)) ufw = r.handle
-    const fate = fateOf(r.verdict, others, 0)
+    const fate = defaultActionOf(r.verdict, others, 0)
     if (fate === null) continue
     end = { fate: fate === 'return' ? end.fate : fate, at: r.handle }
     break
@@ -108,17 +108,17 @@ export function placeAccept(chain: ListedChain, others: ReadonlyMap<string, List
   return next === before ? NOTHING : { remove, insert: { before } }
 }
 
-type Fate = 'accept' | 'drop' | 'return'
+type DefaultAction = 'accept' | 'drop' | 'return'
 
 /** The most jumps that are followed. iptables allows no loops, so this only matters for a broken listing. */
 const MAX_DEPTH = 16
 
 /** What happens to a packet that matches no condition; null if it goes on to the next rule. */
-function fateOf(v: Verdict | null, others: ReadonlyMap<string, ListedChain>, depth: number): Fate | null {
+function defaultActionOf(v: Verdict | null, others: ReadonlyMap<string, ListedChain>, depth: number): DefaultAction | null {
   if (v === null) return null
   if (!('to' in v)) return v.kind
   for (const r of depth < MAX_DEPTH ? (others.get(v.to)?.rules ?? []) : []) {
-    const fate = fateOf(r.verdict, others, depth + 1)
+    const fate = defaultActionOf(r.verdict, others, depth + 1)
     if (fate === null) continue
     if (fate === 'return') break
     return fate

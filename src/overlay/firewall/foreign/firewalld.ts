@@ -4,7 +4,7 @@ import type { Logger } from '../../../common/index.js'
 import { isV6 } from '../../ipam/ip.js'
 import { programPath } from '../../programs.js'
 import type { BridgeState, RelayedPort } from '../host-table.js'
-import { runText } from '../port-runs.js'
+import { formatPortRange } from '../port-runs.js'
 
 const run = promisify(execFile)
 
@@ -12,7 +12,7 @@ const run = promisify(execFile)
 export const FIREWALLD_TABLE = 'inet firewalld'
 
 /** How long to wait for an answer of firewalld, in milliseconds. A reload of thousands of rules takes seconds. */
-const ANSWER_MS = 20_000
+const DBUS_TIMEOUT_MS = 20_000
 
 const BUS_NAME = 'org.fedoraproject.FirewallD1'
 const OBJECT = '/org/fedoraproject/FirewallD1'
@@ -22,7 +22,7 @@ const POLICIES = { forward: 'shoal', input: 'shoal-host' } as const
 type Policy = keyof typeof POLICIES
 
 /** The traffic that firewalld must accept. */
-export interface Passes {
+export interface AllowedTraffic {
   readonly bridges: readonly BridgeState[]
   readonly relayed: readonly RelayedPort[]
   /** The addresses of the nodes that send VXLAN packets. `dataPathPorts` has the UDP ports that they send to. */
@@ -34,7 +34,7 @@ export interface Passes {
  * The rules of each policy in firewalld's own language. Published ports and replies need none, as firewalld accepts
  * them. Pure.
  */
-export function policyRules(p: Passes): Readonly<Record<Policy, readonly string[]>> {
+export function policyRules(p: AllowedTraffic): Readonly<Record<Policy, readonly string[]>> {
   const family = (address: string): string => `rule family="${isV6(address) ? 'ipv6' : 'ipv4'}"`
   const subnets = p.bridges.filter((b) => !b.internal).flatMap((b) => [b.subnet, b.subnet6].filter((s) => s !== ''))
   return {
@@ -45,7 +45,7 @@ export function policyRules(p: Passes): Readonly<Record<Policy, readonly string[
       ),
       ...p.relayed.map((r) => {
         const to = r.hostIp === '' ? '' : ` destination address="${r.hostIp}"`
-        return `rule family="ipv6"${to} port port="${runText(r)}" protocol="${r.protocol}" accept`
+        return `rule family="ipv6"${to} port port="${formatPortRange(r)}" protocol="${r.protocol}" accept`
       }),
     ],
   }
@@ -63,46 +63,46 @@ export function policyRules(p: Passes): Readonly<Record<Policy, readonly string[
  */
 export class Firewalld {
   /** The bridges that we added to a zone. */
-  #named = new Set<string>()
+  #zonedBridges = new Set<string>()
   /** The rules that firewalld got last. They are kept since it may list them in other words than ours. */
-  readonly #told = new Map<string, string>()
+  readonly #sentRules = new Map<string, string>()
 
   constructor(private readonly log: Logger) {}
 
-  async settle(passes: Passes): Promise<void> {
+  async reconcile(passes: AllowedTraffic): Promise<void> {
     const wanted = policyRules(passes)
     await this.#ensurePolicies()
     for (const policy of ['forward', 'input'] as const) {
       const rules = wanted[policy]
       const text = rules.join('\n')
       const there = await this.#rulesOf(POLICIES[policy])
-      if (there.length === rules.length && (text === '' || this.#told.get(policy) === text)) continue
+      if (there.length === rules.length && (text === '' || this.#sentRules.get(policy) === text)) continue
       const values = ['sa{sv}', POLICIES[policy], '1', 'rich_rules', 'as', String(rules.length), ...rules]
       await this.#call('policy', 'setPolicySettings', values)
-      this.#told.set(policy, text)
+      this.#sentRules.set(policy, text)
     }
     const bridges = new Set(passes.bridges.map((b) => b.bridge))
     const zones = await this.#zones()
-    for (const b of this.#named) if (!bridges.has(b)) await this.#unname(b, zones)
+    for (const b of this.#zonedBridges) if (!bridges.has(b)) await this.#removeFromZone(b, zones)
     for (const b of bridges) {
       if (zones.has(b)) continue
       await this.#call('zone', 'addInterface', ['ss', '', b])
-      this.#named.add(b)
+      this.#zonedBridges.add(b)
     }
   }
 
   /** Removes everything that would last until the next reload. The policies stay, without rules. */
-  async leave(): Promise<void> {
+  async removeRules(): Promise<void> {
     const zones = await this.#zones()
-    for (const b of this.#named) await this.#unname(b, zones)
+    for (const b of this.#zonedBridges) await this.#removeFromZone(b, zones)
     const known = await this.#policies()
     for (const name of Object.values(POLICIES))
       if (known.includes(name))
         await this.#call('policy', 'setPolicySettings', ['sa{sv}', name, '1', 'rich_rules', 'as', '0'])
   }
 
-  async #unname(bridge: string, zones: ReadonlyMap<string, string>): Promise<void> {
-    this.#named.delete(bridge)
+  async #removeFromZone(bridge: string, zones: ReadonlyMap<string, string>): Promise<void> {
+    this.#zonedBridges.delete(bridge)
     const zone = zones.get(bridge)
     if (zone !== undefined) await this.#call('zone', 'removeInterface', ['ss', zone, bridge])
   }
@@ -128,7 +128,7 @@ export class Firewalld {
     }
     this.log.info('added firewalld policies for containers, reloading firewalld', { policies: missing })
     await this.#call(null, 'reload', [])
-    this.#named.clear()
+    this.#zonedBridges.clear()
   }
 
   async #policies(): Promise<string[]> {
@@ -142,17 +142,17 @@ export class Firewalld {
     return settings.rich_rules?.data ?? []
   }
 
-  async #call(part: 'policy' | 'zone' | 'config' | null, method: string, args: readonly string[]): Promise<Answer> {
+  async #call(part: 'policy' | 'zone' | 'config' | null, method: string, args: readonly string[]): Promise<DbusReply> {
     const program = await programPath('busctl')
     if (program === null) throw new Error('failed to configure firewalld: busctl is not installed')
     const path = part === 'config' ? `${OBJECT}/config` : OBJECT
     const to = [BUS_NAME, path, part === null ? BUS_NAME : `${BUS_NAME}.${part}`, method]
     const options = ['--auto-start=no', '--json=short', '--', 'call']
-    const { stdout } = await run(program, [...options, ...to, ...args], { timeout: ANSWER_MS })
-    return stdout.trim() === '' ? { data: [] } : (JSON.parse(stdout) as Answer)
+    const { stdout } = await run(program, [...options, ...to, ...args], { timeout: DBUS_TIMEOUT_MS })
+    return stdout.trim() === '' ? { data: [] } : (JSON.parse(stdout) as DbusReply)
   }
 }
 
-interface Answer {
+interface DbusReply {
   readonly data: readonly unknown[]
 }

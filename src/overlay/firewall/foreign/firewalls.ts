@@ -1,7 +1,7 @@
 import type { OverlayContext } from '../../context.js'
 import { hasErrno } from '../../native.js'
-import { FIREWALLD_TABLE, Firewalld, type Passes } from './firewalld.js'
-import { hasLegacyTable, settleLegacy } from './legacy.js'
+import { FIREWALLD_TABLE, Firewalld, type AllowedTraffic } from './firewalld.js'
+import { hasLegacyTable, reconcileLegacy } from './legacy.js'
 import { ForeignTables, type Hook } from './tables.js'
 
 /**
@@ -13,9 +13,9 @@ export class ForeignFirewalls {
   readonly #tables: ForeignTables
   readonly #firewalld: Firewalld
   /** Whether firewalld owns its table, and must be asked for each network. */
-  #asksFirewalld = false
+  #usesFirewalldApi = false
   /** The warnings that were logged, so that each is logged once. */
-  readonly #told = new Set<string>()
+  readonly #loggedWarnings = new Set<string>()
 
   constructor(private readonly ctx: Pick<OverlayContext, 'options' | 'native' | 'log' | 'kernelIpv6'>) {
     this.#tables = new ForeignTables(ctx.native)
@@ -26,22 +26,22 @@ export class ForeignFirewalls {
   hasLegacy = false
 
   /** Whether a new network is blocked until `reconcile` has run again. */
-  get mustBeTold(): boolean {
-    return this.#asksFirewalld
+  get needsExplicitUpdate(): boolean {
+    return this.#usesFirewalldApi
   }
 
-  async settle(passes: Passes): Promise<void> {
+  async reconcile(passes: AllowedTraffic): Promise<void> {
     // Only two kinds of traffic go to this host itself: that of other nodes, and that to ports which the relay serves.
     const needsInput = passes.members.length > 0 || passes.relayed.length > 0
     await this.#change(['forward', ...(needsInput ? (['input'] as const) : [])], passes)
   }
 
   /** Removes our rules from all firewalls. */
-  async leave(): Promise<void> {
+  async removeRules(): Promise<void> {
     await this.#change([], null)
   }
 
-  async #change(hooks: readonly Hook[], passes: Passes | null): Promise<void> {
+  async #change(hooks: readonly Hook[], passes: AllowedTraffic | null): Promise<void> {
     const { instance, packetRules6 } = this.ctx.options
     const families = packetRules6 && this.ctx.kernelIpv6 ? (['ip', 'ip6'] as const) : (['ip'] as const)
     const isOurs = (table: string): boolean => table.startsWith(`inet ${instance}`)
@@ -52,17 +52,17 @@ export class ForeignFirewalls {
         if (table !== FIREWALLD_TABLE) await this.#attempt(table, () => this.#run(commands))
         else isOwned = !(await this.#mayWrite(commands))
       }
-      const didAsk = this.#asksFirewalld
-      this.#asksFirewalld = isOwned // set before the call, so that a network created meanwhile waits for it
-      if (isOwned && passes) await this.#attempt('firewalld', () => this.#firewalld.settle(passes))
-      if (didAsk && !passes) await this.#attempt('firewalld', () => this.#firewalld.leave())
+      const didAsk = this.#usesFirewalldApi
+      this.#usesFirewalldApi = isOwned // set before the call, so that a network created meanwhile waits for it
+      if (isOwned && passes) await this.#attempt('firewalld', () => this.#firewalld.reconcile(passes))
+      if (didAsk && !passes) await this.#attempt('firewalld', () => this.#firewalld.removeRules())
     })
     this.hasLegacy = await hasLegacyTable('ip')
     for (const family of families) {
       await this.#attempt(`${family} filter`, async () =>
         this.#run(await (passes ? this.#tables.userChain(family) : this.#tables.dropUserChain(family))),
       )
-      await this.#attempt(`iptables-legacy, ${family}`, () => settleLegacy(family, hooks, passes !== null))
+      await this.#attempt(`iptables-legacy, ${family}`, () => reconcileLegacy(family, hooks, passes !== null))
     }
   }
 
@@ -91,8 +91,8 @@ export class ForeignFirewalls {
     } catch (e) {
       const error = e instanceof Error ? e.message : String(e)
       // The firewall changed between reading and writing. The kernel reports that change too, which makes us try again.
-      if (hasErrno(e, 'ENOENT') || this.#told.has(firewall + error)) return
-      this.#told.add(firewall + error)
+      if (hasErrno(e, 'ENOENT') || this.#loggedWarnings.has(firewall + error)) return
+      this.#loggedWarnings.add(firewall + error)
       this.ctx.log.warn(
         'failed to add the accept rule to a host firewall: containers may be unreachable',
         {

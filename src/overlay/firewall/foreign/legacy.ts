@@ -26,7 +26,7 @@ export const hasLegacyTable = async (family: 'ip' | 'ip6'): Promise<boolean> =>
  * Puts our rules into the tables of iptables-legacy, or removes them. These tables are no part of nftables, so only
  * their own program can change them.
  */
-export async function settleLegacy(
+export async function reconcileLegacy(
   family: 'ip' | 'ip6',
   hooks: readonly Hook[],
   withUserChain: boolean,
@@ -62,14 +62,14 @@ export async function settleLegacy(
     await change('-X', USER_CHAIN)
     return
   }
-  if (!user && !(await isUsual(program))) return
+  if (!user && !(await isDefaultIptables(program))) return
   if (!user) await change('-N', USER_CHAIN)
   if (!jumps) await change('-I', 'FORWARD', '-j', USER_CHAIN)
   if (family === 'ip6' && !filtersRelay) await change('-I', 'INPUT', ...FILTER_RELAYED_XT.split(' '))
 }
 
 /** Whether `iptables` on this host is this program. */
-async function isUsual(program: string): Promise<boolean> {
+async function isDefaultIptables(program: string): Promise<boolean> {
   const path = await programPath('iptables')
   return path !== null && (await realpath(path)) === (await realpath(program))
 }

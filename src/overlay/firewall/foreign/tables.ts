@@ -4,7 +4,7 @@ import { programPath } from '../../programs.js'
 import { ACCEPT_PASSED, FILTER_RELAYED, PASS_PRIORITY, USER_CHAIN } from '../pass-mark.js'
 import type { TableFamily } from '../rule-expressions.js'
 import { type ChainHead, TableReader } from '../table-reader.js'
-import { followed, type ListedChain, type ListedRule, placeAccept } from './chains.js'
+import { unconditionalTargets, type ListedChain, type ListedRule, placeAccept } from './chains.js'
 
 /** The hooks of the kernel at which other firewalls may drop our traffic. */
 export type Hook = 'forward' | 'input'
@@ -112,13 +112,13 @@ export class ForeignTables {
   /** The chains of the same table that every packet goes to, whatever it is. */
   async #reached(chain: ListedChain): Promise<Map<string, ListedChain>> {
     const found = new Map<string, ListedChain>()
-    const names = followed(chain)
+    const names = unconditionalTargets(chain)
     for (let name = names.shift(); name !== undefined && found.size < MAX_CHAINS; name = names.shift()) {
       if (found.has(name)) continue
       const next = await this.#list(`${chain.family} ${chain.table} ${name}`)
       if (!next) continue
       found.set(name, next)
-      names.push(...followed(next))
+      names.push(...unconditionalTargets(next))
     }
     return found
   }

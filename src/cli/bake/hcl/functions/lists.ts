@@ -9,14 +9,14 @@ import {
   toList,
   toMap,
   toText,
-  toTexts,
-  toWhole,
+  toStrings,
+  toInteger,
   ValueError,
 } from '../values.js'
 
 const has = (all: readonly Value[], v: Value): boolean => all.some((other) => isSame(v, other))
 
-function placeOf(all: Value, v: Value): number {
+function indexOfValue(all: Value, v: Value): number {
   const at = toList(all).findIndex((other) => isSame(v, other))
   if (at < 0) throw new ValueError('the list has no such element')
   return at
@@ -37,7 +37,7 @@ const first = (all: readonly Value[], fits: (v: Value) => boolean): Value => {
 /** Functions of HCL for lists and maps, by their names in bake files. */
 export const LISTS: Readonly<Record<string, HclFunction>> = {
   chunklist: (all = [], size = 1) => {
-    const n = toWhole(size)
+    const n = toInteger(size)
     if (n < 1) throw new ValueError('the chunk size must be at least 1')
     const list = toList(all)
     return Array.from({ length: Math.ceil(list.length / n) }, (_, i) => list.slice(i * n, (i + 1) * n))
@@ -49,13 +49,13 @@ export const LISTS: Readonly<Record<string, HclFunction>> = {
   element: (all = [], at = 0) => {
     const list = toList(all)
     if (list.length === 0) throw new ValueError('the list is empty')
-    return list[((toWhole(at) % list.length) + list.length) % list.length]!
+    return list[((toInteger(at) % list.length) + list.length) % list.length]!
   },
   flatten: (all = []) => flat(toList(all)),
   hasindex: (of = [], key = 0) =>
     isList(of) ? Number.isInteger(key) && Number(key) in of : isMap(of) && Object.hasOwn(of, String(key)),
   index: (of = [], key = 0) => element(of, key),
-  indexof: (all = [], v = null) => placeOf(all, v),
+  indexof: (all = [], v = null) => indexOfValue(all, v),
   keys: (of = {}) => entriesOf(toMap(of)).map(([name]) => name),
   length: (of = []) => (typeof of === 'string' ? [...of].length : entriesOf(of).length),
   lookup: (of = {}, name = '', otherwise) => {
@@ -76,16 +76,16 @@ export const LISTS: Readonly<Record<string, HclFunction>> = {
   setunion: (...all) => distinct(all.flatMap(toList)),
   slice: (all = [], from = 0, to = 0) => {
     const list = toList(all)
-    const [start, end] = [toWhole(from), toWhole(to)]
+    const [start, end] = [toInteger(from), toInteger(to)]
     if (start < 0 || end < start || end > list.length)
       throw new ValueError(`slice ${start} to ${end} is out of range for a list of ${list.length}`)
     return list.slice(start, end)
   },
-  sort: (all = []) => toTexts(all).sort(),
+  sort: (all = []) => toStrings(all).sort(),
   values: (of = {}) => entriesOf(toMap(of)).map(([, v]) => v),
   zipmap: (names = [], values = []) => {
     const all = toList(values)
     if (toList(names).length !== all.length) throw new ValueError('the numbers of keys and values differ')
-    return Object.fromEntries(toTexts(names).map((name, i) => [name, all[i]!]))
+    return Object.fromEntries(toStrings(names).map((name, i) => [name, all[i]!]))
   },
 }

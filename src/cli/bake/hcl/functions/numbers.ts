@@ -1,6 +1,6 @@
 import type { HclFunction } from '../evaluate.js'
 import type { Value } from '../syntax.js'
-import { isSame, toFlag, toNumber, toText, toWhole, ValueError } from '../values.js'
+import { isSame, toBool, toNumber, toText, toInteger, ValueError } from '../values.js'
 
 const one =
   (fn: (n: number) => Value): HclFunction =>
@@ -18,7 +18,7 @@ const RANGE_MAX = 1024
 export const NUMBERS: Readonly<Record<string, HclFunction>> = {
   absolute: one(Math.abs),
   add: two((a, b) => a + b),
-  and: (a = null, b = null) => toFlag(a) && toFlag(b),
+  and: (a = null, b = null) => toBool(a) && toBool(b),
   ceil: one(Math.ceil),
   divide: two((a, b) => {
     if (b === 0) throw new ValueError('division by zero')
@@ -37,11 +37,11 @@ export const NUMBERS: Readonly<Record<string, HclFunction>> = {
   modulo: two((a, b) => a % b),
   multiply: two((a, b) => a * b),
   negate: one((n) => -n),
-  not: (v = null) => !toFlag(v),
+  not: (v = null) => !toBool(v),
   notequal: (a = null, b = null) => !isSame(a, b),
-  or: (a = null, b = null) => toFlag(a) || toFlag(b),
+  or: (a = null, b = null) => toBool(a) || toBool(b),
   parseint: (text = '', base = 10) => {
-    const radix = toWhole(base)
+    const radix = toInteger(base)
     const digits = toText(text).toLowerCase()
     const value = radix >= 2 && radix <= 36 ? Number.parseInt(digits, radix) : Number.NaN
     if (value.toString(radix) !== digits.replace(/^(-?)0+(?=.)/, '$1'))

@@ -4,7 +4,7 @@ import { posix } from 'node:path'
 import type { HclFunction } from '../evaluate.js'
 import type { Value } from '../syntax.js'
 import { csvFields } from '../types.js'
-import { distinct, toFlag, toList, toNumber, toText, toTexts, toWhole, ValueError } from '../values.js'
+import { distinct, toBool, toList, toNumber, toText, toStrings, toInteger, ValueError } from '../values.js'
 
 /** Wraps a function whose first argument is a string. */
 const ofText =
@@ -53,7 +53,7 @@ export function format(text: string, args: readonly Value[]): string {
 function formatted(verb: string, v: Value, o: { flags: string; precision: string | undefined; all: string }): string {
   const signed = (text: string): string => (o.flags.includes('+') && !text.startsWith('-') ? `+${text}` : text)
   const radix = { b: 2, o: 8, x: 16, X: 16 }[verb]
-  if (radix) return verb === 'X' ? toWhole(v).toString(radix).toUpperCase() : toWhole(v).toString(radix)
+  if (radix) return verb === 'X' ? toInteger(v).toString(radix).toUpperCase() : toInteger(v).toString(radix)
   const digits = o.precision === undefined ? 6 : Number(o.precision)
   switch (verb) {
     case 's':
@@ -69,7 +69,7 @@ function formatted(verb: string, v: Value, o: { flags: string; precision: string
     case 'g':
       return signed(String(toNumber(v)))
     case 't':
-      return String(toFlag(v))
+      return String(toBool(v))
     case 'v':
       return v === null || typeof v === 'object' || o.flags.includes('#') ? JSON.stringify(v) : String(v)
     default:
@@ -93,8 +93,8 @@ export const TEXT: Readonly<Record<string, HclFunction>> = {
     )
   }),
   homedir: () => homedir(),
-  indent: (spaces = 0, text = '') => toText(text).replaceAll('\n', `\n${' '.repeat(toWhole(spaces))}`),
-  join: (separator = '', ...lists) => lists.flatMap(toTexts).join(toText(separator)),
+  indent: (spaces = 0, text = '') => toText(text).replaceAll('\n', `\n${' '.repeat(toInteger(spaces))}`),
+  join: (separator = '', ...lists) => lists.flatMap(toStrings).join(toText(separator)),
   jsondecode: ofText((text) => {
     try {
       return JSON.parse(text) as Value
@@ -127,8 +127,8 @@ export const TEXT: Readonly<Record<string, HclFunction>> = {
   strlen: ofText((text) => characters(text).length),
   substr: ofText((text, from = 0, length = -1) => {
     const all = characters(text)
-    const start = toWhole(from) < 0 ? Math.max(0, all.length + toWhole(from)) : toWhole(from)
-    return all.slice(start, toWhole(length) < 0 ? undefined : start + toWhole(length)).join('')
+    const start = toInteger(from) < 0 ? Math.max(0, all.length + toInteger(from)) : toInteger(from)
+    return all.slice(start, toInteger(length) < 0 ? undefined : start + toInteger(length)).join('')
   }),
   title: ofText((text) => text.replace(/(?<![\p{L}\p{N}])\p{L}/gu, (c) => c.toUpperCase())),
   trim: ofText((text, set = '') => {

@@ -10,13 +10,13 @@ const MONTHS = [
 ]
 
 /** A time together with the zone in which it was written. */
-interface Moment {
+interface ZonedTime {
   readonly ms: number
   /** "Z" or an offset such as "+02:00". */
   readonly zone: string
 }
 
-function momentOf(v: Value): Moment {
+function parseZonedTime(v: Value): ZonedTime {
   const text = toText(v)
   const zone = /^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(?:\.\d+)?([Zz]|[+-]\d\d:\d\d)$/.exec(text)?.[1]
   const ms = Date.parse(text)
@@ -30,10 +30,10 @@ const offsetMs = (zone: string): number => {
   return sign ? (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000 : 0
 }
 
-const shown = ({ ms, zone }: Moment): string =>
+const shown = ({ ms, zone }: ZonedTime): string =>
   new Date(ms + offsetMs(zone)).toISOString().replace(/(?:\.000)?Z$/, zone)
 
-function formatTime(pattern: string, m: Moment): string {
+function formatTime(pattern: string, m: ZonedTime): string {
   const d = new Date(m.ms + offsetMs(m.zone))
   const pad = (n: number): string => String(n).padStart(2, '0')
   const hour = d.getUTCHours() % 12 || 12
@@ -64,7 +64,7 @@ function formatTime(pattern: string, m: Moment): string {
   })
 }
 
-const format: HclFunction = (pattern = '', time = '') => formatTime(toText(pattern), momentOf(time))
+const format: HclFunction = (pattern = '', time = '') => formatTime(toText(pattern), parseZonedTime(time))
 
 /** Functions of HCL for times, by their names in bake files. */
 export const TIMES: Readonly<Record<string, HclFunction>> = {
@@ -74,7 +74,7 @@ export const TIMES: Readonly<Record<string, HclFunction>> = {
     const text = toText(duration)
     const ns = parseNonNegativeDuration(text.replace(/^-/, ''))
     if (ns === null) throw new ValueError(`invalid duration "${text}": expected a value such as 1h30m`)
-    const m = momentOf(time)
+    const m = parseZonedTime(time)
     return shown({ ...m, ms: m.ms + ((text.startsWith('-') ? -1 : 1) * ns) / 1e6 })
   },
   timestamp: () => shown({ ms: Math.floor(Date.now() / 1000) * 1000, zone: 'Z' }),
