@@ -1,4 +1,4 @@
-// npm test: every test file, the native tests again under sanitizers, and the demonstration (docs/contributing.md, "Tests").
+// npm test: every test file, the native tests again under sanitizers, and the demonstration (docs/internals/contributing.md, "Tests").
 //
 //   npm test                 everything
 //   npm test -- raft engine  only files whose path contains one of the words
