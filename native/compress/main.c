@@ -3,7 +3,7 @@
 // The writer (shim/log.c) starts it and goes on writing and rotating meanwhile; it may also have ended. What gives or takes
 // names of rotated files holds a lock on the directory for these few calls. A copy is made without a name, so that nothing has to
 // be cleaned up after a kill, and is on disk before it gets its name and the file loses its own. Its header tells which
-// file it is made of (docs/logs.md, "Rotation"): readers that hold that one do not read it twice.
+// file it is made of (docs/internals/logs.md, "Rotation"): readers that hold that one do not read it twice.
 #include <libgen.h>
 #include <stdio.h>
 #include <sys/file.h>

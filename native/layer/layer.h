@@ -1,4 +1,4 @@
-/* shoal-layer: image layers and file trees as tar streams, and looks into overlay trees. docs/shoal-layer.md has the commands. */
+/* shoal-layer: image layers and file trees as tar streams, and looks into overlay trees. docs/internals/shoal-layer.md has the commands. */
 #ifndef SHOAL_LAYER_H
 #define SHOAL_LAYER_H
 #include <archive.h>

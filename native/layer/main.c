@@ -1,4 +1,4 @@
-/* shoal-layer COMMAND --option value ...: the commands are in docs/shoal-layer.md. Result or error: the last line on stderr. */
+/* shoal-layer COMMAND --option value ...: the commands are in docs/internals/shoal-layer.md. Result or error: the last line on stderr. */
 #include "layer.h"
 
 #include <errno.h>

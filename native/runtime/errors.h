@@ -7,7 +7,7 @@ extern "C" {
 // As it travels from the child to the parent and on to the caller: plain bytes, no pointers.
 struct err {
   int code;        // errno
-  char stage[16];  // one of the stages listed in docs/shim-protocol.md
+  char stage[16];  // one of the stages listed in docs/internals/shim-protocol.md
   char call[24];   // system call or library operation
   char path[256];  // what it was tried on
   char msg[400];   // one sentence

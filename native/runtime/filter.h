@@ -46,7 +46,7 @@ int filter_read(struct arena *a, const struct json *profile, const char *const *
                 struct filter_plan *plan, struct err *e);
 // The profile in the plain form of the OCI specification: Docker's conditions answered, rules that do not apply left out.
 int filter_resolve(struct buf *out, const struct json *profile, const char *const *caps, size_t n_caps, struct err *e);
-// 0: *out is a malloc'ed program of *len bytes. 1: this profile needs libseccomp (docs/oci-runtime.md says which do).
+// 0: *out is a malloc'ed program of *len bytes. 1: this profile needs libseccomp (docs/internals/oci-runtime.md says which do).
 int filter_compile(const struct filter_plan *plan, void **out, size_t *len);
 // What runc puts before a program: calls with a number above all those that the profile names fail with ENOSYS, so that a C library that is
 // younger than the profile falls back to what the profile knows. Nothing where the fallback lets calls through, or is ENOSYS itself.

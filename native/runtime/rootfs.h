@@ -1,7 +1,7 @@
 #pragma once
 #include "mount.h"
 
-// The steps from "a new mount namespace" to "inside the container's root", in the order of docs/native.md.
+// The steps from "a new mount namespace" to "inside the container's root", in the order of docs/internals/native.md.
 int rootfs_attach(struct mount_plan *m, int tree, const char *path, struct err *e);
 int rootfs_pivot(const struct mount_plan *m, bool no_pivot, struct err *e);
 int rootfs_seal(struct mount_plan *m, struct err *e);  // sysctl, masked and read-only paths, read-only root

@@ -1,4 +1,4 @@
-// The control socket: frames in, answers, events and output back. Protocol version 1 of docs/shim-protocol.md.
+// The control socket: frames in, answers, events and output back. Protocol version 1 of docs/internals/shim-protocol.md.
 #include <arpa/inet.h>
 #include <signal.h>
 #include <stdio.h>

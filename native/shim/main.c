@@ -1,4 +1,4 @@
-// shoal-shim [--wait-start] RUN-DIRECTORY: makes the container, stands by it, records its end. See docs/native.md.
+// shoal-shim [--wait-start] RUN-DIRECTORY: makes the container, stands by it, records its end. See docs/internals/native.md.
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>

@@ -57,7 +57,7 @@ export interface ManagerSeatModules {
  *       ^                 │  ^                      │ no space
  *       └──stop, remove───┘  └── space again ── waiting
  *
- * A failed write is final for a Raft member (docs/raft.md, "Guarantees"): only reading the disk again tells what it
+ * A failed write is final for a Raft member (docs/internals/raft.md, "Guarantees"): only reading the disk again tells what it
  * holds. So if the disk was full, the manager is stopped, and made anew from its disk once there is room. The agent and
  * its containers keep running.
  */

@@ -58,7 +58,7 @@ export interface RaftNodeStatus {
   readonly members: readonly (RaftMember & { readonly reachable: boolean; readonly learner: boolean })[]
 }
 
-/** The member of the cluster that this process is (docs/raft.md). */
+/** The member of the cluster that this process is (docs/internals/raft.md). */
 export interface RaftNode {
   readonly raftId: RaftId
   /**
@@ -108,7 +108,7 @@ export interface RaftNode {
   transferLeadership(to?: RaftId): Promise<void>
   /** Tells the cluster that this node's own address has changed. */
   updateAddress(address: string): Promise<void>
-  /** Encrypts the data key with another key (docs/raft.md, "Data key"). `kek`: null turns autolock off. */
+  /** Encrypts the data key with another key (docs/internals/raft.md, "Data key"). `kek`: null turns autolock off. */
   rotateKek(kek: Uint8Array | null): Promise<void>
   /**
    * A key for a file beside this member's, which is then as safe as they are. It is derived from the data key, and

@@ -42,7 +42,7 @@ export function initialLog(options: RaftNodeOptions, rng: Rng): LogInit | null {
 }
 
 /**
- * Makes this member a cluster of one (docs/raft.md, "Membership"). Entries that were not committed are dropped, and all
+ * Makes this member a cluster of one (docs/internals/raft.md, "Membership"). Entries that were not committed are dropped, and all
  * other members are removed, in one batch that counts as committed. Doing it again finds nobody to remove, and changes
  * nothing.
  */

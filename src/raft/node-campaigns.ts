@@ -23,7 +23,7 @@ export interface Standing {
 }
 
 /**
- * Soon repeats campaigns without a result (docs/raft.md, "Split votes"). The core would wait for another whole election
+ * Soon repeats campaigns without a result (docs/internals/raft.md, "Split votes"). The core would wait for another whole election
  * timeout. Here the wait is random, short at first, and doubles with each attempt:
  *
  *     pre-candidate, no majority yet ──────────────────┐

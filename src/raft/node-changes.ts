@@ -34,7 +34,7 @@ interface Waiter {
 
 /**
  * Makes the changes of the cluster's members while this member leads. They are made one after another, since Raft
- * permits one unapplied change (docs/raft.md, "Membership"). Each resolves when it is applied here.
+ * permits one unapplied change (docs/internals/raft.md, "Membership"). Each resolves when it is applied here.
  */
 export class Changes {
   #waiter: Waiter | null = null

@@ -43,7 +43,7 @@ interface Received {
 
 const nameOf = (s: { readonly term: number; readonly index: number }): string => `${s.term}-${s.index}`
 
-/** Makes, sends, receives and installs snapshots (docs/raft.md, "Large states"). */
+/** Makes, sends, receives and installs snapshots (docs/internals/raft.md, "Large states"). */
 export class Snapshots {
   #taking: Promise<void> | null = null
   readonly #sending = new Map<RaftId, { readonly term: number; readonly abort: AbortController }>()

@@ -22,7 +22,7 @@ export const hardStateOf = (m: Message): HardState | null =>
 
 /**
  * Carries out the core's storage-append orders strictly in order, one write at a time. What arrives during a write
- * shares the next one and its fsync (docs/raft.md, "Guarantees").
+ * shares the next one and its fsync (docs/internals/raft.md, "Guarantees").
  */
 export class AppendWorker {
   #queue: Message[] = []

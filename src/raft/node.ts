@@ -68,7 +68,7 @@ export interface RaftPlatform {
 }
 
 /**
- * One member of the cluster: the loop that connects core, log and transport (docs/raft.md). Everything that happens is
+ * One member of the cluster: the loop that connects core, log and transport (docs/internals/raft.md). Everything that happens is
  * put into a queue, and wakes the loop. One turn handles the received messages, then ticks, proposes, asks for reads,
  * and carries out what the core's Readies want. It never awaits: disk and network work beside it, and wake it again.
  */
@@ -308,7 +308,7 @@ export class Member implements RaftNode {
   }
 
   /**
-   * A failed write or fsync is final (docs/raft.md, "Guarantees"): nobody knows what is on disk until it is read again.
+   * A failed write or fsync is final (docs/internals/raft.md, "Guarantees"): nobody knows what is on disk until it is read again.
    */
   #fail(caught: unknown): void {
     if (caught instanceof Error && caught.name === 'InvariantError') throw caught

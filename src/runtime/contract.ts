@@ -278,7 +278,7 @@ export interface ImageService {
   usage(): Promise<{ readonly layersBytes: number; readonly sharedBytes: ReadonlyMap<Digest, number> }>
 }
 
-/** The directories that the shim mounts (docs/shim-protocol.md, "shim.json"). They are absolute. */
+/** The directories that the shim mounts (docs/internals/shim-protocol.md, "shim.json"). They are absolute. */
 export interface RootfsPlan {
   readonly lower: readonly string[]
   readonly upper: string
@@ -420,7 +420,7 @@ export interface VolumeService {
 /** OCI runtime-spec config.json; typed loosely, since the native side validates it. */
 export type OciSpec = Record<string, unknown>
 
-/** Where the shim sends lines, in addition to the file (docs/shim-protocol.md, "Logs"). */
+/** Where the shim sends lines, in addition to the file (docs/internals/shim-protocol.md, "Logs"). */
 export interface ShimForward {
   readonly driver: 'syslog' | 'journald' | 'gelf' | 'fluentd'
   readonly network: 'udp' | 'tcp' | 'unix' | 'unixgram'

@@ -8,7 +8,7 @@ export interface NativeError extends Error {
   errno: number
   syscall: string
   path: string
-  /** One of the stages in docs/shim-protocol.md; "spawn" for the start of a shim; or empty. */
+  /** One of the stages in docs/internals/shim-protocol.md; "spawn" for the start of a shim; or empty. */
   stage: string
 }
 

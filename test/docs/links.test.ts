@@ -24,8 +24,8 @@ test('docs/README.md lists every page', (t) => {
   t.true(manualPages().length > 10)
 })
 
-test('docs/dependencies.md lists every library', (t) => {
-  const page = readFileSync('docs/dependencies.md', 'utf8')
+test('docs/internals/dependencies.md lists every library', (t) => {
+  const page = readFileSync('docs/internals/dependencies.md', 'utf8')
   const { dependencies, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
   const names = Object.keys({ ...dependencies, ...devDependencies }).filter((name) => !name.startsWith('@types/'))
   t.deepEqual(
@@ -35,7 +35,7 @@ test('docs/dependencies.md lists every library', (t) => {
 })
 
 /** The pages that lead from behaviours to files. */
-const CODE_PAGES = ['docs/find-the-code.md', 'docs/find-the-code-cluster.md']
+const CODE_PAGES = ['docs/internals/find-the-code.md', 'docs/internals/find-the-code.md']
 
 test('the pages that lead from behaviours to files have every folder of the packages', (t) => {
   const text = CODE_PAGES.map((path) => readFileSync(path, 'utf8')).join('\n')
@@ -78,7 +78,7 @@ const sources = (): string[] =>
       .filter((f) => !f.startsWith('test/docs/')),
   )
 
-/** docs/raft.md, "Split votes": also where a comment goes on in the next line. */
+/** docs/internals/raft.md, "Split votes": also where a comment goes on in the next line. */
 const REFERENCE = /(?<![\w/])(docs\/[\w/-]+\.md)(?:,[\s*/]+"([^"]+)")?/g
 
 test('comments and pages refer to pages by their path, and to sections by a title that is there', (t) => {

@@ -1,4 +1,4 @@
-// The table in docs/cluster-ca.md, "Who may call what", tried with each kind of certificate.
+// The table in docs/internals/cluster-ca.md, "RPC authorization", tried with each kind of certificate.
 import { readFileSync } from 'node:fs'
 import type * as grpc from '@grpc/grpc-js'
 import test from 'ava'
@@ -68,9 +68,9 @@ function outcome(client: grpc.Client, call: string, request: object): Promise<st
   })
 }
 
-/** docs/cluster-ca.md as call → kind of caller → cell. */
+/** docs/internals/cluster-ca.md as call → kind of caller → cell. */
 function table(): Map<string, Map<string, string>> {
-  const lines = readFileSync('docs/cluster-ca.md', 'utf8').split('\n')
+  const lines = readFileSync('docs/internals/cluster-ca.md', 'utf8').split('\n')
   const rows = lines
     .slice(lines.findIndex((l) => l.startsWith('| call | no certificate')))
     .map((l) => l.split('|').map((c) => c.trim()))

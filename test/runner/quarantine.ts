@@ -7,7 +7,7 @@ export interface QuarantineEntry {
 
 const ENTRIES_MAX = 5
 
-/** Parses test/quarantine.json. Throws when the list breaks a rule of docs/contributing.md, "Flaky tests". */
+/** Parses test/quarantine.json. Throws when the list breaks a rule of docs/internals/contributing.md, "Flaky tests". */
 export function parseQuarantine(text: string, exists: (file: string) => boolean): QuarantineEntry[] {
   const entries = JSON.parse(text) as QuarantineEntry[]
   const invalid = (problem: string): Error => new Error(`test/quarantine.json: ${problem}`)

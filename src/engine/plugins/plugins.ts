@@ -71,7 +71,7 @@ interface Entry {
 
 /**
  * Managed plugins. They are installed from a registry or a directory, and the engine runs them while they are enabled
- * (docs/plugins.md).
+ * (docs/internals/plugins.md).
  */
 export class PluginService {
   readonly #entries = new Map<string, Entry>()

@@ -3,7 +3,7 @@ import type { RaftMember } from '#proto'
 import { invalid, type ShoalError, unauthorized } from '../../common/index.js'
 
 /**
- * The file of `shoal swarm backup` (docs/backup-file.md):
+ * The file of `shoal swarm backup` (docs/internals/backup-file.md):
  *
  *     shoal swarm backup 1\n
  *     <SHA-256 of the JSON, hex> <JSON header>\n

@@ -3,7 +3,7 @@ import { TaskState } from '#proto'
 import { stateOf } from '../objects/index.js'
 import type { ServiceDraft } from './draft.js'
 
-/** Separates an update's message from the reason why it cannot proceed. Clients look for it (docs/orchestration.md). */
+/** Separates an update's message from the reason why it cannot proceed. Clients look for it (docs/internals/orchestration.md). */
 const BLOCKED = '; blocked: '
 
 /** Why a new task ended. */

@@ -79,7 +79,7 @@ interface Epoch {
 }
 
 /**
- * The member's durable log (docs/raft.md, "On disk"): entries and hard state in LevelDB, snapshots as files, all
+ * The member's durable log (docs/internals/raft.md, "On disk"): entries and hard state in LevelDB, snapshots as files, all
  * encrypted. Writes run one after another, and after a failed one all others are refused. Reads for the core come from
  * memory.
  *

@@ -1,5 +1,5 @@
 /**
- * Frames of the shim's control protocol (docs/shim-protocol.md): 4 bytes big-endian payload length, 1 byte type, payload.
+ * Frames of the shim's control protocol (docs/internals/shim-protocol.md): 4 bytes big-endian payload length, 1 byte type, payload.
  */
 export type FrameType = 'J' | 'i' | 'o' | 'e'
 

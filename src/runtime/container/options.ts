@@ -3,7 +3,7 @@ import type { Logger } from '../../common/log.js'
 
 /** Where containers run, and whose they are. */
 export interface ContainerRuntimeOptions {
-  /** Holds `containers/<id>/`, the run directories (docs/shim-protocol.md). */
+  /** Holds `containers/<id>/`, the run directories (docs/internals/shim-protocol.md). */
   readonly execRoot: string
   /** Absolute path of the shoal-shim program. */
   readonly shimPath: string
@@ -20,7 +20,7 @@ export interface DataRootName {
   readonly id: string
 }
 
-/** What this package needs of the addon (docs/shim-protocol.md, "The addon's process calls"). */
+/** What this package needs of the addon (docs/internals/shim-protocol.md, "The addon's process calls"). */
 export interface ProcessCalls {
   spawnShim(call: {
     readonly path: string
