@@ -1,4 +1,4 @@
-// Loaded into daemons by NODE_OPTIONS=--require: writes down how long the event loop was held, and CPU profiles.
+// Loaded into daemons by NODE_OPTIONS=--require: records event loop delays and CPU profiles.
 //   PROBE_DIR/<pid>.holds      lines of "<Unix ms at the end> <ms held> <of which ms on a CPU>", for holds above 10 ms
 //   PROBE_DIR/<pid>.cpuprofile with PROBE_PROFILE set: from the start, or from a SIGUSR2, to the next SIGUSR2
 const { openSync, readFileSync, writeFileSync, writeSync } = require('node:fs')

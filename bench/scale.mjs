@@ -11,7 +11,7 @@ const GOALS = {
   // What the specification has both engines wait for is in it: 5 times 1 s until a task is killed, and 5 s of monitoring.
   'the same with its waits': 0.25,
 }
-/** Ends when it is told to. */
+/** Exits on its stop signal. */
 const PROMPT = ['sh', '-c', 'trap "exit 0" TERM; while :; do sleep 1d & wait $!; done']
 header(`services on 3 managers and 2 workers, ${rounds} rounds in turn`)
 

@@ -1,6 +1,6 @@
 #!/bin/sh
-# /usr/lib/shoal/bin/end: before Shoal is removed. The daemon stops, containers end by their stop signals and in their own time, and
-# the kernel and /run keep nothing of them. Data stays in /var/lib/shoal.
+# /usr/lib/shoal/bin/end: runs before Shoal is removed. Stops the daemon, stops containers gracefully, and removes their
+# state from the kernel and /run. Data stays in /var/lib/shoal.
 set -eu
 daemon=$(dirname "$(readlink -f "$0")")/shoald
 [ ! -d /run/shoal ] || echo end >/run/shoal/when-stopped

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs Shoal on a Linux that has no package of it, or another version in its place. Containers run on meanwhile.
+# Installs or upgrades Shoal on a distribution without a package. Containers keep running.
 #   sudo ./install.sh [--prefix /usr/local]
 set -eu
 cd "$(dirname "$(readlink -f "$0")")"
@@ -28,7 +28,7 @@ getent group docker >/dev/null || {
   touch /var/lib/shoal/.made-group
 }
 
-# The old version goes in one step, and whatever it had that this one has not.
+# Replace the old version as a whole, so that no obsolete file remains.
 mkdir -p "$prefix/lib" "$prefix/bin" /etc/shoal
 rm -rf "$lib.new" "$lib.old"
 cp -R usr/lib/shoal "$lib.new"
@@ -50,7 +50,7 @@ if [ -d /run/systemd/system ]; then
   done
   systemctl daemon-reload
   systemctl enable --quiet shoald.socket shoald.service
-  # The new daemon finds containers as the old one leaves them, whatever live-restore says.
+  # Keep containers running across this restart, regardless of live-restore.
   [ ! -d /run/shoal ] || echo keep >/run/shoal/when-stopped
   # The socket unit is never restarted: containers that mount its file would keep the old one.
   systemctl start shoald.socket

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What is left of Shoal once its programs are gone: data, configuration, and the group if it was made for Shoal and nobody is in it.
+# Removes Shoal's data and configuration, and the group if the installation created it and it has no members.
 set -eu
 data=/var/lib/shoal
 made_group=$([ -e $data/.made-group ] && echo yes || echo no)

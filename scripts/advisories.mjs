@@ -1,5 +1,5 @@
-// npm run advisories: the libraries that are shipped against the advisories that the npm registry publishes. Apart from `npm run check`, which
-// needs no network and says the same tomorrow. A registry that does not answer this is no fault of the code: a line tells it.
+// npm run advisories: checks the shipped libraries against the npm registry's advisories. It is separate from `npm run
+// check`, which is offline and deterministic. An unreachable registry is reported, but is not a failure.
 import { spawnSync } from 'node:child_process'
 
 const r = spawnSync('npm', ['audit', '--omit=dev', '--json', '--fetch-retries=0', '--fetch-timeout=30000'], {
@@ -11,7 +11,7 @@ let report = null
 try {
   report = JSON.parse(r.stdout)
 } catch {
-  // Told below.
+  // Reported below.
 }
 if (!report?.vulnerabilities) {
   const why = report?.message ?? r.error?.message ?? r.stderr.trim().split('\n')[0]
@@ -20,12 +20,12 @@ if (!report?.vulnerabilities) {
 }
 const found = Object.values(report.vulnerabilities)
 for (const v of found) {
-  // What is only named is a package with its own entry.
+  // A string refers to another package, which has its own entry.
   for (const a of v.via.filter((x) => typeof x === 'object'))
     console.log(`${v.name} ${a.range}: ${a.severity}: ${a.title} (${a.url})`)
   const { fixAvailable: fix } = v
   if (fix)
-    console.log(`  ${v.name}: ${typeof fix === 'object' ? `${fix.name} ${fix.version}` : 'npm audit fix'} mends it`)
+    console.log(`  ${v.name}: ${typeof fix === 'object' ? `${fix.name} ${fix.version}` : 'npm audit fix'} fixes it`)
 }
 console.log(
   found.length === 0 ? 'ok: no advisory for what is shipped' : `FAILED: ${found.length} packages with advisories`,

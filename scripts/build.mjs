@@ -29,7 +29,7 @@ try {
   ])
   if (only === 'cli') await run(process.execPath, ['node_modules/typescript/bin/tsc', '-b', 'src/cli'])
   if (!only || only === 'ts' || only === 'cli') await bundleCli()
-  // The addon has the version too: the daemon looks whether its parts are of one.
+  // The addon embeds the version, so that the daemon can detect a mixed installation.
   if (!only || only === 'ts') writeFileSync('build/src/version.json', JSON.stringify({ version }))
   writeFileSync('build/.built', new Date().toISOString())
 } catch (e) {

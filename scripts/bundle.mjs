@@ -1,10 +1,10 @@
-// The shoal command as one file, and the code that V8 makes of it (build/cli).
+// Bundles the shoal command into one file and writes its V8 code cache (build/cli).
 import { spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { stillEngine } from './still-engine.mjs'
+import { mockEngine } from './mock-engine.mjs'
 
 const BUNDLE = 'build/cli/shoal.cjs'
 
@@ -29,7 +29,7 @@ const LEAN = [
   { module: /^node:child_process$/, of: /commander/, contents: 'module.exports = {}' },
 ]
 
-/** Parts of Node that take milliseconds to load: each is loaded when something of it is first used. */
+/** Node modules that take milliseconds to load, and are therefore loaded lazily. */
 const LATE = /^(?:node:)?(child_process|crypto|dgram|fs\/promises|http|net|os|readline|tls|zlib)$/
 
 async function lateContents(part) {
@@ -65,7 +65,7 @@ export async function bundleCli() {
   const entry = 'build/src/cli/main.js'
   if (!existsSync(entry)) return []
   const esbuild = await import('esbuild')
-  // First of all the old code: it must never stand beside a bundle that it was not made of.
+  // Remove the old code cache first: it must never be used with a different bundle.
   rmSync('build/cli', { recursive: true, force: true })
   const { metafile } = await esbuild.build({
     entryPoints: [entry],
@@ -76,7 +76,7 @@ export async function bundleCli() {
     platform: 'node',
     target: 'node20',
     external: ['*.node'],
-    // What stays outside is required: code that runs from a cache cannot import().
+    // Externals use require(): code that runs from a cache cannot import().
     supported: { 'dynamic-import': false },
     minifySyntax: true,
     minifyWhitespace: true,
@@ -86,7 +86,7 @@ export async function bundleCli() {
     plugins: [lean],
     logLevel: 'error',
   })
-  // One letter beyond ASCII would double the text in memory, and the time that it takes to read it.
+  // One non-ASCII character would double the source's size in memory, and its load time.
   const escaped = (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`
   writeFileSync(BUNDLE, readFileSync(BUNDLE, 'utf8').replaceAll(/[^\0-\x7f]/g, escaped))
   await keepCliCode([process.execPath], '.')
@@ -100,7 +100,7 @@ volumes: {d: }
 `
 
 /**
- * Runs a list, and a small project up and down, against an engine that does nothing, so that V8 keeps what short commands run through.
+ * Runs a list, and a small project up and down, against a mock engine, so that the code cache covers short commands.
  * `node` is the one that will run the command of that tree, as a command line.
  */
 export async function keepCliCode(node, tree) {
@@ -108,17 +108,17 @@ export async function keepCliCode(node, tree) {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-bundle-'))
   const file = join(dir, 'compose.yaml')
   writeFileSync(file, PROJECT)
-  const server = await stillEngine(join(dir, 'socket'))
+  const server = await mockEngine(join(dir, 'socket'))
   const host = ['-H', `unix://${join(dir, 'socket')}`]
   const compose = (...words) => [...host, 'compose', '-f', file, ...words]
-  // The last `up` finds nothing to do, and so does that of compose's own code: what it runs through all other verbs need too.
+  // The last `up` is a no-op, as is the one for compose's own code cache: it covers what all subcommands share.
   const up = compose('up', '-d')
   const calls = { '': [[...host, 'ps'], up, compose('down'), up, up], ps: [[...host, 'ps']], compose: [up] }
   const bundle = `${tree}/build/cli/shoal.cjs`
   try {
     for (const word of ['', ...OWN_CODE]) {
       const words = calls[word].flatMap((list, i) => (i > 0 ? ['--', ...list] : list))
-      await run([...node, 'scripts/keep-code.cjs', tree, bundle, codeFile(bundle, word), ...words])
+      await run([...node, 'scripts/write-code-cache.cjs', tree, bundle, codeFile(bundle, word), ...words])
     }
   } finally {
     server.close()
@@ -128,10 +128,10 @@ export async function keepCliCode(node, tree) {
 
 async function run([program, ...args]) {
   const p = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'] })
-  let told = ''
+  let output = ''
   p.stderr.on('data', (b) => {
-    told += b
+    output += b
   })
   const code = await new Promise((resolve) => p.on('close', resolve))
-  if (code !== 0) throw new Error(`the bundled command ended with status ${code}: ${told.slice(-2000)}`)
+  if (code !== 0) throw new Error(`the bundled command ended with status ${code}: ${output.slice(-2000)}`)
 }

@@ -1,10 +1,9 @@
-// Types, lint, import directions and cycles. Import directions are the project references of each room's tsconfig.json:
-// an import that they do not lead to does not compile, and room-imports.mjs refuses the detours. Purity of src/raft/core is
-// its empty `types`.
+// Types, lint, import directions and cycles. The project references in each package's tsconfig.json define the import
+// directions; check-imports.mjs also rejects transitive imports. src/raft/core is kept pure by its empty `types`.
 import { spawnSync } from 'node:child_process'
 
 const steps = [
-  ['rooms that are imported are named', ['scripts/room-imports.mjs']],
+  ['imported packages are declared', ['scripts/check-imports.mjs']],
   ['types and import directions', ['node_modules/typescript/bin/tsc', '-b']],
   [
     'lint and import cycles',

@@ -1,4 +1,4 @@
-/** npm puts our libraries' programs before the host's, and ava brings one called nft: tests mean the host's. */
+/** npm puts node_modules/.bin first in PATH, and ava installs an `nft` there. Tests need the host's. */
 export const hostEnv = {
   ...process.env,
   PATH: (process.env.PATH ?? '')

@@ -23,11 +23,11 @@ if (!architecture) {
 }
 const level = Number(values.level)
 if (!/^\d$/.test(values.level)) {
-  console.error(`--level ${values.level}: give how hard xz tries, 0 to 9`)
+  console.error(`--level ${values.level}: specify an xz compression level, 0 to 9`)
   process.exit(1)
 }
 if (values.node && !existsSync(join(values.node, 'bin/node'))) {
-  console.error(`--node ${values.node}: give the folder of an unpacked release of Node.js, with bin/node in it`)
+  console.error(`--node ${values.node}: specify the directory of an unpacked release of Node.js, with bin/node in it`)
   process.exit(1)
 }
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))

@@ -30,7 +30,7 @@ if [ -n "$missing" ]; then
   rm -f "$log"
 fi
 
-# One at a time in a checkout: what another run is installing or building now is waited for.
+# Serializes concurrent runs in one checkout.
 if mkdir -p build 2>/dev/null && [ -w build ]; then
   exec 9>build/.lock
   flock -n 9 || { say "waiting for another run that builds in this checkout"; flock 9; }

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path'
 import { stageProgram } from './package/stage.mjs'
 
 const STARTS_DAEMONS = /build\/test\/(cli|compose|daemon|docs|integration|migrate|package)\//
-/** It has a folder for each run, by the number of its process: daemons of other runs read theirs as long as they live. */
+/** Has a directory for each run, named by its pid, since daemons of concurrent runs still read theirs. */
 const FOLDER = resolve('build/staged')
 const OWN = String(process.pid)
 

@@ -3,7 +3,7 @@
 import { appendFileSync, readFileSync } from 'node:fs'
 import test from 'ava'
 
-/** Ticks of 10 ms: fields 14 to 17 of /proc/PID/stat, its own time and that of the programs that it has started and seen end. */
+/** Fields 14 to 17 of /proc/PID/stat, in ticks of 10 ms: CPU time of the process and its reaped children. */
 function processorMs() {
   const stat = readFileSync('/proc/self/stat', 'utf8')
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')

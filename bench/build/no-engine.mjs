@@ -1,4 +1,4 @@
-// node bench/build/no-engine.mjs SOCKET: BuildKit's services in front of nothing. It reads the build file, as every engine must, and
+// node bench/build/no-engine.mjs SOCKET: BuildKit's services without a builder behind them. It reads the build file, as every engine must, and
 // has each result at once: what docker's client takes with it no engine can shorten.
 import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PIECE = 256 * 1024, CONNECTIONS = 65536, WINDOW = 16, PATIENCE_S = 2 };
+enum { PIECE = 256 * 1024, CONNECTIONS = 65536, WINDOW = 16, TIMEOUT_S = 2 };
 static char piece[PIECE];
 
 static void fail(const char *what) {
@@ -45,9 +45,9 @@ static const char GROWTH[] = "cubic";
 /** `took`: seconds of connect(2) alone; may be NULL. */
 static int open_to(struct sockaddr_in to, int type, double *took) {
   int s = socket(AF_INET, type, 0);
-  struct timeval patience = {.tv_sec = PATIENCE_S};
-  setsockopt(s, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  setsockopt(s, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+  struct timeval timeout = {.tv_sec = TIMEOUT_S};
+  setsockopt(s, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  setsockopt(s, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
   if (type == SOCK_STREAM) setsockopt(s, IPPROTO_TCP, TCP_CONGESTION, GROWTH, sizeof GROWTH - 1);  // else the host's default
   double begun = now();
   if (s < 0 || connect(s, (struct sockaddr *)&to, sizeof to) < 0) fail("connect");

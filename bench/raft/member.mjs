@@ -18,7 +18,7 @@ let server
 
 const MIB = 1024 * 1024
 
-/** Counts; its snapshot is as large as it is told to be. */
+/** A counter whose snapshot size is configurable. */
 const machine = {
   index: 0,
   bytes: 1,

@@ -1,4 +1,4 @@
-// The daemon and the lab, each as one file, and the code that V8 makes of it: half the processor time of a start from modules.
+// Bundles the daemon and the lab, with V8 code caches: this halves the CPU time of a start.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -7,7 +7,7 @@ import { build } from 'esbuild'
 /** What stands in for modules whose package brings far more than is used, or finds its files by looking around. */
 const REPLACED = [
   {
-    // Of 700 kB the daemon calls a few things. Whoever needs a third one is told by esbuild: add it here.
+    // The daemon uses little of these 700 kB. If esbuild reports a missing export, add it here.
     module: /^undici$/,
     of: /./,
     contents: `
@@ -46,7 +46,7 @@ const replace = {
 }
 
 /**
- * `build/src/ROOM/FILE.js` as one file of the same name under `tree`, so that what it looks for beside itself (native/, bin/) is
+ * `build/src/PACKAGE/FILE.js` as one file of the same name under `tree`, so that what it looks for beside itself (native/, bin/) is
  * where it always is. `place`: where a module from elsewhere would be. Returns the files that it is made of.
  */
 export async function bundle(module, tree, place = module) {
@@ -105,13 +105,13 @@ export async function bundleScript(file, tree) {
 export const modulesOf = (files) =>
   new Set(files.flatMap((f) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(f) ?? []))
 
-/** Keeps the code that `node`, a command line, makes of a tree's bundle while it runs `words`, with the flags of the command in bin/. */
-export function keepCode({ node, tree, command, bundle, words }) {
+/** Writes a bundle's V8 code cache by running `words` under `node`, with the flags of the command in bin/. */
+export function writeCodeCache({ node, tree, command, bundle, words }) {
   const [, flags] = /^exec "\$node" ((?:--\S+ )*)/m.exec(readFileSync(join('bin', command), 'utf8'))
   const { status, stderr } = spawnSync(
     node[0],
     [
-      ...[...node.slice(1), ...flags.trim().split(' '), 'scripts/keep-code.cjs', tree],
+      ...[...node.slice(1), ...flags.trim().split(' '), 'scripts/write-code-cache.cjs', tree],
       ...[join(tree, bundle), join(tree, `${bundle}.code`), ...words],
     ],
     {

@@ -1,4 +1,4 @@
-// The Debian package: the staged tree, and who does what when it comes and goes (packaging/debian).
+// The Debian package: the staged tree and the maintainer scripts (packaging/debian).
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -40,7 +40,7 @@ export function deb({ tree, arch, version, out, level }) {
     cpSync(join('packaging/debian', script), join(dir, script))
     chmodSync(join(dir, script), 0o755)
   }
-  // At the purge the programs are gone: what it does has to be in the script itself.
+  // At purge time the programs are already removed, so the script must be self-contained.
   writeFileSync(join(dir, 'postrm'), readFileSync('packaging/purge.sh', 'utf8').replace(/^#!.*\n/, ''), { flag: 'a' })
   const file = join(out, `shoal_${version}_${architecture}.deb`)
   // xz: dpkg of Debian 11 reads no zstd.

@@ -1,4 +1,4 @@
-// Manual pages, made of what the commands say of themselves: --help and these pages have one source.
+// Generates man pages from the command declarations that --help also uses.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib'
 
 const load = (module) => import(pathToFileURL(resolve('build/src', module)))
 
-/** Text as roff(7) has it: nothing in it is a request or an escape. */
+/** Escapes text for roff(7). */
 const plain = (text) =>
   text
     .replaceAll('\\', '\\e')
@@ -45,7 +45,7 @@ function options(command) {
 
 const seeAlso = (pages) => pages.map(([name, section]) => `${bold(name)}(${section})`).join(', ')
 
-/** Pages of shoal, its verbs and its nouns' verbs: shoal(1), shoal-run(1), shoal-network(1), shoal-network-create(1) ... */
+/** Pages of shoal and its subcommands: shoal(1), shoal-run(1), shoal-network(1), shoal-network-create(1) ... */
 async function pagesOfCommand(version) {
   const { NOUNS, WORDS } = await load('cli/commands.js')
   const { Command } = await load('cli/flags.js')

@@ -15,7 +15,7 @@ import {
 import { dirname, join, relative, resolve } from 'node:path'
 
 const { node: VERSION } = JSON.parse(readFileSync('packaging/runtime.json', 'utf8'))
-/** Where it lies on hosts. OpenSSL looks for its settings below this folder, so nobody but root may write there. */
+/** The installation path. OpenSSL reads its configuration below it, so only root may write there. */
 const INSTALLED = '/usr/lib/shoal/runtime'
 const PLATFORMS = { x64: 'linux-64', arm64: 'linux-aarch64' }
 

@@ -1,4 +1,4 @@
-// One tree, from which all packages are made: what is installed on a host, at the places where it lies there.
+// Stages the tree from which all packages are built, with each file at its installation path.
 import { execFileSync } from 'node:child_process'
 import {
   chmodSync,
@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import { bundleCli, keepCliCode } from '../bundle.mjs'
-import { bundle, bundleScript, keepCode, modulesOf } from './bundle.mjs'
+import { bundle, bundleScript, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
 import { runtime } from './runtime.mjs'
@@ -32,7 +32,7 @@ const NATIVE = [
   'shoal-shim',
   'shoal-tls',
 ]
-/** Names of the Makefile's and Debian's for those of Node. */
+/** Maps Node's architecture names to those of the Makefile and Debian. */
 export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' }
 
 const COMPLETIONS = {
@@ -84,7 +84,7 @@ export async function stageProgram({ arch, lib, node }) {
 
   if (node) {
     await keepCliCode(node, lib)
-    keepCode({ node, tree: lib, command: 'shoald', bundle: 'build/src/daemon/start.cjs', words: ['--validate'] })
+    writeCodeCache({ node, tree: lib, command: 'shoald', bundle: 'build/src/daemon/start.cjs', words: ['--validate'] })
   }
   return modulesOf(files)
 }

@@ -18,7 +18,7 @@ export function tarball({ tree, arch, version, out, level }) {
     writeFileSync(join(root, script), text)
     chmodSync(join(root, script), 0o755)
   }
-  // What lies among files of others, for uninstall.sh.
+  // Files installed into shared directories, for uninstall.sh.
   const share = join(root, 'usr/share')
   const shared = readdirSync(share, { recursive: true, withFileTypes: true })
     .filter((e) => e.isFile())

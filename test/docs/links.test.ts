@@ -34,11 +34,11 @@ test('docs/internals/dependencies.md lists every library', (t) => {
   )
 })
 
-/** The pages that lead from behaviours to files. */
-const CODE_PAGES = ['docs/internals/find-the-code.md', 'docs/internals/find-the-code.md']
+/** The page that maps behaviours to files. */
+const CODE_PAGE = 'docs/internals/find-the-code.md'
 
-test('the pages that lead from behaviours to files have every folder of the packages', (t) => {
-  const text = CODE_PAGES.map((path) => readFileSync(path, 'utf8')).join('\n')
+test('the page that maps behaviours to files has every directory of the packages', (t) => {
+  const text = readFileSync(CODE_PAGE, 'utf8')
   const folders = (dir: string): string[] =>
     readdirSync(dir, { withFileTypes: true }).flatMap((e) => (e.isDirectory() ? [e.name] : []))
   // `common` is what all packages use, and each folder of `cli` has the name of its command.
@@ -51,20 +51,19 @@ test('the pages that lead from behaviours to files have every folder of the pack
   )
 })
 
-test('their tables name files that are there; a name without a folder is in that of the name before it', (t) => {
+test('its tables name files that are there; a name without a folder is in that of the name before it', (t) => {
   const wrong: string[] = []
   let count = 0
-  for (const path of CODE_PAGES)
-    for (const row of readFileSync(path, 'utf8').match(/^\|.*$/gm) ?? []) {
-      let folder = ''
-      for (const [, name] of row.matchAll(/`([\w./-]+(?:\/|\.(?:ts|c)))`/g)) {
-        if (name!.includes('/')) folder = name!.replace(/[^/]*$/, '')
-        const file = name!.includes('/') ? name! : folder + name
-        count++
-        if (!existsSync(join('src', file)) && !(file.startsWith('native/') && existsSync(file)))
-          wrong.push(`${path}: ${name} in "${row.slice(0, 60)}"`)
-      }
+  for (const row of readFileSync(CODE_PAGE, 'utf8').match(/^\|.*$/gm) ?? []) {
+    let folder = ''
+    for (const [, name] of row.matchAll(/`([\w./-]+(?:\/|\.(?:ts|c)))`/g)) {
+      if (name!.includes('/')) folder = name!.replace(/[^/]*$/, '')
+      const file = name!.includes('/') ? name! : folder + name
+      count++
+      if (!existsSync(join('src', file)) && !(file.startsWith('native/') && existsSync(file)))
+        wrong.push(`${CODE_PAGE}: ${name} in "${row.slice(0, 60)}"`)
     }
+  }
   t.deepEqual(wrong, [])
   t.true(count > 200, `${count} names`)
 })

@@ -48,8 +48,8 @@ const WANTS: readonly (readonly [want: string, page: string, command: string, fi
   ],
   ['stop of one task', 'services', 'single task', operators, "'service', 'stop', 'web.1'"],
   ['stop and start', 'services', 'shoal service stop web', drain, "'service', 'stop', 'web'"],
-  ['another address', 'upkeep', 'node update --advertise-addr', operators, "'--advertise-addr', address, 'self'"],
-  ['recovery', 'upkeep', 'shoal swarm recover', 'integration/recover.test.ts', "'swarm', 'recover', '-f'"],
+  ['another address', 'maintenance', 'node update --advertise-addr', operators, "'--advertise-addr', address, 'self'"],
+  ['recovery', 'maintenance', 'shoal swarm recover', 'integration/recover.test.ts', "'swarm', 'recover', '-f'"],
   ['clean-up of all nodes', 'storage', '--all-nodes', operators, "'prune', '--all-nodes'"],
   [
     'images removed in time',

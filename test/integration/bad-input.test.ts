@@ -55,7 +55,7 @@ async function refused(
     )
 }
 
-/** All that is wrong in one test is told at its end, not only the first thing. */
+/** Collects all failures of a test and reports them at its end. */
 const found = new WeakMap<ExecutionContext, string[]>()
 function problems(t: ExecutionContext): string[] {
   const list = found.get(t) ?? []
@@ -116,7 +116,7 @@ bad('names that are not there: the value is in the line, exit status 1, HTTP 404
   }
 })
 
-bad('a client that is gone before it is told that its command cannot be run does not end the daemon', async (t) => {
+bad('a client that disconnects before its command fails to start does not crash the daemon', async (t) => {
   const pid = l.daemonPid(m1)
   await ok(m1, 'run', '-d', '--name', 'leaver', image, 'sleep', '1000')
   for (let i = 0; i < 60; i++) {

@@ -55,7 +55,7 @@ for (const c of IMAGES)
     c.needsBuildx,
   )
 
-each('what is wrong is told with its line', async (t, client) => {
+each('an error is reported with its line', async (t, client) => {
   for (const { dockerfile, says, line } of REFUSALS) {
     const { status, text } = await context(t, client, { Dockerfile: dockerfile }).build()
     t.is(status, 1, dockerfile)

@@ -79,7 +79,7 @@ test.serial('the working directory is there before the first start, and cannot b
 })
 
 test.serial(
-  'a file asked for as a directory is none, and a missing one is told with the name that was given',
+  'a file asked for as a directory is none, and a missing one is reported with the name that was given',
   async (t) => {
     await answered(t, create({}, 'files'), 201)
     await answered(t, ['GET', '/containers/files/archive?path=/bin/busybox/'], 400, /not a directory$/)
@@ -208,7 +208,7 @@ test.serial(
   },
 )
 
-test.serial('networks: what excludes each other is told with the sentence for it', async (t) => {
+test.serial('networks: conflicting options are rejected with the matching message', async (t) => {
   await ok(m1, 'run', '-d', '--name', 'plain', image, 'sleep', '600')
   await ok(m1, 'run', '-d', '--name', 'onhost', '--network', 'host', image, 'sleep', '600')
   await ok(m1, 'network', 'create', '--subnet', '10.77.0.0/16', 'wide')
@@ -408,7 +408,7 @@ test.serial('an update that cannot hold is refused', async (t) => {
   await answered(t, create({ NetworkingConfig: { EndpointsConfig } }), 400, 'invalid IPv4 address: 1.2.3')
 })
 
-test.serial('a port in use and a tag are told as clients look for them', async (t) => {
+test.serial('a port in use and a tag are reported as clients expect', async (t) => {
   await ok(m1, 'run', '-d', '--name', 'holder', '-p', '8123:80', image, 'sleep', '600')
   await answered(t, create({ HostConfig: { PortBindings: { '80/tcp': [{ HostPort: '8123' }] } } }, 'second'), 201)
   await answered(
@@ -431,7 +431,7 @@ test.serial('a port in use and a tag are told as clients look for them', async (
 })
 
 test.serial(
-  'the events of a run come in docker order: networks and mounts go before the death is told, volumes after it',
+  'the events of a run come in docker order: networks and mounts go before the die event, volumes after it',
   async (t) => {
     const since = Date.now() / 1000
     await ok(m1, 'run', '--rm', '-v', '/data', image, 'true')

@@ -371,7 +371,7 @@ for fn in checks:
     try:
         fn()
         print(f"ok {fn.__name__}", flush=True)
-    except Exception as e:  # each check is told, whatever goes wrong in it
+    except Exception as e:  # each check is reported, whatever goes wrong in it
         print(f"FAILED {fn.__name__}: {type(e).__name__}: {' '.join(str(e).split())}", flush=True)
     for c in api.containers(all=True):
         api.remove_container(c["Id"], force=True, v=True)

@@ -1,4 +1,4 @@
-// What clients of a service notice while its node is emptied and it is updated, and what operators are told.
+// What clients and operators observe while a service's node is drained and the service is updated.
 import test from 'ava'
 import { type LabHost, lab, ok, running, swarm, tasks, until, webImage } from './support.js'
 import { drainAway, load, lostOf, serveWeb, shoal } from './updates.js'

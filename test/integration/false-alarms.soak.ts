@@ -7,7 +7,7 @@ const minutes = Number(process.argv[2] ?? 60)
 if (!(minutes > 0))
   throw new Error(`npm run soak -- false-alarms [MINUTES]: ${process.argv[2]} is no number of minutes`)
 const TASKS = 10
-const LOOK_MS = 500
+const POLL_INTERVAL_MS = 500
 const REPORT_MS = 300_000
 
 const say = (line: string): void => console.log(`${new Date(clock.now()).toISOString().slice(11, 19)} ${line}`)
@@ -60,7 +60,7 @@ try {
       report += REPORT_MS
       say(`load ${loadavg()[0]!.toFixed(1)}, ${looks} looks, ${alarms} false alarms`)
     }
-    await clock.sleep(LOOK_MS)
+    await clock.sleep(POLL_INTERVAL_MS)
   }
 } finally {
   await l.down()

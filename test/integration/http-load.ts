@@ -1,4 +1,4 @@
-// A program of its own: a web server that ends as a good one does, and clients that never stop asking and never try again.
+// A program of its own: a web server with graceful shutdown, and clients that send requests continuously without retries.
 //   http-load.js serve PORT
 //   http-load.js ask URL OVER    until the file OVER is there; prints what became of the requests
 import { existsSync } from 'node:fs'

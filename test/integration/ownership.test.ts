@@ -18,7 +18,7 @@ test.before(async () => {
 })
 test.after.always(() => l?.down())
 
-/** The command of a daemon beside that of the lab, with places of its own where it is not told others. */
+/** The command of a second daemon on the lab's host, with its own paths unless they are overridden. */
 function second(place: Record<string, string> = {}): string[] {
   const dir = join(l.plan.dir, 'second')
   const flags = {
@@ -42,7 +42,7 @@ const page = (port: number): Promise<string> =>
 const firstPage = (port: number): Promise<string> => until(`port ${port} answers`, 60, () => page(port))
 
 test.serial(
-  'a second daemon is told who has the data root, exec root, cgroup parent or pidfile, and touches nothing',
+  'a second daemon reports the owner of the data root, exec root, cgroup parent or pidfile, and touches nothing',
   async (t) => {
     await ok(h, 'run', '-d', '--name', 'stays', image, 'sleep', '1000')
     const pid = await pidOf(h, 'stays')

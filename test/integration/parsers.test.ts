@@ -6,7 +6,7 @@ import { fuzzParsers } from './parsers.js'
 const alive = setInterval(() => {}, 1000)
 test.after.always(() => clearInterval(alive))
 
-test('what strangers send is taken or refused, never a fault of ours', async (t) => {
+test('untrusted input is accepted or rejected, and causes no internal error', async (t) => {
   t.timeout(240_000)
   const inputs = (reader: string): number =>
     reader === 'layer archives' ? 60 : reader === 'join requests' ? 200 : 1500

@@ -1,4 +1,4 @@
-// Everything here that reads bytes of strangers, with a sample or two of each: what the fuzzers change.
+// Every parser of untrusted input, with samples for the fuzzers to mutate.
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/* What the clients of one round were told, and what may stand after it by that. The rules are told in races.ts. */
+/* The responses that clients got in one round, and the final states they allow. races.ts has the rules. */
 import { type Answered, legal, type Names, namesOf, possible } from './races-model.js'
 
 export const KINDS = ['containers', 'networks', 'volumes', 'tags'] as const

@@ -103,7 +103,7 @@ test.serial('a container that was to be restarted when the daemon was killed is 
   await ok(h, 'run', '-d', '--rm', '--name', 'again', image, 'sh', '-c', script)
   const before = await ok(h, 'inspect', '-f', '{{.State.Pid}}', 'again')
   const restarting = docker(h, ['restart', 'again'])
-  await until('it is told to stop', 60, async () => (await ok(h, 'logs', 'again')) === 'ending')
+  await until('it receives its stop signal', 60, async () => (await ok(h, 'logs', 'again')) === 'ending')
   await l.killDaemon(h)
   t.not((await restarting).status, 0)
   await until('it has ended', 60, async () => !existsSync(`/proc/${before}`))

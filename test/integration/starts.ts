@@ -22,7 +22,7 @@ interface Subject {
 }
 
 const POLICIES = ['no', 'always', 'unless-stopped', 'on-failure']
-/** Ends a little after it is told to, so that a daemon can die in between. */
+/** Exits shortly after its stop signal, so that the daemon can be killed in between. */
 const SCRIPT = 'trap "sleep 0.1; exit 0" TERM; while :; do sleep 0.05; done'
 
 /**

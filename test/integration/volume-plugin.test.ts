@@ -143,7 +143,7 @@ test.serial('a plugin that restarts in the middle of a call is waited for', asyn
   await ok(h, 'volume', 'rm', 'patient')
 })
 
-test.serial('what a plugin refuses, garbles or lacks is told in one line, and nothing stays', async (t) => {
+test.serial('what a plugin refuses, garbles or lacks is reported in one line, and nothing stays', async (t) => {
   const refused = async (args: string[], expected: RegExp): Promise<void> => {
     const r = await docker(h, args)
     t.not(r.status, 0, args.join(' '))

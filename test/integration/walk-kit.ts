@@ -11,7 +11,7 @@ import { type Exchange, Recorder } from '../support/recorder.js'
 import { needShared } from '../support/shared.js'
 import { skip } from '../support/skip.js'
 import { Swagger, type Violation } from '../support/swagger.js'
-import { isExplained } from './explained.js'
+import { isExplained } from './known-api-differences.js'
 import { clock, docker, type Lab, type LabHost, lab, type Result, until, webImage } from './support.js'
 import { difference, traces } from './traces.js'
 

@@ -35,7 +35,7 @@ const ADVISORY = {
   cvss: { score: 0, vectorString: null },
 }
 
-test('a library with an advisory fails the check, a registry that does not answer is told', async (t) => {
+test('a library with an advisory fails the check, a registry that does not answer is reported', async (t) => {
   const answer =
     (found: object): RequestListener =>
     (request, response) => {

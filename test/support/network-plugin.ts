@@ -1,5 +1,5 @@
 // A network and IPAM plugin, version 1 of the protocol, for tests: `node network-plugin.js SOCKET DIRECTORY`, run in the network
-// namespace of the daemon. Its networks are bridges, its endpoints veth pairs; what it lends is in DIRECTORY/state.json and
+// namespace of the daemon. Its networks are bridges, its endpoints veth pairs; its allocations are in DIRECTORY/state.json and
 // outlives it, and every call is a line of JSON in DIRECTORY/calls. DIRECTORY/wishes, if there, is {"fail": METHOD} (it refuses),
 // {"hang": METHOD} (it does it and never answers), or {"join": {...}} (more for the answer to Join).
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-# Sourced by the scripts beside it. Each check is told in a line "ok: ..." or "FAILED: ...", which the soak test counts; `exit $failed` ends a script.
+# Sourced by the scripts beside it. Each check is reported in a line "ok: ..." or "FAILED: ...", which the soak test counts; `exit $failed` ends a script.
 failed=0
 # is WHAT FOUND WANTED
 is() { if [ "$2" = "$3" ]; then echo "ok: $1"; else echo "FAILED: $1: '$2' instead of '$3'"; failed=1; fi; }

@@ -25,7 +25,7 @@ from() { nsenter -t "$(docker inspect -f '{{.State.Pid}}' "$1")" -n curl -g -s -
 from_outside() { ip netns exec world curl -g -s -m 5 "http://$1/"; }
 wanted="world world world world
 hello hello hello hello hello hello hello"
-# reach WHEN: all ways at once, so that a fault shows what else is closed. An emulated machine gets a minute; how long it took is told
+# reach WHEN: all paths at once, so that a failure shows what else is closed. An emulated machine gets a minute; how long it took is reported
 reach() {
   local began=$SECONDS ways
   while :; do

@@ -74,7 +74,7 @@ export class Machine {
     server.on('connection', (line) => {
       this.line = line
       line.setEncoding('utf8')
-      line.on('error', () => {}) // what ends it ends qemu, and that is told
+      line.on('error', () => {}) // qemu exits too, and that is reported
       line.on('data', (text: string) => {
         this.text += text
         this.look()

@@ -66,7 +66,7 @@ case $VM_BOOT in
   before=$(pids cgroupfs systemd db deaf scope plain)
   systemctl stop shoald; cp /tmp/daemon.json /etc/shoal/; systemctl start shoald
   is "the same processes after systemctl stop and start" "$(pids cgroupfs systemd db deaf scope plain)" "$before"
-  is "systemd finds no strangers in the unit" "$(journalctl -u shoald | grep -c 'left-over')" 0
+  is "systemd finds no left-over processes in the unit" "$(journalctl -u shoald | grep -c 'left-over')" 0
   docker rm -f cgroupfs systemd >/dev/null
   leave ;;
 3)

@@ -1,4 +1,4 @@
-// Whoever dies in the middle of a build, its client or the daemon: the next build goes on from what was done, and nothing is left.
+// The client or the daemon is killed during a build: the next build resumes from the cache, and nothing leaks.
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readlinkSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'

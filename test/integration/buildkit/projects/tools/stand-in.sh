@@ -9,7 +9,7 @@ compile() {
   chmod 755 "$1"
 }
 
-# fetch CACHE NAME...: packages come from the cache, or from afar, which is told.
+# fetch CACHE NAME...: packages come from the cache, or are downloaded, which is logged.
 fetch() {
   cache=$1
   shift

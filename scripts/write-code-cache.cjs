@@ -1,12 +1,12 @@
-// keep-code.cjs TREE BUNDLE FILE WORD... [-- WORD...]...: runs a bundled program of a built tree with the words given, once for each list
-// of them, and keeps the code that V8 made of it in FILE.
+// write-code-cache.cjs TREE BUNDLE FILE WORD... [-- WORD...]...: runs a bundled program of a built tree with the words given, once for each list
+// of them, and writes its V8 code cache to FILE.
 const { writeFileSync } = require('node:fs')
 const { resolve } = require('node:path')
 const { setFlagsFromString } = require('node:v8')
 
 const [tree, bundle, file] = process.argv.splice(2, 3).map((p) => resolve(p))
 const { compile, run } = require(`${tree}/build/src/cli/start.cjs`)
-// A run that takes long would forget functions that are not called any more. V8 takes code only with the flags that it was made with.
+// V8 would flush unused bytecode during a long run. It accepts a code cache only with the flags that produced it.
 setFlagsFromString('--no-flush-bytecode')
 const script = compile(bundle)
 process.on('exit', () => {

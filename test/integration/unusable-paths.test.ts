@@ -1,4 +1,4 @@
-// A daemon that cannot work where it is told to says so in one line with the remedy, and what runs goes on.
+// A daemon with unusable paths reports that in one line with the remedy, and containers keep running.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ const run = (command: string, ...args: string[]): string => execFileSync(command
 
 /** A daemon in namespaces of its own, where `prepare` may mount; it must end by itself. */
 function refusal(t: ExecutionContext, dir: string, prepare: string, shoald = SHOALD): string {
-  const flags = `--data-root ${dir}/data --exec-root ${dir}/run --pidfile ${dir}/pid --host unix://${dir}/sock --config-file ${dir}/daemon.json --cgroup-parent /bad-places-${process.pid}`
+  const flags = `--data-root ${dir}/data --exec-root ${dir}/run --pidfile ${dir}/pid --host unix://${dir}/sock --config-file ${dir}/daemon.json --cgroup-parent /unusable-paths-${process.pid}`
   writeFileSync(join(dir, 'daemon.json'), '{}')
   const script = `set -e; cd ${dir}; ${prepare}; exec ${shoald} ${flags}`
   const r = spawnSync('unshare', ['-mn', 'sh', '-c', script], { encoding: 'utf8', timeout: 60_000 })
@@ -23,7 +23,7 @@ function refusal(t: ExecutionContext, dir: string, prepare: string, shoald = SHO
 }
 
 function scratch(t: ExecutionContext): string {
-  const dir = mkdtempSync(join(tmpdir(), 'bad-places-'))
+  const dir = mkdtempSync(join(tmpdir(), 'unusable-paths-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   return dir
 }

@@ -1,4 +1,4 @@
-// An engine that runs nothing: short commands are run against it when the command is built.
+// A mock engine: the build runs short commands against it to fill the code cache.
 import { createServer } from 'node:http'
 
 const container = {
@@ -16,7 +16,7 @@ const container = {
 }
 
 /** Listens on a socket. A list without filters has one container; one with filters has those that were created. */
-export async function stillEngine(socket) {
+export async function mockEngine(socket) {
   const made = new Map()
   const answers = {
     'GET containers/json': ({ url }) => (url.includes('filters') ? [...made.values()] : [container]),
