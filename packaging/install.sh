@@ -54,7 +54,7 @@ if [ -d /run/systemd/system ]; then
   [ ! -d /run/shoal ] || echo keep >/run/shoal/when-stopped
   # The socket unit is never restarted: containers that mount its file would keep the old one.
   systemctl start shoald.socket
-  systemctl restart shoald.service || fail "installed, but shoald does not run; why: journalctl -u shoald; what this host lacks: shoald --check"
+  systemctl restart shoald.service || fail "installed, but failed to start shoald; see journalctl -u shoald, and check the host with shoald --check"
   echo "Shoal is installed in $lib and runs: shoal run, or docker run"
 else
   "$prefix/bin/shoald" --check || true
