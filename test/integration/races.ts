@@ -181,7 +181,7 @@ class Races {
     if (r < 0.33) return this.#remove()
     if (r < 0.55) return this.#change()
     if (r < 0.6) return this.#rename()
-    if (r < 0.72) return this.#observe()
+    if (r < 0.72) return this.#randomOperation()
     if (r < 0.82) return this.#network()
     if (r < 0.9) return this.#volume()
     if (r < 0.97) return this.#image()
@@ -263,7 +263,7 @@ class Races {
     else this.#told.noteRefused(a, ref, 'rename')
   }
 
-  async #observe(): Promise<void> {
+  async #randomOperation(): Promise<void> {
     const ref = this.#ref()
     const op = pick(this.#rng, [
       'inspect',
