@@ -2,7 +2,7 @@
 //
 // The writer (shim/log.c) starts it and keeps rotating, or exits. Renames of rotated files hold a flock on the
 // directory. The copy is an O_TMPFILE, so a kill leaves nothing behind, and is fsynced before it is linked and the
-// original unlinked. Its header identifies the original (docs/logs.md, "Rotation"), so readers do not read it twice.
+// original unlinked. Its header identifies the original (docs/internals/logs.md, "Rotation"), so readers do not read it twice.
 #include <libgen.h>
 #include <stdio.h>
 #include <sys/file.h>

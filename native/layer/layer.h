@@ -1,4 +1,4 @@
-/* shoal-layer: packs and unpacks image layers and file trees, and inspects overlay trees. See docs/shoal-layer.md. */
+/* shoal-layer: packs and unpacks image layers and file trees, and inspects overlay trees. See docs/internals/shoal-layer.md. */
 #ifndef SHOAL_LAYER_H
 #define SHOAL_LAYER_H
 #include <archive.h>

@@ -1,4 +1,4 @@
-// shoal-shim [--wait-start] RUN-DIRECTORY: creates the container, supervises it, records its exit. See docs/native.md.
+// shoal-shim [--wait-start] RUN-DIRECTORY: creates the container, supervises it, records its exit. See docs/internals/native.md.
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>

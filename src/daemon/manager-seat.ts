@@ -56,7 +56,7 @@ export interface ManagerSupervisorModules {
  *       ^                 │  ^                      │ no space
  *       └──stop, remove───┘  └── space again ── waiting
  *
- * A failed write is final for a Raft member (docs/raft.md, "Guarantees"): only reading the log again shows what it
+ * A failed write is final for a Raft member (docs/internals/raft.md, "Guarantees"): only reading the log again shows what it
  * holds. So if the disk was full, the manager is stopped, and recreated from disk once there is space. The agent and
  * its containers keep running.
  */

@@ -68,7 +68,7 @@ export interface RaftPlatform {
 }
 
 /**
- * One Raft member: the loop that connects core, log and transport (docs/raft.md). Every event is queued, and wakes the
+ * One Raft member: the loop that connects core, log and transport (docs/internals/raft.md). Every event is queued, and wakes the
  * loop. One iteration steps the received messages, then ticks, proposes, requests reads, and processes the core's
  * Readies. It never awaits: disk and network run concurrently, and wake it again.
  */
@@ -308,7 +308,7 @@ export class Member implements RaftNode {
   }
 
   /**
-   * A failed write or fsync is final (docs/raft.md, "Guarantees"): nobody knows what is on disk until it is read again.
+   * A failed write or fsync is final (docs/internals/raft.md, "Guarantees"): nobody knows what is on disk until it is read again.
    */
   #fail(caught: unknown): void {
     if (caught instanceof Error && caught.name === 'InvariantError') throw caught
