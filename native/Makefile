@@ -105,7 +105,7 @@ $(addprefix $(OUT)/,shoal-init shoal-httpd shoal-relay shoal-resolver shoal-runt
 $(OUT)/shoal-layer: $(LAYER_C) $(HEADERS) $(READY)
 	@mkdir -p $(OUT)
 	$(STATIC) -o $@ $(LAYER_C) -larchive -lcrypto -lz -lbz2 -llzma -lzstd -lnettle
-$(OUT)/shoal-tls: tls/main.c tls/alone.c runtime/base.c runtime/errors.c $(HEADERS) $(READY)
+$(OUT)/shoal-tls: tls/main.c tls/libc-stubs.c runtime/base.c runtime/errors.c $(HEADERS) $(READY)
 	@mkdir -p $(OUT)
 	$(STATIC) -Wl,--wrap=dlopen,--wrap=getaddrinfo,--wrap=gethostbyname -o $@ $(filter %.c,$^) -lssl -lcrypto -lz -lzstd
 $(OUT)/shoal-seccomp: seccomp/main.c $(FILTER_C) $(TABLES) $(HEADERS) $(READY)

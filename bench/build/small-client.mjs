@@ -1,5 +1,5 @@
 // A build by BuildKit's protocol from this very process: the same few calls for every engine. What it takes is the engine's own part.
-import { BuildKitClient } from '../../build/src/cli/build/engine.js'
+import { BuildKitClient } from '../../build/src/cli/build/buildkit-client.js'
 import { showBuild } from '../../build/src/cli/build/progress.js'
 import { readRequest } from '../../build/src/cli/build/request.js'
 import { solve } from '../../build/src/cli/build/solve.js'

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { containerTable } from '../../build/src/overlay/balancer/container-table.js'
-import { renderReplace, renderDifference } from '../../build/src/overlay/firewall/table-model.js'
 import { tableBatch } from '../../build/src/overlay/firewall/table-batch.js'
+import { renderDifference, renderReplace } from '../../build/src/overlay/firewall/table-model.js'
 import { loadNetNative } from '../../build/src/overlay/native.js'
 import {
   change,

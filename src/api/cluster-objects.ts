@@ -3,8 +3,8 @@ import type { AnyObject, AnySpec, ListFilter, ObjectKind, UpdateRequest } from '
 import { invalid } from '../common/index.js'
 import type { Shape } from './body.js'
 import type { ApiModules } from './contract.js'
-import { warnUnknownFields } from './ignored.js'
 import { bool, Filters, int, type Query } from './query.js'
+import { warnUnknownFields } from './unknown-fields.js'
 
 /** The filters of a list for the managers, which apply them. All have to match. */
 export const toListFilters = (f: Filters): ListFilter[] =>

@@ -4,10 +4,10 @@ import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
-import type { AttachmentClient, NodeProxy, ControlApi } from '../manager/index.js'
+import type { AttachmentClient, ControlApi, NodeProxy } from '../manager/index.js'
 import type { OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
-import type { WebAccess } from './browsers.js'
+import type { WebAccess } from './cross-origin.js'
 
 /** This node's state in its swarm, in docker's words. */
 export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked'

@@ -1,6 +1,6 @@
-export { createBuilder } from './builder.js'
+export { createBuilder } from './classic/builder.js'
+export * from './classic/contract.js'
 export type * from './client.js'
-export * from './contract.js'
 export type * from './frontend/contract.js'
 export {
   checkSyntax,

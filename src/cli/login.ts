@@ -1,6 +1,6 @@
 import { type Cli, type Command, Exit, readLine } from './command.js'
 import { changeConfig, configDir } from './config-file.js'
-import { findLogin, eraseLogin, HUB, storeLogin } from './credential-store.js'
+import { eraseLogin, findLogin, HUB, storeLogin } from './credential-store.js'
 
 /** The key of a registry. Docker Hub has several names that all mean its index. */
 const registryName = (server: string | undefined): string =>

@@ -1,5 +1,5 @@
 import { Agent, Dispatcher, ProxyAgent } from 'undici'
-import { systemContext } from './authorities.js'
+import { systemContext } from './ca-certificates.js'
 import { type ProxySettings, proxyFor } from './http-proxy.js'
 
 const credentials = ({ username, password }: URL): string =>

@@ -10,10 +10,7 @@ export const EXIT_SOFTWARE = 70
 export async function runToEnd<T>(program: string, work: () => Promise<T>): Promise<T> {
   const report = (): void => {
     process.exitCode = EXIT_SOFTWARE
-    writeSync(
-      2,
-      `${program}: exited before finishing: the event loop drained while a promise was still pending\n`,
-    )
+    writeSync(2, `${program}: exited before finishing: the event loop drained while a promise was still pending\n`)
   }
   process.once('beforeExit', report)
   try {

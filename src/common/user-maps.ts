@@ -35,4 +35,7 @@ export const writeIdMap = (ranges: readonly IdRange[]): string =>
 const MOUNTER: IdRange = { containerID: 2 ** 32 - 2, hostID: 0, size: 1 }
 
 /** The maps for an overlay's layers. overlayfs creates internal files as the mounting user, who must be mapped. */
-export const withMounter = ({ uids, gids }: UserMaps): UserMaps => ({ uids: [...uids, MOUNTER], gids: [...gids, MOUNTER] })
+export const withMounter = ({ uids, gids }: UserMaps): UserMaps => ({
+  uids: [...uids, MOUNTER],
+  gids: [...gids, MOUNTER],
+})

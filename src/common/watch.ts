@@ -36,7 +36,12 @@ export class BoundedQueue<T> implements AsyncIterable<T> {
   push(item: T): void {
     if (this.#closed) return
     if (this.#items.length >= this.limit) {
-      this.fail(unavailable('readerBehind', `a reader fell more than ${this.limit} items behind; resume from the current position`))
+      this.fail(
+        unavailable(
+          'readerBehind',
+          `a reader fell more than ${this.limit} items behind; resume from the current position`,
+        ),
+      )
       return
     }
     this.#items.push(item)

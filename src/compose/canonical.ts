@@ -2,12 +2,12 @@ import { parseDevice, parseVolume } from './mounts.js'
 import { parsePort } from './ports.js'
 import { below, type Rules, rules } from './rules.js'
 import {
-  type DocumentPath,
   changeEach,
+  type DocumentPath,
   isMapping,
+  locationOf,
   type Mapping,
   mapping,
-  locationOf,
   push,
   setLocation,
   shown,
@@ -16,7 +16,8 @@ import {
 
 type Rewrite = (value: Tree, at: DocumentPath) => Tree
 
-const failType = (at: DocumentPath, value: Tree, wanted: string): never => at.fail(`must be ${wanted}, not ${shown(value)}`)
+const failType = (at: DocumentPath, value: Tree, wanted: string): never =>
+  at.fail(`must be ${wanted}, not ${shown(value)}`)
 
 const list: Rewrite = (v) => (typeof v === 'string' ? [v] : v)
 

@@ -1,8 +1,8 @@
 import { posix } from 'node:path'
 import type { ContainerRequest } from './container.js'
 import type { FileObject, Service } from './model.js'
-import type { FileReference, Mount } from './parts.js'
 import type { Project } from './project.js'
+import type { FileReference, Mount } from './service-fields.js'
 import { composeError } from './tree.js'
 
 /** The JSON body of a request to the Engine API. */

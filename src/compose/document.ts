@@ -9,9 +9,17 @@ import {
   parseAllDocuments,
   Scalar as YamlScalar,
 } from 'yaml'
+import { decode } from './encoding.js'
 import { plainScalar, scalarText } from './scalar.js'
-import { decode } from './text.js'
-import { composeError, type Mapping, mapping, type SourceLocation, locationText, setLocation, type Tree } from './tree.js'
+import {
+  composeError,
+  locationText,
+  type Mapping,
+  mapping,
+  type SourceLocation,
+  setLocation,
+  type Tree,
+} from './tree.js'
 
 /** The most values in a file. Nobody writes such a project by hand, and reading it would take seconds or all memory. */
 export const MAX_NODES = 100_000

@@ -1,6 +1,6 @@
-import { decode } from './text.js'
+import { decode } from './encoding.js'
+import { type Lookup, substitute, TemplateError } from './interpolation.js'
 import { composeError } from './tree.js'
-import { type Lookup, substitute, TemplateError } from './variables.js'
 
 const SPACE = '[\\t\\v\\f\\r \\u0085\\u00a0]'
 const EXPORT = new RegExp(`^export${SPACE}+`)

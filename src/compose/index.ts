@@ -1,15 +1,16 @@
 export { type ContainerRequest, containerBody } from './container.js'
 export { type InjectedFile, injectedFiles } from './container-mounts.js'
 export { findProject, type ProjectRequest } from './discover.js'
+export { variables } from './interpolation.js'
 export { COMPOSE_VERSION, LABEL, SHORT_HASH_VERSION } from './labels.js'
 export type { Files } from './loader.js'
 export type { Network, Service, Volume } from './model.js'
-export type { FileReference } from './parts.js'
 export { imageOf, inOrder, planUp, scaleOf } from './plan.js'
 export { loadProject, type Project, type ProjectOptions, projectName, withoutUnused } from './project.js'
-export type { Containers, ContainerRef } from './references.js'
+export type { ContainerRef, Containers } from './references.js'
 export { configHash, projectJson, projectYaml } from './render.js'
 export { selectServices, withDependents } from './select.js'
+export type { FileReference } from './service-fields.js'
 export {
   type Container,
   containerName,
@@ -22,4 +23,3 @@ export {
   stepText,
 } from './steps.js'
 export { parseDuration } from './units.js'
-export { variables } from './variables.js'

@@ -1,26 +1,26 @@
 import { posix } from 'node:path'
 import { toLongForms } from './canonical.js'
+import { deduplicate } from './deduplicate.js'
 import { type Document, readDocuments } from './document.js'
 import { parseEnvFile } from './dotenv.js'
+import { type Lookup, substitute, TemplateError } from './interpolation.js'
 import { mergeFiles, mergeService } from './merge.js'
 import { checkResources, resolveEnvironment, setDefaults } from './normalize.js'
 import { absolutePath, resolvePaths } from './paths.js'
 import {
-  DocumentPath,
   changeEach,
   clone,
   composeError,
+  DocumentPath,
   isMapping,
+  locationText,
   type Mapping,
   mapping,
   noFile,
-  locationText,
   put,
   same,
   type Tree,
 } from './tree.js'
-import { deduplicate } from './unique.js'
-import { type Lookup, substitute, TemplateError } from './variables.js'
 
 /** The files that can be read from here. All access to the disk goes through this. */
 export interface Files {

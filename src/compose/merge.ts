@@ -1,12 +1,23 @@
 import { below, type Rules, rules } from './rules.js'
 import { scalarText } from './scalar.js'
-import { type DocumentPath, isMapping, type Mapping, mapping, locationOf, push, put, same, setLocation, type Tree } from './tree.js'
+import {
+  type DocumentPath,
+  isMapping,
+  locationOf,
+  type Mapping,
+  mapping,
+  push,
+  put,
+  same,
+  setLocation,
+  type Tree,
+} from './tree.js'
 
 type Merge = (base: Tree, over: Tree, at: DocumentPath, inner: Rules<Merge>) => Tree
 
 /**
  * Turns a mapping into a list of KEY=VALUE, so that both forms can be joined. Of equal keys the last one wins later
- * (unique.ts).
+ * (deduplicate.ts).
  */
 function toSequence(value: Tree): Tree[] {
   if (Array.isArray(value)) return value
@@ -101,7 +112,8 @@ const MERGES = rules<Merge>({
  * Merges `over` into `base`, which is changed. Mappings are merged, lists appended and single values replaced, except
  * at the places in MERGES.
  */
-export const mergeFiles = (base: Mapping, over: Mapping, top: DocumentPath): Mapping => mappings(base, over, top, MERGES)
+export const mergeFiles = (base: Mapping, over: Mapping, top: DocumentPath): Mapping =>
+  mappings(base, over, top, MERGES)
 
 /** Merges a service into the one that it extends, which is changed. */
 export const mergeService = (base: Mapping, over: Mapping, at: DocumentPath): Mapping =>

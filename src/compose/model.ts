@@ -1,5 +1,5 @@
-import * as parts from './parts.js'
-import { list, map, struct, type TypeOf } from './shape.js'
+import { list, map, struct, type TypeOf } from './schema.js'
+import * as parts from './service-fields.js'
 import {
   command,
   decimal,

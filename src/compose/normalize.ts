@@ -1,6 +1,6 @@
+import type { Lookup } from './interpolation.js'
 import { scalarText } from './scalar.js'
 import { type DocumentPath, isMapping, type Mapping, mapping, type Tree } from './tree.js'
-import type { Lookup } from './variables.js'
 
 const each = (v: Tree | undefined): [string, Mapping][] =>
   isMapping(v) ? Object.entries(v).filter((e): e is [string, Mapping] => isMapping(e[1])) : []

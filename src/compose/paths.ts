@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { below, type Rules, rules } from './rules.js'
-import { type DocumentPath, changeEach, isMapping, type Mapping, type Tree } from './tree.js'
+import { changeEach, type DocumentPath, isMapping, type Mapping, type Tree } from './tree.js'
 
 /** The directory at which relative paths start, and the one that ~ stands for. */
 export interface Base {

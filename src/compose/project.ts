@@ -1,11 +1,11 @@
 import { checkProject, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
+import { type Lookup, substitute } from './interpolation.js'
 import { type Files, Loader } from './loader.js'
 import { type FileObject, type Network, SECTIONS, type Service, type Volume } from './model.js'
 import { normalize } from './normalize.js'
-import type { Schema } from './shape.js'
-import { DocumentPath, composeError, isMapping, type Key, type Mapping, mapping, noFile } from './tree.js'
-import { type Lookup, substitute } from './variables.js'
+import type { Schema } from './schema.js'
+import { composeError, DocumentPath, isMapping, type Key, type Mapping, mapping, noFile } from './tree.js'
 
 /** A project as its files describe it. */
 export interface Project {
@@ -180,7 +180,12 @@ export function withoutUnused(p: Project): Project {
 /**
  * Adds the variables and labels from the files in env_file and label_file. Those of the service itself take precedence.
  */
-function withFiles(s: Service, files: Files, lookup: Lookup, at: { readonly env: DocumentPath; readonly label: DocumentPath }): Service {
+function withFiles(
+  s: Service,
+  files: Files,
+  lookup: Lookup,
+  at: { readonly env: DocumentPath; readonly label: DocumentPath },
+): Service {
   if (!s.env_file?.length && !s.label_file?.length) return s
   const environment = new Map<string, string | null>()
   for (const { path = '', required = true, format } of s.env_file ?? []) {

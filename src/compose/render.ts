@@ -4,7 +4,7 @@ import { COMPOSE_VERSION } from './labels.js'
 import { SECTIONS, type Service, service } from './model.js'
 import type { Project } from './project.js'
 import { plainScalar } from './scalar.js'
-import { free, jsonText, naturalOrder, type Schema } from './shape.js'
+import { free, jsonText, naturalOrder, type Schema } from './schema.js'
 
 /** Removes contents that must not be shown: those of secrets, and of configs that come from a variable. */
 const files = (all: Project['configs'], isSecret: boolean): Project['configs'] =>

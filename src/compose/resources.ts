@@ -55,7 +55,9 @@ export function resources(p: Project, existing: Existing, steps: Step[], warning
     const found = existing.volumes.find((e) => e.Name === v.name)
     // The engine would create the volume, but nobody asked for that.
     if (v.external && !found)
-      throw composeError(p.withLocation(['volumes', key], `external volume ${v.name} not found: create it, or remove external`))
+      throw composeError(
+        p.withLocation(['volumes', key], `external volume ${v.name} not found: create it, or remove external`),
+      )
     if (v.external) continue
     if (found) {
       warnAbout('volume', key, found, volumeChanges(v, found))

@@ -43,7 +43,8 @@ export function setLocation(container: object, key: Key, place: SourceLocation |
 }
 
 /** The place where a value was written, if it is known. */
-export const locationOf = (container: object, key: Key): SourceLocation | undefined => places.get(container)?.get(String(key))
+export const locationOf = (container: object, key: Key): SourceLocation | undefined =>
+  places.get(container)?.get(String(key))
 
 /** Puts a value into a mapping, with the place that it has in `from`. */
 export function put(to: Mapping, key: string, from: Mapping, value: Tree = from[key] ?? null): void {
@@ -128,7 +129,11 @@ export class DocumentPath {
 }
 
 /** Replaces each value of a mapping or list by what `change` makes of it. Single values have nothing to replace. */
-export function changeEach(value: Tree, at: DocumentPath, change: (inner: Tree, at: DocumentPath, key: Key) => Tree): void {
+export function changeEach(
+  value: Tree,
+  at: DocumentPath,
+  change: (inner: Tree, at: DocumentPath, key: Key) => Tree,
+): void {
   if (Array.isArray(value)) for (const [i, v] of value.entries()) value[i] = change(v, at.down(value, i), i)
   else if (isMapping(value)) for (const [k, v] of Object.entries(value)) value[k] = change(v, at.down(value, k), k)
 }

@@ -1,6 +1,6 @@
 import { goDuration } from '../common/duration.js'
 import { numberText, scalarText } from './scalar.js'
-import { byText, jsonText, kind, naturalOrder, type Schema } from './shape.js'
+import { byText, jsonText, kind, naturalOrder, type Schema } from './schema.js'
 import { shellWords } from './shell-words.js'
 import { type DocumentPath, isMapping, type Tree } from './tree.js'
 import { parseBytes, parseDuration, singlePrecision } from './units.js'

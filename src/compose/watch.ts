@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { ignoreMatcher, readIgnoreFile } from '../common/path-patterns.js'
-import type { Hook } from './parts.js'
 import type { Project } from './project.js'
+import type { Hook } from './service-fields.js'
 import { composeError } from './tree.js'
 
 /** An entry of develop.watch, with functions that say which files it covers. */

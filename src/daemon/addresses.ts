@@ -2,7 +2,7 @@ import { isIP, isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { SwarmMoveRequest } from '../api/index.js'
 import { invalid } from '../common/index.js'
-import type { NodeState } from './node-state.js'
+import type { NodeState } from './node-state-store.js'
 
 /** An address of the command line or of daemon.json, taken apart. */
 export interface HostPort {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { type Clock, isKind, isOutOfSpace } from '../common/index.js'
 import { cgroupMounts, isSlice, runDirOwners } from '../runtime/index.js'
 import { type CgroupPaths, containersGroup } from './cgroups.js'
-import { claimCgroup } from './ownership.js'
+import { claimCgroup } from './instance-lock.js'
 
 /** Has the chosen parent. It is in the state directory, which lasts as long as containers can run. */
 const FILE = 'cgroup-parent'

@@ -112,7 +112,8 @@ export function moveShimsOutOfUnit({ shims }: CgroupPaths): void {
   const pids = readFileSync(join('/sys/fs/cgroup', own, 'cgroup.procs'), 'utf8')
   for (const pid of pids.split('\n').filter(Boolean))
     try {
-      if (LIVE_RESTORE_PROGRAMS.test(readFileSync(`/proc/${pid}/comm`, 'utf8'))) writeFileSync(join(home, 'cgroup.procs'), pid)
+      if (LIVE_RESTORE_PROGRAMS.test(readFileSync(`/proc/${pid}/comm`, 'utf8')))
+        writeFileSync(join(home, 'cgroup.procs'), pid)
     } catch {
       // The process has ended meanwhile.
     }

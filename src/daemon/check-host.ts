@@ -2,15 +2,15 @@ import { realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemClock } from '../common/index.js'
 import type { ContainerView } from '../engine/index.js'
-import { checkHost, type Finding, findingLines, type SocketMount, type RequiredPort } from '../host-check/index.js'
+import { checkHost, type Finding, findingLines, type RequiredPort, type SocketMount } from '../host-check/index.js'
 import { createCaClient, type ManagerTime } from '../manager/index.js'
 import { defaultBridge } from '../overlay/index.js'
 import { splitHostPort } from './addresses.js'
-import { metricsAddress, parseHost } from './check.js'
-import { buildInfo } from './facts.js'
-import { NodeStateStore } from './node-state.js'
+import { NodeStateStore } from './node-state-store.js'
 import type { DaemonOptions } from './options.js'
 import { knownNetworkName } from './state-dir.js'
+import { buildInfo } from './system-info.js'
+import { metricsAddress, parseHost } from './validate-options.js'
 
 const MANAGER_PORT = 2377
 const DATA_PATH_PORT = 4789
@@ -40,7 +40,10 @@ export async function checkThisHost(
     packetRules: o.iptables,
     forwarding: o.ipForward,
     bridge: o.bridge && o.bridge !== 'none' ? o.bridge : defaultBridge(knownNetworkName(o.execRoot)),
-    ports: requiredPorts(o, swarm && { isManager: swarm.identity.role === 'manager', listen: swarm.state.listenAddress }),
+    ports: requiredPorts(
+      o,
+      swarm && { isManager: swarm.identity.role === 'manager', listen: swarm.state.listenAddress },
+    ),
     ...(containers && { socketMounts: containers.flatMap(socketMounts) }),
     nowMs: systemClock.now(),
     builtMs: Date.parse(buildInfo(top).buildTime),

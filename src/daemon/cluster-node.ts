@@ -10,26 +10,26 @@ import { conflict, notFound, type ShoalError, unauthorized, unavailable } from '
 import {
   type AttachmentClient,
   type CaClient,
-  type NodeProxy,
   type ControlApi,
   formatUnlockKey,
   localAttachments,
   type Manager,
   type ManagerModules,
   type ManagerOptions,
+  type NodeProxy,
   parseUnlockKey,
   remoteAttachments,
 } from '../manager/index.js'
 import type { Agent, AgentModules, AgentOptions, ImageDistribution, SwarmContext } from '../worker/index.js'
+import { CertificateRenewer } from './certificate-renewer.js'
 import type { ClusterEvent } from './cluster-events.js'
-import { ManagerSupervisor } from './manager-seat.js'
+import { DisasterRecovery } from './disaster-recovery.js'
+import { SwarmJoin } from './join.js'
+import { ManagerSupervisor } from './manager-supervisor.js'
 import { Membership } from './membership.js'
-import { CertificateRenewer } from './node-certificate.js'
-import { SwarmJoin } from './node-entry.js'
-import { type HostModules, managerAddresses, NodeRunner } from './node-life.js'
-import { DisasterRecovery } from './node-rescue.js'
-import { RoleManager } from './node-role.js'
-import { IS_WORKER, LOCKED, NOT_IN_SWARM } from './swarm-words.js'
+import { RoleManager } from './role-manager.js'
+import { type HostModules, managerAddresses, NodeRunner } from './runner.js'
+import { IS_WORKER, LOCKED, NOT_IN_SWARM } from './swarm-messages.js'
 
 /** Where the node keeps its state, and how fast its Raft clock ticks. */
 export interface ClusterNodeOptions {

@@ -29,29 +29,35 @@ import {
   Plugins,
   removeEmptyCgroup,
 } from '../runtime/index.js'
-import { createAgent, createExecutor, listServiceImages, ImageDistribution, managerSecretFetcher } from '../worker/index.js'
-import { NetworkAttacher } from './attached-networks.js'
+import {
+  createAgent,
+  createExecutor,
+  ImageDistribution,
+  listServiceImages,
+  managerSecretFetcher,
+} from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
 import { claimCgroups } from './cgroup-parent.js'
 import { type CgroupPaths, containersGroup, isHostShuttingDown, moveShimsOutOfUnit, openCgroups } from './cgroups.js'
-import { metricsAddress } from './check.js'
 import { checkThisHost } from './check-host.js'
-import { systemPrune } from './clean-up.js'
 import { ClusterNode } from './cluster-node.js'
 import { warnWhenFull } from './disk-space.js'
-import { systemInfo } from './facts.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
 import { checkInherited, listenAll } from './listen.js'
 import { Metrics } from './metrics.js'
+import { NetworkAttacher } from './network-attacher.js'
 import type { DaemonOptions } from './options.js'
-import { checkMappedMounts, checkOverlay } from './overlay-probe.js'
+import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
 import { effectiveProxies, useProxies } from './proxies.js'
 import { planReload } from './reload.js'
 import { secretDriver } from './secret-driver.js'
 import { serviceImages } from './service-images.js'
+import { takeShutdownPolicy } from './shutdown-policy.js'
 import { networkNameOf, stateDirOf } from './state-dir.js'
-import { takeShutdownPolicy } from './stop-wish.js'
+import { systemInfo } from './system-info.js'
+import { systemPrune } from './system-prune.js'
 import { userMapsOf } from './user-remap.js'
+import { metricsAddress } from './validate-options.js'
 
 /** Swarm stores and shows ticks of one second. Ours are shorter, so that a lost leader is noticed sooner. */
 const RAFT_TICK_MS = 100

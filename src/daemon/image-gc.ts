@@ -79,9 +79,7 @@ export class ImageGc {
           },
         )
     }
-    if (removed.length > 0)
-      logger.info('disk usage exceeded image-gc-threshold: removed unused images', { removed })
-    if (await isFull())
-      logger.warn('disk usage still exceeds image-gc-threshold and no unused images are left', {})
+    if (removed.length > 0) logger.info('disk usage exceeded image-gc-threshold: removed unused images', { removed })
+    if (await isFull()) logger.warn('disk usage still exceeds image-gc-threshold and no unused images are left', {})
   }
 }

@@ -6,8 +6,8 @@ import { readFileText } from '../common/file-text.js'
 import { conflict, invalid, isListening } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { joinHostPort } from './addresses.js'
-import { groupId, listenHost, parseHost } from './check.js'
 import type { DaemonOptions } from './options.js'
+import { groupId, listenHost, parseHost } from './validate-options.js'
 
 /** Opens one server for each `--host`. A socket in use by another daemon is an error; a stale one is replaced. */
 export async function listenAll(api: Api, o: DaemonOptions, logger: Logger): Promise<void> {

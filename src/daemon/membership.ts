@@ -1,7 +1,7 @@
 import { Mutex } from '../common/index.js'
 import type { NodeIdentity } from '../manager/index.js'
 import type { Agent } from '../worker/index.js'
-import { type NodeState, NodeStateStore } from './node-state.js'
+import { type NodeState, NodeStateStore } from './node-state-store.js'
 
 /** This host's swarm membership. The node's components share it, and change it under one mutex. */
 export class Membership {

@@ -6,9 +6,9 @@ import type { LogLevel } from '../common/log.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
 import { type CgroupPlan, planCgroups } from './cgroups.js'
-import { validateOptions } from './check.js'
 import type { CheckOutput } from './check-host.js'
 import { type AddressBlock, FILE_ONLY, type RuntimeSetting, SETTINGS, type Setting, type Ulimit } from './settings.js'
+import { validateOptions } from './validate-options.js'
 
 /** All settings of the daemon, from flags and daemon.json together. The names are dockerd's. */
 export interface DaemonOptions {
@@ -129,7 +129,10 @@ export function daemonCommand(version: string): Command {
     .version(`Shoal version ${version}`, '-v, --version')
     .option('--config-file <file>', 'configuration file', '/etc/shoal/daemon.json')
     .option('--validate', 'validate the configuration and exit')
-    .option('--teardown', 'stop containers left running without a daemon, remove everything but the data root, and exit')
+    .option(
+      '--teardown',
+      'stop containers left running without a daemon, remove everything but the data root, and exit',
+    )
     .option('--check', 'check this host for problems that affect containers, and exit')
     .option('--json', 'with --check: as JSON')
     .option('--verbose', 'with --check: also show passed checks')
@@ -212,8 +215,7 @@ export function parseOptions(argv: readonly string[], version: string): ParsedOp
       { mistakes },
     )
   const { check = false, json = false, verbose = false } = flags
-  if (!check && (json || verbose))
-    throw invalid('configuration', `--${json ? 'json' : 'verbose'} requires --check`)
+  if (!check && (json || verbose)) throw invalid('configuration', `--${json ? 'json' : 'verbose'} requires --check`)
   return {
     options,
     validateOnly: flags.validate === true,

@@ -10,7 +10,10 @@ export const secretDriver =
   (plugins: Pick<Plugins, 'get'>): SecretDriver =>
   async (name, query) => {
     const { client } = await plugins.get(name, 'secretprovider')
-    const { Value } = await client.call('SecretProvider.GetSecret', query, { timeoutMs: PLUGIN_TIMEOUT_MS, retry: true })
+    const { Value } = await client.call('SecretProvider.GetSecret', query, {
+      timeoutMs: PLUGIN_TIMEOUT_MS,
+      retry: true,
+    })
     if (typeof Value !== 'string' || Value === '')
       throw internal('pluginBroken', `plugin "${name}" has no data for the secret ${query.SecretName}`, {
         plugin: name,

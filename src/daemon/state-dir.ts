@@ -75,7 +75,8 @@ export async function networkNameOf(stateDir: string): Promise<string> {
   const file = join(stateDir, NAME_FILE)
   const runDir = join(stateDir, 'network')
   const before = existsSync(file) ? readFileSync(file, 'utf8') : existsSync(runDir) ? DEFAULT_NAME : ''
-  const isFree = before === DEFAULT_NAME || (before === '' && !(await isInstanceInUse({ instance: DEFAULT_NAME, runDir })))
+  const isFree =
+    before === DEFAULT_NAME || (before === '' && !(await isInstanceInUse({ instance: DEFAULT_NAME, runDir })))
   const isOurs = isFree && native().tryLock(openSync('/proc/self/ns/net', 'r'))
   const name = isOurs ? DEFAULT_NAME : `s${createHash('sha256').update(stateDir).digest('hex').slice(0, 4)}`
   if (name !== before) writeFileSync(file, name)

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync, rmSync } from 'nod
 import { join } from 'node:path'
 import { type Clock, type Logger, systemClock } from '../common/index.js'
 import { removeNetworks } from '../overlay/index.js'
-import { destroyCgroup, stopShims, isSlice, native, systemdRoot } from '../runtime/index.js'
+import { destroyCgroup, isSlice, native, stopShims, systemdRoot } from '../runtime/index.js'
 import { chosenCgroupParent } from './cgroup-parent.js'
 import { planCgroups } from './cgroups.js'
 import type { DaemonOptions } from './options.js'

@@ -144,7 +144,9 @@ export async function userMapsOf(setting: string, logger: Logger): Promise<UserM
   for (const [what, ranges] of Object.entries(maps)) {
     const count = ranges.reduce((sum, r) => sum + r.size, 0)
     if (count < IDS_USUAL)
-      logger.warn(`userns-remap: files with ${what} beyond the mapped range appear as owned by nobody in containers`, { count })
+      logger.warn(`userns-remap: files with ${what} beyond the mapped range appear as owned by nobody in containers`, {
+        count,
+      })
   }
   logger.info('user namespaces enabled: container root is mapped to an unprivileged user', {
     user: user.name,

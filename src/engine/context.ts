@@ -1,14 +1,14 @@
 import type { ContainerRuntime } from '../runtime/index.js'
-import type { PasswdCache } from './account-files.js'
-import type { AppArmor } from './apparmor.js'
-import type { ContainerIndex } from './container-index.js'
+import type { ContainerIndex } from './container/container-index.js'
+import type { RecordStore } from './container/record.js'
 import type { EngineModules, EngineOptions } from './contract.js'
 import type { EventHub } from './events.js'
-import type { HostInfo } from './host.js'
-import type { RecordStore } from './record.js'
-import type { SeccompFilters } from './seccomp-filters.js'
-import type { Selinux } from './selinux.js'
-import type { GarbageCollector } from './sweeper.js'
+import type { HostInfo } from './host-info.js'
+import type { GarbageCollector } from './lifecycle/garbage-collector.js'
+import type { AppArmor } from './security/apparmor.js'
+import type { PasswdCache } from './security/passwd-cache.js'
+import type { SeccompFilters } from './security/seccomp-filters.js'
+import type { Selinux } from './security/selinux.js'
 
 /** The addon's calls that the engine needs. */
 export interface HostMounts {

@@ -9,7 +9,7 @@ import type {
   EndpointSettings,
   EngineEvent,
   HostConfig,
-} from './types.js'
+} from './api-types.js'
 
 /** A mount as it was resolved when the container was created (`Mounts` of docker inspect). */
 export interface MountPoint {

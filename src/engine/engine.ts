@@ -1,24 +1,24 @@
 import { join } from 'node:path'
 import { type ContainerRuntime, removeEmptyCgroup } from '../runtime/index.js'
-import { PasswdCache } from './account-files.js'
-import { AppArmor } from './apparmor.js'
-import { killBuildCommands, runBuildCommand } from './build-command.js'
-import { ContainerIndex } from './container-index.js'
-import { Containers } from './containers.js'
+import { ContainerIndex } from './container/container-index.js'
+import { RecordStore } from './container/record.js'
+import { Containers } from './container-service.js'
 import type { EngineContext, HostMounts } from './context.js'
 import type { Engine, EngineModules, EngineOptions } from './contract.js'
-import { openContainersDir } from './docker-files.js'
 import { EventHub } from './events.js'
-import { readHostInfo } from './host.js'
-import { prepareRootDir } from './launch.js'
-import { RecordStore } from './record.js'
-import { recover } from './recovery.js'
-import { sweepRemoved } from './removal.js'
-import { type CompileSeccomp, SeccompFilters } from './seccomp-filters.js'
-import { Selinux } from './selinux.js'
-import { shutdownContainers } from './shutdown.js'
-import { GarbageCollector } from './sweeper.js'
-import { guardVolumes } from './volume-guard.js'
+import { killBuildCommands, runBuildCommand } from './exec/build-command.js'
+import { openContainersDir } from './files/dockerd-layout.js'
+import { readHostInfo } from './host-info.js'
+import { GarbageCollector } from './lifecycle/garbage-collector.js'
+import { prepareRootDir } from './lifecycle/launch.js'
+import { recover } from './lifecycle/recovery.js'
+import { sweepRemoved } from './lifecycle/removal.js'
+import { shutdownContainers } from './lifecycle/shutdown.js'
+import { guardVolumes } from './mounts/volume-guard.js'
+import { AppArmor } from './security/apparmor.js'
+import { PasswdCache } from './security/passwd-cache.js'
+import { type CompileSeccomp, SeccompFilters } from './security/seccomp-filters.js'
+import { Selinux } from './security/selinux.js'
 
 /** The native parts of the engine. They are passed in, so that tests can replace them. */
 export interface NativeDeps {
@@ -46,7 +46,11 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
     accounts: new PasswdCache(modules.snapshots),
     mounts: native.mounts,
     sweeper: new GarbageCollector(modules.clock, (removed) => sweepRemoved(ctx, removed)),
-    seccomp: new SeccompFilters(join(options.dataRoot, 'cache', 'seccomp'), native.seccompVersion, native.compileSeccomp),
+    seccomp: new SeccompFilters(
+      join(options.dataRoot, 'cache', 'seccomp'),
+      native.seccompVersion,
+      native.compileSeccomp,
+    ),
     apparmor: new AppArmor(logger),
     selinux: new Selinux(options.selinux === true, modules.rng),
     isStopping: () => isStopping,

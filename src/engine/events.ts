@@ -1,6 +1,6 @@
 import { BoundedQueue, type Clock, Emitter } from '../common/index.js'
+import type { EngineEvent } from './api-types.js'
 import type { EventService } from './contract.js'
-import type { EngineEvent } from './types.js'
 
 /** How many events are kept for `since`. dockerd keeps as many. */
 const MAX_BUFFERED_EVENTS = 256

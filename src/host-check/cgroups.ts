@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type HostReader, createHostReader } from './look.js'
+import { createHostReader, type HostReader } from './host-reader.js'
 
 /** What the control groups of this host can limit. */
 export interface CgroupSupport {

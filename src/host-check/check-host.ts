@@ -1,14 +1,14 @@
 import { type Finding, findings } from './finding.js'
-import { type HostReader, createHostReader } from './look.js'
+import { createHostReader, type HostReader } from './host-reader.js'
 import { checkAppArmor, readAppArmor } from './rules/apparmor.js'
 import { checkCgroups, readCgroups } from './rules/cgroups.js'
-import { type ClockFacts, isSynchronised, checkClock } from './rules/clock.js'
+import { type ClockFacts, checkClock, isSynchronised } from './rules/clock.js'
 import { checkDisk, readDisk } from './rules/disk.js'
+import { checkNameServers, readNameServers } from './rules/dns.js'
 import { checkEngines, readEngines } from './rules/engines.js'
 import { checkFirewall, readFirewall } from './rules/firewall.js'
 import { checkKernel, readKernel } from './rules/kernel.js'
-import { checkNameServers, readNameServers } from './rules/names.js'
-import { checkPorts, readPorts, type RequiredPort } from './rules/ports.js'
+import { checkPorts, type RequiredPort, readPorts } from './rules/ports.js'
 import { checkSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
 
 /** The daemon's settings and its role in a swarm, which decide what a host needs. */

@@ -1,6 +1,6 @@
 export { type CgroupSupport, cgroupSupport, missingLimits } from './cgroups.js'
 export { type CheckOptions, checkHost } from './check-host.js'
 export { type Finding, findingLines } from './finding.js'
-export { type HostReader, createHostReader } from './look.js'
+export { createHostReader, type HostReader } from './host-reader.js'
 export type { RequiredPort } from './rules/ports.js'
 export type { SocketMount } from './rules/sockets.js'

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs'
 import { systemClock as clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
-import { ProbeClient } from './client.js'
-import { call } from './docker.js'
-import { onPath, SHOALD, shoalCommand } from './here.js'
+import { call } from './api-client.js'
+import { onPath, SHOALD, shoalCommand } from './binaries.js'
 import { Lab } from './lab.js'
 import { type LabHost, labDir } from './plan.js'
+import { ProbeClient } from './probe-client.js'
 import { WEB_CHANGES, webRootfs } from './web-image.js'
 
 const PORT = 8080
@@ -279,7 +279,8 @@ class Demo {
     const node = await until(
       `${worker.name} is down`,
       async () =>
-        (await nodesOf(apiHost)).find((n) => n.Description.Hostname === worker.name && n.Status.State === 'down') ?? null,
+        (await nodesOf(apiHost)).find((n) => n.Description.Hostname === worker.name && n.Status.State === 'down') ??
+        null,
     )
     this.print(`    ${worker.name} is down after ${seconds(off)}`)
     const tasks = await until('all 10 tasks run elsewhere', async () => {

@@ -5,10 +5,10 @@ import { request } from 'node:http'
 import { dirname, join } from 'node:path'
 import type { Clock } from '../common/clock.js'
 import { conflict, notFound, ShoalError, unavailable } from '../common/errors.js'
-import { onPath, SHOAL, shoalCommand } from './here.js'
+import { onPath, SHOAL, shoalCommand } from './binaries.js'
 import {
-  cgroupRoots,
   addToCgroup,
+  cgroupRoots,
   isListening,
   killAll,
   mountRun,
@@ -18,7 +18,7 @@ import {
   startTicks,
   unmountBelow,
 } from './kernel.js'
-import { createNetworks, dropPacketsFrom, healAll, setLinkUp, removeNetworks } from './network.js'
+import { createNetworks, dropPacketsFrom, healAll, removeNetworks, setLinkUp } from './network.js'
 import { type LabHost, type LabOptions, type LabPlan, labDir, planLab } from './plan.js'
 
 const RECORD = 'lab.json'

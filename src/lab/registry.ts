@@ -18,7 +18,8 @@ export async function serveRegistry(dir: string, host: string, port: number): Pr
   for (const d of ['blobs', 'repositories', 'uploads']) await mkdir(join(dir, d), { recursive: true })
   const server = createServer((request, response) => {
     handleRequest(dir, request, response).catch((caught: unknown) => {
-      const refused = caught instanceof RegistryError ? caught : new RegistryError(500, 'UNKNOWN', (caught as Error).message)
+      const refused =
+        caught instanceof RegistryError ? caught : new RegistryError(500, 'UNKNOWN', (caught as Error).message)
       if (response.headersSent) {
         response.destroy()
         return
@@ -122,7 +123,8 @@ class Repository {
 
   async blob(digest: string): Promise<string> {
     const hex = DIGEST.exec(digest)?.[1]
-    if (!hex) throw new RegistryError(400, 'DIGEST_INVALID', `"${digest}" is not a digest: expected sha256 and 64 hex digits`)
+    if (!hex)
+      throw new RegistryError(400, 'DIGEST_INVALID', `"${digest}" is not a digest: expected sha256 and 64 hex digits`)
     if (!existsSync(this.blobFile(hex))) throw new RegistryError(404, 'BLOB_UNKNOWN', `no blob ${digest}`)
     return this.blobFile(hex)
   }
@@ -173,7 +175,11 @@ class Repository {
     const digest = `sha256:${hex}`
     const isTag = !DIGEST.test(reference)
     if (isTag ? !TAG.test(reference) : reference !== digest)
-      throw new RegistryError(400, isTag ? 'TAG_INVALID' : 'DIGEST_INVALID', `"${reference}" is not the manifest's ${digest}`)
+      throw new RegistryError(
+        400,
+        isTag ? 'TAG_INVALID' : 'DIGEST_INVALID',
+        `"${reference}" is not the manifest's ${digest}`,
+      )
     let manifest: ManifestJson
     try {
       manifest = JSON.parse(bytes.toString('utf8')) as ManifestJson

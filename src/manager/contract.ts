@@ -28,8 +28,8 @@ import type { Clock, Rng, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNodeStatus } from '../raft/index.js'
 import type { SubnetUsage } from './allocator/usage.js'
-import type { ManagerTime } from './ca/clocks.js'
-import type { TaskContainer } from './reach/containers.js'
+import type { ManagerTime } from './ca/clock-skew.js'
+import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
 
 /**

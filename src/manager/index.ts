@@ -2,15 +2,15 @@ export { defaultPoolFor } from './allocator/host-routes.js'
 export { type Backup, type RestoredManager, readBackup, restoreManager } from './backup/index.js'
 export {
   createCaClient,
+  diagnoseCertificateTime,
   type ManagerTime,
   parseJoinToken,
   readIdentity,
-  diagnoseCertificateTime,
 } from './ca/index.js'
 export * from './contract.js'
 export { CLUSTER_DEFAULTS, localAttachments, NO_LEADER, remoteAttachments } from './control/index.js'
 export { formatUnlockKey, openNodeKey, parseUnlockKey, sealNodeKey } from './keys/index.js'
 export { createManager } from './manager.js'
-export type { TaskContainer } from './reach/containers.js'
+export type { TaskContainer } from './node-proxy/task-containers.js'
 export type { FilterVerdict, NodeVerdict, ServiceVerdict, TaskVerdict } from './scheduler/explain.js'
 export * from './store/index.js'

@@ -6,9 +6,9 @@ import { newNode, RootRotator, timestamp } from './ca/index.js'
 import type { ClusterInit, NodeIdentity } from './contract.js'
 import { firstSubnet, ingressNetwork, newCluster } from './control/index.js'
 import { NodeLivenessTracker } from './dispatcher/index.js'
-import type { LeaderConnection } from './leader-link.js'
+import type { LeaderConnection } from './leader-connection.js'
 import { startOrchestration } from './orchestrator/index.js'
-import { RoleManager } from './role-keeper.js'
+import { RoleManager } from './role-manager.js'
 import type { ReplicatedStore, Transaction } from './store/index.js'
 
 /** How long nodes can return without a token after a recovery, in ms: time enough to switch them on. */

@@ -53,17 +53,17 @@ import {
   readIdentity,
   rejectedCertificateLogger,
 } from './ca/index.js'
-import type { NodeProxy, ControlApi, Manager, ManagerModules, ManagerOptions, NodeIdentity } from './contract.js'
+import type { ControlApi, Manager, ManagerModules, ManagerOptions, NodeIdentity, NodeProxy } from './contract.js'
 import { controlHandlers, ForwardingControl, LeaderControl } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
 import { ImageLocator } from './images/index.js'
 import { AutolockReconciler } from './keys/index.js'
-import { LeaderConnection } from './leader-link.js'
+import { LeaderConnection } from './leader-connection.js'
 import { Leadership } from './leadership.js'
 import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
+import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
 import { RaftSettings } from './raft-settings.js'
-import { createNodeProxy, TunnelBroker } from './reach/index.js'
 import { RegistryLogins } from './registries/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
 import { createStore, type ReplicatedStore } from './store/index.js'
@@ -327,7 +327,10 @@ class SwarmManager implements Manager {
 
   #register(server: grpc.Server): void {
     server.addService(serviceDefinition(Raft), { ...this.#hub.handlers, Join: this.#guardedJoin() })
-    const late = (definition: grpc.ServiceDefinition, pick: (p: Components) => grpc.UntypedServiceImplementation): void =>
+    const late = (
+      definition: grpc.ServiceDefinition,
+      pick: (p: Components) => grpc.UntypedServiceImplementation,
+    ): void =>
       server.addService(
         definition,
         Object.fromEntries(Object.keys(definition).map((name) => [name, this.#whenReady(name, pick)])),

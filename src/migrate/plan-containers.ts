@@ -1,6 +1,6 @@
 import type { ContainerSource, HostConfig, Inventory, Kind, MountSource } from './contract.js'
-import { freeName, renameNote, nameConflict } from './names.js'
-import { referencedContainers, matchesReference } from './references.js'
+import { freeName, nameConflict, renameNote } from './names.js'
+import { matchesReference, referencedContainers } from './references.js'
 import { keyOf, type PlanOptions, type ShoalState, type Step } from './step.js'
 
 const PREDEFINED = ['bridge', 'default', 'host', 'none', '']

@@ -1,6 +1,6 @@
 import { BlockList, isIPv6 } from 'node:net'
-import type { ImageSource, Inventory, Kind, Skipped, NetworkSource, VolumeSource } from './contract.js'
-import { freeName, RENAME_SUFFIX, renameNote, nameConflict } from './names.js'
+import type { ImageSource, Inventory, Kind, NetworkSource, Skipped, VolumeSource } from './contract.js'
+import { freeName, nameConflict, RENAME_SUFFIX, renameNote } from './names.js'
 import { planContainers } from './plan-containers.js'
 import { select } from './select.js'
 import type { PlanOptions, ShoalState, Step } from './step.js'

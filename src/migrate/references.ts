@@ -8,4 +8,5 @@ export function referencedContainers(c: ContainerSource): string[] {
 }
 
 /** Whether the reference is this container's name or id. */
-export const matchesReference = (c: ContainerSource, reference: string): boolean => c.name === reference || c.id === reference
+export const matchesReference = (c: ContainerSource, reference: string): boolean =>
+  c.name === reference || c.id === reference

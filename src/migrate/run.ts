@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { invalid } from '../common/errors.js'
 import type { Digest, Present } from './contract.js'
-import { type Api, containerBody, knownBody, networkBody, volumeBody } from './shoal.js'
+import { type Api, containerBody, knownBody, networkBody, volumeBody } from './daemon-api.js'
 import { keyOf, type ShoalState, type Step } from './step.js'
 
 /** What was sent so far. It grows with each image. */

@@ -1,6 +1,6 @@
 import { notFound } from '../common/errors.js'
 import type { ContainerSource, ImageSource, Inventory } from './contract.js'
-import { referencedContainers, matchesReference } from './references.js'
+import { matchesReference, referencedContainers } from './references.js'
 
 /** The objects that the user has chosen. */
 export type Selection = Pick<Inventory, 'images' | 'volumes' | 'networks' | 'containers'>

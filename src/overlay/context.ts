@@ -1,7 +1,7 @@
 import type { Clock, KeyedMutex, Logger, Rng } from '../common/index.js'
 import type { NetNative } from './native.js'
 import type { OverlayOptions } from './options.js'
-import type { NetworkPlugins } from './plugins/calls.js'
+import type { NetworkPlugins } from './plugins/plugin-client.js'
 import type { FastPath } from './swarm/fast-path.js'
 
 /** What networking needs of the daemon. */

@@ -1,14 +1,14 @@
 import { invalid } from '../common/index.js'
+import type { BridgeConflicts } from './bridge-conflicts.js'
 import type { OverlayContext } from './context.js'
 import type { IpamPool, NetworkRecord } from './contract.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, defaultBridge } from './drivers/bridge-options.js'
 import { isShoalLink } from './drivers/link-alias.js'
-import { GATEWAY_OF_ENDPOINTS } from './ipam/addresses.js'
+import { programPath } from './find-program.js'
+import { GATEWAY_OF_ENDPOINTS } from './ipam/address-allocator.js'
 import { formatCidr, isIpv4, overlaps, parseCidr } from './ipam/ip.js'
-import { completePool, poolsOf, type SubnetAllocator } from './ipam/subnets.js'
-import type { BridgeConflicts } from './neighbours.js'
+import { completePool, poolsOf, type SubnetAllocator } from './ipam/subnet-allocator.js'
 import { DEFAULT_ADDRESS_POOLS } from './options.js'
-import { programPath } from './programs.js'
 
 /** The subnet of dockerd's default bridge. Many Compose files reach the host at 172.17.0.1. */
 const DOCKER_SUBNET = '172.17.0.0/16'
@@ -79,7 +79,8 @@ export class DefaultNetwork {
     // If there is no record, a bridge that an earlier daemon has left keeps its address, and does not get another one.
     if (!pool) return this.#addressOf(name, null)
     const isUp = (await this.ctx.native.netLinks(null)).some((l) => l.name === name)
-    if (isUp || !(await this.neighbours.findConflict([pool], [name]))) return { subnet: pool.subnet, gateway: pool.gateway! }
+    if (isUp || !(await this.neighbours.findConflict([pool], [name])))
+      return { subnet: pool.subnet, gateway: pool.gateway! }
     return { subnet: await this.subnets.findFree('bridge', 4) }
   }
 

@@ -1,21 +1,21 @@
 import { join } from 'node:path'
 import { conflict, forbidden, newHexId, notFound } from '../common/index.js'
+import { BridgeConflicts } from './bridge-conflicts.js'
 import type { OverlayContext } from './context.js'
 import type { IpamPool, LocalNetworkSpec, NetworkRecord } from './contract.js'
 import { DefaultNetwork } from './default-network.js'
 import { BridgeDriver } from './drivers/bridge.js'
 import { BRIDGE_OPTION, bridgeName, bridgeState } from './drivers/bridge-options.js'
 import type { Attachment, NetworkDriver } from './drivers/driver.js'
+import { parentOf, SUB_INTERFACES, SubInterfaceDriver } from './drivers/macvlan-ipvlan.js'
 import { RemoteDriver } from './drivers/remote.js'
-import { parentOf, SUB_INTERFACES, SubInterfaceDriver } from './drivers/sub-interface.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
-import type { Forwarding } from './forwarding.js'
-import { AddressAllocator } from './ipam/addresses.js'
-import { expandPools, poolsOf, SubnetAllocator } from './ipam/subnets.js'
-import { BridgeConflicts } from './neighbours.js'
-import { checkBridgeName, checkDriver, checkName, checkRemoval, PREDEFINED } from './network-checks.js'
-import type { PluginCalls } from './plugins/calls.js'
-import type { PendingReleases } from './plugins/debts.js'
+import type { Forwarding } from './ip-forwarding.js'
+import { AddressAllocator } from './ipam/address-allocator.js'
+import { expandPools, poolsOf, SubnetAllocator } from './ipam/subnet-allocator.js'
+import { checkBridgeName, checkDriver, checkName, checkRemoval, PREDEFINED } from './network-validation.js'
+import type { PendingReleases } from './plugins/pending-releases.js'
+import type { PluginCalls } from './plugins/plugin-client.js'
 import { RemoteIpam } from './plugins/remote-ipam.js'
 import { RecordStore } from './record-store.js'
 
@@ -61,7 +61,11 @@ export class LocalNetworks {
     private readonly deps: LocalNetworksModules,
   ) {
     this.#store = new RecordStore(join(ctx.options.root, 'local'), 'power', ctx.log)
-    this.#subnets = new SubnetAllocator(ctx, () => [...this.#records.values(), ...this.#changing.values()], deps.clusterSubnets)
+    this.#subnets = new SubnetAllocator(
+      ctx,
+      () => [...this.#records.values(), ...this.#changing.values()],
+      deps.clusterSubnets,
+    )
     this.#ipam = new RemoteIpam(deps.calls, deps.releases)
     this.#conflicts = new BridgeConflicts(ctx)
     this.#default = new DefaultNetwork(ctx, this.#subnets, this.#conflicts)
@@ -178,7 +182,8 @@ export class LocalNetworks {
   async #claim(id: string, given: LocalNetworkSpec, as: CreateNetworkOptions): Promise<NetworkRecord> {
     const spec = this.#validate(given, as)
     // Plugins are asked without the lock, so that one that hangs delays nobody else.
-    const allocated = spec.configOnly || OWN_IPAM.includes(spec.ipam.driver) ? null : await this.#ipam.requestPools(spec, id)
+    const allocated =
+      spec.configOnly || OWN_IPAM.includes(spec.ipam.driver) ? null : await this.#ipam.requestPools(spec, id)
     return this.#locked(async () => {
       this.#validate(given, as)
       const record: NetworkRecord = {
@@ -246,7 +251,10 @@ export class LocalNetworks {
       const old = this.#records.get(id)
       if (!old) throw notFound('noSuchNetwork', `no network ${id}`, { network: id })
       if (PREDEFINED.includes(old.name) || !OWN_IPAM.includes(old.ipam.driver) || !BUILT_IN.includes(old.driver))
-        throw forbidden('notResizable', `the subnet of network ${old.name} cannot be changed: it comes from daemon settings or a plugin`)
+        throw forbidden(
+          'notResizable',
+          `the subnet of network ${old.name} cannot be changed: it comes from daemon settings or a plugin`,
+        )
       const pools = expandPools(old, subnet)
       this.#subnets.checkOverlap(old, pools, id)
       if (old.driver === 'bridge') await this.#conflicts.checkOverlap(old.name, pools, this.#bridges())

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import type { InterfaceStats } from './contract.js'
 import { runNft } from './firewall/nft.js'
-import type { SetSpecs } from './firewall/table.js'
+import type { SetSpecs } from './firewall/table-model.js'
 
 /** One change by rtnetlink. `tolerate`: names of errors that count as success, such as EEXIST and ENODEV. */
 export type LinkOperation = { readonly tolerate?: readonly string[] } & (

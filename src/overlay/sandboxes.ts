@@ -2,7 +2,8 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import { conflict, forbidden, invalid, notFound, unavailable } from '../common/index.js'
-import type { ClusterNetworkProvider, NetworkChange } from './cluster-side.js'
+import { changeScope } from './change-scope.js'
+import type { ClusterNetworkProvider, NetworkChange } from './cluster-network-provider.js'
 import type { OverlayContext } from './context.js'
 import type {
   EndpointRecord,
@@ -14,22 +15,21 @@ import type {
   SandboxLink,
   SandboxSpec,
 } from './contract.js'
-import type { LocalContainer } from './doctor/here.js'
+import type { LocalContainer } from './doctor/expected-state.js'
 import type { Attachment } from './drivers/driver.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
 import type { PortReservations } from './firewall/port-reservations.js'
 import type { LocalNetworks } from './local-networks.js'
 import { hasErrno, isNativeError, type LinkOperation } from './native.js'
-import type { PendingReleases } from './plugins/debts.js'
+import type { PendingReleases } from './plugins/pending-releases.js'
 import { RecordStore } from './record-store.js'
-import { Discovery, hasNames } from './sandbox/discovery.js'
+import { chooseGateway, chooseIpv6Gateway, dnsNamesOf } from './sandbox/default-gateway.js'
 import { Endpoints } from './sandbox/endpoints.js'
-import { chooseGateway, chooseIpv6Gateway, dnsNamesOf } from './sandbox/gateway.js'
-import { planExpansion } from './sandbox/grown.js'
-import { type SandboxState, ownsNetns, type SandboxRecord } from './sandbox/live.js'
+import { SandboxFiles } from './sandbox/etc-files.js'
 import { PublishedPorts } from './sandbox/published-ports.js'
-import { SandboxFiles } from './sandbox/sandbox-files.js'
-import { changeScope } from './touched.js'
+import { ownsNetns, type SandboxRecord, type SandboxState } from './sandbox/sandbox-state.js'
+import { Discovery, hasNames } from './sandbox/service-discovery.js'
+import { planExpansion } from './sandbox/subnet-expansion.js'
 
 const NOT_SERVED = { isServed: false, table: null, table6: null, namesInFile: null }
 
@@ -436,7 +436,11 @@ export class Sandboxes {
       if (!a.remote || (a !== publishing && a.remote.programmed === undefined)) continue
       const n = this.#network(a.record.networkId)
       const { remote } = this.local
-      await this.#endpoints.replaceAttachment(s, a, await (a === publishing ? remote.program(n, a, s.ports) : remote.unprogram(n, a)))
+      await this.#endpoints.replaceAttachment(
+        s,
+        a,
+        await (a === publishing ? remote.program(n, a, s.ports) : remote.unprogram(n, a)),
+      )
     }
   }
 

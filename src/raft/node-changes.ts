@@ -51,7 +51,10 @@ export class MembershipChanges {
     return this.#withLock(async () => {
       const before = members.byNode(nodeId)
       if (before && incarnation !== '' && this.#incarnations.get(before.raftId) !== incarnation) {
-        logger.warn('manager rejoined with empty raft state, removing its old raft id', { nodeId, raftId: before.raftId })
+        logger.warn('manager rejoined with empty raft state, removing its old raft id', {
+          nodeId,
+          raftId: before.raftId,
+        })
         await this.#remove(before.raftId, false)
         this.#incarnations.delete(before.raftId)
       }

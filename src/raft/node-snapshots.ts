@@ -199,7 +199,8 @@ export class Snapshots {
 
   /** Ends all transfers, when this member has lost leadership. */
   abortSending(): void {
-    for (const t of this.#sending.values()) t.abort.abort(unavailable('leadershipLost', 'this member is no longer the leader'))
+    for (const t of this.#sending.values())
+      t.abort.abort(unavailable('leadershipLost', 'this member is no longer the leader'))
   }
 
   async stop(): Promise<void> {

@@ -27,15 +27,15 @@ import {
 import { coreLogger } from './core-logger.js'
 import { type Disk, DurableLog } from './log/index.js'
 import { forceNewCluster, initialLog } from './node-bootstrap.js'
-import { ElectionRetry, type RoleState } from './node-campaigns.js'
 import { MembershipChanges } from './node-changes.js'
-import { LeadershipTransfer } from './node-handover.js'
+import { DiskSpaceMonitor } from './node-disk-space.js'
+import { ElectionRetry, type RoleState } from './node-election-retry.js'
 import { Leadership } from './node-leadership.js'
+import { LeadershipTransfer } from './node-leadership-transfer.js'
 import { Members } from './node-membership.js'
 import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
 import { readPieces, Snapshots } from './node-snapshots.js'
-import { DiskSpaceMonitor } from './node-space.js'
 import { AppendWorker, afterOwnVote } from './node-storage.js'
 import {
   APPEND_MESSAGE_BYTES,
@@ -46,12 +46,12 @@ import {
   INBOX_BYTES_MAX,
   INFLIGHT_BYTES,
   INFLIGHT_MESSAGES,
-  RETAINED_LOG_BYTES,
-  RETAINED_LOG_BYTES_WHILE_SENDING,
+  LOOP_BUDGET_MS,
   NO_LEADER_GRACE_MS,
   READ_RETRY_FACTOR,
+  RETAINED_LOG_BYTES,
+  RETAINED_LOG_BYTES_WHILE_SENDING,
   SNAPSHOT_LOG_BYTES,
-  LOOP_BUDGET_MS,
   UNCOMMITTED_BYTES_MAX,
 } from './options.js'
 import { messageBytes } from './transport/wire.js'

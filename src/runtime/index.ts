@@ -2,27 +2,27 @@ export * from './container/index.js'
 export type { CachedLayerRecord } from './content/database.js'
 export * from './contract.js'
 export { type CopyOptions, copyFileInto, copyTree } from './copy-tree.js'
-export { diffIdsOf, leaseLayers, installBuilt, type TreeLayer, treePaths } from './image/built.js'
+export { isUnlisted, ownLayersBytes, removeUnlisted, unlistImage } from './image/build-cache-images.js'
+export { diffIdsOf, installBuilt, leaseLayers, type TreeLayer, treePaths } from './image/build-output.js'
+export { applyChanges } from './image/config-changes.js'
 export { createImageService, type LocalImageService } from './image/images.js'
 export { download } from './image/import-url.js'
-export { applyChanges } from './image/instructions.js'
-export { hasPlatformImage, unpackFor } from './image/member.js'
 export {
   type Compression,
   compressionOf,
   isManifestOrIndex,
-  tagIndex,
   packedLayer,
+  tagIndex,
   walkManifest,
   writeSmallBlob,
-} from './image/parts.js'
+} from './image/manifest-graph.js'
+export { hasPlatformImage, unpackFor } from './image/multi-platform.js'
+export type { ImageShare, SharedImage } from './image/peer-distribution.js'
 export { describeImage } from './image/pull.js'
-export { pushArtifact } from './image/push-parts.js'
-export { fetchRemoteManifest, fetchRemoteBlob } from './image/remote-document.js'
-export type { ImageShare, SharedImage } from './image/share.js'
+export { pushArtifact } from './image/push-index.js'
+export { fetchRemoteBlob, fetchRemoteManifest } from './image/remote-manifest.js'
 export type { ImageSource } from './image/source.js'
 export type { ImageStore, Lease } from './image/store.js'
-export { isUnlisted, ownLayersBytes, removeUnlisted, unlistImage } from './image/unlisted.js'
 export * from './native.js'
 export type { BuildCacheLimits, ImageOptions, RuntimeModules } from './options.js'
 export { PluginClient } from './plugin/client.js'
@@ -51,7 +51,7 @@ export {
 export { type FetchedManifest, fetched } from './registry/repository.js'
 export * from './seccomp-profile.js'
 export type { CachedLayers, LayerDraft } from './snapshot/cached-layers.js'
-export { openDetachedMount } from './snapshot/held-tree.js'
+export { openDetachedMount } from './snapshot/detached-mount.js'
 export { chainIds, type UnpackedLayer } from './snapshot/layer-store.js'
 export { type ApplyOptions, LayerProcess, LayerTool, type Owner } from './snapshot/layer-tool.js'
 export { createSnapshotService } from './snapshot/snapshots.js'

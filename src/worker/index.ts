@@ -1,5 +1,5 @@
 export { type AgentStream, createAgent, type Dial } from './agent/index.js'
 export * from './contract.js'
-export { expandContainerSpec, payloadFor, managerSecretFetcher, taskName } from './dependencies/index.js'
+export { expandContainerSpec, managerSecretFetcher, payloadFor, taskName } from './dependencies/index.js'
 export * from './executor/index.js'
-export { listServiceImages, ImageDistribution, type SwarmContext } from './images/index.js'
+export { ImageDistribution, listServiceImages, type SwarmContext } from './images/index.js'

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import test from 'ava'
 import { Control, FileSync, StatusResponse } from '#proto/buildkit'
+import { serveCalls } from '../../src/buildkit/wire/call-server.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
-import { serveCalls } from '../../src/buildkit/wire/served-calls.js'
-import { folder, sendsFiles, serve as serveFiles } from '../buildkit/client-half.js'
 import { BASE, engine, never } from '../buildkit/engine.js'
+import { folder, sendsFiles, serve as serveFiles } from '../buildkit/fake-client.js'
 import { ask, listen, message, serve } from './serve.js'
 
 /** The connection after the answer, or the answer that refuses it. */

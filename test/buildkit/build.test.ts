@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Control, LLBBridge, type StatusResponse } from '#proto/buildkit'
-import { takesFile } from './client-half.js'
 import { BASE, build, caller, engine, never, startBuild } from './engine.js'
+import { takesFile } from './fake-client.js'
 
 const dockerfile = (...lines: string[]) => ({ path: 'Dockerfile', content: lines.join('\n') })
 

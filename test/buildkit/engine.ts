@@ -10,7 +10,7 @@ import { createBuildKit } from '../../src/buildkit/index.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { internal, notFound, nullLogger, systemClock, unlessAborted } from '../../src/common/index.js'
 import type { ImageService } from '../../src/runtime/index.js'
-import { connection, folder, type SentFile, sendsFiles, serve } from './client-half.js'
+import { connection, folder, type SentFile, sendsFiles, serve } from './fake-client.js'
 
 const idOf = (text: string): string => `sha256:${createHash('sha256').update(text).digest('hex')}`
 

@@ -11,13 +11,13 @@ import {
   RpcStatus,
   type StatusResponse,
 } from '#proto/buildkit'
-import { withoutSecrets } from '../../src/buildkit/history/attributes.js'
-import { expiredRecords } from '../../src/buildkit/history/outdated.js'
 import { recordFilter } from '../../src/buildkit/history/record-filter.js'
+import { withoutSecrets } from '../../src/buildkit/history/redact.js'
+import { expiredRecords } from '../../src/buildkit/history/retention.js'
 import { unpackStatus } from '../../src/buildkit/history/status-blob.js'
 import { timestamp } from '../../src/buildkit/wire/timestamp.js'
-import { folder } from './client-half.js'
 import { BASE, build, caller, type Engine, engine, never, startBuild } from './engine.js'
+import { folder } from './fake-client.js'
 
 const dockerfile = (...lines: string[]) => ({ path: 'Dockerfile', content: lines.join('\n') })
 

@@ -7,9 +7,9 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
 import { FileStat, FileSync } from '#proto/buildkit'
+import { type IncomingCall, serveCalls } from '../../src/buildkit/wire/call-server.js'
 import { sendFiles } from '../../src/buildkit/wire/send-files.js'
-import { type IncomingCall, serveCalls } from '../../src/buildkit/wire/served-calls.js'
-import { FOLDER, folder } from './client-half.js'
+import { FOLDER, folder } from './fake-client.js'
 
 const FILES = 100_000
 const FILES_IN_FOLDER = 1000

@@ -7,8 +7,8 @@ import test, { type ExecutionContext } from 'ava'
 import { SessionClient } from '../../src/buildkit/client/session-client.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { LayerTool } from '../../src/runtime/index.js'
-import { connection, folder, sendsFiles, serve, takesFolder } from './client-half.js'
 import { never } from './engine.js'
+import { connection, folder, sendsFiles, serve, takesFolder } from './fake-client.js'
 
 const METHODS = [
   ...[

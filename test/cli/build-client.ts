@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import type { Plan } from '../../src/build/index.js'
 import { SHOAL } from '../../src/lab/index.js'
-import { folder } from '../buildkit/client-half.js'
 import { engine } from '../buildkit/engine.js'
+import { folder } from '../buildkit/fake-client.js'
 import { type Result, run } from '../support/run.js'
 
 interface Client {

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import test, { type ExecutionContext } from 'ava'
 import { SessionClient } from '../../src/buildkit/client/session-client.js'
+import { serveCalls } from '../../src/buildkit/wire/call-server.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
-import { serveCalls } from '../../src/buildkit/wire/served-calls.js'
-import { clientServices, type SessionResources } from '../../src/cli/build/services.js'
+import { clientServices, type SessionResources } from '../../src/cli/build/session-services.js'
 import { LayerTool } from '../../src/runtime/index.js'
-import { connection, folder } from '../buildkit/client-half.js'
+import { connection, folder } from '../buildkit/fake-client.js'
 
 const tool = new LayerTool(new URL('../../native/shoal-layer', import.meta.url).pathname)
 

@@ -1,8 +1,8 @@
 import test from 'ava'
 import { explanation, taskReference } from '../../src/cli/service/explain.js'
 import { mayRecover, recoveryPrompt } from '../../src/cli/swarm/recover.js'
+import { findProblems, type NodeState, type ServiceState, type TaskState } from '../../src/cli/system/problems.js'
 import { statusText } from '../../src/cli/system/status.js'
-import { type NodeState, type ServiceState, type TaskState, findProblems } from '../../src/cli/system/trouble.js'
 
 const node = (name: string, state = 'ready', manager?: NodeState['ManagerStatus']): NodeState => ({
   ID: `${name}-id`,

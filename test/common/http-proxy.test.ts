@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import test from 'ava'
-import { dialGrpc } from '../../src/common/grpc/kit.js'
+import { dialGrpc } from '../../src/common/grpc/rpc.js'
 import { proxyFor, proxySettingsOf, shownProxy } from '../../src/common/index.js'
 
 test('a proxy is taken by the scheme of the address, from variables in any case', (t) => {

@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { skip } from '../support/skip.js'
 import { until } from '../support/until.js'
+import { waitingVerbs } from './blocking-commands.js'
 import { composeState } from './compose-state.js'
 import { ctrlC } from './ctrl-c.js'
 import { jobs } from './jobs.js'
-import { Turns, whyNoHost } from './turns.js'
+import { Turns, whyNoHost } from './shared-host.js'
 import { upFlags } from './up-flags.js'
-import { waitingVerbs } from './waiting-verbs.js'
 
 const project = (registry: string): string => `
 services:

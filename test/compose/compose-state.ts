@@ -1,7 +1,7 @@
 // GET /shoal/compose/{project}/state: one value that changes whenever an `up` would see something else.
 import { request } from 'node:http'
 import type { ExecutionContext } from 'ava'
-import type { Turns } from './turns.js'
+import type { Turns } from './shared-host.js'
 
 const PATH = '/shoal/compose/turns/state?network=turns_default&volume=turns_data&image=own:1'
 const PROJECT = `services:

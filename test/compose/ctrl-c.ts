@@ -1,7 +1,7 @@
 // Ctrl-C at a real terminal: once ends containers in order, twice kills them; a command of `run` gets it itself.
 import type { ExecutionContext } from 'ava'
 import { CTRL_C } from '../support/terminal.js'
-import type { Turns } from './turns.js'
+import type { Turns } from './shared-host.js'
 
 const talks = (name: string, more = ''): string =>
   `  ${name}: {image: busybox, command: sh -c 'trap "echo ${name} ends; exit 0" TERM; echo ${name} is up; while :; do sleep 0.1; done'${more}}\n`

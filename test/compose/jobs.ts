@@ -1,6 +1,6 @@
 // Services that end well, and others that wait for that.
 import type { ExecutionContext } from 'ava'
-import type { Turns } from './turns.js'
+import type { Turns } from './shared-host.js'
 
 export async function jobs(t: ExecutionContext, h: Turns): Promise<void> {
   h.write(

@@ -1,6 +1,6 @@
 // The flags of `up`, by each command in turn: the other one finds what came of them as it should be.
 import type { ExecutionContext } from 'ava'
-import type { Turns } from './turns.js'
+import type { Turns } from './shared-host.js'
 
 /** Flags and services, and which containers are made anew. The images were built and pushed before. */
 const UPS: readonly (readonly [words: string, anew: readonly string[]])[] = [

@@ -32,5 +32,7 @@ test('a node that finds no manager is given their addresses', (t) => {
       { nodeId: '', address: '10.0.1.2:99' },
     ],
   })
-  t.throws(() => withNewAddresses(before, { ...nothing, advertiseAddress: '0.0.0.0' }), { message: /non-zero IP address/ })
+  t.throws(() => withNewAddresses(before, { ...nothing, advertiseAddress: '0.0.0.0' }), {
+    message: /non-zero IP address/,
+  })
 })

@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import type { Api } from '../../src/api/index.js'
+import { acquireInstanceLocks } from '../../src/daemon/instance-lock.js'
 import { listenAll } from '../../src/daemon/listen.js'
 import type { DaemonOptions } from '../../src/daemon/options.js'
-import { acquireInstanceLocks } from '../../src/daemon/ownership.js'
 
 test('the data root is closed to other users, also one that an earlier release left open', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-claim-'))

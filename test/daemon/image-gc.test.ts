@@ -1,9 +1,9 @@
 import test from 'ava'
 import { CleanUp, Node } from '#proto'
 import { nullLogger, systemClock } from '../../src/common/index.js'
-import { systemPrune } from '../../src/daemon/clean-up.js'
 import { ImageGc } from '../../src/daemon/image-gc.js'
-import { Pruner } from '../../src/worker/executor/cleaner.js'
+import { systemPrune } from '../../src/daemon/system-prune.js'
+import { Pruner } from '../../src/worker/executor/pruner.js'
 
 const HOUR = 3_600_000
 
@@ -53,7 +53,9 @@ test('a clean-up does what system prune does, and is done once', async (t) => {
   const until = { seconds: systemClock.now() / 1000 + 60, nanos: 0 }
   const cleaner = new Pruner({ clock: systemClock, logger: nullLogger, cleanUp: (wanted) => systemPrune(api, wanted) })
   const asked = (fields: Partial<CleanUp>): Promise<void> =>
-    new Promise((resolve) => cleaner.handleNodeUpdate(Node.create({ cleanUp: CleanUp.create({ until, ...fields }) }), resolve))
+    new Promise((resolve) =>
+      cleaner.handleNodeUpdate(Node.create({ cleanUp: CleanUp.create({ until, ...fields }) }), resolve),
+    )
   await asked({ id: '1', filters: ['label=a', 'label=b'] })
   const filters = '{"label":["a","b"]}'
   t.deepEqual(calls, [

@@ -182,7 +182,10 @@ test('builder.gc limits the build cache', (t) => {
       gc({ policy: [{ filter: ['unused-for=48h', 'type=regular'] }] }),
     )
   const mistake = (setting: object): string => mistakes({ builder: { gc: setting } })
-  t.is(mistake({ policy: [{ filter: ['unused-for=long'] }] }), 'builder.gc: "long" is not a duration; use one such as 48h')
+  t.is(
+    mistake({ policy: [{ filter: ['unused-for=long'] }] }),
+    'builder.gc: "long" is not a duration; use one such as 48h',
+  )
   t.regex(mistake({ defaultKeepStorage: 'much' }), /^builder.gc: "much": use a size such as 64m/)
   t.regex(mistake({ enabled: 'yes' }), /builder/)
 })

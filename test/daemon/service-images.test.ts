@@ -4,7 +4,7 @@ import { CleanUp, Node, Service } from '#proto'
 import { nullLogger, systemClock } from '../../src/common/index.js'
 import { serviceImages } from '../../src/daemon/service-images.js'
 import { imagesOfServices } from '../../src/manager/images/service-images.js'
-import { Pruner } from '../../src/worker/executor/cleaner.js'
+import { Pruner } from '../../src/worker/executor/pruner.js'
 import { temporaryDir } from '../worker/support.js'
 
 const spec = (image: string) => ({ task: { container: { image } } }) as never

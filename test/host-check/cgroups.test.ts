@@ -58,7 +58,13 @@ test('version 1 has what its hierarchies have files for, one of version 2 beside
     'sys/fs/cgroup/cpu,cpuacct/cpu.shares': '',
     'sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us': '',
   })
-  t.like(cgroupSupport(createHostReader(root)), { version: 1, memory: true, swap: false, cpuQuota: true, oomKillDisable: true })
+  t.like(cgroupSupport(createHostReader(root)), {
+    version: 1,
+    memory: true,
+    swap: false,
+    cpuQuota: true,
+    oomKillDisable: true,
+  })
   t.deepEqual(missingLimits(cgroupSupport(createHostReader(root))), [
     'WARNING: No swap limit support',
     'WARNING: No cpuset support',

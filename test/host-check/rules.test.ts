@@ -5,10 +5,10 @@ import { checkAppArmor } from '../../src/host-check/rules/apparmor.js'
 import { checkCgroups, readCgroups } from '../../src/host-check/rules/cgroups.js'
 import { checkClock } from '../../src/host-check/rules/clock.js'
 import { checkDisk, mountOf } from '../../src/host-check/rules/disk.js'
+import { checkNameServers, readNameServers } from '../../src/host-check/rules/dns.js'
 import { checkFirewall } from '../../src/host-check/rules/firewall.js'
 import { checkKernel, readKernel } from '../../src/host-check/rules/kernel.js'
-import { checkNameServers, readNameServers } from '../../src/host-check/rules/names.js'
-import { checkPorts, readPorts, type RequiredPort } from '../../src/host-check/rules/ports.js'
+import { checkPorts, type RequiredPort, readPorts } from '../../src/host-check/rules/ports.js'
 import { checkSockets, readStaleSockets } from '../../src/host-check/rules/sockets.js'
 
 /** A host of these files, links and programs. */

@@ -74,7 +74,9 @@ test.serial(
     const remedy = /; reinstall Shoal \(in a source tree: npm run setup\)$/
     const mixed = refusal(t, dir, 'true', shoald)
     t.true(
-      mixed.includes(`package.json is version 9.9.9, build/src is version ${version}, build/native/shoal.node is version ${version}`),
+      mixed.includes(
+        `package.json is version 9.9.9, build/src is version ${version}, build/native/shoal.node is version ${version}`,
+      ),
       mixed,
     )
     t.regex(mixed, remedy)

@@ -368,7 +368,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       [
         'a bind source must exist',
         [
-          ['engine/container-files.test.ts', 'bind source path does not exist'],
+          ['engine/files/container-files.test.ts', 'bind source path does not exist'],
           [tasks, 'a task that cannot be prepared is rejected'],
         ],
       ],

@@ -272,7 +272,10 @@ run('without its databases the data of docker can still be had', async (t) => {
   renameSync(join(root, 'image/overlay2'), join(root, 'image/btrfs'))
   const done = migrate('m3', root, '--dry-run', '--format', '{{.Kind}} {{.Name}} {{.Action}} {{.Note}}')
   t.regex(done.stdout, /^volume data migrate without its labels$/m)
-  t.regex(done.stdout, /^volume labels, and volumes of plugins skip .*metadata.db is not a bolt database or is damaged/m)
+  t.regex(
+    done.stdout,
+    /^volume labels, and volumes of plugins skip .*metadata.db is not a bolt database or is damaged/m,
+  )
   t.regex(done.stdout, /^network all skip .*local-kv.db is not a bolt database/m)
   t.regex(
     done.stdout,

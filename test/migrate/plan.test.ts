@@ -6,7 +6,7 @@ import type {
   NetworkSource,
   VolumeSource,
 } from '../../src/migrate/contract.js'
-import { lockHolders } from '../../src/migrate/docker/running.js'
+import { lockHolders } from '../../src/migrate/docker/processes.js'
 import { makePlan, overlaps } from '../../src/migrate/plan.js'
 import type { PlanOptions, ShoalState, Step } from '../../src/migrate/step.js'
 

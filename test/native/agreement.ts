@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, readlinkSync, rmdirSync
 import { join } from 'node:path'
 import { requireProgram } from '../support/skip.js'
 import { type Change, hookTrace } from './bundles.js'
-import { bin, cgroupFolders, exec, makeConfig, makeImage } from './kit.js'
+import { bin, cgroupFolders, exec, makeConfig, makeImage } from './helpers.js'
 
 /** What a bundle's settings look like from inside. A line "== NAME" begins each part. */
 const probe = `

@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, sym
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { tarOf } from '../runtime/image-kit.js'
-import { killArguments, reported } from './kill-stages.js'
 import {
   bin,
   cgroupFolders,
@@ -16,8 +15,9 @@ import {
   type Output,
   TestContainer,
   traces,
-} from './kit.js'
-import { run, runtime, runtimeKit, sh } from './runtime-kit.js'
+} from './helpers.js'
+import { killArguments, reported } from './kill-stages.js'
+import { run, runtime, runtimeKit, sh } from './runtime-helpers.js'
 
 const kit = runtimeKit('at', { ownRoots: true })
 let count = 0

@@ -1,6 +1,6 @@
 // An interpreter of classic BPF as seccomp uses it, and random profiles: what the filter compiler is checked with.
 import { readFileSync } from 'node:fs'
-import type { Json } from './kit.js'
+import type { Json } from './helpers.js'
 
 export const token: Record<string, number> = {
   x86_64: 0xc000003e,

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { random } from './bpf.js'
-import { defaultCaps, type Json } from './kit.js'
+import { defaultCaps, type Json } from './helpers.js'
 
 /** Changes a config.json; `dir` is the bundle's folder, in which hooks and mounts may keep their files. */
 export type Change = (c: Json, dir: string) => void

@@ -15,8 +15,8 @@ import {
   makeImage,
   type Output,
   traces,
-} from './kit.js'
-import { run, runtimeKit, sh } from './runtime-kit.js'
+} from './helpers.js'
+import { run, runtimeKit, sh } from './runtime-helpers.js'
 
 const kit = runtimeKit('cgroup', { ownRoots: true })
 let count = 0

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { cgroupFolders, controllerMount, eventually, type Json, traces } from './kit.js'
-import { run, runtime, runtimeKit, sh } from './runtime-kit.js'
+import { cgroupFolders, controllerMount, eventually, type Json, traces } from './helpers.js'
+import { run, runtime, runtimeKit, sh } from './runtime-helpers.js'
 
 const kit = runtimeKit('cl')
 const { bundle, call, quietly, started } = kit

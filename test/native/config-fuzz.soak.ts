@@ -19,7 +19,7 @@ import {
   makeImage,
   removeDir,
   traces,
-} from './kit.js'
+} from './helpers.js'
 
 const [rounds = 2000, first = 1] = process.argv.slice(2).map(Number)
 const runtime = join(nativeDirectory, process.env['SHOAL_TEST_RUNTIME'] ?? 'shoal-runtime-san')

@@ -13,8 +13,8 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { canRun, controllerMount, eventually, exec, type Json, seccompAgent } from './kit.js'
-import { run, runtime, runtimeKit, sh } from './runtime-kit.js'
+import { canRun, controllerMount, eventually, exec, type Json, seccompAgent } from './helpers.js'
+import { run, runtime, runtimeKit, sh } from './runtime-helpers.js'
 
 const kit = runtimeKit('cu')
 const { bundle, call, output, quietly, started } = kit

@@ -14,7 +14,7 @@ import {
   run,
   token,
 } from './bpf.js'
-import { bin, deadline, defaultCaps } from './kit.js'
+import { bin, deadline, defaultCaps } from './helpers.js'
 
 /** The reference: shoal-seccomp compiles with libseccomp only. */
 function reference(profile: string, machine: string): Promise<Uint8Array> {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
 import test from 'ava'
 import { freePort } from '../support/free-port.js'
-import { bin, canRun, checkout, eventually, type Json, type TestContainer } from './kit.js'
+import { bin, canRun, checkout, eventually, type Json, type TestContainer } from './helpers.js'
 import { logContainer } from './log-container.js'
 import { workplace } from './workplace.js'
 

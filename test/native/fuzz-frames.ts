@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { random } from './bpf.js'
-import { deadline, type Json, type TestContainer } from './kit.js'
+import { deadline, type Json, type TestContainer } from './helpers.js'
 
 const ops = ['hello', 'start', 'attach', 'exec', 'execStart', 'resize', 'signal', 'pause', 'resume', 'update', 'closeLog', 'subscribe', 'fly', ''] // biome-ignore format: a list
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import test from 'ava'
 import { nativeDirectory } from '../../src/runtime/index.js'
-import { canRun, exec, type Json, makeConfig, TestContainer } from './kit.js'
+import { canRun, exec, type Json, makeConfig, TestContainer } from './helpers.js'
 import { workplace } from './workplace.js'
 
 const run = canRun ? test.serial : test.skip

@@ -3,8 +3,8 @@
 import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bin, exec, makeDir, removeDir } from './kit.js'
-import { run } from './runtime-kit.js'
+import { bin, exec, makeDir, removeDir } from './helpers.js'
+import { run } from './runtime-helpers.js'
 
 const addon = `
 const { native } = await import(process.argv[1])

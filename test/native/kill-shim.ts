@@ -11,8 +11,8 @@ import {
   type LiveContainer,
   native,
 } from '../../src/runtime/index.js'
+import { bin, cgroupFolders, deadline, eventually, makeConfig, makeImage, traces } from './helpers.js'
 import { type Kill, killArguments, nextId, reported, stepThrough } from './kill-stages.js'
-import { bin, cgroupFolders, deadline, eventually, makeConfig, makeImage, traces } from './kit.js'
 
 /** `init`: the container's first process; `exec`: a process added to it; `daemon`: whoever started the shim. */
 export type Victim = 'shim' | 'init' | 'exec' | 'daemon'

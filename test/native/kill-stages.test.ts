@@ -1,9 +1,9 @@
 // SIGKILL in the stages of create, start, exec and delete, sampled; `npm run soak -- native-kills` goes through every system call.
 import { join } from 'node:path'
 import test from 'ava'
+import { canRun, makeDir, removeDir } from './helpers.js'
 import { killShimAtEachCall } from './kill-shim.js'
 import { killAtEachCall } from './kill-stages.js'
-import { canRun, makeDir, removeDir } from './kit.js'
 
 const run = canRun ? test.serial : test.skip
 let base = ''

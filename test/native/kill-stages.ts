@@ -1,7 +1,17 @@
 // SIGKILL at every system call: kill-at (native/fuzz/kill-at.c) counts the calls of one process and kills at the n-th.
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { bin, cgroupFolders, eventually, exec, execDetached, type Json, makeConfig, makeImage, traces } from './kit.js'
+import {
+  bin,
+  cgroupFolders,
+  eventually,
+  exec,
+  execDetached,
+  type Json,
+  makeConfig,
+  makeImage,
+  traces,
+} from './helpers.js'
 
 /** Who is killed: a command of shoal-runtime, or (`init`) the container's first process, from its clone to the end of its program. */
 export type Verb = 'create' | 'start' | 'exec' | 'delete' | 'init'

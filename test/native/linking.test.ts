@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { nativeDirectory } from '../../src/runtime/index.js'
-import { exec } from './kit.js'
+import { exec } from './helpers.js'
 
 /** glibc of Ubuntu 20.04 and Debian 11; GCC_ is libgcc_s, which had all that C++ exceptions take long before. */
 const LIMITS: Record<string, readonly number[]> = { GLIBC: [2, 31], GCC: [4, 2] }

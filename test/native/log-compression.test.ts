@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import test from 'ava'
 import { nullLogger, systemClock } from '../../src/common/index.js'
 import { readLog } from '../../src/engine/logs/reader.js'
-import { bin, canRun, cgroupFolders, eventually, makeConfig, TestContainer } from './kit.js'
+import { bin, canRun, cgroupFolders, eventually, makeConfig, TestContainer } from './helpers.js'
 import { workplace } from './workplace.js'
 
 const run = canRun ? test.serial : test.skip

@@ -1,4 +1,4 @@
-import { type Json, makeConfig, TestContainer } from './kit.js'
+import { type Json, makeConfig, TestContainer } from './helpers.js'
 
 /** A container on the shim that runs a script and sends its lines to a log server as `forward` says, beside its own log file. */
 export const logContainer = (

@@ -9,7 +9,7 @@ import { createServer as createTlsServer, type TlsOptions } from 'node:tls'
 import { gunzipSync, inflateSync } from 'node:zlib'
 import test, { type ExecutionContext } from 'ava'
 import { unpack } from '../support/msgpack.js'
-import { bin, canRun, eventually, type Json, makeConfig, TestContainer } from './kit.js'
+import { bin, canRun, eventually, type Json, makeConfig, TestContainer } from './helpers.js'
 import { logContainer } from './log-container.js'
 import { workplace } from './workplace.js'
 

@@ -5,7 +5,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { slicePath } from '../../src/runtime/index.js'
 import { FIELDS, type Field, message, Reader, type Value, Writer } from './dbus.js'
-import { exec, type Output } from './kit.js'
+import { exec, type Output } from './helpers.js'
 
 const [RETURN, ERROR, SIGNAL] = [2, 3, 4]
 

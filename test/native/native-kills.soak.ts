@@ -1,9 +1,9 @@
 // npm run soak -- native-kills [STEP=1]: SIGKILL at every system call of shoal-runtime's commands and of the container's first process
 // (kill-stages.ts), and of a shim's whole life, to the shim, to what it starts, and to the daemon in front of it (kill-shim.ts).
 import { join } from 'node:path'
+import { makeDir, removeDir } from './helpers.js'
 import { killShimAtEachCall } from './kill-shim.js'
 import { killAtEachCall } from './kill-stages.js'
-import { makeDir, removeDir } from './kit.js'
 
 const step = Number(process.argv[2] ?? 1)
 if (process.getuid?.() !== 0) {

@@ -12,7 +12,7 @@ import {
   makeConfig,
   TestContainer,
   traces,
-} from './kit.js'
+} from './helpers.js'
 import { workplace } from './workplace.js'
 
 const { base, image } = workplace('other')

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { attack } from './fuzz-frames.js'
-import { bin, cgroupFolders, makeConfig, makeDir, makeImage, removeDir, TestContainer, traces } from './kit.js'
+import { bin, cgroupFolders, makeConfig, makeDir, makeImage, removeDir, TestContainer, traces } from './helpers.js'
 
 const [clients = 5000, first = 1] = process.argv.slice(2).map(Number)
 process.env['SHOAL_TEST_SHIM'] ??= 'shoal-shim-san'

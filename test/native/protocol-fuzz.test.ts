@@ -3,7 +3,7 @@ import { readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { attack } from './fuzz-frames.js'
-import { canRun, cgroupFolders, makeConfig, makeDir, makeImage, removeDir, TestContainer, traces } from './kit.js'
+import { canRun, cgroupFolders, makeConfig, makeDir, makeImage, removeDir, TestContainer, traces } from './helpers.js'
 
 const run = canRun ? test.serial : test.skip
 let base = ''

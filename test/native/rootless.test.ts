@@ -2,8 +2,8 @@
 import { chmodSync, chownSync, copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { canRun, exec, execDetached, type Json, type Output } from './kit.js'
-import { run, runtime, runtimeKit, sh } from './runtime-kit.js'
+import { canRun, exec, execDetached, type Json, type Output } from './helpers.js'
+import { run, runtime, runtimeKit, sh } from './runtime-helpers.js'
 
 /** A user of every distribution, who owns nothing here. */
 const UID = 1

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { defaultSeccompProfile } from '../../src/runtime/index.js'
 import { disagreement } from './agreement.js'
 import { generated, variants } from './bundles.js'
-import { cgroupFolders, defaultCaps, eventually, exec, type Json, makeConfig, type Output, traces } from './kit.js'
-import { run, runtime, runtimeKit, sh } from './runtime-kit.js'
+import { cgroupFolders, defaultCaps, eventually, exec, type Json, makeConfig, type Output, traces } from './helpers.js'
+import { run, runtime, runtimeKit, sh } from './runtime-helpers.js'
 
 const kit = runtimeKit('rt', { ownRoots: true })
 const { bundle, call, quietly } = kit

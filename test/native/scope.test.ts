@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { nativeDirectory } from '../../src/runtime/index.js'
-import { bin, type Json, makeConfig, type Output, traces } from './kit.js'
+import { bin, type Json, makeConfig, type Output, traces } from './helpers.js'
 import { Manager } from './manager.js'
-import { run, runtimeKit } from './runtime-kit.js'
+import { run, runtimeKit } from './runtime-helpers.js'
 
 const kit = runtimeKit('scope')
 let count = 0

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { defaultSeccompProfile, native } from '../../src/runtime/index.js'
-import { checkout, defaultCaps, type Json } from './kit.js'
+import { checkout, defaultCaps, type Json } from './helpers.js'
 
 const shared =
   process.env['SHOAL_SHARED'] ?? ['../shared', '../../shared'].map((p) => join(checkout, p)).find(existsSync) ?? ''

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process'
 import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { eventually, type Json } from './kit.js'
-import { run, sh, shims } from './shim-kit.js'
+import { eventually, type Json } from './helpers.js'
+import { run, sh, shims } from './shim-helpers.js'
 
 const { base, container } = shims('logs')
 

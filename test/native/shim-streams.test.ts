@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defaultSeccompProfile, native } from '../../src/runtime/index.js'
-import { cgroupFolders, defaultCaps, eventually, makeConfig, seccompAgent, traces } from './kit.js'
-import { run, sh, shims } from './shim-kit.js'
+import { cgroupFolders, defaultCaps, eventually, makeConfig, seccompAgent, traces } from './helpers.js'
+import { run, sh, shims } from './shim-helpers.js'
 
 const { base, container } = shims('streams')
 

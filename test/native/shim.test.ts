@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { cgroupFolders, controllerMount, eventually, type Json, makeConfig, traces } from './kit.js'
-import { run, sh, shims } from './shim-kit.js'
+import { cgroupFolders, controllerMount, eventually, type Json, makeConfig, traces } from './helpers.js'
+import { run, sh, shims } from './shim-helpers.js'
 
 const { base, container } = shims('shim')
 

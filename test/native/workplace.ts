@@ -1,7 +1,7 @@
 import { rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { canRun, cgroupFolders, makeDir, makeImage, removeDir } from './kit.js'
+import { canRun, cgroupFolders, makeDir, makeImage, removeDir } from './helpers.js'
 
 /** A folder for one test file, with an image in it; it goes after the tests, with the control groups of their containers. */
 export function workplace(name: string): { readonly base: string; readonly image: string } {

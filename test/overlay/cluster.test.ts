@@ -1,8 +1,8 @@
 // The cluster's networks across hosts, in real namespaces; the test is the manager.
 import test from 'ava'
 import { ClusterMember, EndpointMode, Network, NetworkSpec, type NetworkUpdate } from '#proto'
+import { programPath } from '../../src/overlay/find-program.js'
 import { loadNetNative, nativeProgram } from '../../src/overlay/native.js'
-import { programPath } from '../../src/overlay/programs.js'
 import { until } from '../support/until.js'
 import {
   change,

@@ -3,7 +3,7 @@ import { NetworkUpdate } from '#proto'
 import { invalid, unavailable } from '../../src/common/index.js'
 import type { OverlayContext } from '../../src/overlay/context.js'
 import type { NetworkRecord } from '../../src/overlay/contract.js'
-import { NetworkSetup } from '../../src/overlay/doctor/setup.js'
+import { NetworkSetup } from '../../src/overlay/doctor/setup-failures.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 import { overlayNetwork } from './support/cluster.js'
 

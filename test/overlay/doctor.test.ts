@@ -1,7 +1,7 @@
 // Faults planted on a lab of hosts, one after another: the doctor names each, and nothing else.
 import test from 'ava'
 import { rootCauses } from '../../src/overlay/doctor/doctor.js'
-import { problem } from '../../src/overlay/doctor/fault.js'
+import { problem } from '../../src/overlay/doctor/problem.js'
 import type { NetworkProblem } from '../../src/overlay/index.js'
 import { loadNetNative } from '../../src/overlay/native.js'
 import { endpoint, fullUpdate, INGRESS, joinAll, OVERLAY, overlayNetwork, port, service } from './support/cluster.js'

@@ -146,25 +146,28 @@ const isListening = (pid: number): boolean =>
     .map((line) => line.trim().split(/\s+/))
     .some(([, protocol, , groups]) => protocol === '12' && (Number.parseInt(groups!, 16) & 0x40) !== 0)
 
-run('the nftables monitor is paused while tables of containers are written, and what others change meanwhile is undone', async (t) => {
-  const s = await hostWithContainers(t)
-  const { lab, h } = s
-  await h.start()
-  await s.fill()
-  const table = () => nft(h.netns, 'list table inet shoal').split('\n').sort().join('\n')
-  const wanted = table()
-  t.true(isListening(h.pid))
-  // Opening it as a namespace waits until somebody writes there.
-  const gate = `${lab.dir}/gate`
-  execFileSync('mkfifo', [gate])
-  const written = h.native('netBatch', [gate], Buffer.alloc(0))
-  await until('nobody listens', () => !isListening(h.pid))
-  nft(h.netns, 'delete table inet shoal')
-  closeSync(openSync(gate, 'w'))
-  t.deepEqual(await written, ['EINVAL'])
-  await until('the table is there again', () => isSame(table, wanted))
-  t.true(isListening(h.pid))
-})
+run(
+  'the nftables monitor is paused while tables of containers are written, and what others change meanwhile is undone',
+  async (t) => {
+    const s = await hostWithContainers(t)
+    const { lab, h } = s
+    await h.start()
+    await s.fill()
+    const table = () => nft(h.netns, 'list table inet shoal').split('\n').sort().join('\n')
+    const wanted = table()
+    t.true(isListening(h.pid))
+    // Opening it as a namespace waits until somebody writes there.
+    const gate = `${lab.dir}/gate`
+    execFileSync('mkfifo', [gate])
+    const written = h.native('netBatch', [gate], Buffer.alloc(0))
+    await until('nobody listens', () => !isListening(h.pid))
+    nft(h.netns, 'delete table inet shoal')
+    closeSync(openSync(gate, 'w'))
+    t.deepEqual(await written, ['EINVAL'])
+    await until('the table is there again', () => isSame(table, wanted))
+    t.true(isListening(h.pid))
+  },
+)
 
 run('overlay networks and the mesh work where hosts drop what comes in and goes through', async (t) => {
   const lab = await labFor(t, 2)

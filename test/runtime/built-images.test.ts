@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { describeImage, leaseLayers, installBuilt, type TreeLayer } from '../../src/runtime/index.js'
+import { describeImage, installBuilt, leaseLayers, type TreeLayer } from '../../src/runtime/index.js'
 import { type Host, importTar, newHost, openHost, recorder, startRegistry, statuses, tarOf } from './image-kit.js'
 
 /** An image of a base and a layer that a builder has written. */

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { connect, createServer, rootCertificates, type SecureContext } from 'node:tls'
 import test from 'ava'
-import { systemCaFile } from '../../src/common/authorities.js'
+import { systemCaFile } from '../../src/common/ca-certificates.js'
 import { secureContextOf } from '../../src/runtime/registry/certificates.js'
 import { temporaryDirectory } from './image-kit.js'
 

@@ -1,4 +1,4 @@
-import { type ContainerView, type HostConfig, formatLinks } from '../../engine/index.js'
+import { type ContainerView, formatLinks, type HostConfig } from '../../engine/index.js'
 
 /**
  * The zero value of each field of the Engine API's HostConfig, for fields that were not given. Go and Python clients

@@ -1,7 +1,7 @@
 /** JSON shapes of ServiceSpec and its parts (swagger.yaml: ServiceSpec, TaskSpec). */
 import type { HealthcheckConfig, MountSpec } from '../../engine/index.js'
 import type { DriverJson } from './proto.js'
-import type { ScheduleJson, TaskHostJson } from './service-own.js'
+import type { ScheduleJson, TaskHostJson } from './service-extensions.js'
 
 /** A mount of a service's containers. */
 export interface MountJson extends Partial<Omit<MountSpec, 'Type' | 'TmpfsOptions'>> {

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Schedule, type ServiceSpec } from '#proto'
 import { invalid, parseNonNegativeDuration } from '../../common/index.js'
-import { scheduleFrom } from './service-own.js'
+import { scheduleFrom } from './service-extensions.js'
 
 const SCHEDULE = 'shoal.schedule'
 const ZONE = `${SCHEDULE}.zone`

@@ -1,5 +1,6 @@
 import type { ShapeOf } from '../body.js'
 import { DRIVER } from './proto.js'
+import { SCHEDULE, TASK_HOST } from './service-extensions.js'
 import type {
   ContainerSpecJson,
   FileRefJson,
@@ -11,7 +12,6 @@ import type {
   TaskSpecJson,
   UpdateConfigJson,
 } from './service-json.js'
-import { SCHEDULE, TASK_HOST } from './service-own.js'
 
 /** The types of a mount. */
 export const MOUNT: ShapeOf<MountJson> = {

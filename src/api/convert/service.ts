@@ -11,10 +11,11 @@ import {
   UpdateState,
 } from '#proto'
 import { invalid } from '../../common/index.js'
+import { enumNames } from './enum-names.js'
 import { annotationsFrom, annotationsJson, metaJson, timeJson } from './proto.js'
+import { runsJson, scheduleFrom, scheduleJson } from './service-extensions.js'
 import type { ServiceSpecJson, UpdateConfigJson } from './service-json.js'
-import { runsJson, scheduleFrom, scheduleJson } from './service-own.js'
-import { UPDATE_STATES } from './state-words.js'
+import { UPDATE_STATES } from './state-names.js'
 import {
   attachmentFrom,
   attachmentJson,
@@ -24,7 +25,6 @@ import {
   taskSpecFrom,
   taskSpecJson,
 } from './task-spec.js'
-import { enumNames } from './words.js'
 
 const failureActions = enumNames<UpdateFailureAction>('failure action', {
   pause: UpdateFailureAction.FAILURE_PAUSE,

@@ -21,7 +21,7 @@ import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { annotationsFrom, annotationsJson, DRIVER, type DriverJson, driverFrom, driverJson, metaJson } from './proto.js'
 import { orders } from './service.js'
-import { availabilities, NODE_STATES, REACHABILITIES, roles } from './state-words.js'
+import { availabilities, NODE_STATES, REACHABILITIES, roles } from './state-names.js'
 import { resourcesJson } from './task-spec.js'
 
 // ------------------------------------------------------------------------------------------------ cluster

@@ -15,7 +15,9 @@ import {
   type TaskSpec,
 } from '#proto'
 import { unimplemented } from '../../common/index.js'
+import { enumNames } from './enum-names.js'
 import { driverFrom, driverJson, omitEmpty } from './proto.js'
+import { hostFrom, hostJson } from './service-extensions.js'
 import type {
   ContainerSpecJson,
   FileRefJson,
@@ -27,8 +29,6 @@ import type {
   ResourcesJson,
   TaskSpecJson,
 } from './service-json.js'
-import { hostFrom, hostJson } from './service-own.js'
-import { enumNames } from './words.js'
 
 const mountTypes = enumNames<MountType>('mount type', {
   bind: MountType.BIND,
@@ -48,7 +48,10 @@ const protocols = enumNames<PortProtocol>('port protocol', {
 })
 const publishModes = enumNames<PublishMode>('publish mode', { ingress: PublishMode.INGRESS, host: PublishMode.HOST })
 /** Docker's names for the ways by which a service's name is resolved. */
-export const endpointModes = enumNames<EndpointMode>('endpoint mode', { vip: EndpointMode.VIP, dnsrr: EndpointMode.DNSRR })
+export const endpointModes = enumNames<EndpointMode>('endpoint mode', {
+  vip: EndpointMode.VIP,
+  dnsrr: EndpointMode.DNSRR,
+})
 
 function mountFrom(m: MountJson): Mount {
   const b = m.BindOptions

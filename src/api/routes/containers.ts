@@ -10,8 +10,8 @@ import { summariesWithSize, summary } from '../container-summaries.js'
 import type { ApiModules } from '../contract.js'
 import { containerInspect } from '../convert/container.js'
 import { CONTAINER_BODY, CREATE_BODY, HOST_CONFIG, START_BODY } from '../convert/container-shape.js'
-import { legacyInspect, legacyStats } from '../convert/older-answers.js'
-import { createBodyOf } from '../convert/older-requests.js'
+import { createBodyOf } from '../convert/legacy-requests.js'
+import { legacyInspect, legacyStats } from '../convert/legacy-responses.js'
 import { statsJson } from '../convert/stats.js'
 import { errorBody, httpStatus } from '../errors.js'
 import { decorated, logQuery } from '../log-lines.js'
@@ -23,11 +23,11 @@ import {
   bodyOf,
   clientGone,
   frame,
-  WriteCoalescer,
   hijack,
   pump,
   startStream,
   streamType,
+  WriteCoalescer,
   writeChunk,
 } from '../streams.js'
 import { ensureNetworks, networksOf, withNetworks } from '../swarm-networks.js'

@@ -151,7 +151,9 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
       if (!f.labels('label', i.config.config?.Labels) || !f.notLabels('label!', i.config.config?.Labels)) continue
       const refs = i.repoTags.length > 0 ? i.repoTags : [i.id]
       for (const r of refs)
-        deleted.push(...((await unlessGoneOrInUse(images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []))
+        deleted.push(
+          ...((await unlessGoneOrInUse(images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []),
+        )
     }
     // Layers that other images use stay, and free no space.
     const reclaimed = deleted.length > 0 ? Math.max(0, before - (await images.usage()).layersBytes) : 0

@@ -6,8 +6,8 @@ import {
   findNetwork,
   type IpamPool,
   type LocalNetworkSpec,
-  validateMtu,
   type NetworkRecord,
+  validateMtu,
   validatePools,
 } from '../../overlay/index.js'
 import { object, type ShapeOf } from '../body.js'

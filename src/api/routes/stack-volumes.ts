@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { ApiModules } from '../contract.js'
+import { requestJsonLines } from '../node-proxy/json-lines.js'
 import { type Query, text } from '../query.js'
-import { requestJsonLines } from '../reach/lines.js'
 
 const STACK_LABEL = 'com.docker.stack.namespace'
 /** How long a node has to list its volumes. */

@@ -5,12 +5,12 @@ import { invalid, unavailable } from '../../common/index.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
-import { availabilities } from '../convert/state-words.js'
+import { availabilities } from '../convert/state-names.js'
 import { CLUSTER_SPEC_BODY, clusterSpecFrom, swarmJson } from '../convert/swarm.js'
-import { warnUnknownFields } from '../ignored.js'
 import { IN_SWARM } from '../in-swarm.js'
 import { bool, type Query, text } from '../query.js'
 import { bodyOf } from '../streams.js'
+import { warnUnknownFields } from '../unknown-fields.js'
 
 const INIT: ShapeOf<InitBody> = {
   ListenAddr: 'string',

@@ -131,7 +131,11 @@ export async function sniff(
   if (head.length === 0) throw bad('empty response')
   const declaredType = file.contentType
   const isUnsure = declaredType === '' || declaredType === 'application/octet-stream'
-  const type = isUnsure ? (isText(head.subarray(0, PREAMBLE_BYTES)) ? 'text/plain' : 'application/octet-stream') : declaredType
+  const type = isUnsure
+    ? isText(head.subarray(0, PREAMBLE_BYTES))
+      ? 'text/plain'
+      : 'application/octet-stream'
+    : declaredType
   const accepted = ACCEPTED.exec(type)?.[0]
   if (!accepted) throw bad(`unsupported Content-Type ${JSON.stringify(declaredType)}`)
   return {

@@ -1,8 +1,8 @@
-import type { ExpansionBudget } from './budget.js'
-import { type ExpandOptions, ShellLexer } from './expansion.js'
+import { dockerfileError } from './errors.js'
+import type { ExpansionBudget } from './expansion-budget.js'
 import { goQuote } from './go-text.js'
 import { replaced, withoutPrefix, withoutSuffix } from './pattern.js'
-import { dockerfileError } from './refusal.js'
+import { type ExpandOptions, ShellLexer } from './shell-lexer.js'
 
 /** How deep ${a:-${b:-...}} may be nested. */
 const DEPTH_MAX = 100

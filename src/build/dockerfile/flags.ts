@@ -1,5 +1,5 @@
 import { didYouMean } from '../../common/suggest.js'
-import { dockerfileError } from './refusal.js'
+import { dockerfileError } from './errors.js'
 
 /** A flag with a text, a switch that may have no value, or a flag with a text that may be repeated. */
 export type FlagKind = 'text' | 'switch' | 'list'

@@ -1,7 +1,7 @@
 import { goDuration as goDurationText } from '../../common/index.js'
+import { dockerfileError } from './errors.js'
 import { Flags } from './flags.js'
 import { goDuration, goQuote, goQuoteList, goQuoteRune } from './go-text.js'
-import { dockerfileError } from './refusal.js'
 import { nameAndRest } from './words.js'
 
 const DURATION_NANOS_MIN = 1e6
@@ -42,7 +42,8 @@ export function readHealthcheck({ flags, rest, list }: HealthcheckArgs): Healthc
     return { Test: ['NONE'] }
   }
   const given = Flags.read(flags, FLAGS)
-  if (type.toUpperCase() !== 'CMD') throw dockerfileError(`Unknown type ${goQuote(type.toUpperCase())} in HEALTHCHECK (try CMD)`)
+  if (type.toUpperCase() !== 'CMD')
+    throw dockerfileError(`Unknown type ${goQuote(type.toUpperCase())} in HEALTHCHECK (try CMD)`)
   const words = list ?? (command === '' ? [] : [command])
   if (words.length === 0) throw dockerfileError('Missing command after HEALTHCHECK CMD')
   const health: Healthcheck = { Test: [list ? 'CMD' : 'CMD-SHELL', ...words] }

@@ -1,23 +1,23 @@
 import type { HealthcheckConfig } from '../../engine/index.js'
-import { Flags } from './flags.js'
-import { readHealthcheck } from './healthcheck.js'
-import { trim } from './lines.js'
 import {
   atLeastOne,
   type CommandLine,
+  type CommonInstruction,
+  type CommonStatement,
   checkPairs,
   commandLineOf,
   type Pair,
-  type CommonInstruction,
-  type CommonStatement,
   readArg,
+  readCommonInstruction,
   readCopyWords,
   readFromWords,
   readPairs,
-  readCommonInstruction,
   unknownInstruction,
-} from './plain-instructions.js'
-import { splitOnWhitespace, jsonList, nameAndRest, quotedWords, splitCommand } from './words.js'
+} from './common-instructions.js'
+import { Flags } from './flags.js'
+import { readHealthcheck } from './healthcheck.js'
+import { trim } from './lines.js'
+import { jsonList, nameAndRest, quotedWords, splitCommand, splitOnWhitespace } from './words.js'
 
 interface InstructionBase {
   /** The instruction as the file has it. It is printed with its step. */

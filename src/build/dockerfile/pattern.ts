@@ -1,4 +1,4 @@
-import { dockerfileError } from './refusal.js'
+import { dockerfileError } from './errors.js'
 
 /** How many steps the comparison of a pattern with a value may take. */
 const COMPARISONS_MAX = 50_000_000

@@ -4,7 +4,7 @@ import { type ImagePlatform, parseReference, withDefaultTag } from '../../runtim
 import type { Plan, Tree } from '../graph.js'
 import { contextTree, gitContext, httpContext } from './context-tree.js'
 import type { FrontendSources, ResolvedImage } from './contract.js'
-import { readIgnored } from './ignored.js'
+import { readIgnored } from './dockerignore.js'
 import { platformText } from './platform.js'
 import { fileName, remoteKind } from './remote-source.js'
 import type { Scope } from './scope.js'

@@ -53,11 +53,7 @@ const withoutImages = (sources: FrontendSources): FrontendSources => ({
 })
 
 /** What the checks find. Without a target, they look at all stages. */
-const lint = (
-  file: BuildFile,
-  options: FrontendOptions,
-  sources: FrontendSources,
-): Promise<readonly BuildWarning[]> =>
+const lint = (file: BuildFile, options: FrontendOptions, sources: FrontendSources): Promise<readonly BuildWarning[]> =>
   withParsedFile(file, options, sources, async ({ linter, graph, planner }) => {
     const target = graph.target(options.target)
     await planner.plan(target, options.target === '' ? graph.all : [target])

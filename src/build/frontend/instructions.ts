@@ -1,5 +1,5 @@
 import type { ImageConfig } from '../../runtime/index.js'
-import type { CommandLine, FromWords, Pair, CommonInstruction } from '../dockerfile/plain-instructions.js'
+import type { CommandLine, CommonInstruction, FromWords, Pair } from '../dockerfile/common-instructions.js'
 import type { SourceRange } from '../graph.js'
 import type { Heredoc } from './heredoc.js'
 

@@ -68,9 +68,12 @@ function readFields(text: string, expand: (text: string) => string): Fields {
     const equals = field.indexOf('=')
     const written = (equals < 0 ? field : field.slice(0, equals)).toLowerCase()
     const key = Object.hasOwn(ALIASES, written) ? ALIASES[written]! : written
-    if (equals < 0 && !SWITCHES.includes(key)) throw dockerfileError(`invalid field '${field}' must be a key=value pair`)
+    if (equals < 0 && !SWITCHES.includes(key))
+      throw dockerfileError(`invalid field '${field}' must be a key=value pair`)
     if (!KEYS.includes(key))
-      throw dockerfileError(`unexpected key '${written}' in '${field}'${didYouMean(written, [...KEYS, ...Object.keys(ALIASES)])}`)
+      throw dockerfileError(
+        `unexpected key '${written}' in '${field}'${didYouMean(written, [...KEYS, ...Object.keys(ALIASES)])}`,
+      )
     const value = equals < 0 ? 'true' : expand(field.slice(equals + 1))
     if (key === 'type') {
       const known = TYPES.find((t) => t === value.toLowerCase())
@@ -93,10 +96,12 @@ function check(f: Fields): void {
   refuse('size', type === 'tmpfs')
   refuse('env', type === 'secret')
   for (const key of OWNERS)
-    if (f.has(key) && (type === 'bind' || type === 'tmpfs')) throw dockerfileError(`${key} not allowed for "${type}" type mounts`)
+    if (f.has(key) && (type === 'bind' || type === 'tmpfs'))
+      throw dockerfileError(`${key} not allowed for "${type}" type mounts`)
   if (f.has('sharing') && type !== 'cache') throw dockerfileError(`invalid cache sharing set for ${type} mount`)
   if (type === 'secret' && f.text('from') !== '') throw dockerfileError('secret mount should not have a from')
-  if (type === 'secret' && f.text('source') !== '' && f.text('id') !== '') throw dockerfileError("both source and id can't be set")
+  if (type === 'secret' && f.text('source') !== '' && f.text('id') !== '')
+    throw dockerfileError("both source and id can't be set")
   if (type === 'ssh' && f.text('source') !== '') throw dockerfileError('ssh does not support source')
 }
 
@@ -136,7 +141,8 @@ export function readMount(text: string, place: MountContext): RunMount {
   const from = f.text('from')
   if (type === 'bind') return { type, target, from: place.tree(source, from), source, isWritable: !isReadOnly }
   const sharing = SHARING.find((s) => s === (f.text('sharing').toLowerCase() || 'shared'))
-  if (!sharing) throw dockerfileError(`unsupported sharing value "${f.text('sharing')}"${didYouMean(f.text('sharing'), SHARING)}`)
+  if (!sharing)
+    throw dockerfileError(`unsupported sharing value "${f.text('sharing')}"${didYouMean(f.text('sharing'), SHARING)}`)
   return {
     type,
     target,

@@ -69,7 +69,10 @@ class Arguments {
       for (const definition of args) this.#globals.set(definition.name, { definition, range })
   }
 
-  collect(nodes: readonly StageNode[], valuesOf: (node: StageNode) => ReadonlyMap<string, string>): readonly Argument[] {
+  collect(
+    nodes: readonly StageNode[],
+    valuesOf: (node: StageNode) => ReadonlyMap<string, string>,
+  ): readonly Argument[] {
     for (const node of nodes) {
       if (!node.stage) continue
       const { image, platform } = node.stage.from

@@ -3,7 +3,7 @@ import { checkInstruction } from './checks/instruction.js'
 import type { Linter } from './checks/linter.js'
 import type { ArgInstruction, From, Instruction } from './instructions.js'
 import { readInstruction } from './read-instruction.js'
-import { dockerfileError, withoutLocation, within } from './source-error.js'
+import { dockerfileError, within, withoutLocation } from './source-error.js'
 import { readStatements, type Statement, type Statements } from './statements.js'
 
 export interface Stage {

@@ -46,7 +46,8 @@ export function planCopy(plan: StagePlan, step: CopyInstruction): void {
   }
   const items = sources.map((source): CopyItemSpec => {
     const kind = remoteKind(source)
-    if (kind !== null && !isAdd) throw dockerfileError(`source can't be a ${kind === 'git' ? 'git ref' : 'URL'} for COPY`)
+    if (kind !== null && !isAdd)
+      throw dockerfileError(`source can't be a ${kind === 'git' ? 'git ref' : 'URL'} for COPY`)
     if (kind !== null) return addRemote(plan, step, { source, kind, checksum: checksum || null })
     const path = sourcePath(source, step.keepsParents)
     if (step.from === '') plan.scope.checkIgnored(step, source)

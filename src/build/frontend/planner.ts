@@ -1,12 +1,12 @@
 import type { Plan, Tree } from '../graph.js'
 import type { Contexts, LazyOrigin } from './contexts.js'
-import { planMetadata } from './describe.js'
 import { planCopy } from './plan-copy.js'
+import { planMetadata } from './plan-metadata.js'
 import { planRun } from './plan-run.js'
 import { normalPlatform } from './platform.js'
 import type { Scope } from './scope.js'
-import { withLocation, dockerfileError, within } from './source-error.js'
-import { stepPrefix, StagePlan } from './stage-plan.js'
+import { dockerfileError, within, withLocation } from './source-error.js'
+import { StagePlan, stepPrefix } from './stage-plan.js'
 import { StageState } from './stage-state.js'
 import type { BoundStep, StageGraph, StageNode } from './stages.js'
 
@@ -53,7 +53,9 @@ export class Planner {
     try {
       if (value !== null)
         return await this.contexts.named(node.context ? node.stage!.from.name : node.image, value, platform)
-      return await this.contexts.image(node.image, platform, () => (node.stage ? `${stepPrefix(node, 1)} FROM` : 'FROM'))
+      return await this.contexts.image(node.image, platform, () =>
+        node.stage ? `${stepPrefix(node, 1)} FROM` : 'FROM',
+      )
     } catch (caught) {
       throw withLocation(caught, this.scope.file, node.range)
     }

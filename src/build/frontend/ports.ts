@@ -29,7 +29,8 @@ function portsOf(plan: StagePlan, text: string): string[] {
   if (!/^(?:tcp|udp|sctp)$/i.test(protocol)) throw invalid(`invalid proto: ${protocol}`)
   if (protocol !== protocol.toLowerCase()) plan.warn('ExposeProtoCasing', text)
   if (address !== '' || hostPort !== '') plan.warn('ExposeInvalidFormat', text)
-  if (address !== '' && isIP(address.replace(/^\[(.*)\]$/, '$1')) === 0) throw dockerfileError(`invalid IP address: ${address}`)
+  if (address !== '' && isIP(address.replace(/^\[(.*)\]$/, '$1')) === 0)
+    throw dockerfileError(`invalid IP address: ${address}`)
   const [first, last] = range(port) ?? []
   if (first === undefined || last === undefined) throw dockerfileError(`invalid containerPort: ${port}`)
   const [hostFirst, hostLast] = hostPort === '' ? [first, last] : (range(hostPort) ?? [])

@@ -1,18 +1,18 @@
-import { Flags } from '../dockerfile/flags.js'
-import { readHealthcheck } from '../dockerfile/healthcheck.js'
-import { trim } from '../dockerfile/lines.js'
 import {
   atLeastOne,
   type CommandLine,
   checkPairs,
   commandLineOf,
   readArg,
+  readCommonInstruction,
   readCopyWords,
   readFromWords,
-  readCommonInstruction,
   unknownInstruction,
-} from '../dockerfile/plain-instructions.js'
-import { splitOnWhitespace, quotedWords } from '../dockerfile/words.js'
+} from '../dockerfile/common-instructions.js'
+import { Flags } from '../dockerfile/flags.js'
+import { readHealthcheck } from '../dockerfile/healthcheck.js'
+import { trim } from '../dockerfile/lines.js'
+import { quotedWords, splitOnWhitespace } from '../dockerfile/words.js'
 import { splitMarks, withoutTabs } from './heredoc.js'
 import type {
   ArgDefinition,
@@ -67,7 +67,8 @@ function readCopy(s: Statement, kind: 'add' | 'copy'): CopyInstruction {
   const NAME = kind.toUpperCase()
   const plain = s.heredocs.length > 0 ? splitMarks(s.rest).rest : s.rest
   // If its last word is a heredoc, the text ends with the blank before that.
-  if (s.heredocs.length > 0 && /\s$/.test(plain)) throw dockerfileError(`${NAME} cannot accept a heredoc as a destination`)
+  if (s.heredocs.length > 0 && /\s$/.test(plain))
+    throw dockerfileError(`${NAME} cannot accept a heredoc as a destination`)
   const words = readCopyWords(NAME, s.list ?? splitOnWhitespace(trim(plain)), s.heredocs.length)
   const common = { chown: 'text', chmod: 'text', link: 'switch', exclude: 'list' } as const
   const flags = Flags.read(
@@ -96,12 +97,14 @@ function readCopy(s: Statement, kind: 'add' | 'copy'): CopyInstruction {
 function readRun(s: Statement, line: CommandLine): RunInstruction {
   const flags = Flags.read(s.flags, { mount: 'list', network: 'text', security: 'text', device: 'list' })
   const network = flags.list('network')[0] ?? 'default'
-  if (network !== 'default' && network !== 'none' && network !== 'host') throw dockerfileError(`invalid network mode "${network}"`)
+  if (network !== 'default' && network !== 'none' && network !== 'host')
+    throw dockerfileError(`invalid network mode "${network}"`)
   const security = flags.list('security')[0] ?? 'sandbox'
   if (security === 'insecure')
     throw dockerfileError('RUN --security=insecure is not allowed: privileged build commands are not supported')
   if (security !== 'sandbox') throw dockerfileError(`security "${security}" is not valid`)
-  if (flags.list('device').length > 0) throw dockerfileError('RUN --device is not supported: builds have no access to host devices')
+  if (flags.list('device').length > 0)
+    throw dockerfileError('RUN --device is not supported: builds have no access to host devices')
   const { code, written, range, comments, heredocs } = s
   return { ...{ code, written, range, comments }, kind: 'run', line, heredocs, mounts: flags.list('mount'), network }
 }

@@ -1,7 +1,7 @@
 import { ShoalError } from '../../common/index.js'
 import type { BuildFile, SourceError, SourceRange } from '../graph.js'
 
-export { dockerfileError } from '../dockerfile/refusal.js'
+export { dockerfileError } from '../dockerfile/errors.js'
 
 /** Adds a source location to an error, unless it has one. */
 export function withLocation(caught: unknown, file: BuildFile, range: SourceRange, before = ''): ShoalError {

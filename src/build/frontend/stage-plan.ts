@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import type { ExpandOptions } from '../dockerfile/expansion.js'
+import type { ExpandOptions } from '../dockerfile/shell-lexer.js'
 import type { Step, Tree } from '../graph.js'
 import type { RuleName } from './checks/rules.js'
 import type { ArgInstruction, Instruction } from './instructions.js'

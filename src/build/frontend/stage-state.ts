@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import type { ImageConfig, ImagePlatform } from '../../runtime/index.js'
-import type { ExpansionBudget } from '../dockerfile/budget.js'
 import { environment } from '../dockerfile/environment.js'
+import type { ExpansionBudget } from '../dockerfile/expansion-budget.js'
 import type { HistoryEntry, Tree } from '../graph.js'
 
 const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'

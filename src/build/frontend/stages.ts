@@ -7,7 +7,7 @@ import { mountFrom } from './mounts.js'
 import { type Dockerfile, parseTrigger, type Stage } from './parse.js'
 import { platformLabel } from './platform.js'
 import type { Scope } from './scope.js'
-import { withLocation, dockerfileError, within } from './source-error.js'
+import { dockerfileError, within, withLocation } from './source-error.js'
 
 /** An instruction with the stages, contexts and images that it reads. */
 export interface BoundStep {

@@ -1,9 +1,9 @@
+import { type Pair, readPairs } from '../dockerfile/common-instructions.js'
 import { continued, LINE_BYTES_MAX, physicalLines, trim, trimStart } from '../dockerfile/lines.js'
-import { type Pair, readPairs } from '../dockerfile/plain-instructions.js'
-import { splitOnWhitespace, jsonStrings, nameAndRest, splitCommand } from '../dockerfile/words.js'
+import { jsonStrings, nameAndRest, splitCommand, splitOnWhitespace } from '../dockerfile/words.js'
 import type { BuildFile, SourceRange } from '../graph.js'
 import { type Heredoc, splitMarks } from './heredoc.js'
-import { withLocation, dockerfileError } from './source-error.js'
+import { dockerfileError, withLocation } from './source-error.js'
 
 /** The text of one instruction, with what belongs to it. */
 export interface Statement {
@@ -85,7 +85,8 @@ class Reader {
   constructor(private readonly file: BuildFile) {
     this.#lines = physicalLines(file.text)
     const end = LINES_MAX + 1
-    if (this.#lines.length > LINES_MAX) throw withLocation(dockerfileError(`more than ${LINES_MAX} lines`), file, { start: end, end })
+    if (this.#lines.length > LINES_MAX)
+      throw withLocation(dockerfileError(`more than ${LINES_MAX} lines`), file, { start: end, end })
   }
 
   get lines(): readonly string[] {
@@ -103,7 +104,8 @@ class Reader {
     this.#next++
     const isTooLong = line.length > LINE_BYTES_MAX / 4 && Buffer.byteLength(line) > LINE_BYTES_MAX
     const message = isTooLong ? `dockerfile line greater than max allowed size of ${LINE_BYTES_MAX}` : HAS_NUL
-    if (isTooLong || line.includes('\0')) throw withLocation(dockerfileError(message), this.file, { start: this.#next, end: this.#next })
+    if (isTooLong || line.includes('\0'))
+      throw withLocation(dockerfileError(message), this.file, { start: this.#next, end: this.#next })
     return line
   }
 }

@@ -4,8 +4,8 @@ import { invalid, ShoalError } from '../../common/index.js'
 import {
   type Descriptor,
   type Digest,
-  fetchRemoteManifest,
   fetchRemoteBlob,
+  fetchRemoteManifest,
   isIndex,
   type LayerDraft,
   type Lease,
@@ -17,8 +17,8 @@ import {
 } from '../../runtime/index.js'
 import type { BuildClient, ContentStore } from '../client.js'
 import type { CacheSource } from './contract.js'
+import type { SolverDeps } from './deps.js'
 import { CACHE_CONFIG, type CachedStep, readCacheConfig } from './export/cache-config.js'
-import type { SolverDeps } from './parts.js'
 
 /** A build cache that another host has written, with its steps by their definitions. */
 export interface RemoteCache {
@@ -59,7 +59,10 @@ const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024
  *
  * @throws invalid `documentTooLarge` beyond 16 MiB
  */
-export async function readSmallBlob(from: ContentStore, blob: Pick<Descriptor, 'digest' | 'size'>): Promise<Uint8Array> {
+export async function readSmallBlob(
+  from: ContentStore,
+  blob: Pick<Descriptor, 'digest' | 'size'>,
+): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of from.read(blob.digest)) {
@@ -111,7 +114,9 @@ async function openLocalCache(folder: string, digest: Digest, { parts, client }:
  */
 export async function openCache(source: CacheSource, o: SourceOptions): Promise<RemoteCache | null> {
   const place =
-    source.type === 'registry' ? await openRegistryCache(source.from, o) : await openLocalCache(source.from, source.digest!, o)
+    source.type === 'registry'
+      ? await openRegistryCache(source.from, o)
+      : await openLocalCache(source.from, source.digest!, o)
   const { document } = place
   const config = (isIndex(document) ? document.manifests : [document.config]).find((d) => d.mediaType === CACHE_CONFIG)
   if (!config) {

@@ -10,7 +10,7 @@ export interface CacheMetadata {
   /** The cache key; null once a newer record has replaced it. */
   readonly key: string | null
   /**
-   * A key from the texts of all steps up to this one (definitions.ts). It is known before the results of those steps
+   * A key from the texts of all steps up to this one (definition-keys.ts). It is known before the results of those steps
    * are.
    */
   readonly definition?: string | null
@@ -137,7 +137,9 @@ export class BuildCache {
   async flush(): Promise<void> {
     const changed = [...this.#dirty]
     this.#dirty.clear()
-    await this.layers.note(new Map(changed.flatMap((id) => (this.#metadata.has(id) ? [[id, this.#metadata.get(id)!]] : []))))
+    await this.layers.note(
+      new Map(changed.flatMap((id) => (this.#metadata.has(id) ? [[id, this.#metadata.get(id)!]] : []))),
+    )
   }
 
   async remove(ids: readonly string[]): Promise<void> {

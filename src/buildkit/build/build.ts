@@ -22,15 +22,15 @@ import { provenanceRequest } from './attestations.js'
 import { cacheFormat, cacheSources, exportCache } from './cache-exports.js'
 import { resultIdOf } from './definition.js'
 import { type ExporterResponse, exportResult } from './exports.js'
-import { planOfGraph } from './foreign-graph.js'
 import { FRONTEND } from './frontends.js'
 import { imageOptions, isTrue } from './image-options.js'
+import { InternalSteps } from './internal-steps.js'
+import { planOfGraph } from './llb-graph.js'
 import type { Progress } from './progress.js'
 import { provenanceFor } from './provenance.js'
-import { handleSubrequest } from './requests.js'
 import { type BuildOutcome, BuildResult, metadataOf, type Results } from './result.js'
 import { BuildSources } from './sources.js'
-import { InternalSteps } from './steps.js'
+import { handleSubrequest } from './subrequests.js'
 
 /** What a client asks for when it opens a build. */
 export interface BuildRequest {
@@ -154,7 +154,10 @@ export class Build {
     const file = await sources.buildFile()
     const requestId = attributes.requestid
     if (requestId)
-      return { outcome: null, metadata: await handleSubrequest(requestId, frontend, { file, options: all[0]!, sources }) }
+      return {
+        outcome: null,
+        metadata: await handleSubrequest(requestId, frontend, { file, options: all[0]!, sources }),
+      }
     const planned = await Promise.all(all.map((options) => frontend.plan(file, options, sources))).catch(
       (caught: unknown) => {
         // The error carries the warnings that were found before it.

@@ -1,5 +1,5 @@
 import { type Clock, conflict, notFound, unavailable } from '../../common/index.js'
-import { KeyedWaiters } from '../client/arrivals.js'
+import { KeyedWaiters } from '../client/waiters.js'
 import { Build, type BuildDeps, type BuildRequest } from './build.js'
 import { Progress } from './progress.js'
 import type { BuildOutcome } from './result.js'

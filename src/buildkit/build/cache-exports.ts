@@ -2,8 +2,8 @@ import type { CacheOption } from '#proto/buildkit'
 import type { CacheFormat, CacheSource, Solved } from '../../build/index.js'
 import { invalid, ShoalError, unimplemented } from '../../common/index.js'
 import { type Digest, parseReference } from '../../runtime/index.js'
-import type { ExporterResponse, ExportDeps } from './exports.js'
-import { compressionOptions, booleanAttribute } from './image-options.js'
+import type { ExportDeps, ExporterResponse } from './exports.js'
+import { booleanAttribute, compressionOptions } from './image-options.js'
 
 /**
  * The format that `--cache-to` asks for; null if the cache goes into the image (`inline`).

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { BuildClient } from '../../build/index.js'
 import { invalid, openRegularFile } from '../../common/index.js'
 import { resolveInRoot } from '../../engine/index.js'
-import type { InternalSteps } from './steps.js'
+import type { InternalSteps } from './internal-steps.js'
 
 /** Reads single files from a client's directories, on demand during planning. */
 export class ClientFiles {

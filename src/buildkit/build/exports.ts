@@ -10,8 +10,8 @@ import { invalid, unimplemented } from '../../common/index.js'
 import { type Digest, type LayerTool, parseReference, withDefaultTag } from '../../runtime/index.js'
 import type { SessionClient } from '../client/session-client.js'
 import type { ExporterRequest } from '../contract.js'
-import { type ImageOptions, imageOptions, booleanAttribute } from './image-options.js'
-import type { InternalStep, InternalSteps } from './steps.js'
+import { booleanAttribute, type ImageOptions, imageOptions } from './image-options.js'
+import type { InternalStep, InternalSteps } from './internal-steps.js'
 
 /** What exports need of the build and the engine. */
 export interface ExportDeps {

@@ -10,7 +10,7 @@ import type { BuildFile, BuildWarning } from '../../build/graph.js'
 import type { BuildProgress, Vertex, VertexStatus } from '../../build/progress.js'
 import type { Clock, Timer } from '../../common/index.js'
 import { timestamp } from '../wire/timestamp.js'
-import { ProgressLog, type ProgressSnapshot, statusParts } from './kept-progress.js'
+import { ProgressLog, type ProgressSnapshot, statusParts } from './progress-log.js'
 
 /** Clients redraw at most ten times a second. */
 const SEND_INTERVAL_MS = 100

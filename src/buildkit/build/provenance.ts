@@ -17,7 +17,14 @@ export interface ProvenanceFacts {
 }
 
 /** Options that do not affect the result, or that are recorded elsewhere. */
-const OMITTED_ATTRIBUTES = new Set(['cgroup-parent', 'image-resolve-mode', 'platform', 'cache-imports', 'filename', 'context'])
+const OMITTED_ATTRIBUTES = new Set([
+  'cgroup-parent',
+  'image-resolve-mode',
+  'platform',
+  'cache-imports',
+  'filename',
+  'context',
+])
 
 /** Hides passwords in URLs. */
 export const withoutPassword = (text: string): string => text.replace(/\b([a-z][a-z+]*:\/\/)[^/@\s"']*@/gi, '$1xxxxx@')

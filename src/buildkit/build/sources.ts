@@ -15,9 +15,9 @@ import { fileText, invalid, isKind, ShoalError } from '../../common/index.js'
 import { type ImagePlatform, type ImageService, parseReference, withDefaultTag } from '../../runtime/index.js'
 import { ClientFiles, readWithin } from './client-files.js'
 import { isTrue } from './image-options.js'
+import type { InternalSteps } from './internal-steps.js'
 import { importLayout } from './layout-image.js'
 import type { BuildResult } from './result.js'
-import type { InternalSteps } from './steps.js'
 
 const BUILD_FILE_BYTES_MAX = 16 * 1024 * 1024
 const DEFAULT_NAME = 'Dockerfile'

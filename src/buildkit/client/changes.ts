@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { type FileStat, Packet, PacketType } from '#proto/buildkit'
 import type { CachedCopy } from '../../build/client.js'
 import { rawPath } from '../wire/file-stat.js'
-import { comparePaths, FileList, decodeEntry, type ListedEntry, rawName, toCachedEntry } from './file-list.js'
-import { type CachedList, CachedListWriter } from './kept-list.js'
+import { type CachedList, CachedListWriter } from './cached-list.js'
+import { comparePaths, decodeEntry, FileList, type ListedEntry, rawName, toCachedEntry } from './file-list.js'
 
 /**
  * How many rewritten files of the old copy are remembered, to renew the hard links to them. If there are more, all hard

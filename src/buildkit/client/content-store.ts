@@ -2,7 +2,7 @@ import { Content, ReadBlobRequest, WriteAction, WriteBlobRequest } from '#proto/
 import type { ContentStore } from '../../build/client.js'
 import { isKind, unimplemented } from '../../common/index.js'
 import type { Descriptor, Digest } from '../../runtime/index.js'
-import type { CallMetadata } from '../wire/exchange.js'
+import type { CallMetadata } from '../wire/duplex-call.js'
 import type { Session } from './sessions.js'
 
 const CHUNK_BYTES = 1024 * 1024
@@ -38,7 +38,8 @@ export class SessionStore implements ContentStore {
   ): Promise<void> {
     this.#check()
     const call = this.session.connection.open(Content.Write, this.#metadata, this.signal)
-    const sendRequest = (request: Partial<WriteBlobRequest>): Promise<void> => call.send(WriteBlobRequest.create(request))
+    const sendRequest = (request: Partial<WriteBlobRequest>): Promise<void> =>
+      call.send(WriteBlobRequest.create(request))
     const responses = call[Symbol.asyncIterator]()
     try {
       await sendRequest({ action: WriteAction.ASK, ref: `shoal-${digest}`, total: size, expected: digest })

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { type Clock, invalid, notFound } from '../../common/index.js'
 import { ClientConnection } from '../wire/connection.js'
-import { KeyedWaiters } from './arrivals.js'
+import { KeyedWaiters } from './waiters.js'
 
 /** A connection over which a client serves what its builds need. */
 export interface Session {

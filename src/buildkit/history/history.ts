@@ -21,10 +21,10 @@ import type { Logger } from '../../common/log.js'
 import type { Build } from '../build/build.js'
 import type { Recorder } from '../build/builds.js'
 import { timeOf } from '../wire/timestamp.js'
-import { blobsOf, type CompletedBuild, completedBuild, runningRecord } from './ended-build.js'
-import { expiredRecords } from './outdated.js'
+import { blobsOf, type CompletedBuild, completedBuild, runningRecord } from './build-record.js'
 import { RecordFiles } from './record-files.js'
 import { recordFilter } from './record-filter.js'
+import { expiredRecords } from './retention.js'
 import { unpackStatus } from './status-blob.js'
 
 /** How long after a build its record is written, so that the next one of a series need not wait for that. */

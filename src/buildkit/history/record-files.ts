@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 import { type BuildHistoryRecord, KeptBuild } from '#proto/buildkit'
 import { digestOf } from '../../common/index.js'
-import type { CompletedBuild } from './ended-build.js'
+import type { CompletedBuild } from './build-record.js'
 
 const SUFFIX = '.build'
 /** Below this, compressing takes more time than it saves space. */

@@ -32,7 +32,7 @@ import { definitionOf } from '../build/definition.js'
 import { checkFrontend } from '../build/frontends.js'
 import { type BuildOutcome, platformId } from '../build/result.js'
 import { goMode } from '../wire/file-mode.js'
-import { MESSAGE_BYTES_MAX } from '../wire/messages.js'
+import { MESSAGE_BYTES_MAX } from '../wire/framing.js'
 import { unary } from './handlers.js'
 import { StatusError } from './status.js'
 
@@ -91,7 +91,9 @@ export class Bridge {
           throw missing(r.path)
         })
         const wanted = names.filter((name) => r.includePattern === '' || matchesPattern(r.includePattern, name))
-        return ReadDirResponse.create({ entries: await Promise.all(wanted.sort().map((n) => statOf(join(directory, n)))) })
+        return ReadDirResponse.create({
+          entries: await Promise.all(wanted.sort().map((n) => statOf(join(directory, n)))),
+        })
       }),
     ),
     StatFile: unary(async (r: StatFileRequest, { metadata }) =>

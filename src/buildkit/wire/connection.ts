@@ -10,8 +10,8 @@ import type { Duplex } from 'node:stream'
 import { type Method, RpcStatus } from '#proto/buildkit'
 import { invalid, ShoalError, unavailable } from '../../common/errors.js'
 import { kindOfStatus } from '../../common/grpc/status.js'
-import { withHttp2Alpn } from './agreed.js'
-import { type CallMetadata, type DuplexCall, receivedOn, sendOn } from './exchange.js'
+import { withHttp2Alpn } from './alpn.js'
+import { type CallMetadata, type DuplexCall, receivedOn, sendOn } from './duplex-call.js'
 
 /** The most metadata that clients take. With more, the call fails on their side without a message. */
 const METADATA_BYTES_MAX = 1024 * 1024

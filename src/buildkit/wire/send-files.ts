@@ -1,7 +1,7 @@
 import * as services from '#proto/buildkit'
 import { type FileStat, type Method, Packet, PacketType } from '#proto/buildkit'
 import { internal, ShoalError } from '../../common/errors.js'
-import type { DuplexCall } from './exchange.js'
+import type { DuplexCall } from './duplex-call.js'
 
 /**
  * The method that sends a directory to a client. The client uses the messages of a receiver, although the service is

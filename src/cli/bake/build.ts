@@ -2,12 +2,12 @@ import { writeFileSync } from 'node:fs'
 import type { Definition, Result } from '#proto/buildkit'
 import type { Api } from '../api.js'
 import { finishOutputs, metadataOf } from '../build/build.js'
-import { BuildKitClient } from '../build/engine.js'
+import { BuildKitClient } from '../build/buildkit-client.js'
 import type { BuildFlags } from '../build/flags.js'
 import { type ProgressDisplay, showBuild } from '../build/progress.js'
-import { printSubrequest } from '../build/questions.js'
 import { type BuildRequest, readRequest } from '../build/request.js'
-import { solveSubrequest, solve, solveShared } from '../build/solve.js'
+import { solve, solveShared, solveSubrequest } from '../build/solve.js'
+import { printSubrequest } from '../build/subrequests.js'
 import { showWarnings } from '../build/warnings.js'
 import { type Cli, Exit } from '../command.js'
 import type { BakeFlags } from './index.js'
@@ -150,7 +150,10 @@ class BakeRun {
     const place = { engine: this.api.host, stdin: process.stdin, hostGateway: () => this.engine.hostGateway() }
     const request = await readRequest(path, flags, place)
     try {
-      return await fn(withTargetContexts(request, bases), this.invocations.size > 1 ? withTargetPrefix(name, this.shown) : withoutEnd(this.shown))
+      return await fn(
+        withTargetContexts(request, bases),
+        this.invocations.size > 1 ? withTargetPrefix(name, this.shown) : withoutEnd(this.shown),
+      )
     } finally {
       request.close()
     }

@@ -3,7 +3,7 @@ import { Exit } from '../command.js'
 import { evaluate, type HclFunction, type Scope, within } from './hcl/evaluate.js'
 import { FUNCTIONS } from './hcl/functions/index.js'
 import { type Block, type Body, type Expression, errorAt, type Value } from './hcl/syntax.js'
-import { isList, isMap, toText, toStrings, ValueError } from './hcl/values.js'
+import { isList, isMap, toStrings, toText, ValueError } from './hcl/values.js'
 import { FIELDS, type FieldName, fieldValue, isField, merged, type Target, UNSUPPORTED } from './target.js'
 import { Variables } from './variables.js'
 

@@ -77,7 +77,10 @@ export function select(d: Definition, names: readonly string[], sets: readonly s
     if (known) return known
     const own = d.targets.get(name)
     if (!own)
-      throw new Exit(1, `failed to find target ${name}${chain.length > 0 ? `, which ${chain.at(-1)} inherits from` : ''}`)
+      throw new Exit(
+        1,
+        `failed to find target ${name}${chain.length > 0 ? `, which ${chain.at(-1)} inherits from` : ''}`,
+      )
     if (chain.includes(name)) throw new Exit(1, `target inheritance cycle: ${[...chain, name].join(' -> ')}`)
     const above = (own.inherits ?? []).map((parent) => resolve(parent, [...chain, name]))
     const all = [...above, own].reduce(merged, {})

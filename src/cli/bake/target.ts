@@ -1,4 +1,4 @@
-import { namedFields } from '../build/fields.js'
+import { namedFields } from '../build/csv-fields.js'
 import { Exit } from '../command.js'
 import type { Value } from './hcl/syntax.js'
 import { distinct, isList, isMap, toBool, toList, toMap, toText, ValueError } from './hcl/values.js'

@@ -4,13 +4,13 @@ import { type Cli, Exit } from '../command.js'
 import { familiarName, splitTag } from '../image/reference.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { tagInLayout } from './blob-folder.js'
-import { BuildKitClient } from './engine.js'
+import { BuildKitClient } from './buildkit-client.js'
 import type { BuildFlags } from './flags.js'
+import { tagInLayout } from './oci-layout.js'
 import { showBuild } from './progress.js'
-import { printSubrequest } from './questions.js'
 import { type BuildRequest, readRequest } from './request.js'
-import { solveSubrequest, solve } from './solve.js'
+import { solve, solveSubrequest } from './solve.js'
+import { printSubrequest } from './subrequests.js'
 import { showWarnings } from './warnings.js'
 
 /** Runs a build with BuildKit's protocol. */
@@ -29,7 +29,8 @@ export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given:
       f.quiet || (call !== 'build' && !f.progress) ? 'quiet' : (f.progress ?? ''),
       process.stderr,
     )
-    if (call !== 'build') return await printSubrequest(cli, call, (id) => solveSubrequest(engine, request!, progress, id))
+    if (call !== 'build')
+      return await printSubrequest(cli, call, (id) => solveSubrequest(engine, request!, progress, id))
     const exporterResponse = await solve(engine, request, progress)
     if (!f.quiet) showWarnings(cli, progress.steps.warnings)
     await finishOutputs(cli, api, request, exporterResponse, f.quiet ?? false)
@@ -67,7 +68,8 @@ function finish(cli: Cli, f: BuildFlags, exporterResponse: Readonly<Record<strin
   if (f.quiet && id) cli.out(`${id}\n`)
   if (f.iidfile && id === '') throw new Exit(1, 'failed to write the image ID file: the build result is not an image')
   if (f.iidfile) writeFileSync(f.iidfile, id, { mode: 0o666 })
-  if (f.metadataFile) writeFileSync(f.metadataFile, `${JSON.stringify(metadataOf(exporterResponse), null, 2)}\n`, { mode: 0o666 })
+  if (f.metadataFile)
+    writeFileSync(f.metadataFile, `${JSON.stringify(metadataOf(exporterResponse), null, 2)}\n`, { mode: 0o666 })
 }
 
 /** The metadata of a build as an object. Objects in it arrive as JSON in base64. */
@@ -100,7 +102,11 @@ export async function finishOutputs(
   for (const { layout, attributes } of request.offered.outputs) {
     if (!layout || !image) continue
     const [name = ''] = (attributes.name ?? '').split(',')
-    tagInLayout(layout, (name && splitTag(name).tag) || 'latest', JSON.parse(Buffer.from(image, 'base64').toString('utf8')))
+    tagInLayout(
+      layout,
+      (name && splitTag(name).tag) || 'latest',
+      JSON.parse(Buffer.from(image, 'base64').toString('utf8')),
+    )
   }
 }
 

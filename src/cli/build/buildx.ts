@@ -5,8 +5,8 @@ import { align } from '../format/table.js'
 import { compile } from '../format/template.js'
 import { pruneCommand, registerBuild } from '../image/build.js'
 import { CLIENT_VERSION } from '../version.js'
+import { BuildKitClient } from './buildkit-client.js'
 import { registerDiskUsage } from './disk-usage.js'
-import { BuildKitClient } from './engine.js'
 import { registerImageTools } from './imagetools.js'
 
 /** The engine's own builder. Scripts create others and name them; every name means this one. */

@@ -1,7 +1,7 @@
 import { request as httpRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { withHttp2Alpn } from '../../buildkit/wire/agreed.js'
+import { withHttp2Alpn } from '../../buildkit/wire/alpn.js'
 import { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Target } from '../host.js'

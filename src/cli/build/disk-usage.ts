@@ -2,7 +2,7 @@ import { Control, type UsageRecord } from '#proto/buildkit'
 import { type Cli, type Command, filterFlag } from '../command.js'
 import { align } from '../format/table.js'
 import { ago, humanSize, rfc3339 } from '../format/units.js'
-import { BuildKitClient } from './engine.js'
+import { BuildKitClient } from './buildkit-client.js'
 
 const msOf = (t: UsageRecord['created']): number => (t ? t.seconds * 1000 + t.nanos / 1e6 : 0)
 

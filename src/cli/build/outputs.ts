@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { createWriteStream, existsSync, statSync } from 'node:fs'
 import { FileSend } from '#proto/buildkit'
+import type { IncomingCall } from '../../buildkit/wire/call-server.js'
 import { SEND_DIRECTORY } from '../../buildkit/wire/send-files.js'
-import type { IncomingCall } from '../../buildkit/wire/served-calls.js'
 import { Exit } from '../command.js'
-import { namedFields } from './fields.js'
-import { receiveDirectory } from './take-folder.js'
+import { namedFields } from './csv-fields.js'
+import { receiveDirectory } from './receive-directory.js'
 
 /** One --output. */
 export interface Output {

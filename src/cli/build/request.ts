@@ -6,14 +6,14 @@ import type { CacheOption, Definition } from '#proto/buildkit'
 import { commaFields } from '../../common/comma-fields.js'
 import { proxyVariables } from '../client-proxies.js'
 import { Exit, pairs } from '../command.js'
-import { ulimit } from '../container/body.js'
+import { ulimit } from '../container/create-options.js'
 import { isRemote } from '../image/build-context.js'
-import { digestInLayout } from './blob-folder.js'
-import { namedFields } from './fields.js'
+import { namedFields } from './csv-fields.js'
 import type { BuildFlags } from './flags.js'
 import { type BuildInput, openInput } from './input.js'
+import { digestInLayout } from './oci-layout.js'
 import { type Output, readOutput } from './outputs.js'
-import type { SessionResources } from './services.js'
+import type { SessionResources } from './session-services.js'
 
 /** A solve request: the frontend attributes, and the resources that the client's session provides. */
 export interface BuildRequest {

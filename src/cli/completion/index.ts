@@ -2,7 +2,15 @@ import { type Cli, type Command, Exit } from '../command.js'
 import type { CommandTables } from '../commands.js'
 import { Command as Line, readFlags } from '../flags.js'
 import { SCRIPTS } from './scripts.js'
-import { ARGUMENTS, FILTER_KEYS, FIRST_LEVEL, FLAG_VALUES, type CompletionSource, type Completion, completionsOf } from './values.js'
+import {
+  ARGUMENTS,
+  type Completion,
+  type CompletionSource,
+  completionsOf,
+  FILTER_KEYS,
+  FIRST_LEVEL,
+  FLAG_VALUES,
+} from './values.js'
 
 /** How long to wait for the engine. The user has pressed a key and is waiting too. */
 const ENGINE_TIMEOUT_MS = 5000
@@ -45,7 +53,8 @@ export async function candidates(
   const last = words[words.length - 1] ?? ''
   const read = parseWords(program, words.slice(0, -1))
   // `cli` uses the same object, so the program's own flags also choose the engine that is asked.
-  if (read.open || last.startsWith('-')) return withPrefix(last, await completeFlag(cli, program, '', '', read.open, last))
+  if (read.open || last.startsWith('-'))
+    return withPrefix(last, await completeFlag(cli, program, '', '', read.open, last))
   const [first, ...rest] = read.words.filter((w) => w !== 'help')
   if (first === undefined) {
     const shown = Object.entries({ ...NOUNS, ...WORDS }).filter(([, e]) => !e.hidden)

@@ -1,7 +1,7 @@
 import type { CallOptions } from '../api.js'
 import type { Cli } from '../command.js'
-import { COMPOSE_ARGUMENTS } from '../compose/words.js'
-import { STACK_ARGUMENTS } from '../stack/words.js'
+import { COMPOSE_ARGUMENTS } from '../compose/completion.js'
+import { STACK_ARGUMENTS } from '../stack/completion.js'
 import { runningTaskNames } from '../task-rows.js'
 
 /** A word that may come next, with a description. */
@@ -53,7 +53,10 @@ export const SERVICES = named('/services')
 const withTasks =
   (source: CompletionSource): CompletionSource =>
   async (cli) => {
-    const [words, tasks] = await Promise.all([completionsOf(cli, source), runningTaskNames(await cli.api()).catch(() => [])])
+    const [words, tasks] = await Promise.all([
+      completionsOf(cli, source),
+      runningTaskNames(await cli.api()).catch(() => []),
+    ])
     return [...words, ...tasks.map((name): Completion => [name, 'task'])]
   }
 export const SECRETS = named('/secrets')

@@ -11,13 +11,13 @@ import {
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Command, collect, Exit } from '../command.js'
+import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
-import { idsOf, fetchExisting } from './engine.js'
-import { type ImageFlags, ensureImages } from './images.js'
+import { dockerComposeVersion } from './docker-compose-version.js'
+import { fetchExisting, idsOf } from './engine.js'
+import { ensureImages, type ImageFlags } from './images.js'
 import type { Progress } from './progress.js'
 import type { Run } from './run-plan.js'
-import { ContainerWatcher } from './states.js'
-import { dockerComposeVersion } from './stock.js'
 import { isSet } from './terminal.js'
 
 /** The flags of the commands that create containers. */

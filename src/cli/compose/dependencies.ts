@@ -1,7 +1,7 @@
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import type { Condition, ContainerWatcher } from './container-watcher.js'
 import type { Progress } from './progress.js'
-import type { Condition, ContainerWatcher } from './states.js'
 
 interface WaiterDeps {
   readonly project: Project

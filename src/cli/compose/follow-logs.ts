@@ -1,7 +1,7 @@
 import { type Container, containerName, LABEL } from '../../compose/index.js'
 import { Exit } from '../command.js'
+import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
-import { ContainerWatcher } from './states.js'
 import { UP } from './stop.js'
 
 /**

@@ -16,7 +16,7 @@ import { registryAuthHeader } from '../registry-auth.js'
 import type { Context } from './context.js'
 import { findImage, type Image } from './engine.js'
 import { Progress } from './progress.js'
-import { runSubcommand } from './verb.js'
+import { runSubcommand } from './run-subcommand.js'
 
 /** The flags for pulling and building images. */
 export interface ImageFlags {

@@ -1,5 +1,5 @@
 import { type Cli, type Command, collect, Exit } from '../command.js'
-import { Context, type ProjectFlags, INVALID_FLAG } from './context.js'
+import { Context, INVALID_FLAG, type ProjectFlags } from './context.js'
 
 type RegisterSubcommands = (parent: Command, context: Context) => void
 

@@ -2,11 +2,11 @@ import { type Container, containerName, inOrder, LABEL, type Project, withDepend
 import type { Api } from '../api.js'
 import { type Command, confirm, Exit, whole } from '../command.js'
 import { style } from './bring-up.js'
-import type { SelectedContainers, Context } from './context.js'
+import { ContainerWatcher } from './container-watcher.js'
+import type { Context, SelectedContainers } from './context.js'
 import { dependencyWaiter } from './dependencies.js'
 import { removeAnonymousVolumes } from './engine.js'
 import { Progress } from './progress.js'
-import { ContainerWatcher } from './states.js'
 import { inDependencyOrder, stopAll } from './stop.js'
 
 /** Registers `stop`, `start`, `restart`, `kill`, `pause`, `unpause`, `rm` and `wait`. */
@@ -62,7 +62,9 @@ export function registerLifecycle(parent: Command, context: Context): void {
     .option('--no-deps', "don't restart dependent services")
     .action((services: string[], f: { timeout?: number; deps: boolean }) =>
       withProgress(async (progress, api) => {
-        const requested = f.deps ? withDependents(context.projectOrName().project, services, (d) => d.restart ?? false) : services
+        const requested = f.deps
+          ? withDependents(context.projectOrName().project, services, (d) => d.restart ?? false)
+          : services
         const { project, containers } = await context.selectContainers(requested)
         await inDependencyOrder('dependencies', boundToRestart(project), containers, async (c) => {
           progress.report(`Container ${containerName(c)}`, 'Restarting')
@@ -145,7 +147,11 @@ function boundToRestart(project: Project | null): Project | null {
 }
 
 /** Starts existing containers, each once the dependencies of its service meet their conditions. */
-async function startAll(context: Context, { name, project, containers }: SelectedContainers, progress: Progress): Promise<void> {
+async function startAll(
+  context: Context,
+  { name, project, containers }: SelectedContainers,
+  progress: Progress,
+): Promise<void> {
   const api = await context.api()
   const states = new ContainerWatcher(api, name)
   const containersOf = (service: string): Container[] => containers.filter((c) => c.Labels[LABEL.service] === service)

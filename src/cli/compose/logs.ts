@@ -4,9 +4,9 @@ import type { Api } from '../api.js'
 import { type Command, jsonObjects, whole } from '../command.js'
 import { timestamp } from '../container/session.js'
 import { demux } from '../streams.js'
+import type { InspectedContainer } from './container-watcher.js'
 import type { Context } from './context.js'
 import { LogPrinter, shortName } from './log-lines.js'
-import type { InspectedContainer } from './states.js'
 import { hasColour } from './terminal.js'
 
 interface LogFlags {

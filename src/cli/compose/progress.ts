@@ -28,7 +28,11 @@ const cut = (text: string, length: number): string =>
   text.length > length ? `${text.slice(0, Math.max(length - 1, 0))}…` : text
 
 /** The lines of the live view at a given time. They fit on the screen in both directions. */
-export function frame(all: readonly ProgressRow[], { columns, rows, hasColour: colours }: Screen, now: number): string[] {
+export function frame(
+  all: readonly ProgressRow[],
+  { columns, rows, hasColour: colours }: Screen,
+  now: number,
+): string[] {
   // Some terminals begin a new line after one that fills the whole width.
   const width = Math.max(columns - 1, 1)
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)}s`

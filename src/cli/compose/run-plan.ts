@@ -12,11 +12,11 @@ import {
 } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
+import type { ContainerWatcher } from './container-watcher.js'
 import { dependencyWaiter } from './dependencies.js'
 import { createNetwork, createVolume, type Image, inject, remove, stop } from './engine.js'
 import { type HookOutput, runHooks } from './hooks.js'
 import type { Progress } from './progress.js'
-import type { ContainerWatcher } from './states.js'
 
 /** What is needed to carry out a plan. */
 export interface Run {
@@ -88,7 +88,12 @@ async function perform(
   waits: (service: string) => Promise<void>,
 ): Promise<void> {
   const { api, progress, timeout, project } = run
-  const withProgress = async (resource: string, before: string, after: string, work: () => Promise<unknown>): Promise<void> => {
+  const withProgress = async (
+    resource: string,
+    before: string,
+    after: string,
+    work: () => Promise<unknown>,
+  ): Promise<void> => {
     progress.report(resource, before)
     try {
       await work()
@@ -111,7 +116,9 @@ async function perform(
       return withProgress(`Container ${s.name}`, 'Renaming', 'Renamed', () => rename(api, s.container.Id, s.name))
     case 'create':
       return s.replaces
-        ? withProgress(`Container ${s.name}`, 'Recreate', 'Recreated', () => recreate(run, s, s.replaces!, ids, services))
+        ? withProgress(`Container ${s.name}`, 'Recreate', 'Recreated', () =>
+            recreate(run, s, s.replaces!, ids, services),
+          )
         : withProgress(`Container ${s.name}`, 'Creating', 'Created', () => create(run, s, s.name, ids, services))
     default: {
       await waits(s.service)

@@ -13,13 +13,13 @@ import {
 } from '../../compose/index.js'
 import { type Command, collect, Exit } from '../command.js'
 import { exitStatus } from '../container/session.js'
-import { streamTerminal, proxySignals } from '../streams.js'
+import { proxySignals, streamTerminal } from '../streams.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
+import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
 import { dependencyWaiter } from './dependencies.js'
 import { findImage, inject } from './engine.js'
 import { Progress } from './progress.js'
-import { ContainerWatcher } from './states.js'
 import { terminalFlags } from './terminal.js'
 
 interface RunFlags {

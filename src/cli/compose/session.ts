@@ -1,7 +1,7 @@
 import { type Command, collect, Exit, whole } from '../command.js'
 import type { Context } from './context.js'
+import { runSubcommand } from './run-subcommand.js'
 import { terminalFlags } from './terminal.js'
-import { runSubcommand } from './verb.js'
 
 const repeat = (name: string, all: readonly string[] = []): string[] => all.flatMap((v) => [name, v])
 
@@ -95,7 +95,9 @@ export function registerSession(parent: Command, context: Context): void {
       for (const c of containers) await copy(cli, from, `${c.Id}:${target!.path}`, f)
       if (containers.length > 0) return
       const place = async (text: string, reference: typeof source): Promise<string> =>
-        reference ? `${(await context.serviceContainer(reference.container, f.index, true)).Id}:${reference.path}` : text
+        reference
+          ? `${(await context.serviceContainer(reference.container, f.index, true)).Id}:${reference.path}`
+          : text
       await copy(cli, await place(from, source), await place(to, target), f)
     })
   parent

@@ -1,10 +1,10 @@
 import type { Project } from '../../compose/index.js'
 import { type Command, collect, Exit, whole } from '../command.js'
-import type { AttachFlags } from './attached.js'
 import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
+import { type Condition, ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
-import { type Condition, ContainerWatcher } from './states.js'
+import type { AttachFlags } from './up-attached.js'
 
 interface UpFlags extends CreateFlags, AttachFlags {
   readonly detach?: boolean
@@ -72,7 +72,7 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
   const api = await context.api()
   const progress = new Progress(context.cli, style(context))
   if (!isDetached && f.start && !f.dryRun && !context.flags().dryRun)
-    return (await import('./attached.js')).upAttached(context, api, services, f, progress)
+    return (await import('./up-attached.js')).upAttached(context, api, services, f, progress)
   let waiting: ContainerWatcher | null = null
   try {
     const { project, ids } = await bringUp(context, api, services, f, { progress })

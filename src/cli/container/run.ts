@@ -5,8 +5,8 @@ import { proxyVariables } from '../client-proxies.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
-import { streamTerminal, proxySignals } from '../streams.js'
-import { type ContainerFlags, containerFlags, createBody } from './body.js'
+import { proxySignals, streamTerminal } from '../streams.js'
+import { type ContainerFlags, containerFlags, createBody } from './create-options.js'
 import { exitStatus } from './session.js'
 
 /**

@@ -1,8 +1,8 @@
 import { parseNonNegativeDuration } from '../../common/duration.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment, forEach } from '../command.js'
-import { streamTerminal, demux, proxySignals } from '../streams.js'
-import { envFile } from './body.js'
+import { demux, proxySignals, streamTerminal } from '../streams.js'
+import { envFile } from './create-options.js'
 import { orServiceTask } from './service-task.js'
 
 interface Inspect {

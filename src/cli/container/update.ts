@@ -1,5 +1,5 @@
 import { type Cli, type Command, cpus, Exit, forEach, size, sizeOrUnlimited, whole } from '../command.js'
-import { restartPolicy } from './body.js'
+import { restartPolicy } from './create-options.js'
 
 interface UpdateFlags {
   blkioWeight?: number

@@ -230,5 +230,7 @@ async function copyToRepository(cli: Cli, registry: Registry, list: Name, stored
   for (const blob of [manifest.config, ...(manifest.layers ?? [])])
     if (blob) await registry.mount(list.path, blob.digest, from.path)
   await registry.put(list.path, stored.Descriptor.digest, bytes, stored.Descriptor.mediaType)
-  cli.out(`Pushed ref ${list.domain}/${list.path}@${stored.Descriptor.digest} with digest: ${stored.Descriptor.digest}\n`)
+  cli.out(
+    `Pushed ref ${list.domain}/${list.path}@${stored.Descriptor.digest} with digest: ${stored.Descriptor.digest}\n`,
+  )
 }

@@ -100,7 +100,13 @@ function rows(p: PreparedMigration) {
       Action: ACTIONS[step.action],
       Note: step.note ?? '',
     })),
-    ...p.left.map((l) => ({ Kind: SINGULAR[l.kind] ?? l.kind, Name: l.name, Size: '', Action: 'skip', Note: l.reason })),
+    ...p.left.map((l) => ({
+      Kind: SINGULAR[l.kind] ?? l.kind,
+      Name: l.name,
+      Size: '',
+      Action: 'skip',
+      Note: l.reason,
+    })),
   ]
 }
 

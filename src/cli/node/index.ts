@@ -14,7 +14,7 @@ import {
 } from '../command.js'
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
-import { demoteIfDown } from './dismiss.js'
+import { demoteIfDown } from './demote.js'
 import { waitForDrain } from './drain.js'
 import { prettyNode } from './pretty.js'
 import { findNodes, getNode } from './reference.js'

@@ -56,7 +56,11 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
     .option('--to <version>', 'version to revert to (default: the previous one)', unsigned)
     .option('-d, --detach', 'do not wait for the services')
     .action(async (name: string, f: Flags) => {
-      await follow(name, await (await cli.api()).post<UpdateResult>(path(name, 'rollback'), { query: { to: f.to ?? 0 } }), f)
+      await follow(
+        name,
+        await (await cli.api()).post<UpdateResult>(path(name, 'rollback'), { query: { to: f.to ?? 0 } }),
+        f,
+      )
     })
 
   listFlags(parent.command('history').description(`List the versions of a ${kind}`))

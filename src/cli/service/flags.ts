@@ -13,7 +13,7 @@ import {
   unsigned,
   whole,
 } from '../command.js'
-import { device, envFile, healthFlags, parseMount, securityOption, ulimit } from '../container/body.js'
+import { device, envFile, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
 
 type Json = Record<string, unknown>
 

@@ -17,15 +17,15 @@ import type { Context } from '../compose/context.js'
 import { createNetwork } from '../compose/engine.js'
 import type { Progress } from '../compose/progress.js'
 import { buildMissingImages } from './build.js'
-import { createService } from './eventually.js'
-import { chooseFiles, createFile, type FileStep, finder } from './files.js'
 import { authHeader, ImageResolver, type Resolve } from './images.js'
 import { removeOutdated } from './outdated.js'
 import { PortMoves } from './port-moves.js'
 import { checkDefinitions, waitForRemovedTasks } from './preflight.js'
 import { stackLabels } from './project.js'
+import { createService } from './retry.js'
 import { type Undo, undo } from './rollback.js'
-import { stackFilter, tasksOf, StackWatcher } from './watch.js'
+import { chooseFiles, createFile, type FileStep, finder } from './secrets-configs.js'
+import { StackWatcher, stackFilter, tasksOf } from './watch.js'
 
 /** The flags of `stack deploy`. */
 export interface DeployFlags {

@@ -14,7 +14,7 @@ import {
 import { style } from '../compose/bring-up.js'
 import { Context } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
-import { runSubcommand } from '../compose/verb.js'
+import { runSubcommand } from '../compose/run-subcommand.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { type DeployFlags, deploy } from './deploy.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'

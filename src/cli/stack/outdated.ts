@@ -1,7 +1,7 @@
 import type { Project } from '../../compose/index.js'
 import type { Service, ServiceSpec } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
-import type { FileStep, Stored } from './files.js'
+import type { FileStep, Stored } from './secrets-configs.js'
 import { stackFilter } from './watch.js'
 
 type Reference = { readonly SecretID?: string; readonly ConfigID?: string }

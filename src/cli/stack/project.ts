@@ -3,7 +3,7 @@ import { findProject, imageOf, loadProject, type Project } from '../../compose/i
 import { checkForSwarm, STACK } from '../../compose/stack/index.js'
 import { Exit } from '../command.js'
 import { disk } from '../compose/context.js'
-import { securityOption } from '../container/body.js'
+import { securityOption } from '../container/create-options.js'
 
 /** The flags that choose the files of a stack. */
 export interface FileFlags {

@@ -1,8 +1,8 @@
 import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
-import { remove } from './eventually.js'
-import type { Stored } from './files.js'
+import { remove } from './retry.js'
+import type { Stored } from './secrets-configs.js'
 import { stackFilter } from './watch.js'
 
 interface Labelled {

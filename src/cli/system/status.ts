@@ -5,16 +5,16 @@ import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
 import { lastLogLines, quotedLog } from '../task-log.js'
 import {
+  findProblems,
   isFullyStopped,
   isJob,
   type NodeState,
   needHistory,
   nodeName,
+  type Problem,
   type ServiceState,
   type TaskState,
-  type Problem,
-  findProblems,
-} from './trouble.js'
+} from './problems.js'
 
 /** On a terminal, a list with more rows than `ROWS_MAX` is cut to `ROWS_CUT`, so that a large swarm fits on one screen. */
 const ROWS_MAX = 30
@@ -62,7 +62,8 @@ export function registerStatus(parent: Command, cli: Cli): void {
     .action(async (f: { all?: boolean; json?: boolean }) => {
       const api = await cli.api()
       const info = await api.get<Info>('/info')
-      const status = info.Swarm.LocalNodeState === 'inactive' ? await hostStatus(api, info) : await swarmStatus(api, info)
+      const status =
+        info.Swarm.LocalNodeState === 'inactive' ? await hostStatus(api, info) : await swarmStatus(api, info)
       const { summary, Tasks, ...shown } = status
       cli.out(f.json ? `${JSON.stringify(shown)}\n` : statusText(status, f.all || !process.stdout.isTTY))
       if (status.Wrong.length > 0) throw new Exit(1)

@@ -1,2 +1,2 @@
-export * from './kit.js'
+export * from './rpc.js'
 export * from './tunnel.js'

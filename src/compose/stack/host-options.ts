@@ -1,5 +1,5 @@
 import type { Service } from '../model.js'
-import type { Port } from '../parts.js'
+import type { Port } from '../service-fields.js'
 import type { Json, ServiceSpec } from './types.js'
 
 /**

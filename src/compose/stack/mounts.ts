@@ -1,5 +1,5 @@
-import type { Mount } from '../parts.js'
 import type { Project } from '../project.js'
+import type { Mount } from '../service-fields.js'
 import { parseBytes } from '../units.js'
 import { type Json, STACK } from './types.js'
 

@@ -1,7 +1,7 @@
 import type { ExistingNetwork } from '../drift.js'
 import type { Project } from '../project.js'
-import { differences } from './difference.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
+import { differences } from './spec-diff.js'
 import { stateOf } from './state.js'
 import { modeName, type Service, type ServiceSpec, type Task } from './types.js'
 
@@ -59,7 +59,8 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
       false,
     )
     // A service that the managers gave up on is tried again.
-    if (is === 'failed') return { service, do: 'update', spec: forceUpdate(kept), old, changes: [`failed before: ${why}`] }
+    if (is === 'failed')
+      return { service, do: 'update', spec: forceUpdate(kept), old, changes: [`failed before: ${why}`] }
     return { service, do: 'keep', spec: kept, old, changes }
   })
   const used = [...new Set(Object.values(p.services).flatMap(networksOf))].sort()

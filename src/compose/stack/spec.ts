@@ -1,6 +1,6 @@
 import type { Service } from '../model.js'
-import type { FileReference, Port } from '../parts.js'
 import type { Project } from '../project.js'
+import type { FileReference, Port } from '../service-fields.js'
 import { gpuCount, hostAddress, hostConfig } from './host-options.js'
 import { mountOf, tmpfsMount } from './mounts.js'
 import { type Json, type ServiceMode, type ServiceSpec, STACK, type StoredFile } from './types.js'

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { ShimLog } from '../../runtime/index.js'
-import type { Container } from '../container.js'
+import type { Container } from '../container/container.js'
 import { fluentd } from './fluentd.js'
 import { gelf } from './gelf.js'
 import { journald } from './journald.js'

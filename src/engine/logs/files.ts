@@ -1,7 +1,7 @@
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { LineSplitter, type LinePredicate, type TailStart, tailBackwards, tailForwards } from './lines.js'
+import { type LinePredicate, LineSplitter, type TailStart, tailBackwards, tailForwards } from './lines.js'
 
 const BLOCK_BYTES = 64 * 1024
 /** How inexact the times of files are, in ms: they are those of the kernel's last tick. */

@@ -1,5 +1,5 @@
 import { hostname } from 'node:os'
-import type { Container } from '../container.js'
+import type { Container } from '../container/container.js'
 import {
   extraAttributes,
   type ForwardingDriver,

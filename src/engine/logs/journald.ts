@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import type { Container } from '../container.js'
+import type { Container } from '../container/container.js'
 import { extraAttributes, type ForwardingDriver, type Options, refuse } from './options.js'
 
 const JOURNAL_SOCKET = '/run/systemd/journal/socket'

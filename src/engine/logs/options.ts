@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises'
 import { invalid, parseSize as parseBytes, ShoalError } from '../../common/index.js'
 import type { ShimForward } from '../../runtime/index.js'
-import type { Container } from '../container.js'
+import type { Container } from '../container/container.js'
 import { expandTag } from './tag.js'
 
 /** The options of a log driver, as `--log-opt` gives them. */

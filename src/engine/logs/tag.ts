@@ -1,6 +1,6 @@
 import { compile, ROW } from '../../common/go-template.js'
 import { invalid } from '../../common/index.js'
-import type { Container } from '../container.js'
+import type { Container } from '../container/container.js'
 
 /** The container fields available to tag templates. */
 type TagContext = Pick<

@@ -198,7 +198,9 @@ export function checkRunnable(config: PluginConfig): void {
 
 function refuse(problems: readonly string[]): void {
   if (problems.length > 0)
-    throw invalid('badPluginConfig', `the plugin's config.json is invalid: ${problems.join('; ')}`, { mistakes: problems })
+    throw invalid('badPluginConfig', `the plugin's config.json is invalid: ${problems.join('; ')}`, {
+      mistakes: problems,
+    })
 }
 
 /** The settings of a plugin that nobody has changed. */

@@ -1,7 +1,7 @@
 import type { UserMaps } from '../../common/index.js'
 import type { OciSpec } from '../../runtime/index.js'
-import type { Labels } from '../selinux-labels.js'
-import type { ContainerConfig, HostConfig } from '../types.js'
+import type { ContainerConfig, HostConfig } from '../api-types.js'
+import type { Labels } from '../security/selinux-labels.js'
 import { processEnvironment } from './environment.js'
 import {
   baseMounts,

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import type { IdRange, UserMaps } from '../../common/index.js'
-import type { HostConfig } from '../types.js'
+import type { HostConfig } from '../api-types.js'
 
 /** A mount in the form of the OCI document. */
 export interface OciMount {

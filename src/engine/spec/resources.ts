@@ -1,4 +1,4 @@
-import type { HostConfig } from '../types.js'
+import type { HostConfig } from '../api-types.js'
 
 /** The numbers of a device, as stat gives them. */
 export interface DeviceNumber {

@@ -1,4 +1,4 @@
-import type { HostConfig } from '../types.js'
+import type { HostConfig } from '../api-types.js'
 
 type Ulimit = NonNullable<HostConfig['Ulimits']>[number]
 

@@ -1,6 +1,6 @@
 import { type CgroupSupport, cgroupSupport } from '../cgroups.js'
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 export interface CgroupFacts {
   /** Whether control groups are mounted, in either version. */

@@ -1,6 +1,6 @@
 import { CLOCK_REMEDY, timeText } from '../../common/index.js'
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 export interface ClockFacts {
   readonly nowMs: number

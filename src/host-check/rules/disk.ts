@@ -2,7 +2,7 @@ import type { StatsFs } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 export interface DiskFacts {
   /** The data root, or the nearest existing directory above it. */

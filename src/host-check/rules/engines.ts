@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 const ENGINES = ['dockerd', 'podman', 'crio', 'kubelet', 'k3s-server', 'k3s-agent']
 

@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 export interface FirewallFacts {
   /** The setting `iptables`: whether the daemon adds accept rules for its containers, also to other firewalls. */
@@ -21,7 +21,8 @@ export async function readFirewall(
   settings: Pick<FirewallFacts, 'isManaged' | 'setsForwarding' | 'bridge'>,
 ): Promise<FirewallFacts> {
   const rules =
-    (await reader.run('iptables', '-S', 'FORWARD')) ?? (await reader.run('nft', 'list', 'chain', 'ip', 'filter', 'FORWARD'))
+    (await reader.run('iptables', '-S', 'FORWARD')) ??
+    (await reader.run('nft', 'list', 'chain', 'ip', 'filter', 'FORWARD'))
   const isActive = async (unit: string): Promise<boolean> =>
     (await reader.run('systemctl', 'is-active', unit))?.trim() === 'active'
   const ufw = /^\s*ENABLED=["']?yes/im.test(reader.text('/etc/ufw/ufw.conf') ?? '')

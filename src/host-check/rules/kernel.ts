@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 /** "present": built in, loaded, or available as a module. "unknown": the host does not tell. */
 export type Presence = 'present' | 'absent' | 'noModule' | 'unknown'
@@ -74,7 +74,9 @@ export function checkKernel({ release, hasModules, features }: KernelFacts): Fin
   const missing = FEATURES.flatMap((f): Finding[] => {
     const report = f.optional === 'seldom' ? ok : f.optional ? warning : fault
     if (features[f.option] === 'absent')
-      return [report(`this kernel has no ${f.option}, which ${f.use} need; use one that is built with CONFIG_${f.option}`)]
+      return [
+        report(`this kernel has no ${f.option}, which ${f.use} need; use one that is built with CONFIG_${f.option}`),
+      ]
     if (features[f.option] === 'noModule')
       return [
         report(

@@ -1,5 +1,5 @@
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 /** A port that the daemon needs, or a socket by its path. */
 export interface RequiredPort {

@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import { type Finding, findings } from '../finding.js'
-import type { HostReader } from '../look.js'
+import type { HostReader } from '../host-reader.js'
 
 /** A bind mount of a Unix socket in a running container. */
 export interface SocketMount {

@@ -21,7 +21,8 @@ export class AddressPool {
   /** `config`: as allocated, with subnet and gateway. @throws invalid `badSubnet` */
   constructor(config: IPAMConfig) {
     const subnet = parseCidr(config.subnet)
-    if (subnet === null) throw invalid('badSubnet', `"${config.subnet}" is not a valid subnet: use CIDR notation such as 10.1.0.0/24`)
+    if (subnet === null)
+      throw invalid('badSubnet', `"${config.subnet}" is not a valid subnet: use CIDR notation such as 10.1.0.0/24`)
     this.subnet = subnet
     const size = Number(sizeOf(subnet) < BigInt(OFFSET_MAX) ? sizeOf(subnet) : BigInt(OFFSET_MAX))
     const range = config.range === '' ? null : parseCidr(config.range)

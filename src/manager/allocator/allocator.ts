@@ -2,20 +2,20 @@ import { Endpoint, type Network, type Node, type Service, type Task, TaskState }
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
-  PENDING_STATUS,
   equal,
   isWanted,
   keepsAddresses,
   networksOf,
+  PENDING_STATUS,
   type PlannedWrite,
   stateOf,
   timestamp,
   WorkLoop,
-  writePlanned,
   writePendingReason,
+  writePlanned,
 } from '../objects/index.js'
 import type { Commit, Kind, ReadView, Store, StoreEvent, Tables } from '../store/contract.js'
-import { AllocationState, addressesOf } from './book.js'
+import { AllocationState, addressesOf } from './allocation-state.js'
 import { addressesOfVip, isOverlay, planAttachments, planEndpoint } from './plan.js'
 
 /** Tasks given addresses in one pass. */

@@ -1,2 +1,2 @@
+export { AllocationState } from './allocation-state.js'
 export { Allocator } from './allocator.js'
-export { AllocationState } from './book.js'

@@ -18,7 +18,7 @@ import {
 } from '#proto'
 import { ingressPortsOf, isNodeLocalNetwork, networksOf, usesIngress } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { type AllocationState, addressesOf, type Outcome } from './book.js'
+import { type AllocationState, addressesOf, type Outcome } from './allocation-state.js'
 
 /**
  * Whether the cluster allocates the network's addresses. Other networks (macvlan from config-only networks, plugins)

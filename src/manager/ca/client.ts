@@ -3,9 +3,9 @@ import { callUnary, dialGrpc } from '../../common/grpc/index.js'
 import { type Clock, invalid, millisOf, ShoalError, unavailable } from '../../common/index.js'
 import type { CaClient, NodeIdentity } from '../contract.js'
 import { createRoot, newSigningRequest, signLeaf } from './certificates.js'
-import { clockMessage, clocksDiffer, type ManagerTime } from './clocks.js'
+import { clockMessage, clocksDiffer, type ManagerTime } from './clock-skew.js'
 import { readIdentity } from './identity.js'
-import { proofOf } from './proof.js'
+import { proofOf } from './rejoin-proof.js'
 import { parseJoinToken, rootDigest } from './token.js'
 
 /** How long one call may take: a manager may have to wait for a leader. */

@@ -54,7 +54,9 @@ export class ExternalCaClient {
       const said = new Set(got.subject.split('\n'))
       const wanted = [`CN=${leaf.nodeId}`, `OU=${unitOf(leaf.role)}`, `O=${leaf.clusterId}`]
       const missing = wanted.find((part) => !said.has(part))
-      return missing ? `its certificate does not contain ${missing}: let its profile take the subject of the request` : ''
+      return missing
+        ? `its certificate does not contain ${missing}: let its profile take the subject of the request`
+        : ''
     })
   }
 
@@ -71,9 +73,7 @@ export class ExternalCaClient {
       ],
     }
     return this.#signWithAny(issuers, root, csr, signRequest, (got) =>
-      got.ca
-        ? ''
-        : 'it did not issue a CA certificate: let its profile allow that (ca_constraint, copy_extensions)',
+      got.ca ? '' : 'it did not issue a CA certificate: let its profile allow that (ca_constraint, copy_extensions)',
     )
   }
 

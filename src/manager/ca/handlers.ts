@@ -8,9 +8,9 @@ import {
 } from '#proto'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, unavailable } from '../../common/index.js'
-import type { LeaderConnection } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-connection.js'
 import type { Store } from '../store/index.js'
-import { type CertificateAuthority, timestamp } from './authority.js'
+import { type CertificateAuthority, timestamp } from './server.js'
 
 /** The header in which a forwarding manager passes the original caller to the leader: JSON of a Peer, or `null`. */
 const CALLER = 'shoal-caller'

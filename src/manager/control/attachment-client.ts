@@ -16,7 +16,9 @@ const CALL_DEADLINE_MS = 25_000
 /** On a manager: asks its own API, which finds the leader. */
 export const localAttachments = (control: ControlApi): AttachmentClient => ({
   async network(reference) {
-    return nullIfNotFound(control.get({ kind: ObjectKind.KIND_NETWORK, reference }).then((r) => r.object?.network ?? null))
+    return nullIfNotFound(
+      control.get({ kind: ObjectKind.KIND_NETWORK, reference }).then((r) => r.object?.network ?? null),
+    )
   },
   attach: (request) => control.attachNetwork(request),
   detach: (taskId) => ignoreNotFound(control.remove({ kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
@@ -48,8 +50,10 @@ export function remoteAttachments(options: {
       const asked = callManager(Control.Get, { kind: ObjectKind.KIND_NETWORK, reference })
       return nullIfNotFound(asked.then((r) => r.object?.network ?? null))
     },
-    attach: (request: AttachNetworkRequest): Promise<AttachNetworkResponse> => callManager(Control.AttachNetwork, request),
-    detach: (taskId) => ignoreNotFound(callManager(Control.Remove, { kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
+    attach: (request: AttachNetworkRequest): Promise<AttachNetworkResponse> =>
+      callManager(Control.AttachNetwork, request),
+    detach: (taskId) =>
+      ignoreNotFound(callManager(Control.Remove, { kind: ObjectKind.KIND_TASK, id: taskId, force: false })),
   }
 }
 

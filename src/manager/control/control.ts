@@ -33,10 +33,10 @@ import { listObjects } from './list.js'
 import { NetworkControl } from './networks.js'
 import { NodeControl } from './nodes.js'
 import { isHidden, kindOf, lookUp, specOf, wrap } from './objects.js'
-import type { ServiceUpdater } from './payload-versions.js'
-import { PayloadControl } from './payloads.js'
+import type { ServiceUpdater } from './secret-config-versions.js'
+import { PayloadControl } from './secrets-configs.js'
+import { serviceStatus } from './service-status.js'
 import { ServiceControl } from './services.js'
-import { serviceStatus } from './statuses.js'
 import { watchStore } from './watch.js'
 
 export interface ControlModules {

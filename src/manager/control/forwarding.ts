@@ -18,7 +18,7 @@ import {
 } from '#proto'
 import { callUnary, fromServiceError, openServerStream } from '../../common/grpc/index.js'
 import type { ControlApi } from '../contract.js'
-import type { LeaderConnection } from '../leader-link.js'
+import type { LeaderConnection } from '../leader-connection.js'
 
 /** How long the leader may take for one forwarded call, in ms. */
 const CALL_DEADLINE_MS = 60_000

@@ -17,7 +17,7 @@ import { parseRoutes, routedBy } from '../allocator/host-routes.js'
 import { SubnetPool } from '../allocator/subnet-pool.js'
 import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
-import { resizeSubnets } from './resize.js'
+import { resizeSubnets } from './network-resize.js'
 import { checkName } from './validate-common.js'
 
 const PREDEFINED_LABEL = 'com.docker.swarm.predefined'

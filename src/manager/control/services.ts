@@ -27,7 +27,7 @@ import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
 import { presentIngress } from './networks.js'
 import { lookUp } from './objects.js'
-import { applyServiceAction } from './operate.js'
+import { applyServiceAction } from './service-actions.js'
 import { checkServiceSpec } from './validate-service.js'
 
 /**
@@ -85,7 +85,11 @@ export class ServiceControl {
       throw unimplemented('renameService', 'renaming services is not supported')
     if (modeName(given.mode) !== modeName(service.spec?.mode ?? null))
       throw unimplemented('changeMode', 'service mode change is not allowed')
-    const spec = preserveRegistryAuth(resolveNetworks(tx, preserveExtensions(given, service.spec), service.spec), service, request.registryAuthFrom)
+    const spec = preserveRegistryAuth(
+      resolveNetworks(tx, preserveExtensions(given, service.spec), service.spec),
+      service,
+      request.registryAuthFrom,
+    )
     checkAgainstCluster(tx, spec, service.id)
     return this.replaced(tx, service, spec)
   }

@@ -34,7 +34,7 @@ import {
   RENEW_PAUSE_MS,
   SWEEP_MS,
 } from './options.js'
-import type { ReportReceiver, Reporter } from './reporter.js'
+import type { Reporter, ReportReceiver } from './reporter.js'
 import { type AgentClusterInfo, Session } from './session.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
@@ -139,7 +139,10 @@ export class Dispatcher {
     const session = this.#sessions.get(nodeId)
     if (!session) throw unavailable('sessionLost', `node ${nodeId} has no session with this manager`)
     if (!session.isReachable)
-      throw unavailable('oldNode', `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it`)
+      throw unavailable(
+        'oldNode',
+        `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it`,
+      )
     session.send(ManagerMessage.create({ reach }))
   }
 
@@ -318,7 +321,10 @@ export class Dispatcher {
       const timer = clock.after(NODE_WAIT_MS, () => {
         stop()
         reject(
-          notFound('nodeNotFound', `node ${nodeId} is not known to the cluster: was it removed? Leave the swarm and join again`),
+          notFound(
+            'nodeNotFound',
+            `node ${nodeId} is not known to the cluster: was it removed? Leave the swarm and join again`,
+          ),
         )
       })
       const attempt = (): void => {

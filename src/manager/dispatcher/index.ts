@@ -1,3 +1,3 @@
-export * from './desk.js'
 export * from './dispatcher.js'
+export * from './liveness-tracker.js'
 export * from './reporter.js'

@@ -10,8 +10,15 @@ import {
 import { openBidi } from '../../common/grpc/index.js'
 import { type Clock, Emitter, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { LeaderConnection } from '../leader-link.js'
-import { CLOSED_SESSIONS_MAX, HEARTBEAT_REPORT_MS, REPORT_MAX, REPORT_MS, SESSION_STATUS_MAX, STALLED_REPORTS } from './options.js'
+import type { LeaderConnection } from '../leader-connection.js'
+import {
+  CLOSED_SESSIONS_MAX,
+  HEARTBEAT_REPORT_MS,
+  REPORT_MAX,
+  REPORT_MS,
+  SESSION_STATUS_MAX,
+  STALLED_REPORTS,
+} from './options.js'
 
 /** How long to wait, in ms, before the leader is tried again. */
 const RETRY_MS = 200

@@ -1,2 +1,2 @@
-export * from './desk.js'
-export { needsImage } from './directory.js'
+export * from './locator.js'
+export { needsImage } from './source-selector.js'

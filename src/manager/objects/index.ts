@@ -1,6 +1,6 @@
+export * from './cron-schedule.js'
 export * from './equal.js'
 export * from './planned-writes.js'
-export * from './schedule.js'
 export * from './task.js'
 export * from './time.js'
 export * from './work-loop.js'

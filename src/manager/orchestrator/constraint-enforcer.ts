@@ -3,8 +3,8 @@ import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
 import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, timestamp } from '../objects/index.js'
 import { fits, matchesConstraints, reservationsOf, subtractResources, totalsOf } from '../scheduler/index.js'
 import type { ReadView } from '../store/contract.js'
-import type { Unit } from './draft.js'
-import { replacementOrder } from './update-rules.js'
+import type { Unit } from './service-draft.js'
+import { replacementOrder } from './update-config.js'
 
 const REASON = 'assigned node no longer meets constraints'
 

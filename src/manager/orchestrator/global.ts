@@ -2,8 +2,8 @@ import type { Node } from '#proto'
 import { NodeAvailability, TaskState } from '#proto'
 import { isInvalidNode, isTerminal, isWanted, stateOf } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
-import { type ServiceDraft, currentTasks } from './draft.js'
 import { planRestarts, restartsExhausted } from './restart.js'
+import { currentTasks, type ServiceDraft } from './service-draft.js'
 
 /** Whether a global service or job is to run on the node. */
 export const isEligible = (node: Node, draft: ServiceDraft): boolean =>

@@ -5,11 +5,11 @@ import { Scheduler } from '../scheduler/index.js'
 import type { Store } from '../store/contract.js'
 import { Orchestrator } from './orchestrator.js'
 
-export { beginRun, newIteration, activeRun } from './job-run.js'
 export { isDirty, newTask } from './new-task.js'
 export { Orchestrator } from './orchestrator.js'
 export { planService } from './plan.js'
-export { replacementOrder } from './update-rules.js'
+export { activeRun, beginRun, newIteration } from './scheduled-jobs.js'
+export { replacementOrder } from './update-config.js'
 export { newUpdateProgress } from './updater.js'
 
 /**

@@ -1,10 +1,10 @@
 import type { Node, Task } from '#proto'
 import { NodeAvailability, TaskState } from '#proto'
 import { isTerminal, isWanted, millis, stateOf } from '../objects/index.js'
-import type { ServiceDraft } from './draft.js'
 import { isEligible } from './global.js'
-import type { Outcome } from './job-run.js'
 import { planRestarts, restartsExhausted } from './restart.js'
+import type { Outcome } from './scheduled-jobs.js'
+import type { ServiceDraft } from './service-draft.js'
 
 const iterationOf = (draft: ServiceDraft): number => draft.service.jobStatus?.jobIteration ?? 0
 const isCurrent = (draft: ServiceDraft, task: Task): boolean => (task.jobIteration?.index ?? 0) === iterationOf(draft)
@@ -23,7 +23,11 @@ function outcomeOfAll(slots: readonly Progress[]): Outcome {
 }
 
 /** How far a slot has come in the present iteration. */
-function progressOf(draft: ServiceDraft, slot: readonly Task[], isUsedUp: ReturnType<typeof restartsExhausted>): Progress {
+function progressOf(
+  draft: ServiceDraft,
+  slot: readonly Task[],
+  isUsedUp: ReturnType<typeof restartsExhausted>,
+): Progress {
   const current = slot.filter((t) => isCurrent(draft, t) && t.desiredState !== TaskState.TASK_REMOVE)
   if (current.some((t) => stateOf(t) === TaskState.TASK_COMPLETE)) return 'complete'
   if (current.some((t) => isWanted(t) && !isTerminal(t))) return 'active'

@@ -1,7 +1,7 @@
 import type { Cluster, Node, Service, Task, TaskSpec } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
-import { PENDING_STATUS, equal, isJob, networksOf, stateOf, timestamp } from '../objects/index.js'
+import { equal, isJob, networksOf, PENDING_STATUS, stateOf, timestamp } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'

@@ -6,9 +6,9 @@ import type { Logger } from '../../common/log.js'
 import { equal, holdsNode, isGlobal, isLostNode, stateOf, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/contract.js'
 import { orphan, reject, unfitTasks } from './constraint-enforcer.js'
-import { isDeletable, type Unit } from './draft.js'
 import { objectIdFrom } from './new-task.js'
 import { planService } from './plan.js'
+import { isDeletable, type Unit } from './service-draft.js'
 import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
 /** After this time, in ms, the addresses of tasks on a node that is down are taken back: 24 h, as in Swarm. */

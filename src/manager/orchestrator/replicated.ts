@@ -1,8 +1,8 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { isWanted, stateOf } from '../objects/index.js'
-import { type ServiceDraft, currentTasks } from './draft.js'
 import { restartsExhausted } from './restart.js'
+import { currentTasks, type ServiceDraft } from './service-draft.js'
 
 interface Slot {
   readonly key: string

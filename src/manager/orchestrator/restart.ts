@@ -11,9 +11,9 @@ import {
   stateOf,
   statusMs,
 } from '../objects/index.js'
-import { attemptsBefore, endedByItself } from './attempts.js'
-import type { ServiceDraft } from './draft.js'
-import { rulesFor } from './update-rules.js'
+import { attemptsBefore, endedByItself } from './restart-history.js'
+import type { ServiceDraft } from './service-draft.js'
+import { rulesFor } from './update-config.js'
 
 /** The delay that Docker's clients show as default, in ms. */
 export const DEFAULT_RESTART_DELAY_MS = 5_000

@@ -1,7 +1,7 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { stateOf } from '../objects/index.js'
-import type { ServiceDraft } from './draft.js'
+import type { ServiceDraft } from './service-draft.js'
 
 /** Separates an update's message from the reason why it cannot proceed. Clients look for it (docs/internals/orchestration.md). */
 const BLOCKED = '; blocked: '

@@ -1,7 +1,8 @@
 import type { Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
-import type { ServiceDraft } from './draft.js'
+import type { ServiceDraft } from './service-draft.js'
+import { rulesFor, type UpdateRules } from './update-config.js'
 import {
   errorOf,
   failingReason,
@@ -10,7 +11,6 @@ import {
   reportBlocked,
   rollbackCompleted,
 } from './update-messages.js'
-import { rulesFor, type UpdateRules } from './update-rules.js'
 
 /**
  * The leader's in-memory state of a rolling update. A new leader starts empty, and derives the updated slots from the
@@ -185,7 +185,12 @@ function viewSlot(draft: ServiceDraft, key: string): SlotView {
  * Brings the memory up to date with the store. Slots that have an older task beside an up-to-date one made since the
  * start were updated.
  */
-function syncProgress(draft: ServiceDraft, slots: readonly SlotView[], memory: UpdateProgress, startedMs: number): void {
+function syncProgress(
+  draft: ServiceDraft,
+  slots: readonly SlotView[],
+  memory: UpdateProgress,
+  startedMs: number,
+): void {
   const update = `${startedMs}/${draft.service.specVersion?.index ?? ''}`
   if (memory.update !== update) {
     memory.update = update
@@ -246,7 +251,12 @@ function recordFailures(
   return latest ?? [...memory.failed.values()].at(-1) ?? null
 }
 
-function applyFailureAction(draft: ServiceDraft, action: UpdateFailureAction, isRollback: boolean, failure: Failure): void {
+function applyFailureAction(
+  draft: ServiceDraft,
+  action: UpdateFailureAction,
+  isRollback: boolean,
+  failure: Failure,
+): void {
   const cause = failureCause(failure.taskId, failure.error)
   if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_PAUSED, `rollback paused ${cause}`)
   else if (action === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {

@@ -1,1 +1,1 @@
-export * from './registries.js'
+export * from './logins.js'

@@ -13,9 +13,9 @@ import {
   usesIngress,
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { earlierExits } from './earlier-exits.js'
+import { earlierExits } from './crash-loop.js'
 import { Explanation, FILTERS } from './filters.js'
-import { NodeInfo, ServiceCounts } from './node-mirror.js'
+import { NodeInfo, ServiceCounts } from './node-info.js'
 import { placeGroup } from './placement.js'
 import { hasFailed } from './scheduler.js'
 

@@ -1,7 +1,7 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
 import { constraintValue, matchesConstraints, normalArch, parseConstraint } from './constraints.js'
-import { hostPortsOf, type NodeInfo } from './node-mirror.js'
+import { hostPortsOf, type NodeInfo } from './node-info.js'
 import { fits, isEmptyReservation, type Reservation, reservationsOf, totalsOf } from './resources.js'
 
 /** One reason to reject a node. `explain` returns Docker's message, since people search for it. */

@@ -1,6 +1,6 @@
 import type { Task } from '#proto'
 import { Explanation, FILTERS } from './filters.js'
-import type { NodeInfo, ServiceCounts } from './node-mirror.js'
+import type { NodeInfo, ServiceCounts } from './node-info.js'
 
 const [READY, ...OTHERS] = FILTERS
 
@@ -134,7 +134,9 @@ function buildTree(candidates: Candidates, positions: Int32Array, preferences: r
     if (list) list.push(i)
     else byValue.set(value, [i])
   }
-  const children = [...byValue.keys()].sort().map((value) => buildTree(candidates, Int32Array.from(byValue.get(value)!), rest))
+  const children = [...byValue.keys()]
+    .sort()
+    .map((value) => buildTree(candidates, Int32Array.from(byValue.get(value)!), rest))
   return { tasks, children, ranking: null, isExhausted: false }
 }
 

@@ -26,7 +26,8 @@ export interface Reservation {
 const NOTHING: Reservation = { nanoCpus: 0, memoryBytes: 0, generic: [] }
 
 /** Whether the task reserves nothing. */
-export const isEmptyReservation = (r: Reservation): boolean => r.nanoCpus === 0 && r.memoryBytes === 0 && r.generic.length === 0
+export const isEmptyReservation = (r: Reservation): boolean =>
+  r.nanoCpus === 0 && r.memoryBytes === 0 && r.generic.length === 0
 
 /** All resources that the node has described. */
 export function totalsOf(node: Node): ResourcePool {

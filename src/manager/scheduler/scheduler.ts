@@ -9,12 +9,12 @@ import {
   stateOf,
   timestamp,
   WorkLoop,
-  writePlanned,
   writePendingReason,
+  writePlanned,
 } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
 import { Explanation } from './filters.js'
-import { NodeInfo, ServiceCounts } from './node-mirror.js'
+import { NodeInfo, ServiceCounts } from './node-info.js'
 import { placeGroup } from './placement.js'
 import { claimGeneric, fits, reservationsOf } from './resources.js'
 

@@ -4,7 +4,7 @@ import { type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, invalid, ShoalError, unavailable } from '../../common/index.js'
 import { taskName } from '../../common/task-template.js'
 import type { SecretDriver } from '../contract.js'
-import { checkSize } from '../control/payload-versions.js'
+import { checkSize } from '../control/secret-config-versions.js'
 import { isWanted } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 

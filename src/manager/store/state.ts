@@ -1,7 +1,7 @@
 import type { Cluster, PortProtocol, Service, Task } from '#proto'
+import { type Edit, Tree } from './btree.js'
 import type { Kind, ReadView, Tables } from './contract.js'
 import { KINDS, key, TABLES } from './tables.js'
-import { type Edit, Tree } from './tree.js'
 
 interface Row<T> {
   readonly object: T

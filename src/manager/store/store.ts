@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { Meta, StoreAction, StoreChain, Timestamp, Version } from '#proto'
 import { type Clock, conflict, Emitter, invalid, type ShoalError, unavailable } from '../../common/index.js'
 import type { AppliedProposal, ProposalOutcome, StateMachine } from '../../raft/index.js'
+import type { Edit } from './btree.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Tables, Transaction } from './contract.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
@@ -9,7 +10,6 @@ import { decodeState, encodeState } from './snapshot.js'
 import { State } from './state.js'
 import { type Change, freeze, fromAction, toAction } from './tables.js'
 import { StagedTransaction } from './transaction.js'
-import type { Edit } from './tree.js'
 
 /** Provisional versions start here. No Raft index gets that far, and all of them are exact as doubles. */
 const PROVISIONAL = 2 ** 52
@@ -171,7 +171,10 @@ class RaftStore implements ReplicatedStore {
     if (!this.#leading || !this.#proposer)
       throw unavailable('notLeader', 'this manager is not the leader: write through the leader')
     if (this.#inFlight.size >= this.options.maxInFlight)
-      throw unavailable('overloaded', `${this.#inFlight.size} writes are waiting for the other managers; try again later`)
+      throw unavailable(
+        'overloaded',
+        `${this.#inFlight.size} writes are waiting for the other managers; try again later`,
+      )
   }
 
   #begin(on: State = this.#head): StagedTransaction {

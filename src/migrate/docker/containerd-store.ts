@@ -72,7 +72,11 @@ class ContainerdStore {
         configs.set(target, found)
         this.#ids.set(target, found.config.digest)
       } catch (e) {
-        this.#skipped.push({ kind: 'images', name: names[0] ?? hexOf(target).slice(0, 12), reason: (e as Error).message })
+        this.#skipped.push({
+          kind: 'images',
+          name: names[0] ?? hexOf(target).slice(0, 12),
+          reason: (e as Error).message,
+        })
       }
     for (const n of named) {
       const found = configs.get(n.target)

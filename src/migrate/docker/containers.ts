@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { ContainerSource, HostConfig, ImageSource, Skipped, MountSource } from '../contract.js'
+import type { ContainerSource, HostConfig, ImageSource, MountSource, Skipped } from '../contract.js'
 import { listIfExists, millisOf, readJson, stringMap } from '../files.js'
 
 /** What docker's stores know of a container beside its own record. */
@@ -14,7 +14,14 @@ export interface ContainerLayers {
 }
 
 /** Fields of HostConfig that are for other systems, or whose value leaves the choice to the engine. */
-const IGNORED_FIELDS = ['CpuCount', 'CpuPercent', 'IOMaximumIOps', 'IOMaximumBandwidth', 'ContainerIDFile', 'ConsoleSize']
+const IGNORED_FIELDS = [
+  'CpuCount',
+  'CpuPercent',
+  'IOMaximumIOps',
+  'IOMaximumBandwidth',
+  'ContainerIDFile',
+  'ConsoleSize',
+]
 const USUAL_RUNTIMES = ['runc', 'io.containerd.runc.v2', 'io.containerd.runtime.v1.linux']
 const TASK_LABEL = 'com.docker.swarm.task.id'
 

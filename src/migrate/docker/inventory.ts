@@ -4,9 +4,9 @@ import type { Inventory, Skipped } from '../contract.js'
 import { listIfExists, readIfExists } from '../files.js'
 import { readContainerdStore } from './containerd-store.js'
 import { type ContainerLayers, type FoundContainers, readContainers } from './containers.js'
+import type { DockerRoot } from './data-root.js'
 import { readLayerStore } from './layer-store.js'
 import { readNetworks } from './networks.js'
-import type { DockerRoot } from './root.js'
 import { readVolumes } from './volumes.js'
 
 /** Reads everything that a stopped dockerd has. */

@@ -1,16 +1,16 @@
 import { join } from 'node:path'
 import { conflict } from '../../common/errors.js'
 import type { ContainerSource, Kind, Skipped } from '../contract.js'
+import { type Api, createBody, type Info, readState } from '../daemon-api.js'
 import { millisOf } from '../files.js'
-import { skippedOf, makePlan } from '../plan.js'
-import { referencedContainers, matchesReference } from '../references.js'
+import { makePlan, skippedOf } from '../plan.js'
+import { matchesReference, referencedContainers } from '../references.js'
 import { runPlan } from '../run.js'
-import { type Api, createBody, type Info, readState } from '../shoal.js'
 import { neededBytes, type Space, spaceOf, stepBytes } from '../sizes.js'
 import type { ShoalState, Step } from '../step.js'
+import { type DockerRoot, findDockerRoot } from './data-root.js'
 import { readDocker } from './inventory.js'
-import { type DockerRoot, findDockerRoot } from './root.js'
-import { dockerdOf, isContainerProcess } from './running.js'
+import { dockerdOf, isContainerProcess } from './processes.js'
 
 /** The options of `shoal migrate docker`. */
 export interface MigrateOptions {

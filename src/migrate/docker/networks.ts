@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Skipped, NetworkSource, PoolSource } from '../contract.js'
+import type { NetworkSource, PoolSource, Skipped } from '../contract.js'
 import { parseJson, readBolt, stringMap } from '../files.js'
 
 const PREFIX = 'docker/network/v1.0/network/'

@@ -1,6 +1,6 @@
-import { ELEMENTS_PER_COMMAND, renderDifference, type SetModel, type TableModel } from '../firewall/table.js'
+import { ELEMENTS_PER_COMMAND, renderDifference, type SetModel, type TableModel } from '../firewall/table-model.js'
 import { isV6 } from '../ipam/ip.js'
-import { slotStatement, slotChainNumber, isSlotChain, slotsOf } from './slots.js'
+import { isSlotChain, slotChainNumber, slotStatement, slotsOf } from './backend-slots.js'
 
 /** A service as one container sees it on one of its networks. */
 export interface BalancedService {
@@ -184,6 +184,8 @@ export function removedSetCommands(
   }
   return [
     ...ours(added).flatMap((ips) => [`add ${at} { ${ips.join(', ')} }`, `delete ${at} { ${ips.join(', ')} }`]),
-    ...ours(removed).map((ips) => `add ${at} { ${ips.map((ip) => `${ip} timeout ${REMOVED_TTL_MINUTES}m`).join(', ')} }`),
+    ...ours(removed).map(
+      (ips) => `add ${at} { ${ips.map((ip) => `${ip} timeout ${REMOVED_TTL_MINUTES}m`).join(', ')} }`,
+    ),
   ]
 }

@@ -1,11 +1,11 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
-import { checkDevices, checkUnderlay } from './devices.js'
-import { checkServiceDiscovery } from './discovery.js'
-import { checkForwarding } from './entries.js'
-import type { ExpectedNetwork } from './here.js'
-import { checkConnectivity } from './paths.js'
-import { type MeshView, checkPublishedPorts } from './ports.js'
+import { checkConnectivity } from './check-connectivity.js'
+import { checkDevices, checkUnderlay } from './check-devices.js'
+import { checkForwarding } from './check-forwarding.js'
+import { checkPublishedPorts, type MeshView } from './check-published-ports.js'
+import { checkServiceDiscovery } from './check-service-discovery.js'
+import type { ExpectedNetwork } from './expected-state.js'
 
 /** What the checks need of networking. */
 export interface DoctorModules {

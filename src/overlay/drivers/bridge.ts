@@ -5,7 +5,7 @@ import { isV6, LOCAL_MAC, macOf, parseCidr } from '../ipam/ip.js'
 import type { LinkOperation, LinkState } from '../native.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, isInterConnected, mtuOf } from './bridge-options.js'
 import type { Attachment, NetworkDriver } from './driver.js'
-import { bringUp, ipv6Sysctls, removeAddresses } from './interface.js'
+import { bringUp, ipv6Sysctls, removeAddresses } from './interface-setup.js'
 import { isShoalLink, linkAlias } from './link-alias.js'
 
 /** The address that every bridge with IPv6 has, as with Docker. */

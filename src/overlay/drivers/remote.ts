@@ -2,12 +2,12 @@ import { conflict, internal, invalid } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import type { EndpointRecord, IpamPool, NetworkRecord, PortPublication } from '../contract.js'
 import { isV6, parseCidr, parseIp } from '../ipam/ip.js'
-import { poolsOf } from '../ipam/subnets.js'
+import { poolsOf } from '../ipam/subnet-allocator.js'
 import { hasErrno, type LinkOperation } from '../native.js'
-import { isUnknownMethod, type PluginCall, type PluginCalls } from '../plugins/calls.js'
-import type { PendingReleases } from '../plugins/debts.js'
+import type { PendingReleases } from '../plugins/pending-releases.js'
+import { isUnknownMethod, type PluginCall, type PluginCalls } from '../plugins/plugin-client.js'
 import type { Attachment, NetworkDriver } from './driver.js'
-import { bringUp } from './interface.js'
+import { bringUp } from './interface-setup.js'
 
 /** The subsystem in libnetwork's remote protocol (docs: "Network driver"). */
 const NETWORK_DRIVER = 'NetworkDriver'
@@ -89,7 +89,9 @@ export class RemoteDriver implements NetworkDriver {
         },
         record: { ...a.record, gateway, ipv6Gateway },
       }
-      return a.remote!.sourceName === '' ? a : await this.#moveInterface(a, netns, text(name.DstPrefix) || 'eth', routes)
+      return a.remote!.sourceName === ''
+        ? a
+        : await this.#moveInterface(a, netns, text(name.DstPrefix) || 'eth', routes)
     } catch (error) {
       await this.detach(n, a, netns)
       throw error

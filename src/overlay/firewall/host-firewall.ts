@@ -10,7 +10,7 @@ import {
   type RelayedPort,
 } from './host-table.js'
 import { PortIsolation } from './port-isolation.js'
-import { mergePortRanges } from './port-runs.js'
+import { mergePortRanges } from './port-ranges.js'
 import { TableWriter } from './table-writer.js'
 
 /** The addresses of a sandbox that its published ports are forwarded to; "" if it has none of that family. */

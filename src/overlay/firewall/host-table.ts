@@ -1,8 +1,8 @@
-import { meshLink } from '../ingress/ingress-plan.js'
+import { meshLink } from '../ingress/mesh-rules.js'
 import { isV6 } from '../ipam/ip.js'
 import { PASS_CHAINS, PASS_PRIORITY } from './pass-mark.js'
-import { type HostPortRange, portsOf, formatPortRange } from './port-runs.js'
-import type { SetModel, TableModel } from './table.js'
+import { formatPortRange, type HostPortRange, portsOf } from './port-ranges.js'
+import type { SetModel, TableModel } from './table-model.js'
 
 /** What the host's table needs to know about a bridge. */
 export interface BridgeState {
@@ -39,7 +39,7 @@ export interface LinkRule {
   readonly port: number
 }
 
-/** A published port of IPv6 whose connections the relay accepts (relays.ts). */
+/** A published port of IPv6 whose connections the relay accepts (relay-supervisor.ts). */
 export interface RelayedPort extends HostPortRange {
   readonly protocol: 'tcp' | 'udp'
   /** "" for all addresses. */

@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process'
+import { programPath } from '../find-program.js'
 import type { NetNative } from '../native.js'
-import { programPath } from '../programs.js'
-import type { SetSpecs } from './table.js'
 import { commandLines, tableBatch } from './table-batch.js'
+import type { SetSpecs } from './table-model.js'
 
 /** The most characters of a command that an error quotes. */
 const QUOTED_LENGTH = 200

@@ -1,6 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import { PASS_BIT } from './pass-mark.js'
-import { deleteTable, type TableModel } from './table.js'
+import { deleteTable, type TableModel } from './table-model.js'
 import { TableWriter } from './table-writer.js'
 
 /** After br_netfilter (priority 0) has passed a bridged packet through the host's `forward` chains. */

@@ -3,7 +3,7 @@ import { conflict, internal, invalid, ShoalError, unavailable } from '../../comm
 import type { PortPublication } from '../contract.js'
 import { formatIp, isV6, parseIp } from '../ipam/ip.js'
 import { hasErrno, type NetNative, type SocketRequest } from '../native.js'
-import { portHolder } from './port-holder.js'
+import { portHolder } from './port-owner.js'
 
 /** The ports from which one is chosen if the user names none; both ends are included. */
 export const DYNAMIC_PORTS = { first: 32768, last: 60999 }
@@ -83,7 +83,11 @@ export class PortReservations {
    * Binds many ports in one call, as telephony and TURN servers publish ranges of thousands. Null if there are few, or
    * if one of them is not available. They are then bound one by one, which finds out the port and the reason.
    */
-  async #reserveBulk(owner: string, ports: readonly PortPublication[], how: ReserveOptions): Promise<PortPublication[] | null> {
+  async #reserveBulk(
+    owner: string,
+    ports: readonly PortPublication[],
+    how: ReserveOptions,
+  ): Promise<PortPublication[] | null> {
     const isPlain = (p: PortPublication): boolean =>
       p.hostPort !== 0 && (p.hostPortEnd ?? p.hostPort) === p.hostPort && p.protocol !== 'sctp'
     if (ports.length < BULK_BIND_MIN || !ports.every(isPlain)) return null

@@ -1,7 +1,7 @@
 import { keyword, parseNumber, UnsupportedSyntax, unsupported } from './data-types.js'
 import { NetlinkWriter } from './netlink-writer.js'
 import { ANONYMOUS_SET, compileRule, FAMILIES, type TableFamily } from './rule-expressions.js'
-import { ELEMENTS_PER_COMMAND, type SetSpecs } from './table.js'
+import { ELEMENTS_PER_COMMAND, type SetSpecs } from './table-model.js'
 import { elementsOf, parseSetType, type SetType, VERDICTS, writeElements, writeSetType } from './table-sets.js'
 
 /**

@@ -1,7 +1,7 @@
 import type { Logger } from '../../common/index.js'
 import type { NetNative } from '../native.js'
-import { sendCommands } from './broadcast.js'
-import { deleteTable, isBase, renderReplace, renderDifference, renderGuards, type TableModel } from './table.js'
+import { sendCommands } from './batch-sender.js'
+import { deleteTable, isBase, renderDifference, renderGuards, renderReplace, type TableModel } from './table-model.js'
 import { TableReader } from './table-reader.js'
 
 /**
@@ -18,7 +18,10 @@ export function recordSuccessor(from: TableModel, to: TableModel, text: string):
 }
 
 /** The last model that replaced `from`, directly or not, and the commands that produce it. It stops at `end`. */
-function latestSuccessor(from: TableModel, end: TableModel | null): { readonly model: TableModel; readonly text: string } {
+function latestSuccessor(
+  from: TableModel,
+  end: TableModel | null,
+): { readonly model: TableModel; readonly text: string } {
   let [model, text] = [from, '']
   for (let next = successors.get(model); next && model !== end; next = successors.get(model)) {
     text += next.text

@@ -2,8 +2,8 @@ import type { OverlayContext } from '../context.js'
 import type { PortPublication } from '../contract.js'
 import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
-import { type RelayTarget, RelaySupervisor } from '../firewall/relays.js'
-import type { MeshPort } from './ingress-plan.js'
+import { RelaySupervisor, type RelayTarget } from '../firewall/relay-supervisor.js'
+import type { MeshPort } from './mesh-rules.js'
 
 /** One port of the mesh on this node. */
 interface Reservation {

@@ -1,19 +1,21 @@
 import type { ClusterMember } from '#proto'
 import type { Timer } from '../../common/index.js'
-import { ResetRules } from '../balancer/refusals.js'
+import { ResetRules } from '../balancer/reset-rules.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
-import { tunnelPorts } from '../encryption/keys.js'
+import { tunnelPorts } from '../encryption/wireguard-keys.js'
 import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
-import { deleteTable } from '../firewall/table.js'
+import { deleteTable } from '../firewall/table-model.js'
 import { TableWriter } from '../firewall/table-writer.js'
 import { addressAt, parseCidr } from '../ipam/ip.js'
-import { MESH_LINK } from '../ipam/subnets.js'
+import { MESH_LINK } from '../ipam/subnet-allocator.js'
 import type { OverlaySandbox } from '../swarm/overlay-sandbox.js'
 import { IngressRoutes } from './host-route.js'
+import { MeshReservations } from './mesh-reservations.js'
 import {
   clusterTable,
+  type EncryptedOverlays,
   type Gateways,
   MARK,
   type MeshPort,
@@ -22,10 +24,8 @@ import {
   RESET_REMOVED,
   RETURN_PRIORITY,
   RETURN_TABLE,
-  type EncryptedOverlays,
   sandboxTables,
-} from './ingress-plan.js'
-import { MeshReservations } from './mesh-reservations.js'
+} from './mesh-rules.js'
 
 /** How often a port that another program uses is tried again, in milliseconds. */
 const RETRY_MS = 2000

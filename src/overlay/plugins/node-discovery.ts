@@ -1,5 +1,5 @@
 import type { OverlayContext } from '../context.js'
-import type { PluginCalls } from './calls.js'
+import type { PluginCalls } from './plugin-client.js'
 
 const NODE_DISCOVERY = 1
 
@@ -57,7 +57,11 @@ export class NodeDiscovery {
   }
 }
 
-const driverCall = (plugin: string, method: string, body: object) => ({ plugin, method: `NetworkDriver.${method}`, body })
+const driverCall = (plugin: string, method: string, body: object) => ({
+  plugin,
+  method: `NetworkDriver.${method}`,
+  body,
+})
 
 const discoveryBody = (address: string, isSelf: boolean) => ({
   DiscoveryType: NODE_DISCOVERY,

@@ -1,9 +1,9 @@
 import { internal } from '../../common/index.js'
 import type { IpamPool, LocalNetworkSpec, NetworkRecord } from '../contract.js'
 import { contains, formatIp, isV6, parseCidr, parseIp } from '../ipam/ip.js'
-import { poolsOf } from '../ipam/subnets.js'
-import type { PluginCall, PluginCalls } from './calls.js'
-import type { PendingReleases } from './debts.js'
+import { poolsOf } from '../ipam/subnet-allocator.js'
+import type { PendingReleases } from './pending-releases.js'
+import type { PluginCall, PluginCalls } from './plugin-client.js'
 
 /** The subsystem in libnetwork's remote protocol (docs: "IPAM driver"). */
 const IPAM_DRIVER = 'IpamDriver'
@@ -105,7 +105,9 @@ export class RemoteIpam {
     const allocateCall = call(plugin, 'RequestAddress', { PoolID: poolId, Address: address, Options: options })
     const release = (ip: string): PluginCall => call(plugin, 'ReleaseAddress', { PoolID: poolId, Address: ip })
     // The release of a static address is recorded before the request. Any other is known only from the response.
-    const answer = await (address === '' ? this.calls.request(allocateCall) : this.releases.allocate(owner, allocateCall, release(address)))
+    const answer = await (address === ''
+      ? this.calls.request(allocateCall)
+      : this.releases.allocate(owner, allocateCall, release(address)))
     const got = parseCidr(text(answer.Address))
     if (!got) throw invalidResponse(plugin, 'RequestAddress', 'Address', text(answer.Address))
     const ip = formatIp(got.address)

@@ -4,12 +4,12 @@ import { BRIDGE_OPTION, isInterConnected } from '../drivers/bridge-options.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { HostFirewall, Target } from '../firewall/host-firewall.js'
 import { NO_TARGET } from '../firewall/host-firewall.js'
-import type { ReserveOptions, PortReservations } from '../firewall/port-reservations.js'
-import { type RelayTarget, RelaySupervisor } from '../firewall/relays.js'
+import type { PortReservations, ReserveOptions } from '../firewall/port-reservations.js'
+import { RelaySupervisor, type RelayTarget } from '../firewall/relay-supervisor.js'
 import { isV6 } from '../ipam/ip.js'
-import { chooseGateway, chooseIpv6Gateway } from './gateway.js'
-import type { SandboxState } from './live.js'
-import { linkRulesOf } from './open-ways.js'
+import { chooseGateway, chooseIpv6Gateway } from './default-gateway.js'
+import { linkRulesOf } from './link-rules.js'
+import type { SandboxState } from './sandbox-state.js'
 
 /** What published ports need of networking. */
 export interface PublishedPortsModules {

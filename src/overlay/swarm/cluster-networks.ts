@@ -2,27 +2,26 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ClusterMembers, Network, NetworkUpdate } from '#proto'
 import { conflict, forbidden, invalid, notFound, type Timer } from '../../common/index.js'
-import { RemovedAddresses } from '../balancer/dead-addresses.js'
+import { RemovedAddresses } from '../balancer/removed-addresses.js'
 import { changedList, type ServiceList, serviceList } from '../balancer/service-list.js'
-import type { ClusterNetworkProvider, NetworkChange } from '../cluster-side.js'
+import type { ClusterNetworkProvider, NetworkChange } from '../cluster-network-provider.js'
 import type { OverlayContext } from '../context.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
-import type { NameTableBuilder } from '../dns/names.js'
-import type { LocalContainer, ExpectedNetwork } from '../doctor/here.js'
+import type { NameTableBuilder } from '../dns/name-table.js'
+import type { ExpectedNetwork, LocalContainer } from '../doctor/expected-state.js'
 import { EGRESS_NETWORK, egressSpec } from '../drivers/bridge-options.js'
 import type { Attachment, NetworkDriver } from '../drivers/driver.js'
-import { removeAddresses } from '../drivers/interface.js'
-import { Tunnels } from '../encryption/tunnels.js'
-import { addReturnPath, removeReturnPath } from '../ingress/answers.js'
-import { ingressPlan, meshPorts } from '../ingress/ingress-plan.js'
+import { removeAddresses } from '../drivers/interface-setup.js'
+import { Tunnels } from '../encryption/wireguard-tunnels.js'
 import type { IngressMesh } from '../ingress/mesh.js'
+import { ingressPlan, meshPorts } from '../ingress/mesh-rules.js'
+import { addReturnPath, removeReturnPath } from '../ingress/return-path.js'
 import { isV6 } from '../ipam/ip.js'
 import type { CreateNetworkOptions } from '../local-networks.js'
-import { PREDEFINED } from '../network-checks.js'
-import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './entry.js'
+import { PREDEFINED } from '../network-validation.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './forwarding-plan.js'
 import { Membership, type Self } from './membership.js'
-import { NetworkStore } from './network-records.js'
+import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './network-entry.js'
 import {
   addNames,
   advance,
@@ -35,8 +34,9 @@ import {
   recordOf,
   type StateTouched,
 } from './network-state.js'
+import { NetworkStore } from './network-store.js'
 import type { VxlanConfig } from './overlay-sandbox.js'
-import { SandboxProvisioner } from './sandbox-maker.js'
+import { SandboxProvisioner } from './sandbox-provisioner.js'
 import { segmentOf, segmentsOf } from './segments.js'
 import { throughTunnel } from './underlay.js'
 
@@ -182,7 +182,9 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   resourcesInUse(): { readonly netns: readonly string[]; readonly links: readonly string[] } {
     return {
       netns: [...this.#entries.values()].map((e) => this.#provisioner.path(e.state.network.id)),
-      links: this.#membership.self ? [this.mesh.link, ...(this.#provisioner.hasEncryptedNetworks ? this.tunnels.links() : [])] : [],
+      links: this.#membership.self
+        ? [this.mesh.link, ...(this.#provisioner.hasEncryptedNetworks ? this.tunnels.links() : [])]
+        : [],
     }
   }
 
@@ -372,8 +374,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     if (!e.sandbox) await this.#provisioner.ensure(e)
     const { died, revived } = change
     const between = async (): Promise<void> => {
-      if (e.record.ingress)
-        await this.mesh.syncPorts(meshPorts(e.state, this.#membership.self!.nodeId), died, revived)
+      if (e.record.ingress) await this.mesh.syncPorts(meshPorts(e.state, this.#membership.self!.nodeId), died, revived)
       await this.#sandboxes!.networkChanged(e.state.network.id, change)
     }
     await this.#syncForwarding(e, between, only)
@@ -516,7 +517,9 @@ export class ClusterNetworks implements ClusterNetworkProvider {
       const segment = segmentOf(segments, own[0] ?? '')
       if (!segment)
         throw invalid('addressOutside', `address ${own[0]} is in no subnet of network ${n.name}`, { network: n.name })
-      const expectedNetworks = new Map(this.#sandboxes!.attachmentsOf(n.id).map((x) => [x.record.endpointId, x.record.name]))
+      const expectedNetworks = new Map(
+        this.#sandboxes!.attachmentsOf(n.id).map((x) => [x.record.endpointId, x.record.name]),
+      )
       for (const [id, its] of e.locals) {
         const taken = own.find((x) => its.includes(x))
         if (!taken) continue

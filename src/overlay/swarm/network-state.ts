@@ -1,11 +1,11 @@
 import type { Network, NetworkEndpoint, NetworkServiceEntry, NetworkUpdate } from '#proto'
 import { EndpointMode } from '#proto'
 import type { BalancedService } from '../balancer/container-table.js'
+import { type ChangeScope, changeScope } from '../change-scope.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
-import { type NameTableBuilder, withStackNames } from '../dns/names.js'
+import { type NameTableBuilder, withStackNames } from '../dns/name-table.js'
 import { isV6 } from '../ipam/ip.js'
-import { type ChangeScope, changeScope } from '../touched.js'
-import { InvertedIndex } from './lookup.js'
+import { InvertedIndex } from './inverted-index.js'
 import { subnetsOf } from './segments.js'
 
 /** Everything that this node knows of one cluster network. It is plain data, and is on disk in this form. */

@@ -1,6 +1,6 @@
 import type { ClusterMember } from '#proto'
 import type { NetworkRecord } from '../contract.js'
-import { type Slot, TUNNEL_OVERHEAD, tunnelAddress } from '../encryption/keys.js'
+import { type Slot, TUNNEL_OVERHEAD, tunnelAddress } from '../encryption/wireguard-keys.js'
 import type { NetNative } from '../native.js'
 import { overlayMtus } from './mtu.js'
 import { ENCRYPTED } from './network-state.js'
@@ -31,7 +31,8 @@ export async function vxlanConfigOf(
 }
 
 /** Whether devices that were made with one can serve for the other. */
-export const sameVxlanConfig = (a: VxlanConfig, b: VxlanConfig): boolean => a.port === b.port && a.local === b.local && a.mtu === b.mtu
+export const sameVxlanConfig = (a: VxlanConfig, b: VxlanConfig): boolean =>
+  a.port === b.port && a.local === b.local && a.mtu === b.mtu
 
 /**
  * The node with the address of its tunnel in place of its data path address. A node without a tunnel is not reached.

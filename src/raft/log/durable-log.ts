@@ -385,7 +385,12 @@ export class DurableLog implements StorageReader {
     })
   }
 
-  async #setSnapshotPointer(meta: SnapshotMeta, membership: Membership, digest: SnapshotDigest, cut: number): Promise<void> {
+  async #setSnapshotPointer(
+    meta: SnapshotMeta,
+    membership: Membership,
+    digest: SnapshotDigest,
+    cut: number,
+  ): Promise<void> {
     const pointer: Pointer = {
       ...meta,
       membership,
@@ -410,7 +415,9 @@ export class DurableLog implements StorageReader {
     this.#discarding = this.#discarding
       .then(() => store.discard(entryKey(1), entryKey(cut + 1)))
       .catch((e) => {
-        this.options.logger.warn('failed to delete old raft entries, retrying at the next compaction', { error: String(e) })
+        this.options.logger.warn('failed to delete old raft entries, retrying at the next compaction', {
+          error: String(e),
+        })
       })
     await this.#removeStaleSnapshots()
   }

@@ -5,7 +5,6 @@ import { internal, ShoalError, unavailable } from '../../common/index.js'
 import type { ContainerRuntime, ExitRecord, LaunchSpec, LiveContainer } from '../contract.js'
 import { destroyCgroup } from './cgroup.js'
 import { type NativeFailure, nativeError, ShimConnection } from './connection.js'
-import { lostShimRecord, ShimContainer } from './live.js'
 import {
   type ContainerRuntimeModules,
   type ContainerRuntimeOptions,
@@ -15,6 +14,7 @@ import {
 } from './options.js'
 import { findByLastArgument, isAlive, sendSignal, startTicksOf } from './processes.js'
 import { listRunDirs, RunDir } from './run-dir.js'
+import { lostShimRecord, ShimContainer } from './shim-container.js'
 
 export {
   type CgroupMount,
@@ -25,9 +25,9 @@ export {
   slicePath,
   systemdRoot,
 } from './cgroup.js'
-export { stopShims } from './end-shims.js'
 export type { ContainerRuntimeModules, ContainerRuntimeOptions, DataRootName, ProcessCalls } from './options.js'
 export { type RunDirOwner, runDirOwners } from './run-dir.js'
+export { stopShims } from './stop-shims.js'
 
 /** Runs the containers of this daemon's exec root, each behind a shim that outlives the daemon. */
 export function createContainerRuntime(
@@ -235,9 +235,13 @@ class ShimRuntime implements ContainerRuntime {
       status.close()
     }
     const shimLog = await dir.readLog()
-    throw internal('shimDied', `create container ${id}: shim exited without a response${shimLog ? `: ${shimLog}` : ''}`, {
-      id,
-    })
+    throw internal(
+      'shimDied',
+      `create container ${id}: shim exited without a response${shimLog ? `: ${shimLog}` : ''}`,
+      {
+        id,
+      },
+    )
   }
 }
 

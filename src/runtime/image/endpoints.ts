@@ -8,7 +8,8 @@ import { Transport } from '../registry/transport.js'
 import type { ImageStore } from './store.js'
 
 /** How often and when requests to a registry are repeated. */
-export const retryPolicy = (store: ImageStore): RetryPolicy => exponentialBackoff(store.options.attemptsMax, store.modules)
+export const retryPolicy = (store: ImageStore): RetryPolicy =>
+  exponentialBackoff(store.options.attemptsMax, store.modules)
 
 /** Opens connections to a registry, with the settings for registries. The caller must close them. */
 export function openTransport(store: ImageStore, endpoint: string, auth: RegistryAuth | undefined): Transport {

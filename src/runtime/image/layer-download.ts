@@ -1,13 +1,13 @@
 import { rm, stat, writeFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { invalid, ShoalError } from '../../common/index.js'
-import { transferWeight, SMALL_BLOB_BYTES } from '../content/small-blob.js'
+import { SMALL_BLOB_BYTES, transferWeight } from '../content/small-blob.js'
 import type { Descriptor, Digest } from '../contract.js'
 import type { LayerBatch } from '../snapshot/layer-batch.js'
 import type { UnpackedLayer } from '../snapshot/layer-store.js'
 import type { AppliedLayer, LayerProcess } from '../snapshot/layer-tool.js'
 import { unpackBlob } from '../snapshot/unpack-blob.js'
-import { type DownloadOptions, downloadBlob } from './blob-feed.js'
+import { type DownloadOptions, downloadBlob } from './blob-download.js'
 import type { ImageSource } from './source.js'
 import type { ImageStore } from './store.js'
 
@@ -58,7 +58,12 @@ export async function fetchLayer(
   })
 }
 
-async function begin(store: ImageStore, repository: ImageSource, d: Descriptor, o: FetchOptions): Promise<PendingUnpack> {
+async function begin(
+  store: ImageStore,
+  repository: ImageSource,
+  d: Descriptor,
+  o: FetchOptions,
+): Promise<PendingUnpack> {
   if (await store.blobs.has(d.digest)) {
     const onBytes = (bytes: number): void => o.progress.advance('Extracting', bytes, d.size)
     const unpacked = await unpackBlob(store, d, { onBytes, batch: o.small?.batch })
@@ -163,8 +168,14 @@ function checkDigest({ compressedDigest: actual }: AppliedLayer, { digest: expec
  * Opens a connection that the unpacking process reads itself. Null if the bytes must go through the daemon, or if they
  * are too few for a new connection, as others are open already.
  */
-async function connect(repository: ImageSource, d: Descriptor, o: FetchOptions, resumeOffset: number): Promise<Socket | null> {
-  if (!repository.blobConnection || d.size - resumeOffset < SMALL_BLOB_BYTES || noDirectConnection.has(repository)) return null
+async function connect(
+  repository: ImageSource,
+  d: Descriptor,
+  o: FetchOptions,
+  resumeOffset: number,
+): Promise<Socket | null> {
+  if (!repository.blobConnection || d.size - resumeOffset < SMALL_BLOB_BYTES || noDirectConnection.has(repository))
+    return null
   try {
     return await repository.blobConnection(d, resumeOffset, o.signal)
   } catch {

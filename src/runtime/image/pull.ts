@@ -28,14 +28,14 @@ import { LayerBatch } from '../snapshot/layer-batch.js'
 import { chainIds, type UnpackedLayer } from '../snapshot/layer-store.js'
 import { unpackBlob } from '../snapshot/unpack-blob.js'
 import { parseConfig } from './config.js'
+import { writeManifest } from './create.js'
 import { onEndpoints, retryPolicy } from './endpoints.js'
 import { installImage } from './install.js'
+import { preferLocalBlobs } from './layer-aliases.js'
 import { fetchLayer } from './layer-download.js'
-import { writeManifest } from './made.js'
 import { LayerProgress } from './progress.js'
 import type { ImageSource } from './source.js'
 import type { ImageStore, Lease } from './store.js'
-import { preferLocalBlobs } from './twins.js'
 
 /** Tags of what belongs to another image, such as signatures and attestations (cosign, referrers of OCI). */
 const COMPANION = /^sha256-[0-9a-f]{64}(\.[a-z]+)?$/

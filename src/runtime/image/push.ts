@@ -1,20 +1,20 @@
 import { setMaxListeners } from 'node:events'
 import { invalid, notFound } from '../../common/index.js'
 import type { ImageRecord, ReferenceRecord } from '../content/database.js'
-import { transferWeight, SMALL_BLOB_BYTES } from '../content/small-blob.js'
+import { SMALL_BLOB_BYTES, transferWeight } from '../content/small-blob.js'
 import type { Descriptor, OnProgress } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
 import { familiarName, parseReference, type Reference, repositoryOf } from '../registry/reference.js'
 import { Repository } from '../registry/repository.js'
-import { packOnDemand } from './built.js'
+import { packOnDemand } from './build-output.js'
+import { writeManifest } from './create.js'
 import { openTransport, retryPolicy } from './endpoints.js'
-import { writeManifest } from './made.js'
-import { findPlatformImage, imageFor } from './member.js'
+import { aliasesOf } from './layer-aliases.js'
+import { findPlatformImage, imageFor } from './multi-platform.js'
 import { LayerProgress } from './progress.js'
 import { type PushOptions, pushBlob, pushError, upload } from './push-blob.js'
-import { recordPush, pushManifestGraph } from './push-parts.js'
+import { pushManifestGraph, recordPush } from './push-index.js'
 import { type ImageStore, type Lease, noSuchImage } from './store.js'
-import { aliasesOf } from './twins.js'
 
 /**
  * Pushes an image. Without a tag, all tags of the repository are pushed. Several layers are sent at once, except those
@@ -130,7 +130,10 @@ async function pushOne(
     if (!(await repository.hasBlob(image.id, both)))
       await upload(store, repository, manifest.config, { onSent: () => {} }, both)
   }
-  const jobs = [...rows.map(sendLayer), store.uploads.run(sendConfig, both, transferWeight(manifest.config, store.uploads))]
+  const jobs = [
+    ...rows.map(sendLayer),
+    store.uploads.run(sendConfig, both, transferWeight(manifest.config, store.uploads)),
+  ]
   await Promise.all(
     jobs.map((job) =>
       job.catch((reason: unknown) => {

@@ -5,10 +5,10 @@ import type { Descriptor, Digest, ImageConfig, ImagePlatform } from '../contract
 import { isIndex, isIndexType, type Manifest, MEDIA, parseManifest } from '../registry/media-types.js'
 import { familiarString, parseReference, type Reference, repositoryOf } from '../registry/reference.js'
 import { chainIds } from '../snapshot/layer-store.js'
-import { layerTar } from './built.js'
+import { layerTar } from './build-output.js'
 import { encodeJson } from './config.js'
-import { findPlatformImage, imageFor } from './member.js'
-import { ownManifest, walkManifest } from './parts.js'
+import { ownManifest, walkManifest } from './manifest-graph.js'
+import { findPlatformImage, imageFor } from './multi-platform.js'
 import { type ImageStore, noSuchImage } from './store.js'
 
 export { tarHeader } from '../../common/index.js'

@@ -89,7 +89,12 @@ export class PluginClient {
       } catch (caught) {
         const code = (caught as NodeJS.ErrnoException).code ?? ''
         const wait = RETRY_WAITS_MS[attempt]
-        if (options.retry && CONNECTION_ERRORS.has(code) && wait !== undefined && this.clock.monotonic() + wait < deadline) {
+        if (
+          options.retry &&
+          CONNECTION_ERRORS.has(code) &&
+          wait !== undefined &&
+          this.clock.monotonic() + wait < deadline
+        ) {
           await this.clock.sleep(wait)
           continue
         }
@@ -134,7 +139,8 @@ export class PluginClient {
         let size = 0
         res.on('data', (b: Buffer) => {
           size += b.length
-          if (size > RESPONSE_BYTES_MAX) req.destroy(this.#bad(method, `returned more than ${RESPONSE_BYTES_MAX} bytes`))
+          if (size > RESPONSE_BYTES_MAX)
+            req.destroy(this.#bad(method, `returned more than ${RESPONSE_BYTES_MAX} bytes`))
           else parts.push(b)
         })
         // Once an answer has begun, nothing is tried again, since the plugin may have done it.

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createSecureContext, type SecureContext } from 'node:tls'
-import { readCaCertificates, systemCaFile, systemContext } from '../../common/authorities.js'
+import { readCaCertificates, systemCaFile, systemContext } from '../../common/ca-certificates.js'
 import { invalid } from '../../common/index.js'
 
 const read = (path: string): string => readFileSync(path, 'utf8')

@@ -44,7 +44,10 @@ export interface RetryPolicy {
 }
 
 /** Exponential backoff with jitter, so that hosts do not retry in lockstep. A longer Retry-After takes precedence. */
-export const exponentialBackoff = (attemptsMax: number, m: { readonly clock: Clock; readonly rng: Rng }): RetryPolicy => ({
+export const exponentialBackoff = (
+  attemptsMax: number,
+  m: { readonly clock: Clock; readonly rng: Rng },
+): RetryPolicy => ({
   attemptsMax,
   pause: (attempt, signal, failure) => {
     const own = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** (attempt - 1)) * (0.5 + m.rng.random() / 2)

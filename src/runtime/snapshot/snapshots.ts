@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { KeyedMutex, Mutex, writeSmallFiles } from '../../common/index.js'
 import type { ChangeKind, Digest, RootfsPlan, SnapshotService } from '../contract.js'
 import { type ImageStore, noSuchImage } from '../image/store.js'
-import { openDetachedMount } from './held-tree.js'
+import { openDetachedMount } from './detached-mount.js'
 import { type LayerProcess, overlayArgs } from './layer-tool.js'
 
 /**

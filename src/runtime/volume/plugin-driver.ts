@@ -90,7 +90,12 @@ export class PluginDriver {
   /** Null if the plugin does not know the volume. `failFast`: uses a short timeout and no retries. */
   async get(name: string, failFast = false): Promise<PluginVolume | null> {
     try {
-      const { answer, hostPath } = await this.#call('Get', { Name: name }, failFast ? LIST_TIMEOUT_MS : SHORT_TIMEOUT_MS, !failFast)
+      const { answer, hostPath } = await this.#call(
+        'Get',
+        { Name: name },
+        failFast ? LIST_TIMEOUT_MS : SHORT_TIMEOUT_MS,
+        !failFast,
+      )
       return await this.#volume(answer.Volume, hostPath)
     } catch (caught) {
       // The protocol has no way to say "no such volume", so an error of the plugin itself means that.

@@ -1,7 +1,7 @@
 import type { SessionInfo } from '#proto'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
-import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, STABLE_SESSION_MS, REBALANCE_MS } from '../options.js'
+import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, REBALANCE_MS, STABLE_SESSION_MS } from '../options.js'
 import { TaskSet } from '../tasks/index.js'
 import { ManagerSelector } from './manager-selector.js'
 import { Session, type SessionState } from './session.js'

@@ -1,3 +1,3 @@
-export * from './images.js'
-export type { SwarmContext } from './place.js'
-export { listServiceImages } from './ways.js'
+export * from './distribution.js'
+export type { SwarmContext } from './manager-client.js'
+export { listServiceImages } from './peer-transport.js'

@@ -1,5 +1,5 @@
-export { withState, nextStep, type Step } from './step.js'
-export { TaskStore } from './task-records.js'
+export { nextStep, type Step, withState } from './state-machine.js'
 export { TaskRunner } from './task-runner.js'
 export { TaskSet } from './task-set.js'
-export { timestampOf } from './time.js'
+export { TaskStore } from './task-store.js'
+export { timestampOf } from './timestamp.js'

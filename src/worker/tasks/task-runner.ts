@@ -4,7 +4,7 @@ import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { TaskController } from '../contract.js'
 import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
-import { withState, nextStep } from './step.js'
+import { nextStep, withState } from './state-machine.js'
 
 /** What a runner needs of the set of tasks. */
 export interface RunnerModules {
@@ -64,7 +64,9 @@ export class TaskRunner {
   /** Whether the task will run in a moment. */
   get isStarting(): boolean {
     const { desiredState } = this.#task
-    return this.#reportTimer !== null && desiredState >= TaskState.TASK_RUNNING && desiredState < TaskState.TASK_SHUTDOWN
+    return (
+      this.#reportTimer !== null && desiredState >= TaskState.TASK_RUNNING && desiredState < TaskState.TASK_SHUTDOWN
+    )
   }
 
   /** For reading logs, which may happen beside the other calls. */
@@ -250,7 +252,8 @@ export class TaskRunner {
       await this.#pause(HANDOVER_MS)
       if (this.#isReleased) return
     }
-    if (this.observed >= TaskState.TASK_PREPARING) await this.#retryWithBackoff('stopping', () => this.controller.shutdown())
+    if (this.observed >= TaskState.TASK_PREPARING)
+      await this.#retryWithBackoff('stopping', () => this.controller.shutdown())
     if (this.#isReleased) return
     const seen = this.observed >= TaskState.TASK_PREPARING ? await this.#containerStatus() : {}
     await this.#transition(TaskState.TASK_SHUTDOWN, seen)
@@ -274,7 +277,10 @@ export class TaskRunner {
       const known: ContainerStatus | null = container ?? this.#task.status?.container ?? null
       return { container: known, ports: [...ports] }
     } catch (error) {
-      this.modules.logger.debug('failed to get container status of task', { taskId: this.#task.id, error: String(error) })
+      this.modules.logger.debug('failed to get container status of task', {
+        taskId: this.#task.id,
+        error: String(error),
+      })
       return {}
     }
   }
@@ -307,7 +313,10 @@ export class TaskRunner {
    * States before STARTING are not persisted, since their steps are idempotent. Transient states are reported only if a
    * task is slow, since each report is a Raft write.
    */
-  async #transition(state: TaskState, change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>> = {}): Promise<void> {
+  async #transition(
+    state: TaskState,
+    change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>> = {},
+  ): Promise<void> {
     const next = withState(this.#task, state, change, this.modules.clock.now())
     if (next === null || (this.observed === state && this.#task.status !== null && Object.keys(change).length === 0))
       return
@@ -320,7 +329,8 @@ export class TaskRunner {
       throw error
     }
     if (state >= TaskState.TASK_RUNNING) this.#reportStatus()
-    else if (!this.#isReleased) this.#reportTimer ??= this.modules.clock.after(TRANSIENT_STATUS_DELAY_MS, () => this.#reportTransientStatus())
+    else if (!this.#isReleased)
+      this.#reportTimer ??= this.modules.clock.after(TRANSIENT_STATUS_DELAY_MS, () => this.#reportTransientStatus())
   }
 
   #reportTransientStatus(): void {

@@ -4,8 +4,8 @@ import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Executor, TaskController } from '../contract.js'
 import { DependencyStore } from '../dependencies/index.js'
-import { TaskStore, type TaskStoreOptions } from './task-records.js'
 import { TaskRunner } from './task-runner.js'
+import { TaskStore, type TaskStoreOptions } from './task-store.js'
 
 /**
  * All tasks of the node. Assignments add and remove them. Between these, they depend only on their records, so neither

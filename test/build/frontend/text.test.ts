@@ -1,9 +1,9 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: Dockerfiles have such variables too
 // Texts: variables with all modifiers, heredocs, lines of any editor, limits.
 import test from 'ava'
-import { ExpansionBudget } from '../../../src/build/dockerfile/budget.js'
 import { Expander } from '../../../src/build/dockerfile/expand.js'
-import type { ExpandOptions } from '../../../src/build/dockerfile/expansion.js'
+import { ExpansionBudget } from '../../../src/build/dockerfile/expansion-budget.js'
+import type { ExpandOptions } from '../../../src/build/dockerfile/shell-lexer.js'
 import { splitMarks, wholeMark } from '../../../src/build/frontend/heredoc.js'
 import type { CopyStep, RunStep } from '../../../src/build/graph.js'
 import { fileText } from '../../../src/common/index.js'

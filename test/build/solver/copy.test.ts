@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CopyStep } from '../../../src/build/graph.js'
-import { toRegex } from '../../../src/build/solver/expressions.js'
+import { toRegex } from '../../../src/build/solver/exclude-patterns.js'
 import { copy, image, local, path, plan, run, workdir } from './plans.js'
 import { ran, solverLab } from './solver-lab.js'
 

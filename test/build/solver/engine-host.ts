@@ -18,7 +18,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import type { BuildClient, ContentStore, CachedCopy } from '../../../src/build/client.js'
+import type { BuildClient, CachedCopy, ContentStore } from '../../../src/build/client.js'
 import type { Plan } from '../../../src/build/graph.js'
 import type { BuildProgress } from '../../../src/build/progress.js'
 import {

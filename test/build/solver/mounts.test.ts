@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { withoutCache, bind, cacheMount, copy, image, local, path, plan, run } from './plans.js'
+import { bind, cacheMount, copy, image, local, path, plan, run, withoutCache } from './plans.js'
 import { named, ran, solverLab } from './solver-lab.js'
 
 const { it, lab } = solverLab()

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { chmodSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { withoutCache, copy, image, local, path, plan, run, workdir } from './plans.js'
+import { copy, image, local, path, plan, run, withoutCache, workdir } from './plans.js'
 import { ran, solverLab } from './solver-lab.js'
 
 const { it, lab } = solverLab()

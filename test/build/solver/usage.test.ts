@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { CacheRecord } from '../../../src/build/solver/contract.js'
-import { cacheFilter, unreachableLayers, planPrune } from '../../../src/build/solver/usage.js'
+import { cacheFilter, planPrune, unreachableLayers } from '../../../src/build/solver/prune.js'
 
 const record = (id: string, over: Partial<CacheRecord> = {}): CacheRecord => ({
   id,

@@ -4,8 +4,8 @@ import { existsSync, readdirSync, readlinkSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { Rng } from '../../../src/common/index.js'
 import { call, clock, type Lab, type LabHost, until } from '../support.js'
-import { buildHere, cacheIds } from './build-here.js'
 import { writeFiles } from './clients.js'
+import { buildHere, cacheIds } from './in-process-client.js'
 import { endedSteps, startShoal } from './shoal-build.js'
 
 const FILES = {

@@ -93,7 +93,9 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
   const named = ExternalCA.create({ protocol: 'cfssl', url: ca.url, caCert: signingCaCert })
   await t.throwsAsync(rotate({ signingCaCert }), { message: /needs an external CA that issues for it/ })
   ca.other.signs = await createRoot(Date.now())
-  await t.throwsAsync(rotate({ signingCaCert, externalCas: [named] }), { message: /not signed by the root CA of this cluster/ })
+  await t.throwsAsync(rotate({ signingCaCert, externalCas: [named] }), {
+    message: /not signed by the root CA of this cluster/,
+  })
   ca.other.signs = theirs
   await rotate({ signingCaCert, externalCas: [named] })
   await clock.advance(1_000)

@@ -389,7 +389,9 @@ test('a container is attached to an attachable network only, and gets what the a
   t.is((await ask('open', { taskId })).taskId, taskId)
   t.is((await ask('open', { taskId })).taskId, taskId, 'asked again')
   t.is([...lab.store.view().tasksUsingNetwork(open.id)].length, 2)
-  await t.throwsAsync(ask('open', { taskId, containerId: 'c2'.repeat(32) }), { message: /is not a valid id for a new task/ })
+  await t.throwsAsync(ask('open', { taskId, containerId: 'c2'.repeat(32) }), {
+    message: /is not a valid id for a new task/,
+  })
   await t.throwsAsync(ask('open', { taskId: '../x' }), { message: /is not a valid id for a new task/ })
   // Other nodes would take it for that task.
   await t.throwsAsync(ask('open', { containerId: taskId }), { message: /the id of its container: 64 hexadecimal/ })

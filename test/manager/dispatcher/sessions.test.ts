@@ -50,10 +50,7 @@ test.serial(
       await until('the other runs both', () => b.running().length === 2)
       const back = lab.agent(a.identity, m)
       await until('it is ready again', async () => (await nodeOf(m, a)).status?.state === 2)
-      await until(
-        'its old task is shut down',
-        () => back.tasks.get(lost.id)?.desiredState === TaskState.TASK_SHUTDOWN,
-      )
+      await until('its old task is shut down', () => back.tasks.get(lost.id)?.desiredState === TaskState.TASK_SHUTDOWN)
       t.is(b.running().length, 2)
     } finally {
       await lab.close()

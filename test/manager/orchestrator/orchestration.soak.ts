@@ -1,5 +1,5 @@
 // npm run soak -- orchestration [SEEDS] [FIRST]: bad hours of a leader's orchestration, one a seed; a failing seed replays to the same failure.
-import { badHour } from '../support/bad-hour.js'
+import { badHour } from '../support/chaos.js'
 
 const [count = 200, first = 1] = process.argv.slice(2).map(Number)
 let failed = 0

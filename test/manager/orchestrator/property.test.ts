@@ -1,5 +1,5 @@
 import test from 'ava'
-import { badHour } from '../support/bad-hour.js'
+import { badHour } from '../support/chaos.js'
 
 for (const seed of [11, 12, 13, 14])
   test(`through a bad hour states only rise, slots have one task, and all converges (seed ${seed})`, async (t) => {

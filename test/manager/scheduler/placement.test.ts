@@ -96,7 +96,8 @@ function place(
     nodes,
     counts,
     nowMs: 0,
-    place: (x, n) => void n.updateTask({ ...x, nodeId: n.node.id, status: { ...x.status!, state: TaskState.TASK_ASSIGNED } }),
+    place: (x, n) =>
+      void n.updateTask({ ...x, nodeId: n.node.id, status: { ...x.status!, state: TaskState.TASK_ASSIGNED } }),
   })
 }
 

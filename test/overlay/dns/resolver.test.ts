@@ -2,7 +2,7 @@
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import test from 'ava'
-import { sandboxLines } from '../../../src/overlay/dns/resolver-lines.js'
+import { sandboxLines } from '../../../src/overlay/dns/resolver-protocol.js'
 import { nativeProgram } from '../../../src/overlay/native.js'
 import { addressQuery, type DnsHabit, startNameServers } from '../../support/mock-dns.js'
 import { running } from '../support/resolver.js'

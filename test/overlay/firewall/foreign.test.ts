@@ -1,11 +1,11 @@
 // Where our accept belongs in chains of other firewalls. Rules are written as iptables-save prints them.
 import test from 'ava'
 import {
-  unconditionalTargets,
   type ListedChain,
   type Placement,
   parseSaved,
   placeAccept,
+  unconditionalTargets,
 } from '../../../src/overlay/firewall/foreign/chains.js'
 import { policyRules } from '../../../src/overlay/firewall/foreign/firewalld.js'
 import { ACCEPT_PASSED, ACCEPT_PASSED_XT, acceptsPassed } from '../../../src/overlay/firewall/pass-mark.js'

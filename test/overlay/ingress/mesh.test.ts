@@ -4,8 +4,8 @@ import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { PortPublication } from '../../../src/overlay/contract.js'
 import { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
 import type { PortReservations } from '../../../src/overlay/firewall/port-reservations.js'
-import type { MeshPort } from '../../../src/overlay/ingress/ingress-plan.js'
 import { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
+import type { MeshPort } from '../../../src/overlay/ingress/mesh-rules.js'
 import { overlayOptions } from '../../../src/overlay/options.js'
 
 const port = (publishedPort: number): MeshPort => ({

@@ -3,7 +3,7 @@ import test from 'ava'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { Attachment } from '../../../src/overlay/drivers/driver.js'
 import { Endpoints, type EndpointsModules } from '../../../src/overlay/sandbox/endpoints.js'
-import type { SandboxState } from '../../../src/overlay/sandbox/live.js'
+import type { SandboxState } from '../../../src/overlay/sandbox/sandbox-state.js'
 
 async function steps(refusal: Error | null): Promise<{ log: string[]; error: Error | null }> {
   const log: string[] = []

@@ -3,9 +3,9 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ClusterMembers } from '#proto'
 import type { NetworkRecord } from '../../../src/overlay/index.js'
-import type { SandboxRecord } from '../../../src/overlay/sandbox/live.js'
-import { replayJournal } from '../../../src/overlay/swarm/network-records.js'
+import type { SandboxRecord } from '../../../src/overlay/sandbox/sandbox-state.js'
 import { isNodeLocal, type NetworkState, recordOf } from '../../../src/overlay/swarm/network-state.js'
+import { replayJournal } from '../../../src/overlay/swarm/network-store.js'
 
 /** A host of a lab, seen from outside. */
 export interface Place {

@@ -1,9 +1,9 @@
 // What a daemon has on record of its host's networks, compared with the kernel: nothing may be missing, and nothing left over.
 import { existsSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { RESET_CHAIN } from '../../../src/overlay/balancer/refusals.js'
+import { RESET_CHAIN } from '../../../src/overlay/balancer/reset-rules.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
-import type { SandboxRecord } from '../../../src/overlay/sandbox/live.js'
+import type { SandboxRecord } from '../../../src/overlay/sandbox/sandbox-state.js'
 import { recordOf } from '../../../src/overlay/swarm/network-state.js'
 import { containerWants, hostWants, overlayWants, type Wants } from './audit-plan.js'
 import { type Place, type Records, recordsOf } from './audit-records.js'

@@ -1,8 +1,9 @@
 import test from 'ava'
 import { ClusterMember, EndpointMode, NetworkEndpoint } from '#proto'
 import { intBetween, seededRng } from '../../../src/common/index.js'
-import { NameTableBuilder } from '../../../src/overlay/dns/names.js'
-import { gateways, ingressPlan, meshPorts } from '../../../src/overlay/ingress/ingress-plan.js'
+import type { ChangeScope } from '../../../src/overlay/change-scope.js'
+import { NameTableBuilder } from '../../../src/overlay/dns/name-table.js'
+import { gateways, ingressPlan, meshPorts } from '../../../src/overlay/ingress/mesh-rules.js'
 import { forwardingPlan, planChanges } from '../../../src/overlay/swarm/forwarding-plan.js'
 import {
   addNames,
@@ -13,7 +14,6 @@ import {
   recordOf,
 } from '../../../src/overlay/swarm/network-state.js'
 import { segmentsOf } from '../../../src/overlay/swarm/segments.js'
-import type { ChangeScope } from '../../../src/overlay/touched.js'
 import { change, fullUpdate, OVERLAY, overlayNetwork, port, service } from '../support/cluster.js'
 
 const at = (id: string, nodeId: string, address: string, fields: Partial<NetworkEndpoint> = {}) =>

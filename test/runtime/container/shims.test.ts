@@ -22,7 +22,7 @@ import {
   nativeDirectory,
 } from '../../../src/runtime/index.js'
 import { busyboxTree, whyNoEngine } from '../../engine/support/lab.js'
-import { cgroupFolders } from '../../native/kit.js'
+import { cgroupFolders } from '../../native/helpers.js'
 
 const reason = whyNoEngine()
 if (reason) console.log(`skipped: ${reason}`)

@@ -89,7 +89,10 @@ test('a description that changed is sent, one that did not is not', async (t) =>
     return { ...(await describe()), engineLabels }
   }
   // Twenty seconds pass in as many milliseconds.
-  const clock: Clock = { ...systemClock, every: (ms, fn) => systemClock.every(ms === DESCRIBE_INTERVAL_MS ? 20 : ms, fn) }
+  const clock: Clock = {
+    ...systemClock,
+    every: (ms, fn) => systemClock.every(ms === DESCRIBE_INTERVAL_MS ? 20 : ms, fn),
+  }
   await agent(t, { managers: () => [d.address], executor: host, clock })
   const told = (): object[] =>
     (d.sessions[0]?.messages ?? []).flatMap((m) => (m.register ? [m.register.description!.engineLabels] : []))

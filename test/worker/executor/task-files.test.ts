@@ -14,7 +14,7 @@ import {
 } from '#proto'
 import { ShoalError } from '../../../src/common/index.js'
 import { DependencyStore } from '../../../src/worker/dependencies/index.js'
-import { containerBody } from '../../../src/worker/executor/container-plan.js'
+import { containerBody } from '../../../src/worker/executor/container-config.js'
 import { filesOf } from '../../../src/worker/executor/task-files.js'
 
 const node = Node.create({ id: 'node1' })

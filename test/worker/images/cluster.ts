@@ -11,14 +11,14 @@ import {
 } from '#proto'
 import { type Clock, notFound, type Rng, ShoalError, seededRng, unavailable } from '../../../src/common/index.js'
 import { nullLogger } from '../../../src/common/log.js'
-import { ImageSourceSelector } from '../../../src/manager/images/directory.js'
+import { ImageSourceSelector } from '../../../src/manager/images/source-selector.js'
 import type { Store } from '../../../src/manager/store/index.js'
 import type { Descriptor } from '../../../src/runtime/index.js'
 import type { Manifest } from '../../../src/runtime/registry/media-types.js'
-import { ImageDistribution } from '../../../src/worker/images/images.js'
+import { ImageDistribution } from '../../../src/worker/images/distribution.js'
 import { CHUNK_BYTES, PEER_IDLE_TIMEOUT_MS } from '../../../src/worker/images/options.js'
-import type { PeerClient } from '../../../src/worker/images/peer.js'
-import type { PeerImageSource } from '../../../src/worker/images/source.js'
+import type { PeerClient } from '../../../src/worker/images/peer-client.js'
+import type { PeerImageSource } from '../../../src/worker/images/peer-source.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 /** After so long without a sign of life the managers end a node's session, in ms. */

@@ -22,7 +22,11 @@ interface Setup {
 const clockOf = (isSlow: boolean): Clock => ({
   ...systemClock,
   after: (ms, fn) =>
-    ms !== TRANSIENT_STATUS_DELAY_MS ? systemClock.after(ms, fn) : isSlow ? systemClock.after(1, fn) : { cancel: () => {} },
+    ms !== TRANSIENT_STATUS_DELAY_MS
+      ? systemClock.after(ms, fn)
+      : isSlow
+        ? systemClock.after(1, fn)
+        : { cancel: () => {} },
 })
 
 async function setup(

@@ -7,25 +7,25 @@ import {
   type Image,
   type ImagePlatform,
   installBuilt,
-  tagIndex,
   type OnProgress,
   parseReference,
   pushArtifact,
   type RegistryAuth,
+  tagIndex,
   unlistImage,
   unpackFor,
   withDefaultTag,
 } from '../../../runtime/index.js'
 import type { Solved } from '../contract.js'
-import type { SolverDeps } from '../parts.js'
-import type { SolvedPlan } from '../solved.js'
+import type { SolverDeps } from '../deps.js'
+import type { SolvedPlan } from '../solved-plan.js'
 import { IMAGE_KEY } from '../steps/image.js'
 import { archiveOf } from './archive.js'
-import { clampTimes } from './clamp.js'
 import type { ImageMember, Outputs, WriteOptions, WrittenImage } from './contract.js'
-import { withDirectories } from './folders.js'
-import { type WrittenHostImage, writeImage } from './write.js'
+import { withDirectories } from './platform-split.js'
+import { clampTimes } from './rewrite-timestamps.js'
 import { writeCache } from './write-cache.js'
+import { type WrittenHostImage, writeImage } from './write-image.js'
 
 class LocalOutputs implements Outputs {
   constructor(private readonly parts: SolverDeps) {}
@@ -49,7 +49,11 @@ class LocalOutputs implements Outputs {
   async name(image: WrittenImage, names: readonly string[]): Promise<Image> {
     const { store } = this.parts
     const { host, top } = image as WrittenHostImage
-    const installed = await installBuilt(store, { layers: host.solved.tree.layers, names: [], config: () => host.config })
+    const installed = await installBuilt(store, {
+      layers: host.solved.tree.layers,
+      names: [],
+      config: () => host.config,
+    })
     return names.length === 0 ? installed : tagIndex(store, { image: installed.id, names, top })
   }
 

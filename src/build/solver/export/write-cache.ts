@@ -9,12 +9,12 @@ import {
   writeSmallBlob,
 } from '../../../runtime/index.js'
 import type { RemoteCache } from '../cache-sources.js'
-import type { SolverDeps } from '../parts.js'
-import type { CacheableLayer, SolvedPlan } from '../solved.js'
+import type { SolverDeps } from '../deps.js'
+import type { CacheableLayer, SolvedPlan } from '../solved-plan.js'
 import type { Tree } from '../tree.js'
 import { CACHE_CONFIG, type CachedStep, cacheConfig } from './cache-config.js'
 import type { CacheFormat, WriteOptions, WrittenCache } from './contract.js'
-import { indexOf, layerAs, manifestOf } from './documents.js'
+import { indexOf, layerAs, manifestOf } from './manifests.js'
 
 /** The time when the top layer was created. For a layer from an image, only the results know it. */
 function createdMsOf(parts: SolverDeps, { layers }: Tree, results: readonly SolvedPlan[]): number {

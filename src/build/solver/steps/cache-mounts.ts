@@ -1,10 +1,10 @@
 import { chmod, chown, stat } from 'node:fs/promises'
 import { resolveInRoot } from '../../../engine/index.js'
 import { CACHE_MODE, type RunMount } from '../../graph.js'
-import { selectionArgs } from '../contents.js'
-import type { SolverDeps, StepRun } from '../parts.js'
+import { selectionArgs } from '../content-hash.js'
+import type { SolverDeps, StepRun } from '../deps.js'
+import { lockAll, withLock } from '../locks.js'
 import { digestOfJson, type Tree } from '../tree.js'
-import { lockAll, withLock } from '../turns.js'
 import { withView } from './copy.js'
 
 type CacheMount = Extract<RunMount, { type: 'cache' }>

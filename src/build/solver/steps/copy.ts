@@ -3,11 +3,11 @@ import { chmod, lstat, open, readdir, writeFile } from 'node:fs/promises'
 import { basename, join, posix, relative } from 'node:path'
 import { internal, matchesPattern, ShoalError } from '../../../common/index.js'
 import { resolveInRoot } from '../../../engine/index.js'
-import { openDetachedMount, type LayerDraft, type Owner, treePaths } from '../../../runtime/index.js'
+import { type LayerDraft, type Owner, openDetachedMount, treePaths } from '../../../runtime/index.js'
 import type { CopyStep, StepIndex } from '../../graph.js'
 import { findOwner, primaryGroupOf } from '../../owner.js'
-import { contentDigest, type PathItem, parentsArgs, selectionArgs } from '../contents.js'
-import type { SolverDeps, StepRun } from '../parts.js'
+import { contentDigest, type PathItem, parentsArgs, selectionArgs } from '../content-hash.js'
+import type { SolverDeps, StepRun } from '../deps.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
 
 /**
@@ -189,7 +189,8 @@ async function unpack(
   return withView(parts, o.tree, async (from) => {
     const path = await resolveInRoot(from, o.item.path)
     const found = await lstat(path).catch(() => null)
-    if (!found?.isFile() || !(await looksLikeArchive(path)) || !(await tool.isTar(from, relative(from, path)))) return false
+    if (!found?.isFile() || !(await looksLikeArchive(path)) || !(await tool.isTar(from, relative(from, path))))
+      return false
     const owner = o.owner ?? { uid: 0, gid: 0 }
     const to = o.step.destination.replace(/\/*$/, '/')
     const directory = ['--root', o.draft.path, ...lowerArgs(parts, o.base), '--to', to]

@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { internal, invalid } from '../../../common/index.js'
 import { checkOut, runGit } from '../../context/git.js'
 import type { GitStep } from '../../graph.js'
-import type { StepRun } from '../parts.js'
+import type { StepRun } from '../deps.js'
 import { digestOfJson, type Tree } from '../tree.js'
-import { openAgent } from './agent.js'
+import { openAgent } from './ssh-agent.js'
 
 const COMMIT = /^[0-9a-f]{40}$/
 

@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises'
 import { invalid, ShoalError } from '../../../common/index.js'
 import { getRemote, type RemoteFile } from '../../context/remote.js'
 import type { HttpStep } from '../../graph.js'
-import type { StepRun } from '../parts.js'
+import type { StepRun } from '../deps.js'
 import { digestOfJson, type Tree } from '../tree.js'
 
 /** The URL of a file that the client got from its standard input. */

@@ -1,7 +1,7 @@
 import { isKind, notFound } from '../../../common/index.js'
-import { leaseLayers, type Lease, parseReference, unlistImage } from '../../../runtime/index.js'
+import { type Lease, leaseLayers, parseReference, unlistImage } from '../../../runtime/index.js'
 import type { ImageStep } from '../../graph.js'
-import type { StepRun } from '../parts.js'
+import type { StepRun } from '../deps.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
 
 /** The files of an image, which is pulled if it is not on this host. The lease protects them. */

@@ -1,11 +1,11 @@
 import { rename } from 'node:fs/promises'
 import { ShoalError } from '../../../common/index.js'
-import { openDetachedMount, type LayerDraft, type LayerProcess, treePaths } from '../../../runtime/index.js'
+import { type LayerDraft, type LayerProcess, openDetachedMount, treePaths } from '../../../runtime/index.js'
 import type { CachedCopy } from '../../client.js'
 import type { LocalStep } from '../../graph.js'
-import type { StepRun } from '../parts.js'
+import type { StepRun } from '../deps.js'
+import { withLock } from '../locks.js'
 import { digestOfJson, EMPTY, type Tree } from '../tree.js'
-import { withLock } from '../turns.js'
 
 /** The most layers with changes on a copy. After that they are merged, because each one slows down every look-up. */
 const CHANGES_MAX = 16

@@ -3,12 +3,12 @@ import { join, posix } from 'node:path'
 import { invalid } from '../../../common/index.js'
 import { type LayerDraft, treePaths } from '../../../runtime/index.js'
 import type { RunMount } from '../../graph.js'
-import { selectionArgs } from '../contents.js'
-import type { StepRun } from '../parts.js'
+import { selectionArgs } from '../content-hash.js'
+import type { StepRun } from '../deps.js'
 import type { Tree } from '../tree.js'
-import { openAgent } from './agent.js'
 import { openCacheMount } from './cache-mounts.js'
 import type { Inputs } from './copy.js'
+import { openAgent } from './ssh-agent.js'
 
 interface OciMount {
   readonly destination: string

@@ -1,6 +1,6 @@
 import { type Lease, parseReference } from '../../../runtime/index.js'
 import type { GitStep, HttpStep, ImageStep, LocalStep } from '../../graph.js'
-import type { StepRun } from '../parts.js'
+import type { StepRun } from '../deps.js'
 import type { Tree } from '../tree.js'
 import type { StepProgress } from '../vertices.js'
 import { fetchRepository } from './git.js'

@@ -1,5 +1,5 @@
 import { GRAMMAR } from './expressions.js'
-import { type Block, type Body, type Expression, errorAt, type SourceRange, type SourceFile } from './syntax.js'
+import { type Block, type Body, type Expression, errorAt, type SourceFile, type SourceRange } from './syntax.js'
 import { template } from './templates.js'
 
 /** How many names each type of block has before its contents. */

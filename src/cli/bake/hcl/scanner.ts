@@ -1,5 +1,5 @@
 import type { Exit } from '../../command.js'
-import { errorAt, type SourceRange, type SourceFile } from './syntax.js'
+import { errorAt, type SourceFile, type SourceRange } from './syntax.js'
 
 const NAME = /[\p{ID_Start}_][\p{ID_Continue}-]*/uy
 const BLANK = /(?:[ \t\r]|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)+/y

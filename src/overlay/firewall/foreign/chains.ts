@@ -114,7 +114,11 @@ type DefaultAction = 'accept' | 'drop' | 'return'
 const MAX_DEPTH = 16
 
 /** What happens to a packet that matches no condition; null if it goes on to the next rule. */
-function defaultActionOf(v: Verdict | null, others: ReadonlyMap<string, ListedChain>, depth: number): DefaultAction | null {
+function defaultActionOf(
+  v: Verdict | null,
+  others: ReadonlyMap<string, ListedChain>,
+  depth: number,
+): DefaultAction | null {
   if (v === null) return null
   if (!('to' in v)) return v.kind
   for (const r of depth < MAX_DEPTH ? (others.get(v.to)?.rules ?? []) : []) {

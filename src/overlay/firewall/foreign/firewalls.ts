@@ -1,8 +1,8 @@
 import type { OverlayContext } from '../../context.js'
 import { hasErrno } from '../../native.js'
-import { FIREWALLD_TABLE, Firewalld, type AllowedTraffic } from './firewalld.js'
-import { hasLegacyTable, reconcileLegacy } from './legacy.js'
-import { ForeignTables, type Hook } from './tables.js'
+import { type AllowedTraffic, FIREWALLD_TABLE, Firewalld } from './firewalld.js'
+import { hasLegacyTable, reconcileLegacy } from './iptables-legacy.js'
+import { ForeignTables, type Hook } from './nftables.js'
 
 /**
  * Adapts the firewalls that other programs keep on this host: iptables, ufw, firewalld and tables of nftables written
@@ -93,13 +93,10 @@ export class ForeignFirewalls {
       // The firewall changed between reading and writing. The kernel reports that change too, which makes us try again.
       if (hasErrno(e, 'ENOENT') || this.#loggedWarnings.has(firewall + error)) return
       this.#loggedWarnings.add(firewall + error)
-      this.ctx.log.warn(
-        'failed to add the accept rule to a host firewall: containers may be unreachable',
-        {
-          firewall,
-          error,
-        },
-      )
+      this.ctx.log.warn('failed to add the accept rule to a host firewall: containers may be unreachable', {
+        firewall,
+        error,
+      })
     }
   }
 }

@@ -1,7 +1,7 @@
 import type { HclFunction } from '../evaluate.js'
 import { LISTS } from './lists.js'
 import { NUMBERS } from './numbers.js'
-import { TEXT } from './text.js'
+import { TEXT } from './strings.js'
 import { TIMES } from './times.js'
 
 /**

@@ -6,11 +6,11 @@ import {
   isList,
   isMap,
   isSame,
+  toInteger,
   toList,
   toMap,
-  toText,
   toStrings,
-  toInteger,
+  toText,
   ValueError,
 } from '../values.js'
 

@@ -1,6 +1,6 @@
 import type { HclFunction } from '../evaluate.js'
 import type { Value } from '../syntax.js'
-import { isSame, toBool, toNumber, toText, toInteger, ValueError } from '../values.js'
+import { isSame, toBool, toInteger, toNumber, toText, ValueError } from '../values.js'
 
 const one =
   (fn: (n: number) => Value): HclFunction =>

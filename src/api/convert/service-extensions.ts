@@ -1,0 +1,135 @@
+import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
+import type { ShapeOf } from '../body.js'
+import { enumNames } from './enum-names.js'
+import { omitEmpty, timeJson } from './proto.js'
+
+/**
+ * Fields of Shoal's services that Swarm's do not have. A client that does not know them leaves them out of an update,
+ * and they stay as they are. Empty objects remove them.
+ */
+export interface ScheduleJson {
+  Cron?: string
+  TimeZone?: string
+  /** Nanoseconds. */
+  CatchUp?: number
+  Overlap?: string
+}
+
+/** The names of a container's HostConfig (swagger.yaml). */
+export interface TaskHostJson {
+  Devices?: { PathOnHost?: string; PathInContainer?: string; CgroupPermissions?: string }[] | null
+  DeviceCgroupRules?: string[] | null
+  Privileged?: boolean
+  ShmSize?: number
+  PidMode?: string
+  IpcMode?: string
+  CgroupParent?: string
+  SecurityOpt?: string[] | null
+}
+
+/** The types of a schedule. */
+export const SCHEDULE: ShapeOf<ScheduleJson> = {
+  Cron: 'string',
+  TimeZone: 'string',
+  CatchUp: 'number',
+  Overlap: 'string',
+}
+
+/** The types of the options of a task's host. */
+export const TASK_HOST: ShapeOf<TaskHostJson> = {
+  Devices: [{ PathOnHost: 'string', PathInContainer: 'string', CgroupPermissions: 'string' }],
+  DeviceCgroupRules: 'string[]',
+  Privileged: 'boolean',
+  ShmSize: 'number',
+  PidMode: 'string',
+  IpcMode: 'string',
+  CgroupParent: 'string',
+  SecurityOpt: 'string[]',
+}
+
+const overlaps = enumNames<Overlap>('overlap', {
+  skip: Overlap.OVERLAP_SKIP,
+  wait: Overlap.OVERLAP_WAIT,
+  replace: Overlap.OVERLAP_REPLACE,
+})
+
+const RESULTS: Readonly<Record<JobResult, string>> = {
+  [JobResult.RUN_UNDER_WAY]: 'running',
+  [JobResult.RUN_COMPLETE]: 'complete',
+  [JobResult.RUN_FAILED]: 'failed',
+  [JobResult.RUN_REPLACED]: 'replaced',
+  [JobResult.RUN_SKIPPED]: 'skipped',
+  [JobResult.RUN_MISSED]: 'missed',
+}
+
+/** Reads a schedule. */
+export const scheduleFrom = (s: ScheduleJson | null | undefined): Schedule | null =>
+  s
+    ? {
+        cron: s.Cron ?? '',
+        // The same as `scheduleJson` shows, so that an update that changes nothing is recognised.
+        timeZone: s.TimeZone || 'UTC',
+        catchUp: s.CatchUp ?? 0,
+        overlap: overlaps.from(s.Overlap, Overlap.OVERLAP_SKIP),
+      }
+    : null
+
+/** A schedule as the API shows it. */
+export const scheduleJson = (s: Schedule): ScheduleJson => ({
+  Cron: s.cron,
+  TimeZone: s.timeZone,
+  ...(s.catchUp ? { CatchUp: s.catchUp } : {}),
+  Overlap: overlaps.to(s.overlap),
+})
+
+/** Reads the options of a task's host. */
+export const hostFrom = (h: TaskHostJson | null | undefined): HostOptions | null =>
+  h
+    ? {
+        devices: (h.Devices ?? []).map((d) => ({
+          pathOnHost: d.PathOnHost ?? '',
+          pathInContainer: d.PathInContainer || (d.PathOnHost ?? ''),
+          permissions: d.CgroupPermissions || 'rwm',
+        })),
+        deviceCgroupRules: h.DeviceCgroupRules ?? [],
+        privileged: h.Privileged ?? false,
+        shmBytes: h.ShmSize ?? 0,
+        pidMode: h.PidMode ?? '',
+        ipcMode: h.IpcMode ?? '',
+        cgroupParent: h.CgroupParent ?? '',
+        securityOptions: h.SecurityOpt ?? [],
+      }
+    : null
+
+/** These options as the API shows them. */
+export const hostJson = (h: HostOptions): TaskHostJson =>
+  omitEmpty({
+    Devices: h.devices.map((d) => ({
+      PathOnHost: d.pathOnHost,
+      PathInContainer: d.pathInContainer,
+      CgroupPermissions: d.permissions,
+    })),
+    DeviceCgroupRules: h.deviceCgroupRules,
+    Privileged: h.privileged,
+    ShmSize: h.shmBytes,
+    PidMode: h.pidMode,
+    IpcMode: h.ipcMode,
+    CgroupParent: h.cgroupParent,
+    SecurityOpt: h.securityOptions,
+  }) as TaskHostJson
+
+/** Fields of a job's status that docker does not have. */
+export const runsJson = (s: JobStatus): object => ({
+  ...(s.next ? { NextExecution: timeJson(s.next) } : {}),
+  ...(s.runs.length > 0
+    ? {
+        Runs: s.runs.map((r) => ({
+          ...(r.iteration ? { Iteration: r.iteration } : {}),
+          ...(r.due ? { Due: timeJson(r.due) } : {}),
+          ...(r.started ? { StartedAt: timeJson(r.started) } : {}),
+          ...(r.ended ? { EndedAt: timeJson(r.ended) } : {}),
+          Result: RESULTS[r.result],
+        })),
+      }
+    : {}),
+})

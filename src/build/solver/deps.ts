@@ -1,0 +1,31 @@
+import type { Clock, KeyedMutex, Limiter } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import type { Engine } from '../../engine/index.js'
+import type { Digest, ImageStore } from '../../runtime/index.js'
+import type { BuildClient } from '../client.js'
+import type { BuildCache } from './cache.js'
+import type { Participant } from './singleflight.js'
+import type { Tree } from './tree.js'
+
+/** What all builds share. */
+export interface SolverDeps {
+  readonly engine: Engine
+  readonly store: ImageStore
+  readonly cache: BuildCache
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Limits how many steps run at the same time. */
+  readonly places: Limiter
+  /** Locks by cache mount or context, so that only one build changes it. */
+  readonly locks: KeyedMutex
+  /** A directory in memory for secrets and for the sockets of agents, while commands use them. */
+  readonly secretsDir: string
+  /** Results that have not been released, by the digests of their layers. Other builds can use them as a base. */
+  readonly results: Set<{ readonly diffIds: readonly Digest[]; readonly tree: Tree }>
+}
+
+/** What a running step needs. */
+export interface StepRun extends Participant {
+  readonly parts: SolverDeps
+  readonly client: BuildClient
+}

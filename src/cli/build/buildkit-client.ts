@@ -1,0 +1,44 @@
+import { randomUUID } from 'node:crypto'
+import { Control } from '#proto/buildkit'
+import { serveCalls } from '../../buildkit/wire/call-server.js'
+import { ClientConnection } from '../../buildkit/wire/connection.js'
+import type { Target } from '../host.js'
+import { dialHttp2 } from './connect.js'
+import { clientServices, type SessionResources } from './session-services.js'
+
+const never = new AbortController().signal
+
+/** The connection to an engine that builds with BuildKit's protocol. */
+export class BuildKitClient {
+  private constructor(
+    private readonly target: Target,
+    readonly connection: ClientConnection,
+  ) {}
+
+  static async open(target: Target): Promise<BuildKitClient> {
+    return new BuildKitClient(target, new ClientConnection(await dialHttp2(target, '/grpc')))
+  }
+
+  /** Serves what a build needs from its client. The returned id names this session. */
+  async serve(offered: SessionResources, sharedKey: string): Promise<{ readonly id: string; close(): void }> {
+    const id = randomUUID()
+    const services = clientServices(offered)
+    const socket = await dialHttp2(this.target, '/session', {
+      'X-Docker-Expose-Session-Uuid': id,
+      'X-Docker-Expose-Session-Name': 'shoal',
+      'X-Docker-Expose-Session-Sharedkey': sharedKey,
+      'X-Docker-Expose-Session-Grpc-Method': [...services.keys()],
+    })
+    return { id, close: serveCalls(socket, services).close }
+  }
+
+  /** The address that "host-gateway" stands for; "" if the engine has none. */
+  async hostGateway(): Promise<string> {
+    const { records } = await this.connection.ask(Control.ListWorkers, {}, never)
+    return records[0]?.labels['org.mobyproject.buildkit.worker.moby.host-gateway-ip'] ?? ''
+  }
+
+  close(): void {
+    this.connection.close()
+  }
+}

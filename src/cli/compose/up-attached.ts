@@ -1,0 +1,261 @@
+import type { Writable } from 'node:stream'
+import { type Container, containerName, LABEL, type Project } from '../../compose/index.js'
+import type { Api } from '../api.js'
+import { Exit } from '../command.js'
+import { demux } from '../streams.js'
+import { bringUp, type CreateFlags } from './bring-up.js'
+import { ContainerWatcher } from './container-watcher.js'
+import type { Context } from './context.js'
+import { LogPrinter, shortName } from './log-lines.js'
+import type { Progress } from './progress.js'
+import { stopAll, UP } from './stop.js'
+import { hasColour } from './terminal.js'
+import { rulesOf, type Watching, watch } from './watch.js'
+
+/** The flags of an `up` that shows the output of its containers. */
+export interface AttachFlags {
+  readonly abortOnContainerExit?: boolean
+  readonly abortOnContainerFailure?: boolean
+  readonly exitCodeFrom?: string
+  readonly attach?: string[]
+  readonly noAttach?: string[]
+  readonly attachDependencies?: boolean
+  readonly color: boolean
+  readonly logPrefix: boolean
+  readonly timestamps?: boolean
+  readonly watch?: boolean
+}
+
+/**
+ * Runs `up` in the foreground: shows the output of the containers until they exit. Ctrl-C stops them, dependents first,
+ * and a second Ctrl-C kills them.
+ *
+ * @throws Exit 130 after Ctrl-C, or with the exit code that the flags select
+ */
+export async function upAttached(
+  context: Context,
+  api: Api,
+  services: readonly string[],
+  f: CreateFlags & AttachFlags,
+  progress: Progress,
+): Promise<void> {
+  const printer = new LogPrinter({
+    hasPrefix: f.logPrefix,
+    hasTime: f.timestamps ?? false,
+    hasColour: f.color && hasColour(process.stdout, context.flags().ansi),
+  })
+  const name = context.projectOrName().name
+  const states = new ContainerWatcher(api, name)
+  const streams = new Map<string, Promise<void>>()
+  /** The times at which containers ended, by their ids. If one starts again, its output since then is shown. */
+  const ended = new Map<string, string>()
+  const running = new Map<string, string>()
+  const short = (container: string): string => shortName(name, container)
+  /**
+   * Shows the output of a container from now on. With `since`, the output from that time on is read from the log,
+   * because the container has started before it could be attached to.
+   */
+  const follow = async (id: string, container: string, since?: string): Promise<void> => {
+    const { Config } = await states.inspect(id)
+    const both = { stdout: true, stderr: true }
+    const socket = since
+      ? await api.stream('GET', `/containers/${id}/logs`, { query: { ...both, follow: true, since } })
+      : await api.hijack(`/containers/${id}/attach`, { query: { ...both, stream: true }, stdin: false })
+    const out = printer.writer(short(container), process.stdout)
+    const err = printer.writer(short(container), process.stderr)
+    const read = async (): Promise<void> => {
+      if (Config.Tty) for await (const chunk of socket) out.write(chunk)
+      else await demux(socket, out, err)
+    }
+    streams.set(
+      id,
+      read()
+        .catch(() => {}) // if the connection breaks, only this output ends: the state comes from the events
+        .then(() => new Promise<void>((done) => out.end(() => err.end(done)))),
+    )
+  }
+  let project: Project | null = null
+  const isShown = (service: string): boolean => {
+    if (f.noAttach?.includes(service)) return false
+    if (f.attach) return f.attach.includes(service)
+    if (project?.services[service]?.attach === false) return false
+    return services.length === 0 || services.includes(service) || (f.attachDependencies ?? false)
+  }
+
+  const hasStatus = f.abortOnContainerExit || f.abortOnContainerFailure || f.exitCodeFrom
+  /** Whether all others are stopped because a container has ended with this exit code. */
+  const shouldAbort = (code: number): boolean => (f.abortOnContainerFailure ? code !== 0 : Boolean(hasStatus))
+  let firstExit: number | null = null
+  let isStopping = false
+  let isUp = false
+  let end = (): void => {}
+  const over = new Promise<void>((resolve) => {
+    end = resolve
+  })
+  let resolveAllExited = (): void => {}
+  const allExited = new Promise<void>((resolve) => {
+    resolveAllExited = resolve
+  })
+  /** The ids of containers that are being started and whose start event has not arrived yet. */
+  const starting = new Set<string>()
+  /**
+   * The containers of the selected services that are running. Those that are about to start are included, as the engine
+   * stops them right after the start. Before there is a plan the list is empty, because this command has not started
+   * anything.
+   */
+  const left = async (): Promise<Container[]> => {
+    if (!project) return []
+    const all = await context.containers(name, { services: Object.keys(project.services) })
+    return all.map((c) => (starting.has(c.Id) ? { ...c, State: 'running' } : c)).filter((c) => UP.includes(c.State))
+  }
+  const stop = async (): Promise<void> => {
+    isStopping = true
+    progress.resume()
+    await stopAll(api, project, await left(), { timeout: f.timeout, progress })
+  }
+  /**
+   * Ends the command once no container runs any more. A container that its restart policy is about to start again
+   * counts as running. Nothing ends before all containers have been started.
+   */
+  const endIfAllEnded = (): void => {
+    // With --watch the command goes on, since the next change of a file can bring containers back.
+    if (!isUp || isStopping || watching) return
+    left()
+      .then((all) => {
+        // Containers that are not shown, such as those of dependencies, keep running when the command ends.
+        const shown = all.filter((c) => isShown(c.Labels[LABEL.service]!))
+        const isAnyShown = Object.keys(project?.services ?? {}).some(isShown)
+        if ((isAnyShown ? shown : all).length === 0) end()
+      })
+      .catch(end)
+  }
+  await states.open()
+  states.listen((e) => {
+    const { ID, Attributes } = e.Actor
+    if (e.Action === 'start' && Attributes[LABEL.isOneOff] !== 'True') {
+      starting.delete(ID)
+      const container = Attributes.name ?? ID
+      running.set(ID, container)
+      const since = ended.get(ID)
+      if (since)
+        streams
+          .get(ID)
+          ?.then(() => follow(ID, container, since))
+          .catch(() => {}) // the container was removed, or its log driver keeps no log
+      // This is a new container, which a rebuild has created.
+      else if (watching && !streams.has(ID) && isShown(Attributes[LABEL.service] ?? ''))
+        follow(ID, container, '0').catch(() => {}) // the container was removed
+      ended.delete(ID)
+    }
+    if (e.Action !== 'die' || !running.has(ID)) return
+    ended.set(ID, (e.timeNano / 1e9).toFixed(6))
+    const code = Number(Attributes.exitCode ?? 0)
+    if (isShown(Attributes[LABEL.service] ?? ''))
+      context.cli.out(`${short(running.get(ID)!)} exited with code ${code}\n`)
+    running.delete(ID)
+    if (running.size === 0) resolveAllExited()
+    const isAsked = f.exitCodeFrom ? Attributes[LABEL.service] === f.exitCodeFrom : shouldAbort(code)
+    if (isAsked) firstExit ??= code
+    if (shouldAbort(code) && !isStopping) {
+      context.cli.err('Aborting on container exit...\n')
+      stop()
+        .catch((error: Error) => context.warn(error.message))
+        .finally(end)
+      return
+    }
+    endIfAllEnded()
+  })
+
+  let status = 0
+  let interrupts = 0
+  const interrupt = (): void => {
+    interrupts++
+    if (interrupts === 1) {
+      progress.suspend()
+      context.cli.err('\nGracefully stopping... (press Ctrl+C again to force)\n')
+      stop()
+        .catch((error: Error) => context.warn(error.message))
+        .finally(end)
+    } else
+      kill()
+        .catch((error: Error) => context.warn(error.message))
+        .finally(end)
+  }
+  const kill = async (): Promise<void> => {
+    await Promise.all((await left()).map((c) => api.post(`/containers/${c.Id}/kill`).catch(() => {}))) // It ended meanwhile.
+  }
+  /** The exit code of the service in --exit-code-from or, without it, of the container that made the others stop. */
+  const exitCode = async (): Promise<number> => {
+    if (firstExit !== null || !f.exitCodeFrom) return firstExit ?? 0
+    const [c] = await context.containers(name, { services: [f.exitCodeFrom] })
+    return c ? (await states.inspect(c.Id)).State.ExitCode : 0
+  }
+  const rules = f.watch ? rulesOf(context, context.project(services, f.deps)) : []
+  let watching: Watching | null = null
+  let attaching = ''
+  const printAttaching = (): void => {
+    progress.suspend()
+    if (attaching) context.cli.out(attaching)
+    attaching = ''
+  }
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
+  const lost = states.lost().then(() => {
+    throw new Exit(1, `Lost connection to ${api.host}. Containers may still be running.`)
+  })
+  lost.catch(() => {}) // the last race below reports it
+  try {
+    const done = bringUp(context, api, services, f, {
+      progress,
+      states,
+      prepare: (p, plan) => {
+        project = p
+        for (const s of [f.exitCodeFrom, ...(f.attach ?? [])])
+          if (s && !(s in p.services)) throw new Exit(1, `no such service: ${s}`)
+        const names = [
+          ...plan.kept.map(containerName),
+          ...plan.steps.flatMap((s) => (s.do === 'create' ? [s.name] : [])),
+        ]
+        printer.expect(names.map(short))
+        attaching = `Attaching to ${names.map(short).sort().join(', ')}\n`
+      },
+      beforeStart: async (id, container, service) => {
+        if (isStopping) throw new Exit(130)
+        printAttaching()
+        if (isShown(service)) await follow(id, container)
+        if (isStopping) throw new Exit(130)
+        starting.add(id)
+      },
+      hookOutput: (container, service) => {
+        const writer = (to: NodeJS.WritableStream): Writable => printer.writer(`${short(container)} ->`, to)
+        return isShown(service) ? { out: writer(process.stdout), err: writer(process.stderr) } : undefined
+      },
+    })
+    // Ctrl-C makes the remaining steps fail. These errors are expected, so nobody reports them.
+    done.catch(() => {})
+    await Promise.race([done.catch((e: unknown) => (isStopping ? over : Promise.reject(e))), over])
+    if (!isStopping) {
+      const { ids } = await done
+      printAttaching()
+      for (const c of await left()) {
+        if (running.has(c.Id) || ![...ids.values()].includes(c.Id)) continue
+        running.set(c.Id, containerName(c))
+        if (isShown(c.Labels[LABEL.service]!)) await follow(c.Id, containerName(c))
+      }
+      if (rules.length > 0) watching = await watch(context, api, rules, {})
+      isUp = true
+      endIfAllEnded()
+    }
+    await Promise.race([over, lost])
+    // The engine may answer a stop before it sends the event that the container has ended.
+    const last = [...streams.values(), ...(isStopping && running.size > 0 ? [allExited] : [])]
+    await Promise.race([Promise.all(last), new Promise((resolve) => setTimeout(resolve, 1000).unref())])
+    if (hasStatus) status = await exitCode()
+  } finally {
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
+    await (watching as Watching | null)?.close()
+    states.close()
+    progress.close()
+  }
+  if (interrupts > 0) throw new Exit(130)
+  if (status > 0) throw new Exit(status)
+}

@@ -1,0 +1,14 @@
+import type { Completion, CompletionSource } from '../completion/values.js'
+
+const STACKS: CompletionSource = async (cli) => {
+  const { stackRows } = await import('./remove.js')
+  return (await stackRows(cli)).map(({ Name, Services }): Completion => [Name, `${Services} services`])
+}
+
+/** The arguments of each verb of `stack`, for completion. */
+export const STACK_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | '...')[]>> = {
+  'stack deploy': [STACKS],
+  'stack ps': [STACKS],
+  'stack rm': [STACKS, '...'],
+  'stack services': [STACKS],
+}

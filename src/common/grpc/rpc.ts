@@ -1,0 +1,357 @@
+import type { Socket } from 'node:net'
+import { createSecureContext, createServer, type Server as TlsServer } from 'node:tls'
+import * as grpc from '@grpc/grpc-js'
+import type { Codec, Method } from '#proto'
+import { CLOCK_REMEDY, timeText } from '../clock.js'
+import { type ErrorKind, ShoalError, unavailable } from '../errors.js'
+import { kindOfStatus, STATUS_OF } from './status.js'
+import { UnauthenticatedConnectionLimiter, type UnauthenticatedLimits } from './unauthenticated-limiter.js'
+
+/**
+ * Turns an error into gRPC's form. Its kind and code travel in the metadata, from which the other side restores the
+ * same error.
+ */
+export function toServiceError(caught: unknown): Partial<grpc.ServiceError> {
+  const e = ShoalError.from(caught)
+  const metadata = new grpc.Metadata()
+  metadata.set('shoal-kind', e.kind)
+  metadata.set('shoal-code', e.code)
+  return { code: STATUS_OF[e.kind], details: e.message, metadata }
+}
+
+/** OpenSSL's reasons (x509_txt.c) for refusing a server's certificate. grpc-js only passes on the text. */
+const VALIDITY_ERROR = /certificate is not yet valid|certificate has expired/
+
+/** Restores a ShoalError from gRPC's form. */
+export function fromServiceError(caught: unknown): ShoalError {
+  const e = caught as grpc.ServiceError
+  if (caught instanceof ShoalError || typeof e?.code !== 'number') return ShoalError.from(caught)
+  const validityError = e.code === grpc.status.UNAVAILABLE && VALIDITY_ERROR.exec(e.details)?.[0]
+  if (validityError)
+    return unavailable(
+      'certificateTime',
+      `the other host's ${validityError} by this host's clock, which says ${timeText(Date.now())}; where that is wrong, ${CLOCK_REMEDY}`,
+      {},
+      { cause: caught },
+    )
+  const sent = e.metadata?.get('shoal-kind')[0]
+  const kind = (typeof sent === 'string' && sent in STATUS_OF ? sent : kindOfStatus(e.code)) as ErrorKind
+  const code = e.metadata?.get('shoal-code')[0]
+  return new ShoalError(
+    kind,
+    typeof code === 'string' ? code : `grpc${e.code}`,
+    e.details || e.message,
+    {},
+    { cause: caught },
+  )
+}
+
+/** A key, its certificate chain and the trusted roots, all in PEM. */
+export interface TlsIdentity {
+  readonly key: string
+  readonly cert: string
+  readonly ca: string
+}
+
+/** The other side of a connection, by its verified certificate. */
+export interface Peer {
+  readonly nodeId: string
+  readonly role: 'manager' | 'worker'
+  readonly clusterId: string
+  /** The IP address as seen from here. */
+  readonly address: string
+  /**
+   * From the certificate: the serial number in hex digits, and the beginning of its validity in milliseconds since
+   * 1970.
+   */
+  readonly serialNumber: string
+  readonly issuedMs: number
+}
+
+/**
+ * The identity of a certificate; null unless it was verified against our roots. Only CN, OU and O of the subject are
+ * used.
+ */
+export function peerOf(
+  call:
+    | grpc.ServerUnaryCall<unknown, unknown>
+    | grpc.ServerDuplexStream<unknown, unknown>
+    | grpc.ServerReadableStream<unknown, unknown>
+    | grpc.ServerWritableStream<unknown, unknown>,
+): Peer | null {
+  const context = call.getAuthContext()
+  const certificate = context.sslPeerCertificate
+  const subject = certificate?.subject as { CN?: string; OU?: string; O?: string } | undefined
+  if (!subject?.CN || !subject.O) return null
+  const role = subject.OU === 'swarm-manager' ? 'manager' : subject.OU === 'swarm-worker' ? 'worker' : null
+  if (role === null) return null
+  return {
+    nodeId: subject.CN,
+    role,
+    clusterId: subject.O,
+    address: addressOf(call.getPeer()),
+    serialNumber: certificate!.serialNumber,
+    issuedMs: Date.parse(certificate!.valid_from),
+  }
+}
+
+/** The address from "10.0.0.1:55" or "[::1]:55". */
+export function addressOf(peer: string): string {
+  const m = /^\[?(.*?)\]?:\d+$/.exec(peer)
+  return (m ? m[1]! : peer).replace(/^::ffff:/, '')
+}
+
+function definition<Q, S>(m: Method<Q, S>): grpc.MethodDefinition<Q, S> {
+  const bytes =
+    <T>(c: Codec<T>) =>
+    (v: T) => {
+      const b = c.encode(v)
+      return Buffer.from(b.buffer, b.byteOffset, b.length)
+    }
+  return {
+    path: m.path,
+    requestStream: m.requestStream,
+    responseStream: m.responseStream,
+    requestSerialize: bytes(m.request),
+    requestDeserialize: (b) => m.request.decode(b),
+    responseSerialize: bytes(m.response),
+    responseDeserialize: (b) => m.response.decode(b),
+  }
+}
+
+type AnyService = Readonly<Record<string, Method<never, never>>>
+
+/** Adapts a generated service descriptor (from #proto) for grpc-js. */
+export function serviceDefinition(service: object): grpc.ServiceDefinition {
+  return Object.fromEntries(
+    Object.entries(service as AnyService).map(([name, m]) => [name, definition(m)]),
+  ) as unknown as grpc.ServiceDefinition
+}
+
+/** Makes an async function the handler of a unary call. If it rejects, the call gets the error's status. */
+export function unary<Q, S>(
+  fn: (request: Q, call: grpc.ServerUnaryCall<Q, S>) => Promise<S>,
+): grpc.handleUnaryCall<Q, S> {
+  return (call, callback) => {
+    fn(call.request, call).then(
+      (v) => callback(null, v),
+      (e) => callback(toServiceError(e)),
+    )
+  }
+}
+
+/** A running gRPC server. */
+export interface GrpcServer {
+  readonly grpc: grpc.Server
+  /** The port that is bound, which callers need after listening on port 0. */
+  readonly port: number
+  /** Uses a renewed certificate for new connections. Open ones keep the old identity. */
+  setIdentity(identity: TlsIdentity): void
+  /** Stops accepting calls, cancels those that still run after `graceMs`, and closes. */
+  close(graceMs?: number): Promise<void>
+}
+
+/** How long a connection may take to send its part of the TLS handshake, in milliseconds. Nodes send it at once. */
+const HANDSHAKE_TIMEOUT_MS = 10_000
+/** The most streams on one connection. A manager has a few for each kind of call. */
+const STREAMS_MAX = 1000
+
+/**
+ * A TLS 1.3 listener in front of grpc-js. Callers without a certificate are admitted as anonymous, because joining
+ * nodes have none, so each handler must check `peerOf`. A certificate from another root is refused before any call.
+ */
+export async function listenGrpc(options: {
+  readonly host: string
+  readonly port: number
+  readonly identity: TlsIdentity
+  readonly register: (server: grpc.Server) => void
+  readonly maxMessageBytes?: number
+  /** The limits for callers without a certificate. */
+  readonly unauthenticated?: Partial<UnauthenticatedLimits>
+  /**
+   * Called if a caller's certificate is not valid by this host's clock. The caller only sees that the connection ends.
+   */
+  readonly onCertificateOutsideValidity?: (address: string) => void
+}): Promise<GrpcServer> {
+  const max = options.maxMessageBytes ?? 8 * 1024 * 1024
+  const server = new grpc.Server({
+    'grpc.max_receive_message_length': max,
+    'grpc.max_send_message_length': max,
+    'grpc.keepalive_permit_without_calls': 1,
+    'grpc.max_concurrent_streams': STREAMS_MAX,
+  })
+  options.register(server)
+  const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
+  const context = (i: TlsIdentity) => ({
+    key: i.key,
+    cert: i.cert,
+    ca: i.ca,
+    minVersion: 'TLSv1.3' as const,
+    ALPNProtocols: ['h2'],
+    requestCert: true,
+    rejectUnauthorized: false,
+    handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+  })
+  const unauthenticated = new UnauthenticatedConnectionLimiter(options.unauthenticated)
+  const tls: TlsServer = createServer(context(options.identity), (socket) => {
+    // A certificate that was not verified is worse than none, since nobody may use its subject.
+    if (!socket.authorized && socket.getPeerX509Certificate() !== undefined) {
+      const reason = String(socket.authorizationError)
+      if (/CERT_NOT_YET_VALID|CERT_HAS_EXPIRED/.test(reason))
+        options.onCertificateOutsideValidity?.(socket.remoteAddress ?? '')
+      socket.destroy()
+      return
+    }
+    if (!socket.authorized && !unauthenticated.admit(socket)) return
+    socket.setNoDelay(true)
+    injector.injectConnection(socket)
+  })
+  tls.on('tlsClientError', () => {})
+  const sockets = new Set<Socket>()
+  tls.on('connection', (socket: Socket) => {
+    sockets.add(socket)
+    socket.once('close', () => sockets.delete(socket))
+  })
+  await new Promise<void>((resolve, reject) => {
+    tls.once('error', reject)
+    tls.listen(options.port, options.host, () => {
+      tls.removeListener('error', reject)
+      resolve()
+    })
+  })
+  const address = tls.address()
+  return {
+    grpc: server,
+    port: typeof address === 'object' && address ? address.port : options.port,
+    setIdentity: (i) => tls.setSecureContext(context(i)),
+    close: async (graceMs = 500) => {
+      const closed = new Promise<void>((resolve) => tls.close(() => resolve()))
+      injector.drain(graceMs)
+      injector.destroy()
+      server.forceShutdown()
+      // Connections whose client disappeared during the handshake belong to no call, and would keep the listener open
+      // for ever.
+      const rest = setTimeout(() => {
+        for (const s of sockets) s.destroy()
+      }, graceMs)
+      await closed
+      clearTimeout(rest)
+    },
+  }
+}
+
+/** The server to connect to, and the identity to use. */
+export interface ClientOptions {
+  /** The address as host:port. */
+  readonly address: string
+  /**
+   * The caller's identity. With null the caller is anonymous and the server is not verified, so the caller must check
+   * the root's digest itself.
+   */
+  readonly identity: TlsIdentity | null
+  /** The roots to trust if `identity` is null; any if missing. */
+  readonly ca?: string
+  readonly maxMessageBytes?: number
+  /** The time between two pings, and how long an answer may take before the connection is closed. */
+  readonly keepalive?: { readonly intervalMs: number; readonly timeoutMs: number }
+}
+
+/** Connects to one manager. Its certificate must be a manager's from our root; host names are not compared. */
+export function dialGrpc(options: ClientOptions): grpc.Client {
+  const max = options.maxMessageBytes ?? 8 * 1024 * 1024
+  const id = options.identity
+  const context = createSecureContext({
+    ...(id ? { key: id.key, cert: id.cert, ca: id.ca } : options.ca ? { ca: options.ca } : {}),
+    minVersion: 'TLSv1.3',
+  })
+  const trusted = id !== null || options.ca !== undefined
+  const credentials = grpc.credentials.createFromSecureContext(context, {
+    checkServerIdentity: (_host, cert) =>
+      trusted && (cert.subject as { OU?: string }).OU !== 'swarm-manager'
+        ? new Error(`${options.address} does not present a manager's certificate`)
+        : undefined,
+    rejectUnauthorized: trusted,
+  })
+  return new grpc.Client(options.address, credentials, {
+    // Proxies are only for connections to the outside, but grpc-js would use http_proxy from the environment for
+    // managers too.
+    'grpc.enable_http_proxy': 0,
+    'grpc.max_receive_message_length': max,
+    'grpc.max_send_message_length': max,
+    // A host that lost its power sends no reset. By default this finds it within 4 s.
+    'grpc.keepalive_time_ms': options.keepalive?.intervalMs ?? 1500,
+    'grpc.keepalive_timeout_ms': options.keepalive?.timeoutMs ?? 2500,
+    'grpc.keepalive_permit_without_calls': 1,
+    'grpc.initial_reconnect_backoff_ms': 100,
+    'grpc.min_reconnect_backoff_ms': 100,
+    'grpc.max_reconnect_backoff_ms': 2000,
+    'grpc.use_local_subchannel_pool': 1,
+    // Managers are called by address, which TLS does not allow as a server name. Every manager's certificate has this
+    // one.
+    'grpc.ssl_target_name_override': 'swarm-manager',
+  })
+}
+
+/** Resolves to true once there is a connection, or to false after `ms`. */
+export const connected = (client: grpc.Client, ms: number): Promise<boolean> =>
+  new Promise((resolve) => client.waitForReady(Date.now() + ms, (e) => resolve(!e)))
+
+/** Makes a unary call. Rejects with a ShoalError. */
+export function callUnary<Q, S>(
+  client: grpc.Client,
+  m: Method<Q, S>,
+  request: Q,
+  options: { readonly deadlineMs: number; readonly metadata?: grpc.Metadata; readonly signal?: AbortSignal },
+): Promise<S> {
+  const d = definition(m)
+  return new Promise((resolve, reject) => {
+    const call = client.makeUnaryRequest(
+      d.path,
+      d.requestSerialize,
+      d.responseDeserialize,
+      request,
+      options.metadata ?? new grpc.Metadata(),
+      { deadline: Date.now() + options.deadlineMs },
+      (error, value) => (error ? reject(fromServiceError(error)) : resolve(value as S)),
+    )
+    options.signal?.addEventListener('abort', () => call.cancel(), { once: true })
+  })
+}
+
+/** Opens a call in which both sides send streams. */
+export const openBidi = <Q, S>(
+  client: grpc.Client,
+  m: Method<Q, S>,
+  metadata = new grpc.Metadata(),
+): grpc.ClientDuplexStream<Q, S> => {
+  const d = definition(m)
+  return client.makeBidiStreamRequest(d.path, d.requestSerialize, d.responseDeserialize, metadata)
+}
+
+/** Opens a call whose answer is a stream. */
+export const openServerStream = <Q, S>(
+  client: grpc.Client,
+  m: Method<Q, S>,
+  request: Q,
+  metadata = new grpc.Metadata(),
+): grpc.ClientReadableStream<S> => {
+  const d = definition(m)
+  return client.makeServerStreamRequest(d.path, d.requestSerialize, d.responseDeserialize, request, metadata)
+}
+
+/** Opens a call whose request is a stream. `done` gets the response. */
+export const openClientStream = <Q, S>(
+  client: grpc.Client,
+  m: Method<Q, S>,
+  done: (error: ShoalError | null, value?: S) => void,
+): grpc.ClientWritableStream<Q> => {
+  const d = definition(m)
+  return client.makeClientStreamRequest(
+    d.path,
+    d.requestSerialize,
+    d.responseDeserialize,
+    new grpc.Metadata(),
+    {},
+    (error, value) => (error ? done(fromServiceError(error)) : done(null, value as S)),
+  )
+}

@@ -1,0 +1,130 @@
+import type { SwarmInitRequest, SwarmMoveRequest, SwarmRestoreRequest } from '../api/index.js'
+import { type Clock, type Rng, unavailable } from '../common/index.js'
+import type { Logger } from '../common/log.js'
+import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
+import { withNewAddresses } from './addresses.js'
+import { requireLogSpace } from './disk-space.js'
+import type { SwarmJoin } from './join.js'
+import type { ManagerSupervisor } from './manager-supervisor.js'
+import type { Membership } from './membership.js'
+import { type NodeState, NodeStateStore } from './node-state-store.js'
+import type { NodeRunner } from './runner.js'
+import { LOCKED, NO_SWARM, NOT_IN_SWARM } from './swarm-messages.js'
+
+/** What these operations need of the node. */
+export interface DisasterRecoveryModules {
+  readonly clock: Clock
+  readonly rng: Rng
+  readonly logger: Logger
+  readonly node: Membership
+  readonly supervisor: ManagerSupervisor
+  readonly runner: NodeRunner
+  readonly swarmJoin: SwarmJoin
+}
+
+/** Restore from a backup, --force-new-cluster, and address changes of a node that lost its managers. */
+export class DisasterRecovery {
+  /** Where a restored manager's state is prepared before it replaces the old one. */
+  readonly #staged: NodeStateStore
+
+  constructor(
+    /** <data-root>/swarm */
+    private readonly dir: string,
+    private readonly deps: DisasterRecoveryModules,
+  ) {
+    this.#staged = new NodeStateStore(`${dir}.restore`)
+  }
+
+  /** Finishes or discards an interrupted restore. Runs before anything else is read. */
+  finishRestore(): Promise<void> {
+    return this.deps.node.store.recoverStaged(this.#staged)
+  }
+
+  /**
+   * The new state is made beside the old one, and checked completely before anything of this node changes. A crash
+   * leaves either the old state or the new one (`recoverStaged`); with `force` it may also leave a node that has left its
+   * old swarm and holds the new state.
+   */
+  async restore(request: SwarmRestoreRequest): Promise<string> {
+    this.#checkCanRestore(request.force)
+    const key = request.unlockKey === '' ? null : parseUnlockKey(request.unlockKey)
+    const backup = await readBackup(request.file, key)
+    const { node, runner, swarmJoin, clock, rng, logger } = this.deps
+    return node.exclusive(async () => {
+      this.#checkCanRestore(request.force)
+      const addresses = swarmJoin.addresses(request)
+      await requireLogSpace(this.dir)
+      const staged = this.#staged
+      await staged.wipe()
+      try {
+        const { identity, unlockKey } = await restoreManager(
+          backup,
+          { dir: staged.dir, advertiseAddress: addresses.advertiseAddress },
+          { clock, rng, logger },
+        )
+        const state: NodeState = { ...addresses, remoteManagers: [], autolock: unlockKey !== null }
+        await staged.save(state, identity)
+        if (node.status !== 'inactive') await runner.leave(true)
+        await node.store.replaceBy(staged)
+        logger.warn('restoring swarm from backup', { clusterId: backup.clusterId, madeAt: backup.createdAt })
+        await swarmJoin.enter(state, identity, { kind: 'restart' }, unlockKey ? [unlockKey] : [])
+        return identity.nodeId
+      } finally {
+        await staged.wipe()
+      }
+    })
+  }
+
+  #checkCanRestore(force: boolean): void {
+    if (this.deps.node.status !== 'inactive' && !force)
+      throw unavailable(
+        'inSwarm',
+        'This node is already part of a swarm. Use "shoal swarm restore --force" to leave it and restore the backup.',
+      )
+  }
+
+  /** Continues the cluster with this manager alone, from the state that it has. Runs exclusively. */
+  async forceNewCluster(request: SwarmInitRequest): Promise<string> {
+    const { node, supervisor, runner, swarmJoin } = this.deps
+    const { identity, state } = node
+    if (identity?.role !== 'manager' || !state) throw unavailable('notManager', NOT_IN_SWARM)
+    if (node.status === 'locked') throw unavailable('locked', LOCKED)
+    const addresses = swarmJoin.addresses({
+      ...request,
+      listenAddress: request.listenAddress || state.listenAddress,
+      advertiseAddress: request.advertiseAddress || state.advertiseAddress,
+    })
+    const unlockKeys = supervisor.manager?.unlockKeys() ?? []
+    await runner.stop()
+    await node.saveState({ ...state, ...addresses, remoteManagers: [] })
+    await supervisor.start({ kind: 'forceNewCluster' }, unlockKeys)
+    await runner.startAgent()
+    node.status = 'active'
+    return identity.nodeId
+  }
+
+  /** Gives the node another address. If that fails, everything stays as it was. Runs exclusively. */
+  async move(request: SwarmMoveRequest): Promise<void> {
+    const { node, supervisor, runner } = this.deps
+    const before = node.state
+    if (!before || !node.identity) throw unavailable('notInSwarm', NO_SWARM)
+    if (node.status === 'locked') throw unavailable('locked', LOCKED)
+    const next = withNewAddresses(before, request)
+    const unlockKeys = supervisor.manager?.unlockKeys() ?? []
+    await runner.stop()
+    try {
+      await this.#restartWith(next, unlockKeys)
+    } catch (e) {
+      await runner.stop()
+      await this.#restartWith(before, unlockKeys)
+      throw e
+    }
+  }
+
+  async #restartWith(state: NodeState, unlockKeys: readonly Uint8Array[]): Promise<void> {
+    const { node, supervisor, runner } = this.deps
+    await node.saveState(state)
+    if (node.identity!.role === 'manager') await supervisor.start({ kind: 'restart' }, unlockKeys)
+    await runner.startAgent()
+  }
+}

@@ -1,0 +1,178 @@
+import type { SwarmInitRequest, SwarmJoinRequest } from '../api/index.js'
+import { type Clock, invalid, newObjectId, type ShoalError, unavailable } from '../common/index.js'
+import type { Logger } from '../common/log.js'
+import { type CaClient, defaultPoolFor, type ManagerOptions, type NodeIdentity } from '../manager/index.js'
+import type { NetworkService } from '../overlay/index.js'
+import { chooseAddresses, type NodeAddresses } from './addresses.js'
+import type { CertificateRenewer } from './certificate-renewer.js'
+import { requireLogSpace } from './disk-space.js'
+import type { ManagerSupervisor } from './manager-supervisor.js'
+import type { Membership } from './membership.js'
+import type { NodeState } from './node-state-store.js'
+import { joinTimeout, type NodeRunner } from './runner.js'
+import { IN_SWARM, LEAVE_LOCKED, leaveWarning, NO_SWARM } from './swarm-messages.js'
+
+/** Where the node keeps its state. */
+export interface SwarmJoinOptions {
+  /** <data-root>/swarm */
+  readonly dir: string
+  readonly defaultAdvertiseAddr: string
+}
+
+/** What entering and leaving a swarm needs of the node. */
+export interface SwarmJoinModules {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly ca: CaClient
+  readonly networks: Pick<NetworkService, 'hostRoutes'>
+  readonly node: Membership
+  readonly supervisor: ManagerSupervisor
+  readonly certificate: CertificateRenewer
+  readonly runner: NodeRunner
+}
+
+/** Implements swarm init, join and leave. Callers hold the membership mutex. */
+export class SwarmJoin {
+  constructor(
+    private readonly options: SwarmJoinOptions,
+    private readonly deps: SwarmJoinModules,
+  ) {}
+
+  async init(request: SwarmInitRequest): Promise<string> {
+    const { node, ca } = this.deps
+    if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
+    const addresses = this.addresses(request)
+    if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
+      throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
+    const hostRoutes = await this.deps.networks.hostRoutes()
+    const root = await ca.createRoot()
+    const identity = await ca.issueFirst(root, {
+      clusterId: newObjectId(),
+      nodeId: newObjectId(),
+      expiryMs: (request.spec.ca?.nodeCertExpiry ?? 0) / 1e6,
+    })
+    await this.enter({ ...addresses, remoteManagers: [], autolock: request.spec.autoLockManagers }, identity, {
+      kind: 'create',
+      root,
+      init: {
+        defaultAddressPool:
+          request.defaultAddressPool.length > 0 ? request.defaultAddressPool : [defaultPoolFor(hostRoutes)],
+        subnetSize: request.subnetSize,
+        hostRoutes,
+        dataPathPort: request.dataPathPort,
+        spec: request.spec,
+        availability: request.availability,
+      },
+    })
+    return identity.nodeId
+  }
+
+  async join(request: SwarmJoinRequest): Promise<void> {
+    const { node, certificate } = this.deps
+    if (node.status !== 'inactive' && certificate.isOutsideValidity) return this.#rejoin(request)
+    if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
+    const addresses = this.addresses(request)
+    const key = await this.deps.node.store.joiningKey()
+    const { identity, remote } = await this.#requestCertificate(request, { key })
+    const state = { ...addresses, remoteManagers: [{ nodeId: '', address: remote }], autolock: false }
+    await this.enter(state, identity, identity.role === 'manager' ? { kind: 'join', remotes: [remote] } : null)
+  }
+
+  /**
+   * Returns to the cluster under the old id, with what is on disk. The node's tasks were never stopped, and a manager's
+   * log is still that of a member.
+   */
+  async #rejoin(request: SwarmJoinRequest): Promise<void> {
+    const { node, runner } = this.deps
+    const { identity, remote } = await this.#requestCertificate(request, { previous: node.identity! })
+    await runner.stop()
+    await node.saveIdentity(identity)
+    await node.saveState({ ...node.state!, remoteManagers: [{ nodeId: '', address: remote }] })
+    node.isReady = false
+    await runner.tryResume()
+    if (node.status === 'active') await runner.waitUntilReady()
+  }
+
+  /** `previous`: the identity under which the node wants to be admitted again. */
+  async #requestCertificate(
+    { remoteAddresses, token, availability }: SwarmJoinRequest,
+    as: { readonly previous: NodeIdentity } | { readonly key: string },
+  ): Promise<{ identity: NodeIdentity; remote: string }> {
+    let failure: unknown = null
+    for (const address of remoteAddresses) {
+      const remote = /:\d+$/.test(address) ? address : `${address}:2377`
+      try {
+        const identity = await this.deps.ca.join({ remote, token, availability, ...as })
+        return { identity, remote }
+      } catch (e) {
+        failure = e
+        // Another address is worth a try only if this one did not answer: a refused token is refused everywhere.
+        if ((e as ShoalError).kind !== 'unavailable') throw e
+      }
+    }
+    throw failure
+  }
+
+  addresses(given: NodeAddresses): NodeAddresses {
+    return chooseAddresses(given, this.options.defaultAdvertiseAddr)
+  }
+
+  /**
+   * Makes a running member of a node that was in no swarm. If that fails, nothing is left behind, unless the cluster
+   * may count on this member already.
+   */
+  async enter(
+    state: NodeState,
+    identity: NodeIdentity,
+    bootstrap: ManagerOptions['bootstrap'] | null,
+    unlockKeys: readonly Uint8Array[] = [],
+  ): Promise<void> {
+    const { node, supervisor, runner, logger } = this.deps
+    if (bootstrap) await requireLogSpace(this.options.dir)
+    node.status = 'pending'
+    node.error = ''
+    node.isReady = false
+    node.state = state
+    node.identity = identity
+    const joins = bootstrap?.kind === 'join'
+    try {
+      // Once a manager has joined, the others count on it. So it has to know of its membership even after a crash.
+      if (joins) await node.store.save(state, identity)
+      if (bootstrap) await supervisor.start(bootstrap, unlockKeys)
+      if (!joins) await node.store.save(state, identity)
+      await runner.startAgent()
+      await runner.waitUntilReady()
+      await node.store.removeJoiningKey()
+    } catch (e) {
+      const { code } = e as ShoalError
+      if (code === 'joinTimeout') {
+        node.status = 'active'
+        await node.store.removeJoiningKey()
+        throw e
+      }
+      // The next start of the daemon continues the join.
+      if (joins && node.isStopping) throw e
+      if (joins && code === 'notSettled') {
+        await runner.stop()
+        await runner.tryResume()
+        throw joinTimeout()
+      }
+      await runner
+        .leave(false)
+        .catch((x: unknown) => logger.error('failed to clean up after a failed join', { error: String(x) }))
+      throw e
+    }
+    node.status = 'active'
+  }
+
+  async leave(force: boolean): Promise<void> {
+    const { node, supervisor, runner } = this.deps
+    if (node.status === 'inactive') throw unavailable('notInSwarm', NO_SWARM)
+    if (node.status === 'locked' && !force) throw unavailable('locked', LEAVE_LOCKED)
+    if (supervisor.manager && !force) {
+      const voters = supervisor.manager.status().members.filter((x) => !x.learner)
+      throw unavailable('managerLeaves', leaveWarning(voters.length, voters.filter((x) => x.reachable).length))
+    }
+    await runner.leave(true)
+  }
+}

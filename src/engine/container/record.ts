@@ -1,0 +1,125 @@
+import { newerFormat, RecordDatabase, unavailable } from '../../common/index.js'
+import type { Digest } from '../../runtime/index.js'
+import type { ContainerConfig, ContainerStatus, EndpointSettings, HostConfig } from '../api-types.js'
+import type { MountPoint } from '../contract.js'
+import type { Labels } from '../security/selinux-labels.js'
+
+/** A mount as it was resolved at creation, with what the start needs beyond that. */
+export interface MountRecord extends MountPoint {
+  readonly recursive: boolean
+  /** A path inside the volume. */
+  readonly subpath: string
+  /** The volume was made for this container and has no name. `rm -v` and auto-remove remove it. */
+  readonly isAnonymous: boolean
+  readonly options: readonly string[]
+}
+
+/** Rises together with the data root's format (docs/formats.md). */
+const RECORD_VERSION = 1
+
+/** The durable part of a container. Times are in ms of the wall clock, 0 for never. */
+export interface ContainerRecord {
+  readonly version: 1
+  readonly id: string
+  name: string
+  readonly createdMs: number
+  readonly image: Digest
+  readonly imageReference: string
+  readonly path: string
+  readonly args: readonly string[]
+  readonly config: ContainerConfig
+  hostConfig: HostConfig
+  mounts: readonly MountRecord[]
+  /** The wanted settings, by network name. */
+  endpoints: Record<string, EndpointSettings>
+  networkMode: string
+  /**
+   * The last known state. If it is `running` or `paused`, the shim's own record decides after a restart of the daemon.
+   */
+  status: ContainerStatus
+  pid: number
+  exitCode: number
+  oomKilled: boolean
+  error: string
+  startedAtMs: number
+  finishedAtMs: number
+  restartCount: number
+  hasBeenStartedBefore: boolean
+  hasBeenManuallyStopped: boolean
+  /** `docker restart` has begun, and has not started the container again yet. */
+  isStartAsked?: boolean
+  /** Whether the removal under way also removes volumes without a name. Absent in older records. */
+  removesVolumes?: boolean
+  /** The container is a task's, and of no more use after a power failure. */
+  readonly isReplaceable?: boolean
+  /** The profile of the last run; "" on a host without AppArmor, absent in older records. */
+  appArmorProfile?: string
+  /** The SELinux labels; absent in older records. */
+  labels?: Labels
+}
+
+/**
+ * The containers' records, one key each in one database. A synced put costs one fdatasync (0.7 ms when it was measured
+ * here); a file for each container, with its rename and directory sync, takes three times as long.
+ */
+/** The container that "container:NAME" names; null for other modes. */
+export const sharedWith = (networkMode: string): string | null =>
+  networkMode.startsWith('container:') ? networkMode.slice('container:'.length) : null
+
+/** Reads and writes the records. */
+export class RecordStore {
+  readonly #db: RecordDatabase<ContainerRecord>
+
+  constructor(private readonly options: { readonly path: string; readonly scratchDir: string }) {
+    this.#db = new RecordDatabase(options)
+  }
+
+  /** Opens the database, and returns all records. @throws unavailable `dataRootInUse` if another daemon has it open */
+  async open(): Promise<ContainerRecord[]> {
+    const { path } = this.options
+    try {
+      const records = (await this.#db.open()).map(([, record]) => record)
+      const newer = records.find((r) => r.version > RECORD_VERSION)
+      if (!newer) return records
+      await this.#db.close()
+      throw newerFormat(`the record of container ${newer.name} in ${path}`, {
+        found: newer.version,
+        known: RECORD_VERSION,
+      })
+    } catch (caught) {
+      if ((caught as { cause?: { code?: string } }).cause?.code !== 'LEVEL_LOCKED') throw caught
+      throw unavailable(
+        'dataRootInUse',
+        `cannot open ${path}: another daemon uses this data root; stop it or give this one another --data-root`,
+        { path },
+        { cause: caught },
+      )
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#db.close()
+  }
+
+  /** The record is on disk when this resolves. That of a replaceable container is not fsynced, as with `putNoSync`. */
+  put(record: ContainerRecord): Promise<void> {
+    return this.#db.write([{ key: record.id, value: record }], !record.isReplaceable)
+  }
+
+  /** Writes a state change. Like `put`, but on a full disk the write is retried once there is space. */
+  putState(record: ContainerRecord): Promise<void> {
+    return this.#db.writeState(record.id, record, !record.isReplaceable)
+  }
+
+  /**
+   * Like `putState` without fsync: the record survives a SIGKILL of the daemon, but perhaps not a power failure. For
+   * state that is rediscovered, or obsolete, after a reboot.
+   */
+  putNoSync(record: ContainerRecord): Promise<void> {
+    return this.#db.writeState(record.id, record, false)
+  }
+
+  remove({ id, isReplaceable }: Pick<ContainerRecord, 'id' | 'isReplaceable'>): Promise<void> {
+    return this.#db.write([{ key: id }], !isReplaceable)
+  }
+}

@@ -1,0 +1,230 @@
+import { chown, mkdir, readdir, rm, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { hostIdOf, invalid, newHexId, unimplemented } from '../../common/index.js'
+import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../runtime/index.js'
+import type { EngineContext } from '../context.js'
+import type { BuildCommand, EngineOptions } from '../contract.js'
+import { deviceNumber } from '../host-info.js'
+import { allSettled } from '../lifecycle/launch.js'
+import { runtimeProgram } from '../lifecycle/oci-runtime.js'
+import { UndoList } from '../lifecycle/rollback.js'
+import { buildCommandError } from '../lifecycle/start-error.js'
+import { staticAddresses } from '../network/endpoints.js'
+import { labelsFor } from '../security/label-options.js'
+import { parseSecurity } from '../security/security-options.js'
+import { checkMapped, createUserNamespace, type UserNamespace } from '../security/user-namespace.js'
+import { effectiveCapabilities } from '../spec/capabilities.js'
+import { generateSpec } from '../spec/index.js'
+import type { OciMount } from '../spec/mounts.js'
+import { resolveUser } from '../spec/user.js'
+
+/** BuildKit's name, which users see in their prompts and logs. */
+const HOSTNAME = 'buildkitsandbox'
+
+/**
+ * The directory with the files of running commands. Its entries name the run directories that belong to no container.
+ */
+const filesRoot = (options: Pick<EngineOptions, 'execRoot'>): string => join(options.execRoot, 'build')
+
+/** Runs the command to completion, and kills it if the signal aborts. Everything is cleaned up when this settles. */
+export async function runBuildCommand(
+  ctx: EngineContext,
+  command: BuildCommand,
+  o: { readonly onOutput: (stream: 'stdout' | 'stderr', data: Uint8Array) => void; readonly signal: AbortSignal },
+): Promise<number> {
+  o.signal.throwIfAborted()
+  const id = newHexId()
+  const undo = new UndoList(ctx.logger, { command: id })
+  const dir = join(filesRoot(ctx.options), id)
+  await mkdir(dir, { recursive: true, mode: 0o700 })
+  undo.add('files', () => rm(dir, { recursive: true, force: true }))
+  try {
+    const live = await start(ctx, command, { id, dir, undo })
+    const kill = (): void => void live.signal(9, { all: true }).catch(() => {}) // it may have just ended
+    o.signal.addEventListener('abort', kill)
+    try {
+      const { output } = await live.attach({ stdin: false, stdout: true, stderr: true })
+      o.signal.throwIfAborted()
+      await live.start()
+      if (o.signal.aborted) kill()
+      for await (const { stream, data } of output) o.onOutput(stream, data)
+      const { exitCode } = await live.exited
+      o.signal.throwIfAborted()
+      return exitCode
+    } finally {
+      o.signal.removeEventListener('abort', kill)
+    }
+  } catch (caught) {
+    o.signal.throwIfAborted()
+    throw buildCommandError(caught, command.args[0] ?? '')
+  } finally {
+    await undo.run()
+  }
+}
+
+type CommandContext = { readonly id: string; readonly dir: string; readonly undo: UndoList }
+
+/** Starts the command; with `userns-remap` in a user namespace, as containers. */
+async function start(ctx: EngineContext, command: BuildCommand, place: CommandContext): Promise<LiveContainer> {
+  const { users } = ctx.options
+  if (!users) return startAs(ctx, command, place, null)
+  if (command.network === 'host')
+    throw invalid(
+      'hostNetwork',
+      "cannot share the host's network namespace when user namespaces are enabled (userns-remap): leave --network=host out",
+    )
+  const own = await createUserNamespace(ctx, users)
+  try {
+    return await startAs(ctx, command, place, own)
+  } finally {
+    await own.close()
+  }
+}
+
+/**
+ * Files on disk get an idmapped mount. Those that the engine created for this command are on tmpfs, which cannot be
+ * idmapped before Linux 6.3, so they are chowned to the mapped ids.
+ */
+async function mountFor(mount: OciMount, users: UserNamespace, execRoot: string): Promise<OciMount> {
+  if (mount.type === 'overlay')
+    throw unimplemented(
+      'writableBind',
+      `RUN --mount=type=bind,rw (${mount.destination}) is not supported with userns-remap: omit rw, or copy the files`,
+    )
+  if (mount.type !== 'bind') return mount
+  const { destination, type, source } = mount
+  const options = mount.options.filter((o) => o !== 'idmap')
+  if (!source.startsWith(`${execRoot}/`))
+    return {
+      destination,
+      type,
+      source,
+      options: [...options, 'idmap'],
+      uidMappings: users.uids,
+      gidMappings: users.gids,
+    }
+  const { uid, gid } = await stat(source)
+  await chown(source, hostIdOf(users.uids, uid) ?? uid, hostIdOf(users.gids, gid) ?? gid)
+  return { destination, type, source, options }
+}
+
+async function startAs(
+  ctx: EngineContext,
+  command: BuildCommand,
+  { id, dir, undo }: CommandContext,
+  users: UserNamespace | null,
+): Promise<LiveContainer> {
+  const { options, facts } = ctx
+  undo.add('network', () => ctx.networks.deleteSandbox(id))
+  const capabilities = effectiveCapabilities({
+    add: [],
+    drop: [],
+    privileged: false,
+    bounding: facts.boundingCapabilities,
+  })
+  const security = parseSecurity({}, options.defaults)
+  // A daemon without a default network has none for builds either.
+  const network = options.defaults?.network || 'bridge'
+  const mode = command.network === 'default' ? (network === 'none' ? 'none' : 'private') : command.network
+  const [sandbox, accounts, seccomp, apparmor, runtime] = await allSettled([
+    ctx.networks.createSandbox(
+      {
+        id,
+        name: `build-${id.slice(0, 12)}`,
+        hostname: command.hostname ?? HOSTNAME,
+        domainname: '',
+        mode,
+        dns: options.dns,
+        extraHosts: command.extraHosts,
+        sysctls: {},
+        filesDir: dir,
+      },
+      users?.path,
+    ),
+    ctx.accounts.get(command.rootfs),
+    ctx.seccomp.filter(security.seccomp, capabilities),
+    ctx.apparmor.profileFor('', false),
+    runtimeProgram(options.defaultRuntime, options),
+  ])
+  if (mode === 'private') {
+    const record = ctx.networks.findNetwork(network)
+    await ctx.networks.join(id, record.id, { aliases: [], reservedAddresses: staticAddresses(ctx, record) })
+  }
+  // Bind sources have the host's labels and are shared with other builds, so they cannot get a private label.
+  const labels = labelsFor(ctx, { SecurityOpt: command.mounts.length > 0 ? ['label=disable'] : [] })
+  const files = { hosts: join(dir, 'hosts'), hostname: join(dir, 'hostname'), resolvConf: join(dir, 'resolv.conf') }
+  await ctx.selinux.relabel(Object.values(files), labels.mount, false)
+  const cgroup = cgroupBelow(command.cgroupParent || options.cgroupParent, id)
+  const [path, ...args] = command.args
+  const user = resolveUser({ user: command.user, groupAdd: [], ...accounts })
+  if (users) checkMapped(users, user)
+  const spec = generateSpec({
+    id,
+    // As in BuildKit, HOSTNAME is not set for build commands.
+    config: { Env: ['HOSTNAME', ...command.env], WorkingDir: command.workingDir },
+    host: {
+      ...(command.shmBytes ? { ShmSize: command.shmBytes } : {}),
+      Ulimits: command.ulimits.map((u) => ({ Name: u.name, Soft: u.soft, Hard: u.hard })),
+    },
+    path: path!,
+    args,
+    hostname: command.hostname ?? HOSTNAME,
+    links: [],
+    user,
+    capabilities,
+    noNewPrivileges: security.noNewPrivileges,
+    apparmor,
+    labels,
+    writableCgroups: false,
+    rootPath: join(options.execRoot, 'rootfs'),
+    cgroupsPath: cgroup,
+    mounts: [],
+    files,
+    devices: [],
+    deviceNumber,
+    namespaces: {
+      network: sandbox.netnsPath ? { path: sandbox.netnsPath } : 'host',
+      pid: 'private',
+      ipc: 'private',
+      uts: 'private',
+      cgroup: facts.cgroupVersion === 2 ? 'private' : 'host',
+    },
+    users,
+    shmSource: null,
+    hostHasMqueue: facts.hasMqueue,
+    defaultUlimits: options.defaultUlimits,
+  })
+  const mounts = [...(spec.mounts as OciMount[]), ...(command.mounts as OciMount[])]
+  spec.mounts = users ? await Promise.all(mounts.map((m) => mountFor(m, users, options.execRoot))) : mounts
+  if (runtime && security.seccomp !== 'unconfined') {
+    const linux = spec.linux as Record<string, unknown>
+    linux.seccomp = security.seccomp === 'default' ? defaultSeccompProfile(capabilities) : security.seccomp
+  }
+  undo.add('shim', () => ctx.runtime.delete(id))
+  return ctx.runtime.create({
+    id,
+    spec,
+    rootfs: command.rootfs,
+    mountLabel: labels.mount,
+    users,
+    tty: false,
+    stdin: false,
+    stdinOnce: false,
+    log: null,
+    cgroup,
+    seccomp,
+    initPath: null,
+    runtime,
+  })
+}
+
+/** Kills build commands left over from a killed daemon. */
+export async function killBuildCommands(ctx: EngineContext): Promise<void> {
+  const root = filesRoot(ctx.options)
+  const ids = await readdir(root).catch((caught: NodeJS.ErrnoException) => {
+    if (caught.code === 'ENOENT') return []
+    throw caught
+  })
+  await Promise.all(ids.map((id) => ctx.runtime.delete(id)))
+  await rm(root, { recursive: true, force: true })
+}

@@ -1,0 +1,201 @@
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../runtime/index.js'
+import type { ContainerConfig } from '../api-types.js'
+import type { Container } from '../container/container.js'
+import { sharedWith } from '../container/record.js'
+import type { EngineContext } from '../context.js'
+import { deviceNumber, hostDevices, mappedDevices } from '../host-info.js'
+import { shimLog } from '../logs/drivers.js'
+import { releaseShm, shmSource } from '../mounts/shared-memory.js'
+import { releaseSubpaths } from '../mounts/volume-subpath.js'
+import { emitMountEvents, mountAll, unmountAll } from '../mounts/volumes.js'
+import { disconnectNetworks, hostnameOf, joinNetworks, openSandbox, runningContainer } from '../network/endpoints.js'
+import { linkEnvironment, refreshLinks } from '../network/links.js'
+import { containerUser } from '../security/passwd-cache.js'
+import { parseSecurity } from '../security/security-options.js'
+import { NO_LABELS } from '../security/selinux-labels.js'
+import { checkMapped, openUserNamespace, type UserNamespace } from '../security/user-namespace.js'
+import { effectiveCapabilities } from '../spec/capabilities.js'
+import { generateSpec, type NamespaceSource, type SpecDevice } from '../spec/index.js'
+import { runtimeProgram } from './oci-runtime.js'
+import { UndoList } from './rollback.js'
+import { parseSignal } from './signals.js'
+
+/**
+ * Prepares and starts a container: volumes, networks, seccomp filter, OCI spec, shim, pending attachments, start. If a
+ * step fails, the earlier ones are rolled back. The caller holds the lock.
+ */
+export async function launch(ctx: EngineContext, container: Container): Promise<LiveContainer> {
+  const { record } = container
+  const undo = new UndoList(ctx.logger, { containerId: container.id })
+  const { config, hostConfig } = record
+  const security = parseSecurity(hostConfig, ctx.options.defaults)
+  const capabilities = effectiveCapabilities({
+    add: hostConfig.CapAdd ?? [],
+    drop: hostConfig.CapDrop ?? [],
+    privileged: hostConfig.Privileged === true,
+    bounding: ctx.facts.boundingCapabilities,
+  })
+  let users: UserNamespace | null = null
+  try {
+    users = await openUserNamespace(ctx, container)
+    undo.add('volumes', () => unmountAll(ctx, container))
+    undo.add('shared memory', () => releaseShm(ctx, container))
+    undo.add('networks', () => disconnectNetworks(ctx, container))
+    // These are independent. Wait for all, even after a failure, so that nothing is in flight during the rollback.
+    const [mounts, sandbox, seccomp, user, devices, shm, log, apparmor] = await allSettled([
+      mountAll(ctx, container),
+      openSandbox(ctx, container, users?.path),
+      ctx.seccomp.filter(security.seccomp, capabilities),
+      containerUser(ctx, container, config.User ?? ''),
+      containerDevices(container),
+      shmSource(ctx, container, users),
+      shimLog(container, ctx.options.nativeDir),
+      ctx.apparmor.profileFor(security.apparmor, hostConfig.Privileged === true),
+    ])
+    if (users) checkMapped(users, user)
+    record.appArmorProfile = apparmor
+    const labels = record.labels ?? NO_LABELS
+    const namespaces = {
+      network: (sandbox.netnsPath ? { path: sandbox.netnsPath } : 'host') as NamespaceSource,
+      pid: namespaceOf(ctx, hostConfig.PidMode, 'pid'),
+      ipc: namespaceOf(ctx, hostConfig.IpcMode, 'ipc'),
+      uts: (hostConfig.UTSMode === 'host' ? 'host' : 'private') as NamespaceSource,
+      cgroup: (hostConfig.CgroupnsMode === 'private' ? 'private' : 'host') as NamespaceSource,
+    }
+    const share = sharedWith(record.networkMode)
+    const owner = share === null ? container : ctx.registry.find(share)
+    if (owner !== container) takeHostname(config, owner)
+    const filesDir = owner.dir
+    const cgroup = cgroupPath(ctx, container)
+    const files = {
+      hosts: join(filesDir, 'hosts'),
+      hostname: join(filesDir, 'hostname'),
+      resolvConf: join(filesDir, 'resolv.conf'),
+    }
+    await ctx.selinux.relabel(Object.values(files), labels.mount, share !== null)
+    const rootPath = join(ctx.options.execRoot, 'rootfs')
+    const spec = generateSpec({
+      id: container.id,
+      config,
+      host: hostConfig,
+      path: record.path,
+      args: record.args,
+      hostname: hostnameOf(container.id, config),
+      links: linkEnvironment(ctx, container),
+      user,
+      capabilities,
+      noNewPrivileges: security.noNewPrivileges,
+      apparmor,
+      // The files of a privileged container have a label all the same.
+      labels: hostConfig.Privileged ? { ...labels, process: '' } : labels,
+      writableCgroups: security.writableCgroups ?? hostConfig.Privileged === true,
+      rootPath,
+      cgroupsPath: cgroup,
+      mounts,
+      files,
+      devices,
+      deviceNumber,
+      namespaces,
+      users,
+      shmSource: shm,
+      hostHasMqueue: ctx.facts.hasMqueue,
+      defaultUlimits: ctx.options.defaultUlimits,
+    })
+    const runtime = await runtimeProgram(hostConfig.Runtime || ctx.options.defaultRuntime, ctx.options)
+    // An external runtime cannot take a compiled filter. It gets the profile with Docker's conditions resolved.
+    if (runtime && security.seccomp !== 'unconfined') {
+      const linux = spec['linux'] as Record<string, unknown>
+      linux['seccomp'] = security.seccomp === 'default' ? defaultSeccompProfile(capabilities) : security.seccomp
+    }
+    undo.add('shim', () => ctx.runtime.delete(container.id))
+    // The shim needs the network namespace now, but not yet what is in it.
+    const [live, joined] = await allSettled([
+      ctx.runtime.create({
+        id: container.id,
+        spec,
+        rootfs: container.rootfs,
+        mountLabel: labels.mount,
+        users,
+        tty: config.Tty === true,
+        stdin: config.OpenStdin === true,
+        stdinOnce: config.StdinOnce === true,
+        log,
+        cgroup,
+        seccomp,
+        initPath: (hostConfig.Init ?? ctx.options.init) ? join(ctx.options.nativeDir, 'shoal-init') : null,
+        runtime,
+        stop: { signal: parseSignal(config.StopSignal || 'SIGTERM'), timeoutSeconds: config.StopTimeout },
+      }),
+      joinNetworks(ctx, container),
+    ])
+    container.sandbox = joined
+    emitMountEvents(ctx, container)
+    await refreshLinks(
+      ctx,
+      ctx.registry.all().filter((c) => c !== container && c.record.hostConfig.Links?.length),
+    )
+    const [height = 0, width = 0] = hostConfig.ConsoleSize ?? []
+    if (config.Tty && height > 0 && width > 0) await live.resize(width, height)
+    await connectPending(container, live)
+    await live.start()
+    return live
+  } catch (caught) {
+    await undo.run()
+    throw caught
+  } finally {
+    await users?.close()
+    if (record.mounts.some((m) => m.subpath !== '')) await releaseSubpaths(ctx, container.id)
+  }
+}
+
+/** A container that shares another's network namespace also takes its hostname, to match /etc/hosts. */
+function takeHostname(config: ContainerConfig, owner: Container): void {
+  config.Hostname = hostnameOf(owner.id, owner.record.config)
+  if (owner.record.config.Domainname) config.Domainname = owner.record.config.Domainname
+}
+
+/** Connects clients that attached before there was a process. Others may come meanwhile. */
+export async function connectPending(container: Container, live: LiveContainer): Promise<void> {
+  while (container.pendingAttachments.size > 0) {
+    const waiting = [...container.pendingAttachments]
+    container.pendingAttachments.clear()
+    await Promise.all(waiting.map((p) => p.connect(live)))
+  }
+}
+
+/** Waits for all, even after one has failed, and then rejects with the first error. */
+export async function allSettled<T extends readonly unknown[]>(
+  promises: {
+    readonly [K in keyof T]: Promise<T[K]>
+  },
+): Promise<T> {
+  const results = await Promise.allSettled(promises)
+  for (const result of results) if (result.status === 'rejected') throw result.reason
+  return results.map((r) => (r as PromiseFulfilledResult<unknown>).value) as unknown as T
+}
+
+async function containerDevices(container: Container): Promise<readonly SpecDevice[]> {
+  const { Devices, Privileged } = container.record.hostConfig
+  const mapped = Devices?.length ? (await Promise.all(Devices.map(mappedDevices))).flat() : []
+  if (!Privileged) return mapped
+  const own = new Set(mapped.map((d) => d.path))
+  return [...(await hostDevices()).filter((d) => !own.has(d.path)), ...mapped]
+}
+
+function namespaceOf(ctx: EngineContext, mode: string | undefined, type: 'pid' | 'ipc'): NamespaceSource {
+  if (mode === 'host') return 'host'
+  if (!mode?.startsWith('container:')) return 'private'
+  const other = runningContainer(ctx, mode.slice('container:'.length), type)
+  return { path: `/proc/${other.live!.pid}/ns/${type}` }
+}
+
+/** The container's group in each hierarchy, as a path that starts with a slash. */
+export function cgroupPath(ctx: EngineContext, container: Container): string {
+  return cgroupBelow(container.record.hostConfig.CgroupParent || ctx.options.cgroupParent, container.id)
+}
+
+/** Creates the directory on which every container's root is mounted, each in its own mount namespace. */
+export const prepareRootDir = (execRoot: string): Promise<unknown> =>
+  mkdir(join(execRoot, 'rootfs'), { recursive: true, mode: 0o755 })

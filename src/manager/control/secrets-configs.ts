@@ -1,0 +1,109 @@
+import { Config, type ConfigSpec, Secret, type SecretSpec, type UpdateRequest } from '#proto'
+import { conflict, newObjectId } from '../../common/index.js'
+import { checkPayloadSyntax } from '../../common/swarm-template.js'
+import type { Store } from '../store/index.js'
+import { badSpec, objectNotFound } from './errors.js'
+import {
+  checkSize,
+  checkUnused,
+  nameOf,
+  type ServiceUpdater,
+  updateValue,
+  versionsOf,
+} from './secret-config-versions.js'
+import { checkSecretName } from './validate-common.js'
+
+type PayloadSpec = SecretSpec | ConfigSpec
+
+const driverOf = (kind: 'secret' | 'config', spec: PayloadSpec): SecretSpec['driver'] =>
+  kind === 'secret' ? (spec as SecretSpec).driver : null
+
+/** Creates, updates and removes secrets and configs. Updates of the value are in secret-config-versions.ts. */
+export class PayloadControl {
+  constructor(
+    private readonly store: Store,
+    private readonly kind: 'secret' | 'config',
+    private readonly replaced: ServiceUpdater,
+  ) {}
+
+  async create(spec: PayloadSpec): Promise<{ id: string; warnings: string[] }> {
+    const { kind } = this
+    const name = checkSecretName(spec.annotations)
+    const driver = driverOf(kind, spec)
+    // The driver brings the data when a task needs it.
+    if (driver && driver.name === '') throw badSpec('secret driver must have a name')
+    if (driver && spec.data.length > 0) throw badSpec('when using a secret driver, secret data must be empty')
+    if (!driver) checkSize(kind, spec.data)
+    if (spec.templating && spec.templating.name !== 'golang')
+      throw badSpec(`template driver ${spec.templating.name} is not known: use golang`)
+    if (spec.templating) checkPayloadSyntax(`${kind} ${name}`, spec.data)
+    const id = newObjectId()
+    await this.store.update((tx) => {
+      if (tx.byName(kind, name)) throw conflict('nameInUse', `${kind} ${name} already exists`, { name })
+      if (kind === 'secret') tx.create('secret', Secret.create({ id, spec: spec as SecretSpec }))
+      else tx.create('config', Config.create({ id, spec: spec as ConfigSpec }))
+    })
+    return { id, warnings: [] }
+  }
+
+  /** Changes labels or data. With other data, the name belongs to another object afterwards, whose id is returned. */
+  async update(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
+    if (request.newData) return this.#updateValue(request)
+    const { kind } = this
+    const spec: PayloadSpec | null = request.spec?.[kind] ?? null
+    if (!spec) throw badSpec(`the update has no ${kind} spec`)
+    await this.store.update((tx) => {
+      const stored = tx.get(kind, request.id)
+      if (!stored?.spec) throw objectNotFound(kind, request.id)
+      const sameData = spec.data.length === 0 || Buffer.from(spec.data).equals(stored.spec.data)
+      if (spec.annotations?.name !== stored.spec.annotations?.name || !sameData)
+        throw badSpec('only updates to Labels are allowed')
+      const meta = { createdAt: null, updatedAt: null, version: request.version }
+      const annotations = spec.annotations
+      if (kind === 'secret') {
+        const secret = stored as Secret
+        tx.update('secret', { ...secret, meta, spec: secret.spec && { ...secret.spec, annotations } })
+      } else {
+        const config = stored as Config
+        tx.update('config', { ...config, meta, spec: config.spec && { ...config.spec, annotations } })
+      }
+    })
+    return { id: request.id, warnings: [] }
+  }
+
+  async #updateValue(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
+    const { kind } = this
+    const data = request.spec?.[kind]?.data ?? new Uint8Array()
+    const stored = this.store.view().get(kind, request.id)?.spec
+    const driver = stored && driverOf(kind, stored)
+    if (driver)
+      throw badSpec(
+        `its data is with the driver ${driver.name}: change it there, then replace the tasks with: shoal service restart SERVICE`,
+      )
+    if (!request.rollback) checkSize(kind, data)
+    if (!request.rollback && stored?.templating) checkPayloadSyntax(`${kind} ${stored.annotations?.name}`, data)
+    let done = { id: request.id, warnings: [] as string[] }
+    await this.store.update((tx) => {
+      if (!tx.get(kind, request.id)) throw objectNotFound(kind, request.id)
+      done = updateValue(
+        tx,
+        kind,
+        request.id,
+        request.rollback ? { toNumber: request.toNumber } : { data },
+        this.replaced,
+      )
+    })
+    return done
+  }
+
+  async remove(id: string): Promise<void> {
+    const { kind } = this
+    await this.store.update((tx) => {
+      const stored = tx.get(kind, id)
+      if (!stored) throw objectNotFound(kind, id)
+      const versions = stored.replaced === '' ? versionsOf(tx, kind, nameOf(stored)) : [stored]
+      checkUnused(tx, kind, versions)
+      for (const v of versions) tx.remove(kind, v.id)
+    })
+  }
+}

@@ -1,0 +1,225 @@
+import {
+  FindImageResponse,
+  type ImageAnswer,
+  ImageQuery,
+  ImageSource,
+  type NodeAnswer,
+  NodeRole,
+  type PermitImageRequest,
+} from '#proto'
+import { type Clock, forbidden, invalid } from '../../common/index.js'
+import { isWanted } from '../objects/index.js'
+import type { ReadView, Store } from '../store/index.js'
+import { BUSY_NODE_TIMEOUT_MS, PEER_RECORD_TTL_MS, PERMIT_MS, PERMITS_MAX, QUERY_TIMEOUT_MS } from './options.js'
+import { PeerTracker } from './peer-tracker.js'
+
+export interface SourceSelectorModules {
+  readonly store: Store
+  readonly clock: Clock
+  /**
+   * Asks these nodes, or with null all that are connected. Nodes without a connection are missing in the result; those
+   * that did not answer in time are in it without an answer.
+   */
+  readonly ask: (nodeIds: readonly string[] | null, query: ImageQuery, waitMs: number) => Promise<readonly NodeAnswer[]>
+}
+
+/** A node's request to locate an image. */
+export interface ImageLookup {
+  readonly nodeId: string
+  readonly reference: string
+  readonly avoid: readonly string[]
+  /**
+   * The digest that the reference stands for; empty if the reference has none, or if nodes have to say what they have
+   * under it.
+   */
+  readonly digest: string
+}
+
+interface Entry {
+  readonly peers: PeerTracker
+  /**
+   * Whether a registry is known to have the image. Nodes that have it know that, and so do those that get it from them.
+   * Null if no node has it, so that it comes from a registry.
+   */
+  isPublished: boolean | null
+  usedMs: number
+}
+
+/** A lookup waits for busy nodes only once, so that the requesting node gets a response in time. */
+interface WaitBudget {
+  isLeft: boolean
+}
+
+/** How often other sources are chosen because the chosen ones do not answer. */
+const ROUNDS_MAX = 8
+
+/** On the leader: tracks which nodes have which image, and selects the sources for each node. */
+export class ImageSourceSelector {
+  /** The records, by the digest of the manifest or index. */
+  readonly #entries = new Map<string, Entry>()
+  readonly #queries = new Map<string, Promise<readonly NodeAnswer[]>>()
+  /** From node and reference to the end of the permission, in ms of the monotonic clock. */
+  readonly #permits = new Map<string, number>()
+
+  constructor(private readonly deps: SourceSelectorModules) {}
+
+  /** @throws forbidden `notManager` if no task of a worker needs the image */
+  async find(lookup: ImageLookup): Promise<FindImageResponse> {
+    this.#authorize(lookup)
+    this.#evictExpired()
+    const named = digestIn(lookup.reference) || lookup.digest
+    const budget = { isLeft: true }
+    if (named !== '' && this.#entries.get(named)?.peers.hasOthers(lookup.nodeId)) {
+      const known = await this.#choose(lookup, named, budget)
+      if (known.digest !== '') return known
+    }
+    const answers = await this.#sharedQuery(lookup.reference, named, budget)
+    const digest = named || (latest(answers)?.digest ?? '')
+    // A registry may give another image under this name to the next node that asks.
+    if (digest === '') return FindImageResponse.create()
+    const entry = this.#entry(digest)
+    for (const { nodeId, answer } of answers) if (answer?.digest === digest) recordAnswer(entry, nodeId, answer)
+    return this.#choose(lookup, digest, budget)
+  }
+
+  /** Returns the image that nodes have under a name, without assigning sources. */
+  async query(lookup: ImageLookup): Promise<FindImageResponse> {
+    this.#authorize(lookup)
+    const best = latest(await this.#sharedQuery(lookup.reference, digestIn(lookup.reference), { isLeft: true }))
+    return FindImageResponse.create({ digest: best?.digest ?? '', isPublished: best?.isPublished ?? false })
+  }
+
+  done({ nodeId, digest }: ImageLookup, hasIt: boolean): void {
+    const entry = this.#entries.get(digest)
+    if (hasIt) entry?.peers.update(nodeId, true)
+    else entry?.peers.remove(nodeId)
+  }
+
+  permit({ reference, nodeIds }: PermitImageRequest): void {
+    const until = this.deps.clock.monotonic() + PERMIT_MS
+    for (const nodeId of nodeIds) this.#permits.set(`${nodeId} ${reference}`, until)
+    // The oldest permissions go first.
+    for (const key of this.#permits.keys()) {
+      if (this.#permits.size <= PERMITS_MAX) break
+      this.#permits.delete(key)
+    }
+  }
+
+  #authorize({ nodeId, reference }: ImageLookup): void {
+    if (reference === '') throw invalid('noReference', 'an image reference is required')
+    const view = this.deps.store.view()
+    const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.deps.clock.monotonic()
+    if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER || needsImage(view, nodeId, reference))
+      return
+    throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
+  }
+
+  async #choose(
+    { nodeId, reference, avoid }: ImageLookup,
+    digest: string,
+    budget: WaitBudget,
+  ): Promise<FindImageResponse> {
+    const entry = this.#entry(digest)
+    const excluded = new Set(avoid)
+    const busy = new Set<string>()
+    let waitMs = QUERY_TIMEOUT_MS
+    for (let round = 0; round < ROUNDS_MAX; round++) {
+      const { sources, spares } = entry.peers.assign(nodeId, new Set([...excluded, ...busy]))
+      if (sources.length === 0) {
+        if (busy.size === 0 || !budget.isLeft) break
+        budget.isLeft = false
+        waitMs = BUSY_NODE_TIMEOUT_MS
+        busy.clear()
+        continue
+      }
+      const asked = [...sources, ...spares]
+      const query = ImageQuery.create({ reference, digest, askerIds: [nodeId] })
+      const answers = new Map((await this.deps.ask(asked, query, waitMs)).map((a) => [a.nodeId, a.answer]))
+      waitMs = QUERY_TIMEOUT_MS
+      const having = new Map<string, ImageAnswer>()
+      for (const id of asked) {
+        const answer = answers.get(id)
+        if (answer === null) busy.add(id)
+        else if (answer?.digest === digest) {
+          having.set(id, answer)
+          recordAnswer(entry, id, answer)
+        } else {
+          entry.peers.remove(id)
+          excluded.add(id)
+        }
+      }
+      // What the nodes said of their own sources may show that one of them waits for this node.
+      const confirmed = asked.filter((id) => having.has(id) && !entry.peers.dependsOn(id, nodeId))
+      if (!confirmed.some((id) => sources.includes(id))) continue
+      return FindImageResponse.create({
+        digest,
+        isPublished: entry.isPublished ?? true,
+        sources: confirmed.map((id) => this.#source(id, having.get(id)!, spares.includes(id))),
+      })
+    }
+    return FindImageResponse.create()
+  }
+
+  #source(nodeId: string, { port }: ImageAnswer, isSpare: boolean): ImageSource {
+    const node = this.deps.store.view().get('node', nodeId)
+    const host = node?.status?.address ?? ''
+    const address = port === 0 || host === '' ? '' : `${host.includes(':') ? `[${host}]` : host}:${port}`
+    return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
+  }
+
+  /** Concurrent queries for the same image share the responses. */
+  async #sharedQuery(reference: string, digest: string, budget: WaitBudget): Promise<readonly NodeAnswer[]> {
+    const key = `${reference} ${digest}`
+    const before = await this.#queries.get(key)
+    // That query began before this one: its hits are valid, but its misses may be stale.
+    if (before && digest !== '' && before.some((a) => a.answer?.digest === digest)) return before
+    const known = this.#queries.get(key)
+    if (known) return known
+    const query = ImageQuery.create({ reference, digest })
+    const pending = this.#queryAll(query, budget).finally(() => this.#queries.delete(key))
+    this.#queries.set(key, pending)
+    return pending
+  }
+
+  /** Waits for a busy node, unless another one has all that is wanted. */
+  async #queryAll(query: ImageQuery, budget: WaitBudget): Promise<readonly NodeAnswer[]> {
+    const answers = await this.deps.ask(null, query, QUERY_TIMEOUT_MS)
+    const busy = answers.filter((a) => !a.answer).map((a) => a.nodeId)
+    const isKnown = query.digest !== '' && answers.some((a) => a.answer?.isWhole && a.answer.digest === query.digest)
+    if (isKnown || busy.length === 0 || !budget.isLeft) return answers
+    budget.isLeft = false
+    return [...answers, ...(await this.deps.ask(busy, query, BUSY_NODE_TIMEOUT_MS))]
+  }
+
+  #entry(digest: string): Entry {
+    const usedMs = this.deps.clock.monotonic()
+    const entry = this.#entries.get(digest) ?? { peers: new PeerTracker(), isPublished: null, usedMs }
+    entry.usedMs = usedMs
+    this.#entries.set(digest, entry)
+    return entry
+  }
+
+  #evictExpired(): void {
+    const oldest = this.deps.clock.monotonic() - PEER_RECORD_TTL_MS
+    for (const [digest, { usedMs }] of this.#entries) if (usedMs < oldest) this.#entries.delete(digest)
+  }
+}
+
+function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, fromIds }: ImageAnswer): void {
+  entry.peers.update(nodeId, isWhole, fromIds)
+  // A node that pulls from peers has this information from them.
+  if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
+}
+
+const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
+
+/** Images that were built in the cluster take precedence over those of a registry, and among them the latest. */
+function latest(answers: readonly NodeAnswer[]): ImageAnswer | null {
+  const all = answers.flatMap((a) => (a.answer && a.answer.digest !== '' ? [a.answer] : []))
+  all.sort((a, b) => Number(a.isPublished) - Number(b.isPublished) || b.createdMs - a.createdMs)
+  return all[0] ?? null
+}
+
+/** Whether a task that is assigned to the node, and is not being shut down, uses the image. */
+export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>
+  view.tasksOfNode(nodeId).some((t) => isWanted(t) && t.spec?.container?.image === reference)

@@ -1,0 +1,2 @@
+export * from './node-proxy.js'
+export * from './tunnel-broker.js'

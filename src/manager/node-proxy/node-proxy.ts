@@ -1,0 +1,49 @@
+import { FindImageRequest, NodeState, PermitImageRequest, ReachDoor } from '#proto'
+import type { NodeProxy } from '../contract.js'
+import type { ImageLocator } from '../images/index.js'
+import { holdsNode } from '../objects/index.js'
+import type { RegistryLogins } from '../registries/index.js'
+import type { Store } from '../store/index.js'
+import { findTaskContainer } from './task-containers.js'
+import type { TunnelBroker } from './tunnel-broker.js'
+
+interface NodeProxyModules {
+  readonly store: Store
+  readonly reach: TunnelBroker
+  readonly images: ImageLocator
+  readonly registries: RegistryLogins
+}
+
+/** What the Engine API of a manager needs of other nodes. */
+export const createNodeProxy = (
+  { store, reach, images, registries }: NodeProxyModules,
+  self: () => string,
+): NodeProxy => ({
+  registries,
+  task: (reference) => findTaskContainer(store.view(), reference),
+  connect: (nodeId, signal) =>
+    signal
+      ? reach.openWithRetry(nodeId, ReachDoor.DOOR_TASKS, self(), signal)
+      : reach.open(nodeId, ReachDoor.DOOR_TASKS, self()),
+  queryImage: (reference) => images.find(FindImageRequest.create({ reference, nodeId: self(), isLook: true })),
+  permitImage: (reference, nodeIds) => images.permit(PermitImageRequest.create({ reference, nodeIds: [...nodeIds] })),
+  nodes(serviceId) {
+    const view = store.view()
+    const used =
+      serviceId &&
+      new Set(
+        view
+          .tasksOfService(serviceId)
+          .filter(holdsNode)
+          .map((t) => t.nodeId),
+      )
+    return view
+      .list('node')
+      .filter((n) => !used || used.has(n.id))
+      .map((n) => ({
+        nodeId: n.id,
+        hostname: n.description?.hostname || n.id,
+        isReady: n.status?.state === NodeState.NODE_READY,
+      }))
+  },
+})

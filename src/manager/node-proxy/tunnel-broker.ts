@@ -1,0 +1,200 @@
+import type { Duplex } from 'node:stream'
+import { pipeline } from 'node:stream'
+import type * as grpc from '@grpc/grpc-js'
+import { type LocateNodeRequest, LocateNodeResponse, NodeState, Reach, ReachCall, ReachDoor, ReachFrame } from '#proto'
+import {
+  callUnary,
+  dialGrpc,
+  openTunnel,
+  type Peer,
+  peerOf,
+  type TlsIdentity,
+  Tunnel,
+  toServiceError,
+  unary,
+} from '../../common/grpc/index.js'
+import {
+  type Clock,
+  forbidden,
+  isKind,
+  newObjectId,
+  notFound,
+  type ShoalError,
+  unavailable,
+} from '../../common/index.js'
+import type { Dispatcher } from '../dispatcher/index.js'
+import type { LeaderConnection } from '../leader-connection.js'
+import type { Store } from '../store/index.js'
+import { RECONNECT_POLL_MS, RECONNECT_TIMEOUT_MS, TUNNEL_OPEN_TIMEOUT_MS, TUNNELS_MAX } from './options.js'
+
+type Call = grpc.ServerDuplexStream<ReachFrame, ReachFrame>
+
+export interface TunnelBrokerModules {
+  readonly store: Store
+  readonly clock: Clock
+  readonly dispatcher: Pick<Dispatcher, 'holds' | 'call'>
+  readonly link: Pick<LeaderConnection, 'read' | 'leading'>
+  /** On the leader: the manager that holds the node's session. */
+  readonly managerOf: (nodeId: string) => string | null
+  readonly identity: () => TlsIdentity
+  /** @throws unless the caller is a node (or a manager) of this cluster */
+  readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
+}
+
+const LOCATE_MS = 5_000
+
+/**
+ * Opens tunnels to nodes. The manager that holds a node's session asks the agent for a stream, and joins it with the
+ * caller's. Any other manager asks that one:
+ *
+ *     caller ── Open ──> [this manager ── Open ──>] manager of the session ──ReachCall──> agent
+ *                                                               ^────────── Answer ─────────┘
+ */
+export class TunnelBroker {
+  readonly #pending = new Map<string, { readonly nodeId: string; readonly take: (answer: Tunnel) => void }>()
+  #open = 0
+
+  constructor(private readonly deps: TunnelBrokerModules) {}
+
+  /** `askerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
+  async open(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
+    if (!this.deps.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
+    if (this.deps.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, askerId)
+    const client = dialGrpc({ address: await this.#locate(nodeId), identity: this.deps.identity() })
+    try {
+      const tunnel = await openTunnel(client, { nodeId, door: endpoint, askerId, isPassedOn: true })
+      return tunnel.once('close', () => client.close())
+    } catch (e) {
+      client.close()
+      if (!isKind(e, 'unimplemented')) throw e
+      throw unavailable(
+        'oldManager',
+        `node ${nodeId} is connected to a manager of an earlier version: upgrade that manager`,
+      )
+    }
+  }
+
+  /**
+   * The same, but retries while the node switches managers and has no session: until it is down, or `signal` aborts.
+   */
+  async openWithRetry(nodeId: string, endpoint: ReachDoor, askerId: string, signal: AbortSignal): Promise<Duplex> {
+    const deadlineMs = this.deps.clock.monotonic() + RECONNECT_TIMEOUT_MS
+    for (;;) {
+      try {
+        return await this.open(nodeId, endpoint, askerId)
+      } catch (e) {
+        const isDown = this.deps.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
+        if (!isKind(e, 'unavailable') || isDown || this.deps.clock.monotonic() >= deadlineMs) throw e
+      }
+      await this.deps.clock.sleep(RECONNECT_POLL_MS, signal)
+    }
+  }
+
+  #locate(nodeId: string): Promise<string> {
+    return this.deps.link.read(
+      async () => this.#managerAddress(nodeId),
+      async (client, signal) =>
+        (await callUnary(client, Reach.Locate, { nodeId }, { deadlineMs: LOCATE_MS, signal })).address,
+    )
+  }
+
+  #managerAddress(nodeId: string): string {
+    const manager = this.deps.managerOf(nodeId)
+    const address = manager === null ? '' : (this.deps.store.view().get('node', manager)?.managerStatus?.address ?? '')
+    if (address === '') throw this.#notConnected(nodeId)
+    return address
+  }
+
+  #notConnected(nodeId: string): ShoalError {
+    const name = this.deps.store.view().get('node', nodeId)?.description?.hostname || nodeId
+    return unavailable('nodeDown', `node ${name} is not connected to any manager now: see \`docker node ls\``)
+  }
+
+  async #call(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
+    if (this.#open >= TUNNELS_MAX)
+      throw unavailable(
+        'tooManyTunnels',
+        `this manager has reached its limit of ${TUNNELS_MAX} tunnels to nodes: close some`,
+      )
+    const callId = newObjectId()
+    const answer = new Promise<Tunnel>((resolve, reject) => {
+      const timeout = this.deps.clock.after(TUNNEL_OPEN_TIMEOUT_MS, () => {
+        this.#pending.delete(callId)
+        reject(unavailable('nodeSilent', `node ${nodeId} did not open a stream within ${TUNNEL_OPEN_TIMEOUT_MS} ms`))
+      })
+      const take = (tunnel: Tunnel): void => {
+        timeout.cancel()
+        this.#pending.delete(callId)
+        resolve(tunnel)
+      }
+      this.#pending.set(callId, { nodeId, take })
+    })
+    this.#open++
+    try {
+      this.deps.dispatcher.call(nodeId, ReachCall.create({ callId, door: endpoint, askerId }))
+      const tunnel = await answer
+      return tunnel.once('close', () => this.#open--)
+    } catch (e) {
+      this.#open--
+      this.#pending.delete(callId)
+      answer.catch(() => {})
+      throw e
+    }
+  }
+
+  handlers(): grpc.UntypedServiceImplementation {
+    return {
+      Open: (call: Call) => firstFrame(call, (first) => this.#handleOpen(call, first)),
+      Answer: (call: Call) => firstFrame(call, async (first) => this.#handleAnswer(call, first)),
+      Locate: unary(async ({ nodeId }: LocateNodeRequest, call) => {
+        this.deps.authorise(peerOf(call), 'manager')
+        if (!this.deps.link.leading) throw unavailable('notLeader', 'this manager is not the leader')
+        return LocateNodeResponse.create({ address: this.#managerAddress(nodeId) })
+      }),
+    } as grpc.UntypedServiceImplementation
+  }
+
+  async #handleOpen(call: Call, first: ReachFrame): Promise<void> {
+    const peer = this.deps.authorise(peerOf(call), 'any')
+    const isManager = peer.role === 'manager'
+    // The node that has the image checks whether the managers have authorized this peer. Only managers may access task
+    // containers.
+    if (!isManager && first.door !== ReachDoor.DOOR_IMAGES)
+      throw forbidden('notManager', `node ${peer.nodeId} is not a manager and may not access tasks of other nodes`)
+    if (first.isPassedOn && !this.deps.dispatcher.holds(first.nodeId)) throw this.#notConnected(first.nodeId)
+    const askerId = isManager && first.isPassedOn ? first.askerId : peer.nodeId
+    const node = await this.open(first.nodeId, first.door, askerId)
+    if (call.cancelled) {
+      node.destroy()
+      return
+    }
+    call.write(ReachFrame.create())
+    join(new Tunnel(call), node)
+  }
+
+  #handleAnswer(call: Call, first: ReachFrame): void {
+    const peer = this.deps.authorise(peerOf(call), 'any')
+    const called = this.#pending.get(first.callId)
+    if (called?.nodeId !== peer.nodeId) throw notFound('noSuchCall', 'no pending tunnel request for this stream')
+    called.take(new Tunnel(call))
+  }
+}
+
+/** Joins two streams in both directions. Each direction ends by itself; if one side breaks off, so does the other. */
+export function join(a: Duplex, b: Duplex): void {
+  const done = (): void => {}
+  pipeline(a, b, done)
+  pipeline(b, a, done)
+}
+
+/**
+ * Calls `use` with the first frame, and pauses the stream until the result is there. A rejection becomes the call's
+ * status.
+ */
+function firstFrame(call: Call, use: (first: ReachFrame) => Promise<void>): void {
+  call.on('error', () => {})
+  call.once('data', (first: ReachFrame) => {
+    call.pause()
+    use(first).catch((e: unknown) => call.emit('error', toServiceError(e)))
+  })
+}

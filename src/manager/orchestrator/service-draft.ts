@@ -1,0 +1,291 @@
+import type { Cluster, Node, Service, Task, TaskState, UpdateState } from '#proto'
+import { TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
+import {
+  byCreation,
+  holdsNode,
+  isDrained,
+  isGlobal,
+  isHalted,
+  isLostNode,
+  isTerminal,
+  isWanted,
+  stateOf,
+  timestamp,
+} from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { isDirty, newTask } from './new-task.js'
+import { restartHistory } from './restart-history.js'
+import { replacementOrder } from './update-config.js'
+
+/** Writes that belong together, as one transaction. */
+export type Unit = (tx: Transaction) => void
+
+/**
+ * What one service is to become. It begins with the tasks as the store has them, and the planning steps change them one
+ * after another. Each step sees what earlier ones decided. Nothing is written here; `units` turns the differences into
+ * transactions.
+ */
+export class ServiceDraft {
+  readonly #slots = new Map<string, Task[]>()
+  readonly #stored = new Map<string, Task>()
+  readonly #desired = new Map<string, TaskState>()
+  /** Tasks that are stopped because their successors run. */
+  readonly #handingOver = new Set<string>()
+  readonly #created = new Set<string>()
+  readonly #removed = new Set<string>()
+  #serviceChange: ((service: Service) => Service) | null = null
+  #removeService = false
+  /**
+   * The earliest time of the wall clock (ms) at which another plan could differ. Infinity: only after the next change.
+   */
+  wakeAtMs = Number.POSITIVE_INFINITY
+
+  constructor(
+    readonly service: Service,
+    readonly cluster: Cluster | null,
+    readonly nowMs: number,
+    private readonly view: Pick<ReadView, 'get' | 'tasksOfService'>,
+    private readonly newId: () => string,
+  ) {
+    const global = isGlobal(service)
+    for (const task of view.tasksOfService(service.id)) {
+      this.#stored.set(task.id, task)
+      this.#add(global ? task.nodeId : String(task.slot), task)
+    }
+    for (const slot of this.#slots.values()) if (slot.length > 1) slot.sort(byCreation)
+  }
+
+  node(id: string): Node | null {
+    return id === '' ? null : this.view.get('node', id)
+  }
+
+  /** Tasks by slot number (as text) or, for global modes, by node id; oldest first. */
+  get slots(): ReadonlyMap<string, readonly Task[]> {
+    return this.#slots
+  }
+
+  slot(key: string): readonly Task[] {
+    return this.#slots.get(key) ?? []
+  }
+
+  *tasks(): Iterable<Task> {
+    for (const slot of this.#slots.values()) yield* slot
+  }
+
+  isDirty(task: Task): boolean {
+    return isDirty(task, this.service, this.node(task.nodeId))
+  }
+
+  isHalted(key: string): boolean {
+    return isHalted(this.service, key)
+  }
+
+  /** The tasks of the slot that are being shut down, and may still run on a node that is up. */
+  stopping(key: string): readonly Task[] {
+    return this.slot(key).filter((t) => !isWanted(t) && holdsNode(t) && !isLostNode(this.node(t.nodeId)))
+  }
+
+  isStopping(key: string): boolean {
+    return this.stopping(key).length > 0
+  }
+
+  /** Gives an empty slot of a service a task. With stop-first, it waits for an earlier one that is still stopping. */
+  fill(key: string): void {
+    const mustWait = this.isStopping(key) && replacementOrder(this.service) === UpdateOrder.STOP_FIRST
+    this.create({ key, desiredState: mustWait ? State.TASK_READY : State.TASK_RUNNING })
+  }
+
+  /** The order in which a live task is replaced in its slot; null if it stays. */
+  evictionOrder(task: Task): UpdateOrder | null {
+    if (isTerminal(task)) return null
+    const node = this.node(task.nodeId)
+    if (holdsNode(task) && isLostNode(node)) return UpdateOrder.STOP_FIRST
+    if (task.replace !== null) return task.replace
+    return holdsNode(task) && isDrained(node) ? (node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST) : null
+  }
+
+  /** Stops a task whose successor runs. Its node delays the stop, so that the change reaches the other nodes first. */
+  handOver(task: Task): void {
+    this.setDesired(task, State.TASK_SHUTDOWN)
+    this.#handingOver.add(task.id)
+  }
+
+  /** Makes a new task in the slot; it is the latest one there. */
+  create(options: { key: string; desiredState: TaskState; startAfterMs?: number }): Task {
+    const global = isGlobal(this.service)
+    const bare = newTask({
+      id: this.newId(),
+      service: this.service,
+      cluster: this.cluster,
+      slot: global ? 0 : Number(options.key),
+      nodeId: global ? options.key : '',
+      desiredState: options.desiredState,
+      nowMs: this.nowMs,
+      ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
+    })
+    const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
+    const task = hasLimit ? { ...bare, restartHistory: restartHistory(bare, this.slot(options.key)) } : bare
+    this.#created.add(task.id)
+    this.#add(options.key, task)
+    return task
+  }
+
+  /** Raises the desired state. A lower one is ignored. */
+  setDesired(task: Task, desiredState: TaskState): void {
+    const key = this.#keyOf(task)
+    const slot = this.#slots.get(key)
+    const index = slot?.findIndex((t) => t.id === task.id) ?? -1
+    if (!slot || index < 0 || slot[index]!.desiredState >= desiredState) return
+    slot[index] = { ...slot[index]!, desiredState }
+    this.#desired.set(task.id, desiredState)
+  }
+
+  remove(task: Task): void {
+    const key = this.#keyOf(task)
+    const rest = this.slot(key).filter((t) => t.id !== task.id)
+    if (rest.length === 0) this.#slots.delete(key)
+    else this.#slots.set(key, rest)
+    this.#removed.add(task.id)
+  }
+
+  setUpdateStatus(state: UpdateState, message: string, options: { started?: boolean; completed?: boolean } = {}): void {
+    const now = timestamp(this.nowMs)
+    this.changeService((service) => ({
+      ...service,
+      updateStatus: UpdateStatus.create({
+        state,
+        message,
+        startedAt: options.started ? now : (service.updateStatus?.startedAt ?? null),
+        completedAt: options.completed ? now : null,
+      }),
+    }))
+  }
+
+  changeService(change: (service: Service) => Service): void {
+    this.#serviceChange = change
+  }
+
+  get serviceChanged(): boolean {
+    return this.#serviceChange !== null
+  }
+
+  removeService(): void {
+    this.#removeService = true
+  }
+
+  wakeAt(ms: number): void {
+    if (ms > this.nowMs && ms < this.wakeAtMs) this.wakeAtMs = ms
+  }
+
+  /**
+   * One transaction for each slot, so that the end of a task and its replacement are written together; then the
+   * service's own.
+   */
+  units(): Unit[] {
+    const units: Unit[] = []
+    const { service } = this
+    const planned = service.specVersion?.index
+    const now = timestamp(this.nowMs)
+    const guard = (tx: Transaction): boolean => {
+      const present = tx.get('service', service.id)
+      return (
+        present !== null && present.specVersion?.index === planned && present.pendingDelete === service.pendingDelete
+      )
+    }
+    for (const slot of this.#slots.values()) {
+      const created = slot.filter((t) => this.#created.has(t.id))
+      const changed = slot.filter((t) => !this.#created.has(t.id) && this.#desired.has(t.id))
+      if (created.length + changed.length === 0) continue
+      const known = new Set(slot.map((t) => t.id))
+      const number = slot[0]!.slot
+      units.push((tx) => {
+        if (!guard(tx)) return
+        // A write whose outcome was unknown may have been applied since the plan was made.
+        const isOccupied = (t: Task): boolean => isWanted(t) && !known.has(t.id) && !this.#removed.has(t.id)
+        if (created.length > 0 && !isGlobal(service) && tx.tasksOfSlot(service.id, number).some(isOccupied)) return
+        for (const { id, desiredState } of changed) setDesired(tx, id, desiredState, now, this.#handingOver.has(id))
+        for (const task of created) tx.create('task', task)
+      })
+    }
+    for (const id of this.#removed) {
+      if (this.#created.has(id)) continue
+      units.push((tx) => {
+        const task = tx.get('task', id)
+        if (task === null) return
+        // The task may have been given to a node since. Then it leaves as any other, when the node has stopped it.
+        if (isDeletable(task)) tx.remove('task', id)
+        else setDesired(tx, id, State.TASK_REMOVE, now)
+      })
+    }
+    const change = this.#serviceChange
+    if (change !== null)
+      units.push((tx) => {
+        const present = tx.get('service', service.id)
+        if (present !== null && guard(tx)) {
+          const next = change(present)
+          tx.update('service', { ...next, meta: next.meta ? { ...next.meta, updatedAt: now } : null })
+        }
+      })
+    if (this.#removeService)
+      units.push((tx) => {
+        if (tx.get('service', service.id)?.pendingDelete) tx.remove('service', service.id)
+      })
+    return units
+  }
+
+  #add(key: string, task: Task): void {
+    const slot = this.#slots.get(key)
+    if (slot) slot.push(task)
+    else this.#slots.set(key, [task])
+  }
+
+  #keyOf(task: Task): string {
+    return isGlobal(this.service) ? task.nodeId : String(task.slot)
+  }
+}
+
+function setDesired(
+  tx: Transaction,
+  id: string,
+  desiredState: TaskState,
+  now: ReturnType<typeof timestamp>,
+  handsOver = false,
+): void {
+  const task = tx.get('task', id)
+  if (task === null || task.desiredState >= desiredState) return
+  const replace = handsOver ? UpdateOrder.START_FIRST : task.replace
+  tx.update('task', { ...task, desiredState, replace, meta: task.meta ? { ...task.meta, updatedAt: now } : null })
+}
+
+/**
+ * The tasks that occupy a slot: those with desired state running. If there are none, the newest one if its restarts are
+ * exhausted: such a slot is not free. Tasks that are being removed do not count.
+ */
+export function currentTasks(
+  slot: readonly Task[],
+  usedUp: (task: Task, slot: readonly Task[]) => boolean,
+): readonly Task[] {
+  const wanted = slot.filter(isWanted)
+  if (wanted.length > 0) return wanted
+  const newest = slot.findLast((t) => t.desiredState !== State.TASK_REMOVE)
+  return newest !== undefined && slot.at(-1) === newest && usedUp(newest, slot) ? [newest] : []
+}
+
+/**
+ * Stops all but one of several up-to-date tasks in a slot. There can be two if a write with an unknown outcome was
+ * applied as well as its retry.
+ */
+export function planDuplicates(draft: ServiceDraft): void {
+  for (const slot of [...draft.slots.values()]) {
+    if (slot.length < 2) continue
+    const duplicates = slot.filter(
+      (t) => isWanted(t) && !isTerminal(t) && !draft.isDirty(t) && draft.evictionOrder(t) === null,
+    )
+    if (duplicates.length < 2) continue
+    const best = duplicates.reduce((a, b) => (stateOf(b) > stateOf(a) ? b : a))
+    for (const task of duplicates) if (task !== best) draft.setDesired(task, State.TASK_SHUTDOWN)
+  }
+}
+
+/** Whether the task can be deleted without its node's involvement: it is terminal, or was never assigned. */
+export const isDeletable = (task: Task): boolean => isTerminal(task) || stateOf(task) < State.TASK_ASSIGNED

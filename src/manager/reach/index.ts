@@ -1,2 +1,0 @@
-export * from './cluster-reach.js'
-export * from './desk.js'

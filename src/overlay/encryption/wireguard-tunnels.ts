@@ -1,0 +1,220 @@
+import { spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ClusterMember } from '#proto'
+import { type Timer, unavailable, unimplemented } from '../../common/index.js'
+import type { OverlayContext } from '../context.js'
+import { linkAlias } from '../drivers/link-alias.js'
+import { programPath } from '../find-program.js'
+import { hasErrno, OWN_ROUTE_METRIC } from '../native.js'
+import {
+  type Key,
+  msUntilRotation,
+  rotateKeys,
+  SLOTS,
+  type Slot,
+  slotAt,
+  tunnelAddress,
+  tunnelConfig,
+  tunnelNet,
+} from './wireguard-keys.js'
+
+/** The WireGuard implementation: the kernel's, or else the userspace one. */
+type WireGuardBackend = 'kernel' | 'wireguard-go'
+
+/** How long such a program may take, in ms. */
+const PROGRAM_TIMEOUT_MS = 20_000
+
+/** Where tunnels run, and who is at their other ends. */
+export interface Underlay {
+  readonly nodeId: string
+  readonly members: readonly ClusterMember[]
+  readonly dataPathPort: number
+  /** The MTU of the interface that packets leave by. */
+  readonly mtu: number
+}
+
+/**
+ * Carries the packets of encrypted networks between nodes, by WireGuard with VXLAN inside. The interfaces exist only
+ * while there is such a network, and outlive the daemon. Private keys never leave the host, and are lost with a reboot.
+ */
+export class Tunnels {
+  #keys: readonly Key[] = []
+  #backend: WireGuardBackend | null | undefined
+  #appliedConfig = ''
+  #timer: Timer | null = null
+  #isUp = false
+
+  /** `onRotation`: called when the active slot changes, or a key is rotated. */
+  constructor(
+    private readonly ctx: OverlayContext,
+    private readonly onRotation: () => Promise<void>,
+  ) {}
+
+  get #file(): string {
+    return join(this.ctx.options.runDir, 'tunnel-keys.json')
+  }
+
+  links(): string[] {
+    return SLOTS.map((slot) => this.#link(slot))
+  }
+
+  /** The name contains the run directory's hash, because wireguard-go shares one socket directory among namespaces. */
+  #link(slot: Slot): string {
+    const own = createHash('sha256').update(this.ctx.options.runDir).digest('hex').slice(0, 5)
+    return `${this.ctx.options.instance}wg${own}${slot}`
+  }
+
+  get slot(): Slot {
+    return slotAt(this.ctx.clock.now())
+  }
+
+  /** The public keys by slot, for the other nodes; empty if this host cannot encrypt. */
+  async publicKeys(): Promise<string[]> {
+    return (await this.#detectBackend()) === null ? [] : this.#ownKeys().map((k) => k.public)
+  }
+
+  /** @throws unimplemented `encryptedOverlay` if the host lacks something. Nothing is ever sent in clear instead */
+  async requireSupport(network: string): Promise<void> {
+    if ((await this.#detectBackend()) === null)
+      throw unimplemented(
+        'encryptedOverlay',
+        `overlay network ${network} asks for encryption, which this node cannot do; it is never carried in plain text: install wireguard-tools, and where the kernel has no WireGuard wireguard-go`,
+        { network },
+      )
+  }
+
+  /** Brings interfaces, addresses and peers to what they have to be now. Idempotent. */
+  ensure(u: Underlay): Promise<void> {
+    return this.ctx.locks.run('tunnels', () => this.#ensure(u))
+  }
+
+  async #ensure(u: Underlay): Promise<void> {
+    const self = u.members.find((m) => m.nodeId === u.nodeId)
+    if (!self?.ingressIndex) return // the managers send it with the members
+    const keys = this.#ownKeys()
+    const peers = u.members
+      .filter((m) => m !== self && m.ingressIndex > 0 && m.dataPathAddress !== '')
+      .map((m) => ({
+        index: m.ingressIndex,
+        address: m.dataPathAddress,
+        keys: m.dataPathKeys ?? [], // what an earlier version kept on disk has none
+      }))
+    const configs = SLOTS.map((slot) => tunnelConfig(slot, keys[slot]!, peers, u.dataPathPort))
+    const wanted = JSON.stringify([configs, u.mtu])
+    if (wanted === this.#appliedConfig) return
+    const there = new Set((await this.ctx.native.netLinks(null)).map((l) => l.name))
+    this.#isUp = true // from here on there is something to remove
+    for (const slot of SLOTS) {
+      const name = this.#link(slot)
+      if (!there.has(name)) await this.#createLink(name)
+      await this.#configure(name, configs[slot]!)
+      const address = tunnelAddress(self.ingressIndex, slot)
+      await this.ctx.native.netLink(null, [
+        { op: 'linkSet', name, mtu: u.mtu, up: true, alias: linkAlias(this.ctx, 'tunnel') },
+        { op: 'addrAdd', dev: name, address, prefix: 32, tolerate: ['EEXIST'] },
+        { op: 'routeReplace', to: tunnelNet(slot), dev: name, source: address, metric: OWN_ROUTE_METRIC },
+      ])
+    }
+    this.#appliedConfig = wanted
+    this.#scheduleRotation()
+  }
+
+  /** To be called when no encrypted network is left here. */
+  remove(): Promise<void> {
+    return this.ctx.locks.run('tunnels', async () => {
+      this.stop()
+      if (!this.#isUp) return
+      this.#isUp = false
+      this.#appliedConfig = ''
+      for (const name of this.links())
+        await this.ctx.native.netLink(null, [{ op: 'linkDel', name, tolerate: ['ENODEV'] }])
+    })
+  }
+
+  /** Stops the rotation timer. The tunnels stay. */
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+  }
+
+  #scheduleRotation(): void {
+    this.#timer?.cancel()
+    this.#timer = this.ctx.clock.after(msUntilRotation(this.ctx.clock.now()) + 1000, () => {
+      this.#scheduleRotation()
+      void this.onRotation().catch((error: unknown) =>
+        this.ctx.log.error('WireGuard key rotation failed', { error: String(error) }),
+      )
+    })
+  }
+
+  #ownKeys(): readonly Key[] {
+    if (this.#keys.length === 0 && existsSync(this.#file))
+      try {
+        this.#keys = JSON.parse(readFileSync(this.#file, 'utf8')) as Key[]
+      } catch (error) {
+        this.ctx.log.warn('failed to read WireGuard keys, generating new ones', { error: String(error) })
+      }
+    const keys = rotateKeys(this.#keys, this.ctx.clock.now())
+    if (keys === this.#keys) return keys
+    writeFileSync(this.#file, JSON.stringify(keys), { mode: 0o600 })
+    chmodSync(this.#file, 0o600) // an existing file keeps its mode
+    this.#keys = keys
+    return keys
+  }
+
+  async #detectBackend(): Promise<WireGuardBackend | null> {
+    if (this.#backend !== undefined) return this.#backend
+    if (!(await programPath('wg'))) return null // it may still be installed
+    const name = `${this.ctx.options.instance}_wgtry`
+    try {
+      await this.ctx.native.netLink(null, [
+        { op: 'linkAdd', name, kind: 'wireguard' },
+        { op: 'linkDel', name },
+      ])
+      this.#backend = 'kernel'
+    } catch (e) {
+      if (!hasErrno(e, 'EOPNOTSUPP', 'ENOTSUP', 'EPERM')) throw e
+      if (!existsSync('/dev/net/tun') || !(await programPath('wireguard-go'))) return null
+      this.#backend = 'wireguard-go'
+    }
+    return this.#backend
+  }
+
+  /** Configures the interface by a file that nobody else can read, and that is removed afterwards. */
+  async #configure(name: string, config: string): Promise<void> {
+    const file = join(this.ctx.options.runDir, `${name}.conf`)
+    rmSync(file, { force: true })
+    writeFileSync(file, config, { mode: 0o600 })
+    try {
+      await run('wg', ['syncconf', name, file])
+    } finally {
+      rmSync(file, { force: true })
+    }
+  }
+
+  async #createLink(name: string): Promise<void> {
+    if ((await this.#detectBackend()) === 'kernel')
+      await this.ctx.native.netLink(null, [{ op: 'linkAdd', name, kind: 'wireguard', tolerate: ['EEXIST'] }])
+    else await run('wireguard-go', [name]) // the program continues in the background, and ends with the interface
+  }
+}
+
+/** @throws unavailable, with the program's message */
+async function run(program: string, args: readonly string[]): Promise<void> {
+  const path = (await programPath(program)) ?? program
+  await new Promise<void>((resolve, reject) => {
+    const child = spawn(path, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: PROGRAM_TIMEOUT_MS })
+    let stderr = ''
+    child.stderr.on('data', (d) => {
+      stderr += d
+    })
+    child.on('error', reject)
+    child.on('exit', (code) =>
+      code === 0
+        ? resolve()
+        : reject(unavailable('tunnel', `${program} ${args.join(' ')}: ${stderr.trim() || `exit status ${code}`}`)),
+    )
+  })
+}

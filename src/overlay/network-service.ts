@@ -1,0 +1,216 @@
+import { existsSync } from 'node:fs'
+import { mkdir, readdir } from 'node:fs/promises'
+import { release } from 'node:os'
+import { join } from 'node:path'
+import { KeyedMutex } from '../common/index.js'
+import type { OverlayContext, OverlayModules } from './context.js'
+import type { EndpointRecord, NetworkRecord, NetworkService } from './contract.js'
+import { Doctor } from './doctor/doctor.js'
+import { NetworkSetup } from './doctor/setup-failures.js'
+import { linkAlias } from './drivers/link-alias.js'
+import { findNetwork } from './find-network.js'
+import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
+import { HostFirewall } from './firewall/host-firewall.js'
+import { PortReservations } from './firewall/port-reservations.js'
+import { FirewallReconciler } from './firewall/reconciler.js'
+import { HostRoutes } from './host-routes.js'
+import { IngressMesh } from './ingress/mesh.js'
+import { Forwarding } from './ip-forwarding.js'
+import { LocalNetworks } from './local-networks.js'
+import { loadNetNative } from './native.js'
+import { type OverlayOptionsInput, overlayOptions } from './options.js'
+import { NodeDiscovery } from './plugins/node-discovery.js'
+import { PendingReleases } from './plugins/pending-releases.js'
+import { PluginCalls } from './plugins/plugin-client.js'
+import { Sandboxes } from './sandboxes.js'
+import { ClusterNetworks } from './swarm/cluster-networks.js'
+import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
+import { isTempVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
+
+const BUILT_IN_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay']
+
+/**
+ * All networking of one host. Everything happens in the network namespace that this process runs in, and in namespaces
+ * that are bound below `runDir`.
+ */
+export function createNetworkService(input: OverlayOptionsInput, modules: OverlayModules): NetworkService {
+  const options = overlayOptions(input)
+  const native = loadNetNative()
+  const log = modules.logger.child({ component: 'overlay' })
+  const ctx: OverlayContext = {
+    options,
+    native,
+    clock: modules.clock,
+    rng: modules.rng,
+    log,
+    locks: new KeyedMutex(),
+    fastPath: new FastPath({ native, log, disabledBecause: whyNoFastPath(options.fastPath, release()) }),
+    kernelIpv6: existsSync('/proc/sys/net/ipv6'),
+  }
+  const firewall = new HostFirewall(ctx)
+  const forwarding = new Forwarding(ctx, firewall)
+  const reservations = new PortReservations(ctx.native)
+  // Local and cluster networks see each other through narrow interfaces: the former avoid the cluster's subnets, and
+  // the latter use a local network as their gateway bridge.
+  const calls = new PluginCalls(modules.plugins ?? null)
+  const releases = new PendingReleases(ctx, calls)
+  const local: LocalNetworks = new LocalNetworks(ctx, {
+    firewall,
+    forwarding,
+    calls,
+    releases,
+    clusterSubnets: () => cluster.list().flatMap((n) => n.ipam.pools.map((p) => p.subnet)),
+  })
+  const mesh = new IngressMesh(ctx, reservations, firewall)
+  const cluster = new ClusterNetworks(ctx, local, mesh)
+  const sandboxes = new Sandboxes(ctx, local, cluster, firewall, reservations, releases)
+
+  const reconciler = new FirewallReconciler(ctx, {
+    firewall,
+    tables: [firewall.writer, firewall.isolation.writer, mesh.host],
+    foreign: new ForeignFirewalls(ctx),
+    passes: () => ({ bridges: firewall.bridges, relayed: firewall.relayed, ...mesh.senders }),
+    checkSubnetConflicts: () => local.checkSubnetConflicts(),
+  })
+
+  const setup = new NetworkSetup(ctx, cluster)
+  const doctor = new Doctor(ctx, {
+    networks: (ids) => cluster.expectedNetworks(ids),
+    mesh: () => mesh,
+    repair: (id) => cluster.repair(id),
+  })
+  const discovery = new NodeDiscovery(ctx, calls, () => local.networkPlugins())
+  const routes = new HostRoutes(ctx)
+  let ownAddress = ''
+
+  const networks = (): NetworkRecord[] => [...local.list(), ...cluster.list()]
+
+  /** Removes what a crash has left in the kernel: links and namespaces that have our mark and belong to nobody. */
+  async function sweep(): Promise<void> {
+    const own = sandboxes.resourcesInUse()
+    const clusters = cluster.resourcesInUse()
+    const netns = new Set([...own.netns, ...clusters.netns])
+    const wanted = new Set([...own.links, ...clusters.links, ...local.links()])
+    for (const l of await ctx.native.netLinks(null)) {
+      const ours = l.alias.startsWith(linkAlias(ctx, '')) || isTempVxlan(ctx, l.name, l.kind)
+      if (!ours || wanted.has(l.name)) continue
+      ctx.log.info('removing a leftover link', { link: l.name, alias: l.alias })
+      await ctx.native.netLink(null, [{ op: 'linkDel', name: l.name, tolerate: ['ENODEV'] }])
+    }
+    const dir = join(ctx.options.runDir, 'netns')
+    for (const file of await readdir(dir)) {
+      const path = join(dir, file)
+      if (netns.has(path)) continue
+      ctx.log.info('removing a leftover network namespace', { path })
+      await new OverlaySandbox(ctx, path, file).destroy()
+    }
+  }
+
+  return {
+    async start(keep) {
+      await mkdir(ctx.options.root, { recursive: true, mode: 0o700 })
+      await mkdir(ctx.options.runDir, { recursive: true, mode: 0o711 })
+      await forwarding.load()
+      await releases.load()
+      await local.start()
+      await cluster.load(sandboxes)
+      await sandboxes.start(keep)
+      await local.forward()
+      await cluster.resume()
+      await sweep()
+      await reconciler.start()
+      // Plugins are not waited for, since nothing on this host depends on one that does not answer.
+      releases.open(new Set([...networks().map((n) => n.id), ...sandboxes.endpointIds()]))
+      void local.replay((id) => sandboxes.endpoints(id).flatMap(addressesIn))
+    },
+    async stop() {
+      calls.stop()
+      await ctx.locks.idle()
+      await reconciler.stop(sandboxes.resourcesInUse().netns.size === 0)
+      await releases.stop()
+      await sandboxes.stop()
+      await cluster.stop(sandboxes.resourcesInUse().netns.size > 0)
+    },
+    async createNetwork(spec, sameName = false, id) {
+      const network = await local.create(spec, { sameName, ...(id ? { id } : {}) })
+      await reconciler.sync()
+      discovery.notify()
+      return network
+    },
+    async removeNetwork(id) {
+      await local.remove(id, () => sandboxes.attachmentsOf(id))
+      await reconciler.sync()
+    },
+    async resizeNetwork(id, subnet) {
+      const network = await local.resize(id, subnet, sandboxes.endpoints(id).flatMap(addressesIn))
+      await sandboxes.subnetExpanded(network)
+      await reconciler.sync()
+      return network
+    },
+    networks,
+    findNetwork: (reference) =>
+      findNetwork(networks(), reference, {
+        name: (count) => ` (${count} matches found on name): use an id`,
+        id: (count) => `: ${count} ids start with it`,
+      }),
+    endpoints: (id) => sandboxes.endpoints(id),
+    createSandbox: (spec, users) => sandboxes.create(spec, users),
+    sandbox: (id) => sandboxes.find(id),
+    async join(id, network, request) {
+      const endpoint = await sandboxes.join(id, network, request)
+      await reconciler.sync() // the first container on a cluster network also creates the gateway bridge
+      return endpoint
+    },
+    leave: (id, network) => sandboxes.leave(id, network),
+    async publish(id, wanted) {
+      const ports = await sandboxes.publish(id, wanted)
+      await reconciler.sync()
+      return ports
+    },
+    setLinks: (id, links) => sandboxes.setLinks(id, links),
+    deleteSandbox: (id) => sandboxes.delete(id),
+    stats: (id) => sandboxes.stats(id),
+    rename: (id, name) => sandboxes.rename(id, name),
+    async clusterJoined(self) {
+      ownAddress = self.dataPathAddress
+      await cluster.clusterJoined(self)
+    },
+    async clusterLeft() {
+      await cluster.clusterLeft()
+      await reconciler.sync()
+      discovery.set(new Map())
+    },
+    async applyMembers(members) {
+      await cluster.applyMembers(members)
+      await reconciler.sync()
+      discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
+    },
+    async applyNetworkUpdate(update) {
+      await setup.applyUpdate(update)
+      await reconciler.sync() // the relay may serve other ports now
+    },
+    keepNetworks: (ids) => cluster.keepNetworks(ids),
+    ensureSwarmNetwork: (network) => setup.ensure(network),
+    fastPathStatus: () => ctx.fastPath.status,
+    dataPathKeys: () => cluster.tunnels.publicKeys(),
+    async hostRoutes() {
+      const found = await routes.read()
+      routes.logConflicts(cluster.list())
+      // Automatic subnets come and go with Compose projects, and each change would be a write to the Raft log.
+      const chosen = local.list().flatMap((n) => (n.driver === 'bridge' ? n.ipam.pools : []))
+      return [...found, ...chosen.filter((p) => !p.isAutomatic && !p.subnet.includes(':'))].map((r) => r.subnet)
+    },
+    subnetConflicts: () => routes.conflicts(cluster.list()),
+    async requireDriver(driver) {
+      if (!BUILT_IN_DRIVERS.includes(driver))
+        await calls.requestOnce({ plugin: driver, method: 'NetworkDriver.GetCapabilities', body: {} })
+    },
+    async examine(ids, repair) {
+      await routes.read()
+      const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))
+      return [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
+    },
+  }
+}
+
+const addressesIn = (e: EndpointRecord): string[] => [e.ipv4Address, e.ipv6Address].filter((a) => a !== '')

@@ -1,0 +1,91 @@
+import { join } from 'node:path'
+import type { OverlayContext } from '../context.js'
+import { TUNNEL_OVERHEAD } from '../encryption/wireguard-keys.js'
+import type { Tunnels } from '../encryption/wireguard-tunnels.js'
+import type { IngressMesh } from '../ingress/mesh.js'
+import { gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } from '../ingress/mesh-rules.js'
+import { isV6 } from '../ipam/ip.js'
+import type { Membership } from './membership.js'
+import type { Entry } from './network-entry.js'
+import { isEncrypted, isNodeLocal } from './network-state.js'
+import { OverlaySandbox } from './overlay-sandbox.js'
+import { segmentsOf } from './segments.js'
+import { sameVxlanConfig, underlayMtu, vxlanConfigOf } from './underlay.js'
+
+export interface SandboxProvisionerModules {
+  readonly membership: Membership
+  readonly tunnels: Tunnels
+  readonly mesh: IngressMesh
+  /** All networks that this node knows. */
+  readonly entries: () => readonly Entry[]
+  readonly save: (e: Entry) => Promise<void>
+}
+
+/** Creates the namespaces of the cluster's networks, and the routing mesh or WireGuard tunnels that they need. */
+export class SandboxProvisioner {
+  readonly gateways = gateways(INGRESS_GATEWAYS)
+
+  constructor(
+    private readonly ctx: OverlayContext,
+    private readonly deps: SandboxProvisionerModules,
+  ) {}
+
+  path(networkId: string): string {
+    return join(this.ctx.options.runDir, 'netns', `ov-${networkId}`)
+  }
+
+  /** What there is of the network in the kernel, whether this process has made it or not. */
+  sandboxOf({ sandbox, state, record }: Entry): OverlaySandbox {
+    return sandbox ?? new OverlaySandbox(this.ctx, this.path(state.network.id), record.name)
+  }
+
+  /** Creates what is missing, and recreates what has an outdated port, address, MTU or ingress index. */
+  async ensure(e: Entry): Promise<void> {
+    const { membership, mesh } = this.deps
+    const { nodeId } = membership.self!
+    const { ingress, name, id } = e.record
+    const index = membership.members.find((m) => m.nodeId === nodeId)?.ingressIndex ?? 0
+    // The mesh needs this node's ingress index, which the managers send with the members.
+    if (ingress && index === 0) return
+    const mac = ingress ? this.gateways.macOf(index) : null
+    if (isEncrypted(e.state.network)) await this.syncEncryption()
+    const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay)
+    const made = e.sandbox?.layout
+    if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac) {
+      const fresh = e.wire !== null && !sameVxlanConfig(e.wire, wire)
+      const sandbox = new OverlaySandbox(this.ctx, this.path(id), name, {
+        segments: segmentsOf(e.state.network),
+        wire,
+        packetMtu,
+        bridgeMac: mac,
+        forwards: ingress,
+        ipv6: e.record.ipam.pools.some((p) => isV6(p.subnet)),
+      })
+      await sandbox.ensure(fresh)
+      if (ingress) await mesh.ensure(sandbox, this.gateways)
+      e.sandbox = sandbox
+      e.wire = wire
+      await this.deps.save(e)
+    }
+    if (ingress) await mesh.updateNodes(e.sandbox, membership.members, nodeId, this.gateways)
+  }
+
+  get hasEncryptedNetworks(): boolean {
+    return this.#encryptedNetworks().length > 0
+  }
+
+  /** To be called when encrypted networks were added or removed. Blocks clear text first, then sets up the tunnels. */
+  async syncEncryption(): Promise<void> {
+    const { membership, mesh, tunnels } = this.deps
+    const vnis = this.#encryptedNetworks().flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
+    await mesh.secure(vnis.length > 0 ? { links: tunnels.links(), vnis } : NO_ENCRYPTION)
+    if (vnis.length === 0) return tunnels.remove()
+    const { members, self, underlay } = membership
+    const mtu = (await underlayMtu(this.ctx.native, self!.dataPathAddress)) - TUNNEL_OVERHEAD
+    await tunnels.ensure({ ...self!, members, dataPathPort: underlay.port, mtu })
+  }
+
+  #encryptedNetworks(): Entry[] {
+    return this.deps.entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
+  }
+}

@@ -1,0 +1,65 @@
+import { type Task, TaskState, TaskStatus } from '#proto'
+import { timestampOf } from './timestamp.js'
+
+/** What the runner does next for a task. `hold` means nothing until a message arrives. */
+export type Step = 'accept' | 'prepare' | 'adopt' | 'start' | 'wait' | 'stop' | 'hold'
+
+/**
+ * The next step, from the state that the manager wants and the one that was reached. Pure. A task only goes forward:
+ *
+ *   ASSIGNED -accept-> ACCEPTED -prepare-> (PREPARING) READY -start-> (STARTING) RUNNING -wait-> COMPLETE | FAILED
+ *
+ * With desired SHUTDOWN or REMOVE every non-terminal state goes -stop-> SHUTDOWN. `isAdopted` is false for
+ * a task that an earlier daemon had prepared, until its container was looked up.
+ */
+export function nextStep(input: {
+  readonly desired: TaskState
+  readonly observed: TaskState
+  /** Whether the secrets and configs that the task needs are here. */
+  readonly hasDependencies: boolean
+  readonly isAdopted: boolean
+}): Step {
+  const { desired, observed } = input
+  if (observed > TaskState.TASK_RUNNING) return 'hold'
+  if (desired >= TaskState.TASK_SHUTDOWN) return 'stop'
+  if (observed < TaskState.TASK_ACCEPTED) return 'accept'
+  if (observed === TaskState.TASK_RUNNING) return input.isAdopted ? 'wait' : 'adopt'
+  if (!input.hasDependencies) return 'hold'
+  if (observed < TaskState.TASK_READY) return 'prepare'
+  if (!input.isAdopted) return 'adopt'
+  return desired >= TaskState.TASK_RUNNING ? 'start' : 'hold'
+}
+
+/** The texts that docker shows beside the states. */
+const MESSAGES: Readonly<Partial<Record<TaskState, string>>> = {
+  [TaskState.TASK_ACCEPTED]: 'accepted',
+  [TaskState.TASK_PREPARING]: 'preparing',
+  [TaskState.TASK_READY]: 'prepared',
+  [TaskState.TASK_STARTING]: 'starting',
+  [TaskState.TASK_RUNNING]: 'started',
+  [TaskState.TASK_COMPLETE]: 'finished',
+  [TaskState.TASK_SHUTDOWN]: 'shutdown',
+}
+
+/** The task with a new observed state; null if that would be a step back. */
+export function withState(
+  task: Task,
+  state: TaskState,
+  change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>>,
+  nowMs: number,
+): Task | null {
+  const before = task.status ?? TaskStatus.create({ state: TaskState.TASK_ASSIGNED })
+  if (state < before.state) return null
+  return {
+    ...task,
+    status: {
+      ...before,
+      err: '',
+      ...change,
+      state,
+      // A failure keeps the message of the step in which it happened, as docker shows it.
+      message: MESSAGES[state] ?? before.message,
+      timestamp: timestampOf(nowMs),
+    },
+  }
+}

@@ -1,0 +1,204 @@
+// Volumes, mounts, images in use, and files that go in and out.
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { lab, nothingIsLeft, rm, run, runToEnd, sh, started } from '../support/containers.js'
+import { busyboxTar } from '../support/lab.js'
+
+run('binds, volumes with the image content, volumes-from, tmpfs and a read-only root', async (t) => {
+  const dir = join(lab.root, 'bound')
+  mkdirSync(dir)
+  writeFileSync(join(dir, 'f'), 'from host\n')
+  const first = await lab.call(
+    'create',
+    sh('cat /data/seed; echo more > /data/new', { HostConfig: { Binds: ['vol1:/data'] } }),
+    { name: '' },
+  )
+  await lab.call('start', first.id)
+  await lab.call('waited', await lab.call('waitBegin', first.id, 'not-running'))
+  const { stdout, stderr } = await runToEnd(
+    sh('cat /b/f; cat /data/seed /data/new; touch /b/x; touch /root/x; touch /t/x && grep " /t " /proc/mounts', {
+      HostConfig: {
+        Binds: [`${dir}:/b:ro`],
+        VolumesFrom: [first.id],
+        Tmpfs: { '/t': 'size=1m' },
+        ReadonlyRootfs: true,
+      },
+    }),
+  )
+  t.regex(stdout, /^from host\nseed\nmore\n/)
+  t.regex(stdout, /tmpfs \/t tmpfs rw,nosuid,nodev,noexec.*size=1024k/)
+  t.regex(stderr, /\/b\/x: Read-only/)
+  t.regex(stderr, /\/root\/x: Read-only/)
+  await rm(first.id)
+  const error = await t.throwsAsync(
+    lab.call(
+      'create',
+      sh('true', { HostConfig: { Mounts: [{ Type: 'bind', Source: '/no/such/dir', Target: '/x' }] } }),
+      { name: '' },
+    ),
+  )
+  t.is(error!.message, 'invalid mount config for type "bind": bind source path does not exist: /no/such/dir')
+})
+
+run('a part of a volume is mounted and copied from; one that is not there is refused', async (t) => {
+  await runToEnd(sh('mkdir -p /v/a/b; echo part >/v/a/b/f', { HostConfig: { Binds: ['parts:/v'] } }))
+  const part = (Subpath: string): object => ({
+    HostConfig: { Mounts: [{ Type: 'volume', Source: 'parts', Target: '/p', VolumeOptions: { Subpath } }] },
+  })
+  t.is((await runToEnd(sh('ls /p; cat /p/f; echo more >/p/g', part('a/b')))).stdout, 'f\npart\n')
+  const { id } = await lab.call('create', sh('true', part('a')), { name: '' })
+  t.is((await lab.call('getArchive', id, '/p/b/g', join(lab.root, 'g.tar'))).size, 5)
+  // Whoever has the whole volume may put a link to files of the host on the way to the part.
+  const { id: other } = await lab.call('create', sh('true', part('a/b')), { name: '' })
+  mkdirSync(join(lab.root, 'b'))
+  writeFileSync(join(lab.root, 'b/secret'), 'of the host')
+  await runToEnd(sh(`mv /v/a /v/gone; ln -s ${lab.root} /v/a`, { HostConfig: { Binds: ['parts:/v'] } }))
+  await t.throwsAsync(lab.call('getArchive', other, '/p/secret', join(lab.root, 'secret.tar')), {
+    message: /Could not find the file/,
+  })
+  await rm(other)
+  await rm(id)
+  const { id: lost } = await lab.call('create', sh('true', part('a/none')), { name: '' })
+  await t.throwsAsync(lab.call('start', lost), { message: /cannot access path parts\/a\/none: no such file/ })
+  await rm(lost)
+})
+
+run('files go in and out of running and stopped containers', async (t) => {
+  const id = await started(sh('mkdir /made; echo x > /made/file; ln -s /made/file /link; sleep 60'))
+  for (;;)
+    if (
+      (await lab.call('exec', id, { cmd: ['test', '-L', '/link'] }, { tty: false, detachKeys: '' }).then(async (e) => {
+        await lab.call('output', e.attachment)
+        return (await lab.call('execInspect', e.id)).exitCode
+      })) === 0
+    )
+      break
+  const tar = join(lab.root, 'out.tar')
+  const stat = await lab.call('getArchive', id, '/made', tar)
+  t.is(stat.name, 'made')
+  t.is(stat.mode, 0o755 + 2 ** 31)
+  t.deepEqual(execFileSync('tar', ['-tf', tar], { encoding: 'utf8' }).trim().split('\n'), ['made/', 'made/file'])
+  t.like(await lab.call('statPath', id, '/link'), { name: 'link', linkTarget: '/made/file' })
+  await lab.call('putArchive', id, '/tmp', tar)
+  await lab.call('stop', id, { timeoutSeconds: 0 })
+  await lab.call('putArchive', id, '/root', tar)
+  await lab.call('exportTo', id, join(lab.root, 'export.tar'))
+  const names = execFileSync('tar', ['-tf', join(lab.root, 'export.tar')], { encoding: 'utf8' })
+  t.regex(names, /tmp\/made\/file/)
+  t.regex(names, /root\/made\/file/)
+  const changes = (await lab.call('changes', id)) as { path: string; kind: number }[]
+  t.true(changes.some((c) => c.path === '/made/file' && c.kind === 1))
+  t.like(await t.throwsAsync(lab.call('statPath', id, '/absent')), { kind: 'notFound' })
+  const image = await lab.call('commit', id, {
+    reference: 'made:1',
+    changes: ['CMD ["cat","/made/file"]'],
+    pause: true,
+  })
+  t.regex(image, /^sha256:/)
+  t.is((await runToEnd({ Image: 'made:1' })).stdout, 'x\n')
+  await rm(id)
+})
+
+run(
+  'a container can go on writing while its tree is read from outside, and after it was written to before the start',
+  async (t) => {
+    const id = await started(sh('sleep 600'))
+    const succeeds = async (...cmd: string[]): Promise<boolean> => {
+      const e = await lab.call('exec', id, { cmd }, { tty: false, detachKeys: '' })
+      await lab.call('output', e.attachment)
+      return (await lab.call('execInspect', e.id)).exitCode === 0
+    }
+    const tar = join(lab.root, 'tree.tar')
+    await lab.call('exportTo', id, tar)
+    t.true(await succeeds('touch', '/bin/busybox'), 'a file of the image is copied up')
+    t.true(await succeeds('rm', '/etc/passwd'))
+    await lab.call('stop', id, { timeoutSeconds: 0 })
+
+    const pipe = join(lab.root, 'slow.tar')
+    execFileSync('mkfifo', [pipe])
+    const put = lab.call('putArchive', id, '/root', pipe)
+    const slow = await open(pipe, 'w')
+    // The tree is mounted for it by now; the start waits for it.
+    for (let i = 0; i < 10; i++) await lab.call('statPath', id, '/root')
+    const start = lab.call('start', id)
+    await lab.call('getArchive', id, '/bin', tar)
+    writeFileSync(join(lab.root, 'given'), 'x')
+    await slow.writeFile(execFileSync('tar', ['-C', lab.root, '-c', 'given']))
+    await slow.close()
+    await put
+    await start
+    t.true(await succeeds('test', '-s', '/root/given'))
+    t.true(await succeeds('touch', '/etc/group'))
+    await rm(id)
+  },
+)
+
+run('a volume is in use as long as a container mounts it, running or not', async (t) => {
+  const { id } = await lab.call('create', sh('true', { HostConfig: { Binds: ['kept:/data'] } }), { name: '' })
+  t.like(await t.throwsAsync(lab.call('removeVolume', 'kept')), {
+    kind: 'conflict',
+    message: `remove kept: volume is in use - [${id}]`,
+  })
+  const ofVolume = (e: { type: string; actorId: string }): boolean => e.type === 'volume' && e.actorId === 'kept'
+  t.deepEqual(
+    (await lab.call('events')).filter(ofVolume).map((e: { action: string }) => e.action),
+    ['create'],
+  )
+  await rm(id)
+  const again = await lab.call('create', sh('true', { HostConfig: { Binds: ['kept:/data'] } }), { name: '' })
+  t.is((await lab.call('events')).filter(ofVolume).length, 1, 'one that is there is not made')
+  await rm(again.id)
+  await lab.call('removeVolume', 'kept')
+  t.false((await lab.call('volumes')).some((v: { name: string }) => v.name === 'kept'))
+})
+
+run('the volume of a container that is being made cannot be removed', async (t) => {
+  for (let i = 0; i < 5; i++) {
+    let isMade = false
+    const creation = lab.call('create', sh('true', { HostConfig: { Binds: ['raced:/data'] } }), { name: '' })
+    const making = creation.finally(() => {
+      isMade = true
+    })
+    while (!isMade) await lab.call('removeVolume', 'raced').catch(() => {})
+    const { id } = await making
+    t.true((await lab.call('volumes')).some((v: { name: string }) => v.name === 'raced'))
+    await rm(id)
+  }
+  await lab.call('removeVolume', 'raced')
+})
+
+run('the image of a container that is being made cannot be removed', async (t) => {
+  for (let made = 0; made < 3; ) {
+    await lab.call('importImage', busyboxTar(lab.root), 'raced:1', ['ENV RACED=1'])
+    let isOver = false
+    const creation = lab.call('create', { Image: 'raced:1', Cmd: ['true'] }, { name: '' })
+    const end = Promise.allSettled([creation]).finally(() => {
+      isOver = true
+    })
+    await lab.call('volumes') // the image has been looked for by now
+    while (!isOver) await lab.call('removeImage', 'raced:1').catch(() => {})
+    const [result] = await end
+    if (result.status === 'rejected') {
+      t.is(result.reason.code, 'noSuchImage')
+      continue
+    }
+    made++
+    t.like(await t.throwsAsync(lab.call('removeImage', 'raced:1')), { kind: 'conflict', code: 'imageInUse' })
+    await rm(result.value.id)
+    await lab.call('removeImage', 'raced:1')
+  }
+})
+
+run('an anonymous volume goes with the last container that has it', async (t) => {
+  const before = (await lab.call('volumes')).length
+  const first = await lab.call('create', sh('true', { Volumes: { '/data': {} } }), { name: '' })
+  const second = await lab.call('create', sh('true', { HostConfig: { VolumesFrom: [first.id] } }), { name: '' })
+  await rm(first.id)
+  t.is((await lab.call('volumes')).length, before + 1)
+  await rm(second.id)
+  t.is((await lab.call('volumes')).length, before)
+})
+
+nothingIsLeft()

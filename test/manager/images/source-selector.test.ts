@@ -1,0 +1,95 @@
+import test from 'ava'
+import {
+  type FindImageResponse,
+  ImageAnswer,
+  type ImageQuery,
+  Node,
+  NodeAnswer,
+  NodeRole,
+  NodeStatus,
+  Task,
+  TaskState,
+} from '#proto'
+import { systemClock } from '../../../src/common/index.js'
+import { ImageSourceSelector } from '../../../src/manager/images/source-selector.js'
+import type { Store } from '../../../src/manager/store/index.js'
+
+const OLD = `sha256:${'0'.repeat(64)}`
+const NEW = `sha256:${'1'.repeat(64)}`
+const task = (image: string, desiredState: TaskState = TaskState.TASK_RUNNING): Task =>
+  Task.create({ desiredState, spec: { ...Task.create().spec!, container: { image } as never } as never })
+
+/** Nodes "m" (a manager) and workers; each answers with what it has, and notes whom it is to serve. */
+function cluster(tasks: Readonly<Record<string, readonly Task[]>>) {
+  const has = new Map<string, Partial<ImageAnswer>>()
+  const served: string[] = []
+  const nodes = ['m', 'a', 'b', 'c'].map((id) =>
+    Node.create({
+      id,
+      role: id === 'm' ? NodeRole.MANAGER : NodeRole.WORKER,
+      status: NodeStatus.create({ address: `10.0.0.${id.charCodeAt(0)}` }),
+    }),
+  )
+  const view = {
+    get: (_kind: string, id: string) => nodes.find((n) => n.id === id) ?? null,
+    tasksOfNode: (id: string) => tasks[id] ?? [],
+  }
+  const ask = async (ids: readonly string[] | null, query: ImageQuery): Promise<NodeAnswer[]> =>
+    (ids ?? nodes.map((n) => n.id)).flatMap((nodeId) => {
+      const answer = has.get(nodeId)
+      if (!answer || (query.digest !== '' && answer.digest !== query.digest)) return []
+      for (const asker of query.askerIds) served.push(`${nodeId} serves ${asker}`)
+      return [NodeAnswer.create({ nodeId, answer: ImageAnswer.create({ isWhole: true, port: 7946, ...answer }) })]
+    })
+  const directory = new ImageSourceSelector({
+    store: { view: () => view } as unknown as Store,
+    clock: systemClock,
+    ask,
+  })
+  const find = (nodeId: string, reference: string, avoid: string[] = []): Promise<FindImageResponse> =>
+    directory.find({ nodeId, reference, avoid, digest: '' })
+  return { has, served, directory, find }
+}
+
+test('a worker may locate images that its tasks need, and of those that it was permitted', async (t) => {
+  const { has, served, directory, find } = cluster({
+    a: [task(`app@${NEW}`)],
+    b: [task(`app@${NEW}`, TaskState.TASK_SHUTDOWN)],
+  })
+  has.set('c', { digest: NEW })
+  const { sources } = await find('a', `app@${NEW}`)
+  t.deepEqual(
+    sources.map((s) => [s.nodeId, s.address]),
+    [['c', '10.0.0.99:7946']],
+  )
+  t.deepEqual(served, ['c serves a'])
+  await t.throwsAsync(find('a', 'app'), { code: 'notManager' }, 'as the task names it, and not otherwise')
+  await t.throwsAsync(find('b', `app@${NEW}`), { code: 'notManager' }, 'its task has been told to go')
+  directory.permit({ reference: `app@${NEW}`, nodeIds: ['b'] })
+  t.is((await find('b', `app@${NEW}`)).digest, NEW)
+  t.is((await find('m', `app@${NEW}`)).digest, NEW, 'managers may have any')
+})
+
+test('under a name what was built last counts, before what a registry has', async (t) => {
+  const { has, find } = cluster({})
+  has.set('a', { digest: OLD, isPublished: true, createdMs: 9 })
+  t.like(await find('m', 'app'), { digest: OLD, isPublished: true })
+  has.set('b', { digest: NEW, createdMs: 1 })
+  t.like(await find('m', 'app'), { digest: NEW, isPublished: false })
+  // Nobody has all of it: who is getting it gets it from a registry.
+  has.set('c', { digest: OLD, isWhole: false })
+  has.delete('a')
+  t.like(await find('m', `other@${OLD}`), { digest: OLD, isPublished: true })
+})
+
+test('nodes that do not have it any more, or are to be avoided, are replaced by others', async (t) => {
+  const { has, find } = cluster({ a: [task(`app@${NEW}`)] })
+  for (const id of ['b', 'c']) has.set(id, { digest: NEW })
+  t.is((await find('a', `app@${NEW}`)).sources.length, 2)
+  has.delete('b')
+  t.deepEqual(
+    (await find('a', `app@${NEW}`)).sources.map((s) => s.nodeId),
+    ['c'],
+  )
+  t.is((await find('a', `app@${NEW}`, ['c'])).digest, '')
+})

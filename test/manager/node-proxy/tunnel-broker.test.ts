@@ -1,0 +1,39 @@
+import test from 'ava'
+import { Node, NodeState, NodeStatus, ReachDoor } from '#proto'
+import { conflict } from '../../../src/common/index.js'
+import { TunnelBroker, type TunnelBrokerModules } from '../../../src/manager/node-proxy/tunnel-broker.js'
+import { leadingStore } from '../support/cluster.js'
+import { FakeClock } from '../support/fake-clock.js'
+
+test('a node that changes its manager is waited for, one that is down is not', async (t) => {
+  const clock = new FakeClock()
+  const { store } = leadingStore(clock)
+  const is = (state: NodeState) => Node.create({ id: 'n1', status: NodeStatus.create({ state }) })
+  await store.update((tx) => tx.create('node', is(NodeState.NODE_READY)))
+  let isBack = false
+  const broker = new TunnelBroker({
+    ...{ store, clock, managerOf: () => null },
+    link: { leading: true, read: (here: () => unknown) => here() },
+    dispatcher: {
+      holds: () => isBack,
+      call() {
+        throw conflict('called', 'the node was called')
+      },
+    },
+  } as unknown as TunnelBrokerModules)
+  const open = (gone = new AbortController().signal) =>
+    broker.openWithRetry('n1', ReachDoor.DOOR_TASKS, 'm1', gone).catch((e: { code?: string }) => e.code ?? String(e))
+
+  const opened = open()
+  await clock.advance(1_000)
+  isBack = true
+  await clock.advance(1_000)
+  t.is(await opened, 'called')
+
+  isBack = false
+  const left = open(AbortSignal.abort(conflict('left', 'the client has left')))
+  await clock.advance(1)
+  t.is(await left, 'left')
+  await store.update((tx) => tx.update('node', { ...tx.get('node', 'n1')!, status: is(NodeState.NODE_DOWN).status }))
+  t.is(await open(), 'nodeDown')
+})

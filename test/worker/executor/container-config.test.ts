@@ -1,0 +1,90 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'ava'
+import { ContainerSpec, GenericResource, HostOptions, Task, TaskSpec } from '#proto'
+import { containerBody } from '../../../src/worker/executor/container-config.js'
+import { gpusOf, withChosenDevices } from '../../../src/worker/executor/task-devices.js'
+
+const container = ContainerSpec.create({
+  image: 'image',
+  env: ['A=b'],
+  labels: { mine: '1', 'com.docker.swarm.task.id': 'forged' },
+})
+const task = (fields: Partial<Task> = {}): Task =>
+  Task.create({
+    id: 't1',
+    slot: 2,
+    nodeId: 'n1',
+    serviceId: 's1',
+    serviceAnnotations: { name: 'web', labels: {} },
+    spec: TaskSpec.create({ container }),
+    ...fields,
+  })
+
+test('a container is named and labelled for its task, whatever labels its user gave', (t) => {
+  t.deepEqual(containerBody(task(), container, []).Labels, {
+    mine: '1',
+    'com.docker.swarm.task': '',
+    'com.docker.swarm.task.id': 't1',
+    'com.docker.swarm.task.name': 'web.2.t1',
+    'com.docker.swarm.node.id': 'n1',
+    'com.docker.swarm.service.id': 's1',
+    'com.docker.swarm.service.name': 'web',
+  })
+  t.is(containerBody(task({ slot: 0 }), container, []).Labels?.['com.docker.swarm.task.name'], 'web.n1.t1')
+})
+
+test('generic resources are passed in the environment, names of a kind joined by commas', (t) => {
+  const given = [
+    { kind: 'gpu', value: 'a' },
+    { kind: 'gpu', value: 'b' },
+    { kind: 'licence', count: 3 },
+  ]
+  const assignedGenericResources = given.map((g) => GenericResource.create(g))
+  t.deepEqual(containerBody(task({ assignedGenericResources }), container, []).Env, [
+    'A=b',
+    'DOCKER_RESOURCE_GPU=a,b',
+    'DOCKER_RESOURCE_LICENCE=3',
+  ])
+})
+
+test('the log driver of the task is that of its container', (t) => {
+  const logDriver = { name: 'syslog', options: { tag: 'x' } }
+  t.deepEqual(containerBody(task({ logDriver }), container, []).HostConfig?.LogConfig, {
+    Type: 'syslog',
+    Config: { tag: 'x' },
+  })
+  t.is(containerBody(task(), container, []).HostConfig?.LogConfig, undefined)
+})
+
+test('a container of a service has what docker run gives one', (t) => {
+  const host = HostOptions.create({
+    devices: [{ pathOnHost: '/dev/kvm', pathInContainer: '', permissions: 'rw' }],
+    ...{ privileged: true, shmBytes: 1024, pidMode: 'host', ipcMode: 'none', cgroupParent: '/x' },
+    securityOptions: ['systempaths=unconfined'],
+  })
+  t.like(containerBody(task(), { ...container, host }, []).HostConfig, {
+    Devices: [{ PathOnHost: '/dev/kvm', PathInContainer: '/dev/kvm', CgroupPermissions: 'rw' }],
+    ...{ Privileged: true, ShmSize: 1024, PidMode: 'host', IpcMode: 'none', CgroupParent: '/x' },
+    SecurityOpt: ['systempaths=unconfined'],
+  })
+})
+
+test('GPUs are resources by their devices, and a task gets those that were chosen for it', (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-dev-'))
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }))
+  for (const name of ['nvidia1', 'nvidia0', 'nvidiactl', 'null']) writeFileSync(join(dir, name), '')
+  const found = gpusOf([], dir)
+  t.deepEqual(
+    found.map((r) => r.value),
+    [join(dir, 'nvidia0'), join(dir, 'nvidia1')],
+  )
+  t.deepEqual(gpusOf([GenericResource.create({ kind: 'GPU', count: 1 })], dir), [], 'the operator named them')
+  const given = withChosenDevices(task({ assignedGenericResources: [found[1]!] }), container, dir)
+  t.deepEqual(
+    given.host!.devices.map((d) => d.pathOnHost),
+    [join(dir, 'nvidia1'), join(dir, 'nvidiactl')],
+  )
+  t.is(withChosenDevices(task(), container, dir), container)
+})
