@@ -1,30 +1,11 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
+import { ApiError, type CallOptions, type EngineClient, type QueryValue } from '../common/engine-client.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
 import { getOnce, isPlainPath } from './get-once.js'
 import { resolveTarget, type Target } from './host.js'
 
-/** A value in a query. Objects are sent as JSON. */
-export type QueryValue = string | number | boolean | readonly string[] | Readonly<Record<string, unknown>> | undefined
-/** What a request may have beside its path. */
-export interface CallOptions {
-  readonly query?: Readonly<Record<string, QueryValue>>
-  readonly body?: object
-  readonly headers?: Readonly<Record<string, string>>
-  readonly stream?: Readable
-}
-
-/** An engine's refusal. Its message is what the user sees. */
-export class ApiError extends Error {
-  override readonly name = 'ApiError'
-  constructor(
-    message: string,
-    /** The HTTP status; 0 if there was no answer. */
-    readonly status: number,
-  ) {
-    super(message)
-  }
-}
+export { ApiError, type CallOptions, type QueryValue }
 
 const VERSION = '/v1.50'
 
@@ -32,7 +13,7 @@ const VERSION = '/v1.50'
 const ACCEPTED: Readonly<Record<number, true>> = { 101: true, 200: true, 201: true, 202: true, 204: true, 304: true }
 
 /** Calls the Engine API of one host. */
-export class Api {
+export class Api implements EngineClient {
   readonly dialer: Dialer
   #agent: Agent | null = null
 

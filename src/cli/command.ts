@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import { parseNonNegativeDuration } from '../common/duration.js'
+import { Exit } from '../common/exit.js'
 import { parseSize } from '../common/size.js'
 import type { Api } from './api.js'
 import { Command } from './flags.js'
@@ -7,22 +8,14 @@ import { fitTable, type Narrowing } from './format/fit.js'
 import { formatList, LABELS, type ListFormat, type Row } from './format/table.js'
 import { compile } from './format/template.js'
 
+export { jsonObjects } from '../common/engine-client.js'
+export { Exit }
+
 /** The context of every command: a lazily created API client, and the output streams. */
 export interface Cli {
   api(): Promise<Api>
   out(text: string): void
   err(text: string): void
-}
-
-/** Ends the program with this status. The message is printed as it is. */
-export class Exit extends Error {
-  override readonly name = 'Exit'
-  constructor(
-    readonly status: number,
-    message = '',
-  ) {
-    super(message)
-  }
 }
 
 /** Collects the values of a flag that can be given several times. */
@@ -228,18 +221,6 @@ export async function forEach(
     }
   }
   if (failures.length > 0) throw new Exit(1, failures.join('\n'))
-}
-
-/** Parses a stream of JSON objects. */
-export async function* jsonObjects(from: AsyncIterable<Buffer>): AsyncGenerator<Record<string, unknown>> {
-  let rest = ''
-  const decoder = new TextDecoder()
-  for await (const chunk of from) {
-    const parts = (rest + decoder.decode(chunk, { stream: true })).split('\n')
-    rest = parts.pop()!
-    for (const p of parts) if (p.trim() !== '') yield JSON.parse(p) as Record<string, unknown>
-  }
-  if (rest.trim() !== '') yield JSON.parse(rest) as Record<string, unknown>
 }
 
 export { Command }

@@ -1,8 +1,11 @@
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import type { Duplex, Readable } from 'node:stream'
+import type { Duplex } from 'node:stream'
+import { demux } from '../common/engine-client.js'
 import { Exit } from './command.js'
 import { readConfig } from './config-file.js'
+
+export { demux }
 
 /** A connection to a container's streams. */
 export interface Session {
@@ -11,40 +14,6 @@ export interface Session {
   readonly stdin: boolean
   /** The keys that detach: "ctrl-p,ctrl-q"; "" for the configured or default ones. */
   readonly detachKeys: string
-}
-
-/**
- * Copies a stream without tty to standard output and standard error. Each frame has 8 bytes (kind, three zeros, length
- * in big-endian order) and its contents. Ends when the stream does.
- */
-export async function demux(
-  from: Readable,
-  stdout: NodeJS.WritableStream,
-  stderr: NodeJS.WritableStream,
-): Promise<void> {
-  let header = Buffer.alloc(0)
-  let left = 0
-  let to = stdout
-  for await (const piece of from) {
-    let chunk = piece as Buffer
-    while (chunk.length > 0) {
-      if (left === 0) {
-        const wanted = 8 - header.length
-        header = Buffer.concat([header, chunk.subarray(0, wanted)])
-        chunk = chunk.subarray(wanted)
-        if (header.length < 8) break
-        if (header[0]! > 3) throw new Exit(1, `Unrecognized input header: ${header[0]}`)
-        to = header[0] === 2 || header[0] === 3 ? stderr : stdout
-        left = header.readUInt32BE(4)
-        header = Buffer.alloc(0)
-        continue
-      }
-      const part = chunk.subarray(0, left)
-      left -= part.length
-      chunk = chunk.subarray(part.length)
-      if (!to.write(part)) await once(to, 'drain')
-    }
-  }
 }
 
 /** The bytes of detach keys such as "ctrl-p,ctrl-q" or "a,b". */

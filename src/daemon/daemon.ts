@@ -1,13 +1,11 @@
 import { join } from 'node:path'
-import { type GenericResource, ReachDoor } from '#proto'
+import { ReachDoor } from '#proto'
 import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
-import { type Builder, createBuilder, createFrontend, createSolver } from '../build/index.js'
-import { type BuildKit, createBuildKit } from '../buildkit/index.js'
-import { readFileText } from '../common/file-text.js'
-import { DOCKER_VERSION, invalid, systemClock, systemRng, unavailable } from '../common/index.js'
+import type { Builder } from '../build/index.js'
+import type { BuildKit } from '../buildkit/index.js'
+import { type Clock, DOCKER_VERSION, systemClock, systemRng, unavailable } from '../common/index.js'
 import type { Logger, RootLogger } from '../common/log.js'
 import {
-  type ContainerDefaults,
   createEngine,
   createPlugins,
   type Engine,
@@ -16,7 +14,8 @@ import {
   runtimeProgram,
 } from '../engine/index.js'
 import { createCaClient, createManager } from '../manager/index.js'
-import { createNetworkService, DEFAULT_ADDRESS_POOLS } from '../overlay/index.js'
+import { ClusterNode, NetworkAttacher, warnWhenFull } from '../node/index.js'
+import { createNetworkService } from '../overlay/index.js'
 import {
   createImageService,
   createSnapshotService,
@@ -37,15 +36,22 @@ import {
   managerSecretFetcher,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
+import { startBuilders } from './builders.js'
 import { claimCgroups } from './cgroup-parent.js'
 import { type CgroupPaths, containersGroup, isHostShuttingDown, moveShimsOutOfUnit, openCgroups } from './cgroups.js'
 import { checkThisHost } from './check-host.js'
-import { ClusterNode } from './cluster-node.js'
-import { warnWhenFull } from './disk-space.js'
+import {
+  addressPools,
+  containerDefaults,
+  engineOptionsOf,
+  imageSettings,
+  labelMap,
+  networkOptions,
+  parseGenericResource,
+} from './component-options.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
 import { checkInherited, listenAll } from './listen.js'
 import { Metrics } from './metrics.js'
-import { NetworkAttacher } from './network-attacher.js'
 import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
 import { effectiveProxies, useProxies } from './proxies.js'
@@ -92,7 +98,7 @@ export class Daemon {
     const rng = systemRng
     const proxies = effectiveProxies(o.proxies, process.env)
     useProxies(proxies, process.env)
-    const pools = o.defaultAddressPools.length > 0 ? o.defaultAddressPools : DEFAULT_ADDRESS_POOLS
+    const pools = addressPools(o)
     const nativeDir = join(top, 'build/native')
     const users = await userMapsOf(o.usernsRemap, logger)
     await checkOverlay(o.dataRoot, join(nativeDir, 'shoal-layer'))
@@ -128,32 +134,7 @@ export class Daemon {
     await images.start()
     await volumes.start()
     const hostNetworks = createNetworkService(
-      {
-        root: join(o.dataRoot, 'network'),
-        runDir: join(execRoot, 'network'),
-        instance: await networkNameOf(execRoot),
-        bip: o.bip || null,
-        bridge: o.bridge,
-        fixedCidr: o.fixedCidr || null,
-        defaultGateway: o.defaultGateway || null,
-        ipv6: o.ipv6,
-        fixedCidr6: o.fixedCidrV6 || null,
-        defaultGateway6: o.defaultGatewayV6 || null,
-        uniqueLocalSeed: facts.id,
-        icc: o.icc,
-        masquerade: o.ipMasquerade,
-        publishAddress: o.publishAddress === '0.0.0.0' ? '' : o.publishAddress,
-        forwarding: o.ipForward,
-        packetRules: o.iptables,
-        packetRules6: o.ip6tables,
-        fastPath: o.overlayFastPath,
-        relay: o.userlandProxy ? join(nativeDir, 'shoal-relay') : null,
-        resolver: join(nativeDir, 'shoal-resolver'),
-        hostGateway: o.hostGatewayIp || null,
-        defaultAddressPools: pools,
-        ...(o.mtu > 0 ? { mtu: o.mtu } : {}),
-        dns: { servers: o.dns, search: o.dnsSearch, options: o.dnsOptions },
-      },
+      networkOptions(o, { execRoot, nativeDir, dataRootId: facts.id }, await networkNameOf(execRoot)),
       { ...modules('overlay'), plugins },
     )
     // The engine starts before the node rejoins its swarm. Until then no manager is available.
@@ -170,25 +151,12 @@ export class Daemon {
         return c ? { name: c.name, hostname: c.config.Hostname ?? '', isTask: isTaskContainer(c) } : null
       },
     })
-    const engineOptions: Mutable<EngineOptions> = {
-      dataRoot: o.dataRoot,
-      dataRootId: facts.id,
-      execRoot,
-      nativeDir,
-      cgroupParent: containersGroup(cgroups.parent),
-      defaultRuntime: o.defaultRuntime,
-      runtimes: o.runtimes,
-      logDriver: o.logDriver,
-      logOptions: o.logOptions,
-      defaultUlimits: o.defaultUlimits,
-      init: o.init,
-      defaults: containerDefaults(o),
-      selinux: o.selinux,
+    const engineOptions: Mutable<EngineOptions> = engineOptionsOf(
+      o,
+      { execRoot, nativeDir, dataRootId: facts.id },
+      containersGroup(cgroups.parent),
       users,
-      shutdownTimeoutSeconds: o.shutdownTimeoutSeconds,
-      liveRestore: o.liveRestore,
-      dns: { servers: o.dns, search: o.dnsSearch, options: o.dnsOptions },
-    }
+    )
     const engine: Engine = createEngine(engineOptions, { ...modules('engine'), images, snapshots, volumes, networks })
     const managed = createPlugins(
       {
@@ -216,29 +184,10 @@ export class Daemon {
     const authorizers = new Authorizers(o.authorizationPlugins, managed, plugins)
     await authorizers.check()
     await engine.start()
-    const builder = createBuilder(
-      { root: join(o.dataRoot, 'tmp'), layerTool: join(nativeDir, 'shoal-layer') },
-      { ...modules('build'), engine, snapshots },
+    const { builder, buildkit } = await startBuilders(
+      { options: () => running.o, nativeDir, version: facts.version, dataRoot: o.dataRoot },
+      { modules, engine, images, snapshots },
     )
-    await builder.start()
-    const buildkit = createBuildKit(
-      {
-        root: join(o.dataRoot, 'tmp'),
-        history: join(o.dataRoot, 'build-history'),
-        layerTool: join(nativeDir, 'shoal-layer'),
-        version: facts.version,
-        hasContainerdStore: () => running.o.features['containerd-snapshotter'] === true,
-        hostGateway: () =>
-          o.hostGatewayIp || (networks.networks().find((n) => n.name === 'bridge')?.ipam.pools[0]?.gateway ?? ''),
-      },
-      {
-        ...modules('buildkit'),
-        images,
-        frontend: createFrontend(),
-        solver: createSolver({}, { ...modules('solver'), engine, images }),
-      },
-    )
-    await buildkit.start()
     const executorOptions = {
       // Tools read the first version; the second one shows how far an upgrade of the cluster has come.
       engineVersion: `${DOCKER_VERSION}+shoal${facts.version}`,
@@ -319,35 +268,19 @@ export class Daemon {
           })
     if (metrics) logger.info('metrics API listening', { address: metrics.address })
     await listenAll(api, o, logger)
-    let protectedIds: ReadonlySet<Digest> = new Set()
-    const inUse = (id: Digest) =>
-      engine.containers.userOfImage(id) ?? (protectedIds.has(id) ? { container: 'a service', running: false } : null)
-    const imageGc = new ImageGc({
-      ...{ clock, logger: logger.child({ component: 'image' }) },
-      threshold: () => running.o.imageGcThreshold,
-      usedPercent: () => usedPercentAt(o.dataRoot),
-      unused: async () => {
-        protectedIds = await protectedImages()
-        return (await images.list())
-          .filter((i) => inUse(i.id) === null)
-          .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs }))
-      },
-      remove: (name) => images.remove(name, { force: false, prune: true, inUse }),
-    })
+    const imageGc = startImageGc(() => running.o, o.dataRoot, { ...modules('image'), engine, images, protectedImages })
     const running: RunningState = {
-      ...{
-        o,
-        metrics,
-        imageGc,
-        nodeImages,
-        logger,
-        facts,
-        engineOptions,
-        executorOptions,
-        authorizers,
-        stopping,
-        cgroups,
-      },
+      o,
+      metrics,
+      imageGc,
+      nodeImages,
+      logger,
+      facts,
+      engineOptions,
+      executorOptions,
+      authorizers,
+      stopping,
+      cgroups,
     }
     return new Daemon(engine, builder, buildkit, managed, cluster, api, images, running)
   }
@@ -397,7 +330,7 @@ export class Daemon {
     if (policy === 'keep') engineOptions.liveRestore = true
     else if (policy === 'end' || isHostShuttingDown(logger)) {
       logger.info('host shutdown or uninstall: stopping containers')
-      Object.assign(engineOptions, { isMachineEnding: true, liveRestore: false, shutdownTimeoutSeconds: -1 })
+      Object.assign(engineOptions, { isHostShuttingDown: true, liveRestore: false, shutdownTimeoutSeconds: -1 })
     }
     stopping.abort(unavailable('stopping', 'this daemon is stopping'))
     const { api, builder, buildkit, cluster, engine, plugins, images } = this
@@ -442,6 +375,37 @@ interface RunningState {
   readonly cgroups: CgroupPaths
 }
 
+interface ImageGcDeps {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly engine: Engine
+  readonly images: LocalImageService
+  readonly protectedImages: () => Promise<ReadonlySet<Digest>>
+}
+
+function startImageGc(
+  options: () => DaemonOptions,
+  dataRoot: string,
+  { clock, logger, engine, images, protectedImages }: ImageGcDeps,
+): ImageGc {
+  let protectedIds: ReadonlySet<Digest> = new Set()
+  const inUse = (id: Digest) =>
+    engine.containers.userOfImage(id) ?? (protectedIds.has(id) ? { container: 'a service', running: false } : null)
+  return new ImageGc({
+    clock,
+    logger,
+    threshold: () => options().imageGcThreshold,
+    usedPercent: () => usedPercentAt(dataRoot),
+    unused: async () => {
+      protectedIds = await protectedImages()
+      return (await images.list())
+        .filter((i) => inUse(i.id) === null)
+        .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs }))
+    },
+    remove: (name) => images.remove(name, { force: false, prune: true, inUse }),
+  })
+}
+
 async function disconnectFromSwarm({ containers, networks }: Engine, logger: Logger): Promise<void> {
   for (const n of networks.networks().filter((x) => x.scope === 'swarm'))
     for (const c of containers.list().filter((x) => x.state.status === 'running' && x.endpoints.has(n.name)))
@@ -452,37 +416,4 @@ async function disconnectFromSwarm({ containers, networks }: Engine, logger: Log
           error: String(e),
         })
       })
-}
-
-const imageSettings = (o: DaemonOptions) => ({
-  insecureRegistries: o.insecureRegistries,
-  mirrors: o.registryMirrors,
-  downloadsMax: o.maxConcurrentDownloads,
-  uploadsMax: o.maxConcurrentUploads,
-  attemptsMax: o.maxDownloadAttempts,
-  buildCache: o.buildCache,
-})
-
-const containerDefaults = (o: DaemonOptions): ContainerDefaults => ({
-  shmBytes: o.defaultShmBytes,
-  ipcMode: o.defaultIpcMode,
-  cgroupnsMode: o.defaultCgroupnsMode,
-  noNewPrivileges: o.noNewPrivileges,
-  seccomp: seccompOf(o.seccompProfile),
-  network: o.bridge === 'none' ? 'none' : 'bridge',
-})
-
-function seccompOf(setting: string): ContainerDefaults['seccomp'] {
-  if (setting === '') return 'default'
-  return setting === 'unconfined' ? setting : (JSON.parse(readFileText(setting)) as object)
-}
-
-const labelMap = (labels: readonly string[]): Record<string, string> =>
-  Object.fromEntries(labels.map((l) => [l.split('=')[0]!, l.slice(l.indexOf('=') + 1)]))
-
-/** Reads KIND=VALUE: a count if the value is a whole number, otherwise the name of one resource. */
-function parseGenericResource(text: string): GenericResource {
-  const m = /^([A-Za-z0-9_-]+)=(.+)$/.exec(text)
-  if (!m) throw invalid('badResource', `--node-generic-resource "${text}": use KIND=COUNT or KIND=NAME`)
-  return /^\d+$/.test(m[2]!) ? { kind: m[1]!, value: '', count: Number(m[2]) } : { kind: m[1]!, value: m[2]!, count: 0 }
 }

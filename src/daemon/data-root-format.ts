@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { invalid, isOutOfSpace, newerFormat } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import { readIfPresent, writeDurable } from './state-files.js'
+import { readIfPresent, writeDurable } from '../common/state-files.js'
 
 /**
  * The format of the data root as a whole. It is raised with every change that the version before would not understand,

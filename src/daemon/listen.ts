@@ -5,7 +5,7 @@ import type { Api } from '../api/index.js'
 import { readFileText } from '../common/file-text.js'
 import { conflict, invalid, isListening } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import { joinHostPort } from './addresses.js'
+import { joinHostPort } from '../node/index.js'
 import type { DaemonOptions } from './options.js'
 import { groupId, listenHost, parseHost } from './validate-options.js'
 

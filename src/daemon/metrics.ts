@@ -5,7 +5,7 @@ import { cpus, release, totalmem } from 'node:os'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 import type { SystemInfo } from '../api/index.js'
 import type { Engine } from '../engine/index.js'
-import { type HostPort, joinHostPort } from './addresses.js'
+import { type HostPort, joinHostPort } from '../node/index.js'
 
 /** What the metrics are read from, at each request. */
 export interface MetricSources {

@@ -4,7 +4,7 @@ import { createSecureContext } from 'node:tls'
 import { readFileText } from '../common/file-text.js'
 import { invalid, ShoalError, shownProxy } from '../common/index.js'
 import { BUILT_IN_RUNTIMES, checkLogDriver } from '../engine/index.js'
-import { type HostPort, splitHostPort } from './addresses.js'
+import { type HostPort, splitHostPort } from '../node/index.js'
 import type { DaemonOptions } from './options.js'
 
 /** One value of `--host`, parsed. */

@@ -368,7 +368,7 @@ export interface EngineOptions {
   readonly shutdownTimeoutSeconds: number
   readonly liveRestore: boolean
   /** The engine is stopping because the host shuts down. Containers with a restart policy start again at boot. */
-  readonly isMachineEnding?: boolean
+  readonly isHostShuttingDown?: boolean
   readonly dns: {
     readonly servers: readonly string[]
     readonly search: readonly string[]

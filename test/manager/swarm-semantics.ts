@@ -134,7 +134,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         ],
       ],
       ['rights by role', [['manager/permissions.test.ts', 'each call is open to whom the manual says']]],
-      ['renewal at 50 to 80 % of the life', [['daemon/certificate-validity.test.ts', 'a certificate is renewed']]],
+      ['renewal at 50 to 80 % of the life', [['node/certificate-validity.test.ts', 'a certificate is renewed']]],
       ['the root rotates', [['manager/ca/rotation.test.ts', 'the root rotates by cross-signing']]],
       ['a key without certificate, or the same root, is refused', [[objects, 'and refuses what Swarm refuses']]],
       ['external CAs', [['manager/ca/external.test.ts', 'an external CA issues for it']]],
@@ -148,8 +148,8 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       [
         'certificates that expired while hosts were off',
         [
-          ['daemon/cluster-node.test.ts', 'a node whose certificate expired reports it, and rejoins under its old id'],
-          ['daemon/cluster-node.test.ts', 'rejoins by itself once a recovered manager admits it'],
+          ['node/cluster-node.test.ts', 'a node whose certificate expired reports it, and rejoins under its old id'],
+          ['node/cluster-node.test.ts', 'rejoins by itself once a recovered manager admits it'],
           [join, 'a recovered cluster takes nodes back without a token while it is open for them'],
         ],
       ],
@@ -385,7 +385,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
         ],
       ],
       ['log drivers', [[plan, 'the log driver of the task is that of its container']]],
-      ['events', [['daemon/cluster-events.test.ts', 'a service tells its name and what changed']]],
+      ['events', [['node/cluster-events.test.ts', 'a service tells its name and what changed']]],
       ['a task is not restarted by hand', [INIT_TO_LEAVE]],
       [
         'containers outlive the daemon in a swarm, too',

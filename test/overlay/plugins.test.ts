@@ -45,12 +45,12 @@ class Plugin {
   }
 
   /** Its outstanding allocations. */
-  get state(): Record<keyof typeof NOTHING, Record<string, { readonly lent?: string[] }>> {
+  get state(): Record<keyof typeof NOTHING, Record<string, { readonly allocated?: string[] }>> {
     return JSON.parse(this.#read('state.json') || JSON.stringify(NOTHING))
   }
 
   get allocated(): string[] {
-    return Object.values(this.state.pools).flatMap((p) => p.lent ?? [])
+    return Object.values(this.state.pools).flatMap((p) => p.allocated ?? [])
   }
 
   #read(file: string): string {

@@ -10,7 +10,7 @@ import { loadNetNative } from '../../src/overlay/native.js'
 interface State {
   networks: Record<string, { bridge: string }>
   endpoints: Record<string, { inside: string; joined: boolean; programmed: boolean }>
-  pools: Record<string, { next: number; lent: string[] }>
+  pools: Record<string, { next: number; allocated: string[] }>
 }
 
 interface Wishes {
@@ -104,11 +104,11 @@ const methods: Record<string, (call: Call) => object | Promise<object>> = {
   }),
   'IpamDriver.RequestPool': ({ Pool, V6 }) => {
     const pool = Pool || (V6 ? 'fd99:1::/64' : '10.99.0.0/24')
-    state.pools[`id-${pool}`] ??= { next: 1, lent: [] }
+    state.pools[`id-${pool}`] ??= { next: 1, allocated: [] }
     return { PoolID: `id-${pool}`, Pool: pool, Data: {} }
   },
   'IpamDriver.ReleasePool': ({ PoolID }) => {
-    if (need(state.pools, PoolID, 'pool').lent.length > 0) throw new Error(`pool ${PoolID} is in use`)
+    if (need(state.pools, PoolID, 'pool').allocated.length > 0) throw new Error(`pool ${PoolID} is in use`)
     delete state.pools[PoolID]
     return {}
   },
@@ -116,13 +116,13 @@ const methods: Record<string, (call: Call) => object | Promise<object>> = {
     const pool = need(state.pools, PoolID, 'pool')
     const [base, prefix] = PoolID.slice(3).split('/')
     const address = Address || `${base!.replace(/(0|::)$/, '$1').replace(/\.0$/, '.')}${pool.next++}`
-    if (!pool.lent.includes(address)) pool.lent.push(address)
+    if (!pool.allocated.includes(address)) pool.allocated.push(address)
     return { Address: `${address}/${prefix}` }
   },
   'IpamDriver.ReleaseAddress': ({ PoolID, Address }) => {
-    const { lent } = need(state.pools, PoolID, 'pool')
-    if (!lent.includes(Address)) return { Error: `address ${Address} is not lent` }
-    lent.splice(lent.indexOf(Address), 1)
+    const { allocated } = need(state.pools, PoolID, 'pool')
+    if (!allocated.includes(Address)) return { Error: `address ${Address} is not allocated` }
+    allocated.splice(allocated.indexOf(Address), 1)
     return {}
   },
 }

@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import type { Definition, Result } from '#proto/buildkit'
+import type { Target } from '../../bake/target.js'
 import type { Api } from '../api.js'
 import { finishOutputs, metadataOf } from '../build/build.js'
 import { BuildKitClient } from '../build/buildkit-client.js'
@@ -12,7 +13,6 @@ import { showWarnings } from '../build/warnings.js'
 import { type Cli, Exit } from '../command.js'
 import type { BakeFlags } from './index.js'
 import { type Invocation, invocationOf } from './invocation.js'
-import type { Target } from './target.js'
 
 /** A target that others build on. Its result is passed to them once solved, and held until they are done. */
 interface LinkedTarget {

@@ -1,9 +1,9 @@
+import type { Definition } from '../../bake/definition.js'
+import { readFiles } from '../../bake/files.js'
+import { select } from '../../bake/select.js'
+import { printableTarget } from '../../bake/target.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { align } from '../format/table.js'
-import type { Definition } from './definition.js'
-import { readFiles } from './files.js'
-import { select } from './select.js'
-import { printableTarget } from './target.js'
 
 /** The flags of `bake`. */
 export interface BakeFlags {

@@ -1,11 +1,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
+import { LINK } from '../../bake/select.js'
+import type { Target } from '../../bake/target.js'
 import type { BuildFlags } from '../build/flags.js'
 import { Exit, size } from '../command.js'
 import { isRemote } from '../image/build-context.js'
-import { LINK } from './select.js'
-import type { Target } from './target.js'
 
 /** A target as one call of `build`. */
 export interface Invocation {

@@ -3,8 +3,8 @@ import { createWriteStream, existsSync, statSync } from 'node:fs'
 import { FileSend } from '#proto/buildkit'
 import type { IncomingCall } from '../../buildkit/wire/call-server.js'
 import { SEND_DIRECTORY } from '../../buildkit/wire/send-files.js'
+import { namedFields } from '../../common/named-fields.js'
 import { Exit } from '../command.js'
-import { namedFields } from './csv-fields.js'
 import { receiveDirectory } from './receive-directory.js'
 
 /** One --output. */

@@ -1,4 +1,7 @@
 import { Option } from 'commander'
+import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { fetchExisting, idsOf } from '../../compose/executor/engine.js'
+import type { Run } from '../../compose/executor/run-plan.js'
 import {
   configHash,
   containerName,
@@ -11,13 +14,10 @@ import {
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Command, collect, Exit } from '../command.js'
-import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
 import { dockerComposeVersion } from './docker-compose-version.js'
-import { fetchExisting, idsOf } from './engine.js'
 import { ensureImages, type ImageFlags } from './images.js'
 import type { Progress } from './progress.js'
-import type { Run } from './run-plan.js'
 import { isSet } from './terminal.js'
 
 /** The flags of the commands that create containers. */
@@ -169,7 +169,7 @@ export async function bringUp(
   }
   o.prepare?.(project, plan)
   if (plan.steps.length === 0) return { project, ids: new Map(plan.kept.map((c) => [containerName(c), c.Id])) }
-  const { runPlan } = await import('./run-plan.js')
+  const { runPlan } = await import('../../compose/executor/run-plan.js')
   const ids = await runPlan(
     {
       api,

@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs'
+import { findImages } from '../../compose/executor/engine.js'
 import {
   COMPOSE_VERSION,
   configHash,
@@ -13,8 +14,8 @@ import {
 import { type Command, Exit } from '../command.js'
 import { align } from '../format/table.js'
 import { CLIENT_VERSION } from '../version.js'
-import { type Context, disk } from './context.js'
-import { findImages } from './engine.js'
+import { disk } from '../../compose/host-files.js'
+import { type Context } from './context.js'
 
 interface ConfigFlags {
   readonly format: string

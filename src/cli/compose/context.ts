@@ -1,9 +1,7 @@
-import { readFileSync, statSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { ShoalError } from '../../common/errors.js'
+import { disk } from '../../compose/host-files.js'
 import {
   type Container,
-  type Files,
   findProject,
   isOneOff,
   LABEL,
@@ -44,29 +42,6 @@ function reading<T>(read: () => T): T {
     if (!(e instanceof ShoalError) || e.code !== 'composeFile') throw e
     throw new Exit(e.kind === 'notFound' ? NO_FILE : INVALID_FILE, e.message)
   }
-}
-
-let input: Buffer | null = null
-
-/** The files of this host. "-" is standard input. */
-export const disk: Files = {
-  home: homedir(),
-  read: (path) => {
-    if (path === '-') {
-      // Standard input can only be read once.
-      input ??= readFileSync(0)
-      return input
-    }
-    try {
-      // A file of more than 16 MiB is refused for its length alone, so its content is not read.
-      const { size } = statSync(path)
-      return size > 16 * 1024 * 1024 ? new Uint8Array(Math.min(size, 2 ** 31)) : readFileSync(path)
-    } catch (e) {
-      const { code } = e as NodeJS.ErrnoException
-      if (code === 'ENOENT' || code === 'ENOTDIR' || code === 'EISDIR') return null
-      throw e
-    }
-  },
 }
 
 /** The containers that a verb applies to. `project` is null if there are no files. */

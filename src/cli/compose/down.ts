@@ -1,3 +1,6 @@
+import { remove, stop } from '../../compose/executor/engine.js'
+import { runHooks } from '../../compose/executor/hooks.js'
+import { inDependencyOrder } from '../../compose/executor/stop.js'
 import {
   type Container,
   containerName,
@@ -11,10 +14,7 @@ import {
 import { type Command, Exit, whole } from '../command.js'
 import { style } from './bring-up.js'
 import type { Context } from './context.js'
-import { remove, stop } from './engine.js'
-import { runHooks } from './hooks.js'
 import { Progress } from './progress.js'
-import { inDependencyOrder } from './stop.js'
 import { isSet } from './terminal.js'
 
 interface DownFlags {

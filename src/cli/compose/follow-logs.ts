@@ -1,8 +1,8 @@
+import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { UP } from '../../compose/executor/stop.js'
 import { type Container, containerName, LABEL } from '../../compose/index.js'
 import { Exit } from '../command.js'
-import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
-import { UP } from './stop.js'
 
 /**
  * Shows the output of a container until it ends. It begins at the time `since` or, if that is null, as the flags say.

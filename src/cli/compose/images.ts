@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { findImage, type Image } from '../../compose/executor/engine.js'
 import {
   COMPOSE_VERSION,
   type FileReference,
@@ -14,7 +15,6 @@ import type { Api } from '../api.js'
 import { type Cli, Exit, jsonObjects } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import type { Context } from './context.js'
-import { findImage, type Image } from './engine.js'
 import { Progress } from './progress.js'
 import { runSubcommand } from './run-subcommand.js'
 

@@ -1,13 +1,13 @@
+import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { dependencyWaiter } from '../../compose/executor/dependencies.js'
+import { removeAnonymousVolumes } from '../../compose/executor/engine.js'
+import { inDependencyOrder, stopAll } from '../../compose/executor/stop.js'
 import { type Container, containerName, inOrder, LABEL, type Project, withDependents } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Command, confirm, Exit, whole } from '../command.js'
 import { style } from './bring-up.js'
-import { ContainerWatcher } from './container-watcher.js'
 import type { Context, SelectedContainers } from './context.js'
-import { dependencyWaiter } from './dependencies.js'
-import { removeAnonymousVolumes } from './engine.js'
 import { Progress } from './progress.js'
-import { inDependencyOrder, stopAll } from './stop.js'
 
 /** Registers `stop`, `start`, `restart`, `kill`, `pause`, `unpause`, `rm` and `wait`. */
 export function registerLifecycle(parent: Command, context: Context): void {

@@ -1,10 +1,10 @@
+import { findImage } from '../../compose/executor/engine.js'
 import { type Container, containerName, LABEL } from '../../compose/index.js'
 import { type Cli, type Command, collect, Exit, filters, labels, printList, whole } from '../command.js'
 import { portsText } from '../container/ls.js'
 import { align, type Row } from '../format/table.js'
 import { ago, goTime, humanSize } from '../format/units.js'
 import type { Context } from './context.js'
-import { findImage } from './engine.js'
 import { ended, publishers, short, wideTable } from './rows.js'
 
 interface Summary extends Container {

@@ -75,6 +75,10 @@ export class Progress {
     this.reportAll([resource], state)
   }
 
+  warn(text: string): void {
+    this.cli.err(`WARNING: ${text}\n`)
+  }
+
   reportAll(resources: readonly string[], state: string): void {
     if (this.style === 'quiet' || this.#isMute || resources.length === 0) return
     if (!this.#hasRows) {

@@ -1,5 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { readFileText } from '../../common/file-text.js'
+import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { dependencyWaiter } from '../../compose/executor/dependencies.js'
+import { findImage, inject } from '../../compose/executor/engine.js'
 import {
   COMPOSE_VERSION,
   type Container,
@@ -15,10 +18,7 @@ import { type Command, collect, Exit } from '../command.js'
 import { exitStatus } from '../container/session.js'
 import { proxySignals, streamTerminal } from '../streams.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
-import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
-import { dependencyWaiter } from './dependencies.js'
-import { findImage, inject } from './engine.js'
 import { Progress } from './progress.js'
 import { terminalFlags } from './terminal.js'
 

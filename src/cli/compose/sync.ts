@@ -1,10 +1,10 @@
 import { lstatSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
 import { pack } from 'tar-stream'
+import { runHooks } from '../../compose/executor/hooks.js'
 import type { Change } from '../../compose/watch.js'
 import type { Api } from '../api.js'
 import { packPath } from '../container/copy.js'
-import { runHooks } from './hooks.js'
 
 const ONE = { isPacked: () => true, isEntered: () => false, owner: { uid: 0, gid: 0 } }
 

@@ -1,9 +1,9 @@
+import { findImages, type Image } from '../../compose/executor/engine.js'
 import { imageOf, type Service } from '../../compose/index.js'
 import { type Command, collect, Exit } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { style } from './bring-up.js'
 import type { Context } from './context.js'
-import { findImages, type Image } from './engine.js'
 import { buildService, inBuildOrder, pullImage, transfer } from './images.js'
 import { Progress } from './progress.js'
 

@@ -1,14 +1,12 @@
-import type { Writable } from 'node:stream'
+import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { stopAll, UP } from '../../compose/executor/stop.js'
 import { type Container, containerName, LABEL, type Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
-import { demux } from '../streams.js'
+import { AttachedOutput } from './attached-output.js'
 import { bringUp, type CreateFlags } from './bring-up.js'
-import { ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
-import { LogPrinter, shortName } from './log-lines.js'
 import type { Progress } from './progress.js'
-import { stopAll, UP } from './stop.js'
 import { hasColour } from './terminal.js'
 import { rulesOf, type Watching, watch } from './watch.js'
 
@@ -39,41 +37,16 @@ export async function upAttached(
   f: CreateFlags & AttachFlags,
   progress: Progress,
 ): Promise<void> {
-  const printer = new LogPrinter({
+  const name = context.projectOrName().name
+  const states = new ContainerWatcher(api, name)
+  const output = new AttachedOutput(api, states, name, {
     hasPrefix: f.logPrefix,
     hasTime: f.timestamps ?? false,
     hasColour: f.color && hasColour(process.stdout, context.flags().ansi),
   })
-  const name = context.projectOrName().name
-  const states = new ContainerWatcher(api, name)
-  const streams = new Map<string, Promise<void>>()
   /** The times at which containers ended, by their ids. If one starts again, its output since then is shown. */
   const ended = new Map<string, string>()
   const running = new Map<string, string>()
-  const short = (container: string): string => shortName(name, container)
-  /**
-   * Shows the output of a container from now on. With `since`, the output from that time on is read from the log,
-   * because the container has started before it could be attached to.
-   */
-  const follow = async (id: string, container: string, since?: string): Promise<void> => {
-    const { Config } = await states.inspect(id)
-    const both = { stdout: true, stderr: true }
-    const socket = since
-      ? await api.stream('GET', `/containers/${id}/logs`, { query: { ...both, follow: true, since } })
-      : await api.hijack(`/containers/${id}/attach`, { query: { ...both, stream: true }, stdin: false })
-    const out = printer.writer(short(container), process.stdout)
-    const err = printer.writer(short(container), process.stderr)
-    const read = async (): Promise<void> => {
-      if (Config.Tty) for await (const chunk of socket) out.write(chunk)
-      else await demux(socket, out, err)
-    }
-    streams.set(
-      id,
-      read()
-        .catch(() => {}) // if the connection breaks, only this output ends: the state comes from the events
-        .then(() => new Promise<void>((done) => out.end(() => err.end(done)))),
-    )
-  }
   let project: Project | null = null
   const isShown = (service: string): boolean => {
     if (f.noAttach?.includes(service)) return false
@@ -137,21 +110,17 @@ export async function upAttached(
       const container = Attributes.name ?? ID
       running.set(ID, container)
       const since = ended.get(ID)
-      if (since)
-        streams
-          .get(ID)
-          ?.then(() => follow(ID, container, since))
-          .catch(() => {}) // the container was removed, or its log driver keeps no log
+      if (since) output.resume(ID, container, since)
       // This is a new container, which a rebuild has created.
-      else if (watching && !streams.has(ID) && isShown(Attributes[LABEL.service] ?? ''))
-        follow(ID, container, '0').catch(() => {}) // the container was removed
+      else if (watching && !output.streams.has(ID) && isShown(Attributes[LABEL.service] ?? ''))
+        output.follow(ID, container, '0').catch(() => {}) // the container was removed
       ended.delete(ID)
     }
     if (e.Action !== 'die' || !running.has(ID)) return
     ended.set(ID, (e.timeNano / 1e9).toFixed(6))
     const code = Number(Attributes.exitCode ?? 0)
     if (isShown(Attributes[LABEL.service] ?? ''))
-      context.cli.out(`${short(running.get(ID)!)} exited with code ${code}\n`)
+      context.cli.out(`${output.shortName(running.get(ID)!)} exited with code ${code}\n`)
     running.delete(ID)
     if (running.size === 0) resolveAllExited()
     const isAsked = f.exitCodeFrom ? Attributes[LABEL.service] === f.exitCodeFrom : shouldAbort(code)
@@ -215,20 +184,17 @@ export async function upAttached(
           ...plan.kept.map(containerName),
           ...plan.steps.flatMap((s) => (s.do === 'create' ? [s.name] : [])),
         ]
-        printer.expect(names.map(short))
-        attaching = `Attaching to ${names.map(short).sort().join(', ')}\n`
+        output.expect(names)
+        attaching = `Attaching to ${names.map(output.shortName).sort().join(', ')}\n`
       },
       beforeStart: async (id, container, service) => {
         if (isStopping) throw new Exit(130)
         printAttaching()
-        if (isShown(service)) await follow(id, container)
+        if (isShown(service)) await output.follow(id, container)
         if (isStopping) throw new Exit(130)
         starting.add(id)
       },
-      hookOutput: (container, service) => {
-        const writer = (to: NodeJS.WritableStream): Writable => printer.writer(`${short(container)} ->`, to)
-        return isShown(service) ? { out: writer(process.stdout), err: writer(process.stderr) } : undefined
-      },
+      hookOutput: (container, service) => (isShown(service) ? output.forHooks(container) : undefined),
     })
     // Ctrl-C makes the remaining steps fail. These errors are expected, so nobody reports them.
     done.catch(() => {})
@@ -239,7 +205,7 @@ export async function upAttached(
       for (const c of await left()) {
         if (running.has(c.Id) || ![...ids.values()].includes(c.Id)) continue
         running.set(c.Id, containerName(c))
-        if (isShown(c.Labels[LABEL.service]!)) await follow(c.Id, containerName(c))
+        if (isShown(c.Labels[LABEL.service]!)) await output.follow(c.Id, containerName(c))
       }
       if (rules.length > 0) watching = await watch(context, api, rules, {})
       isUp = true
@@ -247,7 +213,7 @@ export async function upAttached(
     }
     await Promise.race([over, lost])
     // The engine may answer a stop before it sends the event that the container has ended.
-    const last = [...streams.values(), ...(isStopping && running.size > 0 ? [allExited] : [])]
+    const last = [...output.streams.values(), ...(isStopping && running.size > 0 ? [allExited] : [])]
     await Promise.race([Promise.all(last), new Promise((resolve) => setTimeout(resolve, 1000).unref())])
     if (hasStatus) status = await exitCode()
   } finally {

@@ -1,7 +1,7 @@
+import { type Condition, ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import type { Project } from '../../compose/index.js'
 import { type Command, collect, Exit, whole } from '../command.js'
 import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
-import { type Condition, ContainerWatcher } from './container-watcher.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
 import type { AttachFlags } from './up-attached.js'

@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import { readFileText } from '../../common/file-text.js'
+import { runHooks } from '../../compose/executor/hooks.js'
 import { containerName, type Project } from '../../compose/index.js'
 import { type WatchRule, type WatchWork, watchRules, workFor } from '../../compose/watch.js'
 import type { Api } from '../api.js'
 import { type Command, Exit } from '../command.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
 import type { Context } from './context.js'
-import { runHooks } from './hooks.js'
 import { Progress } from './progress.js'
 import { sync } from './sync.js'
 

@@ -1,7 +1,7 @@
+import { findImage } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
-import { findImage } from '../compose/engine.js'
 import { buildService } from '../compose/images.js'
 import type { Progress } from '../compose/progress.js'
 import type { ImageResolver } from './images.js'

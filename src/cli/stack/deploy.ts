@@ -1,3 +1,4 @@
+import { createNetwork } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import {
   type Existing,
@@ -14,7 +15,6 @@ import {
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
-import { createNetwork } from '../compose/engine.js'
 import type { Progress } from '../compose/progress.js'
 import { buildMissingImages } from './build.js'
 import { authHeader, ImageResolver, type Resolve } from './images.js'

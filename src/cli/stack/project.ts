@@ -1,8 +1,8 @@
 import { resolve } from 'node:path'
+import { disk } from '../../compose/host-files.js'
 import { findProject, imageOf, loadProject, type Project } from '../../compose/index.js'
 import { checkForSwarm, STACK } from '../../compose/stack/index.js'
 import { Exit } from '../command.js'
-import { disk } from '../compose/context.js'
 import { securityOption } from '../container/create-options.js'
 
 /** The flags that choose the files of a stack. */

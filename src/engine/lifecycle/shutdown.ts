@@ -42,7 +42,7 @@ async function stopAll(ctx: EngineContext): Promise<void> {
         if (error.kind !== 'notModified')
           ctx.logger.error('failed to stop container', { containerId: container.id, error: error.message })
       }
-      if (ctx.options.isMachineEnding) await markUnfinished(ctx, container)
+      if (ctx.options.isHostShuttingDown) await markUnfinished(ctx, container)
     },
     all.length,
   )

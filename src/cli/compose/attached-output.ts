@@ -1,0 +1,62 @@
+import type { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import type { HookOutput } from '../../compose/executor/hooks.js'
+import type { Api } from '../api.js'
+import { demux } from '../streams.js'
+import { LogPrinter, shortName } from './log-lines.js'
+
+/** Prints the output of the containers that `up` is attached to. */
+export class AttachedOutput {
+  /** By container id. Each resolves when that container's output has ended. */
+  readonly streams = new Map<string, Promise<void>>()
+  readonly #printer: LogPrinter
+
+  constructor(
+    private readonly api: Api,
+    private readonly states: ContainerWatcher,
+    private readonly project: string,
+    style: ConstructorParameters<typeof LogPrinter>[0],
+  ) {
+    this.#printer = new LogPrinter(style)
+  }
+
+  readonly shortName = (container: string): string => shortName(this.project, container)
+
+  /** Sets the width of the prefix. */
+  expect(containers: readonly string[]): void {
+    this.#printer.expect(containers.map(this.shortName))
+  }
+
+  /** With `since`, reads the log from that time on: the container started before it could be attached to. */
+  async follow(id: string, container: string, since?: string): Promise<void> {
+    const { Config } = await this.states.inspect(id)
+    const both = { stdout: true, stderr: true }
+    const socket = since
+      ? await this.api.stream('GET', `/containers/${id}/logs`, { query: { ...both, follow: true, since } })
+      : await this.api.hijack(`/containers/${id}/attach`, { query: { ...both, stream: true }, stdin: false })
+    const out = this.#printer.writer(this.shortName(container), process.stdout)
+    const err = this.#printer.writer(this.shortName(container), process.stderr)
+    const read = async (): Promise<void> => {
+      if (Config.Tty) for await (const chunk of socket) out.write(chunk)
+      else await demux(socket, out, err)
+    }
+    this.streams.set(
+      id,
+      read()
+        .catch(() => {}) // if the connection breaks, only this output ends: the state comes from the events
+        .then(() => new Promise<void>((done) => out.end(() => err.end(done)))),
+    )
+  }
+
+  /** Follows a restarted container, once the output of its previous run has ended. */
+  resume(id: string, container: string, since: string): void {
+    this.streams
+      .get(id)
+      ?.then(() => this.follow(id, container, since))
+      .catch(() => {}) // the container was removed, or its log driver keeps no log
+  }
+
+  forHooks(container: string): HookOutput {
+    const prefix = `${this.shortName(container)} ->`
+    return { out: this.#printer.writer(prefix, process.stdout), err: this.#printer.writer(prefix, process.stderr) }
+  }
+}

@@ -1,0 +1,22 @@
+import { mkdir, readFile, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { replaceFile } from './durable-file.js'
+
+/** Replaces a file, and makes its directory if that is missing. See `replaceFile`. */
+export async function writeDurable(path: string, data: string | Uint8Array, mode = 0o600): Promise<void> {
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+  await replaceFile(path, data, { mode })
+}
+
+/** The file's text; null if it does not exist. */
+export async function readIfPresent(path: string): Promise<string | null> {
+  try {
+    return await readFile(path, 'utf8')
+  } catch (e) {
+    if ((e as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw e
+  }
+}
+
+/** Removes a file or directory with all that is in it. Nothing happens if it does not exist. */
+export const removeTree = (...parts: string[]): Promise<void> => rm(join(...parts), { recursive: true, force: true })

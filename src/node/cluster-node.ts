@@ -1,0 +1,283 @@
+import type {
+  ClusterBackend,
+  ClusterState,
+  SwarmInitRequest,
+  SwarmJoinRequest,
+  SwarmMoveRequest,
+  SwarmRestoreRequest,
+} from '../api/index.js'
+import { conflict, notFound, type ShoalError, unauthorized, unavailable } from '../common/index.js'
+import {
+  type AttachmentClient,
+  type CaClient,
+  type ControlApi,
+  formatUnlockKey,
+  localAttachments,
+  type Manager,
+  type ManagerModules,
+  type ManagerOptions,
+  type NodeProxy,
+  parseUnlockKey,
+  remoteAttachments,
+} from '../manager/index.js'
+import type { Agent, AgentModules, AgentOptions, ImageDistribution, SwarmContext } from '../worker/index.js'
+import { CertificateRenewer } from './certificate-renewer.js'
+import type { ClusterEvent } from './cluster-events.js'
+import { DisasterRecovery } from './disaster-recovery.js'
+import { SwarmJoin } from './join.js'
+import { ManagerSupervisor } from './manager-supervisor.js'
+import { Membership } from './membership.js'
+import { RoleManager } from './role-manager.js'
+import { type HostModules, managerAddresses, NodeRunner } from './runner.js'
+import { IS_WORKER, LOCKED, NOT_IN_SWARM } from './swarm-messages.js'
+
+/** Where the node keeps its state, and how fast its Raft clock ticks. */
+export interface ClusterNodeOptions {
+  /** <data-root>/swarm */
+  readonly dir: string
+  /** A directory in memory, for a copy of the database while the disk is full (RecordDatabase). */
+  readonly scratchDir: string
+  readonly defaultAdvertiseAddr: string
+  /** A tick of Raft, in ms. */
+  readonly tickMs: number
+}
+
+/** What the node needs of the daemon. */
+export interface ClusterNodeModules extends HostModules {
+  readonly images: Pick<ImageDistribution, 'fetch' | 'has'>
+  readonly publish: (event: ClusterEvent) => void
+  readonly secretDriver: NonNullable<ManagerModules['secretDriver']>
+  readonly ca: CaClient
+  readonly createManager: (options: ManagerOptions, modules: ManagerModules) => Manager
+  readonly createAgent: (options: AgentOptions, modules: AgentModules) => Agent
+}
+
+/**
+ * This host's membership in a swarm: an agent always, a manager where its certificate says so.
+ *
+ *     inactive ──init/join──> active(worker | manager) ──leave/removed──> inactive
+ *                                  │ restart, key missing: locked ──unlock──> active
+ *
+ * `node/join.ts` has `init`, `join` and `leave`, `node/role-manager.ts` promotion and demotion, `node/certificate-renewer.ts` renewals,
+ * `node/runner.ts` starts and stops agent and manager, and `node/disaster-recovery.ts` restores a swarm.
+ *
+ * The table shows what each step leaves on the disk (<data-root>/swarm), and what the next start does if the daemon died
+ * then. `node.json` says that the node is in a swarm, and the certificate says in which role:
+ *
+ *     | of            | after the step            | on disk                               | next start                                          |
+ *     |---------------|---------------------------|---------------------------------------|-----------------------------------------------------|
+ *     | init          | log made                  | raft/                                 | in no swarm, remains removed; `init` works          |
+ *     |               | certificate written       | raft/, certificate                    | the same                                            |
+ *     |               | `node.json` written       | all                                   | the swarm's manager                                 |
+ *     | join          | key made                  | swarm.joining                         | in no swarm; `join` again makes it the same node    |
+ *     |               | certificate written       | the same, certificate                 | the same, remains removed                           |
+ *     |               | `node.json` written       | certificate, node.json                | a worker goes on; a manager asks for its role, joins|
+ *     | .. as manager | log begun                 | the same, a learner's log             | goes on as that learner                             |
+ *     |               | joined                    | all                                   | a manager                                           |
+ *     | promotion     | key of the new certificate| all of a worker, a second key         | a worker; that key is removed, and it asks again    |
+ *     |               | certificate written       | a manager's certificate, no log       | asks for its role and joins                         |
+ *     |               | log begun, joined         | as for a join                         | as for a join                                       |
+ *     | demotion      | the others removed it     | a manager's certificate, its log      | they say so: a worker                               |
+ *     |               | log removed               | a manager's certificate, no log       | asks for its role: a worker                         |
+ *     |               | or certificate written    | a worker's certificate, a log         | the log is removed                                  |
+ *     | leave         | tasks stopped             | all                                   | a member as before; `leave` again                   |
+ *     |               | `node.json` removed       | certificate, logs, networks           | in no swarm, remains removed                        |
+ *     |               | networks left, rest wiped | less of them                          | the same                                            |
+ */
+export class ClusterNode implements ClusterBackend {
+  readonly #node: Membership
+  readonly #supervisor: ManagerSupervisor
+  readonly #certificate: CertificateRenewer
+  readonly #runner: NodeRunner
+  readonly #swarmJoin: SwarmJoin
+  readonly #recovery: DisasterRecovery
+
+  constructor(
+    options: ClusterNodeOptions,
+    private readonly deps: ClusterNodeModules,
+  ) {
+    const node = new Membership(options.dir)
+    const { clock, rng, logger, publish, createManager, secretDriver } = deps
+    const supervisor = new ManagerSupervisor(
+      { dir: options.dir, tickMs: options.tickMs },
+      {
+        ...{ clock, rng, logger, publish, createManager, secretDriver },
+        sealNodeKey: (secret) => node.store.sealWith(secret),
+        place: () => ({ ...node.state!, identity: node.identity! }),
+        exclusive: (fn) => node.exclusive(fn),
+        onRemoved: () => role.removeManager(),
+        onWithoutLog: () => role.rejoinRaft(),
+      },
+    )
+    const shared = { ...deps, node, supervisor }
+    const certificate = new CertificateRenewer({
+      ...shared,
+      onRenewed: (identity, before) => role.onRenewed(identity, before),
+    })
+    const role: RoleManager = new RoleManager({ ...shared, certificate })
+    this.#node = node
+    this.#supervisor = supervisor
+    this.#certificate = certificate
+    this.#runner = new NodeRunner(options, { ...shared, certificate, role })
+    this.#swarmJoin = new SwarmJoin(options, { ...shared, certificate, runner: this.#runner })
+    this.#recovery = new DisasterRecovery(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
+  }
+
+  /**
+   * Resumes the membership on disk. If that fails, `docker info` shows the error and the engine runs without the swarm.
+   */
+  async start(): Promise<void> {
+    const { store } = this.#node
+    await this.#recovery.finishRestore()
+    const found = await store.load()
+    if (found) {
+      await store.removeJoiningKey()
+      this.#node.state = found.state
+      this.#node.identity = found.identity
+      await this.#node.exclusive(() => this.#runner.tryResume())
+    } else if (await store.hasLeftovers()) {
+      this.deps.logger.warn(
+        'swarm init, join or leave was interrupted: removing leftover state; this node is not part of a swarm',
+      )
+      await this.#runner.removeState()
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#node.isStopping = true
+    this.#supervisor.abortStart()
+    await this.#node.exclusive(() => this.#runner.stop()).catch(() => {})
+  }
+
+  // ---------------------------------------------------------------------------------------------- state
+
+  state(): ClusterState {
+    const { status, identity, state, error } = this.#node
+    const manager = this.#supervisor.manager?.isStarted ? this.#supervisor.manager : null
+    const { validityError: trouble } = this.#certificate
+    return {
+      localNodeState: status === 'active' && trouble !== '' ? 'error' : status,
+      nodeId: identity?.nodeId ?? '',
+      nodeAddress: hostOf(state?.advertiseAddress ?? ''),
+      controlAvailable: manager !== null,
+      error: error || this.#supervisor.failure || trouble,
+      remoteManagers: manager
+        ? manager
+            .status()
+            .members.filter((x) => !x.learner)
+            .map((x) => ({ nodeId: x.nodeId, address: x.address }))
+        : (state?.remoteManagers ?? []),
+    }
+  }
+
+  /** The part of the node's description that concerns its swarm; null while it is in none. */
+  membership(): { nodeId: string; ca: string; cert: string; dataPathAddress: string } | null {
+    const { identity, state } = this.#node
+    if (!identity || !state) return null
+    const { nodeId, ca, cert } = identity
+    return { nodeId, ca, cert, dataPathAddress: state.dataPathAddress }
+  }
+
+  /** What the exchange of images with other nodes needs to know of this one; null while it is in no swarm. */
+  place(): SwarmContext | null {
+    const { identity, state, status } = this.#node
+    if (!identity || !state || status === 'locked') return null
+    return {
+      nodeId: identity.nodeId,
+      identity,
+      listenHost: hostOf(state.listenAddress),
+      managers: managerAddresses(this.#node, this.#supervisor),
+    }
+  }
+
+  // ---------------------------------------------------------------------------------------------- cluster clients
+
+  control(): ControlApi {
+    const { status, error } = this.#node
+    const { manager, failure: trouble } = this.#supervisor
+    if (manager) return manager.control
+    if (status === 'locked') throw unavailable('locked', LOCKED)
+    if (trouble) throw unavailable('managerDown', `the manager on this node does not run: ${trouble}`)
+    if (status === 'error') throw unavailable('swarmError', `the swarm on this node cannot be used: ${error}`)
+    throw unavailable('notManager', status === 'inactive' ? NOT_IN_SWARM : IS_WORKER)
+  }
+
+  attachments(): { readonly client: AttachmentClient; readonly nodeId: string } | null {
+    const { status, identity } = this.#node
+    if (status !== 'active' || !identity) return null
+    const client = this.#supervisor.manager
+      ? localAttachments(this.#supervisor.manager.control)
+      : remoteAttachments({ managers: () => this.#node.managers, identity: () => this.#node.identity! })
+    return { client, nodeId: identity.nodeId }
+  }
+
+  reach(): NodeProxy | null {
+    return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.nodeProxy : null
+  }
+
+  async fetchImage(reference: string, options: Parameters<ClusterBackend['fetchImage']>[1]): Promise<void> {
+    const { images } = this.deps
+    if (await images.has(reference, options.digest)) return
+    await images.fetch(reference, options, async () => {
+      throw notFound('noSuchImage', `No such image: ${reference}: no node of the cluster has it, or none can send it`)
+    })
+  }
+
+  async unlockKey(): Promise<string> {
+    const key = await this.#requireManager().unlockKey()
+    return key.length > 0 ? formatUnlockKey(key) : ''
+  }
+
+  async backup(): Promise<Iterable<Uint8Array>> {
+    return this.#requireManager().backup()
+  }
+
+  #requireManager(): Manager {
+    this.control() // throws the explanation if this node is no manager
+    return this.#supervisor.manager!
+  }
+
+  // ---------------------------------------------------------------------------------------------- operations
+
+  init(request: SwarmInitRequest): Promise<string> {
+    return this.#node.exclusive(() =>
+      request.forceNewCluster ? this.#recovery.forceNewCluster(request) : this.#swarmJoin.init(request),
+    )
+  }
+
+  join(request: SwarmJoinRequest): Promise<void> {
+    return this.#node.exclusive(() => this.#swarmJoin.join(request))
+  }
+
+  leave(force: boolean): Promise<void> {
+    return this.#node.exclusive(() => this.#swarmJoin.leave(force))
+  }
+
+  restore(request: SwarmRestoreRequest): Promise<string> {
+    return this.#recovery.restore(request)
+  }
+
+  move(request: SwarmMoveRequest): Promise<void> {
+    return this.#node.exclusive(() => this.#recovery.move(request))
+  }
+
+  unlock(key: string): Promise<void> {
+    const node = this.#node
+    return node.exclusive(async () => {
+      if (node.status !== 'locked') throw conflict('notLocked', 'swarm is not locked')
+      try {
+        await this.#runner.resume(parseUnlockKey(key))
+      } catch (e) {
+        if ((e as ShoalError).code !== 'wrongUnlockKey') throw e
+        node.status = 'locked'
+        throw unauthorized(
+          'wrongUnlockKey',
+          'invalid key: it does not unlock this swarm; see `docker swarm unlock-key` on a manager that runs',
+        )
+      }
+    })
+  }
+}
+
+/** The host of "host:port" or "[v6]:port". */
+const hostOf = (address: string): string => address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')

@@ -1,0 +1,6 @@
+// The life cycle of a swarm node: init, join, leave, role changes, certificates and recovery.
+export { type HostPort, joinHostPort, splitHostPort } from './addresses.js'
+export { ClusterNode } from './cluster-node.js'
+export { warnWhenFull } from './disk-space.js'
+export { NetworkAttacher } from './network-attacher.js'
+export { NodeStateStore } from './node-state-store.js'

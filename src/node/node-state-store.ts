@@ -1,0 +1,197 @@
+import { createHash, generateKeyPair, X509Certificate } from 'node:crypto'
+import { readdir, rename } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { Mutex, ShoalError, syncDirectory } from '../common/index.js'
+import { readIfPresent, removeTree, writeDurable } from '../common/state-files.js'
+import { type NodeIdentity, sealNodeKey } from '../manager/index.js'
+
+/** A node's persistent swarm state, in <data-root>/swarm/. */
+export interface NodeState {
+  readonly listenAddress: string
+  readonly advertiseAddress: string
+  readonly dataPathAddress: string
+  /** The managers that sessions named, best first. */
+  readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[]
+  readonly autolock: boolean
+}
+
+const FILES = {
+  state: 'node.json',
+  cert: 'certificates/swarm-node.crt',
+  key: 'certificates/swarm-node.key',
+  ca: 'certificates/swarm-root-ca.crt',
+}
+
+const LEFTOVER_FILES = ['certificates', 'raft', 'raft.removed', 'raft-settings.json', 'worker', 'node.json.tmp']
+
+/**
+ * Reads and writes the node's state, key and certificate. On a locked manager the private key is encrypted
+ * (manager/keys): `load` returns it encrypted, and `setDecryptedKey` supplies the plaintext.
+ */
+export class NodeStateStore {
+  /** The private key in clear; null while it is not known. */
+  #key: string | null = null
+  #secret: Uint8Array | null = null
+  /** Serializes writes of the key. */
+  readonly #writes = new Mutex()
+
+  constructor(readonly dir: string) {}
+
+  /** Gives the store a key that was decrypted. It is encrypted with the same secret when it is written next. */
+  setDecryptedKey(key: string, secret: Uint8Array | null): void {
+    this.#key = key
+    this.#secret = secret
+  }
+
+  /** From now on the key is stored encrypted with `secret`, or in clear if that is null. */
+  sealWith(secret: Uint8Array | null): Promise<void> {
+    return this.#writes.run(async () => {
+      if (isSame(secret, this.#secret)) return
+      this.#secret = secret
+      if (this.#key !== null) await this.#writeKey(this.#key)
+    })
+  }
+
+  /**
+   * The key with which this node asks to join. It is on disk before the node asks: if the daemon dies before it has the
+   * answer, the next `join` uses the same key, and the cluster takes it for the same node. The file lies beside the
+   * directory, because a failed join removes the directory.
+   */
+  async joiningKey(): Promise<string> {
+    const file = `${this.dir}.joining`
+    const known = await readIfPresent(file)
+    if (known) return known
+    const { privateKey } = await promisify(generateKeyPair)('ec', {
+      namedCurve: 'P-256',
+      privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+      publicKeyEncoding: { type: 'spki', format: 'pem' },
+    })
+    await writeDurable(file, privateKey)
+    return privateKey
+  }
+
+  /** Removes that key, since the node has joined. */
+  removeJoiningKey(): Promise<void> {
+    return removeTree(`${this.dir}.joining`)
+  }
+
+  async load(): Promise<{ readonly state: NodeState; readonly identity: NodeIdentity } | null> {
+    const text = await readIfPresent(join(this.dir, FILES.state))
+    if (text === null) return null
+    await this.#finishIdentity()
+    const [cert, key, ca] = await Promise.all(
+      [FILES.cert, FILES.key, FILES.ca].map((f) => readIfPresent(join(this.dir, f))),
+    )
+    if (!cert || !key || !ca) {
+      throw new ShoalError(
+        'internal',
+        'swarmStateIncomplete',
+        `${this.dir} lacks this node's certificate, key or root; restore it from a backup, or remove the directory and join again`,
+      )
+    }
+    return { state: JSON.parse(text) as NodeState, identity: identityOf(cert, key, ca) }
+  }
+
+  /** Writes the state file last, so that a crash before that leaves no half-joined node. */
+  async save(state: NodeState, identity: NodeIdentity): Promise<void> {
+    await this.saveIdentity(identity)
+    await this.saveState(state)
+  }
+
+  /**
+   * `identity.key` is in clear. Key and certificate belong together after a crash at any moment: the new key first gets
+   * a name that says which certificate it belongs to, and replaces the old key only after the certificate was replaced.
+   */
+  saveIdentity(identity: NodeIdentity): Promise<void> {
+    return this.#writes.run(async () => {
+      const waiting = pendingKeyFile(identity.cert)
+      await writeDurable(join(this.dir, FILES.ca), identity.ca, 0o644)
+      await this.#writeKey(identity.key, waiting)
+      await writeDurable(join(this.dir, FILES.cert), identity.cert, 0o644)
+      await this.#commitKey(waiting)
+      this.#key = identity.key
+    })
+  }
+
+  #writeKey(key: string, file = FILES.key): Promise<void> {
+    return writeDurable(join(this.dir, file), this.#secret === null ? key : sealNodeKey(key, this.#secret))
+  }
+
+  async #commitKey(waiting: string): Promise<void> {
+    await rename(join(this.dir, waiting), join(this.dir, FILES.key))
+    await syncDirectory(dirname(join(this.dir, FILES.key)))
+  }
+
+  /** Finishes a `saveIdentity` that a crash interrupted. The certificate on disk decides which key is kept. */
+  async #finishIdentity(): Promise<void> {
+    const waiting = pendingKeyFile((await readIfPresent(join(this.dir, FILES.cert))) ?? '')
+    const dir = dirname(waiting)
+    const names = await readdir(join(this.dir, dir)).catch((): string[] => [])
+    for (const name of names.filter((n) => n.startsWith(`${basename(FILES.key)}-`)))
+      if (join(dir, name) === waiting) await this.#commitKey(waiting)
+      else await removeTree(this.dir, dir, name)
+  }
+
+  saveState(state: NodeState): Promise<void> {
+    return writeDurable(join(this.dir, FILES.state), JSON.stringify(state, null, 1))
+  }
+
+  /**
+   * Atomically replaces this store's directory with that of `other`, which must be complete. After a crash in between,
+   * `recoverStaged` finishes the rename.
+   */
+  async replaceBy(other: NodeStateStore): Promise<void> {
+    await this.wipe()
+    await rename(other.dir, this.dir)
+    await syncDirectory(dirname(this.dir))
+  }
+
+  /** Handles what an interrupted restore has left: if it was complete, it is finished, otherwise it is removed. */
+  async recoverStaged(staged: NodeStateStore): Promise<void> {
+    const [own, other] = await Promise.all([this.dir, staged.dir].map((dir) => readIfPresent(join(dir, FILES.state))))
+    if (own === null && other !== null) await this.replaceBy(staged)
+    else await removeTree(staged.dir)
+  }
+
+  /** From here on the node is in no swarm. The files that remain tell the next start that leaving was not finished. */
+  async leave(): Promise<void> {
+    this.#key = null
+    this.#secret = null
+    await removeTree(this.dir, FILES.state)
+    await syncDirectory(this.dir).catch(() => {}) // the directory was never made
+  }
+
+  /** Whether there are files but no membership: an `init`, `join` or `leave` was interrupted. */
+  async hasLeftovers(): Promise<boolean> {
+    const names = await readdir(this.dir).catch((): string[] => [])
+    return !names.includes(FILES.state) && names.some((name) => LEFTOVER_FILES.includes(name))
+  }
+
+  async wipe(): Promise<void> {
+    await this.leave()
+    await removeTree(this.dir)
+  }
+}
+
+const pendingKeyFile = (cert: string): string =>
+  `${FILES.key}-${createHash('sha256').update(cert).digest('hex').slice(0, 16)}`
+
+const isSame = (a: Uint8Array | null, b: Uint8Array | null): boolean =>
+  a === b || (a !== null && b !== null && Buffer.compare(a, b) === 0)
+
+/** Reads the node's id, role and cluster from its PEM certificate. */
+export function identityOf(cert: string, key: string, ca: string): NodeIdentity {
+  const x = new X509Certificate(cert)
+  const part = (name: string): string => new RegExp(`^${name}=(.*)$`, 'm').exec(x.subject)?.[1] ?? ''
+  return {
+    cert,
+    key,
+    ca,
+    nodeId: part('CN'),
+    clusterId: part('O'),
+    role: part('OU') === 'swarm-manager' ? 'manager' : 'worker',
+    validFromMs: Date.parse(x.validFrom),
+    expiresAtMs: Date.parse(x.validTo),
+  }
+}
