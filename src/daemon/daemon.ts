@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { ReachDoor } from '#proto'
+import { TunnelEndpoint } from '#proto'
 import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
@@ -223,7 +223,9 @@ export class Daemon {
         images: nodeImages,
         endpoints: {
           accept: (endpoint, connection, callerId) =>
-            endpoint === ReachDoor.DOOR_IMAGES ? nodeImages.accept(connection, callerId) : api.serveTunnel(connection),
+            endpoint === TunnelEndpoint.ENDPOINT_IMAGES
+              ? nodeImages.accept(connection, callerId)
+              : api.serveTunnel(connection),
           image: (query) => nodeImages.handleQuery(query),
         },
         publish: (event) => engine.events.publish(event),

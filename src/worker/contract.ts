@@ -13,10 +13,10 @@ import type {
   Node,
   NodeDescription,
   PortConfig,
-  ReachDoor,
   Secret,
   SessionInfo,
   Task,
+  TunnelEndpoint,
 } from '#proto'
 import type { TlsIdentity } from '../common/grpc/index.js'
 import type { Clock, Rng } from '../common/index.js'
@@ -81,7 +81,7 @@ export interface Executor {
 /** The endpoints that this node serves through reverse tunnels opened by its agent. */
 export interface NodeEndpoints {
   /** Serves the connection until it ends. */
-  accept(endpoint: ReachDoor, connection: Duplex, askerId: string): void
+  accept(endpoint: TunnelEndpoint, connection: Duplex, callerId: string): void
   /** Reports whether an image is present, and authorizes the nodes in the query to fetch it. */
   image(query: ImageQuery): Promise<ImageAnswer>
 }

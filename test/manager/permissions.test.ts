@@ -16,10 +16,10 @@ import {
   RaftFrame,
   RaftMember,
   Reach,
-  ReachDoor,
   Registries,
   RemoveRequest,
   Secrets,
+  TunnelEndpoint,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
@@ -118,7 +118,7 @@ test('each call is open to whom the manual says, and to nobody else', async (t) 
         'Control.Get': GetRequest.create({ kind: ObjectKind.KIND_NETWORK, reference: 'none' }),
         'Control.Remove': RemoveRequest.create({ kind: ObjectKind.KIND_TASK, id: 'none' }),
         'Control.AttachNetwork': AttachNetworkRequest.create({ nodeId, network: 'none', containerId: 'a'.repeat(64) }),
-        'Reach.Open': { nodeId: 'none', door: ReachDoor.DOOR_IMAGES },
+        'Reach.Open': { nodeId: 'none', endpoint: TunnelEndpoint.ENDPOINT_IMAGES },
         // As a member that the log does not know.
         'Raft.Stream': RaftFrame.create({
           sender: RaftMember.create({ raftId: 99, nodeId, address: '127.0.0.1:1' }),

@@ -1,6 +1,6 @@
 import type { VertexWarning } from '#proto/buildkit'
-import type { Cli } from '../command.js'
 import { markedLines } from '../../common/source-lines.js'
+import type { Cli } from '../command.js'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('utf8')
 

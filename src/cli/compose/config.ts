@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { findImages } from '../../compose/executor/engine.js'
+import { disk } from '../../compose/host-files.js'
 import {
   COMPOSE_VERSION,
   configHash,
@@ -14,8 +15,7 @@ import {
 import { type Command, Exit } from '../command.js'
 import { align } from '../format/table.js'
 import { CLIENT_VERSION } from '../version.js'
-import { disk } from '../../compose/host-files.js'
-import { type Context } from './context.js'
+import type { Context } from './context.js'
 
 interface ConfigFlags {
   readonly format: string

@@ -133,7 +133,7 @@ export class ImageSourceSelector {
         continue
       }
       const asked = [...sources, ...spares]
-      const query = ImageQuery.create({ reference, digest, askerIds: [nodeId] })
+      const query = ImageQuery.create({ reference, digest, callerIds: [nodeId] })
       const answers = new Map((await this.deps.ask(asked, query, waitMs)).map((a) => [a.nodeId, a.answer]))
       waitMs = QUERY_TIMEOUT_MS
       const having = new Map<string, ImageAnswer>()

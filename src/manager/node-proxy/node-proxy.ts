@@ -1,4 +1,4 @@
-import { FindImageRequest, NodeState, PermitImageRequest, ReachDoor } from '#proto'
+import { FindImageRequest, NodeState, PermitImageRequest, TunnelEndpoint } from '#proto'
 import type { NodeProxy } from '../contract.js'
 import type { ImageLocator } from '../images/index.js'
 import { holdsNode } from '../objects/index.js'
@@ -23,8 +23,8 @@ export const createNodeProxy = (
   task: (reference) => findTaskContainer(store.view(), reference),
   connect: (nodeId, signal) =>
     signal
-      ? reach.openWithRetry(nodeId, ReachDoor.DOOR_TASKS, self(), signal)
-      : reach.open(nodeId, ReachDoor.DOOR_TASKS, self()),
+      ? reach.openWithRetry(nodeId, TunnelEndpoint.ENDPOINT_TASKS, self(), signal)
+      : reach.open(nodeId, TunnelEndpoint.ENDPOINT_TASKS, self()),
   queryImage: (reference) => images.find(FindImageRequest.create({ reference, nodeId: self(), isLook: true })),
   permitImage: (reference, nodeIds) => images.permit(PermitImageRequest.create({ reference, nodeIds: [...nodeIds] })),
   nodes(serviceId) {

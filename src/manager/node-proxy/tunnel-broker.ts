@@ -1,7 +1,15 @@
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
-import { type LocateNodeRequest, LocateNodeResponse, NodeState, Reach, ReachCall, ReachDoor, ReachFrame } from '#proto'
+import {
+  type LocateNodeRequest,
+  LocateNodeResponse,
+  NodeState,
+  Reach,
+  ReachCall,
+  ReachFrame,
+  TunnelEndpoint,
+} from '#proto'
 import {
   callUnary,
   dialGrpc,
@@ -56,13 +64,13 @@ export class TunnelBroker {
 
   constructor(private readonly deps: TunnelBrokerModules) {}
 
-  /** `askerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
-  async open(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
+  /** `callerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
+  async open(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Duplex> {
     if (!this.deps.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
-    if (this.deps.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, askerId)
+    if (this.deps.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, callerId)
     const client = dialGrpc({ address: await this.#locate(nodeId), identity: this.deps.identity() })
     try {
-      const tunnel = await openTunnel(client, { nodeId, door: endpoint, askerId, isPassedOn: true })
+      const tunnel = await openTunnel(client, { nodeId, endpoint, callerId, isPassedOn: true })
       return tunnel.once('close', () => client.close())
     } catch (e) {
       client.close()
@@ -77,11 +85,16 @@ export class TunnelBroker {
   /**
    * The same, but retries while the node switches managers and has no session: until it is down, or `signal` aborts.
    */
-  async openWithRetry(nodeId: string, endpoint: ReachDoor, askerId: string, signal: AbortSignal): Promise<Duplex> {
+  async openWithRetry(
+    nodeId: string,
+    endpoint: TunnelEndpoint,
+    callerId: string,
+    signal: AbortSignal,
+  ): Promise<Duplex> {
     const deadlineMs = this.deps.clock.monotonic() + RECONNECT_TIMEOUT_MS
     for (;;) {
       try {
-        return await this.open(nodeId, endpoint, askerId)
+        return await this.open(nodeId, endpoint, callerId)
       } catch (e) {
         const isDown = this.deps.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
         if (!isKind(e, 'unavailable') || isDown || this.deps.clock.monotonic() >= deadlineMs) throw e
@@ -110,7 +123,7 @@ export class TunnelBroker {
     return unavailable('nodeDown', `node ${name} is not connected to any manager now: see \`docker node ls\``)
   }
 
-  async #call(nodeId: string, endpoint: ReachDoor, askerId: string): Promise<Duplex> {
+  async #call(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Duplex> {
     if (this.#open >= TUNNELS_MAX)
       throw unavailable(
         'tooManyTunnels',
@@ -131,7 +144,7 @@ export class TunnelBroker {
     })
     this.#open++
     try {
-      this.deps.dispatcher.call(nodeId, ReachCall.create({ callId, door: endpoint, askerId }))
+      this.deps.dispatcher.call(nodeId, ReachCall.create({ callId, endpoint, callerId }))
       const tunnel = await answer
       return tunnel.once('close', () => this.#open--)
     } catch (e) {
@@ -159,11 +172,11 @@ export class TunnelBroker {
     const isManager = peer.role === 'manager'
     // The node that has the image checks whether the managers have authorized this peer. Only managers may access task
     // containers.
-    if (!isManager && first.door !== ReachDoor.DOOR_IMAGES)
+    if (!isManager && first.endpoint !== TunnelEndpoint.ENDPOINT_IMAGES)
       throw forbidden('notManager', `node ${peer.nodeId} is not a manager and may not access tasks of other nodes`)
     if (first.isPassedOn && !this.deps.dispatcher.holds(first.nodeId)) throw this.#notConnected(first.nodeId)
-    const askerId = isManager && first.isPassedOn ? first.askerId : peer.nodeId
-    const node = await this.open(first.nodeId, first.door, askerId)
+    const callerId = isManager && first.isPassedOn ? first.callerId : peer.nodeId
+    const node = await this.open(first.nodeId, first.endpoint, callerId)
     if (call.cancelled) {
       node.destroy()
       return

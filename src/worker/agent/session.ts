@@ -150,9 +150,9 @@ export class Session {
     else if (message.image) void this.#handleImageQuery(message.image)
   }
 
-  #acceptTunnel({ callId, door: endpoint, askerId }: ReachCall): void {
+  #acceptTunnel({ callId, endpoint, callerId }: ReachCall): void {
     const connection = this.stream.answer?.(callId)
-    if (connection) this.modules.endpoints?.accept(endpoint, connection, askerId)
+    if (connection) this.modules.endpoints?.accept(endpoint, connection, callerId)
   }
 
   /** Always answers, since a manager waits for it. */

@@ -241,26 +241,26 @@ export class ImageDistribution {
   // ---------------------------------------------------------------- serving other nodes
 
   async handleQuery(query: ImageQuery): Promise<ImageAnswer> {
-    const { reference, digest, askerIds } = query
+    const { reference, digest, callerIds } = query
     const here = await this.deps.images.share.find(reference, digest).catch(() => null)
     const pending = this.#pendingPulls.get(digest)
-    const isPulling = pending !== undefined && (pending.isStarted || askerIds.length > 0)
+    const isPulling = pending !== undefined && (pending.isStarted || callerIds.length > 0)
     const swarm = this.deps.swarm()
     if (!swarm || (!here && !isPulling)) return ImageAnswer.create({ query: query.query })
     const found = here?.digest ?? digest
-    this.#server.grant(found, askerIds)
+    this.#server.grant(found, callerIds)
     return ImageAnswer.create({
       query: query.query,
       digest: found,
       isWhole: here !== null,
       isPublished: (here ?? pending)?.isPublished ?? false,
       createdMs: here?.createdMs ?? 0,
-      port: askerIds.length > 0 ? await this.#server.listen(swarm) : 0,
+      port: callerIds.length > 0 ? await this.#server.listen(swarm) : 0,
       fromIds: here ? [] : [...(pending?.sources ?? [])].flatMap((s) => [...s.senders]),
     })
   }
 
-  accept(connection: Duplex, askerId: string): void {
-    this.#server.accept(connection, askerId)
+  accept(connection: Duplex, callerId: string): void {
+    this.#server.accept(connection, callerId)
   }
 }

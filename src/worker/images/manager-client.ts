@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
-import { ReachDoor } from '#proto'
+import { TunnelEndpoint } from '#proto'
 import { connected, dialGrpc, openTunnel, type TlsIdentity } from '../../common/grpc/index.js'
 import { isKind, unavailable } from '../../common/index.js'
 
@@ -48,6 +48,6 @@ export async function callManagers<T>(
 export const openImageTunnel = (swarm: SwarmContext, nodeId: string): Promise<Duplex> =>
   callManagers(
     swarm,
-    (client) => openTunnel(client, { nodeId, door: ReachDoor.DOOR_IMAGES }),
+    (client) => openTunnel(client, { nodeId, endpoint: TunnelEndpoint.ENDPOINT_IMAGES }),
     (tunnel, close) => void tunnel.once('close', close),
   )

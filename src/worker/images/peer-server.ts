@@ -51,8 +51,8 @@ export class PeerServer {
   }
 
   /** Serves a connection. The other node is known already, from the managers or from its certificate. */
-  accept(connection: Duplex, askerId: string): void {
-    this.#clientNodeIds.set(connection, askerId)
+  accept(connection: Duplex, callerId: string): void {
+    this.#clientNodeIds.set(connection, callerId)
     this.#connections.add(connection)
     connection.once('close', () => this.#connections.delete(connection))
     connection.on('error', () => {})

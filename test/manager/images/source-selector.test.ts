@@ -38,7 +38,7 @@ function cluster(tasks: Readonly<Record<string, readonly Task[]>>) {
     (ids ?? nodes.map((n) => n.id)).flatMap((nodeId) => {
       const answer = has.get(nodeId)
       if (!answer || (query.digest !== '' && answer.digest !== query.digest)) return []
-      for (const asker of query.askerIds) served.push(`${nodeId} serves ${asker}`)
+      for (const asker of query.callerIds) served.push(`${nodeId} serves ${asker}`)
       return [NodeAnswer.create({ nodeId, answer: ImageAnswer.create({ isWhole: true, port: 7946, ...answer }) })]
     })
   const directory = new ImageSourceSelector({

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Node, NodeState, NodeStatus, ReachDoor } from '#proto'
+import { Node, NodeState, NodeStatus, TunnelEndpoint } from '#proto'
 import { conflict } from '../../../src/common/index.js'
 import { TunnelBroker, type TunnelBrokerModules } from '../../../src/manager/node-proxy/tunnel-broker.js'
 import { leadingStore } from '../support/cluster.js'
@@ -22,7 +22,9 @@ test('a node that changes its manager is waited for, one that is down is not', a
     },
   } as unknown as TunnelBrokerModules)
   const open = (gone = new AbortController().signal) =>
-    broker.openWithRetry('n1', ReachDoor.DOOR_TASKS, 'm1', gone).catch((e: { code?: string }) => e.code ?? String(e))
+    broker
+      .openWithRetry('n1', TunnelEndpoint.ENDPOINT_TASKS, 'm1', gone)
+      .catch((e: { code?: string }) => e.code ?? String(e))
 
   const opened = open()
   await clock.advance(1_000)
