@@ -47,7 +47,7 @@ function compile(folder, module) {
   const isMessage = (f) => f.resolvedType instanceof protobuf.Type
   const isEnum = (f) => f.resolvedType instanceof protobuf.Enum
   const baseType = (f) => (f.resolvedType ? f.resolvedType.name : scalarType(f.type))
-  const optional = (f) => !f.map && !f.repeated && (isMessage(f) || f.subdirOf != null)
+  const optional = (f) => !f.map && !f.repeated && (isMessage(f) || f.partOf != null)
   const tsType = (f) =>
     f.map
       ? `Record<string, ${baseType(f)}>`
