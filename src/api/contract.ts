@@ -92,9 +92,7 @@ export interface ClusterBackend {
     reference: string,
     options: { readonly digest: string; readonly onProgress: OnProgress; readonly signal: AbortSignal },
   ): Promise<void>
-  /**
-   * For putting single containers on networks of the cluster, on any of its nodes. Null while this node is in no swarm.
-   */
+  /** Attaches standalone containers to swarm networks. Null while this node is not in a swarm. */
   attachments(): { readonly client: AttachmentClient; readonly nodeId: string } | null
   /** The key that `docker swarm unlock-key` shows; empty without autolock. */
   unlockKey(): Promise<string>

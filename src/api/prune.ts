@@ -14,9 +14,7 @@ export function pruneUntil(filters: Filters, nowMs: number): number {
   return ago !== null ? nowMs - ago / 1e6 : timestamp({ until: v[0] }, 'until', nowMs)!
 }
 
-/**
- * Null if somebody else has removed the object since it was listed, or uses it. A prune then leaves it and continues.
- */
+/** Null if the object was removed or came into use since it was listed. The prune skips it. */
 export const unlessGoneOrInUse = <T>(removal: Promise<T>): Promise<T | null> =>
   removal.catch((caught: unknown) => {
     if (isKind(caught, 'notFound') || isKind(caught, 'conflict')) return null

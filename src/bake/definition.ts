@@ -135,9 +135,7 @@ class DefinitionReader implements Scope {
     this.#targetBlocks.set(made.name, [...(this.#targetBlocks.get(made.name) ?? []), made])
   }
 
-  /**
-   * All targets as a value. Fields are only evaluated when they are read, because targets may use each other's values.
-   */
+  /** All targets as a value. Fields are evaluated lazily, because targets may refer to each other. */
   #allTargets(): Value {
     const all = {}
     for (const name of this.#targetBlocks.keys()) {

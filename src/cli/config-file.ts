@@ -3,14 +3,10 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { readFileText } from '../common/file-text.js'
 
-/**
- * The docker command's own configuration file. It is shared, so that logins made with one client work with the other.
- */
+/** The docker command's configuration file, shared so that logins work with both clients. */
 export interface ConfigFile {
   auths?: Record<string, { auth?: string; identitytoken?: string; username?: string; password?: string }>
-  /**
-   * The credential helper for all registries (`docker-credential-NAME`); `credHelpers` has those of single registries.
-   */
+  /** The default credential helper (`docker-credential-NAME`); `credHelpers` overrides it. */
   credsStore?: string
   credHelpers?: Record<string, string>
   /** Proxies by the engine's address, or "default". */

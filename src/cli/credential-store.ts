@@ -14,9 +14,7 @@ export interface Login {
   readonly identityToken: string
 }
 
-/**
- * What helpers print, with status 1, when they have nothing for a registry (docker-credential-helpers, `credentials`).
- */
+/** What a credential helper prints, with status 1, if it has no login for a registry. */
 const NOT_FOUND = /credentials not found|no credentials/i
 /** The user name under which helpers store an identity token. */
 const TOKEN_USER = '<token>'

@@ -26,9 +26,7 @@ export interface HostFlags {
 
 const hostFromEnvironment = (): string | undefined => process.env.SHOAL_HOST || process.env.DOCKER_HOST || undefined
 
-/**
- * The context that flags, environment and configuration choose. It is "default" also if a host overrides the context.
- */
+/** The context chosen by flags, environment and configuration; "default" if a host overrides it. */
 export function contextName(flags: HostFlags): string {
   if (flags.host) return 'default'
   if (flags.context) return flags.context

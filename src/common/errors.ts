@@ -124,9 +124,7 @@ export function connectionFailure(caught: unknown): string {
   return message || code || String(caught)
 }
 
-/**
- * Whether a write failed for lack of space or quota. LevelDB's errors have no code, so the system's words are compared.
- */
+/** Whether a write failed with ENOSPC or EDQUOT. LevelDB's errors have only the message. */
 export function isOutOfSpace(caught: unknown): boolean {
   for (let e = caught; e instanceof Error; e = e.cause) {
     const { code } = e as NodeJS.ErrnoException

@@ -55,8 +55,6 @@ export function parseIp(text: string): Ip | null {
 
 /** Whether the text is an IPv4 address. */
 export const isIpv4 = (text: string): boolean => parseIp(text)?.bits === 32
-/** Whether the text is an IPv6 address. */
-export const isIpv6 = (text: string): boolean => parseIp(text)?.bits === 128
 
 /**
  * The address as text. For IPv6 the longest run of zero groups becomes "::", and groups have no leading zeros (RFC

@@ -1,8 +1,6 @@
 import { unavailable } from './errors.js'
 
-/**
- * Calls its listeners synchronously, inside `emit`, in the order in which they subscribed. A listener must not throw.
- */
+/** Calls its listeners synchronously, in subscription order. A listener must not throw. */
 export class Emitter<T> {
   readonly #listeners = new Set<(value: T) => void>()
 

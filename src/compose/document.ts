@@ -101,9 +101,7 @@ function tooDeep(text: string): number | null {
   return null
 }
 
-/**
- * Finds characters that were copied along with a text from a web page. The library's messages for them are misleading.
- */
+/** Finds characters pasted from a web page, for which the YAML library's errors mislead. */
 function findPasteArtifact(text: string): { readonly offset: number; readonly why: string } | null {
   const space = /^[ \u00a0]*\u00a0|[:-]\u00a0/m.exec(text)
   if (space)

@@ -177,9 +177,7 @@ export function withoutUnused(p: Project): Project {
   }
 }
 
-/**
- * Adds the variables and labels from the files in env_file and label_file. Those of the service itself take precedence.
- */
+/** Merges in env_file and label_file. The service's own values take precedence. */
 function withFiles(
   s: Service,
   files: Files,

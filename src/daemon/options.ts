@@ -334,9 +334,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
   }
 }
 
-/**
- * Returns the file's valid keys, and what is wrong with the others. A file that is not a JSON object is one mistake.
- */
+/** Returns the file's valid keys, and errors for the others or for a file that is no object. */
 function readConfigFile(
   path: string,
   mustExist: boolean,

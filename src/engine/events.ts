@@ -12,9 +12,7 @@ export class EventHub implements EventService {
   readonly #buffer: EngineEvent[] = []
   readonly #emitter = new Emitter<EngineEvent>()
   #lastMs = 0
-  /**
-   * The wall clock's time when the monotonic clock was zero. Fractions of a millisecond come from the monotonic clock.
-   */
+  /** The wall-clock time at monotonic zero. The monotonic clock supplies sub-millisecond precision. */
   readonly #originMs: number
 
   constructor(private readonly clock: Clock) {

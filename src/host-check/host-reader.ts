@@ -3,9 +3,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 
-/**
- * How rules read the facts of a host. What cannot be read is null or empty, so that a missing file makes no rule fail.
- */
+/** How rules read a host. Unreadable values are null or empty, so a missing file fails no rule. */
 export interface HostReader {
   /** The text of a file. If its name ends with .gz it is unpacked. */
   readonly text: (path: string) => string | null

@@ -29,9 +29,7 @@ interface LabRecord {
   readonly pids: Readonly<Record<string, { readonly pid: number; readonly startTicks: number }>>
 }
 
-/**
- * A running or halted lab. All its state is in its directory and in the kernel, so any process can continue with it.
- */
+/** A running or stopped lab. Its state is in its directory and the kernel, so any process can open it. */
 export class Lab {
   #pids: Record<string, { pid: number; startTicks: number }>
   #saving: Promise<void> = Promise.resolve()

@@ -217,9 +217,7 @@ export interface CaClient {
     root: { readonly cert: string; readonly key: string },
     options: { readonly clusterId: string; readonly nodeId: string; readonly expiryMs: number },
   ): Promise<NodeIdentity>
-  /**
-   * Checks the form of the token, fetches the root, compares its digest with the token's, and asks for a certificate.
-   */
+  /** Validates the token, fetches the root CA, verifies its digest, and requests a certificate. */
   join(options: {
     readonly remote: string
     readonly token: string

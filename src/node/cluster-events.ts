@@ -27,9 +27,7 @@ const KINDS = [
 /** How long to wait, in ms, before a lost watch is opened again. */
 const WATCH_RETRY_MS = 1000
 
-/**
- * Publishes the cluster's events until the signal fires. Changes made while a watch was lost are not reported later.
- */
+/** Publishes cluster events until the signal fires. Events missed while the watch was down are lost. */
 export async function watchClusterEvents(
   control: ControlApi,
   m: { readonly clock: Clock; readonly logger: Logger; readonly publish: (event: ClusterEvent) => void },

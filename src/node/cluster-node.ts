@@ -123,9 +123,7 @@ export class ClusterNode implements ClusterBackend {
     this.#recovery = new DisasterRecovery(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
   }
 
-  /**
-   * Resumes the membership on disk. If that fails, `docker info` shows the error and the engine runs without the swarm.
-   */
+  /** Resumes the stored membership. On failure `docker info` shows the error, and the engine runs on. */
   async start(): Promise<void> {
     const { store } = this.#node
     await this.#recovery.finishRestore()

@@ -164,9 +164,7 @@ export class ManagerSupervisor {
     this.deps.exclusive(fn).catch((e: unknown) => this.deps.logger.error(what, { error: String(e) }))
   }
 
-  /**
-   * Publishes the cluster's events from when this member has caught up. What it reads from the log before that is old.
-   */
+  /** Publishes cluster events once this member has caught up. Replayed log entries give none. */
   #publishEvents(manager: Manager, starting: Promise<void>): void {
     const ending = new AbortController()
     this.#events?.abort()

@@ -28,9 +28,7 @@ export interface NetworkAttacherModules {
   readonly managers: () => { readonly client: AttachmentClient; readonly nodeId: string } | null
   /** Also true during the daemon's start, before the node has read its swarm state. */
   readonly mayBeInSwarm: () => boolean
-  /**
-   * The container that has the sandbox. Tasks of services are left alone, since their addresses come from the managers.
-   */
+  /** The sandbox's container. Service tasks are skipped: their addresses come with the assignment. */
   readonly container: (
     sandboxId: string,
   ) => { readonly name: string; readonly hostname?: string; readonly isTask: boolean } | null

@@ -107,9 +107,7 @@ export interface PortPublication {
   readonly hostPortEnd?: number
 }
 
-/**
- * A legacy link: names for another container, and its ports, which are open even if endpoints do not reach each other.
- */
+/** A legacy link: another container's names, and its ports, which are open even without icc. */
 export interface SandboxLink {
   readonly address: string
   readonly names: readonly string[]

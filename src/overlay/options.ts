@@ -38,9 +38,7 @@ export interface OverlayOptions {
   readonly masquerade: boolean
   /** Whether forwarding is switched on at the start. */
   readonly forwarding: boolean
-  /**
-   * Whether the host's own table is written, with published ports, masquerading and the isolation of local networks.
-   */
+  /** Whether to write the host table: published ports, masquerading and isolation of local networks. */
   readonly packetRules: boolean
   /** Whether that table has rules for IPv6. */
   readonly packetRules6: boolean

@@ -1,9 +1,7 @@
 import type { Logger } from '../common/log.js'
 import { FREE_BYTES_FLOOR } from './options.js'
 
-/**
- * Knows whether the disk has room for the log. Without it, a leader refuses proposals, since it could not write them.
- */
+/** Tracks free space for the log. Without any, a leader rejects proposals. */
 export class DiskSpaceMonitor {
   isFull = false
 

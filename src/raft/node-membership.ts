@@ -3,9 +3,7 @@ import type { ConfChange, ConfChangeType, ConfState, CoreStatus, RaftId } from '
 import type { Membership } from './log/index.js'
 import { LEARNER_STALL_MS, PROMOTE_LAG_MAX } from './options.js'
 
-/**
- * The applied membership: who is a member, with addresses, and who was removed. Only the log and snapshots change it.
- */
+/** The applied membership: members with addresses, and removed ids. Only log and snapshots change it. */
 export class Members {
   readonly #members = new Map<RaftId, RaftMember>()
   readonly #removed = new Set<RaftId>()

@@ -51,15 +51,11 @@ export interface ImageOptions {
   readonly attemptsMax?: number
   /** The proxies for registries and URLs. */
   readonly proxies?: ProxySettings
-  /**
-   * The size of pieces, in bytes, in which a layer is sent if a registry, or a proxy before it, does not take it whole.
-   */
+  /** The chunk size in bytes for uploads, if a registry or its proxy rejects a whole layer. */
   readonly uploadChunkBytes?: number
   /** How long a registry may be silent, in ms, before the connection counts as broken. */
   readonly idleTimeoutMs?: number
-  /**
-   * The largest size of an unpacked layer, in bytes. A larger one is refused as a gzip bomb. The default is 256 GiB.
-   */
+  /** The size limit of an unpacked layer in bytes, against decompression bombs. Default: 256 GiB. */
   readonly layerBytesMax?: number
   /** How many entries the tar of one layer may have. The default is 10 million. */
   readonly layerEntriesMax?: number

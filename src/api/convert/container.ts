@@ -56,9 +56,7 @@ function networks(c: ContainerView): Record<string, object> {
   return out
 }
 
-/**
- * The exposed ports. In the host's network, in none, and in another container's, a container has no ports of its own.
- */
+/** The exposed ports. Empty for the network modes host, none and container. */
 const exposedPorts = (c: ContainerView): readonly string[] =>
   c.state.pid > 0 && !/^(host$|none$|container:)/.test(c.networkMode)
     ? Object.keys(c.config.ExposedPorts ?? {}).map((p) => (p.includes('/') ? p : `${p}/tcp`))
@@ -126,9 +124,7 @@ export function containerSummary(c: ContainerView, nowMs: number, isNamed: boole
   }
 }
 
-/**
- * Up to API 1.44 the short id is among the aliases on user-defined networks. Later versions have it only in DNSNames.
- */
+/** Up to API 1.44 the short id is an alias on user-defined networks; later it is only in DNSNames. */
 function olderAliases(c: ContainerView): Record<string, object> {
   const builtIn = ['bridge', 'host', 'none', 'default']
   return Object.fromEntries(

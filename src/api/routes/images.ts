@@ -203,9 +203,7 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
 
 const platformOf = (request: FastifyRequest) => parsePlatform(text(request.query as Query, 'platform'))
 
-/**
- * Leaves out images that are only steps on the way to others: they have no name, and other images are based on them.
- */
+/** Leaves out intermediate images: untagged images that are parents of others. */
 export function withoutIntermediate(all: readonly Image[]): readonly Image[] {
   const parents = new Set(all.map((i) => i.parent))
   return all.filter((i) => i.repoTags.length + i.repoDigests.length > 0 || !parents.has(i.id))

@@ -42,9 +42,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     return bool(request.query as Query, 'insertDefaults') ? { ...json, Spec: withServiceDefaults(json.Spec) } : json
   })
 
-  /**
-   * Replaces the ids of this host's networks by their names. The managers know only those that every host has, by name.
-   */
+  /** Replaces local network ids by names. Managers know only the predefined networks, by name. */
   const withNetworks = async (spec: ServiceSpecJson): Promise<ServiceSpecJson> => {
     for (const n of [...(spec.Networks ?? []), ...(spec.TaskTemplate?.Networks ?? [])]) {
       const local = m.engine.networks

@@ -16,9 +16,7 @@ export interface Lines {
   readonly warnings: readonly string[]
 }
 
-/**
- * The spaces of Unicode. JavaScript's `\s` also matches the byte order mark, which Go's programs do not count as one.
- */
+/** Unicode white space. Unlike Go, JavaScript's `\s` also matches the byte order mark. */
 export const SPACES = '\\t\\n\\v\\f\\r \\u0085\\u00a0\\u1680\\u2000-\\u200a\\u2028\\u2029\\u202f\\u205f\\u3000'
 const LEADING = new RegExp(`^[${SPACES}]+`)
 const ONE_SPACE = new RegExp(`^[${SPACES}]$`)

@@ -67,9 +67,7 @@ export class ImportedLayers {
     this.#sources.catch(() => {}) // callers see the error; a build that ended before has none
   }
 
-  /**
-   * Opens a source. If there is no cache, or one of another builder, the client sees a warning and the result is empty.
-   */
+  /** Opens a cache source. A missing or foreign cache gives a warning and an empty result. */
   async #open(source: CacheSource): Promise<readonly Source[]> {
     const { progress, signal } = this.o
     const id = `sha256:${digestOfJson(['import', source])}`

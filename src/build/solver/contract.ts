@@ -85,9 +85,7 @@ export interface PruneOptions {
 
 /** Executes build plans, and manages the build cache. */
 export interface Solver {
-  /**
-   * Call it after the engine has started and before the first build. It removes what a killed daemon left unfinished.
-   */
+  /** Cleans up after a killed daemon. Call after the engine's start, before the first build. */
   start(): Promise<void>
   stop(): Promise<void>
   /**

@@ -26,9 +26,7 @@ export function cacheFormat({ type, attributes }: CacheOption): CacheFormat | nu
   return { ...compressionOptions(attributes), isMax: mode === 'max', hasOciTypes, isManifest }
 }
 
-/**
- * Exports a build's cache to where other hosts find it. With `ignore-error=true` the build succeeds even if this fails.
- */
+/** Exports a build's cache. With `ignore-error=true` a failure does not fail the build. */
 export async function exportCache(
   results: readonly Solved[],
   option: CacheOption,

@@ -46,9 +46,7 @@ export class Progress implements BuildProgress {
     return this.#vertices.size === 0 && !this.#isFinished
   }
 
-  /**
-   * The step for a build file's warnings. Clients show each warning with a step, and reading the file is the first one.
-   */
+  /** The step that carries a Dockerfile's warnings: clients show each warning with a step. */
   get firstVertex(): string {
     return [...this.#vertices.keys()][0] ?? ''
   }

@@ -57,9 +57,7 @@ export function metadataOf(results: readonly BuildResult[], isIndex: boolean): R
 /** The key under which clients expect a platform's result: "linux/arm64". */
 export const platformId = ({ platform }: Plan): string => platformText(normalPlatform(platform))
 
-/**
- * How long results stay after their build. Other targets of the same call may take them over just after it has ended.
- */
+/** How long results outlive their build, so that other targets of the same call can use them. */
 const RESULT_TTL_MS = 10_000
 
 /** All results of all builds that may still be asked for. */

@@ -31,9 +31,7 @@ export interface FileProperties {
   readonly attributes: Readonly<Record<string, Uint8Array>>
 }
 
-/**
- * An entry of a tar. Names are bytes, each as one character (latin1), since file systems have names that are not UTF-8.
- */
+/** A tar entry. Names are bytes as latin1 characters, since file names need not be UTF-8. */
 export interface TarEntry extends FileProperties {
   readonly type: TarType
   readonly name: string

@@ -9,9 +9,7 @@ import { goMode } from './file-mode.js'
 export const rawPath = (root: string, name: string): Buffer =>
   Buffer.concat([Buffer.from(root), Buffer.from(`/${name}`, 'latin1')])
 
-/**
- * An entry as the protocol sends it. `link`: a link's target, or the earlier entry that a plain file is a hard link to.
- */
+/** An entry on the wire. `link`: a symlink's target, or the earlier entry of a hard link. */
 export const fileStat = (path: string, s: BigIntStats, link: Uint8Array): FileStat =>
   FileStat.create({
     path: Buffer.from(path, 'latin1'),

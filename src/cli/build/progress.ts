@@ -15,9 +15,7 @@ export interface ProgressDisplay {
 const KINDS = ['auto', 'plain', 'tty', 'json', 'rawjson', 'quiet', 'none']
 const DRAW_EVERY_MS = 100
 
-/**
- * Chooses the display. @param kind the value of --progress; "" means auto: a live list on a terminal, lines elsewhere
- */
+/** Chooses the display for --progress. "" means auto: tty on a terminal, plain elsewhere. */
 export function showBuild(kind: string, out: NodeJS.WriteStream): ProgressDisplay {
   const wanted = kind || process.env.BUILDKIT_PROGRESS || 'auto'
   if (!KINDS.includes(wanted)) throw new Exit(1, `invalid progress mode ${wanted}: use one of ${KINDS.join(', ')}`)
@@ -49,9 +47,7 @@ export function showBuild(kind: string, out: NodeJS.WriteStream): ProgressDispla
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64')
 
-/**
- * A part of the progress as docker's `--progress=rawjson` prints it: without empty fields, and with bytes in base64.
- */
+/** A status as `--progress=rawjson` prints it: empty fields omitted, bytes in base64. */
 function jsonOf(part: StatusResponse): object {
   const time = (t: { seconds: number; nanos: number } | null): string | undefined =>
     t ? new Date(t.seconds * 1000 + t.nanos / 1e6).toISOString() : undefined

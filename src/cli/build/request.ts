@@ -223,9 +223,7 @@ function annotationAttributes(all: readonly string[] = []): Record<string, strin
   )
 }
 
-/**
- * A secret's id and how to read it. It is only read when a command needs it, but a missing file is reported at once.
- */
+/** A secret's id and reader. It is read on demand, but a missing file is reported at once. */
 function readSecret(text: string): [string, () => Uint8Array] {
   const { id, src, source, env, type } = namedFields('secret', text)
   if (!id) throw new Exit(1, `invalid secret "${text}": it needs an id, as in id=mysecret,src=FILE`)

@@ -31,9 +31,7 @@ function valuesOf(headers: Headers, name: string): readonly string[] {
 
 const HUB_HOSTS = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io'])
 
-/**
- * The services that the client offers, by the paths of their methods. Services for which it has nothing are left out.
- */
+/** The session services that the client offers, by method path. Unused ones are omitted. */
 export function clientServices(o: SessionResources): CallHandlers {
   const handlers = new Map<string, (call: IncomingCall) => Promise<void>>()
   const offer = (path: string, handler: (call: IncomingCall) => Promise<void>): void => void handlers.set(path, handler)

@@ -4,9 +4,7 @@ import { type Container, containerName, LABEL } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { Context } from './context.js'
 
-/**
- * Shows the output of a container until it ends. It begins at the time `since` or, if that is null, as the flags say.
- */
+/** Follows a container's log until it exits, from `since` or, if null, as the flags say. */
 type Read = (id: string, container: string, since: string | null) => Promise<void>
 
 /** Carries out `logs --follow`. Containers that start later are shown too. It ends when no container runs any more. */

@@ -3,9 +3,7 @@ import { Context, INVALID_FLAG, type ProjectFlags } from './context.js'
 
 type RegisterSubcommands = (parent: Command, context: Context) => void
 
-/**
- * The verbs of each module. Only the module of the verb that was called is loaded, so that the command starts quickly.
- */
+/** The subcommands of each module. Only the called one's module is loaded, for a quick start. */
 const SUBCOMMAND_MODULES: readonly (readonly [verbs: readonly string[], load: () => Promise<RegisterSubcommands>])[] = [
   [['up'], async () => (await import('./up.js')).registerUp],
   [['create', 'scale'], async () => (await import('./create.js')).registerCreate],

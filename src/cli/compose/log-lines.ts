@@ -18,9 +18,7 @@ export const shortName = (project: string, container: string): string =>
     ? container.slice(project.length + 1)
     : container
 
-/**
- * Formats the output of several containers. Each line begins with the name of its container, in a colour of its own.
- */
+/** Prefixes each line of output with its container's name, in a colour for each container. */
 export class LogPrinter {
   readonly #colours = new Map<string, number>()
   #width = 0

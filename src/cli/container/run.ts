@@ -9,9 +9,7 @@ import { proxySignals, streamTerminal } from '../streams.js'
 import { type ContainerFlags, containerFlags, createBody } from './create-options.js'
 import { exitStatus } from './session.js'
 
-/**
- * Docker's own exit statuses: 127 if the program was not found, 126 if it cannot be executed, 125 for everything else.
- */
+/** Docker's exit statuses: 127 command not found, 126 not executable, 125 any other error. */
 export function startStatus(message: string): number {
   if (/executable file not found|no such file or directory|system cannot find the file/i.test(message)) return 127
   if (/permission denied|is a directory/i.test(message)) return 126

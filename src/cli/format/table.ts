@@ -28,9 +28,7 @@ export const LABELS = Symbol('labels')
 /** The key of a text that a terminal shows below the row. */
 export const NOTE = Symbol('note')
 
-/**
- * Prints rows as docker does: as an aligned table, with `table TEMPLATE`, with a template for each line, or as `json`.
- */
+/** Prints rows as docker does: an aligned table, `table TEMPLATE`, a template per row, or `json`. */
 export function formatList(rows: readonly Row[], f: ListFormat): string {
   const known = rows.map((r) => ({
     ...r,

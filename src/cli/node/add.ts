@@ -94,9 +94,7 @@ tar -C "$dir" -xzf "$dir/shoal.tar.gz" && $as_root "$dir"/shoal-*/install.sh >&2
 
 const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`
 
-/**
- * Runs a script with the host's sh. Resolves with its output, and rejects with the last lines of its standard error.
- */
+/** Runs a script with the host's sh. Resolves with stdout, rejects with the tail of stderr. */
 function remote(host: string, options: readonly string[], script: string, inputFile?: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const flags = ['BatchMode=yes', ...options].flatMap((o) => ['-o', o])

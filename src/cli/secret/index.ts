@@ -32,9 +32,7 @@ const COLUMNS = {
   Labels: 'LABELS',
 }
 
-/**
- * Secrets and configs share their commands. They differ in a word, in the driver, and in whether contents are shown.
- */
+/** Secrets and configs share their commands, but for the driver and whether data is shown. */
 function register(parent: Command, cli: Cli, kind: 'secret' | 'config'): void {
   const path = `/${kind}s`
   const noun = kind === 'secret' ? 'Secret' : 'Config'

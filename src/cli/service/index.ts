@@ -73,9 +73,7 @@ function replicasOf(s: ServiceJson): string {
 const tagged = (image: string): string =>
   image.includes('@') || image.lastIndexOf(':') > image.lastIndexOf('/') ? image : `${image}:latest`
 
-/**
- * Asks the registry for the image's digest, so that all nodes run the same image. Without an answer the tag is used.
- */
+/** Pins the image to its digest, so that all nodes run the same one. Falls back to the tag. */
 async function pinned(api: Api, cli: Cli, image: string): Promise<{ image: string; platforms: object[] }> {
   if (image.includes('@')) return { image, platforms: [] }
   const name = tagged(image)

@@ -54,9 +54,7 @@ export class ImageResolver {
     await Promise.all([...new Set(wanted.map(([, s]) => s.image!))].map((image) => this.resolveDigest(image)))
   }
 
-  /**
-   * Resolves a name to its current digest, from the registry or, in a Shoal swarm, from the nodes that have the image.
-   */
+  /** Resolves a name to its digest, from the registry or from the nodes that have the image. */
   async resolveDigest(image: string): Promise<void> {
     this.#digests.set(image, await digestOf(this.api, image))
   }

@@ -27,9 +27,7 @@ export const createService = (
 ): Promise<{ ID: string; Warnings?: string[] | null }> =>
   retryOnStatus(() => api.post('/services/create', { body: spec, headers }), [409])
 
-/**
- * Removes a network, secret, config or service. Returns only when a network is no longer listed.
- */
+/** Removes a network, secret, config or service. Waits until a network is no longer listed. */
 export async function remove(api: Api, path: string): Promise<void> {
   const ignoreNotFound = (e: unknown): void => {
     if ((e as { status?: number }).status !== 404) throw e

@@ -21,9 +21,7 @@ export function registerCheck(parent: Command, cli: Cli): void {
     })
 }
 
-/**
- * Queries the daemon, which knows its settings. If the local daemon does not respond, runs `shoald --check` instead.
- */
+/** Queries the daemon. If the local daemon does not respond, runs `shoald --check` instead. */
 async function findings(cli: Cli): Promise<readonly Finding[]> {
   const api = await cli.api()
   try {

@@ -20,9 +20,7 @@ const DEFAULTS: ReadonlySet<string> = new Set([
 /** Keys for which a missing value and zero mean different things. */
 const MEANS_ZERO: ReadonlySet<string> = new Set(['Init', 'Parallelism', 'Replicas', 'StopGracePeriod', 'SwapBytes'])
 
-/**
- * Removes everything without a meaning from a value, such as defaults and empty lists. Undefined if nothing is left.
- */
+/** Removes defaults and empty lists from a value. Undefined if nothing is left. */
 function withoutDefaults(value: unknown, key = ''): unknown {
   if (value === null || value === undefined || value === '') return undefined
   if ((value === 0 || value === false) && !MEANS_ZERO.has(key)) return undefined
@@ -60,9 +58,7 @@ function* walk(before: unknown, after: unknown, path: readonly string[]): Genera
     yield* walk(before[key], after[key], [...path, key])
 }
 
-/**
- * Replaces the ids of networks by their names. Specifications have names when they are sent and ids when they are read.
- */
+/** Replaces network ids by names: specs are sent with names and read back with ids. */
 const named = (spec: ServiceSpec, networks: ReadonlyMap<string, string>): ServiceSpec => ({
   ...spec,
   // A file sets the schedule with labels, which are compared.

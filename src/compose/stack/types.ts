@@ -1,6 +1,4 @@
-/**
- * The labels by which docker's own command finds the services of a stack, and the image that each was asked to have.
- */
+/** The labels in which `docker stack` records a service's stack and requested image. */
 export const STACK = { namespace: 'com.docker.stack.namespace', image: 'com.docker.stack.image' } as const
 
 /** An object in the JSON of the Engine API. */

@@ -33,9 +33,7 @@ export interface ContainerRecord {
   /** The wanted settings, by network name. */
   endpoints: Record<string, EndpointSettings>
   networkMode: string
-  /**
-   * The last known state. If it is `running` or `paused`, the shim's own record decides after a restart of the daemon.
-   */
+  /** The last known state. After a daemon restart the shim's record overrides running and paused. */
   status: ContainerStatus
   pid: number
   exitCode: number

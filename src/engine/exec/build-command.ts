@@ -21,9 +21,7 @@ import { resolveUser } from '../spec/user.js'
 /** BuildKit's name, which users see in their prompts and logs. */
 const HOSTNAME = 'buildkitsandbox'
 
-/**
- * The directory with the files of running commands. Its entries name the run directories that belong to no container.
- */
+/** The directory of running build commands. It identifies run directories without a container. */
 const filesRoot = (options: Pick<EngineOptions, 'execRoot'>): string => join(options.execRoot, 'build')
 
 /** Runs the command to completion, and kills it if the signal aborts. Everything is cleaned up when this settles. */

@@ -80,9 +80,7 @@ export async function stopContainer(
   containerEvent(ctx, container, 'stop')
 }
 
-/**
- * Cancels the next run of a container that was between two runs, and returns whether it was. The caller holds the lock.
- */
+/** Cancels a pending restart, and returns whether there was one. The caller holds the lock. */
 async function cancelPendingRestart(ctx: EngineContext, container: Container): Promise<boolean> {
   const { record } = container
   if (record.status !== 'restarting') return false

@@ -73,9 +73,7 @@ export class PluginStore {
     return records
   }
 
-  /**
-   * Adds a plugin. `fill` writes its tree into the directory that it gets. The record is durable when this resolves.
-   */
+  /** Adds a plugin durably. `fill` writes its rootfs into the given directory. */
   async install(
     id: string,
     fill: (tree: string) => Promise<Omit<PluginRecord, 'version' | 'id' | 'tree'>>,

@@ -65,9 +65,7 @@ export const DEFAULT_CAPABILITIES: readonly string[] = [
 
 const ALL = 'ALL'
 
-/**
- * Makes "CAP_NET_ADMIN" of "net_admin", and "ALL" of "all". @throws invalid `unknownCapability`, with docker's message
- */
+/** Normalizes "net_admin" to "CAP_NET_ADMIN" and "all" to "ALL". @throws invalid `unknownCapability` */
 export function normalizeCapability(name: string, field: 'CapAdd' | 'CapDrop'): string {
   const upper = name.toUpperCase()
   if (upper === ALL) return ALL

@@ -105,9 +105,7 @@ export function planEndpoint(service: Service, view: NetworkReads, allocations: 
   }
 }
 
-/**
- * The task's networks, with an address on each. The ingress network is among them if the service publishes ports there.
- */
+/** The task's network attachments with their addresses, including ingress for published ports. */
 export function planAttachments(
   task: Task,
   service: Service | null,

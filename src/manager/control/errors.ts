@@ -1,9 +1,7 @@
 import { invalid, notFound, type ShoalError, unavailable } from '../../common/index.js'
 import { NO_LEADER_TEXT } from '../../raft/index.js'
 
-/**
- * This and the following messages are Docker's. Clients and scripts match on them, so the API passes them on unchanged.
- */
+/** This and the following messages are Docker's. Clients match on them, so they stay unchanged. */
 export const NO_LEADER = NO_LEADER_TEXT
 
 /**

@@ -73,9 +73,7 @@ export class NetworkControl {
     return { id, warnings: [...routeWarnings(view, spec), ...encryption] }
   }
 
-  /**
-   * Only labels can change, and subnets can grow. Everything else has to stay as it is, since tasks are attached to it.
-   */
+  /** Only labels can change, and subnets can grow. The rest is immutable, since tasks are attached. */
   async update(request: UpdateRequest): Promise<void> {
     const spec = request.spec?.network
     if (!spec) throw badSpec('the update has no network spec')

@@ -15,9 +15,7 @@ export const stateOf = (task: Task): TaskState => task.status?.state ?? TaskStat
 export const holdsNode = (task: Task): boolean =>
   task.nodeId !== '' && stateOf(task) >= TaskState.TASK_ASSIGNED && !isTerminal(task)
 
-/**
- * When the last status took effect, in ms. The manager's clock counts if it is known, since nodes' clocks may be wrong.
- */
+/** When the last status was applied, in ms, by the manager's clock if known: nodes' may be wrong. */
 export const statusMs = (task: Task): number => millis(task.status?.appliedAt ?? task.status?.timestamp ?? null)
 
 /** When the task was created, in ms. */

@@ -35,9 +35,7 @@ export class ServiceDraft {
   readonly #removed = new Set<string>()
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
-  /**
-   * The earliest time of the wall clock (ms) at which another plan could differ. Infinity: only after the next change.
-   */
+  /** The earliest wall-clock time (ms) at which the plan could change; Infinity if never. */
   wakeAtMs = Number.POSITIVE_INFINITY
 
   constructor(

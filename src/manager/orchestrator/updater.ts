@@ -223,9 +223,7 @@ const settle = (memory: UpdateProgress, key: string, task: Task): void => {
   if (!memory.settled.has(key)) memory.settled.set(key, statusMs(task))
 }
 
-/**
- * Notes tasks of this update that ended before they ran, or within the monitor time afterwards. Returns the latest one.
- */
+/** Records this update's tasks that failed before or within the monitor period. Returns the latest. */
 function recordFailures(
   draft: ServiceDraft,
   memory: UpdateProgress,

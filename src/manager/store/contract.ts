@@ -27,9 +27,7 @@ export interface Tables {
 /** The name of a table. */
 export type Kind = keyof Tables
 
-/**
- * Reads that all belong to one moment. Lists are in order of creation (version index, then id) unless stated otherwise.
- */
+/** A consistent snapshot. Lists are in order of creation (version index, then id) unless stated. */
 export interface ReadView {
   get<K extends Kind>(kind: K, id: string): Tables[K] | null
   list<K extends Kind>(kind: K): readonly Tables[K][]

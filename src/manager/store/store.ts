@@ -21,9 +21,7 @@ interface Pending {
   readonly settle: (error: ShoalError | null) => void
 }
 
-/**
- * The store, and Raft's state machine. What is proposed here comes back through `apply`, as the entries of others do.
- */
+/** The store, and Raft's state machine. Local proposals take effect through `apply`, like all entries. */
 export interface ReplicatedStore extends Store, StateMachine {
   /** Where writes are proposed. Before this call, and while this member does not lead, writes are refused. */
   connect(proposer: Proposer): void

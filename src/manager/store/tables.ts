@@ -16,14 +16,10 @@ import {
 } from '#proto'
 import type { Kind, Tables } from './contract.js'
 
-/**
- * What the store has to know of one kind: its form in messages, its unique name, and the keys by which it can be found.
- */
+/** The schema of one kind: its codec, unique name and index keys. */
 export interface Table<T> {
   readonly codec: Codec<T>
-  /**
-   * A name that is unique without regard to case; null if the kind's names are not unique, or if the object has none.
-   */
+  /** The case-insensitive unique name; null if the kind or the object has none. */
   readonly uniqueName: (object: T) => string | null
   /** The secondary keys, each as `index:value`. */
   readonly keys: (object: T) => readonly string[]

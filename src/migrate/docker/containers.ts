@@ -165,9 +165,7 @@ function hostConfigOf(host: HostConfig): HostConfig {
   return { ...own, StorageOpt: null, Runtime: USUAL_RUNTIMES.includes(String(host.Runtime)) ? '' : host.Runtime }
 }
 
-/**
- * What the user asked for, without what resulted from it. Before version 25, docker added the short id to the aliases.
- */
+/** The configured settings, without operational data. Before 25, docker added the short id as alias. */
 const endpointOf = (id: string, e: Endpoint | null): Record<string, unknown> => ({
   ...(e?.IPAMConfig ? { IPAMConfig: e.IPAMConfig } : {}),
   ...(e?.Links ? { Links: e.Links } : {}),

@@ -12,9 +12,7 @@ export function lockHolders(locks: string, inode: number): number[] {
   })
 }
 
-/**
- * The pid of the dockerd that uses this data root; null if none runs. This neither calls dockerd nor opens its files.
- */
+/** The pid of the dockerd that uses this data root, or null. Neither calls it nor opens its files. */
 export async function dockerdOf(root: string): Promise<number | null> {
   const locks = await readFile('/proc/locks', 'utf8')
   for (const name of LOCKED) {

@@ -15,9 +15,7 @@ export interface NameTable {
 export const withStackNames = (names: readonly string[], stack: string | undefined): readonly string[] =>
   stack ? [...names, ...names.map((name) => `${name}@${stack}`)] : names
 
-/**
- * Collects a NameTable. With `only`, it collects just the part with these names, and the pointers from these addresses.
- */
+/** Builds a NameTable. With `only`, just the records of these names and these addresses' PTRs. */
 export class NameTableBuilder {
   readonly #addresses = new Map<string, string[]>()
   readonly #names = new Map<string, string>()

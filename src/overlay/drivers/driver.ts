@@ -13,9 +13,7 @@ export interface Attachment {
   readonly linkLocalAddresses?: readonly string[]
   /** Only for endpoints of a plugin. */
   readonly remote?: {
-    /**
-     * The name that the plugin gave the interface in the host's namespace, where it finds it again; "" if it made none.
-     */
+    /** The name of the interface that the plugin created in the host's namespace; "" if none. */
     readonly sourceName: string
     /** Whether the plugin provides external connectivity, or disables it. */
     readonly needsNoEgress: boolean

@@ -27,9 +27,7 @@ export const RETURN_TABLE = 100
 export const RETURN_PRIORITY = 100
 /** Stands for "the node that the flow came from". It is replaced by that node's MAC address as the packet leaves. */
 const RETURN_MAC = '02:42:ff:ff:ff:fe'
-/**
- * Marks that choose a backend begin here, so that they differ from the small marks that other programs may route by.
- */
+/** The first mark that selects a backend, above the small marks that other programs route by. */
 const PICK_BASE = 0x5e000000
 
 /** After every translation of sources (srcnat is 100), so that packets look as they do outside. */

@@ -14,9 +14,7 @@ const FORBIDDEN = [
 
 const familyOf = (c: Cidr): string => (c.bits === 32 ? 'IPv4' : 'IPv6')
 
-/**
- * Everything that is wrong with the subnets that a user gives a network, in docker's words; null if nothing is. Pure.
- */
+/** All errors in a network's configured subnets, with docker's messages; null if none. Pure. */
 export function validatePools(pools: readonly IpamPool[], ipv6: boolean): string | null {
   const errors = pools.filter((p) => ipv6 || !isV6(p.subnet)).flatMap(poolErrors)
   if (errors.length === 0) return null

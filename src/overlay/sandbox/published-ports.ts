@@ -210,9 +210,7 @@ export class PublishedPorts {
     return own === '' || own === '0.0.0.0' ? this.ctx.options.publishAddress : own
   }
 
-  /**
-   * The targets of published ports: the addresses of the endpoints with the default routes, if these are on a bridge.
-   */
+  /** The targets of published ports: the bridge endpoints that have the default routes. */
   #target(s: SandboxState): Target {
     const v4 = this.publishingEndpoint(s)
     const v6 = chooseIpv6Gateway(s.attachments, this.deps.networkOf)

@@ -153,9 +153,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     await this.mesh.apply()
   }
 
-  /**
-   * `keep`: containers outlive the daemon, so their networks have to as well. Otherwise nothing is left in the kernel.
-   */
+  /** `keep`: leave the networks in the kernel, for containers that outlive the daemon. */
   async stop(keep: boolean): Promise<void> {
     this.mesh.stop()
     this.tunnels.stop()
@@ -380,9 +378,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     await this.#syncForwarding(e, between, only)
   }
 
-  /**
-   * Updates the entries for endpoints on other nodes. `between` runs when the new ones exist and the old ones still do.
-   */
+  /** Updates the entries of remote endpoints. `between` runs after additions, before removals. */
   async #syncForwarding(e: Entry, between: () => Promise<void>, only?: ReadonlySet<string>): Promise<void> {
     if (!e.sandbox) return // the ingress sandbox is created once this node has its ingress index
     const { segments } = e.sandbox.layout

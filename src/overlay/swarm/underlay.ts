@@ -34,9 +34,7 @@ export async function vxlanConfigOf(
 export const sameVxlanConfig = (a: VxlanConfig, b: VxlanConfig): boolean =>
   a.port === b.port && a.local === b.local && a.mtu === b.mtu
 
-/**
- * The node with the address of its tunnel in place of its data path address. A node without a tunnel is not reached.
- */
+/** The node with its tunnel address as data path address. Without a tunnel it is unreachable. */
 export const throughTunnel = (m: ClusterMember, slot: Slot): ClusterMember => ({
   ...m,
   dataPathAddress: m.dataPathKeys?.[slot] && m.ingressIndex > 0 ? tunnelAddress(m.ingressIndex, slot) : '',

@@ -1,6 +1,4 @@
-/**
- * A broken invariant of the core: either a bug, or storage that has lost what it had promised. The process has to end.
- */
+/** A broken invariant of the core: a bug, or storage that lost acknowledged writes. It is fatal. */
 export class CoreAssertionError extends Error {
   override readonly name = 'CoreAssertionError'
 }

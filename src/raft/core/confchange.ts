@@ -162,9 +162,7 @@ function makeVoter(next: Draft, context: ChangeContext, id: RaftId): void {
   next.incoming.add(id)
 }
 
-/**
- * A voter of the outgoing half keeps its vote until the joint configuration ends. Only then does it become a learner.
- */
+/** An outgoing voter keeps its vote until the joint configuration ends, then becomes a learner. */
 function makeLearner(next: Draft, context: ChangeContext, id: RaftId): void {
   const pr = next.progress.get(id)
   if (pr === undefined) {

@@ -42,9 +42,7 @@ function forwardToLeader(r: Raft, m: Message, what: string): null {
   return null
 }
 
-/**
- * Handles a message as a candidate or pre-candidate: votes are counted, and a leader of this term ends the campaign.
- */
+/** Steps a candidate or pre-candidate: counts votes, and steps down for a leader of this term. */
 export function stepCandidate(r: Raft, m: Message): StepError | null {
   switch (m.type) {
     case 'MsgProp':

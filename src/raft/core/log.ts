@@ -19,9 +19,7 @@ export class RaftLog {
   applied: number
   /** Bytes of entries that were handed out for application and are not confirmed. */
   private applyingBytes = 0
-  /**
-   * The limit was reached, or some entries did not fit any more: nothing is handed out until there are confirmations.
-   */
+  /** The size limit was reached: no more entries are returned until some are acknowledged. */
   private applyingPaused = false
 
   constructor(

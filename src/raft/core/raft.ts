@@ -222,9 +222,7 @@ export class Raft {
     this.uncommittedBytes = Math.max(0, this.uncommittedBytes - bytes)
   }
 
-  /**
-   * Whether this term's leader has committed anything. Before that, it does not know how far its predecessors had come.
-   */
+  /** Whether the leader has committed an entry in its term. Until then its commit index may be stale. */
   committedInCurrentTerm(): boolean {
     return this.log.termOrZero(this.log.committed) === this.term
   }

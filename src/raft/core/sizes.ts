@@ -39,9 +39,7 @@ export function payloadsSize(entries: readonly Entry[]): number {
   return sum
 }
 
-/**
- * How many of the first entries fit into `maxBytes`. It is at least one if there is any, so that progress never stops.
- */
+/** How many leading entries fit into `maxBytes`. At least one if there is any, to ensure progress. */
 export function countWithin(entries: readonly Entry[], from: number, to: number, maxBytes: number): number {
   if (from >= to) return 0
   if (maxBytes >= Number.MAX_SAFE_INTEGER) return to - from

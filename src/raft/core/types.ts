@@ -50,9 +50,7 @@ export interface SnapshotMeta {
   readonly confState: ConfState
 }
 
-/**
- * `data` means nothing to the core. The node keeps a file name or nothing in it, and tests keep their state machine.
- */
+/** `data` is opaque to the core. The node stores a file name in it, and tests their state machine. */
 export interface Snapshot extends SnapshotMeta {
   readonly data: Uint8Array
 }

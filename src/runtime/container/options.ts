@@ -11,9 +11,7 @@ export interface ContainerRuntimeOptions {
   readonly dataRoot?: DataRootName
 }
 
-/**
- * A data root by its path, and by the id that is kept in it, since another one may be mounted at the same path later.
- */
+/** A data root by path and id, since another one may be mounted at the same path later. */
 export interface DataRootName {
   readonly path: string
   /** "" if it is not known. */

@@ -39,9 +39,7 @@ export async function findByLastArgument(lastArgument: string): Promise<readonly
   return found
 }
 
-/**
- * Sends a signal. False if the process is gone. The caller has checked that the id is still that of the same process.
- */
+/** Sends a signal; false if the process is gone. The caller has checked for pid reuse. */
 export function sendSignal(pid: number, signal: number): boolean {
   try {
     process.kill(pid, signal)

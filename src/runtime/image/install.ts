@@ -29,9 +29,7 @@ export interface InstallOptions {
   readonly batch?: LayerBatch
   readonly onPlaced?: (index: number) => void
   readonly parent?: Digest | null
-  /**
-   * Whether the names are given on this host, which sets `lastTaggedMs`. Those of a registry or archive do not count.
-   */
+  /** Whether the names are set locally, which sets `lastTaggedMs`, and not by a registry or archive. */
   readonly isTagged?: boolean
   readonly isMadeHere?: boolean
   /** Makes records that are committed together with the image, such as its names. */

@@ -161,9 +161,7 @@ export class ImageStore {
     }
   }
 
-  /**
-   * Drops records whose configuration or layers are not on the disk, as every use of them would fail. Each is logged.
-   */
+  /** Drops and logs records whose config or layers are missing on disk, as every use would fail. */
   async #dropBroken(): Promise<void> {
     const log = this.modules.logger
     const changes: Change[] = []
@@ -359,9 +357,7 @@ export class ImageStore {
     })
   }
 
-  /**
-   * The directory of a container's writable layer and its work directory. It is on the same file system as the layers.
-   */
+  /** The parent of a container's upper and work directories, on the layers' file system. */
   containerPath(container: string): string {
     if (!/^[\w][\w.-]*$/.test(container))
       throw invalid('badContainerId', `"${container}" cannot be the id of a container`)
@@ -399,9 +395,7 @@ export class ImageStore {
   }
 }
 
-/**
- * The error for an unknown image, in docker's words: names are shown with their tag, whole ids with their algorithm.
- */
+/** Docker's error for an unknown image: names with their tag, full ids with their algorithm. */
 export function noSuchImage(text: string): Error {
   let shown = text
   if (/^[0-9a-f]{64}$/.test(text)) shown = `sha256:${text}`

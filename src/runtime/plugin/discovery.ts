@@ -17,9 +17,7 @@ export const DEFAULT_PLUGIN_DIRS: PluginDirs = {
   specs: ['/etc/docker/plugins', '/usr/lib/docker/plugins'],
 }
 
-/**
- * The names that a plugin may have. With five more characters a name becomes that of a file, which can have 255 bytes.
- */
+/** Valid plugin names. With a five-character suffix a name must fit a 255-byte file name. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,249}$/
 
 const isSocket = (path: string): Promise<boolean> =>

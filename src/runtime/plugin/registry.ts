@@ -51,9 +51,7 @@ export class Plugins {
     this.#dropped.add(name)
   }
 
-  /**
-   * Waits for a plugin that is still being started, as dockerd does. It also resolves if the plugin has not appeared.
-   */
+  /** Waits for a plugin that is still starting, as dockerd does. Also resolves on timeout. */
   async waitForPlugin(name: string): Promise<void> {
     for (const wait of RETRY_WAITS_MS) {
       if (this.#managed.has(this.canonical(name)) || this.#dropped.has(name) || this.#dropped.has(`${name}:latest`))

@@ -26,9 +26,7 @@ export function parseRegistryErrors(body: string): RegistryErrorEntry[] {
 const anyCase = (e: Readonly<Record<string, unknown>>, name: string): unknown =>
   Object.entries(e).find(([key]) => key.toLowerCase() === name)?.[1]
 
-/**
- * An error as docker's client prints it, the code in words and then the message: "manifest unknown: manifest unknown".
- */
+/** An error as docker prints it, code then message: "manifest unknown: manifest unknown". */
 export const registryErrorText = (f: RegistryErrorEntry): string =>
   `${f.code.toLowerCase().replaceAll('_', ' ')}: ${f.message || 'unknown error'}`
 
@@ -56,9 +54,7 @@ function unreadable(status: number, body: string): string {
   return `error parsing HTTP ${status} response body: ${reason}: ${JSON.stringify(body)}`
 }
 
-/**
- * The time to wait in milliseconds, from a number of seconds or a date (RFC 9110 §10.2.3). Null without a valid header.
- */
+/** Retry-After in ms, from seconds or a date (RFC 9110 §10.2.3). Null without a valid header. */
 function waitOf(retryAfter: string | null, nowMs: number): number | null {
   if (retryAfter === null) return null
   const ms = /^\d+$/.test(retryAfter.trim()) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - nowMs

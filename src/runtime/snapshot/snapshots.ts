@@ -25,9 +25,7 @@ class Snapshots implements SnapshotService {
 
   constructor(private readonly store: ImageStore) {}
 
-  /**
-   * Removes directories of containers without a record, which a crash has left. The first use of the service does this.
-   */
+  /** Removes container directories that a crash left without a record. Runs at first use. */
   readonly #swept = (() => {
     let done: Promise<void> | null = null
     return (): Promise<void> => {
@@ -214,8 +212,6 @@ class Snapshots implements SnapshotService {
   }
 }
 
-/**
- * Creates the service, which uses the store of the image service. So `images` has to be started first and stopped last.
- */
+/** Creates the service. It shares the store of `images`, which must start first and stop last. */
 export const createSnapshotService = (modules: { readonly images: { readonly store: ImageStore } }): SnapshotService =>
   new Snapshots(modules.images.store)

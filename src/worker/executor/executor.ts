@@ -38,9 +38,7 @@ export interface ExecutorModules extends PrunerModules {
   readonly mounts: MountCalls
   readonly images?: ImageDistribution
   readonly fetchSecret?: FetchSecret
-  /**
-   * The root and certificate in PEM, and the address that this node's VXLAN packets come from; null outside a swarm.
-   */
+  /** The root CA and certificate in PEM, and the data path address; null outside a swarm. */
   readonly membership: () => {
     readonly nodeId: string
     readonly ca: string

@@ -211,9 +211,7 @@ export class TaskRunner {
     return this.#transition(TaskState.TASK_FAILED, { ...seen, container, err })
   }
 
-  /**
-   * Runs a call that can be interrupted. Returns false if it was interrupted, or if it failed and the task has ended.
-   */
+  /** Runs an interruptible call. False if it was interrupted, or failed and ended the task. */
   async #call(fn: (controller: TaskController, signal: AbortSignal) => Promise<void>): Promise<boolean> {
     const abort = new AbortController()
     this.#abort = abort
@@ -268,9 +266,7 @@ export class TaskRunner {
     this.#isReleased = true
   }
 
-  /**
-   * Reads the state of container and ports. What cannot be found out is left out, since the step itself has succeeded.
-   */
+  /** Reads the container's state and ports. Errors are ignored, since the step itself succeeded. */
   async #containerStatus(): Promise<Partial<Pick<TaskStatus, 'container' | 'ports'>>> {
     try {
       const { container, ports } = await this.controller.status()

@@ -12,9 +12,7 @@ const ofText =
   (text = null, ...more) =>
     fn(toText(text), ...more)
 
-/**
- * Turns Go's regular expressions into JavaScript's, which write flags at the beginning and names of groups differently.
- */
+/** Converts a Go regular expression to JavaScript's syntax for inline flags and named groups. */
 function expressionOf(text: string, flags = ''): RegExp {
   const [, own = '', rest = ''] = /^(?:\(\?([ims]+)\))?([\s\S]*)$/.exec(text)!
   try {

@@ -17,9 +17,7 @@ export function checkFile(dockerfile: Dockerfile, linter: Linter): void {
   checkCasing(dockerfile, linter)
 }
 
-/**
- * Checks that all commands are written in uppercase or all in lowercase. The form that most of them have is right.
- */
+/** Checks that all instructions have the same case, that of the majority. */
 function checkCasing({ stages }: Dockerfile, linter: Linter): void {
   const all = stages.flatMap(({ from, steps }) => [from, ...steps])
   const lower = all.filter((i) => isLower(i.written)).length

@@ -7,9 +7,7 @@ import { withView } from '../steps/copy.js'
 import { EMPTY, onTop, type Tree } from '../tree.js'
 import { basesOf } from '../vertices.js'
 
-/**
- * Makes a copy of a layer in which no file is newer than the epoch. A layer that needs no change is returned as it is.
- */
+/** Copies a layer with mtimes clamped to the epoch. Returns the layer itself if none is newer. */
 async function clampLayer(parts: SolverDeps, layer: TreeLayer, epoch: number, below: Tree): Promise<TreeLayer> {
   const { cache, store } = parts
   const key = `clamped ${'cached' in layer ? layer.cached : layer.chainId} ${epoch}`

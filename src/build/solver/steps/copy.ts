@@ -19,9 +19,7 @@ const LINKS = `--links=${1024 * 1024}`
 /** Finds the result of a step, by its position in the plan. */
 export type Inputs = (index: StepIndex | null) => Tree
 
-/**
- * The key of a COPY. It depends on the content, modes and names of what is copied, but not on where that comes from.
- */
+/** The cache key of a COPY: content, modes and names of the files, but not their source. */
 export async function copyKey(parts: SolverDeps, step: CopyStep, inputs: Inputs): Promise<string> {
   const items = await Promise.all(
     step.items.map(async (item) =>

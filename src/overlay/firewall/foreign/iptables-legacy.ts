@@ -16,9 +16,7 @@ const FAMILIES = {
   ip6: { program: 'ip6tables-legacy', names: '/proc/net/ip6_tables_names' },
 } as const
 
-/**
- * Whether this network namespace has the filter table of iptables-legacy, which exists once that program has been used.
- */
+/** Whether this network namespace has iptables-legacy's filter table, which its first use creates. */
 export const hasLegacyTable = async (family: 'ip' | 'ip6'): Promise<boolean> =>
   (await readFile(FAMILIES[family].names, 'utf8').catch(() => '')).split('\n').includes('filter')
 
