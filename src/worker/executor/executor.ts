@@ -8,6 +8,7 @@ import {
   NodeDescription,
   type Task,
 } from '#proto'
+import { FEATURES } from '../../common/features.js'
 import { isKind, type UserMaps } from '../../common/index.js'
 import { type Engine, LOG_DRIVERS } from '../../engine/index.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
@@ -69,6 +70,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         generic: [...options.genericResources, ...gpusOf(options.genericResources)],
       },
       engineVersion: options.engineVersion,
+      features: [...FEATURES],
       engineLabels: { ...options.labels },
       plugins: [
         ...['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'].map((name) => ({ type: 'Network', name })),

@@ -1,0 +1,7 @@
+/**
+ * What this version supports and older ones do not. Each node reports the list in its description, so that the leader
+ * can refuse a request whose state an older manager would drop, or that an older worker cannot carry out.
+ */
+export const FEATURES: readonly string[] = [
+  // One line for each. A name is never removed or reused.
+]

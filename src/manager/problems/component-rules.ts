@@ -1,0 +1,6 @@
+import type { ProblemRule } from './contract.js'
+
+/** The rules that components keep beside their own code. */
+export const COMPONENT_RULES: readonly ProblemRule[] = [
+  // One line for each.
+]
