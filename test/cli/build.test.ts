@@ -128,7 +128,7 @@ test('bad input is refused with its value', async (t) => {
     [['--annotation', 'x', '.'], /invalid annotation "x"/],
     [['--progress=odd', '.'], /invalid progress mode odd/],
     [['--call=odd', '.'], /invalid call "odd"/],
-    [['-m', '1g', '--secret', 'id=a', '.'], /--secret: the classic builder, .* since --memory is given/],
+    [['-m', '1g', '--secret', 'id=a', '.'], /--secret: not supported by the classic builder, .* because --memory is given/],
     [['none'], /path "none" not found/],
   ]
   for (const [args, says] of refusals) {
