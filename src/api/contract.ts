@@ -4,7 +4,7 @@ import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
-import type { AttachmentClient, ControlApi, NodeProxy } from '../manager/index.js'
+import type { AttachmentClient, ControlApi, Monitoring, NodeProxy } from '../manager/index.js'
 import type { OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
 import type { WebAccess } from './cross-origin.js'
@@ -84,6 +84,8 @@ export interface ClusterBackend {
   control(): ControlApi
   /** The proxy to other nodes; null if this node is not a manager. */
   reach(): NodeProxy | null
+  /** The cluster's problems and alerts; null if this node is not a manager. */
+  monitoring(): Monitoring | null
   /**
    * Gets an image from the nodes that have it. `digest`: what the name stands for. @throws notFound `noSuchImage` if no
    * node has it

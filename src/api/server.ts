@@ -36,6 +36,7 @@ import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServices } from './routes/services.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
+import { registerStatus } from './routes/status.js'
 import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
@@ -184,6 +185,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerSecretConfigVersions(app, modules)
   registerNodeOperations(app, modules)
   registerClusterStats(app, modules)
+  registerStatus(app, modules)
   registerStackVolumes(app, modules)
   registerImagePreload(app, modules)
   registerRegistries(app, modules)

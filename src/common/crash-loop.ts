@@ -17,8 +17,6 @@ const EXITS_MIN = 3
 const LIFETIME_MAX_MS = 10 * 60_000
 /** A crash loop is over when a task has run for twice as long as those before it lived, and at least this long, in ms. */
 const RECOVERY_MIN_MS = 30_000
-/** A slot whose task has run for this long, in ms, is in no crash loop, whatever its history. */
-export const RECOVERY_MAX_MS = 2 * LIFETIME_MAX_MS
 
 const lifetimeMs = (a: Attempt): number => a.stateMs - a.createdMs
 

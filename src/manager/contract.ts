@@ -30,6 +30,7 @@ import type { RaftNodeStatus } from '../raft/index.js'
 import type { SubnetUsage } from './allocator/usage.js'
 import type { ManagerTime } from './ca/clock-skew.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
+import type { StatusSource } from './problems/contract.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
 
 /**
@@ -170,10 +171,16 @@ export interface NodeProxy {
   ): readonly { readonly nodeId: string; readonly hostname: string; readonly isReady: boolean }[]
 }
 
+/** What a manager reports about the cluster. */
+export interface Monitoring {
+  readonly status: StatusSource
+}
+
 /** A running manager of the cluster. */
 export interface Manager {
   readonly control: ControlApi
   readonly nodeProxy: NodeProxy
+  readonly monitoring: Monitoring
   /** Starts to listen, and joins or creates the cluster. Resolves when this member may vote and a leader is known. */
   start(): Promise<void>
   /** Stops the manager. A leader transfers leadership first. */

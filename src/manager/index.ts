@@ -12,5 +12,6 @@ export { CLUSTER_DEFAULTS, localAttachments, NO_LEADER, remoteAttachments } from
 export { formatUnlockKey, openNodeKey, parseUnlockKey, sealNodeKey } from './keys/index.js'
 export { createManager } from './manager.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'
+export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export type { FilterVerdict, NodeVerdict, ServiceVerdict, TaskVerdict } from './scheduler/explain.js'
 export * from './store/index.js'

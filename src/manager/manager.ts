@@ -53,7 +53,15 @@ import {
   readIdentity,
   rejectedCertificateLogger,
 } from './ca/index.js'
-import type { ControlApi, Manager, ManagerModules, ManagerOptions, NodeIdentity, NodeProxy } from './contract.js'
+import type {
+  ControlApi,
+  Manager,
+  ManagerModules,
+  ManagerOptions,
+  Monitoring,
+  NodeIdentity,
+  NodeProxy,
+} from './contract.js'
 import { controlHandlers, ForwardingControl, LeaderControl } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
 import { ImageLocator } from './images/index.js'
@@ -62,6 +70,7 @@ import { LeaderConnection } from './leader-connection.js'
 import { Leadership } from './leadership.js'
 import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
+import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
 import { RaftSettings } from './raft-settings.js'
 import { RegistryLogins } from './registries/index.js'
@@ -100,6 +109,7 @@ interface Components {
   readonly authority: CertificateAuthority
   readonly control: ControlApi
   readonly reach: NodeProxy
+  readonly monitoring: MonitoringComponents
   readonly services: Readonly<
     Record<
       'control' | 'ca' | 'dispatcher' | 'reach' | 'images' | 'registries' | 'secrets',
@@ -170,6 +180,7 @@ class SwarmManager implements Manager {
       await raft.start()
       this.#raftRuns = true
       this.#hub.attach(raft)
+      this.#started().monitoring.start()
       this.#catchingUp = this.#catchUp(raft)
       if (bootstrap.kind !== 'join') this.#updatingAddress = this.#updateAddress(raft)
       await this.#waitUntilReady(raft)
@@ -196,6 +207,7 @@ class SwarmManager implements Manager {
     if (components) {
       const { raft } = components
       if (this.#raftRuns && raft.status().leading) await this.#transferLeadership(raft)
+      await components.monitoring.stop()
       components.dispatcher.stop()
       components.reporter.stop()
       components.link.close()
@@ -272,6 +284,10 @@ class SwarmManager implements Manager {
 
   get nodeProxy(): NodeProxy {
     return this.#started().reach
+  }
+
+  get monitoring(): Monitoring {
+    return this.#started().monitoring
   }
 
   self(): Node | null {
@@ -502,8 +518,10 @@ class SwarmManager implements Manager {
     const local = new LeaderControl({ store, clock, raft, external, logs: (r, s) => broker.logs(r, s) })
     const forwarding = new ForwardingControl(link, local)
     const authority = new CertificateAuthority(store, clock, external)
+    const monitoring = new MonitoringComponents({ ...shared, raft, logger: this.#logger, dir: this.options.dir })
     this.#components = {
       raft,
+      monitoring,
       link,
       leadership,
       reporter,
@@ -561,6 +579,7 @@ class SwarmManager implements Manager {
     }
     this.#settings.follow(this.#store)
     this.#components!.autolock.start()
+    this.#components!.monitoring.status.followStore()
   }
 
   /**

@@ -16,6 +16,7 @@ import {
   type Manager,
   type ManagerModules,
   type ManagerOptions,
+  type Monitoring,
   type NodeProxy,
   parseUnlockKey,
   remoteAttachments,
@@ -211,6 +212,10 @@ export class ClusterNode implements ClusterBackend {
 
   reach(): NodeProxy | null {
     return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.nodeProxy : null
+  }
+
+  monitoring(): Monitoring | null {
+    return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.monitoring : null
   }
 
   async fetchImage(reference: string, options: Parameters<ClusterBackend['fetchImage']>[1]): Promise<void> {

@@ -1,4 +1,4 @@
-// What status says of tasks that exit, and how lists and messages read on a terminal.
+// How lists and messages read on a terminal.
 import { Readable } from 'node:stream'
 import test from 'ava'
 import { type Api, ApiError, withOwnCommands } from '../../src/cli/api.js'
@@ -6,20 +6,13 @@ import { orServiceTask } from '../../src/cli/container/service-task.js'
 import { fitTable } from '../../src/cli/format/fit.js'
 import { NOTE } from '../../src/cli/format/table.js'
 import { findNodes } from '../../src/cli/node/reference.js'
-import { findProblems, needHistory, type ServiceState, type TaskState } from '../../src/cli/system/problems.js'
-import { statusText } from '../../src/cli/system/status.js'
 import { lastLogLines } from '../../src/cli/task-log.js'
 import { currentTasks, type TaskJson } from '../../src/cli/task-rows.js'
 
 const at = (seconds: number): string => new Date(1e12 + seconds * 1000).toISOString()
-const web = (running: number): ServiceState => ({
-  ID: 's',
-  Spec: { Name: 'web', Mode: {} },
-  ServiceStatus: { RunningTasks: running, DesiredTasks: 1 },
-  UpdateStatus: { State: 'completed', Message: 'update completed' },
-})
+const web = { ID: 's', Spec: { Name: 'web', Mode: {} } }
 /** A task that was created at `seconds`. One that failed did so ten seconds later. */
-const task = (seconds: number, State: string, more: Partial<TaskState> = {}): TaskState => ({
+const task = (seconds: number, State: string, more: object = {}): object => ({
   ...{ ID: `t${seconds}`, ServiceID: 's', Slot: 1, CreatedAt: at(seconds), Spec: {} },
   DesiredState: State === 'failed' ? 'shutdown' : 'running',
   Status: {
@@ -30,30 +23,6 @@ const task = (seconds: number, State: string, more: Partial<TaskState> = {}): Ta
   ...more,
 })
 const crashes = [0, 10, 20].map((seconds) => task(seconds, 'failed'))
-const wrong = (running: number, tasks: TaskState[], ended: TaskState[], seconds: number) =>
-  findProblems([], [], [web(running)], tasks, ended, Date.parse(at(seconds)))
-const messages = (...args: Parameters<typeof wrong>): string[] => wrong(...args).map((w) => w.message)
-
-test('a crash loop is reported while its newest task runs, until that has outlived those before it', (t) => {
-  const loop = 'crash loop: exited 3 times in the last 25 seconds, last: task: non-zero exit (3)'
-  const runs = [task(30, 'running')]
-  t.like(wrong(1, runs, crashes, 35)[0], { message: loop, taskId: 't20' })
-  t.deepEqual(messages(0, [task(30, 'ready')], crashes, 35), [`0 of 1 tasks run: ${loop}`])
-  t.deepEqual(messages(1, runs, [...crashes, task(30, 'failed')], 35), [loop], 'it ended between the two requests')
-  t.deepEqual(messages(1, runs, crashes, 61), [], 'recovered')
-  t.deepEqual(messages(1, runs, crashes.slice(1), 35), [], 'two exits are no loop')
-  t.deepEqual(messages(1, [task(30, 'running', { Spec: { RestartPolicy: {} } })], crashes, 35), [], 'updated')
-  t.is(needHistory([web(1)], runs, Date.parse(at(35))).length, 1)
-  t.is(needHistory([web(1)], runs, Date.parse(at(3600))).length, 0)
-})
-
-test('a task that is not restarted is not promised, and STATE is that of the service', (t) => {
-  const Wrong = wrong(0, [], [task(0, 'failed', { Spec: { RestartPolicy: { Condition: 'none' } } })], 20)
-  const log = ['bad config']
-  const text = statusText({ Nodes: [], Services: [web(0)], Tasks: [], Wrong: [{ ...Wrong[0]!, log }], summary: '' })
-  t.regex(text, /\nweb +0\/1 +down\n/)
-  t.regex(text, /a task failed: task: non-zero exit \(3\); it is not restarted: .* is "none"\n {4}\| bad config\n$/)
-})
 
 test("a task's last log lines are bounded text, with or without a terminal, and may be missing", async (t) => {
   const from = (bytes: Buffer) => lastLogLines({ stream: async () => Readable.from([bytes]) }, 't')
@@ -107,7 +76,7 @@ test("a service's name stands for its only running task", async (t) => {
   const api = (...slots: number[]): Api =>
     engine({
       '/tasks': slots.map((Slot) => task(0, 'running', { Slot })),
-      '/services': [web(1)],
+      '/services': [web],
       '/nodes': [],
     })
   t.is(await orServiceTask(api(2), 'web', use), 'web.2')

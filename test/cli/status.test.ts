@@ -1,77 +1,54 @@
 import test from 'ava'
 import { explanation, taskReference } from '../../src/cli/service/explain.js'
 import { mayRecover, recoveryPrompt } from '../../src/cli/swarm/recover.js'
-import { findProblems, type NodeState, type ServiceState, type TaskState } from '../../src/cli/system/problems.js'
-import { statusText } from '../../src/cli/system/status.js'
+import { statusJson } from '../../src/cli/system/status.js'
+import type { NodeState, ReportedProblem, ServiceState, StatusReport } from '../../src/cli/system/status-report.js'
+import { statusText } from '../../src/cli/system/status-text.js'
 
-const node = (name: string, state = 'ready', manager?: NodeState['ManagerStatus']): NodeState => ({
+const node = (name: string, state = 'ready'): NodeState => ({
   ID: `${name}-id`,
   Spec: { Availability: 'active' },
   Description: { Hostname: name },
   Status: { State: state },
-  ...(manager ? { ManagerStatus: manager } : {}),
 })
 const service = (name: string, running: number, desired: number, more: Partial<ServiceState> = {}): ServiceState => ({
-  ID: `${name}-id`,
   Spec: { Name: name, Mode: {} },
   ServiceStatus: { RunningTasks: running, DesiredTasks: desired },
   ...more,
 })
-const task = (of: string, state: string, Err = ''): TaskState => ({
-  ServiceID: `${of}-id`,
-  NodeID: state === 'pending' ? '' : 'w1-id',
-  DesiredState: 'running',
-  Status: { State: state, Err },
+const problem = (Kind: string, Type: string, Name: string, more: Partial<ReportedProblem> = {}): ReportedProblem => ({
+  ...{
+    Kind,
+    Subject: { Type, Name, ID: `${Name}-id` },
+    Since: '2026-01-01T00:00:00Z',
+    Cause: 'cause',
+    Remedy: 'remedy',
+  },
+  ...more,
+})
+const report = (more: Partial<StatusReport> = {}): StatusReport => ({
+  ...{ Time: '2026-01-01T00:05:00Z', Name: 'm1', Swarm: 'active' },
+  ...{ Problems: [], Nodes: [], Services: [], RunningTasks: {} },
+  ...more,
 })
 
-test('what is wrong: lost nodes and managers, services with too few tasks, updates that paused', (t) => {
-  const nodes = [
-    node('m1', 'ready', { Leader: true, Reachability: 'reachable', Addr: '10.0.0.1:2377' }),
-    node('m2', 'down', { Reachability: 'unreachable', Addr: '10.0.0.2:2377' }),
-    node('w1'),
-  ]
-  const services = [
-    service('web', 1, 3),
-    service('fine', 2, 2),
-    service('off', 0, 5, { Halt: { All: true, Places: [] } }),
-    service('partly', 1, 2, { Halt: { All: false, Places: ['2'] } }),
-    service('api', 2, 2, { UpdateStatus: { State: 'paused', Message: 'update paused due to failure of task x' } }),
-    service('job', 0, 2, { Spec: { Name: 'job', Mode: { ReplicatedJob: {} } } }),
-  ]
-  const tasks = [
-    task('web', 'running'),
-    task('web', 'pending', 'no suitable node'),
-    task('web', 'pending', 'no suitable node'),
-    task('fine', 'running'),
-  ]
-  const wrong = findProblems(['WARNING: Running Swarm in a two-manager configuration.'], nodes, services, tasks)
-  t.deepEqual(
-    wrong.map((w) => `${w.kind} ${w.name}: ${w.message}`),
-    [
-      'swarm : Running Swarm in a two-manager configuration.',
-      'node m2: is down',
-      'node m2: the other managers cannot reach it at 10.0.0.2:2377',
-      'service web: 1 of 3 tasks run: no suitable node',
-      'service api: update paused due to failure of task x',
-    ],
-  )
-  const text = statusText({ Nodes: nodes, Services: services, Tasks: tasks, Wrong: wrong, summary: 'S' })
-  t.regex(text, /^S\n\nNODE +STATUS +AVAILABILITY +MANAGER +TASKS\nm2 +down/)
-  t.regex(text, /\noff +0\/5 +stopped\n/)
-  t.regex(text, /\nProblems:\n {2}swarm: Running/)
-})
-
-test('tasks that begin anew again and again are shown with the reason of those before them', (t) => {
-  const ended = [
-    task('web', 'shutdown'),
-    task('web', 'rejected', 'No such image: app'),
-    task('fine', 'failed', 'ended'),
-  ]
-  const wrong = findProblems([], [], [service('web', 0, 2), service('fine', 1, 1)], [task('web', 'preparing')], ended)
-  t.deepEqual(
-    wrong.map((w) => w.message),
-    ['0 of 2 tasks run: a task was rejected: No such image: app; it is being restarted'],
-  )
+test('a problem is shown as text with its log, age and remedy, and --json keeps its earlier fields', (t) => {
+  const status = report({
+    Nodes: [node('w1'), node('w2\x1b[2J')],
+    RunningTasks: { 'w1-id': 2 },
+    Services: [service('web', 1, 1), service('db', 0, 1), service('off', 0, 5, { Halt: { All: true, Places: [] } })],
+    Problems: [problem('crash_loop', 'service', 'web', { Cause: 'a\x1b[2J\nb', TaskID: 't', Log: ['bad config'] })],
+  })
+  const text = statusText(status)
+  t.regex(text, /^2 nodes, 0 managers, 3 services, 2 running tasks\n\nNODE .*\nw1 +ready +active +2\n/)
+  t.regex(text, /\nweb +1\/1 +crash loop\ndb +0\/1 +down\noff +0\/5 +stopped\n/)
+  t.true(text.endsWith('  service web: a\\x1b[2J\\nb\n    | bad config\n    for 5 minutes; remedy\n'), text)
+  t.false(text.includes('\x1b'))
+  const json = JSON.parse(statusJson(status))
+  t.deepEqual(Object.keys(json), ['Nodes', 'Services', 'Wrong', 'Problems'])
+  t.deepEqual(json.Wrong, [
+    { kind: 'service', name: 'web', message: 'a\x1b[2J\nb', isCrashLoop: true, taskId: 't', log: ['bad config'] },
+  ])
 })
 
 test('a job says how far it is, or when it runs next', (t) => {
@@ -93,21 +70,22 @@ test('a job says how far it is, or when it runs next', (t) => {
     job('c', 0, 3, { JobStatus }),
     job('d', 0, 2, { Spec: { Name: 'd', Mode: { GlobalJob: {} } } }),
   ]
-  const text = statusText({ Nodes: [], Services, Tasks: [], Wrong: [], summary: 'S' })
+  const text = statusText(report({ Services }))
   t.regex(text, /\na +0 +completed\nb +2 +1\/3 completed\nc +0 +next run 2026-12-24 03:00:00\nd +0 +2 completed\n/)
 })
 
 test('a large swarm stays one screen, what is wrong first', (t) => {
   const nodes = Array.from({ length: 100 }, (_, i) => node(`n${i}`, i === 77 ? 'down' : 'ready'))
   const services = Array.from({ length: 300 }, (_, i) => service(`s${i}`, i === 222 ? 0 : 1, 1))
-  const Wrong = findProblems([], nodes, services, [])
-  const text = statusText({ Nodes: nodes, Services: services, Tasks: [], Wrong, summary: 'S' })
+  const Problems = [problem('node_down', 'node', 'n77'), problem('tasks_missing', 'service', 's222')]
+  const status = report({ Nodes: nodes, Services: services, Problems })
+  const text = statusText(status)
   t.true(text.split('\n').length <= 40)
   t.regex(text, /TASKS\nn77 /)
   t.regex(text, /STATE\ns222 /)
   t.regex(text, /and 288 more: shoal status --all/)
-  t.regex(statusText({ Nodes: nodes, Services: services, Tasks: [], Wrong, summary: 'S' }, true), /\ns99 /)
-  t.regex(statusText({ Nodes: [], Services: [], Tasks: [], Wrong: [], summary: 'S' }), /No problems found\.\n$/)
+  t.regex(statusText(status, { showAll: true }), /\ns99 /)
+  t.regex(statusText(report()), /No problems found\.\n$/)
 })
 
 test('an explanation is a line a task, and below it the nodes with each filter', (t) => {

@@ -3,7 +3,7 @@ import { activeRun } from '../orchestrator/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** The counts that `service ls` shows. For a job, only the present iteration counts. */
-export function serviceStatus(view: ReadView, service: Service): ServiceStatus {
+export function serviceStatus(view: Pick<ReadView, 'tasksOfService'>, service: Service): ServiceStatus {
   const mode = service.spec?.mode
   const job = mode?.replicatedJob != null || mode?.globalJob != null
   const iteration = service.jobStatus?.jobIteration ?? 0

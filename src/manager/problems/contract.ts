@@ -1,3 +1,4 @@
+import type { Node, Service, ServiceStatus, TaskState } from '#proto'
 import type { ReadView } from '../store/index.js'
 
 /** What a problem is about. */
@@ -5,6 +6,8 @@ export interface Subject {
   readonly type: 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain'
   /** The name that users know; "" for the swarm. */
   readonly name: string
+  /** Set where several objects can have one name, as nodes can. */
+  readonly id?: string
 }
 
 /** Something that needs an operator's attention. Kind and subject identify it for as long as it lasts. */
@@ -18,7 +21,53 @@ export interface Problem {
   readonly remedy: string
   /** When it began, in ms since the epoch, if the store has that. Otherwise the time of its first observation counts. */
   readonly sinceMs?: number
+  /** The task whose log may show the cause. */
+  readonly taskId?: string
+  /** When the cluster last made progress on it, as in a rolling update, in ms since the epoch. Alerts wait from then. */
+  readonly progressMs?: number
 }
 
 /** Finds one component's problems in the store. Pure; its cost must not grow with the task history. */
 export type ProblemRule = (view: ReadView, nowMs: number) => readonly Problem[]
+
+/** A problem that exists now. */
+export interface ActiveProblem extends Problem {
+  /** The same on all managers, and for as long as the problem lasts. */
+  readonly key: string
+  readonly sinceMs: number
+  /** When this manager first observed it, in ms of the monotonic clock. */
+  readonly observedMs: number
+}
+
+/** A service with the counts of its tasks. */
+export interface ServiceSummary {
+  readonly service: Service
+  readonly status: ServiceStatus
+  /** The tasks that should run, by observed state. */
+  readonly tasksByState: ReadonlyMap<TaskState, number>
+  /** The running tasks, by node id. */
+  readonly tasksByNode: ReadonlyMap<string, number>
+  /** How many tasks have replaced one that exited, since this manager started. */
+  readonly restarts: number
+}
+
+/** The cluster as one manager sees it. */
+export interface ClusterStatus {
+  readonly hasLeader: boolean
+  /** False without a quorum, and until this manager has caught up. There are then no nodes and services. */
+  readonly isCurrent: boolean
+  readonly nodes: readonly Node[]
+  readonly services: readonly ServiceSummary[]
+  /** Those of the swarm come first, then those of nodes, services and other components. */
+  readonly problems: readonly ActiveProblem[]
+}
+
+/** The one source of problems for `shoal status`, metrics and alerts. Each manager evaluates its own replica. */
+export interface StatusSource {
+  /** The status from this manager's replica. Only services that have changed since the last call are evaluated. */
+  current(): ClusterStatus
+  /** The same after everything that was committed before the call. Waits up to 10 s for a leader. */
+  read(): Promise<ClusterStatus>
+  /** Calls the listener after each periodic evaluation, and soon after a change. Returns the function that ends this. */
+  onEvaluated(listener: (status: ClusterStatus) => void): () => void
+}

@@ -29,7 +29,8 @@ export function earlierExits(slot: readonly Task[], isJob: boolean, nowMs: numbe
   }
 }
 
-function attemptOf(task: Task, isJob: boolean): Attempt & { readonly task: Task } {
+/** The task, reduced to what shows a crash loop. */
+export function attemptOf(task: Task, isJob: boolean): Attempt & { readonly task: Task } {
   const spec = String(task.specVersion?.index)
   return { task, spec, state: attemptState(stateOf(task), isJob), createdMs: createdMs(task), stateMs: statusMs(task) }
 }

@@ -1,0 +1,68 @@
+import type { FastifyInstance } from 'fastify'
+import { rfc3339 } from '../../common/index.js'
+import type { StatusSource } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { bool, type Query, text } from '../query.js'
+import { clusterReport, hostReport } from '../status-report.js'
+import { clientGone, startStream, writeChunk } from '../streams.js'
+
+/** The longest wait between two reports of a watch, in ms. A host without a manager has no change notifications. */
+const POLL_INTERVAL_MS = 1000
+
+/** The status and problems of the cluster, once or as a stream (docs/api.md). */
+export function registerStatus(app: FastifyInstance, m: ApiModules): void {
+  let failure: { readonly state: string; readonly sinceMs: number } | null = null
+  const since = (state: string): number => {
+    if (failure?.state !== state) failure = { state, sinceMs: m.clock.now() }
+    return failure.sinceMs
+  }
+  /** Null unless this node is a manager without an error of its own. */
+  const source = (): StatusSource | null => {
+    const { localNodeState, error } = m.cluster.state()
+    if (localNodeState !== 'active' || error) return null
+    failure = null
+    return m.cluster.monitoring()?.status ?? null
+  }
+  const withTime = (report: object): object => ({ Time: rfc3339(m.clock.now()), ...report })
+
+  app.get('/shoal/status', async (request, reply) => {
+    const q = request.query as Query
+    const stack = text(q, 'stack')
+    const status = await source()?.read()
+    let report = status ? clusterReport(m, status, stack) : hostReport(m, since)
+    if (!bool(q, 'watch')) return withTime(report)
+
+    const gone = clientGone(request)
+    const out = startStream(request, reply, 'application/json')
+    try {
+      for (let sent = ''; !gone.aborted; ) {
+        const json = JSON.stringify(report)
+        const isChanged = json !== sent
+        sent = json
+        // The listener is added before the write, so that a change during a slow write is not missed.
+        const changed = nextEvaluation(m, source())
+        if (isChanged && !(await writeChunk(out, `${JSON.stringify(withTime(report))}\n`))) break
+        await changed
+        const current = source()?.current()
+        report = current ? clusterReport(m, current, stack) : hostReport(m, since)
+      }
+    } catch (e) {
+      // This node has become a worker.
+      await writeChunk(out, `${JSON.stringify({ Error: (e as Error).message })}\n`)
+    }
+    out.end()
+    return reply
+  })
+}
+
+function nextEvaluation({ clock }: ApiModules, source: StatusSource | null): Promise<void> {
+  return new Promise((resolve) => {
+    const done = (): void => {
+      timer.cancel()
+      unsubscribe?.()
+      resolve()
+    }
+    const timer = clock.after(POLL_INTERVAL_MS, done)
+    const unsubscribe = source?.onEvaluated(done)
+  })
+}

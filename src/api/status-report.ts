@@ -1,0 +1,95 @@
+import { rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
+import type { ContainerView } from '../engine/index.js'
+import type { ClusterStatus, Problem, ServiceSummary } from '../manager/index.js'
+import type { ApiModules } from './contract.js'
+import { statusText } from './convert/container.js'
+import { serviceJson } from './convert/service.js'
+import { nodeJson } from './convert/swarm.js'
+
+const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
+
+/** The response of `GET /shoal/status` on a manager (docs/api.md). With `stack`, only what belongs to that stack. */
+export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): object {
+  const services = status.services.filter((s) => !stack || s.service.spec?.annotations?.labels[STACK_LABEL] === stack)
+  const problems = stack && status.isCurrent ? status.problems.filter((p) => concerns(p, services)) : status.problems
+  const RunningTasks: Record<string, number> = {}
+  for (const { tasksByNode } of services)
+    for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
+  return {
+    Name: m.facts.name,
+    Swarm: status.isCurrent ? 'active' : 'unavailable',
+    Problems: problems.map(problemJson),
+    Nodes: status.nodes.map(nodeJson),
+    Services: services.map((s) => serviceJson(s.service, s.status)),
+    RunningTasks,
+  }
+}
+
+/**
+ * The response on a host without a running manager. `since` gives the start of a problem that has none of its own.
+ * @throws unavailable `notManager` on a healthy worker, which has no cluster state
+ */
+export function hostReport(m: ApiModules, since: (cause: string) => number): object {
+  const { localNodeState, error, remoteManagers } = m.cluster.state()
+  const Name = m.facts.name
+  if (localNodeState === 'inactive') {
+    const all = m.engine.containers.list()
+    const Containers = { Running: all.filter((c) => c.state.status === 'running').length, Total: all.length }
+    const Problems = all.flatMap((c) => containerProblem(c, m.clock.now()) ?? []).map(problemJson)
+    return { Name, Swarm: 'inactive', Problems, ...EMPTY, Containers }
+  }
+  if (localNodeState === 'active' && !error) {
+    const managers = remoteManagers.map((r) => r.address).join(', ')
+    throw unavailable('notManager', `${Name} is a worker; run this on a manager: ${managers}`)
+  }
+  const cause = error || `this node is ${localNodeState}`
+  const isLocked = localNodeState === 'locked'
+  const problem: Problem = {
+    kind: isLocked ? 'swarm_locked' : 'swarm_unavailable',
+    subject: { type: 'swarm', name: '' },
+    cause,
+    remedy: isLocked ? 'run shoal swarm unlock' : 'see the log of shoald on this host',
+    sinceMs: since(localNodeState),
+  }
+  return { Name, Swarm: 'unavailable', Problems: [problemJson(problem)], ...EMPTY }
+}
+
+function containerProblem(c: ContainerView, nowMs: number): Problem | null {
+  const { status, health, startedAtMs, finishedAtMs } = c.state
+  const name = c.name.replace(/^\//, '')
+  const problem = (kind: string, remedy: string, sinceMs: number): Problem => ({
+    kind,
+    subject: { type: 'container', name },
+    cause: statusText(c, nowMs),
+    remedy,
+    sinceMs: sinceMs || c.createdMs,
+  })
+  if (status === 'restarting') return problem('container_restarting', `see shoal logs ${name}`, finishedAtMs)
+  if (status === 'dead') return problem('container_dead', `remove it: shoal rm --force ${name}`, finishedAtMs)
+  if (status !== 'running' || health?.status !== 'unhealthy') return null
+  return problem('container_unhealthy', `see State.Health in shoal inspect ${name}`, startedAtMs)
+}
+
+/** Whether the problem is about one of these services, a volume that one mounts, or a domain in one's labels. */
+function concerns({ subject: { type, name } }: Problem, services: readonly ServiceSummary[]): boolean {
+  return services.some(({ service: { spec } }) => {
+    if (type === 'service') return spec?.annotations?.name === name
+    if (type === 'volume') return spec?.task?.container?.mounts.some((mount) => mount.source === name)
+    const labels = type === 'domain' ? Object.values(spec?.annotations?.labels ?? {}) : []
+    return labels.some((value) =>
+      value
+        .toLowerCase()
+        .split(/[^\w.*-]+/)
+        .includes(name),
+    )
+  })
+}
+
+const problemJson = ({ kind, subject, sinceMs = 0, cause, remedy, taskId }: Problem): object => ({
+  Kind: kind,
+  Subject: { Type: subject.type, Name: subject.name, ...(subject.id && { ID: subject.id }) },
+  Since: rfc3339(sinceMs),
+  Cause: cause,
+  Remedy: remedy,
+  ...(taskId && { TaskID: taskId }),
+})

@@ -1,0 +1,54 @@
+/** The response of `GET /shoal/status`, as far as the command reads it. */
+export interface StatusReport {
+  /** The daemon's time. */
+  readonly Time: string
+  readonly Name: string
+  readonly Swarm: 'active' | 'inactive' | 'unavailable'
+  readonly Problems: readonly ReportedProblem[]
+  readonly Nodes: readonly NodeState[]
+  readonly Services: readonly ServiceState[]
+  /** By node id. */
+  readonly RunningTasks: Readonly<Record<string, number>>
+  /** Only on a host without a swarm. */
+  readonly Containers?: { readonly Running: number; readonly Total: number }
+}
+
+/** A problem. `Log`, the last lines of the task's log, is added by the command. */
+export interface ReportedProblem {
+  readonly Kind: string
+  readonly Subject: { readonly Type: string; readonly Name: string; readonly ID?: string }
+  readonly Since: string
+  readonly Cause: string
+  readonly Remedy: string
+  readonly TaskID?: string
+  readonly Log?: readonly string[]
+}
+
+/** The fields of a node that the status shows. */
+export interface NodeState {
+  readonly ID: string
+  readonly Spec: { readonly Name?: string; readonly Availability: string }
+  readonly Description: { readonly Hostname: string }
+  readonly Status: { readonly State: string }
+  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability: string }
+}
+
+/** The fields of a service that the status shows. */
+export interface ServiceState {
+  readonly Spec: {
+    readonly Name: string
+    readonly Mode: {
+      readonly ReplicatedJob?: { readonly TotalCompletions?: number } | null
+      readonly GlobalJob?: object | null
+    }
+    readonly Schedule?: { readonly TimeZone?: string }
+  }
+  readonly ServiceStatus?: {
+    readonly RunningTasks: number
+    readonly DesiredTasks: number
+    readonly CompletedTasks?: number
+  }
+  readonly UpdateStatus?: { readonly State: string }
+  readonly Halt?: { readonly All: boolean; readonly Places: readonly string[] }
+  readonly JobStatus?: { readonly NextExecution?: string }
+}

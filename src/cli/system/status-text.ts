@@ -1,0 +1,131 @@
+import { humanDuration } from '../../common/duration.js'
+import { printable } from '../../common/printable.js'
+import { formatList } from '../format/table.js'
+import { localTime } from '../service/runs.js'
+import { quotedLog } from '../task-log.js'
+import type { NodeState, ReportedProblem, ServiceState, StatusReport } from './status-report.js'
+
+/** On a terminal, a list with more rows than `ROWS_MAX` is cut to `ROWS_CUT`, so that a large swarm fits on one screen. */
+const ROWS_MAX = 30
+const ROWS_CUT = 12
+
+/** What the column STATE shows of an update. One that has completed says nothing about the service now. */
+const UPDATE_STATES: Readonly<Record<string, string>> = {
+  updating: 'updating',
+  paused: 'update paused',
+  rollback_started: 'rolling back',
+  rollback_paused: 'rollback paused',
+}
+
+const nodeName = (n: NodeState): string => printable(n.Spec.Name || n.Description.Hostname || n.ID)
+const isJob = ({ Spec }: ServiceState): boolean => Boolean(Spec.Mode.ReplicatedJob || Spec.Mode.GlobalJob)
+const count = (n: number, what: string): string => `${n} ${what}${n === 1 ? '' : 's'}`
+
+/**
+ * The status as tables, followed by the problems. Long lists are cut unless `showAll` is set. The status of a `stack`
+ * has no table of nodes.
+ */
+export function statusText(report: StatusReport, { showAll = false, stack = '' } = {}): string {
+  const { Problems } = report
+  const problemsOf = (s: ServiceState): ReportedProblem[] =>
+    Problems.filter(({ Subject }) => Subject.Type === 'service' && Subject.Name === s.Spec.Name)
+  const nodes = (stack ? [] : report.Nodes).map((n) => ({
+    Node: nodeName(n),
+    Status: n.Status.State,
+    Availability: n.Spec.Availability,
+    Manager: n.ManagerStatus ? (n.ManagerStatus.Leader ? 'leader' : n.ManagerStatus.Reachability) : '',
+    Tasks: report.RunningTasks[n.ID] ?? 0,
+    hasProblem: Problems.some((p) => p.Subject.ID === n.ID),
+  }))
+  const services = report.Services.map((s) => ({
+    Service: s.Spec.Name,
+    Running: `${s.ServiceStatus?.RunningTasks ?? 0}${isJob(s) ? '' : `/${s.ServiceStatus?.DesiredTasks ?? 0}`}`,
+    State: serviceState(s, problemsOf(s)),
+    hasProblem: problemsOf(s).length > 0,
+  }))
+  const problems = Problems.map((p) => problemText(p, Date.parse(report.Time)))
+  return [
+    `${summary(report, stack)}\n`,
+    table(
+      nodes,
+      { Node: 'NODE', Status: 'STATUS', Availability: 'AVAILABILITY', Manager: 'MANAGER', Tasks: 'TASKS' },
+      showAll,
+    ),
+    table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
+    problems.length > 0
+      ? `Problems:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
+      : 'No problems found.\n',
+  ]
+    .filter(Boolean)
+    .join('\n')
+}
+
+function summary({ Name, Swarm, Containers, Nodes, Services, RunningTasks }: StatusReport, stack: string): string {
+  if (Containers)
+    return `${printable(Name)} is not part of a swarm; ${Containers.Running} of ${Containers.Total} containers running`
+  if (Swarm !== 'active') return `${printable(Name)} cannot reach the swarm`
+  const tasks = Object.values(RunningTasks).reduce((a, b) => a + b, 0)
+  const services = `${count(Services.length, 'service')}, ${count(tasks, 'running task')}`
+  if (stack) return `stack ${printable(stack)}: ${services} on ${count(Object.keys(RunningTasks).length, 'node')}`
+  const managers = Nodes.filter((n) => n.ManagerStatus)
+  const leader = managers.find((n) => n.ManagerStatus!.Leader)
+  return `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (leader: ${nodeName(leader)})` : ''}, ${services}`
+}
+
+function problemText({ Subject, Cause, Since, Remedy, Log }: ReportedProblem, nowMs: number): string {
+  const age = humanDuration(Math.max(0, nowMs - Date.parse(Since))).toLowerCase()
+  return [
+    `  ${printable(`${Subject.Type}${Subject.Name ? ` ${Subject.Name}` : ''}: ${Cause}`)}`,
+    ...quotedLog(Log),
+    `    for ${age}; ${printable(Remedy)}`,
+  ].join('\n')
+}
+
+/** The column STATE; "" if all tasks run. */
+function serviceState(service: ServiceState, problems: readonly ReportedProblem[]): string {
+  const { Halt, UpdateStatus, ServiceStatus } = service
+  if (Halt?.All) return 'stopped'
+  if (Halt?.Places.length) return `stopped: ${Halt.Places.join(', ')}`
+  if (isJob(service)) return jobState(service)
+  const update = UPDATE_STATES[UpdateStatus?.State ?? '']
+  if (update) return update
+  if (problems.some((p) => p.Kind === 'crash_loop')) return 'crash loop'
+  const { RunningTasks = 0, DesiredTasks = 0 } = ServiceStatus ?? {}
+  if (RunningTasks < DesiredTasks) return RunningTasks === 0 ? 'down' : 'degraded'
+  return UpdateStatus?.State === 'rollback_completed' ? 'rolled back' : ''
+}
+
+/** A job's progress, or the time of the next run if none is running. */
+function jobState({ Spec, ServiceStatus, JobStatus }: ServiceState): string {
+  const next = JobStatus?.NextExecution
+  if (next && !ServiceStatus?.RunningTasks) return `next run ${localTime(next, Spec.Schedule?.TimeZone || 'UTC')}`
+  const done = ServiceStatus?.CompletedTasks ?? 0
+  const total = Spec.Mode.ReplicatedJob?.TotalCompletions
+  return total !== undefined && done >= total
+    ? 'completed'
+    : `${done}${total === undefined ? '' : `/${total}`} completed`
+}
+
+const cut = <T>(rows: readonly T[], showAll: boolean): readonly T[] =>
+  showAll || rows.length <= ROWS_MAX ? rows : rows.slice(0, ROWS_CUT)
+
+function more(rows: readonly unknown[], showAll: boolean): string {
+  const hidden = rows.length - cut(rows, showAll).length
+  return hidden > 0 ? `\n  and ${hidden} more: shoal status --all` : ''
+}
+
+/** Rows with problems come first, then the others by name. */
+function table(
+  rows: readonly { hasProblem: boolean; [column: string]: unknown }[],
+  columns: Record<string, string>,
+  showAll: boolean,
+): string {
+  if (rows.length === 0) return ''
+  const shown = Object.keys(columns)
+  const key = shown[0]!
+  const sorted = [...rows].sort(
+    (a, b) => Number(b.hasProblem) - Number(a.hasProblem) || (String(a[key]) < String(b[key]) ? -1 : 1),
+  )
+  const text = formatList(cut(sorted, showAll), { columns, shown, id: key, format: '', quiet: false })
+  return `${text.trimEnd()}${more(rows, showAll)}\n`
+}

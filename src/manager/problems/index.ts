@@ -1,0 +1,5 @@
+export type * from './contract.js'
+export { StatusMonitor } from './monitor.js'
+export { nodeName } from './node-rules.js'
+export { problemKey } from './problem-key.js'
+export { QUORUM_LOST } from './swarm-rules.js'

@@ -1,0 +1,174 @@
+import { type Clock, Emitter, isKind, type Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import type { RaftNode } from '../../raft/index.js'
+import { NO_LEADER_MS } from '../leader-connection.js'
+import type { ReadView, Store } from '../store/index.js'
+import { COMPONENT_RULES } from './component-rules.js'
+import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
+import { nodeProblems } from './node-rules.js'
+import { problemKey } from './problem-key.js'
+import { ServiceCache } from './service-cache.js'
+import { quorumLost, swarmProblems } from './swarm-rules.js'
+
+/** The interval of evaluations while nothing changes, in ms. Some problems begin or end with time alone. */
+const INTERVAL_MS = 2000
+/** How long changes are collected before an evaluation, in ms. */
+const DELAY_MIN_MS = 100
+/** In a large cluster the delay is this multiple of the last evaluation's duration, which bounds the CPU share. */
+const DELAY_FACTOR = 50
+
+export interface MonitorModules {
+  readonly store: Pick<Store, 'view' | 'onCommit'>
+  readonly raft: Pick<RaftNode, 'status' | 'onStatus'>
+  /** Resolves when this replica has everything that was committed before. @throws unavailable without a leader */
+  readonly catchUp: () => Promise<void>
+  readonly clock: Clock
+  readonly logger: Logger
+  /** By default `COMPONENT_RULES`. */
+  readonly rules?: readonly ProblemRule[]
+}
+
+/** Evaluates the rules on this manager's replica, and remembers when each problem began. */
+export class StatusMonitor implements StatusSource {
+  readonly #services = new ServiceCache()
+  readonly #evaluated = new Emitter<ClusterStatus>()
+  /** The last result of each component rule, which stands while the rule fails. */
+  readonly #ruleResults = new Map<ProblemRule, { readonly problems: readonly Problem[]; readonly hasFailed: boolean }>()
+  readonly #stops: (() => void)[] = []
+  #active = new Map<string, ActiveProblem>()
+  /** When the leader was lost, by both clocks; null while there is one. */
+  #leaderLost: { readonly wallMs: number; readonly monotonicMs: number } | null = null
+  #isFollowing = false
+  #isStopped = false
+  #pending: Timer | null = null
+  #durationMs = 0
+
+  constructor(private readonly modules: MonitorModules) {}
+
+  /** Starts to watch for a leader. Call it when Raft runs. */
+  start(): void {
+    if (this.#isStopped) return
+    const { raft, clock } = this.modules
+    const timer = clock.every(INTERVAL_MS, () => this.#publish())
+    this.#stops.push(
+      () => timer.cancel(),
+      raft.onStatus(() => this.#observeLeader()),
+    )
+    this.#observeLeader()
+  }
+
+  /** Starts to evaluate the store. Call it when the store has caught up, since earlier states have earlier problems. */
+  followStore(): void {
+    if (this.#isFollowing || this.#isStopped) return
+    this.#isFollowing = true
+    const { store } = this.modules
+    this.#services.load(store.view())
+    this.#stops.push(
+      store.onCommit((commit) => {
+        if (commit.reset) this.#services.load(store.view())
+        else this.#services.apply(commit, store.view())
+        this.#schedule()
+      }),
+    )
+    this.#schedule()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#pending?.cancel()
+    for (const stop of this.#stops.splice(0)) stop()
+  }
+
+  current(): ClusterStatus {
+    const lost = this.#leaderLost
+    // An election is no loss of the quorum.
+    if (lost && this.modules.clock.monotonic() - lost.monotonicMs >= NO_LEADER_MS) return this.#withoutQuorum()
+    if (!this.#isFollowing) return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: [] }
+    const view = this.modules.store.view()
+    const nowMs = this.modules.clock.now()
+    const nodes = view.list('node')
+    const evaluated = this.#services.evaluate(view, nowMs)
+    const services = evaluated.map((s) => s.summary)
+    const tasksOn = (id: string): number => services.reduce((sum, s) => sum + (s.tasksByNode.get(id) ?? 0), 0)
+    const problems = this.#track([
+      ...swarmProblems(nodes),
+      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id))),
+      ...evaluated.flatMap((s) => s.problems),
+      ...(this.modules.rules ?? COMPONENT_RULES).flatMap((rule) => this.#runRule(rule, view, nowMs)),
+    ])
+    return { hasLeader: !lost, isCurrent: true, nodes, services, problems }
+  }
+
+  async read(): Promise<ClusterStatus> {
+    try {
+      await this.modules.catchUp()
+    } catch (e) {
+      if (!isKind(e, 'unavailable') || this.#isStopped || !this.#leaderLost) throw e
+      return this.#withoutQuorum()
+    }
+    this.followStore()
+    return this.current()
+  }
+
+  onEvaluated(listener: (status: ClusterStatus) => void): () => void {
+    return this.#evaluated.on(listener)
+  }
+
+  #withoutQuorum(): ClusterStatus {
+    const problem = quorumLost(this.modules.raft.status(), this.#leaderLost!.wallMs)
+    const problems = [{ ...problem, ...this.#start(problem), observedMs: this.#leaderLost!.monotonicMs }]
+    return { hasLeader: false, isCurrent: false, nodes: [], services: [], problems }
+  }
+
+  #observeLeader(): void {
+    const { raft, clock } = this.modules
+    const hasLeader = raft.status().leader !== 0
+    if (hasLeader === (this.#leaderLost === null)) return
+    this.#leaderLost = hasLeader ? null : { wallMs: clock.now(), monotonicMs: clock.monotonic() }
+    this.#schedule()
+  }
+
+  #track(problems: readonly Problem[]): ActiveProblem[] {
+    const active = problems.map((problem) => ({ ...problem, ...this.#start(problem) }))
+    this.#active = new Map(active.map((problem) => [problem.key, problem]))
+    return active
+  }
+
+  #start(problem: Problem): Pick<ActiveProblem, 'key' | 'sinceMs' | 'observedMs'> {
+    const { clock } = this.modules
+    const key = problemKey(problem)
+    const known = this.#active.get(key)
+    return {
+      key,
+      sinceMs: known?.sinceMs ?? problem.sinceMs ?? clock.now(),
+      observedMs: known?.observedMs ?? clock.monotonic(),
+    }
+  }
+
+  /** A rule that throws must not hide the other problems, nor end its own. */
+  #runRule(rule: ProblemRule, view: ReadView, nowMs: number): readonly Problem[] {
+    const last = this.#ruleResults.get(rule)
+    try {
+      this.#ruleResults.set(rule, { problems: rule(view, nowMs), hasFailed: false })
+    } catch (e) {
+      if (!last?.hasFailed) this.modules.logger.error('failed to evaluate rule', { rule: rule.name, error: String(e) })
+      this.#ruleResults.set(rule, { problems: last?.problems ?? [], hasFailed: true })
+    }
+    return this.#ruleResults.get(rule)!.problems
+  }
+
+  #schedule(): void {
+    this.#pending ??= this.modules.clock.after(Math.max(DELAY_MIN_MS, DELAY_FACTOR * this.#durationMs), () => {
+      this.#pending = null
+      this.#publish()
+    })
+  }
+
+  #publish(): void {
+    const { clock } = this.modules
+    const startMs = clock.monotonic()
+    const status = this.current()
+    this.#durationMs = clock.monotonic() - startMs
+    this.#evaluated.emit(status)
+  }
+}

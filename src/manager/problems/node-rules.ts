@@ -1,0 +1,42 @@
+import { type Node, NodeState, Reachability } from '#proto'
+import { millis } from '../objects/index.js'
+import type { Problem } from './contract.js'
+
+const NOT_READY: Readonly<Partial<Record<NodeState, string>>> = {
+  [NodeState.NODE_UNKNOWN]: 'unknown',
+  [NodeState.NODE_DOWN]: 'down',
+  [NodeState.NODE_DISCONNECTED]: 'disconnected',
+}
+
+/** The name by which users know a node. */
+export const nodeName = (node: Node): string => node.spec?.annotations?.name || node.description?.hostname || node.id
+
+/** The problems of one node. `runningTasks` counts the tasks that should run there and were last seen running. */
+export function nodeProblems(node: Node, runningTasks: () => number): Problem[] {
+  const subject = { type: 'node', name: nodeName(node), id: node.id } as const
+  // A change of the status is the last write to a node that is gone, unless an operator has updated it since.
+  const sinceMs = millis(node.meta?.updatedAt ?? null) || undefined
+  const problems: Problem[] = []
+  const state = NOT_READY[node.status?.state ?? NodeState.NODE_UNKNOWN]
+  if (state) {
+    const message = node.status?.message ? `: ${node.status.message}` : ''
+    const tasks = runningTasks()
+    const demote = node.managerStatus ? `shoal node demote ${node.id}, then ` : ''
+    problems.push({
+      kind: 'node_down',
+      subject,
+      cause: `is ${state}${message}${tasks > 0 ? `; ${tasks} of its tasks have no replacement` : ''}`,
+      remedy: `check the host, its network and shoald; if it is gone for good: ${demote}shoal node rm ${node.id}`,
+      sinceMs,
+    })
+  }
+  if (node.managerStatus?.reachability === Reachability.UNREACHABLE)
+    problems.push({
+      kind: 'manager_unreachable',
+      subject,
+      cause: `the other managers cannot reach it at ${node.managerStatus.address}`,
+      remedy: 'check that shoald runs there, and that no firewall blocks this port',
+      sinceMs,
+    })
+  return problems
+}

@@ -1,0 +1,122 @@
+import { JobResult, type Service, type ServiceStatus, type Task, TaskState, UpdateState } from '#proto'
+import { createdMs, isJob, isWanted, millis, stateOf } from '../objects/index.js'
+import type { Problem } from './contract.js'
+import { type Cause, type HistoryContext, TaskHistory } from './task-history.js'
+
+/** The only kind of a service's problems that can end without a change of the store. */
+export const CRASH_LOOP = 'crash_loop'
+
+/** A service with its recent tasks. Each slot has its oldest task first. */
+export interface ServiceState {
+  readonly service: Service
+  readonly status: ServiceStatus
+  readonly slots: readonly (readonly Task[])[]
+}
+
+type Finding = Omit<Problem, 'subject' | 'taskId'> & { readonly task?: Task | undefined }
+
+/** What a task waits for in each state before it runs. */
+const BEFORE_START: ReadonlyMap<TaskState, string> = new Map([
+  [TaskState.TASK_NEW, 'waiting for IP addresses'],
+  [TaskState.TASK_PENDING, 'waiting for the scheduler'],
+  [TaskState.TASK_ASSIGNED, 'waiting for the node to accept the task'],
+  [TaskState.TASK_ACCEPTED, 'waiting for secrets or configs'],
+  [TaskState.TASK_PREPARING, 'pulling the image and creating the container'],
+  [TaskState.TASK_READY, 'waiting for the restart delay, or for the previous task to stop'],
+  [TaskState.TASK_STARTING, 'waiting for the container to start and pass its health check'],
+])
+
+const nameOf = (service: Service): string => service.spec?.annotations?.name ?? service.id
+
+/** The problems of one service. */
+export function serviceProblems(state: ServiceState, context: HistoryContext): Problem[] {
+  const { service } = state
+  const history = new TaskHistory(state.slots, isJob(service), context)
+  const findings = [
+    ...pausedUpdate(service, history),
+    ...(service.halt?.all ? [] : [...blockedUpdate(service), ...failedRun(service), ...taskFindings(state, history)]),
+  ]
+  const subject = { type: 'service', name: nameOf(service) } as const
+  // Only a task with a container has a log, and each log is shown once.
+  return findings.map(({ task, ...finding }, i) => {
+    const hasLog = task?.status?.container?.containerId && findings.findIndex((f) => f.task === task) === i
+    return { ...finding, subject, ...(hasLog && { taskId: task.id }) }
+  })
+}
+
+function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
+  const { state, message = '' } = service.updateStatus ?? {}
+  if (state !== UpdateState.UPDATE_PAUSED && state !== UpdateState.ROLLBACK_PAUSED) return []
+  const failure = /failure/.test(message) ? history.lastFailure() : null
+  const isNamed = !failure || message.includes(failure.task?.status?.err ?? '')
+  const rollback = state === UpdateState.UPDATE_PAUSED ? `, or shoal service rollback ${nameOf(service)}` : ''
+  return [
+    {
+      kind: 'update_paused',
+      cause: isNamed ? message : `${message}; ${failure.text}`,
+      remedy: `correct the service with shoal service update${rollback}`,
+      task: failure?.task,
+    },
+  ]
+}
+
+function blockedUpdate(service: Service): Finding[] {
+  const cause = service.updateStatus?.message ?? ''
+  if (!cause.includes('; blocked: ')) return []
+  return [{ kind: 'update_blocked', cause, remedy: `see shoal service explain ${nameOf(service)}` }]
+}
+
+function failedRun(service: Service): Finding[] {
+  const run = service.jobStatus?.runs.findLast((r) => r.result !== JobResult.RUN_UNDER_WAY)
+  if (run?.result !== JobResult.RUN_FAILED && run?.result !== JobResult.RUN_MISSED) return []
+  const name = nameOf(service)
+  const isMissed = run.result === JobResult.RUN_MISSED
+  return [
+    {
+      kind: 'job_failed',
+      cause: `its last run ${isMissed ? 'was missed' : 'failed'}: see shoal service runs ${name}`,
+      remedy: `${isMissed ? '' : `see shoal service logs ${name}; `}to run it now: shoal service restart ${name}`,
+      sinceMs: millis(run.ended ?? run.due) || undefined,
+    },
+  ]
+}
+
+function taskFindings({ service, status, slots }: ServiceState, history: TaskHistory): Finding[] {
+  const name = nameOf(service)
+  const wanted = status.desiredTasks - (service.halt?.places.length ?? 0)
+  const waiting = slots
+    .flat()
+    .filter((t) => isWanted(t) && stateOf(t) !== TaskState.TASK_RUNNING && stateOf(t) !== TaskState.TASK_COMPLETE)
+  // A job may run for any time, so only what keeps it from running is a problem.
+  const isShort = isJob(service) ? waiting.some((t) => t.status?.err) : status.runningTasks < wanted
+  const count = `${status.runningTasks} of ${wanted} tasks run: `
+  const loop = history.crashLoop()
+  const crashing = (cause: Cause, prefix = ''): Finding => ({
+    kind: CRASH_LOOP,
+    cause: prefix + cause.text,
+    remedy: `see shoal service logs ${name}; to undo an update: shoal service rollback ${name}`,
+    task: cause.task,
+  })
+  const missing = ({ text, task, isFinal }: Cause): Finding => ({
+    kind: 'tasks_missing',
+    cause: count + text,
+    remedy: isFinal ? `to start it again: shoal service update --force ${name}` : `see shoal service explain ${name}`,
+    task,
+  })
+  if (!isShort) return loop ? [crashing(loop)] : []
+  const blocked = mostFrequent(waiting.flatMap((t) => (BEFORE_START.has(stateOf(t)) && t.status?.err) || []))
+  if (blocked) return [missing({ text: blocked }), ...(loop ? [crashing(loop)] : [])]
+  if (loop) return [crashing(loop, count)]
+  const exit = history.lastExit()
+  if (exit) return [missing(exit)]
+  const state = mostFrequent(waiting.map(stateOf))
+  if (state === undefined) return [missing({ text: 'the missing tasks are being created' })]
+  const progressMs = waiting.reduce((oldest, t) => Math.min(oldest, createdMs(t)), Number.POSITIVE_INFINITY)
+  return [{ ...missing({ text: BEFORE_START.get(state) ?? 'a task has stopped' }), progressMs }]
+}
+
+function mostFrequent<T>(values: readonly T[]): T | undefined {
+  const counts = new Map<T, number>()
+  for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1)
+  return [...counts].sort((a, b) => b[1] - a[1])[0]?.[0]
+}

@@ -1,0 +1,88 @@
+import { RestartCondition, type Task, TaskState } from '#proto'
+import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
+import { isWanted, stateOf } from '../objects/index.js'
+import { attemptOf } from '../scheduler/crash-loop.js'
+
+/** Why tasks of a service do not run, with the task whose log may say more. */
+export interface Cause {
+  readonly text: string
+  readonly task?: Task
+  /** Set if the slot stays empty until an operator acts. */
+  readonly isFinal?: boolean
+}
+
+/** What the texts need besides the tasks. */
+export interface HistoryContext {
+  readonly nowMs: number
+  readonly nodeName: (id: string) => string | undefined
+}
+
+type TaskAttempt = Attempt & { readonly task: Task }
+
+const EXIT_VERBS: Readonly<Partial<Record<TaskState, string>>> = {
+  [TaskState.TASK_COMPLETE]: 'exited',
+  [TaskState.TASK_REJECTED]: 'was rejected',
+}
+
+const latest = (attempts: readonly TaskAttempt[]): TaskAttempt | undefined =>
+  attempts.reduce<TaskAttempt | undefined>((a, b) => (a && a.stateMs >= b.stateMs ? a : b), undefined)
+
+/** The current and earlier tasks of one service, slot by slot. */
+export class TaskHistory {
+  readonly #slots: readonly (readonly TaskAttempt[])[]
+
+  /** Each of `slots` has its oldest task first. */
+  constructor(
+    slots: readonly (readonly Task[])[],
+    isJob: boolean,
+    private readonly context: HistoryContext,
+  ) {
+    this.#slots = slots
+      .map((slot) => slot.filter((t) => t.desiredState < TaskState.TASK_REMOVE).map((t) => attemptOf(t, isJob)))
+      .filter((slot) => slot.length > 0)
+  }
+
+  /** Null if no slot is in a crash loop. Tasks that are rejected never start, which is no crash. */
+  crashLoop(): Cause | null {
+    const { nowMs } = this.context
+    const exits = this.#slots
+      .filter((slot) => isWanted(slot.at(-1)!.task))
+      .map((slot) => crashLoop(slot, nowMs))
+      .filter((loop) => loop[0]?.task.status?.state !== TaskState.TASK_REJECTED)
+      .flat()
+    const task = latest(exits)?.task
+    return task ? { task, text: `crash loop: exited ${timesSince(exits, nowMs)}, last${this.#ending(task)}` } : null
+  }
+
+  /** The latest exit in a slot where nothing runs, and what follows it. Null if there is none. */
+  lastExit(): Cause | null {
+    const idle = this.#slots.filter((slot) => slot.every((a) => a.state !== 'running'))
+    const exit = latest(idle.flatMap((slot) => exitsInRow(slot)))
+    if (!exit) return null
+    const { task } = exit
+    const isReplaced = idle.some((slot) => slot.includes(exit) && isWanted(slot.at(-1)!.task))
+    const verb = EXIT_VERBS[stateOf(task)] ?? 'failed'
+    const next = isReplaced ? 'it is being restarted' : `it is not restarted: ${restartLimit(task)}`
+    return { task, isFinal: !isReplaced, text: `a task ${verb}${this.#ending(task)}; ${next}` }
+  }
+
+  /** The task that failed last, in any slot. Null if there is none. */
+  lastFailure(): Cause | null {
+    const task = latest(this.#slots.flat().filter((a) => a.state === 'exited' && a.task.status?.err))?.task
+    return task ? { task, text: `last failure${this.#ending(task)}` } : null
+  }
+
+  /** " on w1: task: non-zero exit (3)". */
+  #ending({ nodeId, status }: Task): string {
+    const node = this.context.nodeName(nodeId)
+    return `${node ? ` on ${node}` : ''}: ${status?.err || 'exit status 0'}`
+  }
+}
+
+function restartLimit(task: Task): string {
+  const { condition, maxAttempts } = task.spec?.restart ?? {}
+  if (condition === RestartCondition.RESTART_NONE) return 'its restart condition is "none"'
+  if (condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE)
+    return 'its restart condition is "on-failure"'
+  return maxAttempts ? `the limit of ${maxAttempts} restart attempts is reached` : 'see shoal service explain'
+}

@@ -1,0 +1,157 @@
+import test from 'ava'
+import {
+  ManagerStatus,
+  Reachability,
+  RestartCondition,
+  RestartPolicy,
+  ServiceAction,
+  TaskState,
+  UpdateState,
+} from '#proto'
+import { serviceStatus } from '../../../src/manager/control/service-status.js'
+import type { ProblemRule, StatusSource } from '../../../src/manager/problems/index.js'
+import { RecentTasks } from '../../../src/manager/problems/recent-tasks.js'
+import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'
+import { FakeRaft, startMonitor } from '../support/monitor.js'
+
+const behaviours = {
+  crash: { ...RUNS, runMs: 2000, end: TaskState.TASK_FAILED },
+  absent: { ...RUNS, failsIn: TaskState.TASK_PREPARING },
+}
+const lines = (source: StatusSource): string[] =>
+  source.current().problems.map((p) => `${p.kind} ${p.subject.name}: ${p.cause}`)
+const makeManager = (c: TestCluster, id: string, reachability: Reachability): Promise<void> =>
+  c.store.update((tx) => {
+    const managerStatus = ManagerStatus.create({ address: `${id}:2377`, reachability })
+    tx.update('node', { ...tx.get('node', id)!, managerStatus })
+  })
+
+test('lost nodes and managers, missing tasks and paused updates are problems; stopped services and jobs are not', async (t) => {
+  const c = await startCluster(3, { behaviours })
+  const monitor = startMonitor(c)
+  await makeManager(c, 'n1', Reachability.REACHABLE)
+  await makeManager(c, 'n2', Reachability.UNREACHABLE)
+  await c.lose('n2')
+  await c.createService('fine', { replicas: 2 })
+  const placement = { constraints: [], preferences: [], platforms: [], maxReplicas: 1 }
+  await c.createService('web', { replicas: 3, task: { placement } })
+  await c.createService('job', { mode: { replicatedJob: { maxConcurrent: 1, totalCompletions: 2 } } })
+  const [off, partly, api] = [
+    await c.createService('off', { replicas: 2 }),
+    await c.createService('partly', { replicas: 2 }),
+    await c.createService('api'),
+  ]
+  await c.clock.advance(1000)
+  await c.operate(off, ServiceAction.SERVICE_STOP)
+  await c.operate(partly, ServiceAction.SERVICE_STOP, '2')
+  await c.store.update((tx) => {
+    const updateStatus = { state: UpdateState.UPDATE_PAUSED, message: 'paused', startedAt: null, completedAt: null }
+    tx.update('service', { ...tx.get('service', api)!, updateStatus })
+  })
+  await c.clock.advance(1000)
+  const expected = [
+    /^two_managers : Running Swarm in a two-manager configuration/,
+    /^node_down n2: is down$/,
+    /^manager_unreachable n2: the other managers cannot reach it at n2:2377$/,
+    /^tasks_missing web: 2 of 3 tasks run: no suitable node/,
+    /^update_paused api: paused$/,
+  ]
+  t.is(lines(monitor).length, expected.length, lines(monitor).join('\n'))
+  for (const [i, pattern] of expected.entries()) t.regex(lines(monitor)[i]!, pattern)
+  for (const { service, status } of monitor.current().services)
+    t.deepEqual(status, serviceStatus(c.store.view(), service))
+})
+
+test('a crash loop is one problem with one start, also while a task runs, until a task outlives the others', async (t) => {
+  const c = await startCluster(1, { behaviours })
+  const monitor = startMonitor(c)
+  await c.createService('web', { image: 'crash' })
+  await c.clock.advance(10_000)
+  t.notRegex(lines(monitor).join(), /crash_loop/, 'two exits are no loop')
+  await c.clock.advance(10_000)
+  const [first] = monitor.current().problems
+  const seen = new Set<string>()
+  for (let i = 0; i < 30; i++) {
+    await c.clock.advance(1000)
+    t.like(monitor.current().problems, [{ key: 'crash_loop/service/web', sinceMs: first!.sinceMs }])
+    seen.add(monitor.current().problems[0]!.cause.replace(/ exited \d times in the last \d+ seconds/, ''))
+  }
+  const loop = 'crash loop:, last on n1: exit status 0'
+  t.deepEqual([...seen].sort(), [`0 of 1 tasks run: ${loop}`, loop])
+  t.is(monitor.current().services[0]!.restarts, 7)
+  c.behaviours.set('crash', RUNS)
+  await c.clock.advance(20_000)
+  t.is(lines(monitor).length, 1)
+  await c.clock.advance(30_000)
+  t.deepEqual(lines(monitor), [])
+})
+
+test('a task that has ended is reported with what follows it', async (t) => {
+  const c = await startCluster(1, { behaviours })
+  const monitor = startMonitor(c)
+  const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_NONE })
+  await c.createService('once', { image: 'crash', task: { restart } })
+  await c.createService('absent', { image: 'absent' })
+  await c.clock.advance(30_000)
+  const [once, absent] = lines(monitor)
+  t.regex(once!, /^tasks_missing once: 0 of 1 tasks run: a task failed on n1: .*not restarted: .* is "none"$/)
+  t.regex(absent!, /^tasks_missing absent: 0 of 1 tasks run: a task was rejected on n1: .*it is being restarted$/)
+})
+
+test('with an unlimited task history the rules read a bounded number of tasks, and only after a change', async (t) => {
+  const c = await startCluster(1, { behaviours, history: -1 })
+  const monitor = startMonitor(c)
+  await c.createService('fine')
+  const id = await c.createService('web', { image: 'crash' })
+  await c.clock.advance(300_000)
+  t.true(c.tasks(id).length > 40)
+  const index = new RecentTasks()
+  for (const task of c.tasks(id)) index.add(task)
+  t.deepEqual(index.slots(id), [c.tasks(id).slice(-11)])
+  t.regex(lines(monitor)[0]!, /crash loop: exited 1[01] times/)
+  const unchanged = monitor.current().services[0]
+  await c.clock.advance(10_000)
+  t.is(monitor.current().services[0], unchanged)
+  await c.removeService(id)
+  await c.clock.advance(10_000)
+  t.deepEqual(lines(monitor), [])
+})
+
+test('an election is no problem; without a leader for ten seconds the lost quorum is the only one', async (t) => {
+  const c = await startCluster(2)
+  const raft = new FakeRaft()
+  const monitor = startMonitor(c, raft)
+  await c.lose('n2')
+  const lostMs = c.clock.now()
+  raft.set(0, [1])
+  await c.clock.advance(3000)
+  t.like(monitor.current(), { hasLeader: false, isCurrent: true, problems: [{ kind: 'node_down' }] })
+  await c.clock.advance(7000)
+  for (const status of [monitor.current(), await monitor.read()]) {
+    t.like(status, { isCurrent: false, problems: [{ kind: 'quorum_lost', sinceMs: lostMs }] })
+    t.deepEqual([status.nodes.length, status.problems.length], [0, 1])
+  }
+  t.regex(lines(monitor)[0]!, /has 3 managers and needs 2 of them; this one reaches only itself/)
+  raft.set(1)
+  t.like(monitor.current().problems, [{ kind: 'node_down', sinceMs: lostMs }])
+})
+
+test("components' rules are evaluated, listeners are notified, and a rule that throws keeps its last result", async (t) => {
+  const c = await startCluster(1)
+  let isBroken = false
+  const rule: ProblemRule = () => {
+    if (isBroken) throw new Error('bug')
+    return [{ kind: 'backup_failed', subject: { type: 'volume', name: 'db' }, cause: 'failed', remedy: '' }]
+  }
+  const monitor = startMonitor(c, new FakeRaft(), [rule])
+  let kinds: string[] = []
+  monitor.onEvaluated((status) => {
+    kinds = status.problems.map((p) => p.kind)
+  })
+  await c.clock.advance(100)
+  t.deepEqual(kinds, ['backup_failed'])
+  isBroken = true
+  await c.lose('n1')
+  await c.clock.advance(100)
+  t.deepEqual(kinds, ['node_down', 'backup_failed'])
+})
