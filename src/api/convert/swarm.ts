@@ -58,6 +58,8 @@ interface ClusterSpecJson {
   } | null
   TaskDefaults?: { LogDriver?: DriverJson | null } | null
   EncryptionConfig?: { AutoLockManagers?: boolean } | null
+  /** Shoal's own. Absent in an update: as before. */
+  VolumeHomes?: boolean | null
 }
 
 /** The types of a cluster's specification. */
@@ -82,6 +84,7 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   },
   TaskDefaults: { LogDriver: DRIVER },
   EncryptionConfig: { AutoLockManagers: 'boolean' },
+  VolumeHomes: 'boolean',
 }
 
 const pem = (v: string | undefined): Uint8Array => Buffer.from(v ?? '', 'utf8')
@@ -118,6 +121,7 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     },
     taskDefaultsLogDriver: driverFrom(s.TaskDefaults?.LogDriver),
     autoLockManagers: s.EncryptionConfig?.AutoLockManagers ?? false,
+    volumeHomes: s.VolumeHomes ?? null,
   }
 }
 
@@ -151,6 +155,7 @@ function clusterSpecJson(s: ClusterSpec): object {
     CAConfig: caJson(s.ca),
     TaskDefaults: s.taskDefaultsLogDriver ? { LogDriver: driverJson(s.taskDefaultsLogDriver) } : {},
     EncryptionConfig: { AutoLockManagers: s.autoLockManagers },
+    ...(s.volumeHomes ? { VolumeHomes: true } : {}),
   }
 }
 

@@ -103,7 +103,8 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   },
   secret: { codec: Secret, uniqueName: named, keys: byName },
   config: { codec: Config, uniqueName: named, keys: byName },
-  volume: { codec: Volume, uniqueName: named, keys: byName },
+  // Names that differ only in case are different volumes (`findVolume` in volumes/homes.ts).
+  volume: { codec: Volume, uniqueName: () => null, keys: byName },
 }
 
 /** One change of one object. */

@@ -84,6 +84,8 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],
       hostRoutes: await m.engine.networks.hostRoutes(),
+      volumes: [],
+      volumeTransfers: [],
     }
   }
   return {

@@ -1,0 +1,156 @@
+import {
+  MovePhase,
+  type Node,
+  NodeState,
+  type Task,
+  UpdateOrder,
+  Volume,
+  VolumeMove,
+  VolumeOrigin,
+  VolumeSpec,
+  VolumeState,
+} from '#proto'
+import { conflict, notFound } from '../../common/index.js'
+import { hasFeature, requireManagers } from '../control/features.js'
+import { isWanted } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
+import { hostnameOf, VolumeIndex, volumeName } from './volume-index.js'
+
+/** The volume with exactly this name; null if it has no home. */
+export function findVolume(view: Pick<ReadView, 'byName' | 'list'>, name: string): Volume | null {
+  const found = view.byName('volume', name)
+  if (found === null || volumeName(found) === name) return found
+  return view.list('volume').find((v) => volumeName(v) === name) ?? null
+}
+
+/** A volume without a home or generation. */
+export const newVolume = (id: string, name: string, labels: Readonly<Record<string, string>>): Volume =>
+  Volume.create({ id, spec: VolumeSpec.create({ annotations: { name, labels: { ...labels } } }) })
+
+/** The volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses it. */
+export function withNewCopy(
+  index: VolumeIndex,
+  volume: Volume,
+  next: { readonly node: Node | null; readonly origin: VolumeOrigin; readonly copyId: string },
+): Volume {
+  const reported = (index.allCopies.get(volumeName(volume)) ?? []).filter(({ copy }) => copy.volumeId === volume.id)
+  return {
+    ...volume,
+    home: next.node?.id ?? '',
+    homeHostname: next.node ? hostnameOf(next.node) : '',
+    generation: Math.max(volume.generation, ...reported.map(({ copy }) => copy.generation)) + 1,
+    copyId: next.copyId,
+    origin: next.origin,
+    state: VolumeState.VOLUME_PENDING,
+    move: null,
+  }
+}
+
+/** The labels that services give the volume in their mounts, or else those of a volume that was created by hand. */
+export function labelsOf(index: VolumeIndex, name: string): Record<string, string> {
+  return mountLabels(index, name) ?? { ...index.copies(name)[0]?.copy.labels }
+}
+
+/** Null if no service gives the volume labels. Where services disagree, the oldest wins. */
+export function mountLabels(index: VolumeIndex, name: string): Record<string, string> | null {
+  const labels = index.services(name).flatMap(({ use }) => Object.entries(use.labels))
+  return labels.length > 0 ? Object.fromEntries(labels.reverse()) : null
+}
+
+/** Creates or updates the object, and returns it as stored. */
+export function saveVolume(tx: Transaction, volume: Volume): Volume {
+  const stored = tx.get('volume', volume.id)
+  if (stored === null) tx.create('volume', volume)
+  else tx.update('volume', { ...volume, meta: stored.meta })
+  return tx.get('volume', volume.id)!
+}
+
+/**
+ * The volume of this name. If it has no home yet, the node that has its data becomes the home.
+ *
+ * @throws notFound `volumeNotFound`; conflict `volumeAmbiguous` if several nodes have one; conflict `volumeWithoutHome`
+ * if it cannot have a home
+ */
+export function ensureHome(tx: Transaction, name: string, newId: () => string): Volume {
+  const known = findVolume(tx, name)
+  if (known !== null) return known
+  const index = new VolumeIndex(tx)
+  requireHomeAllowed(tx, index, name)
+  const nodes = index.dataNodes(name).flatMap((id) => tx.get('node', id) ?? [])
+  if (nodes.length === 0)
+    throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``, { name })
+  if (nodes.length > 1) throw conflict('volumeAmbiguous', ambiguousMessage(name, nodes), { name })
+  const volume = newVolume(newId(), name, labelsOf(index, name))
+  return saveVolume(
+    tx,
+    withNewCopy(index, volume, { node: nodes[0]!, origin: VolumeOrigin.ORIGIN_ANY, copyId: newId() }),
+  )
+}
+
+export const ambiguousMessage = (name: string, nodes: readonly Node[]): string =>
+  `volume ${name} exists on ${listOf(nodes.map(hostnameOf).sort())}: choose the copy to use with \`shoal volume adopt ${name} NODE\``
+
+/** @throws conflict `volumeWithoutHome` or `managersTooOld` */
+export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: string): void {
+  requireManagers(view, VOLUME_HOMES, `a home for volume ${name}`)
+  if (index.isExternal(name))
+    throw conflict('volumeWithoutHome', `volume ${name} has a plugin or driver options, so its data is not on one node`)
+  if (labelsOf(index, name)[HOME_LABEL] === 'none')
+    throw conflict('volumeWithoutHome', `volume ${name} has the label ${HOME_LABEL}=none: remove the label first`)
+}
+
+/** @throws conflict `nodeDown` or `nodeTooOld` unless the node can make, send and receive copies now */
+export function requireVolumeNode(node: Node): void {
+  const name = hostnameOf(node)
+  if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${name} is down`, { node: node.id })
+  if (!hasFeature(node, VOLUME_HOMES))
+    throw conflict('nodeTooOld', `node ${name} runs a Shoal without volume homes: upgrade it`, { node: node.id })
+}
+
+/** @throws conflict `volumeMoving` */
+export function requireNoMove(view: Pick<ReadView, 'get'>, volume: Volume): void {
+  if (volume.move === null) return
+  const target = view.get('node', volume.move.target)
+  const name = volumeName(volume)
+  throw conflict(
+    'volumeMoving',
+    `volume ${name} is being moved to ${target ? hostnameOf(target) : 'another node'}: wait, or run \`shoal volume move --cancel ${name}\``,
+  )
+}
+
+/** Has the orchestrator stop and replace the tasks that use the volume, whatever their restart policy. */
+export function restartUsers(tx: Transaction, volume: Volume): void {
+  for (const task of new VolumeIndex(tx).users(volume)) replaceTask(tx, task)
+}
+
+export function replaceTask(tx: Transaction, { id }: Task): void {
+  const task = tx.get('task', id)
+  if (task !== null && isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST)
+    tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })
+}
+
+/**
+ * Begins to make a staged copy the volume's data. Does nothing if that has begun or ended already.
+ *
+ * @throws conflict `volumeMoving`, `nodeDown`, `nodeTooOld`, `volumeWithoutHome`; notFound `nodeNotFound`
+ */
+export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference, newId: () => string): void {
+  const { name, copyId, nodeId } = staged
+  const node = tx.get('node', nodeId)
+  if (node === null) throw notFound('nodeNotFound', `node ${nodeId} not found`)
+  const known = findVolume(tx, name)
+  if (known?.move?.copyId === copyId || known?.lastMove?.copyId === copyId) return
+  requireVolumeNode(node)
+  if (known === null) requireHomeAllowed(tx, new VolumeIndex(tx), name)
+  else requireNoMove(tx, known)
+  const phase = MovePhase.MOVE_SWITCHING
+  const move = VolumeMove.create({ id: copyId, copyId, target: nodeId, phase, isStaged: true, attempt: 1 })
+  saveVolume(tx, { ...(known ?? newVolume(newId(), name, staged.labels)), move })
+}
+
+/** "a", "a and b", "a, b and c". Long lists are cut. */
+export function listOf(names: readonly string[]): string {
+  const shown = names.length > 10 ? [...names.slice(0, 9), `${names.length - 9} more`] : names
+  return shown.length < 2 ? shown.join('') : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`
+}

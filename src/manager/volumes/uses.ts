@@ -1,0 +1,88 @@
+import { type Mount, MountType, NodeDescription, type Service, type ServiceSpec, Task } from '#proto'
+import { expandTemplate } from '../../common/swarm-template.js'
+import { templateValues } from '../../common/task-template.js'
+import { isGlobal } from '../objects/index.js'
+import type { VolumeUse } from './contract.js'
+
+const NONE: readonly VolumeUse[] = []
+/** Objects of the store never change. */
+const usesByTask = new WeakMap<Task, readonly VolumeUse[]>()
+
+/** The named local volumes that the task mounts, each once. */
+export function volumeUses(task: Task): readonly VolumeUse[] {
+  const mounts = task.spec?.container?.mounts
+  if (!mounts?.some(isNamedLocal)) return NONE
+  let uses = usesByTask.get(task)
+  if (uses === undefined) {
+    const byName = new Map<string, VolumeUse>()
+    for (const use of mounts.filter(isNamedLocal).flatMap((mount) => useOf(mount, task) ?? [])) {
+      const first = byName.get(use.name)
+      byName.set(
+        use.name,
+        first
+          ? { ...first, labels: { ...use.labels, ...first.labels }, isWritable: first.isWritable || use.isWritable }
+          : use,
+      )
+    }
+    uses = [...byName.values()]
+    usesByTask.set(task, uses)
+  }
+  return uses
+}
+
+/** The task that the service would create in a slot, as far as volumes and placement depend on it. */
+export const sampleTask = (service: Pick<Service, 'id' | 'spec'>, slot = 1): Task =>
+  Task.create({
+    serviceId: service.id,
+    slot: service.spec?.mode?.global || service.spec?.mode?.globalJob ? 0 : slot,
+    spec: service.spec?.task ?? null,
+    serviceAnnotations: service.spec?.annotations ?? null,
+    endpoint: { spec: service.spec?.endpoint ?? null, ports: [], virtualIps: [] },
+  })
+
+/** Whether the service's current spec has a mount that `volumeUses` may return. */
+export const mountsNamedVolume = (spec: ServiceSpec | null): boolean =>
+  spec?.task?.container?.mounts.some(isNamedLocal) ?? false
+
+/** Whether the task is the only one of its service that mounts this volume at a time. */
+export function isSoleUser(service: Service | null, use: VolumeUse): boolean {
+  if (service === null || isGlobal(service)) return false
+  const { replicated, replicatedJob } = service.spec?.mode ?? {}
+  const concurrent = replicated?.replicas ?? (replicatedJob?.maxConcurrent || replicatedJob?.totalCompletions) ?? 0
+  return use.isPerSlot || concurrent <= 1
+}
+
+const isNamedLocal = ({ type, source, volumeDriver }: Mount): boolean =>
+  type === MountType.VOLUME &&
+  source !== '' &&
+  (volumeDriver === null ||
+    (['', 'local'].includes(volumeDriver.name) && Object.keys(volumeDriver.options).length === 0))
+
+/** Null if the name differs between nodes or between the tasks of a slot. */
+function useOf(mount: Mount, task: Task): VolumeUse | null {
+  const expand = (text: string, variant: string, slot = task.slot): string => {
+    if (!text.includes('{{')) return text
+    const description = NodeDescription.create({ hostname: variant, platform: { os: variant, architecture: variant } })
+    return expandTemplate(
+      text,
+      templateValues({ ...task, id: variant, nodeId: variant, slot }, { id: variant, description }),
+    )
+  }
+  try {
+    const name = expand(mount.source, 'a')
+    if (name === '' || name !== expand(mount.source, 'b')) return null
+    const labels = Object.entries(mount.volumeLabels).flatMap(([key, text]) => {
+      const value = expand(text, 'a')
+      return value === expand(text, 'b') ? [[key, value] as const] : []
+    })
+    return {
+      name,
+      labels: Object.fromEntries(labels),
+      isWritable: !mount.readonly,
+      isPerSlot: name !== expand(mount.source, 'a', task.slot + 1),
+    }
+  } catch {
+    // The node rejects the task with the template's error.
+    return null
+  }
+}

@@ -1,0 +1,140 @@
+import { CopyState, type Node, type Service, type Task, type Volume, type VolumeCopy } from '#proto'
+import { hasFeature } from '../control/features.js'
+import { holdsNode, isGlobal, isWanted } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
+
+/** A copy of a volume, and the node that reports it. */
+export interface NodeCopy {
+  readonly node: Node
+  readonly copy: VolumeCopy
+}
+
+/** A service whose spec names a volume, with the task that it would create for it. */
+export interface ServiceUse {
+  readonly service: Service
+  readonly task: Task
+  readonly use: VolumeUse
+}
+
+/** A task that mounts a volume and may have a container: it is assigned and has not ended. */
+export interface TaskUse {
+  readonly task: Task
+  readonly use: VolumeUse
+  /** Whether it mounts the volume of whichever node it is on, as the tasks of global services do. */
+  readonly isPerNode: boolean
+}
+
+/** For per-slot volumes, at most this many slots of a service are looked at. */
+const SLOTS_MAX = 10_000
+
+/** Looks up copies, services and tasks by volume name in one view of the store. Each table is built on first use. */
+export class VolumeIndex {
+  #copies: Map<string, NodeCopy[]> | null = null
+  #services: Map<string, ServiceUse[]> | null = null
+  #tasks: Map<string, TaskUse[]> | null = null
+
+  constructor(readonly view: Pick<ReadView, 'get' | 'list' | 'tasksOfService'>) {}
+
+  /** All copies by volume name, including those on nodes that are down, as these last reported them. */
+  get allCopies(): ReadonlyMap<string, readonly NodeCopy[]> {
+    if (this.#copies === null) {
+      this.#copies = new Map()
+      for (const node of this.view.list('node'))
+        for (const copy of node.description?.volumes ?? []) add(this.#copies, copy.name, { node, copy })
+    }
+    return this.#copies
+  }
+
+  copies(name: string, state: CopyState = CopyState.COPY_ACTIVE): readonly NodeCopy[] {
+    return (this.allCopies.get(name) ?? []).filter(({ copy }) => copy.state === state)
+  }
+
+  /** Whether the node has the volume. One of an older version does not report its volumes, so it may. */
+  mayHave(node: Node, name: string): boolean {
+    return !hasFeature(node, VOLUME_HOMES) || this.copies(name).some((c) => c.node.id === node.id)
+  }
+
+  /** Whether a node has a volume of this name with a plugin or driver options, such as an NFS export. */
+  isExternal(name: string): boolean {
+    return this.copies(name).some(({ copy }) => copy.isExternal)
+  }
+
+  /** A label from the mount or else from a volume that was created by hand; "" if neither has it. */
+  label(use: VolumeUse, key: string): string {
+    return use.labels[key] ?? this.copies(use.name).find(({ copy }) => key in copy.labels)?.copy.labels[key] ?? ''
+  }
+
+  services(name: string): readonly ServiceUse[] {
+    if (this.#services === null) {
+      this.#services = new Map()
+      for (const service of this.view.list('service')) {
+        if (service.pendingDelete || !mountsNamedVolume(service.spec)) continue
+        const { replicated, replicatedJob } = service.spec?.mode ?? {}
+        const isPerSlot = volumeUses(sampleTask(service)).some((use) => use.isPerSlot)
+        // The slots of a job count from 0.
+        const slots = replicated?.replicas ?? (replicatedJob?.totalCompletions ?? 1) - 1
+        for (let slot = 1; slot <= (isPerSlot ? Math.min(SLOTS_MAX, Math.max(1, slots)) : 1); slot++) {
+          const task = sampleTask(service, slot)
+          for (const use of volumeUses(task))
+            if (slot === 1 || use.isPerSlot) add(this.#services, use.name, { service, task, use })
+        }
+      }
+    }
+    return this.#services.get(name) ?? []
+  }
+
+  /** The tasks that may have a container, by volume name. */
+  get allTasks(): ReadonlyMap<string, readonly TaskUse[]> {
+    if (this.#tasks === null) {
+      this.#tasks = new Map()
+      for (const service of this.view.list('service')) {
+        if (!mountsNamedVolume(service.spec) && !mountsNamedVolume(service.previousSpec)) continue
+        for (const task of this.view.tasksOfService(service.id))
+          for (const use of holdsNode(task) ? volumeUses(task) : [])
+            add(this.#tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
+      }
+    }
+    return this.#tasks
+  }
+
+  tasks(name: string): readonly TaskUse[] {
+    return this.allTasks.get(name) ?? []
+  }
+
+  /** The tasks that use this volume's data, or an outdated copy in its place. */
+  users(volume: Volume): readonly Task[] {
+    const name = volumeName(volume)
+    return this.tasks(name)
+      .filter(({ task, isPerNode }) => !isPerNode || task.nodeId === volume.home || copyIdFor(task, name) !== null)
+      .map(({ task }) => task)
+  }
+
+  /** The nodes that have the volume's data, as far as is known: those where tasks write to it, or else that have it. */
+  dataNodes(name: string): readonly string[] {
+    const writers = this.tasks(name).filter(
+      ({ task, use, isPerNode }) => isWanted(task) && use.isWritable && !isPerNode,
+    )
+    const ids = writers.length > 0 ? writers.map(({ task }) => task.nodeId) : this.copies(name).map((c) => c.node.id)
+    return [...new Set(ids)]
+  }
+}
+
+/** A global service has a volume on each node, unless the label says otherwise. */
+export const isPerNode = (service: Service | null, use: VolumeUse): boolean =>
+  service !== null && isGlobal(service) && use.labels[HOME_LABEL] !== 'one'
+
+/** The copy that the task was assigned; null if the volume had no home then. */
+export const copyIdFor = (task: Task, name: string): string | null =>
+  task.volumes.find((v) => v.name === name)?.copyId ?? null
+
+export const volumeName = (volume: Volume): string => volume.spec?.annotations?.name ?? ''
+
+export const hostnameOf = (node: Node): string => node.description?.hostname || node.id
+
+function add<T>(map: Map<string, T[]>, key: string, value: T): void {
+  const list = map.get(key)
+  if (list) list.push(value)
+  else map.set(key, [value])
+}

@@ -1,0 +1,47 @@
+/**
+ * Volume homes on a node (docs/internals/volumes.md). The node makes its disk match the Volume objects that managers
+ * send it, and reports its copies in its description:
+ *
+ * - As the home of a pending volume, it creates or activates the copy. A task starts only on the copy that it was
+ *   assigned, and only after the writer that it replaces has exited.
+ * - As the source of a move, it seals the volume once no container has it mounted. The seal is on disk, and refuses
+ *   every mount until the managers say that the move has failed.
+ * - A copy of an earlier generation is retired: renamed, and kept until `volume prune --retired`.
+ */
+import type { Volume } from '#proto'
+
+/** What other components of a node can do with volumes that have a home. */
+export interface NodeVolumes {
+  /** The Volume objects of which this node is the home or the target of a move, or has a copy. */
+  volumes(): readonly Volume[]
+  /** Calls the listener when those objects or this node's copies have changed. Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void
+  /** The directory with the volume's data; null unless this node is its home and has the current copy. */
+  dataPath(name: string): string | null
+  /** The ids of the containers that have the volume mounted. */
+  containers(name: string): readonly string[]
+  /** Resolves when no container has the volume mounted. */
+  whenUnused(name: string, signal: AbortSignal): Promise<void>
+  /**
+   * Keeps tasks that mount the volume from starting, until the returned function is called or the daemon restarts.
+   * Running tasks are stopped by the managers (`restartUsers`).
+   */
+  blockStarts(name: string): () => void
+  /**
+   * Creates an empty directory for a new copy of the volume. After `complete`, `switchToStagedCopy` on the managers
+   * makes it the volume's data. An incomplete copy is removed when the daemon starts; a complete one if the switch
+   * fails, or by `volume prune --retired`.
+   *
+   * @param copyId unique; letters, digits and "-"
+   */
+  stage(name: string, copyId: string): Promise<StagedCopy>
+}
+
+/** A copy that is being filled. */
+export interface StagedCopy {
+  /** Becomes the volume's root directory, with its owner and mode. It may be replaced by a rename. */
+  readonly path: string
+  /** Flushes the copy to disk, and reports it to the managers. `labels`: those of the local volume that it becomes. */
+  complete(labels: Readonly<Record<string, string>>): Promise<void>
+  discard(): Promise<void>
+}
