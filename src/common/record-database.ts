@@ -2,7 +2,10 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { access, copyFile, mkdir, readdir, rm, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Level } from 'level'
-import { isOutOfSpace } from './errors.js'
+import { damagedError } from './damage.js'
+import { internal, isOutOfSpace } from './errors.js'
+import { scanLevelDb } from './leveldb/scan.js'
+import { readSyncMark, SyncMark } from './leveldb/sync-mark.js'
 
 /** Where the database is, and what its values are. */
 export interface RecordDatabaseOptions {
@@ -39,6 +42,8 @@ const RESERVE_BYTES = 2 << 20
 const WRITE_BUFFER_BYTES = 1 << 20
 /** The reserve is created, or created again, if this much space is free. */
 const RESERVE_FREE_BYTES = 1.5 * RESERVE_BYTES
+/** LevelDB does not sync an empty batch, so `close` removes this key, which no record has. */
+const UNUSED_KEY = '\0'
 
 /**
  * Records by key in LevelDB, for a disk that may be full. LevelDB needs room to open, and what follows a write that failed
@@ -52,8 +57,13 @@ const RESERVE_FREE_BYTES = 1.5 * RESERVE_BYTES
  * the disk together, with one flush.
  */
 export class RecordDatabase<V> {
-  readonly #level: Level<string, V>
+  /** Created after the files are verified, because a Level opens itself in the next tick. */
+  #level: Level<string, V> | null = null
   readonly #reserve: string
+  readonly #mark: SyncMark
+  /** A lower bound of LevelDB's last sequence number, which rises by one with each change. */
+  #sequence = 0
+  #syncedSequence = 0
   #hasReserve = true
   #isClosed = false
   /** Records that `writeState` could not write. They are written with the next change. */
@@ -62,25 +72,37 @@ export class RecordDatabase<V> {
   #writing: Promise<void> | null = null
 
   constructor(private readonly options: RecordDatabaseOptions) {
-    this.#level = levelAt(options.path, options)
     this.#reserve = `${options.path}.reserve`
+    this.#mark = new SyncMark(options.path)
   }
 
-  /** Opens the database and returns all its records. This also works if nothing can be written. */
+  /**
+   * Opens the database and returns all its records. This also works if nothing can be written.
+   *
+   * @throws internal `damaged`, before anything is changed
+   */
   async open(): Promise<readonly (readonly [string, V])[]> {
     await mkdir(dirname(this.options.path), { recursive: true, mode: 0o710 })
+    const syncedSequence = await readSyncMark(this.options.path)
+    const { damage, lastSequence } = await scanLevelDb(this.options.path, { syncedSequence })
+    if (damage.length > 0) throw damagedError(damage)
+    this.#sequence = lastSequence
+    this.#syncedSequence = syncedSequence ?? 0
     this.#hasReserve = await access(this.#reserve).then(
       () => true,
       () => false,
     )
+    const level = levelAt<V>(this.options.path, this.options)
+    this.#level = level
     try {
-      await this.#withReserve(() => this.#level.open())
+      await this.#withReserve(() => level.open())
     } catch (caught) {
       if (!isOutOfSpace(caught)) throw caught
       return this.#readCopy()
     }
+    this.#mark.write(this.#syncedSequence)
     await this.#fillReserve()
-    return this.#level.iterator().all()
+    return level.iterator().all()
   }
 
   async #readCopy(): Promise<[string, V][]> {
@@ -143,18 +165,26 @@ export class RecordDatabase<V> {
   }
 
   async #writeOnce(group: readonly Group<V>[]): Promise<void> {
-    if (this.#level.status !== 'open' && !this.#isClosed) await this.#level.open()
+    const level = this.#level
+    if (!level) throw internal('notOpen', `the database ${this.options.path} is not open`)
+    if (level.status !== 'open' && !this.#isClosed) await level.open()
     const unwritten = [...this.#unwritten].map(([key, value]) => ({ key, value }))
     const operations = [...unwritten, ...group.flatMap((w) => w.changes)].map(({ key, value }) =>
       value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value },
     )
+    const sync = group.some((w) => w.sync)
     try {
-      await this.#level.batch(operations, { sync: group.some((w) => w.sync) })
+      await level.batch(operations, { sync })
     } catch (caught) {
-      await this.#level.close()
+      await level.close()
       throw caught
     }
     this.#unwritten.clear()
+    this.#sequence += operations.length
+    if (sync && operations.length > 0) {
+      this.#syncedSequence = this.#sequence
+      this.#mark.write(this.#sequence)
+    }
   }
 
   /** Runs `run` again with the reserved space, if it fails for lack of space. */
@@ -194,7 +224,11 @@ export class RecordDatabase<V> {
     while (this.#writing) await this.#writing
     if (this.#unwritten.size > 0) await this.write([], true).catch(() => {}) // without room this is like a crash
     this.#isClosed = true
-    await this.#level.close()
+    // After a clean stop, the loss of any write is damage.
+    if (this.#level?.status === 'open' && this.#sequence > this.#syncedSequence)
+      await this.#writeOnce([{ changes: [{ key: UNUSED_KEY }], sync: true, isGrowth: false }]).catch(() => {}) // as above
+    await this.#level?.close()
+    this.#mark.close()
   }
 }
 

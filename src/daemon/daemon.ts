@@ -3,7 +3,7 @@ import { TunnelEndpoint } from '#proto'
 import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
-import { type Clock, DOCKER_VERSION, systemClock, systemRng, unavailable } from '../common/index.js'
+import { type Clock, DOCKER_VERSION, Quarantine, systemClock, systemRng, unavailable } from '../common/index.js'
 import type { Logger, RootLogger } from '../common/log.js'
 import {
   createEngine,
@@ -56,6 +56,7 @@ import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
 import { effectiveProxies, useProxies } from './proxies.js'
 import { planReload } from './reload.js'
+import { checkDataRoot } from './repair/index.js'
 import { secretDriver } from './secret-driver.js'
 import { serviceImages } from './service-images.js'
 import { takeShutdownPolicy } from './shutdown-policy.js'
@@ -100,11 +101,14 @@ export class Daemon {
     useProxies(proxies, process.env)
     const pools = addressPools(o)
     const nativeDir = join(top, 'build/native')
+    const damageWarnings = await checkDataRoot(o.dataRoot, logger)
     const users = await userMapsOf(o.usernsRemap, logger)
     await checkOverlay(o.dataRoot, join(nativeDir, 'shoal-layer'))
     if (users) await checkMappedMounts(o.dataRoot, join(nativeDir, 'shoal-layer'), users)
     const confinement = () => engine.confinement()
     const facts: Mutable<SystemInfo> = await systemInfo(o, top, clock.now(), pools, confinement, users !== null)
+    const { host } = facts
+    facts.host = () => host().then((found) => ({ ...found, warnings: [...damageWarnings, ...found.warnings] }))
     const modules = (component: string) => ({ clock, rng, logger: logger.child({ component }) })
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
     const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
@@ -118,7 +122,7 @@ export class Daemon {
         proxies,
         layerTool: join(nativeDir, 'shoal-layer'),
       },
-      modules('image'),
+      { ...modules('image'), quarantine: new Quarantine(o.dataRoot, clock.now()) },
     )
     const snapshots = createSnapshotService({ images })
     const pluginDirs = [...new Set([execRoot, o.execRoot])].map((dir) => join(dir, 'plugins'))

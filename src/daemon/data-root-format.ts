@@ -62,6 +62,6 @@ function parse(path: string, text: string): FormatFile {
   }
   throw invalid(
     'badFormatFile',
-    `${path} does not say the format of this data root: it is ${JSON.stringify(text.slice(0, 60))} and should be like {"format":1,"writtenBy":"0.1.0"}; restore it, or remove it if no later version of Shoal has used this data root`,
+    `${path} is damaged: it does not say the format of this data root: it is ${JSON.stringify(text.slice(0, 60))} and should be like {"format":1,"writtenBy":"0.1.0"}; restore it, or remove it if no later version of Shoal has used this data root (\`shoald --repair\` does that)`,
   )
 }

@@ -1,9 +1,9 @@
-import { rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isatty } from 'node:tty'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
-import { EXIT_SOFTWARE, keepProcessAlive, runToEnd, ShoalError } from '../common/index.js'
+import { EXIT_SOFTWARE, keepProcessAlive, runToEnd, ShoalError, systemClock } from '../common/index.js'
 import { createLogger, type LogFormat, type Logger } from '../common/log.js'
 import { printCheck } from './check-host.js'
 import { Daemon } from './daemon.js'
@@ -11,6 +11,7 @@ import { migrateDataRoot } from './data-root-format.js'
 import { checkInstallation } from './installation.js'
 import { acquireInstanceLocks } from './instance-lock.js'
 import { type DaemonOptions, parseOptions } from './options.js'
+import { repairDataRoot } from './repair/index.js'
 import { notifySystemd, withExtendedTimeout } from './sd-notify.js'
 import { buildInfo } from './system-info.js'
 import { tearDown } from './teardown.js'
@@ -23,7 +24,7 @@ const top = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 async function main(): Promise<void> {
   const argv = process.argv.slice(2)
   const { version } = buildInfo(top)
-  const { options, validateOnly, check, teardown } = parseOptions(argv, version)
+  const { options, validateOnly, check, teardown, repair } = parseOptions(argv, version)
   if (validateOnly) {
     process.stderr.write('configuration OK\n')
     return
@@ -50,10 +51,23 @@ async function main(): Promise<void> {
   // in order.
   const stopRequested = stopSignal(logger)
   checkInstallation(top)
+  if (repair && !existsSync(options.dataRoot))
+    throw new ShoalError(
+      'notFound',
+      'noDataRoot',
+      `there is no data root ${options.dataRoot} to repair: check --data-root`,
+    )
   await acquireInstanceLocks(options)
   if (teardown) {
     await tearDown(options, logger)
     process.exit(0)
+  }
+  if (repair) {
+    const print = (line: string): void => void process.stdout.write(`${line}\n`)
+    const isRepaired = await repairDataRoot(options.dataRoot, { version, nowMs: systemClock.now(), logger, print })
+    rmSync(options.pidfile, { force: true })
+    await new Promise((flushed) => process.stdout.write('', flushed))
+    process.exit(isRepaired ? 0 : 1)
   }
   await migrateDataRoot(options.dataRoot, version, logger)
   adjustOomScore(options.oomScoreAdjust, logger)
@@ -136,7 +150,7 @@ const logFormat = (o: DaemonOptions): LogFormat =>
 runToEnd('shoald', main).catch((e: unknown) => {
   if (e instanceof CommanderError) process.exit(e.exitCode)
   const error = ShoalError.from(e)
-  process.stderr.write(`failed to start daemon: ${error.message}\n`)
+  process.stderr.write(`failed to ${process.argv.includes('--repair') ? 'repair' : 'start daemon'}: ${error.message}\n`)
   if (error.kind === 'internal' && error.cause instanceof Error) process.stderr.write(`${error.cause.stack}\n`)
   process.exit(1)
 })

@@ -115,6 +115,7 @@ interface RunFlags {
   validate?: boolean
   check?: boolean
   teardown?: boolean
+  repair?: boolean
   json?: boolean
   verbose?: boolean
   graph?: string
@@ -133,6 +134,7 @@ export function daemonCommand(version: string): Command {
       '--teardown',
       'stop containers left running without a daemon, remove everything but the data root, and exit',
     )
+    .option('--repair', 'repair damaged files in the data root, move what is unreadable to quarantine, and exit')
     .option('--check', 'check this host for problems that affect containers, and exit')
     .option('--json', 'with --check: as JSON')
     .option('--verbose', 'with --check: also show passed checks')
@@ -159,6 +161,7 @@ export interface ParsedOptions {
   /** Only check this host; null if that was not asked for. */
   readonly check: CheckOutput | null
   readonly teardown: boolean
+  readonly repair: boolean
 }
 
 /**
@@ -216,11 +219,14 @@ export function parseOptions(argv: readonly string[], version: string): ParsedOp
     )
   const { check = false, json = false, verbose = false } = flags
   if (!check && (json || verbose)) throw invalid('configuration', `--${json ? 'json' : 'verbose'} requires --check`)
+  const other = (['validate', 'check', 'teardown'] as const).find((name) => flags[name])
+  if (flags.repair && other) throw invalid('configuration', `--repair cannot be combined with --${other}`)
   return {
     options,
     validateOnly: flags.validate === true,
     check: check ? { json, verbose } : null,
     teardown: flags.teardown === true,
+    repair: flags.repair === true,
   }
 }
 

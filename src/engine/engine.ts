@@ -50,6 +50,7 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
       join(options.dataRoot, 'cache', 'seccomp'),
       native.seccompVersion,
       native.compileSeccomp,
+      logger,
     ),
     apparmor: new AppArmor(logger),
     selinux: new Selinux(options.selinux === true, modules.rng),

@@ -26,9 +26,10 @@ export { multipleEndpointsMessage } from './network/endpoints.js'
 export { formatLinks, linkNames } from './network/links.js'
 export type { PluginPrivilege } from './plugins/config.js'
 export { PluginService, type PluginView } from './plugins/plugins.js'
+export { containersOnDisk, reconcileContainerRecords } from './repair.js'
 
-/** Increment when the same profile compiles to a filter that behaves differently, to invalidate the on-disk cache. */
-const FILTER_COMPILER = 2
+/** Increment when the same profile compiles to another filter, or the files of the on-disk cache change their format. */
+const FILTER_COMPILER = 3
 
 const shimOptions = (
   o: Pick<EngineOptions, 'dataRoot' | 'dataRootId' | 'nativeDir'>,

@@ -1,7 +1,7 @@
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { RaftConfig } from '#proto'
-import { ShoalError, writeSynced } from '../common/index.js'
+import { parseWithChecksum, ShoalError, stringifyWithChecksum, writeSynced } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { CLUSTER_DEFAULTS } from './control/index.js'
 import type { Store } from './store/index.js'
@@ -34,7 +34,7 @@ export class RaftSettings {
     }
     try {
       this.#saved = text
-      const read = JSON.parse(text) as Partial<RaftConfig>
+      const read = parseWithChecksum<Partial<RaftConfig>>(text)
       const number = (name: keyof RaftConfig): number => {
         const value = read[name]
         return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 ? value : defaults[name]
@@ -48,7 +48,10 @@ export class RaftSettings {
       })
     } catch (e) {
       // Losing the copy is harmless, since it is recreated from the cluster spec.
-      this.logger.warn('failed to read raft settings, using defaults', { error: ShoalError.from(e).message })
+      this.logger.warn('raft settings are damaged, using defaults', {
+        path: join(this.dir, FILE),
+        error: ShoalError.from(e).message,
+      })
       return defaults
     }
   }
@@ -57,7 +60,7 @@ export class RaftSettings {
   follow(store: Store): void {
     const sync = (): void => {
       const raft = store.view().cluster()?.spec?.raft
-      const text = raft ? JSON.stringify(raft) : null
+      const text = raft ? stringifyWithChecksum(raft) : null
       if (text === null || text === this.#saved) return
       this.#saved = text
       this.#saving = this.#saving

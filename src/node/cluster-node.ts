@@ -82,7 +82,7 @@ export interface ClusterNodeModules extends HostModules {
  *     |               | log removed               | a manager's certificate, no log       | asks for its role: a worker                         |
  *     |               | or certificate written    | a worker's certificate, a log         | the log is removed                                  |
  *     | leave         | tasks stopped             | all                                   | a member as before; `leave` again                   |
- *     |               | `node.json` removed       | certificate, logs, networks           | in no swarm, remains removed                        |
+ *     |               | `node.json` renamed       | certificate, logs, networks           | in no swarm, remains removed                        |
  *     |               | networks left, rest wiped | less of them                          | the same                                            |
  */
 export class ClusterNode implements ClusterBackend {

@@ -4,8 +4,10 @@ import {
   type Clock,
   isKind,
   newObjectId,
+  parseWithChecksum,
   type ShoalError,
   shortId,
+  stringifyWithChecksum,
   unavailable,
   unlessAborted,
 } from '../common/index.js'
@@ -86,10 +88,9 @@ export class NetworkAttacher {
   }
 
   async #start(keep: ReadonlySet<string>): Promise<void> {
-    const found = JSON.parse((await readIfPresent(this.#file)) ?? '{}') as {
-      held?: Record<string, string>
-      leaving?: string[]
-    }
+    const found = parseWithChecksum<{ held?: Record<string, string>; leaving?: string[] }>(
+      (await readIfPresent(this.#file)) ?? '{}',
+    )
     for (const [key, task] of Object.entries(found.held ?? {})) this.#held.set(key, task)
     await this.inner.start(keep)
     for (const task of found.leaving ?? []) this.#leave(task)
@@ -217,7 +218,10 @@ export class NetworkAttacher {
 
   #save(): Promise<void> {
     const write = (): Promise<void> =>
-      writeDurable(this.#file, JSON.stringify({ held: Object.fromEntries(this.#held), leaving: [...this.#leaving] }))
+      writeDurable(
+        this.#file,
+        stringifyWithChecksum({ held: Object.fromEntries(this.#held), leaving: [...this.#leaving] }),
+      )
     const saved = this.#saving.then(write)
     this.#saving = saved.catch(() => {}) // whoever asked for the write gets the error
     return saved

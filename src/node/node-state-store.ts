@@ -2,7 +2,7 @@ import { createHash, generateKeyPair, X509Certificate } from 'node:crypto'
 import { readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { Mutex, ShoalError, syncDirectory } from '../common/index.js'
+import { Mutex, parseWithChecksum, ShoalError, stringifyWithChecksum, syncDirectory } from '../common/index.js'
 import { readIfPresent, removeTree, writeDurable } from '../common/state-files.js'
 import { type NodeIdentity, sealNodeKey } from '../manager/index.js'
 
@@ -18,12 +18,21 @@ export interface NodeState {
 
 const FILES = {
   state: 'node.json',
+  left: 'node.json.left',
   cert: 'certificates/swarm-node.crt',
   key: 'certificates/swarm-node.key',
   ca: 'certificates/swarm-root-ca.crt',
 }
 
-const LEFTOVER_FILES = ['certificates', 'raft', 'raft.removed', 'raft-settings.json', 'worker', 'node.json.tmp']
+const LEFTOVER_FILES = [
+  'certificates',
+  'raft',
+  'raft.removed',
+  'raft-settings.json',
+  'worker',
+  'node.json.tmp',
+  FILES.left,
+]
 
 /**
  * Reads and writes the node's state, key and certificate. On a locked manager the private key is encrypted
@@ -90,7 +99,7 @@ export class NodeStateStore {
         `${this.dir} lacks this node's certificate, key or root; restore it from a backup, or remove the directory and join again`,
       )
     }
-    return { state: JSON.parse(text) as NodeState, identity: identityOf(cert, key, ca) }
+    return { state: parseWithChecksum<NodeState>(text), identity: identityOf(cert, key, ca) }
   }
 
   /** Writes the state file last, so that a crash before that leaves no half-joined node. */
@@ -134,7 +143,7 @@ export class NodeStateStore {
   }
 
   saveState(state: NodeState): Promise<void> {
-    return writeDurable(join(this.dir, FILES.state), JSON.stringify(state, null, 1))
+    return writeDurable(join(this.dir, FILES.state), stringifyWithChecksum(state))
   }
 
   /**
@@ -158,7 +167,10 @@ export class NodeStateStore {
   async leave(): Promise<void> {
     this.#key = null
     this.#secret = null
-    await removeTree(this.dir, FILES.state)
+    // The new name tells this apart from the loss of the file, which is damage.
+    await rename(join(this.dir, FILES.state), join(this.dir, FILES.left)).catch((e: NodeJS.ErrnoException) => {
+      if (e.code !== 'ENOENT') throw e
+    })
     await syncDirectory(this.dir).catch(() => {}) // the directory was never made
   }
 
@@ -170,6 +182,7 @@ export class NodeStateStore {
 
   async wipe(): Promise<void> {
     await this.leave()
+    await removeTree(this.dir, 'worker') // before node.json.left, without which it would look like damage
     await removeTree(this.dir)
   }
 }

@@ -1,7 +1,7 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Logger, syncDirectory } from '../common/index.js'
+import { type Logger, parseWithChecksum, stringifyWithChecksum, syncDirectory } from '../common/index.js'
 
 /**
  * What a record must survive: a power failure (fsync of file and directory), or only a daemon restart (kernel state).
@@ -34,9 +34,9 @@ export class RecordStore<T> {
         continue
       }
       try {
-        out.set(file.slice(0, -5), JSON.parse(await readFile(path, 'utf8')) as T)
+        out.set(file.slice(0, -5), parseWithChecksum<T>(await readFile(path)))
       } catch (e) {
-        this.log.warn('skipping unreadable record', { path, error: String(e) })
+        this.log.warn('skipping damaged record', { path, error: (e as Error).message })
       }
     }
     return out
@@ -46,13 +46,13 @@ export class RecordStore<T> {
     const path = join(this.dir, `${id}.json`)
     try {
       if (this.durability === 'process, in memory') {
-        writeFileSync(`${path}.new`, JSON.stringify(record), { mode: 0o600 })
+        writeFileSync(`${path}.new`, stringifyWithChecksum(record), { mode: 0o600 })
         renameSync(`${path}.new`, path)
         return
       }
       const file = await open(`${path}.new`, 'w', 0o600)
       try {
-        await file.writeFile(JSON.stringify(record))
+        await file.writeFile(stringifyWithChecksum(record))
         if (this.durability === 'power') await file.sync()
       } finally {
         await file.close()

@@ -5,6 +5,7 @@ import { Member } from './node.js'
 
 export type * from './contract.js'
 export { verifyLog as verifyRaftLog } from './log/index.js'
+export { repairRaftState } from './log/repair.js'
 export { NO_LEADER_TEXT } from './node-reads.js'
 export { FREE_BYTES_FLOOR } from './options.js'
 export { type SeedOptions, type SeedState, seedRaftState } from './seed.js'

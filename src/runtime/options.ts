@@ -1,8 +1,15 @@
 import { tmpdir } from 'node:os'
 import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Clock, Logger, ProxySettings, Rng } from '../common/index.js'
-import { invalid, NO_PROXIES } from '../common/index.js'
+import {
+  type Clock,
+  invalid,
+  type Logger,
+  NO_PROXIES,
+  type ProxySettings,
+  type Quarantine,
+  type Rng,
+} from '../common/index.js'
 
 /** How much the build cache may keep. */
 export interface BuildCacheLimits {
@@ -72,6 +79,8 @@ export interface RuntimeModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
+  /** Where damaged blobs are moved. By default it is below the root of the images. */
+  readonly quarantine?: Quarantine
 }
 
 /** The program that the build has made. */

@@ -71,7 +71,8 @@ export class History implements Recorder {
   /** Starts to load the records of earlier daemons. Queries wait for that, and builds do not. */
   start(): void {
     const load = async (): Promise<void> => {
-      for (const record of await this.#files.load())
+      const onDamage = (path: string): void => this.logger.warn('skipping damaged build record', { path })
+      for (const record of await this.#files.load(onDamage))
         if (!this.#entries.has(record.ref)) this.#entries.set(record.ref, { record, blobs: null })
     }
     this.#loaded = this.#diskLock.run(load).catch((caught) => this.#warn(caught))

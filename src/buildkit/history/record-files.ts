@@ -15,19 +15,24 @@ const unpack = promisify(gunzip)
 
 /**
  * Records on the disk, a file for each. They are not flushed: after a power failure the last ones may be missing, and
- * one that is torn is dropped.
+ * one that is torn is skipped.
  */
 export class RecordFiles {
   constructor(private readonly dir: string) {}
 
-  /** All records. What a daemon left half written is removed. */
-  async load(): Promise<BuildHistoryRecord[]> {
+  /** All records. Temporary files are removed, and damaged records renamed. */
+  async load(onDamage: (path: string) => void): Promise<BuildHistoryRecord[]> {
     const records: BuildHistoryRecord[] = []
     for (const name of await readdir(this.dir).catch(() => [])) {
       const path = join(this.dir, name)
-      const record = name.endsWith(SUFFIX) ? recordIn(await readFile(path)) : null
-      if (record) records.push(record)
-      else await rm(path, { force: true })
+      if (name.endsWith('.tmp')) await rm(path, { force: true })
+      if (!name.endsWith(SUFFIX)) continue
+      const record = recordIn(await readFile(path))
+      if (record && this.#path(record.ref) === path) records.push(record)
+      else {
+        await rename(path, `${path}.damaged`)
+        onDamage(`${path}.damaged`)
+      }
     }
     return records
   }

@@ -236,6 +236,9 @@ async function removeOrphans(ctx: EngineContext, ids: ReadonlySet<string>): Prom
   const dir = join(ctx.options.dataRoot, 'containers')
   const isOurs = (name: string): boolean => /^[0-9a-f]{64}$/.test(name) && !ids.has(name)
   const [layers, dirs] = await Promise.all([ctx.snapshots.list(), readdir(dir)])
+  const containerIds = [...new Set([...layers, ...dirs])].filter(isOurs)
+  if (containerIds.length > 0)
+    ctx.logger.info('removing files of containers whose creation or removal was interrupted', { containerIds })
   await forEach(layers.filter(isOurs), (id) =>
     ctx.snapshots.remove(id).catch((caught) => {
       if (!isOutOfSpace(caught)) throw caught // its files are gone, and the next start tries to remove its record again

@@ -1,7 +1,16 @@
 import { randomBytes } from 'node:crypto'
 import { lstat, mkdir, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { invalid, newerFormat, replaceFile, type ShoalError, syncDirectory, writeSynced } from '../../common/index.js'
+import {
+  invalid,
+  newerFormat,
+  parseWithChecksum,
+  replaceFile,
+  type ShoalError,
+  stringifyWithChecksum,
+  syncDirectory,
+  writeSynced,
+} from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { PluginDistribution } from '../../runtime/index.js'
 import type { PluginConfig, PluginSettings } from './config.js'
@@ -58,10 +67,13 @@ export class PluginStore {
         continue
       }
       try {
-        const record = JSON.parse(await readFile(join(dir, 'plugin.json'), 'utf8')) as PluginRecord
+        const record = parseWithChecksum<PluginRecord>(await readFile(join(dir, 'plugin.json')))
         if (record.version > RECORD_VERSION)
           throw newerFormat(`plugin ${record.name} in ${dir}`, { found: record.version, known: RECORD_VERSION })
-        for (const entry of await readdir(dir))
+        const entries = await readdir(dir)
+        // Records of earlier versions have no checksum.
+        if (!entries.includes(record.tree)) throw new Error(`plugin.json is damaged: there is no ${record.tree}`)
+        for (const entry of entries)
           if (entry.startsWith('tree-') && entry !== record.tree) await this.files.remove(join(dir, entry))
         records.push(record)
       } catch (caught) {
@@ -83,7 +95,7 @@ export class PluginStore {
     await mkdir(join(temporary, tree), { recursive: true, mode: 0o700 })
     try {
       const record: PluginRecord = { version: 1, id, tree, ...(await fill(join(temporary, tree))) }
-      await writeSynced(join(temporary, 'plugin.json'), JSON.stringify(record))
+      await writeSynced(join(temporary, 'plugin.json'), stringifyWithChecksum(record))
       await this.files.sync(temporary)
       await rename(temporary, this.dir(id))
       await syncDirectory(this.root)
@@ -117,7 +129,7 @@ export class PluginStore {
 
   async put(record: PluginRecord): Promise<void> {
     const path = join(this.dir(record.id), 'plugin.json')
-    await replaceFile(path, JSON.stringify(record), { temporary: `${path}.new` })
+    await replaceFile(path, stringifyWithChecksum(record), { temporary: `${path}.new` })
   }
 
   async remove(record: PluginRecord): Promise<void> {

@@ -1,13 +1,14 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { writeSynced } from '../../common/index.js'
+import { crc32c, type Logger, writeSynced } from '../../common/index.js'
 
 /** Compiles a filter. For one version of the compiler, it depends only on its arguments. */
 export type CompileSeccomp = (profile: 'default' | object, capabilities: readonly string[]) => Promise<Uint8Array>
 
 /** How many filters are kept in memory, about 4 KiB each. */
 const MAX_CACHED_FILTERS = 32
+const CHECKSUM_BYTES = 4
 
 /**
  * Compiled filters by profile and capabilities. They are looked for in memory, then on disk, and otherwise compiled (10
@@ -21,6 +22,7 @@ export class SeccompFilters {
     /** Changes whenever the same input may compile to something else. */
     private readonly version: string,
     private readonly compile: CompileSeccomp,
+    private readonly logger: Logger,
   ) {}
 
   filter(profile: 'default' | 'unconfined' | object, capabilities: readonly string[]): Promise<Uint8Array | null> {
@@ -45,16 +47,24 @@ export class SeccompFilters {
   async #load(key: string, profile: 'default' | object, capabilities: readonly string[]): Promise<Uint8Array> {
     const path = join(this.dir, `${key}.bpf`)
     try {
-      return await readFile(path)
+      // A flipped bit could allow a system call, so the file ends with a checksum.
+      const stored = await readFile(path)
+      const cached = stored.subarray(0, -CHECKSUM_BYTES)
+      if (cached.length > 0 && withChecksum(cached).equals(stored)) return cached
+      this.logger.warn('cached seccomp filter is damaged: compiling it again', { path })
     } catch (caught) {
       if ((caught as NodeJS.ErrnoException).code !== 'ENOENT') throw caught
     }
     const program = await this.compile(profile, capabilities)
     await mkdir(this.dir, { recursive: true, mode: 0o700 })
-    // The rename comes after the bytes are on disk. After a power failure, an incomplete file would be read as a shorter
-    // program.
-    await writeSynced(`${path}.${process.pid}`, program)
+    await writeSynced(`${path}.${process.pid}`, withChecksum(program))
     await rename(`${path}.${process.pid}`, path)
     return program
   }
+}
+
+function withChecksum(program: Uint8Array): Buffer {
+  const checksum = Buffer.alloc(CHECKSUM_BYTES)
+  checksum.writeUInt32LE(crc32c(program))
+  return Buffer.concat([program, checksum])
 }

@@ -3,7 +3,7 @@ import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { NetworkUpdate } from '#proto'
-import type { Logger } from '../../common/index.js'
+import { type Logger, parseWithChecksum, stringifyWithChecksum } from '../../common/index.js'
 import { RecordStore } from '../record-store.js'
 import { advance, type NetworkState } from './network-state.js'
 
@@ -32,7 +32,10 @@ export class NetworkStore<T extends Saved> {
   readonly #journalDir: string
   readonly #journals = new Map<string, Journal>()
 
-  constructor(dir: string, log: Logger) {
+  constructor(
+    dir: string,
+    private readonly log: Logger,
+  ) {
     this.#store = new RecordStore(join(dir, 'networks'), 'process', log)
     this.#journalDir = join(dir, 'changes')
   }
@@ -44,7 +47,9 @@ export class NetworkStore<T extends Saved> {
     for (const [id, record] of found) {
       const lines = await readFile(this.#file(id), 'utf8').catch(() => '')
       if (lines === '') continue
-      const whole = { ...record, state: replayJournal(record.state, lines) }
+      const onDamage = (): void =>
+        this.log.warn('journal is damaged: the managers resend the rest of it', { path: this.#file(id) })
+      const whole = { ...record, state: replayJournal(record.state, lines, onDamage) }
       found.set(id, whole)
       await this.put(id, whole)
     }
@@ -64,7 +69,7 @@ export class NetworkStore<T extends Saved> {
     if (!journal || journal.count >= MAX_JOURNAL_ENTRIES) return this.put(id, record)
     journal.count++
     journal.fd ??= openSync(this.#file(id), 'a', 0o600)
-    await append(journal.fd, `${JSON.stringify(u)}\n`)
+    await append(journal.fd, `${stringifyWithChecksum(u)}\n`)
   }
 
   async delete(id: string): Promise<void> {
@@ -91,11 +96,14 @@ export class NetworkStore<T extends Saved> {
 }
 
 /** The state after the changes in such a file. `from` must not be used any more. */
-export function replayJournal(from: NetworkState, lines: string): NetworkState {
+export function replayJournal(from: NetworkState, lines: string, onDamage?: () => void): NetworkState {
   let state = from
   for (const line of lines.split('\n').slice(0, -1)) {
     const update = parsed(line)
-    if (!update) break
+    if (!update) {
+      onDamage?.()
+      break
+    }
     const result = advance(state, update)
     if (result.ok) state = result.state
   }
@@ -104,7 +112,7 @@ export function replayJournal(from: NetworkState, lines: string): NetworkState {
 
 function parsed(line: string): NetworkUpdate | null {
   try {
-    return JSON.parse(line) as NetworkUpdate
+    return parseWithChecksum<NetworkUpdate>(line)
   } catch {
     return null
   }

@@ -59,6 +59,11 @@ export async function saveDataKey(
   await disk.replaceFile(path, Buffer.from(`${checksum(body)} ${body}\n`))
 }
 
+const bodyOf = (text: string): string => text.slice(65, -1)
+
+/** Whether the content of keys.json matches its checksum. */
+export const isKeysFileValid = (text: string): boolean => text === `${checksum(bodyOf(text))} ${bodyOf(text)}\n`
+
 /**
  * Null if there is no file. The checksum tells a damaged file from a wrong key. @throws `damaged`, or unauthorized
  * `wrongUnlockKey`
@@ -67,9 +72,8 @@ export async function loadDataKey(disk: Disk, path: string, kek: Uint8Array | nu
   const bytes = await disk.readFile(path)
   if (bytes === null) return null
   const text = Buffer.from(bytes).toString('latin1')
-  const body = text.slice(65, -1)
-  if (text !== `${checksum(body)} ${body}\n`) throw damaged(path, 'the data key', 'does not match its checksum')
-  const file = JSON.parse(body) as KeysFile
+  if (!isKeysFileValid(text)) throw damaged(path, 'the data key', 'does not match its checksum')
+  const file = JSON.parse(bodyOf(text)) as KeysFile
   if (file.format > FORMAT) throw newerFormat(`raft state ${path}`, { found: file.format, known: FORMAT })
   const dek = Buffer.from(file.dek, 'hex')
   if (file.nonce === null || file.tag === null || file.salt === null) return { epoch: file.epoch, dek }

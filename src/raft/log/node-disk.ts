@@ -3,9 +3,9 @@ import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } f
 import { dirname } from 'node:path'
 import type { AbstractBatchOperation } from 'abstract-level'
 import { Level } from 'level'
-import { syncDirectory } from '../../common/index.js'
+import { scanLevelDb, syncDirectory } from '../../common/index.js'
+import { damaged } from './damage.js'
 import type { Disk, FileSink, FileSource, KeyValueStore, StoreOp } from './disk.js'
-import { checkLevel } from './level-check.js'
 
 /** How much one trip to the thread pool fetches. LevelDB's binding would make one trip for each 16 KiB. */
 const READ_BYTES = 1024 * 1024
@@ -84,7 +84,9 @@ export function nodeDisk(): Disk {
       if (first !== undefined) await syncDirectory(dirname(first))
     },
     async openStore(path) {
-      await checkLevel(path)
+      // The witness detects the loss of acknowledged writes at the end of the log.
+      const [damage] = (await scanLevelDb(path, { syncedSequence: 0 })).damage
+      if (damage) throw damaged(damage.file, 'the file', `is damaged: ${damage.detail}`)
       const db = new Level<Buffer, Buffer>(path, { keyEncoding: 'buffer', valueEncoding: 'buffer', compression: false })
       await db.open()
       return new LevelStore(db)

@@ -2,7 +2,16 @@ import { createHash, randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, digestOf, internal, invalid, type Logger, notFound, syncDirectory } from '../../common/index.js'
+import {
+  type Clock,
+  digestOf,
+  internal,
+  invalid,
+  type Logger,
+  notFound,
+  Quarantine,
+  syncDirectory,
+} from '../../common/index.js'
 import type { Digest } from '../contract.js'
 
 export { digestOf }
@@ -30,8 +39,8 @@ export class BlobStore {
   readonly #ingest: string
 
   constructor(
-    root: string,
-    private readonly modules: { readonly clock: Clock; readonly logger: Logger },
+    private readonly root: string,
+    private readonly modules: { readonly clock: Clock; readonly logger: Logger; readonly quarantine?: Quarantine },
   ) {
     this.#blobs = join(root, 'blobs', 'sha256')
     this.#ingest = join(root, 'ingest')
@@ -153,7 +162,7 @@ export class BlobStore {
     if (`sha256:${hash.digest('hex')}` !== digest) throw await this.#corrupt(digest)
   }
 
-  /** Verifies a blob. A damaged one is removed, so that a pull fetches it again. @throws blobCorrupt */
+  /** Verifies a blob. A damaged one is moved to quarantine, so that a pull fetches it again. @throws blobCorrupt */
   async verify(digest: Digest): Promise<void> {
     for await (const _ of this.stream(digest));
   }
@@ -173,11 +182,14 @@ export class BlobStore {
   }
 
   async #corrupt(digest: Digest): Promise<Error> {
-    this.modules.logger.error('removed corrupt blob', { digest })
-    await this.remove(digest)
+    const { logger, clock, quarantine = new Quarantine(this.root, clock.now()) } = this.modules
+    const movedTo = await quarantine.move(this.path(digest)).catch((e: NodeJS.ErrnoException) => {
+      if (e.code !== 'ENOENT') throw e // another reader has moved it
+    })
+    logger.error('blob is damaged: moved it to quarantine', { digest, movedTo })
     return internal(
       'blobCorrupt',
-      `the blob ${digest} on disk does not have the content of its digest; it was removed, pull or load its image again`,
+      `the blob ${digest} on disk does not have the content of its digest; it was moved to quarantine, pull or load its image again`,
       { digest },
     )
   }

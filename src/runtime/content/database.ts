@@ -93,7 +93,8 @@ export interface LayerAliasRecord {
   readonly digests: readonly Digest[]
 }
 
-interface Tables {
+/** The type of the records in each table. */
+export interface Tables {
   image: ImageRecord
   reference: ReferenceRecord
   layer: LayerRecord

@@ -239,7 +239,7 @@ async function pullConfig(
     try {
       return parseConfig(await store.blobs.read(d.digest))
     } catch (e) {
-      // The file was damaged and has been removed. The registry has a good one.
+      // The file was damaged and is in quarantine. The registry has a good one.
       if (!(e instanceof ShoalError) || e.code !== 'blobCorrupt') throw e
     }
   }

@@ -12,8 +12,10 @@ import {
   KeyedMutex,
   newHexId,
   notFound,
+  parseWithChecksum,
   replaceFile,
   ShoalError,
+  stringifyWithChecksum,
   syncDirectory,
   writeSynced,
 } from '../../common/index.js'
@@ -107,7 +109,7 @@ class Volumes implements VolumeService {
 
   async #read(entry: string): Promise<void> {
     try {
-      const found = JSON.parse(await readFile(join(this.#root, entry, 'volume.json'), 'utf8')) as VolumeRecord
+      const found = parseWithChecksum<VolumeRecord>(await readFile(join(this.#root, entry, 'volume.json')))
       const name = found.driver === 'local' ? entry : found.name
       this.#records.set(name, found.driver === 'local' ? { ...found, mountpoint: this.#data(name) } : found)
       const users = await readFile(join(this.#root, entry, 'users.json'), 'utf8').catch(() => '{}')
@@ -195,7 +197,7 @@ class Volumes implements VolumeService {
         const { inherited } = spec
         if (inherited?.data) await copyTree(inherited.data, join(temporary, '_data'), { ...inherited, ...this.modules })
         if (spec.isUnclaimed) await writeFile(join(temporary, UNCLAIMED), '')
-        await writeSynced(join(temporary, 'volume.json'), JSON.stringify(record))
+        await writeSynced(join(temporary, 'volume.json'), stringifyWithChecksum(record))
         await syncDirectory(temporary)
         await rename(temporary, this.#directory(name))
         await syncDirectory(this.#root)
@@ -451,7 +453,7 @@ class Volumes implements VolumeService {
     const { mountpoint: _, status: __, scope: ___, ...record } = await this.get(name)
     const stored: VolumeRecord = { ...record, mountpoint: '' }
     await mkdir(this.#directory(name), { recursive: true, mode: 0o755 })
-    await writeDurable(join(this.#directory(name), 'volume.json'), JSON.stringify(stored))
+    await writeDurable(join(this.#directory(name), 'volume.json'), stringifyWithChecksum(stored))
     await syncDirectory(this.#root)
     this.#records.set(name, stored)
     return stored

@@ -1,5 +1,5 @@
 import { Task, TaskState } from '#proto'
-import { RecordDatabase, unavailable } from '../../common/index.js'
+import { RecordDatabase, ShoalError, unavailable } from '../../common/index.js'
 
 /** Where the records are. */
 export interface TaskStoreOptions {
@@ -26,6 +26,7 @@ export class TaskStore {
     try {
       return (await this.#db.open()).map(([, value]) => Task.decode(value))
     } catch (cause) {
+      if (cause instanceof ShoalError && cause.code === 'damaged') throw cause
       const { dir } = this.options
       throw unavailable(
         'taskRecords',
