@@ -15,6 +15,23 @@ function escaped(character: string): string {
 export const printable = (text: string, lengthMax = Number.POSITIVE_INFINITY): string =>
   truncated(text.replace(UNPRINTABLE, escaped), lengthMax)
 
+const CONTROLS = /(?![\n\t]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
+
+/**
+ * Escapes control characters in text of several lines, except tabs and line ends. JSON keeps its meaning: the only ones
+ * that it can contain get JSON's own escapes.
+ */
+export const withoutControls = (text: string): string =>
+  text.replace(CONTROLS, (c) => (c < ' ' ? escaped(c) : `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`))
+
+/** A copy of parsed JSON in which all keys and strings are `printable`. */
+export function printableJson<T>(value: T): T {
+  if (typeof value === 'string') return printable(value) as T
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(printableJson) as T
+  return Object.fromEntries(Object.entries(value).map(([k, v]) => [printable(k), printableJson(v)])) as T
+}
+
 /** The text with at most `lengthMax` characters, of which the last is "…" if some were cut off. */
 export function truncated(text: string, lengthMax: number): string {
   if (text.length <= lengthMax) return text
