@@ -191,3 +191,17 @@ test('a layer of any size is read into three buffers', async (t) => {
   t.is(buffers.size, 3)
   t.is(told.at(-1), data.length)
 })
+
+test('a layer is uploaded if the connection breaks during a cross-repository mount', async (t) => {
+  const before: Habits['before'] = ({ url, request }) => {
+    if (url.searchParams.has('mount')) request.socket.destroy()
+    return url.searchParams.has('mount')
+  }
+  const { registry, host } = await push(t, { before }, 'one')
+  await host.images.tag(`${registry.host}/one`, `${registry.host}/two`)
+  const { id } = await host.images.get(`${registry.host}/one`)
+  registry.hide(host.images.store.db.images.get(id)!.blobs[0]!.digest)
+  const { messages, onProgress } = recorder()
+  await host.images.push(`${registry.host}/two`, { onProgress })
+  t.true(statuses(messages).includes('Pushed'))
+})

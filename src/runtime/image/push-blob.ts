@@ -69,10 +69,9 @@ export async function pushBlob(
     for (const known of store.db.sources.get(digest)?.repositories ?? []) {
       const from = parseReference(known)
       if (from.domain !== ref.domain || from.path === ref.path) continue
-      // A registry may refuse to mount the blob from another repository for lack of rights. The bytes are sent in that
-      // case.
-      const mount = await repository.mountBlob(digest, from.path, signal).catch((e: unknown) => {
-        if (statusOf(e) === null) throw e
+      // A mount only saves the upload. If it is refused or its connection breaks, the blob is uploaded.
+      const mount = await repository.mountBlob(digest, from.path, signal).catch(() => {
+        signal.throwIfAborted()
         return { isMounted: false, place: undefined }
       })
       const found = mount.isMounted ? (digest === blob.digest ? blob : await find(digest)) : null
