@@ -1,7 +1,7 @@
 const NEWLINE = 10
 
-/** Selects lines. The line has no trailing newline. */
-export type LinePredicate = (line: Buffer) => boolean
+/** Selects lines. The line has no trailing newline. `tooOld`: neither this line nor any before it matches. */
+export type LinePredicate = (line: Buffer) => boolean | 'tooOld'
 
 /** Where the last matching lines of one file begin. `missing`: how many of the wanted lines are in older files. */
 export interface TailStart {
@@ -47,10 +47,12 @@ export async function tailBackwards(
     for (;;) {
       const newline = bytes.lastIndexOf(NEWLINE, lineEnd - 1)
       if (newline < 0 || lineEnd <= 0) break
-      if (matches(bytes.subarray(newline + 1, lineEnd)) && --missing === 0) return { at: start + newline + 1, missing }
+      const match = matches(bytes.subarray(newline + 1, lineEnd))
+      if (match === 'tooOld' || (match && --missing === 0)) return { at: start + newline + 1, missing: 0 }
       lineEnd = newline
     }
-    if (start === 0 && lineEnd > 0 && matches(bytes.subarray(0, lineEnd)) && --missing === 0) return { at: 0, missing }
+    const first = start === 0 && lineEnd > 0 && matches(bytes.subarray(0, lineEnd))
+    if (first === 'tooOld' || (first && --missing === 0)) return { at: 0, missing: 0 }
     tail = Buffer.from(bytes.subarray(0, lineEnd))
     if (tail.length > 0) tail = Buffer.concat([tail, Buffer.from('\n')])
     end = start
@@ -70,12 +72,16 @@ export async function tailForwards(
   const splitter = new LineSplitter()
   const starts: number[] = []
   let matched = 0
+  let hasOldLines = false
   let at = 0
   for await (const block of blocks)
     for (const line of splitter.push(block)) {
-      if (matches(line)) starts[matched++ % Math.max(1, count)] = at
+      const match = matches(line)
+      if (match === 'tooOld') hasOldLines = true
+      else if (match) starts[matched++ % Math.max(1, count)] = at
       at += line.length + 1
     }
   if (count <= 0) return { at, missing: 0 }
-  return matched < count ? { at: 0, missing: count - matched } : { at: starts[matched % count]!, missing: 0 }
+  if (matched >= count) return { at: starts[matched % count]!, missing: 0 }
+  return hasOldLines ? { at: starts[0] ?? at, missing: 0 } : { at: 0, missing: count - matched }
 }

@@ -5,6 +5,7 @@ import type { Logger } from '../../common/log.js'
 import type { LogEntry, LogQuery } from '../contract.js'
 import { parseEntry, parseTime } from './entry.js'
 import { findTail, type LogFile, openNewer } from './files.js'
+import type { LinePredicate } from './lines.js'
 
 /** Tells whether the process may still write. `onEnd` calls back when it cannot any more. */
 export interface LogWriter {
@@ -46,9 +47,12 @@ export async function* readLog(
   const isWanted =
     query.stdout && query.stderr && query.sinceMs === null && query.untilMs === null
       ? isComplete
-      : (line: Buffer): boolean => {
-          const entry = parse(line)
-          return entry !== null && !isPast(entry)
+      : (line: Buffer): ReturnType<LinePredicate> => {
+          const entry = parseEntry(line)
+          if (!entry) return false
+          // One writer stamps and appends all lines, so they are in the order of their times.
+          if (query.sinceMs !== null && parseTime(entry.time) < query.sinceMs) return 'tooOld'
+          return wants(entry) && !isPast(entry)
         }
 
   // Watch before the first scan, so that no later write is missed.

@@ -397,3 +397,21 @@ test('a compressed file that is damaged is read as far as it goes, and the rest 
   t.deepEqual(await log.read({ ...ALL, tail: 5 }).rest(), ['2'])
   t.regex(log.warnings[0]!, /compressed log file is corrupt/)
 })
+
+test('with since and tail, the search for the tail ends at the first line that is too old', async (t) => {
+  const log = new StepLog(t, 4)
+  const recent = (text: string): string => log.line(text).replace('T00:', 'T02:')
+  const sinceMs = Date.parse('2026-11-27T01:00:00Z')
+  // Only a search that goes on finds the first line, which is out of order.
+  writeFileSync(log.path, recent('unreached') + log.line('old').repeat(5000) + recent('1'))
+  const tail = (count: number): Promise<string[]> => log.read({ ...ALL, sinceMs, tail: count }).rest()
+  t.deepEqual(await tail(10), ['1'])
+  writeFileSync(log.path, log.line('old') + recent('1') + recent('2'))
+  log.move(0)
+  writeFileSync(log.path, recent('3'))
+  for (const _ of ['plain', 'compressed']) {
+    t.deepEqual(await tail(10), ['1', '2', '3'])
+    t.deepEqual(await tail(2), ['2', '3'])
+    log.compress()
+  }
+})
