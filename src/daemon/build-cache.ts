@@ -8,10 +8,12 @@ export interface BuilderSetting {
     readonly enabled?: boolean
     readonly defaultKeepStorage?: string
     /** Newer names of `defaultKeepStorage`. */
+    readonly defaultReservedSpace?: string
     readonly defaultMaxUsedSpace?: string
     readonly policy?: readonly {
       readonly all?: boolean
       readonly keepStorage?: string
+      readonly reservedSpace?: string
       readonly maxUsedSpace?: string
       readonly filter?: Filter | null
     }[]
@@ -44,7 +46,7 @@ function milliseconds(text: string): number {
 
 /** A size such as "20GB" in bytes; null if there is none. */
 function size(text: string | undefined): number | null {
-  if (text === undefined) return null
+  if (!text) return null
   try {
     return bytes(text)
   } catch (cause) {
@@ -64,11 +66,16 @@ export function buildCacheLimits({ gc = {} }: BuilderSetting = {}): BuildCacheLi
       if (name === 'unused-for' || name === 'until') keepMs = milliseconds(value)
       else filters[name] = [...(filters[name] ?? []), value]
     }
-    return { all: p.all === true, filters, keepMs, keepBytes: size(p.maxUsedSpace ?? p.keepStorage) || null }
+    return {
+      all: p.all === true,
+      filters,
+      keepMs,
+      keepBytes: size(p.maxUsedSpace || p.reservedSpace || p.keepStorage) || null,
+    }
   })
   return {
     isOff: gc.enabled === false,
-    keepBytes: size(gc.defaultMaxUsedSpace ?? gc.defaultKeepStorage) || null,
+    keepBytes: size(gc.defaultMaxUsedSpace || gc.defaultReservedSpace || gc.defaultKeepStorage) || null,
     policies,
   }
 }

@@ -2,7 +2,7 @@ import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, readlinkSync
 import type { Server } from 'node:http'
 import { dirname } from 'node:path'
 import type { Api } from '../api/index.js'
-import { readFileText } from '../common/file-text.js'
+import { readPemFile } from '../common/file-text.js'
 import { conflict, invalid, isListening } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { joinHostPort } from '../node/index.js'
@@ -88,7 +88,7 @@ function warnInsecure(o: DaemonOptions, logger: Logger, address: string): void {
 function tlsFiles(o: DaemonOptions): { key: string; cert: string; ca: string | null } {
   const read = (flag: string, path: string): string => {
     try {
-      return readFileText(path)
+      return readPemFile(path)
     } catch (e) {
       throw invalid('tlsFile', `--${flag} ${path}: ${(e as Error).message}`)
     }

@@ -1,12 +1,11 @@
-import { Ajv } from 'ajv'
 import { Command, Option } from 'commander'
-import { readFileText } from '../common/file-text.js'
 import { invalid, type ProxySettings } from '../common/index.js'
 import type { LogLevel } from '../common/log.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
 import { type CgroupPlan, planCgroups } from './cgroups.js'
 import type { CheckOutput } from './check-host.js'
+import { readConfigFile } from './config-file.js'
 import { type AddressBlock, FILE_ONLY, type RuntimeSetting, SETTINGS, type Setting, type Ulimit } from './settings.js'
 import { validateOptions } from './validate-options.js'
 
@@ -99,16 +98,6 @@ export interface DaemonOptions {
   refused: string[]
 }
 
-const validFile = new Ajv({ allErrors: true, allowUnionTypes: true }).compile({
-  type: 'object',
-  properties: {
-    graph: { type: 'string' },
-    ...Object.fromEntries(SETTINGS.map((s) => [s.key, s.kind.schema])),
-    ...Object.fromEntries(FILE_ONLY.map((s) => [s.key, s.schema])),
-  },
-  additionalProperties: false,
-})
-
 /** Flags that say how to run, and old names. They are not settings. */
 interface RunFlags {
   configFile: string
@@ -177,12 +166,12 @@ export function parseOptions(argv: readonly string[], version: string): ParsedOp
   )
   const flags = cmd.opts<RunFlags & Record<string, unknown>>()
   const given = (attribute: string): boolean => cmd.getOptionValueSource(attribute) === 'cli'
-  const { values: file, mistakes } = readConfigFile(flags.configFile, given('configFile'))
+  const { values: file, mistakes, unknown } = readConfigFile(flags.configFile, given('configFile'))
   for (const [key, value] of Object.entries((file.get('proxies') as object | undefined) ?? {})) file.set(key, value)
   if (file.has('graph') && !file.has('data-root')) file.set('data-root', file.get('graph'))
   const both: string[] = []
   const values = new Map<string, unknown>()
-  const warnings: string[] = []
+  const warnings = unknown.map((path) => withoutEffect(path, 'Shoal has no such setting'))
   for (const { key, ignored } of SETTINGS) {
     const attribute = ATTRIBUTES.get(key)!
     if (given(attribute) && file.has(key))
@@ -339,59 +328,3 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     refused: Object.entries(REFUSED).flatMap(([key, why]) => (given(key) ? [`${key} is not supported: ${why}`] : [])),
   }
 }
-
-/** Returns the file's valid keys, and errors for the others or for a file that is no object. */
-function readConfigFile(
-  path: string,
-  mustExist: boolean,
-): { readonly values: Map<string, unknown>; readonly mistakes: string[] } {
-  const wrong = (mistake: string) => ({ values: new Map<string, unknown>(), mistakes: [mistake] })
-  let text: string
-  try {
-    text = readFileText(path)
-  } catch (e) {
-    if ((e as NodeJS.ErrnoException).code === 'ENOENT' && !mustExist) return { values: new Map(), mistakes: [] }
-    return wrong(`unable to read the configuration file ${path}: ${(e as Error).message}`)
-  }
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(text.trim() || '{}')
-  } catch (e) {
-    return wrong(`the configuration file ${path} is not valid JSON: ${(e as Error).message}`)
-  }
-  if (parsed === null || typeof parsed !== 'object' || Array.isArray(parsed))
-    return wrong(`the configuration file ${path} must hold a JSON object`)
-  // A key with the value null counts as absent.
-  const values = Object.fromEntries(Object.entries(parsed).filter(([, v]) => v !== null))
-  const mistakes: string[] = []
-  if (!validFile(values))
-    for (const e of validFile.errors ?? []) {
-      const unknown = e.keyword === 'additionalProperties' && e.instancePath === ''
-      const key = unknown ? String(e.params.additionalProperty) : e.instancePath.slice(1).split('/')[0]!
-      const choices = e.keyword === 'enum' ? ` (${(e.params.allowedValues as unknown[]).join(', ')})` : ''
-      mistakes.push(
-        unknown
-          ? `${path}: "${key}" doesn't match any configuration option`
-          : `${path}: ${e.instancePath.slice(1).replaceAll('/', '.')} ${e.message}${choices}, not ${shown(at(parsed, e.instancePath))}`,
-      )
-      delete values[key]
-    }
-  const read = new Map(Object.entries(values))
-  for (const { key, kind } of SETTINGS) {
-    if (!kind.fromFile || !read.has(key)) continue
-    try {
-      read.set(key, kind.fromFile(read.get(key) as never))
-    } catch (e) {
-      read.delete(key)
-      mistakes.push(`${path}: ${key} ${(e as Error).message}`)
-    }
-  }
-  return { values: read, mistakes }
-}
-
-/** The value that a JSON pointer points to. */
-const at = (document: unknown, pointer: string): unknown =>
-  pointer
-    .split('/')
-    .slice(1)
-    .reduce<unknown>((v, key) => (v as Record<string, unknown> | undefined)?.[key], document)

@@ -141,7 +141,13 @@ const ulimits: Kind = {
     if (!m) throw bad(text, 'use NAME=SOFT[:HARD], e.g. nofile=1024:2048')
     return [...before, { Name: m[1]!, Soft: Number(m[2]), Hard: Number(m[3] ?? m[2]) }]
   },
-  schema: { type: 'object', additionalProperties: { type: 'object' } },
+  schema: {
+    type: 'object',
+    additionalProperties: {
+      type: 'object',
+      properties: { Name: { type: 'string' }, Soft: { type: 'integer' }, Hard: { type: 'integer' } },
+    },
+  },
   fromFile: (value: Record<string, { Soft?: number; Hard?: number }>) =>
     Object.entries(value).map(([Name, u]): Ulimit => ({ Name, Soft: u.Soft ?? 0, Hard: u.Hard ?? u.Soft ?? 0 })),
 }
@@ -315,6 +321,7 @@ const BUILDER = {
       properties: {
         enabled: { type: 'boolean' },
         defaultKeepStorage: TEXT,
+        defaultReservedSpace: TEXT,
         defaultMaxUsedSpace: TEXT,
         policy: {
           type: 'array',
@@ -323,6 +330,7 @@ const BUILDER = {
             properties: {
               all: { type: 'boolean' },
               keepStorage: TEXT,
+              reservedSpace: TEXT,
               maxUsedSpace: TEXT,
               filter: {
                 type: ['array', 'object', 'null'],

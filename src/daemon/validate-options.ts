@@ -1,8 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { createSecureContext } from 'node:tls'
-import { readFileText } from '../common/file-text.js'
+import { readPemFile } from '../common/file-text.js'
 import { invalid, ShoalError, shownProxy } from '../common/index.js'
+import { readJsonFile } from '../common/json-file.js'
 import { BUILT_IN_RUNTIMES, checkLogDriver } from '../engine/index.js'
 import { type HostPort, splitHostPort } from '../node/index.js'
 import type { DaemonOptions } from './options.js'
@@ -110,11 +111,11 @@ function validateTls(o: DaemonOptions): string[] {
   const remedy = 'create a bundle with: node certs/make.mjs --out DIR'
   if (missing.length > 0) return [`${pair}: ${missing.join('; ')}; ${remedy}`]
   try {
-    createSecureContext({ cert: readFileSync(o.tlsCert), key: readFileSync(o.tlsKey) })
+    createSecureContext({ cert: readPemFile(o.tlsCert), key: readPemFile(o.tlsKey) })
   } catch (e) {
     return [`${pair}: ${(e as { reason?: string }).reason ?? (e as Error).message}; ${remedy}`]
   }
-  if (o.tlsVerify && !readFileSync(o.tlsCaCert, 'latin1').includes('-----BEGIN CERTIFICATE-----'))
+  if (o.tlsVerify && !readPemFile(o.tlsCaCert).includes('-----BEGIN CERTIFICATE-----'))
     return [`could not read CA certificate "${o.tlsCaCert}": there is no certificate in PEM form in it`]
   return []
 }
@@ -175,9 +176,10 @@ function validateContainerDefaults(o: DaemonOptions): string[] {
     if (value < least || value > most) mistakes.push(`${name} ${value}: use ${least} to ${most}`)
   if (o.seccompProfile !== '' && o.seccompProfile !== 'unconfined')
     try {
-      JSON.parse(readFileText(o.seccompProfile))
+      readJsonFile(o.seccompProfile)
     } catch (e) {
-      mistakes.push(`seccomp-profile ${o.seccompProfile}: ${(e as Error).message}`)
+      const { syscall, message } = e as NodeJS.ErrnoException
+      mistakes.push(`seccomp-profile ${syscall ? `${o.seccompProfile}: ` : ''}${message}`)
     }
   return mistakes
 }

@@ -105,8 +105,8 @@ test('all mistakes of a file and of the flags are named at once', (t) => {
   )
   for (const expected of [
     /"nonsense" doesn't match any configuration option/,
-    /debug must be boolean, not yes/,
-    /log-level must be equal to one of the allowed values \(debug, .*\), not loud/,
+    /debug must be boolean, not "yes"/,
+    /log-level must be equal to one of the allowed values \(debug, .*\), not "loud"/,
     /label "novalue": use KEY=VALUE/,
     /registry mirror "ftp:\/\/x"/,
     /insecure registry "r:5000\/x": use HOST\[:PORT\]/,
@@ -307,4 +307,27 @@ test('a reload names every setting by its key in the file', (t) => {
     [...changed, ...needRestart].filter((name) => !keys.has(name)),
     [],
   )
+})
+
+test('fields below the top level match in any case, null is absent, and an empty string is the default', (t) => {
+  const o = parse({
+    'default-address-pools': [{ Base: '10.200.0.0/16', SIZE: 24 }],
+    'default-ulimits': { nofile: { name: 'nofile', soft: 1024, hard: 2048 } },
+    'log-opts': { 'max-size': '1m', tag: null },
+    'log-level': 'WARNING',
+    'data-root': '',
+    builder: { GC: { DefaultReservedSpace: '1GB', policy: null, defaultMinFreeSpace: '2GB' } },
+  })
+  t.deepEqual(o.defaultAddressPools, [{ base: '10.200.0.0/16', size: 24 }])
+  t.deepEqual(o.defaultUlimits, [{ Name: 'nofile', Soft: 1024, Hard: 2048 }])
+  t.deepEqual(o.logOptions, { 'max-size': '1m' })
+  t.like(o, { logLevel: 'warn', dataRoot: '/var/lib/shoal', buildCache: { keepBytes: 2 ** 30 } })
+})
+
+test('a mistake in the file is reported with its line, or with its key and the type of its value', (t) => {
+  t.regex(mistakes('{\n  "debug": true,\n}'), /is not valid JSON: line 2, column 16: remove the comma before "}"$/)
+  t.regex(mistakes({ 'max-concurrent-downloads': '3' }), /max-concurrent-downloads must be integer, not "3"$/)
+  t.regex(mistakes({ 'log-opts': { 'a/b': 3 } }), /log-opts.a\/b must be string, not 3$/)
+  t.throws(() => parseOptions(['--config-file', '/dev/zero'], '1'), { message: /the limit is 16 MiB$/ })
+  t.regex(parse({ builder: { gc: { enable: true } } }).warnings.join(), /builder.gc.enable is accepted without effect/)
 })

@@ -1,0 +1,91 @@
+import { Ajv } from 'ajv'
+import type { ShoalError } from '../common/index.js'
+import { type FieldSchema, withGoFields } from '../common/json-fields.js'
+import { readJsonFile } from '../common/json-file.js'
+import { FILE_ONLY, SETTINGS } from './settings.js'
+
+const SCHEMAS = new Map<string, FieldSchema>([
+  ['graph', { type: 'string' }],
+  ...SETTINGS.map((s): [string, FieldSchema] => [s.key, s.kind.schema]),
+  ...FILE_ONLY.map((s): [string, FieldSchema] => [s.key, s.schema]),
+])
+
+const validFile = new Ajv({ allErrors: true, allowUnionTypes: true }).compile({
+  type: 'object',
+  properties: Object.fromEntries(SCHEMAS),
+  additionalProperties: false,
+})
+
+/** For dockerd, an empty string selects the default. An empty `group` is the exception: the socket gets no group. */
+const HAS_DEFAULT = new Set(SETTINGS.filter((s) => s.kind.initial && s.key !== 'group').map((s) => s.key))
+/** dockerd's other names for log levels. */
+const LOG_LEVELS: Readonly<Record<string, string>> = { warning: 'warn', trace: 'debug', panic: 'fatal' }
+
+/** The content of daemon.json. */
+export interface ConfigFile {
+  /** The valid keys. */
+  readonly values: Map<string, unknown>
+  /** An error for each invalid key, or one for a file that is no JSON object. */
+  readonly mistakes: string[]
+  /** The paths of unknown fields inside valid keys, which dockerd skips too. */
+  readonly unknown: readonly string[]
+}
+
+/** Reads daemon.json as dockerd does: top-level keys must match exactly, and the fields below them in any case. */
+export function readConfigFile(path: string, mustExist: boolean): ConfigFile {
+  const empty = (...mistakes: string[]): ConfigFile => ({ values: new Map(), mistakes, unknown: [] })
+  let parsed: unknown
+  try {
+    parsed = readJsonFile(path, {})
+  } catch (e) {
+    const { code, message, fields } = e as ShoalError
+    if (code === 'ENOENT' && !mustExist) return empty()
+    if (code !== 'badJson') return empty(`unable to read the configuration file ${path}: ${message}`)
+    return empty(
+      `the configuration file ${path} is not valid JSON: line ${fields.line}, column ${fields.column}: ${fields.why}`,
+    )
+  }
+  if (parsed === null || typeof parsed !== 'object' || Array.isArray(parsed))
+    return empty(`the configuration file ${path} must hold a JSON object`)
+  const unknown: string[] = []
+  const given = Object.fromEntries(
+    Object.entries(parsed)
+      .filter(([key, v]) => v !== null && !(v === '' && HAS_DEFAULT.has(key)))
+      .map(([key, v]) => [key, withGoFields(v, SCHEMAS.get(key) ?? {}, (field) => unknown.push(`${key}.${field}`))]),
+  )
+  const level = given['log-level']
+  if (typeof level === 'string') given['log-level'] = LOG_LEVELS[level.toLowerCase()] ?? level.toLowerCase()
+  const values = new Map(Object.entries(given))
+  const mistakes: string[] = []
+  if (!validFile(given))
+    for (const e of validFile.errors ?? []) {
+      const isUnknown = e.keyword === 'additionalProperties' && e.instancePath === ''
+      const keys = isUnknown ? [String(e.params.additionalProperty)] : pointerKeys(e.instancePath)
+      const choices = e.keyword === 'enum' ? ` (${(e.params.allowedValues as unknown[]).join(', ')})` : ''
+      mistakes.push(
+        isUnknown
+          ? `${path}: "${keys[0]}" doesn't match any configuration option`
+          : `${path}: ${keys.join('.')} ${e.message}${choices}, not ${JSON.stringify(valueAt(given, keys))}`,
+      )
+      values.delete(keys[0]!)
+    }
+  for (const { key, kind } of SETTINGS) {
+    if (!kind.fromFile || !values.has(key)) continue
+    try {
+      values.set(key, kind.fromFile(values.get(key) as never))
+    } catch (e) {
+      values.delete(key)
+      mistakes.push(`${path}: ${key} ${(e as Error).message}`)
+    }
+  }
+  return { values, mistakes, unknown }
+}
+
+const pointerKeys = (pointer: string): string[] =>
+  pointer
+    .split('/')
+    .slice(1)
+    .map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'))
+
+const valueAt = (document: unknown, keys: readonly string[]): unknown =>
+  keys.reduce<unknown>((v, key) => (v as Record<string, unknown> | undefined)?.[key], document)
