@@ -41,11 +41,14 @@ export interface BuildKit {
 export interface HttpBuild {
   /** The id for `cancel` and `upload`; "" for none. */
   readonly id: string
+  /** "" if the client has none. */
   readonly session: string
   /** The options, by the names that frontends use. */
   readonly attributes: Readonly<Record<string, string>>
   /** Whether the context is sent with `upload`. */
   readonly isUploaded: boolean
+  /** The context, if it is the body of the build's own request. */
+  readonly body?: Readable
   readonly exporters: readonly ExporterRequest[]
   readonly cacheFrom: readonly string[]
   readonly hasInlineCache: boolean

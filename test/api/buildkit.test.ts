@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import test from 'ava'
-import { Control, FileSync, StatusResponse } from '#proto/buildkit'
+import { Auth, Control, FileSync, StatusResponse } from '#proto/buildkit'
 import { serveCalls } from '../../src/buildkit/wire/call-server.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { BASE, engine, never } from '../buildkit/engine.js'
@@ -135,4 +135,25 @@ test('origin checks and authorization plugins apply to these endpoints too', asy
   const socketPath = await serve(t, { buildkit, authorizers: [no] })
   t.is((await upgrade({ socketPath, path: '/grpc' })).status, 403)
   t.is((await upgrade({ socketPath, path: '/session', headers: session('s1') })).status, 403)
+})
+
+test("a build takes its context from the request's body, with dockerode's session or without any", async (t) => {
+  const on = await engine(t)
+  const socketPath = await serve(t, on)
+  // dockerode sends an empty chunked body, and lists no methods.
+  const headers = { 'X-Docker-Expose-Session-Uuid': 's1', 'Transfer-Encoding': 'chunked' }
+  const { socket } = await upgrade({ socketPath, path: '/session', headers })
+  const hosts: string[] = []
+  const Credentials = (call: { request: { host: string } }, done: (e: null, answer: object) => void): void => {
+    hosts.push(call.request.host)
+    done(null, Auth.Credentials.response.create({ username: 'joe', secret: 'secret' }))
+  }
+  serveFiles(t, socket as never, { Auth: { Credentials } })
+  const build = async (query: string, dockerfile: string): Promise<string> =>
+    (await ask(socketPath, 'POST', `/build?version=2${query}`, dockerfile, 'application/x-tar')).text
+  for (const query of ['&session=s1', '']) {
+    t.regex(await build(query, `FROM ${BASE}\nRUN echo`), /moby.image.id/)
+    await build(query, 'FROM registry.test/private')
+  }
+  t.deepEqual(hosts, ['registry.test'])
 })

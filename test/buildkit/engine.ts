@@ -1,8 +1,8 @@
 // BuildKit's services in front of a solver that copies files and runs nothing, with a client beside it.
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
-import { cp, mkdir, mkdtemp } from 'node:fs/promises'
-import { join } from 'node:path'
+import { cp, mkdir, mkdtemp, writeFile } from 'node:fs/promises'
+import { join, posix } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { type BridgeSolveResponse, Control, type ControlSolveResponse, LLBBridge } from '#proto/buildkit'
 import { createFrontend, type Plan, type Solved, type SolveOptions, type Solver } from '../../src/build/index.js'
@@ -54,11 +54,14 @@ class CopyingSolver implements Partial<Solver> {
       trees.push(tree)
       if (step.kind === 'local')
         await o.client.receive({ ...step, includePatterns: [], into: tree, onBytes: () => {}, signal: o.signal })
+      if (step.kind === 'http') await writeFile(join(tree, step.filename), o.client.upload(posix.basename(step.url)))
       if (step.kind === 'copy') {
         await cp(treeOf(step.base), tree, { recursive: true })
         for (const item of step.items)
           if (item.type === 'path')
-            await cp(join(treeOf(item.from), item.path), join(tree, step.destination), { recursive: true })
+            await cp(join(treeOf(item.from), item.path), join(tree, step.destination, item.unpacks ? item.path : ''), {
+              recursive: true,
+            })
       }
       if (step.kind === 'run')
         await this.#run(step.args.at(-1)!, id, plan, step.range!, o).catch((caught: Error) => {

@@ -128,7 +128,10 @@ test('bad input is refused with its value', async (t) => {
     [['--annotation', 'x', '.'], /invalid annotation "x"/],
     [['--progress=odd', '.'], /invalid progress mode odd/],
     [['--call=odd', '.'], /invalid call "odd"/],
-    [['-m', '1g', '--secret', 'id=a', '.'], /--secret: not supported by the classic builder, .* because --memory is given/],
+    [
+      ['-m', '1g', '--secret', 'id=a', '.'],
+      /--secret: not supported by the classic builder, .* because --memory is given/,
+    ],
     [['none'], /path "none" not found/],
   ]
   for (const [args, says] of refusals) {
@@ -165,4 +168,25 @@ test('a list that is higher than the terminal loses what is done, and never a li
   )
   const all = drawSteps(steps, { columns: 60, rows: 12, beganMs: 0, nowMs: 31_000, isOver: true })
   t.true(all.length > 30)
+})
+
+test('a failed build ends with its error, however long the Dockerfile or the message is', async (t) => {
+  const comments = (count: number, text = 'x'.repeat(55)): string => `# ${text}\n`.repeat(count)
+  for (const [Dockerfile, expected] of [
+    [`FROM scratch\n${comments(1000)}FORM x`, />>> FORM x[\s\S]*unknown instruction: FORM/],
+    [`FROM scratch\n${comments(200, '€'.repeat(70))}FORM x`, />>> FORM x/],
+    [`FROM ${BASE}\n${'\n'.repeat(70_000)}RUN fail`, /Dockerfile:70002: .*exit code: 3/],
+    [`FROM scratch\n${'€'.repeat(20_000)} x`, /unknown instruction: €+.* \[\.\.\.\] /],
+  ] as const) {
+    const { status, stderr } = await (await client(t, { Dockerfile })).run(['build', '-q', '.'])
+    t.true(status === 1 || status === 3, stderr.slice(-300))
+    t.regex(stderr, expected)
+  }
+})
+
+test('a subrequest that fails ends the build', async (t) => {
+  const { run } = await client(t, { Dockerfile: 'FROM scratch\nFORM x\n' })
+  const { status, stderr } = await run(['build', '--call=outline', '.'])
+  t.is(status, 1)
+  t.regex(stderr, /unknown instruction: FORM/)
 })

@@ -166,7 +166,7 @@ test.serial('what is no context is refused before anything is said', async (t) =
     [await tarOf(dockerfile()), 'buildargs=[', 400, /^error reading build args: /],
     [await tarOf(dockerfile()), 'memory=x', 400, /^parameter memory: "x" is not a whole number$/],
     [await tarOf(dockerfile()), 'platform=no/such/thing/at-all', 400, /is not a platform/],
-    [await tarOf(dockerfile()), 'version=2', 400, /^version=2 needs a session/],
+    [null, 'version=2&remote=client-session', 400, /^version=2 needs a session/],
     [null, 'remote=client-session', 400, /^experimental session with v1 builder is no longer supported/],
     [null, 'remote=ftp://x', 400, /could not be recognized as URL$/],
   ]

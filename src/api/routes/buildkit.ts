@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto'
+import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { BuildKit, ExporterRequest, HttpBuild } from '../../buildkit/index.js'
 import { invalid, ShoalError } from '../../common/index.js'
@@ -20,7 +22,10 @@ export function registerBuildKit(app: FastifyInstance, m: ApiModules): void {
 
 const UPLOAD = 'upload-request'
 
-/** `POST /build?version=2`, of clients from 18.09 to 22; progress is sent as BuildKit status messages. */
+/**
+ * `POST /build?version=2`, of clients from 18.09 to 22 and of libraries such as dockerode, which send the context as
+ * the body. Progress is sent as BuildKit status messages.
+ */
 export async function buildWithSession(
   request: FastifyRequest,
   reply: FastifyReply,
@@ -31,7 +36,9 @@ export async function buildWithSession(
   return progress(request, reply, async (send, signal) => {
     // A context on standard input comes by a second request, whose id is that of the build.
     if (id.startsWith(`${UPLOAD}:`)) return buildkit.upload(id.slice(UPLOAD.length + 1), bodyOf(request), signal)
-    const wanted = plainBuild(q, id)
+    const { 'content-length': length = '0', 'transfer-encoding': encoding } = request.headers
+    const hasContext = text(q, 'remote') === '' && (length !== '0' || encoding !== undefined)
+    const wanted = plainBuild(q, id, hasContext ? bodyOf(request) : null)
     const onStatus = async (status: Uint8Array): Promise<void> => {
       send({ id: 'moby.buildkit.trace', aux: Buffer.from(status).toString('base64') })
       await drained(reply.raw)
@@ -46,10 +53,11 @@ export async function buildWithSession(
   })
 }
 
-function plainBuild(q: Query, id: string): HttpBuild {
+function plainBuild(q: Query, id: string, body: Readable | null): HttpBuild {
   const session = text(q, 'session')
-  if (session === '') throw invalid('badParameter', 'version=2 needs a session: name it with ?session=')
   const remote = text(q, 'remote')
+  if (session === '' && !body && (remote === '' || remote === 'client-session'))
+    throw invalid('badParameter', 'version=2 needs a session or a context: name one with ?session=, or send a tar')
   const isUploaded = remote === UPLOAD
   const named = (prefix: string, map: Readonly<Record<string, string | null>>): [string, string][] =>
     Object.entries(map).flatMap(([key, value]) => (value === null ? [] : [[`${prefix}:${key}`, value]]))
@@ -70,8 +78,9 @@ function plainBuild(q: Query, id: string): HttpBuild {
     ...(bool(q, 'pull') ? [['image-resolve-mode', 'pull']] : []),
     ...(hosts.length > 0 ? [['add-hosts', hosts.join(',')]] : []),
     ...(ulimits.length > 0 ? [['ulimit', ulimits.join(',')]] : []),
-    ...(isUploaded
-      ? [['context', `http://buildkit-session/${id}`]]
+    // Builds that run at the same time share the steps that have the same URL.
+    ...(isUploaded || body
+      ? [['context', `http://buildkit-session/${body ? randomUUID() : id}`]]
       : remote === '' || remote === 'client-session'
         ? []
         : [['context', remote]]),
@@ -81,6 +90,7 @@ function plainBuild(q: Query, id: string): HttpBuild {
     session,
     attributes,
     isUploaded,
+    ...(body && { body }),
     exporters: exportersOf(q),
     cacheFrom: stringList(q, 'cachefrom'),
     hasInlineCache: buildArgs.BUILDKIT_INLINE_CACHE === '1',

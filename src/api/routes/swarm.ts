@@ -100,7 +100,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     if (!isComplete && m.cluster.state().localNodeState !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
     if (!b.RemoteAddrs || b.RemoteAddrs.length === 0)
       throw invalid('noRemote', 'at least 1 RemoteAddr is required to join')
-    const remoteAddresses = b.RemoteAddrs.map((a) => notEmpty('remoteAddr', a))
+    const remoteAddresses = b.RemoteAddrs.map((a) => notEmpty('remoteAddr', a?.trim()))
     if (!b.JoinToken)
       throw invalid(
         'noToken',
@@ -111,7 +111,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       advertiseAddress: b.AdvertiseAddr ?? '',
       dataPathAddress: b.DataPathAddr ?? '',
       remoteAddresses,
-      token: b.JoinToken,
+      token: b.JoinToken.trim(),
       availability: availabilities.from(b.Availability, NodeAvailability.ACTIVE),
     })
     return reply.code(200).send()

@@ -16,7 +16,7 @@ import {
 import { ShoalError, unavailable } from '../../common/index.js'
 import { type Descriptor, hostPlatform, type LayerTool } from '../../runtime/index.js'
 import { SessionClient } from '../client/session-client.js'
-import type { Sessions } from '../client/sessions.js'
+import { NO_SESSION, type Sessions } from '../client/sessions.js'
 import type { BuildKitModules, ExporterRequest } from '../contract.js'
 import { provenanceRequest } from './attestations.js'
 import { cacheFormat, cacheSources, exportCache } from './cache-exports.js'
@@ -281,16 +281,20 @@ export class Build {
 
   #open(): Promise<{ readonly client: SessionClient; readonly dir: string }> {
     this.#opened ??= (async () => {
-      const session = await this.place.sessions.find(this.request.session, this.signal)
+      const { session: id, body } = this.request
+      const session = id === '' ? NO_SESSION : await this.place.sessions.find(id, this.signal)
       // Without its client a build can neither continue nor deliver its result.
-      void session.connection.closed.then(() => this.abort(unavailable('clientGone', 'the build client disconnected')))
+      if (session !== NO_SESSION)
+        void session.connection.closed.then(() =>
+          this.abort(unavailable('clientGone', 'the build client disconnected')),
+        )
       const dir = await mkdtemp(join(this.place.root, 'buildkit-'))
       return {
         client: new SessionClient(session, {
           tool: this.place.tool,
           dir,
           signal: this.signal,
-          body: this.request.body,
+          body,
         }),
         dir,
       }

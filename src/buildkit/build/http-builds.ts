@@ -24,7 +24,7 @@ class PendingUpload {
   }
 }
 
-/** Builds for clients that have a session but speak no gRPC to the engine (`POST /build?version=2`). */
+/** Builds for clients that speak no gRPC to the engine (`POST /build?version=2`). */
 export class HttpBuilds {
   readonly #running = new Map<string, Build>()
   readonly #uploads = new Map<string, PendingUpload>()
@@ -45,7 +45,7 @@ export class HttpBuilds {
       hasInlineCache: request.hasInlineCache,
       entitlements: ['network.host'],
       inputs: {},
-      body: handover?.body ?? null,
+      body: request.body ? Promise.resolve(request.body) : (handover?.body ?? null),
     }
     const streaming = this.builds.progressOf(wanted.ref).read((part) => onStatus(StatusResponse.encode(part)), signal)
     let stop = (): void => {}
@@ -64,6 +64,8 @@ export class HttpBuilds {
       this.#running.delete(id)
       this.#uploads.delete(id)
       handover?.finish()
+      // Many clients read the response only when they have sent the whole body.
+      request.body?.resume()
       await streaming
     }
   }

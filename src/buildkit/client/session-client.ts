@@ -7,7 +7,7 @@ import type { CallMetadata } from '../wire/duplex-call.js'
 import { SEND_DIRECTORY, sendFiles } from '../wire/send-files.js'
 import { SessionStore } from './content-store.js'
 import { receiveFiles, updateFiles } from './receive-files.js'
-import type { Session } from './sessions.js'
+import { NO_SESSION, type Session } from './sessions.js'
 import { treeFiles } from './tree-files.js'
 import { Uploads } from './upload.js'
 
@@ -33,7 +33,7 @@ export class SessionClient implements BuildClient {
     },
   ) {
     this.sharedKey = session.sharedKey
-    this.#uploads = new Uploads(session.connection, o.dir, o.signal, o.body)
+    this.#uploads = new Uploads(session, o.dir, o.signal, o.body)
   }
 
   async receive(o: ReceiveOptions): Promise<void> {
@@ -62,12 +62,15 @@ export class SessionClient implements BuildClient {
   }
 
   async credentials(host: string): Promise<RegistryAuth | null> {
-    if (!this.session.methods.has(Auth.Credentials.path)) return null
-    const { username, secret } = await this.session.connection.ask(
-      Auth.Credentials,
-      { host: HUB_HOSTS.has(host) ? 'registry-1.docker.io' : host },
-      this.o.signal,
-    )
+    const { session } = this
+    // dockerode serves credentials without listing any method.
+    if (session === NO_SESSION || (session.methods.size > 0 && !session.methods.has(Auth.Credentials.path))) return null
+    const { username, secret } = await session.connection
+      .ask(Auth.Credentials, { host: HUB_HOSTS.has(host) ? 'registry-1.docker.io' : host }, this.o.signal)
+      .catch((caught: unknown) => {
+        if (isKind(caught, 'unimplemented')) return { username: '', secret: '' }
+        throw caught
+      })
     if (secret === '') return null
     return username === '' ? { identitytoken: secret } : { username, password: secret }
   }

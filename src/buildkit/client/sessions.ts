@@ -13,6 +13,16 @@ export interface Session {
   readonly connection: ClientConnection
 }
 
+/** Stands in for the session of a client that has none. It offers no methods. */
+export const NO_SESSION: Session = {
+  id: '',
+  methods: new Set(),
+  sharedKey: '',
+  get connection(): never {
+    throw invalid('noSession', 'this build needs a session with its client, and has none')
+  },
+}
+
 const PREFIX = 'x-docker-expose-session-'
 
 /** The sessions that clients have open, by id. */
@@ -35,7 +45,7 @@ export class Sessions {
     const id = header('uuid')
     const session: Session = {
       id,
-      methods: new Set(header('grpc-method').split(/,\s*/)),
+      methods: new Set(header('grpc-method').split(/,\s*/).filter(Boolean)),
       sharedKey: header('sharedkey') || id,
       connection: new ClientConnection(socket),
     }

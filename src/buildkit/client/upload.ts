@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { Upload } from '#proto/buildkit'
 import { unlessAborted } from '../../common/index.js'
-import type { ClientConnection } from '../wire/connection.js'
+import type { Session } from './sessions.js'
 
 /** Tars that clients were given on their standard input. A client sends each only once, so it is kept below `dir`. */
 export class Uploads {
   readonly #files = new Map<string, Promise<string>>()
 
   constructor(
-    private readonly connection: ClientConnection,
+    private readonly session: Session,
     private readonly dir: string,
     private readonly signal: AbortSignal,
     /** The body of the request that brings the file. It serves every id, since there is only one. */
@@ -42,7 +42,7 @@ export class Uploads {
   }
 
   async *#pull(id: string): AsyncGenerator<Uint8Array> {
-    const call = this.connection.open(Upload.Pull, { urlpath: `/${id}` }, this.signal)
+    const call = this.session.connection.open(Upload.Pull, { urlpath: `/${id}` }, this.signal)
     for await (const messages of call) for (const { data } of messages) yield data
   }
 }

@@ -3,14 +3,18 @@ import { type RpcDetail, RpcStatus } from '#proto/buildkit'
 import type { SourceError } from '../../build/graph.js'
 import { toServiceError } from '../../common/grpc/index.js'
 import { ShoalError } from '../../common/index.js'
+import { statusMessage } from '../wire/status-message.js'
 
 /** The type of the detail from which clients show lines of a build file. */
 const SOURCE_TYPE = 'github.com/moby/buildkit/errdefs.Source+json'
 /**
- * The most bytes of a build file in a status, which travels in a header. Of longer files only the text near the lines
- * is sent.
+ * A status is sent in HTTP/2 trailers, of which Node.js accepts 64 KiB. They have the details in base64, and the
+ * message both there and percent-encoded.
  */
-const SOURCE_BYTES_MAX = 64 * 1024
+const DETAILS_BYTES_MAX = 24 * 1024
+/** Of longer build files, only the text near the faulty lines is sent. */
+const SOURCE_BYTES_MAX = 16 * 1024
+const LINE_LENGTH_MAX = 250
 /** How many lines around the faulty ones are sent. Clients print some of them. */
 const LINES_AROUND = 10
 
@@ -41,7 +45,10 @@ export function statusOf(caught: unknown): RpcStatus {
  * An error in the form that grpc-js takes. Clients read code and details in both forms, and print both if they differ.
  */
 export function serviceError(caught: unknown): Partial<ServiceError> {
-  const { code, message, details } = statusOf(caught)
+  const { code, message: whole, details: all } = statusOf(caught)
+  const details = all.reduce((bytes, d) => bytes + d.typeUrl.length + d.value.length, 0) > DETAILS_BYTES_MAX ? [] : all
+  const source = details.length === 0 ? sourceOf(caught) : null
+  const message = statusMessage(source?.ranges[0] ? `${source.file.name}:${source.ranges[0].start}: ${whole}` : whole)
   const { metadata } = toServiceError(caught)
   // Docker's clients exit with status 1, and Shoal's with that of the failed command.
   const { exitCode } = ShoalError.from(caught).fields
@@ -72,12 +79,12 @@ function sourceDetail({ file, ranges }: SourceError): RpcDetail {
 
 /** The text with the lines near `ranges` at their numbers. Lines that are far away are left empty. */
 function near(text: string, ranges: SourceError['ranges']): string {
-  if (text.length <= SOURCE_BYTES_MAX) return text
+  if (Buffer.byteLength(text) <= SOURCE_BYTES_MAX) return text
   const isNear = (line: number): boolean =>
     ranges.some(({ start, end }) => start - LINES_AROUND <= line && line <= end + LINES_AROUND)
   const last = Math.max(0, ...ranges.map((r) => r.end)) + LINES_AROUND
   return text
     .split('\n', last)
-    .map((line, i) => (isNear(i + 1) ? line.slice(0, SOURCE_BYTES_MAX / 64) : ''))
+    .map((line, i) => (isNear(i + 1) ? line.slice(0, LINE_LENGTH_MAX) : ''))
     .join('\n')
 }

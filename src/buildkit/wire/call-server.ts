@@ -5,6 +5,7 @@ import { ShoalError } from '../../common/errors.js'
 import { STATUS_OF } from '../../common/grpc/status.js'
 import { withHttp2Alpn } from './alpn.js'
 import { type DuplexCall, receivedOn, sendOn } from './duplex-call.js'
+import { statusMessage } from './status-message.js'
 
 /** The most bytes of headers. Patterns are sent as headers, one each. */
 const HEADERS_MAX = 1024 * 1024
@@ -101,7 +102,7 @@ async function answer(
     })
   } catch (caught) {
     const { kind, message } = ShoalError.from(caught)
-    status = { 'grpc-status': String(STATUS_OF[kind]), 'grpc-message': encodeURIComponent(message) }
+    status = { 'grpc-status': String(STATUS_OF[kind]), 'grpc-message': encodeURIComponent(statusMessage(message)) }
   }
   if (!stream.destroyed) stream.end()
 }

@@ -8,6 +8,8 @@ import type { BuildRequest } from './request.js'
 import { errorLines } from './source-lines.js'
 
 const FRONTEND = 'dockerfile.v0'
+/** How long to wait for more progress after a failure, in ms. The stream of a build that never began has no end. */
+const STATUS_IDLE_MS = 2000
 const never = new AbortController().signal
 
 /** Runs a build and shows its steps. Resolves with the exporter response. */
@@ -59,14 +61,11 @@ export async function solveShared(
       frontendOptions: { ...request.attributes },
       frontendInputs: { ...request.inputs },
     }
-    const { result } = await engine.connection.ask(LLBBridge.Solve, asked, never, metadata)
-    try {
-      await use(result!)
-    } catch (caught) {
-      const error = RpcStatus.create({ code: 1, message: 'context canceled' })
-      await engine.connection.ask(LLBBridge.Return, { error }, never, metadata)
-      throw caught
-    }
+    const { result } = await orAbort(engine, metadata, async () => {
+      const solved = await engine.connection.ask(LLBBridge.Solve, asked, never, metadata)
+      await use(solved.result!)
+      return solved
+    })
     await engine.connection.ask(LLBBridge.Return, { result }, never, metadata)
     return ended
   })
@@ -84,23 +83,34 @@ export async function solveSubrequest(
     const metadata = { 'buildkit-controlapi-buildid': ref }
     const ended = engine.connection.ask(Control.Solve, { ref, session, entitlements: [...request.entitlements] }, never)
     ended.catch(() => {}) // the call below reports it
-    const { result } = await engine.connection.ask(
-      LLBBridge.Solve,
-      {
-        frontend: FRONTEND,
-        frontendOptions: {
-          ...request.attributes,
-          requestid: requestId,
-          'frontend.caps': 'moby.buildkit.frontend.subrequests',
-        },
-      },
-      never,
-      metadata,
+    const frontendOptions = {
+      ...request.attributes,
+      requestid: requestId,
+      'frontend.caps': 'moby.buildkit.frontend.subrequests',
+    }
+    const { result } = await orAbort(engine, metadata, () =>
+      engine.connection.ask(LLBBridge.Solve, { frontend: FRONTEND, frontendOptions }, never, metadata),
     )
     await engine.connection.ask(LLBBridge.Return, { result }, never, metadata)
     await ended
     return result?.metadata ?? {}
   })
+}
+
+/** Ends the build if `work` fails. The engine would otherwise wait for the client's result. */
+async function orAbort<T>(
+  engine: BuildKitClient,
+  metadata: Readonly<Record<string, string>>,
+  work: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await work()
+  } catch (caught) {
+    const error = RpcStatus.create({ code: 1, message: 'context canceled' })
+    // `caught` is the cause to report, also if the connection is lost.
+    await engine.connection.ask(LLBBridge.Return, { error }, never, metadata).catch(() => {})
+    throw caught
+  }
 }
 
 async function withSession<T>(
@@ -111,14 +121,14 @@ async function withSession<T>(
 ): Promise<T> {
   const session = await engine.serve(request.offered, request.sharedKey)
   const ref = randomUUID()
-  const statusDone = readStatus(engine, ref, progress)
+  const status = readStatus(engine, ref, progress)
   try {
     const result = await run(ref, session.id)
-    await statusDone
+    await status.done
     progress.end()
     return result
   } catch (caught) {
-    await statusDone
+    await status.drain()
     progress.end()
     throw toBuildError(caught, progress)
   } finally {
@@ -126,14 +136,34 @@ async function withSession<T>(
   }
 }
 
-async function readStatus(engine: BuildKitClient, ref: string, progress: ProgressDisplay): Promise<void> {
-  try {
-    const call = engine.connection.open(Control.Status, {}, never)
+/** Shows a build's progress. `drain` resolves at the end of the stream, or cancels it when it is idle. */
+function readStatus(
+  engine: BuildKitClient,
+  ref: string,
+  progress: ProgressDisplay,
+): { readonly done: Promise<void>; drain(): Promise<void> } {
+  const cancel = new AbortController()
+  let idle: NodeJS.Timeout | undefined
+  const read = async (): Promise<void> => {
+    const call = engine.connection.open(Control.Status, {}, cancel.signal)
     await call.send({ ref })
     call.end()
-    for await (const parts of call) for (const part of parts) progress.show(part)
-  } catch {
-    // The build itself reports the reason.
+    for await (const parts of call) {
+      for (const part of parts) progress.show(part)
+      idle?.refresh()
+    }
+  }
+  const done = read().catch(() => {}) // the build itself reports the reason
+  return {
+    done,
+    async drain() {
+      const timeout = new Promise((resolve) => {
+        idle = setTimeout(resolve, STATUS_IDLE_MS)
+      })
+      await Promise.race([done, timeout])
+      clearTimeout(idle)
+      cancel.abort()
+    },
   }
 }
 
