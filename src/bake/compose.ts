@@ -53,6 +53,10 @@ function targetOf(p: Project, name: string, s: Service): Target {
     platforms: b.platforms?.length ? [...b.platforms] : [],
     pull: b.pull ?? null,
     'no-cache': b.no_cache ?? null,
+    'no-cache-filter': b.no_cache_filter ?? [],
+    attest: (['provenance', 'sbom'] as const).flatMap((type) =>
+      !b[type] || b[type] === 'false' ? [] : [`type=${type}${b[type] === 'true' ? '' : `,${b[type]}`}`],
+    ),
     network: b.network ?? null,
     'shm-size': b.shm_size ? String(b.shm_size) : null,
     ulimits: Object.entries(b.ulimits ?? {}).map(([k, { soft, hard }]) => `${k}=${soft}:${hard}`),

@@ -1,7 +1,9 @@
 // The contents of all bake files together: variables and functions, targets with their matrices, and groups.
+
 import { Exit } from '../common/exit.js'
 import { evaluate, type HclFunction, type Scope, within } from './hcl/evaluate.js'
 import { FUNCTIONS } from './hcl/functions/index.js'
+import { resetLimits } from './hcl/limits.js'
 import { type Block, type Body, type Expression, errorAt, type Value } from './hcl/syntax.js'
 import { isList, isMap, toStrings, toText, ValueError } from './hcl/values.js'
 import { FIELDS, type FieldName, fieldValue, isField, merged, type Target, UNSUPPORTED } from './target.js'
@@ -118,6 +120,8 @@ class DefinitionReader implements Scope {
     let choices: Record<string, Value>[] = [{}]
     for (const [axis, values] of Object.entries(axes)) {
       if (!isList(values)) throw errorAt(matrix.place, `matrix value "${axis}" must be a list`)
+      if (this.#targetBlocks.size + choices.length * values.length > TARGETS_MAX)
+        throw errorAt(matrix.place, `the matrix makes more than ${TARGETS_MAX} targets`)
       choices = values.flatMap((v) => choices.map((c) => ({ ...c, [axis]: v })))
     }
     const names = choices.map((choice) => {
@@ -198,7 +202,8 @@ class DefinitionReader implements Scope {
   }
 }
 
-const CALLS_MAX = 500
+const CALLS_MAX = 300
+const TARGETS_MAX = 10_000
 
 /** A parameter's name: a word, or in JSON a text. */
 function nameOf(e: Expression): string {
@@ -213,6 +218,7 @@ export function readDefinition(
   bodies: readonly Body[],
   given: Omit<ConstructorParameters<typeof Variables>[0], 'scope' | 'bodies'>,
 ): Definition {
+  resetLimits()
   try {
     return new DefinitionReader(bodies, (scope) => new Variables({ ...given, scope, bodies })).read()
   } catch (caught) {

@@ -1,6 +1,7 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
+import { readBounded } from '../common/bounded-read.js'
 import { Exit } from '../common/exit.js'
-import { fileText } from '../common/file-text.js'
+import { fileText, TEXT_FILE_BYTES_MAX } from '../common/file-text.js'
 import { composeTargets } from './compose.js'
 import { type Definition, readDefinition } from './definition.js'
 import { parseJson } from './hcl/json.js'
@@ -10,7 +11,6 @@ import { merged, type Target } from './target.js'
 
 const COMPOSE_NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 const BAKE_NAMES = ['docker-bake.json', 'docker-bake.hcl', 'docker-bake.override.json', 'docker-bake.override.hcl']
-const FILE_BYTES_MAX = 16 * 1024 * 1024
 
 /** The format of a file from standard input or with an unusual name. */
 function kindOf({ name, text }: SourceFile): 'compose' | 'json' | 'hcl' {
@@ -23,12 +23,10 @@ function kindOf({ name, text }: SourceFile): 'compose' | 'json' | 'hcl' {
 function read(name: string): SourceFile {
   let bytes: Buffer
   try {
-    bytes = readFileSync(name === '-' ? 0 : name)
+    bytes = readBounded(name === '-' ? 0 : name, TEXT_FILE_BYTES_MAX)
   } catch (e) {
     throw new Exit(1, `failed to read the bake file: ${(e as Error).message}`)
   }
-  if (bytes.length > FILE_BYTES_MAX)
-    throw new Exit(1, `${name} is too large: ${bytes.length} bytes, the limit is ${FILE_BYTES_MAX}`)
   return { name: name === '-' ? 'stdin' : name, text: fileText(bytes).replaceAll('\r\n', '\n') }
 }
 

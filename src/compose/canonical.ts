@@ -125,7 +125,8 @@ const SHORT_FORMS: Record<string, Rewrite> = {
   'services.*.gpus': (v) => (v === 'all' ? [mapping({ count: 'all' })] : v),
   'services.*.networks': names(() => null),
   'services.*.volumes.*': text(parseVolume),
-  'services.*.dns': (v) => (Array.isArray(v) ? v.filter((d) => d !== null && d !== '') : list(v, null as never)),
+  'services.*.dns': (v) =>
+    Array.isArray(v) || typeof v === 'string' ? [v].flat().filter((d) => d !== null && d !== '') : v,
   'services.*.devices.*': text(parseDevice),
   'services.*.secrets.*': reference,
   'services.*.configs.*': reference,

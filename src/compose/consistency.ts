@@ -1,3 +1,4 @@
+import { MAX_DEPENDENCY_DEPTH } from './limits.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
 import { DocumentPath, isMapping, type Key, type Mapping, type Tree } from './tree.js'
@@ -50,6 +51,7 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
   for (const n of Object.keys(s.networks ?? {})) known('networks', n, ['networks', n])
   for (const [i, v] of (s.volumes ?? []).entries()) {
     if (!v.target) fail(['volumes', i], 'a mount needs a target')
+    if (v.type === 'image' && !v.source) fail(['volumes', i], 'a mount of type image needs a source')
     if (v.type === 'volume' && v.source) known('volumes', v.source, ['volumes', i])
   }
   for (const [i, v] of (s.secrets ?? []).entries()) known('secrets', v.source ?? '', ['secrets', i])
@@ -69,6 +71,7 @@ function checkReferences(project: Project, s: Service, fail: Fail): void {
 
 function checkConflicts(s: Service, fail: Fail): void {
   if (!s.image && !s.build) fail([], 'a service needs an image or a build')
+  if (s.pull_policy === 'refresh' && !s.pull_refresh_after) fail(['pull_policy'], 'refresh needs pull_refresh_after')
   if (s.build?.dockerfile && s.build.dockerfile_inline)
     fail(['build'], 'dockerfile and dockerfile_inline are mutually exclusive')
   if (s.build?.platforms?.length && s.platform && !s.build.platforms.includes(s.platform))
@@ -106,6 +109,8 @@ function checkCycles(project: Project, model: Mapping): void {
       )
     }
     if (done.has(name)) return
+    if (chain.length > MAX_DEPENDENCY_DEPTH)
+      locate(model, ['services', name]).fail(`a chain of depends_on has more than ${MAX_DEPENDENCY_DEPTH} services`)
     for (const d of Object.keys(project.services[name]?.depends_on ?? {}).sort()) visit(d, [...chain, name])
     done.add(name)
   }

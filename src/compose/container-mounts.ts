@@ -62,7 +62,7 @@ export function mounts(p: Project, service: Service, r: ContainerRequest): objec
     const path = posix.normalize(v.target!).replace(/(.)\/$/, '$1')
     if (inherited.has(path)) continue
     // Only binds in this form create missing directories on the host and accept the letters for SELinux.
-    if (v.type === 'bind' && (v.bind?.create_host_path || v.bind?.selinux)) binds.push(bind(v))
+    if (v.type === 'bind' && v.bind && (v.bind.create_host_path !== false || v.bind.selinux)) binds.push(bind(v))
     else all.set(path, mount(p, v, path))
   }
   for (const { file, use, path, kind } of files(p, service)) {
@@ -110,8 +110,11 @@ function mount(p: Project, v: Mount, path: string): object {
     ...(v.consistency ? { Consistency: v.consistency } : {}),
     ...(v.type === 'bind' && v.bind ? { BindOptions: { Propagation: v.bind.propagation ?? '' } } : {}),
     ...(v.type === 'volume' && v.volume
-      ? { VolumeOptions: { NoCopy: v.volume.nocopy ?? false, Subpath: v.volume.subpath ?? '' } }
+      ? {
+          VolumeOptions: { NoCopy: v.volume.nocopy ?? false, Subpath: v.volume.subpath ?? '', Labels: v.volume.labels },
+        }
       : {}),
+    ...(v.type === 'image' && v.image ? { ImageOptions: { Subpath: v.image.subpath ?? '' } } : {}),
     ...(v.type === 'tmpfs' && v.tmpfs
       ? { TmpfsOptions: { SizeBytes: v.tmpfs.size ?? 0, Mode: v.tmpfs.mode ?? 0 } }
       : {}),

@@ -1,10 +1,13 @@
+import { parseJsonText } from '../common/json-file.js'
+import { configHash } from './config-hash.js'
 import { type Body, mounts } from './container-mounts.js'
 import { resources } from './container-resources.js'
+import { imageMountsLabel } from './image-mounts.js'
 import { LABEL } from './labels.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
 import { type Containers, resolveReferences } from './references.js'
-import { configHash } from './render.js'
+import { endpointOptions } from './service-fields.js'
 import type { Container } from './steps.js'
 import { composeError } from './tree.js'
 
@@ -14,6 +17,8 @@ export interface ContainerRequest {
   readonly number: number
   readonly name: string
   readonly image: { readonly name: string; readonly id: string; readonly volumes: readonly string[] }
+  /** The IDs of mounted images, by their names. */
+  readonly imageIds?: Readonly<Record<string, string>>
   /** The container that this one replaces. Its anonymous volumes are taken over. */
   readonly replaces: Container | null
   readonly containers: Containers
@@ -111,6 +116,7 @@ export function containerBody(p: Project, r: ContainerRequest): Body {
 const exposed = (port: string): string => (port.includes('/') ? port : `${port}/tcp`)
 
 function labels(p: Project, s: Service, r: ContainerRequest): Record<string, string> {
+  const imageMounts = imageMountsLabel(s, r.imageIds ?? {})
   return {
     ...s.labels,
     [LABEL.project]: p.name,
@@ -120,7 +126,8 @@ function labels(p: Project, s: Service, r: ContainerRequest): Record<string, str
     [LABEL.files]: p.files.join(','),
     [LABEL.isOneOff]: r.oneOff ? 'True' : 'False',
     [LABEL.image]: r.image.id,
-    [LABEL.hash]: configHash(s, r.version),
+    ...(imageMounts ? { [LABEL.imageMounts]: imageMounts } : {}),
+    [LABEL.hash]: configHash(s, r.version, r.imageIds),
     [LABEL.dependencies]: Object.entries(s.depends_on ?? {})
       .map(([d, c]) => `${d}:${c.condition}:${c.restart ?? false}`)
       .sort()
@@ -190,7 +197,7 @@ function endpoints(
         ...(links.length > 0 ? { Links: links } : {}),
         IPAMConfig: { IPv4Address: e?.ipv4_address, IPv6Address: e?.ipv6_address, LinkLocalIPs: e?.link_local_ips },
         MacAddress: e?.mac_address ?? (i === 0 ? s.mac_address : undefined) ?? '',
-        DriverOpts: e?.driver_opts,
+        DriverOpts: endpointOptions(e),
         ...(e?.gw_priority ? { GwPriority: e.gw_priority } : {}),
       },
     ]
@@ -219,7 +226,7 @@ function security(p: Project, s: Service, r: ContainerRequest): { unconfined: bo
     const [, name, value] = /^([^=:]+)[=:](.*)$/s.exec(option) ?? []
     if (name !== 'seccomp' || value === 'unconfined' || value === 'builtin') return [option]
     const path = value!.startsWith('/') ? value! : `${p.directory}/${value}`
-    return [`seccomp=${JSON.stringify(JSON.parse(r.readFile(path)))}`]
+    return [`seccomp=${JSON.stringify(parseJsonText(r.readFile(path), path))}`]
   })
   return { unconfined: s.security_opt?.includes('systempaths=unconfined') ?? false, options }
 }

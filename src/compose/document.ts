@@ -1,15 +1,16 @@
 import {
   type Alias,
+  Composer,
   isAlias,
   isMap,
   isScalar,
   isSeq,
   LineCounter,
   type Node,
-  parseAllDocuments,
   Scalar as YamlScalar,
 } from 'yaml'
 import { decode } from './encoding.js'
+import { MAX_DEPTH, MAX_NODES, MAX_TEXT_LENGTH } from './limits.js'
 import { plainScalar, scalarText } from './scalar.js'
 import {
   composeError,
@@ -20,11 +21,7 @@ import {
   setLocation,
   type Tree,
 } from './tree.js'
-
-/** The most values in a file. Nobody writes such a project by hand, and reading it would take seconds or all memory. */
-export const MAX_NODES = 100_000
-/** The most levels of nested lists and mappings. */
-export const MAX_DEPTH = 200
+import { parseTokens, TOO_DEEP, TOO_MANY } from './yaml-tokens.js'
 
 /** One YAML document of a file. */
 export interface Document {
@@ -47,27 +44,13 @@ export function readDocuments(bytes: Uint8Array, file: string, warn: (text: stri
     const { line, col } = lines.linePos(offset)
     return { file, line: Math.max(line, 1), column: Math.max(col, 1) }
   }
-  const deep = tooDeep(text)
-  if (deep !== null) {
-    const at = { file, line: text.slice(0, deep).split('\n').length, column: deep - text.lastIndexOf('\n', deep - 1) }
-    throw composeError(`${locationText(at)}: lists or mappings are nested more than ${MAX_DEPTH} deep`, at)
-  }
-  let parsed: ReturnType<typeof parseAllDocuments>
-  try {
-    parsed = parseAllDocuments(text, {
-      schema: 'failsafe',
-      // The library compares each key with all others, which is slow. #mapping finds duplicate keys itself.
-      uniqueKeys: false,
-      lineCounter: lines,
-      prettyErrors: false,
-      logLevel: 'silent',
-    })
-  } catch (e) {
-    if (e instanceof RangeError) throw composeError(`${file}: lists or mappings are nested too deeply`)
-    throw e
-  }
-  if (!Array.isArray(parsed)) return []
-  return parsed.map((document) => {
+  const tokens = parseTokens(text, lines, (offset, why) => {
+    throw composeError(`${locationText(place(offset))}: ${why}`, place(offset))
+  })
+  // With `uniqueKeys` the library compares each key with all others, which is slow. #mapping finds duplicates itself.
+  const composer = new Composer({ schema: 'failsafe', uniqueKeys: false, logLevel: 'silent' })
+  const size = { nodes: 0, textLength: 0 }
+  return [...composer.compose(tokens)].map((document) => {
     const [error] = document.errors
     if (error) {
       const odd = findPasteArtifact(text)
@@ -78,27 +61,8 @@ export function readDocuments(bytes: Uint8Array, file: string, warn: (text: stri
       const at = place(error.pos[0])
       throw composeError(`${locationText(at)}: ${explain(error.code, error.message, text, error.pos[0])}`, at)
     }
-    return new DocumentReader(place, warn).read(document.contents as Node | null)
+    return new DocumentReader(place, warn, size).read(document.contents as Node | null)
   })
-}
-
-/**
- * The position at which a file is nested too deeply; null if there is none. The library would need seconds and a
- * gigabyte to find out. Brackets inside texts are counted too, so the count begins again at each key without
- * indentation.
- */
-function tooDeep(text: string): number | null {
-  const dashes = /(?:[-?] +){200}/.exec(text)
-  if (dashes) return dashes.index
-  let depth = 0
-  for (let i = 0; i < text.length; i++) {
-    const c = text.charCodeAt(i)
-    if (c === 0x5b || c === 0x7b) depth++
-    else if ((c === 0x5d || c === 0x7d) && depth > 0) depth--
-    else if (c === 0x0a && /[\w"']/.test(text[i + 1] ?? '')) depth = 0
-    if (depth > MAX_DEPTH) return i
-  }
-  return null
 }
 
 /** Finds characters pasted from a web page, for which the YAML library's errors mislead. */
@@ -120,7 +84,6 @@ function explain(code: string, message: string, text: string, offset: number): s
 }
 
 class DocumentReader {
-  #nodes = 0
   readonly #anchors = new Map<string, Node>()
   readonly #targets = new Map<Alias, Node>()
   readonly #open = new Set<Node>()
@@ -129,6 +92,8 @@ class DocumentReader {
   constructor(
     readonly place: (offset: number) => SourceLocation,
     readonly warn: (text: string) => void,
+    /** The size of the whole file so far, counting each use of an anchor. */
+    readonly size: { nodes: number; textLength: number },
   ) {}
 
   read(node: Node | null): Document {
@@ -171,8 +136,8 @@ class DocumentReader {
   /** The value of a node; undefined if it is removed by !reset. */
   #value(node: Node | null, path: readonly string[]): Tree | undefined {
     if (node === null) return null
-    if (++this.#nodes > MAX_NODES)
-      this.#fail(node, path, `more than ${MAX_NODES} values, counting each use of an anchor: the project is refused`)
+    if (++this.size.nodes > MAX_NODES) this.#fail(node, path, TOO_MANY)
+    if (path.length > MAX_DEPTH + 1) this.#fail(node, [], TOO_DEEP)
     if (isAlias(node)) return this.#value(this.#targets.get(node)!, path)
     const { tag } = node as { tag?: string }
     if (tag === '!reset' || tag === '!override') this.#resetPaths.push(path)
@@ -186,7 +151,7 @@ class DocumentReader {
   }
 
   #scalar(node: YamlScalar, path: readonly string[]): Tree {
-    const text = typeof node.value === 'string' ? node.value : ''
+    const text = this.#counted(node, path, typeof node.value === 'string' ? node.value : '')
     if (node.type !== YamlScalar.PLAIN || node.tag === 'tag:yaml.org,2002:str') return text
     const value = plainScalar(text)
     // A number loses the form in which it was typed. This only matters where a text is expected.
@@ -197,6 +162,13 @@ class DocumentReader {
       )
     }
     return value
+  }
+
+  #counted(node: Node, path: readonly string[], text: string): string {
+    this.size.textLength += text.length
+    if (this.size.textLength > MAX_TEXT_LENGTH)
+      this.#fail(node, path, `more than ${MAX_TEXT_LENGTH / 1024 / 1024} MiB of text, counting each use of an anchor`)
+    return text
   }
 
   #list(node: { items: unknown[] }, path: readonly string[]): Tree[] {
@@ -243,7 +215,7 @@ class DocumentReader {
   #key(key: Node, path: readonly string[]): string {
     const target = isAlias(key) ? this.#targets.get(key) : key
     if (!isScalar(target)) this.#fail(key, path, 'a key must be a scalar, not a list or a mapping')
-    const text = String(target.value ?? '')
+    const text = this.#counted(key, path, String(target.value ?? ''))
     if (text === '__proto__') this.#fail(key, path, '"__proto__" cannot be a name here')
     return text
   }

@@ -1,5 +1,5 @@
 import { decode } from './encoding.js'
-import { type Lookup, substitute, TemplateError } from './interpolation.js'
+import { type Lookup, limitExpansion, substitute, TemplateError } from './interpolation.js'
 import { composeError } from './tree.js'
 
 const SPACE = '[\\t\\v\\f\\r \\u0085\\u00a0]'
@@ -27,7 +27,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
  */
 export function parseEnvFile(bytes: Uint8Array, file: string, lookup: Lookup): Map<string, string> {
   const out = new Map<string, string>()
-  const find: Lookup = (name) => lookup(name) ?? out.get(name)
+  const find = limitExpansion()((name) => lookup(name) ?? out.get(name))
   const text = decode(bytes, file).replaceAll('\r\n', '\n')
   let line = 1
   const fail = (why: string): never => {

@@ -1,6 +1,8 @@
-import { readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
+import { readBounded } from '../common/bounded-read.js'
+import { MAX_FILE_BYTES } from './limits.js'
 import type { Files } from './loader.js'
+import { composeError } from './tree.js'
 
 let input: Buffer | null = null
 
@@ -8,19 +10,15 @@ let input: Buffer | null = null
 export const disk: Files = {
   home: homedir(),
   read: (path) => {
-    if (path === '-') {
-      // Standard input can only be read once.
-      input ??= readFileSync(0)
-      return input
-    }
     try {
-      // A file of more than 16 MiB is refused for its length alone, so its content is not read.
-      const { size } = statSync(path)
-      return size > 16 * 1024 * 1024 ? new Uint8Array(Math.min(size, 2 ** 31)) : readFileSync(path)
+      if (path !== '-') return readBounded(path, MAX_FILE_BYTES)
+      // Standard input can only be read once.
+      input ??= readBounded(0, MAX_FILE_BYTES)
+      return input
     } catch (e) {
-      const { code } = e as NodeJS.ErrnoException
+      const { code, message } = e as NodeJS.ErrnoException
       if (code === 'ENOENT' || code === 'ENOTDIR' || code === 'EISDIR') return null
-      throw e
+      throw code === 'fileTooLarge' ? composeError(message) : e
     }
   },
 }

@@ -1,9 +1,23 @@
+import { MAX_DEPTH, MAX_TEXT_LENGTH } from './limits.js'
+
 /** Finds the value of a variable; undefined if it is not set. */
 export type Lookup = (name: string) => string | undefined
 
 /** An interpolation error. */
 export class TemplateError extends Error {
   override readonly name = 'TemplateError'
+}
+
+/** Wraps a lookup so that all values which it returns are within a limit together. @throws TemplateError above it */
+export function limitExpansion(): (lookup: Lookup) => Lookup {
+  let length = 0
+  return (lookup) => (name) => {
+    const value = lookup(name)
+    length += value?.length ?? 0
+    if (length > MAX_TEXT_LENGTH)
+      throw new TemplateError(`variables expand to more than ${MAX_TEXT_LENGTH / 1024 / 1024} MiB, at ${name}`)
+    return value
+  }
 }
 
 const NAME = /[A-Za-z_]\w*/y
@@ -62,6 +76,7 @@ function closingBrace(text: string, open: number): number {
   for (let i = open; i < text.length; i++) {
     if (text[i] === '{' && (i === open || text[i - 1] === '$')) depth++
     else if (text[i] === '}' && --depth === 0) return i
+    if (depth > MAX_DEPTH) throw new TemplateError(`variables are nested more than ${MAX_DEPTH} deep`)
   }
   return -1
 }

@@ -12,6 +12,7 @@ export const LABEL = {
   isOneOff: 'com.docker.compose.oneoff',
   slug: 'com.docker.compose.slug',
   image: 'com.docker.compose.image',
+  imageMounts: 'com.docker.compose.image-volume-digest',
   dependencies: 'com.docker.compose.depends_on',
   version: 'com.docker.compose.version',
   replaces: 'com.docker.compose.replace',
@@ -19,5 +20,3 @@ export const LABEL = {
 
 /** The version of docker compose whose labels, hashes and normal form are used. */
 export const COMPOSE_VERSION = '2.26.1'
-/** The first one that leaves dependencies and profiles out of the hash (`configHash`). */
-export const SHORT_HASH_VERSION = '2.30.0'

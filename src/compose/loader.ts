@@ -3,7 +3,8 @@ import { toLongForms } from './canonical.js'
 import { deduplicate } from './deduplicate.js'
 import { type Document, readDocuments } from './document.js'
 import { parseEnvFile } from './dotenv.js'
-import { type Lookup, substitute, TemplateError } from './interpolation.js'
+import { type Lookup, limitExpansion, substitute, TemplateError } from './interpolation.js'
+import { MAX_DEPTH, ProjectSize } from './limits.js'
 import { mergeFiles, mergeService } from './merge.js'
 import { checkResources, resolveEnvironment, setDefaults } from './normalize.js'
 import { absolutePath, resolvePaths } from './paths.js'
@@ -18,6 +19,7 @@ import {
   mapping,
   noFile,
   put,
+  type SourceLocation,
   same,
   type Tree,
 } from './tree.js'
@@ -46,10 +48,27 @@ interface Scope {
 
 type ResetPaths = Document['forgotten']
 
+/** The file whose services are being extended, and the services that lead to it. */
+interface Extending {
+  readonly file: string
+  readonly scope: Scope
+  readonly chain: readonly string[]
+  readonly forgotten: ResetPaths
+}
+
+/** A file that services extend, with the paths that have !reset or !override in it. */
+interface BaseFile {
+  readonly model: Mapping
+  readonly forgotten: ResetPaths
+}
+
 /** Reads files, with those that they include and extend, into one document in long forms. */
 export class Loader {
   readonly #documents = new Map<string, Document[]>()
   readonly #warned = new Set<string>()
+  readonly #baseFiles = new Map<Lookup, Map<string, BaseFile>>()
+  readonly #limited = limitExpansion()
+  readonly size = new ProjectSize()
 
   constructor(
     readonly files: Files,
@@ -74,7 +93,10 @@ export class Loader {
 
   /** Copies of a file's documents, which can be changed. */
   #copies(file: string): Document[] {
-    return this.documents(file).map((d) => ({ ...d, value: clone(d.value) }))
+    return this.documents(file).map((d) => {
+      this.size.addCopy(d.value, failAt(d.place))
+      return { ...d, value: clone(d.value) }
+    })
   }
 
   model(files: readonly string[], scope: Scope): Mapping {
@@ -98,8 +120,9 @@ export class Loader {
           `${locationText(place)}: the file must be a mapping with services, not ${Array.isArray(value) ? 'a list' : 'a scalar'}`,
           place,
         )
-      this.#interpolate(value, scope.lookup, DocumentPath.top)
-      this.#extend(value, file, scope)
+      this.interpolate(value, scope.lookup, DocumentPath.top)
+      this.#extend(value, { file, scope, chain: [], forgotten })
+      this.#countPorts(value)
       applyResets(model, forgotten)
       this.#include(value, file, scope)
       if ('version' in value) {
@@ -115,12 +138,13 @@ export class Loader {
     return model
   }
 
-  #interpolate(value: Tree, lookup: Lookup, at: DocumentPath): Tree {
+  /** Substitutes variables in all strings of a value, in place. */
+  interpolate(value: Tree, lookup: Lookup, at: DocumentPath): Tree {
     if (!this.options.interpolates) return value
     if (typeof value === 'string') {
       if (!value.includes('$')) return value
       try {
-        return substitute(value, lookup, (name) =>
+        return substitute(value, this.#limited(lookup), (name) =>
           this.#warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
         )
       } catch (e) {
@@ -128,24 +152,32 @@ export class Loader {
         throw e
       }
     }
-    changeEach(value, at, (v, inner) => this.#interpolate(v, lookup, inner))
+    changeEach(value, at, (v, inner) => this.interpolate(v, lookup, inner))
     return value
   }
 
-  #extend(model: Mapping, file: string, scope: Scope): void {
+  /** Counts the ports that ranges will become. */
+  #countPorts({ services }: Mapping): void {
+    if (!isMapping(services)) return
+    for (const [name, s] of Object.entries(services)) {
+      if (!isMapping(s) || !Array.isArray(s.ports)) continue
+      const at = DocumentPath.top.down({}, 'services').down(services, name).down(s, 'ports')
+      for (const port of s.ports) {
+        const [, first, last] = (typeof port === 'string' && /(?:^|:)(\d{1,5})-(\d{1,5})(?:\/\w+)?$/.exec(port)) || []
+        // A port takes as much memory as several values.
+        if (first) this.size.add(3 * Math.max(0, Number(last) - Number(first)), 0, at)
+      }
+    }
+  }
+
+  #extend(model: Mapping, from: Extending): void {
     const { services } = model
     if (!isMapping(services)) return
     const at = DocumentPath.top.down(model, 'services')
-    for (const name of Object.keys(services))
-      this.#extended(services, name, at, { file, scope, chain: [], forgotten: [] })
+    for (const name of Object.keys(services)) this.#extended(services, name, at, from)
   }
 
-  #extended(
-    services: Mapping,
-    name: string,
-    above: DocumentPath,
-    from: { file: string; scope: Scope; chain: readonly string[]; forgotten: readonly ResetPaths[] },
-  ): Tree {
+  #extended(services: Mapping, name: string, above: DocumentPath, from: Extending): Tree {
     const service = services[name]
     if (!isMapping(service) || service.extends === undefined || service.extends === null) return service ?? null
     const at = above.down(services, name).down(service, 'extends')
@@ -154,6 +186,7 @@ export class Loader {
     if (typeof base !== 'string') return at.fail('must name a service')
     const id = `${from.file}: ${name}`
     if (from.chain.includes(id)) at.fail(`circular extends: ${[...from.chain, id].join(' -> ')}`)
+    if (from.chain.length >= MAX_DEPTH) at.fail(`extends is nested more than ${MAX_DEPTH} deep`)
     const chain = [...from.chain, id]
     let next = { ...from, chain }
     let among = services
@@ -166,7 +199,7 @@ export class Loader {
       const read = this.#baseFile(path, scope, at)
       among = isMapping(read.model.services) ? read.model.services : at.fail(`${path} has no services`)
       where = DocumentPath.top.down(read.model, 'services')
-      next = { file: path, scope, chain, forgotten: [...from.forgotten, read.forgotten] }
+      next = { file: path, scope, chain, forgotten: read.forgotten }
     }
     if (!(base in among))
       at.fail(`undefined service ${JSON.stringify(base)}${among === services ? '' : ` in ${next.file}`}`)
@@ -175,8 +208,9 @@ export class Loader {
       delete service.extends
       return service
     }
+    this.size.addCopy(found, at)
     const source = clone(found)
-    for (const f of next.forgotten) applyResets(mapping({ services: mapping({ [name]: source }) }), f)
+    applyResets(mapping({ services: mapping({ [name]: source }) }), from.forgotten)
     const merged = mergeService(source, service, above.down(services, name))
     delete merged.extends
     services[name] = merged
@@ -187,19 +221,26 @@ export class Loader {
    * Reads a file from which a service is extended. Its includes are ignored, and of its other services only those that
    * are needed are extended.
    */
-  #baseFile(path: string, scope: Scope, at: DocumentPath): { model: Mapping; forgotten: ResetPaths } {
+  #baseFile(path: string, scope: Scope, at: DocumentPath): BaseFile {
+    const cache = this.#baseFiles.get(scope.lookup) ?? new Map<string, BaseFile>()
+    this.#baseFiles.set(scope.lookup, cache)
+    const known = cache.get(path)
+    if (known) return known
     if (!this.files.read(path)) at.fail(`no such file: ${path}`)
     const model = mapping()
     let forgotten: ResetPaths = []
     for (const document of this.#copies(path)) {
       if (!isMapping(document.value)) continue
-      this.#interpolate(document.value, scope.lookup, DocumentPath.top)
+      this.interpolate(document.value, scope.lookup, DocumentPath.top)
+      this.#countPorts(document.value)
+      applyResets(model, document.forgotten)
       mergeFiles(model, document.value, DocumentPath.top)
-      ;({ forgotten } = document)
+      forgotten = [...forgotten, ...document.forgotten]
     }
     deduplicate(model, DocumentPath.top)
     toLongForms(model, DocumentPath.top, this.options.isStack)
     resolvePaths(model, this.#base(scope.directory), DocumentPath.top)
+    cache.set(path, { model, forgotten })
     return { model, forgotten }
   }
 
@@ -222,6 +263,9 @@ export class Loader {
       if (!first) throw here.error('path must be given')
       const chain = [...scope.chain, file]
       if (chain.includes(first)) here.fail(`include cycle detected: ${[...chain, first].join(' -> ')}`)
+      if (chain.length > MAX_DEPTH) here.fail(`include is nested more than ${MAX_DEPTH} deep`)
+      // An included file costs as much time as many values.
+      this.size.add(100, 0, here)
       for (const p of [first, ...overrides]) if (!this.files.read(p)) here.fail(`no such file: ${p}`)
       const directory = paths(one.project_directory)[0] ?? posix.dirname(first)
       const lookup = this.#includedVariables(paths(one.env_file), directory, scope.lookup, here)
@@ -242,6 +286,12 @@ export class Loader {
     return (name) => outer(name) ?? own.get(name)
   }
 }
+
+const failAt = (place: SourceLocation): Pick<DocumentPath, 'fail'> => ({
+  fail: (why) => {
+    throw composeError(`${locationText(place)}: ${why}`, place)
+  },
+})
 
 function importSection(model: Mapping, imported: Mapping, section: string, at: DocumentPath): void {
   const from = imported[section]

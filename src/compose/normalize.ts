@@ -53,6 +53,11 @@ export function normalize(model: Mapping, name: string, lookup: Lookup): void {
       if (s.build.args !== undefined) s.build.args = resolveBareKeys(s.build.args, lookup, false)
     }
     if (s.environment !== undefined) s.environment = resolveBareKeys(s.environment, lookup, true)
+    // An image mount may name a service, for the image that the service builds.
+    for (const v of items(s.volumes)) {
+      const source = v.type === 'image' && isMapping(model.services) ? model.services[String(v.source)] : null
+      if (isMapping(source) && source.build && !source.image) v.source = `${name}-${v.source}`
+    }
     implyDependencies(s)
   }
   if (usesDefault) {

@@ -1,8 +1,9 @@
-import { COMPOSE_VERSION, LABEL, SHORT_HASH_VERSION } from './labels.js'
+import { compareVersions, configHash, HASH_VERSIONS } from './config-hash.js'
+import { imageMountsLabel } from './image-mounts.js'
+import { COMPOSE_VERSION, LABEL } from './labels.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
 import { type ContainerRef, referredServices, resolveReferences } from './references.js'
-import { configHash, usesShortHash } from './render.js'
 import { resources } from './resources.js'
 import {
   type Container,
@@ -45,18 +46,26 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
     const policy = o.named.length === 0 || o.named.includes(name) ? o.recreate : o.recreateDependencies
     const resolved = resolveReferences(s, containers)
     // Any version of docker compose may have created the container, and each calculates the hash in its own way.
+    const hashes = new Map<string, string>()
+    const hashOf = (version: string): string => {
+      if (!hashes.has(version)) hashes.set(version, configHash(resolved!, version, existing.images))
+      return hashes.get(version)!
+    }
     const hasHash = (c: Container): boolean => {
       const text = c.Labels[LABEL.hash]
       return (
         resolved !== null &&
-        (configHash(resolved) === text ||
-          configHash(resolved, SHORT_HASH_VERSION) === text ||
-          configHash(withLabelledDependencies(resolved, c)) === text)
+        ([c.Labels[LABEL.version] ?? '', ...HASH_VERSIONS].some((version) => hashOf(version) === text) ||
+          HASH_VERSIONS.slice(0, 2).some((v) => configHash(withLabelledDependencies(resolved, c), v) === text))
       )
     }
-    const image = existing.images[imageOf(p, name)]
+    const images = Object.entries({
+      [LABEL.image]: existing.images[imageOf(p, name)],
+      [LABEL.imageMounts]: imageMountsLabel(s, existing.images),
+    })
     const isCurrent = (c: Container): boolean =>
-      policy === 'never' || (policy === 'changed' && hasHash(c) && (c.Labels[LABEL.image] ?? image) === image)
+      policy === 'never' ||
+      (policy === 'changed' && hasHash(c) && images.every(([label, ids]) => (c.Labels[label] ?? ids) === ids))
     const present = own
       .filter((c) => c.Labels[LABEL.service] === name)
       // If there are too many, the last ones are removed: outdated containers, then those with the highest numbers.
@@ -124,13 +133,20 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
       })
     }
   }
-  const version = own.map((c) => c.Labels[LABEL.version]).find(usesShortHash) ?? o.installedVersion ?? COMPOSE_VERSION
-  return { steps, kept, warnings, version }
+  return { steps, kept, warnings, version: hashVersion(own) }
+}
+
+/** The version of docker compose whose hashes new containers get: the newest of the installed one and the containers'. */
+export function hashVersion(containers: readonly Container[], installed: string = COMPOSE_VERSION): string {
+  return containers
+    .map((c) => c.Labels[LABEL.version] ?? '')
+    .filter((version) => compareVersions(version, COMPOSE_VERSION) > 0)
+    .reduce((newest, version) => (compareVersions(version, newest) > 0 ? version : newest), installed)
 }
 
 /**
  * The service with only those dependencies that it had when docker compose created this container, which its label
- * lists. Others were missing because of `--no-deps` or of a profile that was not active. Before version 2.30, this
+ * lists. Others were missing because of `--no-deps` or of a profile that was not active. Before version 2.29.3, this
  * changes the hash.
  */
 function withLabelledDependencies(s: Service, c: Container): Service {

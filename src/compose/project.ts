@@ -1,6 +1,7 @@
 import { checkProject, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
-import { type Lookup, substitute } from './interpolation.js'
+import type { Lookup } from './interpolation.js'
+import type { ProjectSize } from './limits.js'
 import { type Files, Loader } from './loader.js'
 import { type FileObject, type Network, SECTIONS, type Service, type Volume } from './model.js'
 import { normalize } from './normalize.js'
@@ -78,7 +79,14 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const services = Object.entries(project.services).map(([n, s]): [string, Service] => {
     const at = DocumentPath.top.down(model, 'services').down(model.services as Mapping, n)
     const own = (model.services as Mapping)[n] as Mapping
-    return [n, withFiles(s, files, lookup, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })]
+    return [
+      n,
+      withFiles(
+        s,
+        { files, lookup, size: loader.size },
+        { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') },
+      ),
+    ]
   })
   return { ...project, services: Object.fromEntries(services) }
 }
@@ -92,10 +100,14 @@ function nameOf(loader: Loader, o: ProjectOptions): string {
     return o.name
   }
   let own = ''
+  let at = DocumentPath.top
   for (const file of o.files)
     for (const { value } of loader.documents(file))
-      if (isMapping(value) && typeof value.name === 'string' && value.name !== '') own = value.name
-  const name = projectName(own.includes('$') && (o.interpolates ?? true) ? substitute(own, o.lookup) : own)
+      if (isMapping(value) && typeof value.name === 'string' && value.name !== '') {
+        own = value.name
+        at = DocumentPath.top.down(value, 'name')
+      }
+  const name = projectName(loader.interpolate(own, o.lookup, at) as string)
   const directory = projectName(o.directory.split('/').at(-1) ?? '')
   if (name || directory) return name || directory
   throw composeError(
@@ -180,23 +192,32 @@ export function withoutUnused(p: Project): Project {
 /** Merges in env_file and label_file. The service's own values take precedence. */
 function withFiles(
   s: Service,
-  files: Files,
-  lookup: Lookup,
+  { files, lookup, size }: { readonly files: Files; readonly lookup: Lookup; readonly size: ProjectSize },
   at: { readonly env: DocumentPath; readonly label: DocumentPath },
 ): Service {
   if (!s.env_file?.length && !s.label_file?.length) return s
+  const addAll = (to: Map<string, string | null>, from: ReadonlyMap<string, string>, where: DocumentPath): void => {
+    for (const [key, value] of from) {
+      size.add(1, key.length + value.length, where)
+      to.set(key, value)
+    }
+  }
   const environment = new Map<string, string | null>()
   for (const { path = '', required = true, format } of s.env_file ?? []) {
     const bytes = files.read(path)
     if (!bytes && required) at.env.fail(`no such file: ${path} (required: false makes it optional)`)
     const find: Lookup = (n) => environment.get(n) ?? lookup(n)
     const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
-    if (bytes) for (const [k, v] of parse(bytes, path, find)) environment.set(k, v)
+    if (bytes) addAll(environment, parse(bytes, path, find), at.env)
   }
   const labels = new Map<string, string>()
   for (const path of s.label_file ?? []) {
     const bytes = files.read(path) ?? at.label.fail(`no such file: ${path}`)
-    for (const [k, v] of parseEnvFile(bytes, path, (n) => labels.get(n))) labels.set(k, v)
+    addAll(
+      labels,
+      parseEnvFile(bytes, path, (n) => labels.get(n)),
+      at.label,
+    )
   }
   const over = <T>(base: ReadonlyMap<string, T>, own: Readonly<Record<string, T>> = {}): Record<string, T> => ({
     ...Object.fromEntries(base),

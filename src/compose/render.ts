@@ -1,7 +1,5 @@
-import { createHash } from 'node:crypto'
 import { Document, Scalar, visit } from 'yaml'
-import { COMPOSE_VERSION } from './labels.js'
-import { SECTIONS, type Service, service } from './model.js'
+import { SECTIONS } from './model.js'
 import type { Project } from './project.js'
 import { plainScalar } from './scalar.js'
 import { free, jsonText, naturalOrder, type Schema } from './schema.js'
@@ -83,35 +81,4 @@ function indented(json: string): string {
             ? ': '
             : t,
   )
-}
-
-/**
- * The value of the label com.docker.compose.config-hash. A container with another hash is replaced, so the hash leaves
- * out what does not shape the container: how its image is built and the number of replicas. From docker compose 2.30 on
- * it also leaves out dependencies and profiles.
- */
-export function configHash(s: Service, version: string = COMPOSE_VERSION): string {
-  const known = hashes.get(s) ?? new Map<boolean, string>()
-  hashes.set(s, known)
-  const hash = known.get(usesShortHash(version)) ?? hashOf(s, version)
-  known.set(usesShortHash(version), hash)
-  return hash
-}
-
-const hashes = new WeakMap<Service, Map<boolean, string>>()
-
-function hashOf(s: Service, version: string): string {
-  const { build, pull_policy, scale, ...rest } = s
-  const { replicas, ...deploy } = s.deploy ?? {}
-  const shaping = { ...rest, ...(s.deploy ? { deploy } : {}) } as Service
-  const hashed = usesShortHash(version) ? { ...shaping, depends_on: undefined, profiles: undefined } : shaping
-  return createHash('sha256')
-    .update(service.json(hashed as Service))
-    .digest('hex')
-}
-
-/** Whether a version of docker compose is 2.30 or later. */
-export function usesShortHash(version: string | undefined): boolean {
-  const [major = 0, minor = 0] = (version ?? '').split('.').map(Number)
-  return major > 2 || (major === 2 && minor >= 30)
 }

@@ -48,7 +48,14 @@ export const ulimit: Schema<{ readonly soft: number; readonly hard: number; read
 /** Limits for a container's processes, by their names. */
 export const ulimits = map(ulimit)
 
-const fileReference = struct({ source: text, target: text, uid: textOrNumber, gid: textOrNumber, mode: fileMode })
+export const FILE_REFERENCE_FIELDS = {
+  source: text,
+  target: text,
+  uid: textOrNumber,
+  gid: textOrNumber,
+  mode: fileMode,
+}
+const fileReference = struct(FILE_REFERENCE_FIELDS)
 /** The secrets or configs that a service uses. */
 export const fileReferences = list(fileReference)
 /** A secret or config as a service uses it. */
@@ -75,40 +82,40 @@ const sshKeys: typeof environment = {
   yaml: (v) => Object.entries(v).map(([id, path]) => (path === null ? id : `${id}=${path}`)),
 }
 
+/** `true`, `false`, or the attestation's parameters. */
+const attestation: Schema<string> = {
+  ...text,
+  read: (v, at) => (typeof v === 'boolean' ? String(v) : text.read(v, at)),
+}
+
 /** How an image is built. */
-export const build = struct(
-  {
-    context: text,
-    dockerfile: text,
-    dockerfile_inline: text,
-    entitlements: list(text),
-    args: environment,
-    ssh: sshKeys,
-    labels: texts,
-    cache_from: stringOrList,
-    cache_to: stringOrList,
-    no_cache: flag,
-    additional_contexts: texts,
-    pull: flag,
-    extra_hosts: hosts,
-    isolation: text,
-    network: text,
-    target: text,
-    secrets: fileReferences,
-    shm_size: size,
-    tags: stringOrList,
-    ulimits,
-    platforms: stringOrList,
-    privileged: flag,
-  },
-  {
-    refused: {
-      provenance: 'attestations are not supported by this command: remove the key',
-      sbom: 'attestations are not supported by this command: remove the key',
-      no_cache_filter: 'disabling the cache for single stages is not supported: use no_cache',
-    },
-  },
-)
+export const build = struct({
+  context: text,
+  dockerfile: text,
+  dockerfile_inline: text,
+  entitlements: list(text),
+  args: environment,
+  provenance: attestation,
+  sbom: attestation,
+  ssh: sshKeys,
+  labels: texts,
+  cache_from: stringOrList,
+  cache_to: stringOrList,
+  no_cache: flag,
+  no_cache_filter: stringOrList,
+  additional_contexts: texts,
+  pull: flag,
+  extra_hosts: hosts,
+  isolation: text,
+  network: text,
+  target: text,
+  secrets: fileReferences,
+  shm_size: size,
+  tags: stringOrList,
+  ulimits,
+  platforms: stringOrList,
+  privileged: flag,
+})
 /** The build section of a service as it was read. */
 export type Build = TypeOf<typeof build>
 
@@ -189,20 +196,17 @@ export const hooks = list(struct(hookFields))
 /** One such command as it was read. */
 export type Hook = TypeOf<typeof hooks>[number]
 
+export const WATCH_FIELDS = {
+  path: always(text, ''),
+  action: always(oneOf('sync', 'rebuild', 'restart', 'sync+restart', 'sync+exec'), ''),
+  target: text,
+  exec: struct(hookFields, { isEmbedded: true }),
+  include: list(text),
+  ignore: list(text),
+  initial_sync: flag,
+}
 /** What happens when files change (`compose watch`). */
-export const develop = struct({
-  watch: list(
-    struct({
-      path: always(text, ''),
-      action: always(oneOf('sync', 'rebuild', 'restart', 'sync+restart', 'sync+exec'), ''),
-      target: text,
-      exec: struct(hookFields, { isEmbedded: true }),
-      include: list(text),
-      ignore: list(text),
-      initial_sync: flag,
-    }),
-  ),
-})
+export const develop = struct({ watch: list(struct(WATCH_FIELDS)) })
 
 const port = struct({
   name: text,
@@ -218,22 +222,26 @@ export const ports = list(port)
 /** A published port as it was read. */
 export type Port = TypeOf<typeof port>
 
-const volume = struct({
-  type: oneOf('bind', 'volume', 'tmpfs', 'npipe', 'cluster'),
+/** In a `bind` section, `create_host_path` defaults to true, except in stacks. */
+export const BIND_FIELDS = { selinux: text, propagation: text, create_host_path: given(flag), recursive: text }
+export const MOUNT_FIELDS = {
+  type: oneOf('bind', 'volume', 'tmpfs', 'npipe', 'cluster', 'image'),
   source: text,
   target: text,
   read_only: flag,
   consistency: text,
-  bind: struct({ selinux: text, propagation: text, create_host_path: flag, recursive: text }),
-  volume: struct({ nocopy: flag, subpath: text }),
+  bind: struct(BIND_FIELDS),
+  volume: struct({ labels: texts, nocopy: flag, subpath: text }),
   tmpfs: struct({ size, mode: whole }),
-})
+  image: struct({ subpath: text }),
+}
+const volume = struct(MOUNT_FIELDS)
 /** The mounts of a service. */
 export const volumes = list(volume)
 /** A mount as it was read. */
 export type Mount = TypeOf<typeof volume>
 
-const endpoint = struct({
+export const ENDPOINT_FIELDS = {
   priority: whole,
   gw_priority: whole,
   aliases: list(text),
@@ -242,7 +250,16 @@ const endpoint = struct({
   link_local_ips: list(text),
   mac_address: text,
   driver_opts: texts,
-})
+  interface_name: text,
+}
+const endpoint = struct(ENDPOINT_FIELDS)
+
+/** The driver options of a service on a network, which include the name of its interface. */
+export const endpointOptions = (
+  e: TypeOf<typeof endpoint> | null | undefined,
+): Readonly<Record<string, string>> | undefined =>
+  e?.interface_name ? { ...e.driver_opts, 'com.docker.network.endpoint.ifname': e.interface_name } : e?.driver_opts
+
 /** The networks of a service, with its settings there; null if it has none. */
 export const endpoints: Schema<Readonly<Record<string, TypeOf<typeof endpoint> | null>>> = map(
   nullable(endpoint),

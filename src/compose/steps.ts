@@ -52,10 +52,7 @@ export interface Plan {
   /** Containers that need no change. */
   readonly kept: readonly Container[]
   readonly warnings: readonly string[]
-  /**
-   * The version of docker compose whose hashes new containers get: that of the existing containers, else that of the
-   * host's own docker compose.
-   */
+  /** The version of docker compose whose hashes new containers get (`hashVersion`). */
   readonly version: string
 }
 
@@ -63,8 +60,6 @@ export interface Plan {
 export type Recreate = 'changed' | 'always' | 'never'
 /** What `up` and similar commands ask for. */
 export interface PlanOptions {
-  /** The version of the host's docker compose, if it has one. */
-  readonly installedVersion?: string | undefined
   readonly recreate: Recreate
   /** The same for services that were not named, but that named ones depend on. */
   readonly recreateDependencies: Recreate

@@ -20,7 +20,8 @@ test.serial("a new project gets the hashes of the host's own docker compose", as
   for (const [told, version] of [
     ['v2.40.3', '2.40.3'],
     ['5.5.1', '5.5.1'],
-    ['dev', '2.30.0'],
+    ['2.27.1+ds1', '2.27.1'],
+    ['dev', '5.5.0'],
   ]) {
     writeFileSync(plugin, `#!/bin/sh\n[ "$1" = docker-cli-plugin-metadata ] && echo '{"Version": "${told}"}'\n`)
     chmodSync(plugin, 0o755)

@@ -222,7 +222,7 @@ test('texts that YAML takes for something else are reported with their place', (
 
 test('a file of 10 MB is refused without being read', (t) => {
   const error = t.throws(() => projectOf(new Uint8Array(10_000_000).fill(0x20)))
-  t.regex(error.message, /^\/p\/compose\.yaml: the file has 9\.5 MiB, the limit is 2 MiB$/)
+  t.regex(error.message, /^\/p\/compose\.yaml: the file has 10000000 bytes, the limit is 2 MiB$/)
 })
 
 test('anchors that explode are refused at a stated number of values', (t) => {
@@ -242,5 +242,5 @@ test('anchors that explode are refused at a stated number of values', (t) => {
 test('a file nested too deeply is refused', (t) => {
   const told = (text: string): string => t.throws(() => projectOf(text)).message
   t.is(told(`x: ${'['.repeat(100_000)}`), '/p/compose.yaml:1:204: lists or mappings are nested more than 200 deep')
-  t.is(told(`x:\n  ${'- '.repeat(100_000)}a`), '/p/compose.yaml:2:3: lists or mappings are nested more than 200 deep')
+  t.is(told(`x:\n  ${'- '.repeat(100_000)}a`), '/p/compose.yaml:2:403: lists or mappings are nested more than 200 deep')
 })

@@ -10,6 +10,7 @@ import { loadCase } from './support.js'
 
 /** Where Shoal differs, and why. */
 const DIFFERENT: Readonly<Record<string, string>> = {
+  clickhouse: 'docker leaves out create_host_path: false; here it is kept, since the default is true from Compose 5 on',
   dates: 'docker rewrites a date in a label ("2024-01-01 00:00:00 +0000 UTC"); here it stays as it was written',
   'x-keys-in-maps': 'docker loses labels and variables whose names begin with x-; here they are kept',
   'quoted-mode': 'docker reads the quoted mode "0440" as the decimal number 440; here it is octal, as without quotes',

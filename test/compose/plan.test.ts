@@ -3,6 +3,7 @@ import {
   type Container,
   configHash,
   type Existing,
+  hashVersion,
   imageOf,
   LABEL,
   type Plan,
@@ -119,13 +120,16 @@ test('a new image makes a service anew', (t) => {
   t.deepEqual(steps(planUp(p, existing(p, [old]), OPTIONS)), ['Container p-a-1  Recreate', 'Container p-a-1  Start'])
 })
 
-test("new containers get the hashes of whoever made the others, else of the host's docker compose", (t) => {
+test('new containers get the hashes of the newest docker compose that is installed or made the others', (t) => {
   const p = projectOf(THREE)
   t.is(planUp(p, existing(p, []), OPTIONS).version, '2.26.1')
-  t.is(planUp(p, existing(p, []), { ...OPTIONS, installedVersion: '5.5.1' }).version, '5.5.1')
+  t.is(hashVersion([], '5.5.1'), '5.5.1')
   const db = container(p, 'db', 1)
   const later = { ...db, Labels: { ...db.Labels, [LABEL.version]: '2.40.0' } }
-  t.is(planUp(p, existing(p, [later]), { ...OPTIONS, installedVersion: '2.26.1' }).version, '2.40.0')
+  t.is(planUp(p, existing(p, [later]), OPTIONS).version, '2.40.0')
+  t.is(hashVersion([db, later], '2.26.0'), '2.40.0')
+  t.is(hashVersion([db, later], '5.5.1'), '5.5.1')
+  t.is(hashVersion([db], '2.26.0'), '2.26.0')
 })
 
 test('a container that docker compose made for a part of the project stays', (t) => {

@@ -1,4 +1,5 @@
 import { Exit } from '../../common/exit.js'
+import { checkSize, ELEMENT_BYTES, sizeOf, withinLimits } from './limits.js'
 import { type Expression, errorAt, IT, type LoopExpression, type SourceRange, type Value } from './syntax.js'
 import { typeOf } from './types.js'
 import { entriesOf, isList, isMap, isSame, kindOf, toBool, toList, toNumber, toText, ValueError } from './values.js'
@@ -18,6 +19,9 @@ export const within = (scope: Scope, names: Readonly<Record<string, Value>>): Sc
   function: (name) => scope.function(name),
 })
 
+/** Arguments are passed on the stack. */
+const ARGUMENTS_MAX = 10_000
+
 const NUMBERS: Readonly<Record<string, (a: number, b: number) => Value>> = {
   '+': (a, b) => a + b,
   '-': (a, b) => a - b,
@@ -36,10 +40,19 @@ const NUMBERS: Readonly<Record<string, (a: number, b: number) => Value>> = {
 /** The value of an expression. @throws Exit with the place in the file */
 export function evaluate(e: Expression, scope: Scope): Value {
   try {
-    return resultOf(e, scope)
+    return withinLimits(() => resultOf(e, scope), creates(e))
   } catch (caught) {
     throw caught instanceof ValueError ? errorAt(e.place, caught.message) : caught
   }
+}
+
+/** Whether an expression creates a value that can be large. */
+const creates = (e: Expression): boolean =>
+  e.kind === 'template' ? e.parts.length > 1 : ['list', 'map', 'call', 'splat', 'for'].includes(e.kind)
+
+function joined(parts: readonly string[]): string {
+  checkSize(parts.reduce((sum, part) => sum + part.length, 0))
+  return parts.join('')
 }
 
 function resultOf(e: Expression, scope: Scope): Value {
@@ -48,7 +61,7 @@ function resultOf(e: Expression, scope: Scope): Value {
     case 'literal':
       return e.value
     case 'template':
-      return e.parts.length === 1 ? of(e.parts[0]!) : e.parts.map((p) => at(p.place, () => toText(of(p)))).join('')
+      return e.parts.length === 1 ? of(e.parts[0]!) : joined(e.parts.map((p) => at(p.place, () => toText(of(p)))))
     case 'name': {
       const value = scope.variable(e.name)
       if (value === undefined)
@@ -137,6 +150,8 @@ function call(e: Expression & { readonly kind: 'call' }, scope: Scope): Value {
   const args = e.args.map((a) => evaluate(a, scope))
   const all = e.isSpread ? [...args.slice(0, -1), ...toList(args.at(-1)!)] : args
   try {
+    if (all.length > ARGUMENTS_MAX) throw new ValueError(`more than ${ARGUMENTS_MAX} arguments`)
+    checkSize(sizeOf(all) - all.length * ELEMENT_BYTES)
     return fn(...all)
   } catch (caught) {
     throw caught instanceof ValueError ? new ValueError(`${name}: ${caught.message}`) : caught
@@ -158,9 +173,10 @@ function loop(e: LoopExpression, scope: Scope): Value {
     const name = toText(evaluate(e.key, inner))
     const known = map.get(name)
     if (known && !e.isGrouped) throw new ValueError(`duplicate key "${name}": add ... to group the values in a list`)
-    map.set(name, [...(known ?? []), made])
+    if (known) known.push(made)
+    else map.set(name, [made])
   }
-  if (e.isText) return list.map(toText).join('')
+  if (e.isText) return joined(list.map(toText))
   if (!e.key) return list
   return Object.fromEntries([...map].map(([name, all]) => [name, e.isGrouped ? all : all[0]!]))
 }

@@ -6,19 +6,14 @@ import { type Grammar, heredoc, quoted } from './templates.js'
 const OPERATORS = [['||'], ['&&'], ['==', '!='], ['<=', '>=', '<', '>'], ['+', '-'], ['*', '/', '%']]
 const NUMBER = /\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/y
 const WORDS: Readonly<Record<string, boolean | null>> = { true: true, false: false, null: null }
-/** How deep brackets may be nested. Nobody needs as many, and each level takes stack. */
-const DEPTH_MAX = 200
-const depths = new WeakMap<Scanner, number>()
 
 /** Reads an expression and moves the scanner to its end. */
-export function expression(s: Scanner): Expression {
-  const depth = depths.get(s) ?? 0
-  if (depth > DEPTH_MAX) throw s.error(`expressions are nested more than ${DEPTH_MAX} deep`)
-  depths.set(s, depth + 1)
+export const expression = (s: Scanner): Expression => s.nested(() => conditional(s))
+
+function conditional(s: Scanner): Expression {
   s.skip()
   const start = s.at
   const test = binary(s, 0)
-  depths.set(s, depth)
   if (!s.take('?')) return test
   const yes = expression(s)
   s.expect(':', 'in a conditional expression')
@@ -46,7 +41,7 @@ function unary(s: Scanner): Expression {
   const start = s.at
   const operator = /[-!]/y
   const found = s.match(operator)
-  if (found) return { kind: 'unary', operator: found[0], of: unary(s), place: s.place(start) }
+  if (found) return { kind: 'unary', operator: found[0], of: s.nested(() => unary(s)), place: s.place(start) }
   return traversal(s, term(s))
 }
 
@@ -90,7 +85,7 @@ function traversal(s: Scanner, from: Expression): Expression {
   for (;;) {
     if (s.match(/\.\*|\[\*\]/y)) {
       const it: Expression = { kind: 'name', name: IT, place: s.place(start) }
-      return { kind: 'splat', of, each: traversal(s, it), place: s.place(start) }
+      return { kind: 'splat', of, each: s.nested(() => traversal(s, it)), place: s.place(start) }
     }
     const attribute = s.match(/\.(?:(\d+)|([\p{ID_Start}_][\p{ID_Continue}-]*))/uy)
     if (attribute) {

@@ -1,3 +1,4 @@
+import { findJsonProblem } from '../../common/json-file.js'
 import { GRAMMAR } from './expressions.js'
 import { type Block, type Body, type Expression, errorAt, type SourceFile, type SourceRange } from './syntax.js'
 import { template } from './templates.js'
@@ -15,13 +16,9 @@ const isObject = (v: Json): v is { readonly [name: string]: Json } =>
  */
 export function parseJson(file: SourceFile): Body {
   const place: SourceRange = { file, start: 0, end: 0 }
-  let content: Json
-  try {
-    content = JSON.parse(file.text) as Json
-  } catch (e) {
-    const at = Number(/position (\d+)/.exec((e as Error).message)?.[1] ?? 0)
-    throw errorAt({ file, start: at, end: at }, (e as Error).message)
-  }
+  const problem = findJsonProblem(file.text)
+  if (problem) throw errorAt({ file, start: problem.offset, end: problem.offset }, problem.why)
+  const content = JSON.parse(file.text) as Json
   if (!isObject(content)) throw errorAt(place, 'a JSON bake file must be an object')
   return body(content, place)
 }
@@ -48,10 +45,18 @@ function blocksOf(type: string, value: Json, depth: number, labels: readonly str
   return Object.entries(value).flatMap(([label, v]) => blocksOf(type, v, depth - 1, [...labels, label], place))
 }
 
-/** Where a name first occurs, for errors. */
-function placeOf(name: string, place: SourceRange): SourceRange {
-  const at = Math.max(0, place.file.text.indexOf(JSON.stringify(name)))
-  return { ...place, start: at, end: at }
+/** Where a name first occurs. Only errors need that, so the search is lazy. */
+function placeOf(name: string, { file }: SourceRange): SourceRange {
+  const find = (): number => Math.max(0, file.text.indexOf(JSON.stringify(name)))
+  return {
+    file,
+    get start() {
+      return find()
+    },
+    get end() {
+      return find()
+    },
+  }
 }
 
 function expressionOf(value: Json, place: SourceRange): Expression {

@@ -34,7 +34,7 @@ function block(s: Scanner, type: string, start: number): Block {
     labels.push(label)
   }
   const place = s.place(start)
-  return { type, labels, place, ...body(s, '}') }
+  return { type, labels, place, ...s.nested(() => body(s, '}')) }
 }
 
 function nameIn(e: Expression, s: Scanner): string {

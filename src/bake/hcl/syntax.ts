@@ -2,6 +2,7 @@
 // for Node contain Go's parser and evaluate nothing.
 
 import { Exit } from '../../common/exit.js'
+import { positionAt } from '../../common/file-text.js'
 import { markedLines } from '../../common/source-lines.js'
 
 /** A bake file that was read. */
@@ -17,7 +18,7 @@ export interface SourceRange {
   readonly end: number
 }
 
-const lineAt = (text: string, at: number): number => text.slice(0, at).split('\n').length
+const lineAt = (text: string, at: number): number => positionAt(text, at).line
 
 /** An error that shows the line with its neighbours, as errors in a build file do. */
 export function errorAt({ file, start, end }: SourceRange, message: string): Exit {

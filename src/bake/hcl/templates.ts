@@ -90,15 +90,15 @@ class TemplateReader {
       if (word === 'if') {
         const test = this.grammar.expression(s)
         this.#close()
-        const yes = this.read(['else', 'endif'])
-        const no = yes.end === 'else' ? this.read(['endif']).parts : []
+        const yes = s.nested(() => this.read(['else', 'endif']))
+        const no = yes.end === 'else' ? s.nested(() => this.read(['endif'])).parts : []
         const place = s.place(start)
         return { kind: 'choice', place, test, yes: textOf(yes.parts, place), no: textOf(no, place) }
       }
       if (word === 'for') {
         const head = this.grammar.loopHead(s)
         this.#close()
-        const { parts } = this.read(['endfor'])
+        const { parts } = s.nested(() => this.read(['endfor']))
         const place = s.place(start)
         const value = textOf(parts, place)
         return { kind: 'for', ...head, value, place, key: null, test: null, isGrouped: false, isText: true }
@@ -160,7 +160,7 @@ export function heredoc(s: Scanner, grammar: Grammar): Expression {
   let text = s.text.slice(from, found.index).replaceAll('\r\n', '\n')
   if (dash) {
     const indents = text.match(/^[ \t]*(?=[^\s])/gm) ?? ['']
-    const least = Math.min(...indents.map((i) => i.length))
+    const least = indents.reduce((min, i) => Math.min(min, i.length), Number.POSITIVE_INFINITY)
     text = text.replace(new RegExp(`^[ \\t]{0,${least}}`, 'gm'), '')
   }
   s.at = found.index + found[0].length

@@ -3,8 +3,8 @@ import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import { fetchExisting, idsOf } from '../../compose/executor/engine.js'
 import type { Run } from '../../compose/executor/run-plan.js'
 import {
-  configHash,
   containerName,
+  hashVersion,
   type Plan,
   type PlanOptions,
   type Project,
@@ -138,15 +138,10 @@ export async function bringUp(
 ): Promise<Up> {
   check(f)
   const project = withScaleAndPlatform(context.project(services, f.deps), f.scale)
-  const fetching = fetchExisting(api, project)
-  // The plan needs the config hashes. Calculate them while the requests are in flight.
-  fetching.catch(() => {}) // the `await` below reports it
-  await new Promise((sent) => setImmediate(sent))
-  for (const s of Object.values(project.services)) configHash(s)
-  const { images, ...existing } = await fetching
+  const { images, ...existing } = await fetchExisting(api, project)
   // Query the version of the host's docker compose while images are pulled. The `await` below reports an error.
-  const installedVersion = existing.containers.length === 0 ? dockerComposeVersion(project) : undefined
-  installedVersion?.catch(() => {})
+  const installed = existing.containers.length === 0 ? dockerComposeVersion(project) : undefined
+  installed?.catch(() => {})
   const isDry = f.dryRun || context.flags().dryRun
   if (!isDry) await ensureImages(context, api, project, images, f, o.progress)
   const recreate: Recreate = f.forceRecreate ? 'always' : f.recreate ? 'changed' : 'never'
@@ -155,7 +150,6 @@ export async function bringUp(
     recreateDependencies: f.alwaysRecreateDeps ? 'always' : f.recreate ? 'changed' : 'never',
     named: services,
     starts: f.start,
-    installedVersion: await installedVersion,
     removesOrphans: f.removeOrphans ?? isSet('COMPOSE_REMOVE_ORPHANS'),
     ignoresOrphans: isSet('COMPOSE_IGNORE_ORPHANS'),
     ...(o.untouched ? { untouched: o.untouched } : {}),
@@ -169,6 +163,10 @@ export async function bringUp(
   }
   o.prepare?.(project, plan)
   if (plan.steps.length === 0) return { project, ids: new Map(plan.kept.map((c) => [containerName(c), c.Id])) }
+  // Only new containers need the version, and asking for it starts a process.
+  const version = plan.steps.some((s) => s.do === 'create')
+    ? hashVersion(existing.containers, await (installed ?? dockerComposeVersion(project)))
+    : plan.version
   const { runPlan } = await import('../../compose/executor/run-plan.js')
   const ids = await runPlan(
     {
@@ -184,7 +182,7 @@ export async function bringUp(
       beforeStart: o.beforeStart ?? (async () => {}),
       ...(o.hookOutput ? { hookOutput: o.hookOutput } : {}),
     },
-    plan,
+    { ...plan, version },
   )
   return { project, ids }
 }

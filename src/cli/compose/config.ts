@@ -59,7 +59,7 @@ export function registerConfig(parent: Command, context: Context): void {
       const text = await shown(context, services, f)
       if (f.quiet) return
       if (f.output) writeFileSync(f.output, text)
-      else context.cli.out(text)
+      else context.cli.out(text, 'data')
     })
   parent
     .command('version')
@@ -100,7 +100,8 @@ async function shown(context: Context, services: readonly string[], f: ConfigFla
   if (f.hash) {
     const names = f.hash === '*' ? Object.keys(project.services).sort() : f.hash.split(',')
     for (const n of names) if (!(n in project.services)) throw new Exit(1, `no such service: ${n}`)
-    return names.map((n) => `${n} ${configHash(project.services[n]!)}\n`).join('')
+    const version = await (await import('./docker-compose-version.js')).dockerComposeVersion(project)
+    return names.map((n) => `${n} ${configHash(project.services[n]!, version)}\n`).join('')
   }
   if (f.quiet) return ''
   const p = f.resolveImageDigests ? await pinned(context, project) : project

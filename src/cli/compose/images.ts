@@ -7,6 +7,7 @@ import {
   type FileReference,
   imageOf,
   LABEL,
+  mountedImages,
   type Project,
   parseDuration,
   type Service,
@@ -47,7 +48,7 @@ export async function ensureImages(
   const shown = f.quietPull ? new Progress(context.cli, 'quiet') : progress
   const services = Object.entries(p.services).map(([name, s]) => {
     const image = imageOf(p, name)
-    const policy = policyOf(f.pull === 'policy' ? (s.pull_policy ?? 'missing') : f.pull, images.get(image), name)
+    const policy = policyOf(f.pull === 'policy' ? (s.pull_policy ?? 'missing') : f.pull, images.get(image), name, s)
     return { name, s, image, policy: s.build && f.build ? 'build' : policy }
   })
   // Two services may share an image, and one of them builds it.
@@ -58,9 +59,14 @@ export async function ensureImages(
     const isPresent = images.has(image)
     if (!s.image || builds.has(image) || (isPresent && policy !== 'always')) continue
     if (policy !== 'never') pulls.set(image, s)
-    else if (!isPresent && !builders.has(image))
-      throw new Exit(1, `the image ${image} of service "${name}" is not available locally, and pull_policy is never`)
+    else if (!isPresent && !builders.has(image)) throw notLocal(image, name)
   }
+  for (const { name, s, policy } of services)
+    for (const image of mountedImages(s)) {
+      if (builders.has(image) || (images.has(image) && policy !== 'always')) continue
+      if (policy === 'never') throw notLocal(image, name)
+      if (!pulls.has(image)) pulls.set(image, s)
+    }
   const changed = new Set<string>()
   await Promise.all(
     [...pulls].map(async ([image, s]) => {
@@ -91,19 +97,23 @@ export async function ensureImages(
   )
 }
 
+const notLocal = (image: string, service: string): Exit =>
+  new Exit(1, `the image ${image} of service "${service}" is not available locally, and pull_policy is never`)
+
 const AGES: Readonly<Record<string, string>> = { daily: '1d', weekly: '7d' }
 
 /**
- * Replaces the policies daily, weekly and every_DURATION by `always` if the image was tagged longer ago than that, and
- * otherwise by `missing`.
+ * Replaces the policies daily, weekly, every_DURATION and refresh by `always` if the image was tagged longer ago than
+ * that, and otherwise by `missing`.
  */
-function policyOf(policy: string, image: Image | undefined, service: string): string {
+function policyOf(policy: string, image: Image | undefined, service: string, s: Service): string {
   if (['always', 'missing', 'if_not_present', 'never', 'build'].includes(policy)) return policy
-  const age = parseDuration(AGES[policy] ?? policy.replace(/^every_/, ''))
+  const age =
+    policy === 'refresh' ? (s.pull_refresh_after ?? null) : parseDuration(AGES[policy] ?? policy.replace(/^every_/, ''))
   if (age === null)
     throw new Exit(
       1,
-      `services.${service}.pull_policy: ${JSON.stringify(policy)} is not one of always, missing, never, build, daily, weekly, every_DURATION`,
+      `services.${service}.pull_policy: ${JSON.stringify(policy)} is not one of always, missing, never, build, daily, weekly, every_DURATION, refresh`,
     )
   const since = Date.parse(image?.Metadata?.LastTagTime ?? '')
   return since > 0 && Date.now() - since < age / 1e6 ? 'missing' : 'always'
@@ -228,6 +238,9 @@ export async function buildService(
       Object.entries(b.additional_contexts ?? {}).map(([k, v]) => `${k}=${contextOf(p, v)}`),
     ),
     ...(b.no_cache ? ['--no-cache'] : []),
+    ...flags('--no-cache-filter', b.no_cache_filter),
+    ...(b.provenance ? ['--provenance', b.provenance] : []),
+    ...(b.sbom ? ['--sbom', b.sbom] : []),
     ...(b.pull ? ['--pull'] : []),
     ...more,
     b.context!,

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { printable } from '../../common/printable.js'
 import type { InspectedContainer } from '../../compose/executor/container-watcher.js'
 import { containerName, LABEL } from '../../compose/index.js'
 import type { Api } from '../api.js'
@@ -78,7 +79,9 @@ export function registerLogs(parent: Command, context: Context): void {
             .map(([k, v]) => `${k}=${v}`)
             .sort()
             .join(', ')
-          context.cli.out(`${time.replace('T', ' ').replace('Z', '')} container ${Action} ${Actor.ID} (${text})\n`)
+          context.cli.out(
+            `${time.replace('T', ' ').replace('Z', '')} container ${Action} ${Actor.ID} (${printable(text)})\n`,
+          )
         }
       }
     })

@@ -1,3 +1,4 @@
+import { printable } from '../../common/printable.js'
 import type { Cli } from '../command.js'
 import { hasColour } from './terminal.js'
 
@@ -45,7 +46,10 @@ export function frame(
     const [mark, colour] = FAILED.test(r.state) ? ['✘', 31] : isDone ? ['✔', 32] : ['⠿', 33]
     const time = width < NARROW ? '' : seconds((isDone ? r.end : now) - r.since)
     const available = time ? width - time.length - 1 : width
-    const text = ` ${mark} ${cut(r.resource, available - r.state.length - 5)}  ${r.state}`.slice(0, available)
+    const text = ` ${mark} ${cut(printable(r.resource), available - r.state.length - 5)}  ${r.state}`.slice(
+      0,
+      available,
+    )
     const coloured = colours ? `\u001b[${colour}m${text}\u001b[0m` : text
     return time ? `${coloured}${' '.repeat(available - text.length + 1)}${time}` : coloured
   })
@@ -122,7 +126,7 @@ export class Progress {
     const screen = { columns: columns || 80, rows: rows || 24, hasColour: hasColour(process.stderr, 'always') }
     const lines = frame([...this.#rows.values()], screen, performance.now())
     const up = this.#drawn > 0 ? `\u001b[${this.#drawn}A\r\u001b[J` : ''
-    this.cli.err(`${up}${lines.map((l) => `${l}\n`).join('')}`)
+    this.cli.err(`${up}${lines.map((l) => `${l}\n`).join('')}`, 'raw')
     this.#drawn = lines.length
   }
 }

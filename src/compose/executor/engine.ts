@@ -6,6 +6,7 @@ import {
   type InjectedFile,
   imageOf,
   LABEL,
+  mountedImages,
   type Network,
   type Project,
   type Volume,
@@ -34,9 +35,9 @@ export const findImage = (api: EngineClient, name: string): Promise<Image | null
     throw e
   })
 
-/** The images of all services, by name. Those that the engine does not have are left out. */
+/** The images that services run or mount, by name. Those that the engine does not have are left out. */
 export async function findImages(api: EngineClient, p: Project): Promise<Map<string, Image>> {
-  const names = [...new Set(Object.keys(p.services).map((s) => imageOf(p, s)))]
+  const names = [...new Set(Object.entries(p.services).flatMap(([name, s]) => [imageOf(p, name), ...mountedImages(s)]))]
   const found = await Promise.all(names.map((n) => findImage(api, n)))
   return new Map(names.flatMap((n, i) => (found[i] ? [[n, found[i]]] : [])))
 }

@@ -14,7 +14,7 @@ import {
 } from '../index.js'
 import type { ContainerWatcher } from './container-watcher.js'
 import { dependencyWaiter } from './dependencies.js'
-import { createNetwork, createVolume, type Image, inject, remove, stop } from './engine.js'
+import { createNetwork, createVolume, type Image, idsOf, inject, remove, stop } from './engine.js'
 import { type HookOutput, runHooks } from './hooks.js'
 import type { Reporter } from './reporter.js'
 
@@ -172,6 +172,7 @@ async function create(
     replaces: run.renewsAnonymousVolumes && s.replaces ? { ...s.replaces, Mounts: [] } : s.replaces,
     containers: (service) =>
       [...services].filter(([, of]) => of === service).map(([n]) => ({ name: n, id: ids.get(n) ?? null })),
+    imageIds: idsOf(run.images),
     oneOff: null,
     version: run.version,
     envFiles: run.envFiles,

@@ -17,6 +17,7 @@ export function mountOf(p: Project, m: Mount): Json {
     Consistency: m.consistency || undefined,
   }
   if (type === 'bind' || type === 'npipe') return { ...common, BindOptions: bindOptions(m) }
+  if (type === 'image') return { ...common, ImageOptions: m.image?.subpath ? { Subpath: m.image.subpath } : undefined }
   if (type === 'tmpfs')
     return {
       ...common,
@@ -24,8 +25,12 @@ export function mountOf(p: Project, m: Mount): Json {
     }
   const volume = p.volumes[m.source ?? '']
   if (type === 'cluster') return { ...common, Source: volume?.name ?? m.source, ClusterOptions: {} }
-  const options = { NoCopy: m.volume?.nocopy || undefined, Subpath: m.volume?.subpath || undefined }
-  if (!m.source || !volume) return options.NoCopy ? { ...common, VolumeOptions: options } : common
+  const options = {
+    NoCopy: m.volume?.nocopy || undefined,
+    Subpath: m.volume?.subpath || undefined,
+    ...(m.volume?.labels && { Labels: m.volume.labels }),
+  }
+  if (!m.source || !volume) return options.NoCopy || options.Labels ? { ...common, VolumeOptions: options } : common
   const driver = volume.driver || volume.driver_opts
   return {
     ...common,
@@ -34,7 +39,7 @@ export function mountOf(p: Project, m: Mount): Json {
       ? options
       : {
           ...options,
-          Labels: { ...volume.labels, [STACK.namespace]: p.name },
+          Labels: { ...volume.labels, ...options.Labels, [STACK.namespace]: p.name },
           ...(driver ? { DriverConfig: { Name: volume.driver ?? '', Options: volume.driver_opts } } : {}),
         },
   }

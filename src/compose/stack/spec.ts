@@ -1,6 +1,7 @@
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { FileReference, Port } from '../service-fields.js'
+import { endpointOptions } from '../service-fields.js'
 import { gpuCount, hostAddress, hostConfig } from './host-options.js'
 import { mountOf, tmpfsMount } from './mounts.js'
 import { type Json, type ServiceMode, type ServiceSpec, STACK, type StoredFile } from './types.js'
@@ -238,7 +239,7 @@ function networks(p: Project, name: string): { Target: string }[] {
       const endpoint = s.networks?.[key]
       // The networks that every node has do not support aliases.
       const own = ['host', 'none', 'bridge'].includes(Target) ? [] : [name]
-      return { Target, Aliases: [...(endpoint?.aliases ?? []), ...own], DriverOpts: endpoint?.driver_opts }
+      return { Target, Aliases: [...(endpoint?.aliases ?? []), ...own], DriverOpts: endpointOptions(endpoint) }
     })
     .sort((a, b) => byText(a.Target, b.Target))
 }

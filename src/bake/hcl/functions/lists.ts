@@ -1,4 +1,5 @@
 import { element, type HclFunction } from '../evaluate.js'
+import { checkSize, ELEMENT_BYTES } from '../limits.js'
 import type { Value } from '../syntax.js'
 import {
   distinct,
@@ -25,8 +26,11 @@ function indexOfValue(all: Value, v: Value): number {
 const flat = (all: readonly Value[]): Value[] => all.flatMap((v) => (isList(v) ? flat(v) : [v]))
 
 /** All combinations of one element from each list. */
-const product = (lists: readonly (readonly Value[])[]): Value[][] =>
-  lists.reduce<Value[][]>((made, list) => made.flatMap((m) => list.map((v) => [...m, v])), [[]])
+function product(lists: readonly (readonly Value[])[]): Value[][] {
+  if (lists.some((list) => list.length === 0)) return []
+  checkSize(lists.reduce((count, list) => count * list.length, 1) * (lists.length + 1) * ELEMENT_BYTES)
+  return lists.reduce<Value[][]>((made, list) => made.flatMap((m) => list.map((v) => [...m, v])), [[]])
+}
 
 const first = (all: readonly Value[], fits: (v: Value) => boolean): Value => {
   const found = all.find(fits)

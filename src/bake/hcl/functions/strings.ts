@@ -1,7 +1,9 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { homedir } from 'node:os'
 import { posix } from 'node:path'
+import { findJsonProblem } from '../../../common/json-file.js'
 import type { HclFunction } from '../evaluate.js'
+import { checkSize, ELEMENT_BYTES } from '../limits.js'
 import type { Value } from '../syntax.js'
 import { csvFields } from '../types.js'
 import { distinct, toBool, toInteger, toList, toNumber, toStrings, toText, ValueError } from '../values.js'
@@ -28,6 +30,11 @@ function matched(m: RegExpExecArray | RegExpMatchArray): Value {
   return m.length === 1 ? m[0]! : m.slice(1).map((v) => v ?? null)
 }
 
+function join(parts: readonly string[], separator: string): string {
+  checkSize(parts.reduce((sum, part) => sum + part.length + separator.length, 0))
+  return parts.join(separator)
+}
+
 const hash = (algorithm: string): HclFunction => ofText((text) => createHash(algorithm).update(text).digest('hex'))
 
 const characters = (text: string): string[] => [...new Intl.Segmenter().segment(text)].map((s) => s.segment)
@@ -35,6 +42,7 @@ const characters = (text: string): string[] => [...new Intl.Segmenter().segment(
 /** Formats with Go's verbs: %s, %05d, %-8s, %[2]q. */
 export function format(text: string, args: readonly Value[]): string {
   let next = 0
+  let length = 0
   return text.replace(
     /%(?:%|([-+ #0]*)(\d*)(?:\.(\d+))?(?:\[(\d+)\])?([a-zA-Z]))/g,
     (all, flags, width, precision, nth, verb) => {
@@ -42,6 +50,8 @@ export function format(text: string, args: readonly Value[]): string {
       const arg = args[nth ? Number(nth) - 1 : next++]
       if (arg === undefined) throw new ValueError(`"${all}" has no argument`)
       const value = formatted(verb, arg, { flags, precision, all })
+      length += Math.max(value.length, Number(width))
+      checkSize(length)
       if (flags.includes('-')) return value.padEnd(Number(width))
       return value.padStart(Number(width), flags.includes('0') ? '0' : ' ')
     },
@@ -53,6 +63,7 @@ function formatted(verb: string, v: Value, o: { flags: string; precision: string
   const radix = { b: 2, o: 8, x: 16, X: 16 }[verb]
   if (radix) return verb === 'X' ? toInteger(v).toString(radix).toUpperCase() : toInteger(v).toString(radix)
   const digits = o.precision === undefined ? 6 : Number(o.precision)
+  if (digits > 100 && (verb === 'f' || verb === 'e')) throw new ValueError(`"${o.all}": the precision is 100 at most`)
   switch (verb) {
     case 's':
       return toText(v).slice(0, o.precision === undefined ? undefined : digits)
@@ -86,19 +97,25 @@ export const TEXT: Readonly<Record<string, HclFunction>> = {
   format: ofText((text, ...args) => format(text, args)),
   formatlist: ofText((text, ...args) => {
     const most = Math.max(1, ...args.map((a) => (Array.isArray(a) ? a.length : 1)))
-    return Array.from({ length: most }, (_, i) =>
-      format(text, args.map((a) => (Array.isArray(a) ? a[i] : a)) as Value[]),
-    )
+    let size = 0
+    return Array.from({ length: most }, (_, i) => {
+      const one = format(text, args.map((a) => (Array.isArray(a) ? a[i] : a)) as Value[])
+      size += ELEMENT_BYTES + one.length
+      checkSize(size)
+      return one
+    })
   }),
   homedir: () => homedir(),
-  indent: (spaces = 0, text = '') => toText(text).replaceAll('\n', `\n${' '.repeat(toInteger(spaces))}`),
-  join: (separator = '', ...lists) => lists.flatMap(toStrings).join(toText(separator)),
+  indent: (spaces = 0, text = '') => {
+    if (toInteger(spaces) < 0) throw new ValueError('the number of spaces must not be negative')
+    checkSize(toInteger(spaces))
+    return join(toText(text).split('\n'), `\n${' '.repeat(toInteger(spaces))}`)
+  },
+  join: (separator = '', ...lists) => join(lists.flatMap(toStrings), toText(separator)),
   jsondecode: ofText((text) => {
-    try {
-      return JSON.parse(text) as Value
-    } catch (e) {
-      throw new ValueError((e as Error).message)
-    }
+    const problem = findJsonProblem(text)
+    if (problem) throw new ValueError(`invalid JSON at position ${problem.offset}: ${problem.why}`)
+    return JSON.parse(text) as Value
   }),
   jsonencode: (v = null) => JSON.stringify(v),
   lower: ofText((text) => text.toLowerCase()),
@@ -108,14 +125,21 @@ export const TEXT: Readonly<Record<string, HclFunction>> = {
     if (!found) throw new ValueError(`${JSON.stringify(pattern)} does not match ${JSON.stringify(text)}`)
     return matched(found)
   },
-  regex_replace: (text = '', pattern = '', by = '') =>
+  regex_replace: (text = '', pattern = '', by = '') => {
+    const expression = expressionOf(toText(pattern), 'g')
+    const references = toText(by).split('$').length - 1
+    let size = 0
+    for (const [match] of toText(text).matchAll(expression)) {
+      size += toText(by).length + references * match.length
+      checkSize(size)
+    }
     // Go writes ${1} or $1, JavaScript only $1.
-    toText(text).replace(
-      expressionOf(toText(pattern), 'g'),
-      toText(by).replace(/\$\{(\w+)\}/g, (_, n) => (/^\d+$/.test(n) ? `$${n}` : `$<${n}>`)),
-    ),
+    const replacement = toText(by).replace(/\$\{(\w+)\}/g, (_, n) => (/^\d+$/.test(n) ? `$${n}` : `$<${n}>`))
+    return toText(text).replace(expression, replacement)
+  },
   regexall: (pattern = '', text = '') => [...toText(text).matchAll(expressionOf(toText(pattern), 'g'))].map(matched),
-  replace: (text = '', from = '', to = '') => toText(text).replaceAll(toText(from), () => toText(to)),
+  replace: (text = '', from = '', to = '') =>
+    join(from === '' ? ['', ...toText(text), ''] : toText(text).split(toText(from)), toText(to)),
   reverse: ofText((text) => characters(text).reverse().join('')),
   sanitize: ofText((text) => text.replace(/[^a-zA-Z0-9_-]/g, '_')),
   sha1: hash('sha1'),

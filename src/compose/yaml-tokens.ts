@@ -1,0 +1,43 @@
+import { CST, Lexer, type LineCounter, Parser } from 'yaml'
+import { MAX_DEPTH, MAX_NODES } from './limits.js'
+
+export const TOO_DEEP = `lists or mappings are nested more than ${MAX_DEPTH} deep`
+export const TOO_MANY = `more than ${MAX_NODES} values, counting each use of an anchor: the project is refused`
+
+/** A key and its value have at most this many lexemes other than whitespace and comments. */
+const LEXEMES_PER_NODE = 10
+
+/**
+ * Parses YAML into tokens, and calls `fail` as soon as a limit is exceeded. The library would first spend seconds and a
+ * gigabyte. Only syntax counts, not the content of strings and comments. Parsing stops at the first error.
+ */
+export function parseTokens(
+  text: string,
+  lines: LineCounter,
+  fail: (offset: number, why: string) => never,
+): CST.Token[] {
+  const parser = new Parser(lines.addNewLine)
+  const tokens: CST.Token[] = []
+  lines.addNewLine(0)
+  // Both are lower bounds of the number of values: an entry of a flow mapping has a comma and maybe a colon.
+  let indicators = 0
+  let commas = 0
+  let lexemes = 0
+  let isScalar = false
+  for (const lexeme of new Lexer().lex(text)) {
+    const { offset } = parser
+    const type = isScalar ? 'scalar' : CST.tokenType(lexeme)
+    isScalar = !isScalar && lexeme === CST.SCALAR
+    if (type === 'map-value-ind' || type === 'seq-item-ind' || type === 'doc-start') indicators++
+    else if (type === 'comma') commas++
+    if (!isScalar && type !== 'space' && type !== 'newline' && type !== 'comment') lexemes++
+    if (Math.max(indicators, commas, lexemes / LEXEMES_PER_NODE) > MAX_NODES) fail(offset, TOO_MANY)
+    for (const token of parser.next(lexeme)) {
+      tokens.push(token)
+      if (token.type === 'error') return tokens
+    }
+    // The stack begins with the document and its top-level mapping.
+    if (CST.isCollection(parser.stack[MAX_DEPTH + 2])) fail(offset, TOO_DEEP)
+  }
+  return [...tokens, ...parser.end()]
+}

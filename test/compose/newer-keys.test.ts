@@ -1,0 +1,80 @@
+// Keys and defaults of Compose 5, and !reset and !override with extends.
+import test from 'ava'
+import { containerBody, type Project } from '../../src/compose/index.js'
+import { mountOf } from '../../src/compose/stack/mounts.js'
+import { projectOf, stackOf } from './support.js'
+
+const one = (keys: string): string => `services: {a: {image: a, ${keys}}}\nvolumes: {v: {}}`
+const bodyOf = (p: Project): object =>
+  containerBody(p, {
+    ...{ service: 'a', number: 1, name: 'p-a-1', replaces: null, oneOff: null, version: '5.5.1', envFiles: [] },
+    image: { name: 'a', id: 'sha256:a', volumes: [] },
+    imageIds: { data: 'sha256:d' },
+    containers: () => [],
+    readFile: () => '',
+  })
+
+test('interface_name becomes an option of the endpoint', (t) => {
+  const DriverOpts = { a: 'b', 'com.docker.network.endpoint.ifname': 'lan0' }
+  t.like(bodyOf(projectOf(one('networks: {default: {interface_name: lan0, driver_opts: {a: b}}}'))), {
+    NetworkingConfig: { EndpointsConfig: { p_default: { DriverOpts } } },
+  })
+})
+
+test('image mounts and volume labels reach containers and services', (t) => {
+  const text = one(
+    'volumes: [{type: image, source: data, target: /i, image: {subpath: s}}, {type: volume, source: v, target: /v, volume: {labels: [a=b]}}]',
+  )
+  const Mounts = [
+    { Type: 'image', Source: 'data', Target: '/i', ImageOptions: { Subpath: 's' } },
+    { Type: 'volume', VolumeOptions: { Labels: { a: 'b' } } },
+  ]
+  t.like(bodyOf(projectOf(text)), {
+    Labels: { 'com.docker.compose.image-volume-digest': '/i=sha256:d' },
+    HostConfig: { Mounts },
+  })
+  const stack = stackOf(text)
+  t.like({ Mounts: stack.services.a!.volumes!.map((m) => mountOf(stack, m)) }, { Mounts })
+})
+
+test('a bind section creates a missing source unless it says otherwise', (t) => {
+  const mounts = (bind: string): object =>
+    bodyOf(projectOf(one(`volumes: [{type: bind, source: /s, target: /t${bind}}]`)))
+  t.like(mounts(', bind: {}'), { HostConfig: { Binds: ['/s:/t:rw'] } })
+  for (const bind of ['', ', bind: {create_host_path: false}'])
+    t.like(mounts(bind), { HostConfig: { Mounts: [{ Type: 'bind', Source: '/s' }] } })
+})
+
+test('newer keys of build and of the pull policy are read, and an empty dns is none', (t) => {
+  const keys = 'build: {no_cache_filter: deps, provenance: mode=max, sbom: false}, dns: "", pull_policy: refresh'
+  const { a } = projectOf(one(`${keys}, pull_refresh_after: 1h`)).services
+  t.like(a, { build: { no_cache_filter: ['deps'], provenance: 'mode=max', sbom: 'false' }, pull_refresh_after: 3600e9 })
+  t.deepEqual(a!.dns, [])
+  t.throws(() => projectOf(one(keys)), { message: /pull_policy: refresh needs pull_refresh_after/ })
+})
+
+const ADMIN = "admin: {image: a, ports: ['8080:80'], privileged: true, volumes: ['./d:/d'], environment: {A: a, B: b}}"
+const CHANGES =
+  "ports: !override ['8081:80'], privileged: !reset null, volumes: !reset [], environment: {A: !reset null}"
+const services = (...all: string[]): string => `services:\n${all.map((s) => `  ${s}\n`).join('')}`
+const from = (service: string): string => `extends: {file: base.yaml, service: ${service}}`
+
+for (const [name, [text, base]] of Object.entries({
+  'in the same file': [services(ADMIN, `web: {extends: admin, ${CHANGES}}`), ''],
+  'through another service': [services('web: {extends: mid}', `mid: {extends: admin, ${CHANGES}}`, ADMIN), ''],
+  'in another file': [services(`web: {${from('admin')}, ${CHANGES}}`), services(ADMIN)],
+  'inside another file': [services(`web: {${from('mid')}}`), services(ADMIN, `mid: {extends: admin, ${CHANGES}}`)],
+}))
+  test(`!reset and !override apply to a service that is extended ${name}`, (t) => {
+    const { web, admin } = projectOf(text!, { 'base.yaml': base! }).services
+    t.deepEqual(
+      [web!.ports!.map((p) => p.published), web!.privileged, web!.volumes, { ...web!.environment }],
+      [['8081'], undefined, undefined, { B: 'b' }],
+    )
+    if (admin) t.true(admin.privileged)
+  })
+
+test('a !reset in another file does not apply to a service of the same name here', (t) => {
+  const base = services(ADMIN, `web: {extends: admin, ${CHANGES}}`)
+  t.true(projectOf(services(`web: {${from('admin')}}`), { 'base.yaml': base }).services.web!.privileged)
+})
