@@ -1,6 +1,8 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
 import { ApiError, type CallOptions, type EngineClient, type QueryValue } from '../common/engine-client.js'
+import { printable } from '../common/printable.js'
+import { readOptionalConfig } from './config-file.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
 import { getOnce, isPlainPath } from './get-once.js'
 import { resolveTarget, type Target } from './host.js'
@@ -12,12 +14,19 @@ const VERSION = '/v1.50'
 /** Statuses that are not errors. 304 means that the object was in the wanted state already. */
 const ACCEPTED: Readonly<Record<number, true>> = { 101: true, 200: true, 201: true, 202: true, 204: true, 304: true }
 
+/** A command may create several clients, but reports an unusable config.json once. */
+let hasWarned = false
+
 /** Calls the Engine API of one host. */
 export class Api implements EngineClient {
   readonly dialer: Dialer
   #agent: Agent | null = null
 
-  constructor(readonly target: Target) {
+  constructor(
+    readonly target: Target,
+    /** Headers for each request. */
+    readonly headers: Readonly<Record<string, string>> = {},
+  ) {
     const dialer = dialerFor(target)
     if (!dialer)
       throw new ApiError(
@@ -32,13 +41,19 @@ export class Api implements EngineClient {
   }
 
   static fromFlags(flags: Parameters<typeof resolveTarget>[0]): Api {
-    return new Api(resolveTarget(flags))
+    const target = resolveTarget(flags)
+    const { HttpHeaders } = readOptionalConfig((message) => {
+      if (!hasWarned) process.stderr.write(`WARNING: ${printable(message)}\n`)
+      hasWarned = true
+    })
+    return new Api(target, HttpHeaders)
   }
 
   async get<T>(path: string, query?: CallOptions['query']): Promise<T> {
     const socket = socketOf(this.target)
     const full = requestTarget(path, query)
-    if (socket === null || !isPlainPath(full)) return (await this.#call('GET', path, { query })) as T
+    if (socket === null || !isPlainPath(full) || Object.keys(this.headers).length > 0)
+      return (await this.#call('GET', path, { query })) as T
     const what = `GET ${path}`
     const { status, body } = await getOnce(socket, full).catch((e: Error) => {
       throw this.#explain(e, what)
@@ -94,7 +109,12 @@ export class Api implements EngineClient {
     const agent = this.#agent
     const json = o.body ? JSON.stringify(o.body) : '{}'
     const type = o.stream ? 'application/tar' : json === '{}' ? null : 'application/json'
-    const headers = { Host: this.dialer.authority, ...(type ? { 'Content-Type': type } : {}), ...o.headers }
+    const headers = {
+      ...this.headers,
+      Host: this.dialer.authority,
+      ...(type ? { 'Content-Type': type } : {}),
+      ...o.headers,
+    }
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const req = request({ agent, method, path: requestTarget(path, o.query), headers }, resolve)
       req.on('error', reject)

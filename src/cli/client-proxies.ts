@@ -1,4 +1,4 @@
-import { readConfig } from './config-file.js'
+import { readOptionalConfig } from './config-file.js'
 
 const VARIABLES = {
   httpProxy: 'HTTP_PROXY',
@@ -14,7 +14,7 @@ const VARIABLES = {
  * other. Variables in `given` are left alone.
  */
 export function proxyVariables(engine: string, given: readonly string[]): Record<string, string> {
-  const { proxies = {} } = readConfig()
+  const { proxies = {} } = readOptionalConfig()
   const own = proxies[engine] ?? proxies.default ?? {}
   const variables: Record<string, string> = {}
   for (const [member, name] of Object.entries(VARIABLES)) {

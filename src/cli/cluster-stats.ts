@@ -128,7 +128,7 @@ async function watch(
     last.set(sample.NodeID, sample)
     if (!f.stream || performance.now() - drawn < 500) continue
     drawn = performance.now()
-    if (isTable) cli.out('\u001b[H\u001b[J')
+    if (isTable) cli.out('\u001b[H\u001b[J', 'raw')
     draw(sorted())
   }
   if (f.stream) return

@@ -1,21 +1,24 @@
 import { InvalidArgumentError } from 'commander'
 import { parseNonNegativeDuration } from '../common/duration.js'
 import { Exit } from '../common/exit.js'
+import { printableJson } from '../common/printable.js'
 import { parseSize } from '../common/size.js'
 import type { Api } from './api.js'
 import { Command } from './flags.js'
 import { fitTable, type Narrowing } from './format/fit.js'
 import { formatList, LABELS, type ListFormat, type Row } from './format/table.js'
 import { compile } from './format/template.js'
+import { type OutputMode, templateMode } from './output.js'
+import { readLine } from './stdin.js'
 
 export { jsonObjects } from '../common/engine-client.js'
-export { Exit }
+export { Exit, readLine }
 
 /** The context of every command: a lazily created API client, and the output streams. */
 export interface Cli {
   api(): Promise<Api>
-  out(text: string): void
-  err(text: string): void
+  out(text: string, mode?: OutputMode): void
+  err(text: string, mode?: OutputMode): void
 }
 
 /** Collects the values of a flag that can be given several times. */
@@ -94,17 +97,6 @@ export async function confirm(cli: Cli, force: boolean | undefined, warning: str
   if (answer !== 'y' && answer !== 'yes') throw new Exit(0)
 }
 
-/** Reads one line of standard input; "" at its end. */
-export async function readLine(): Promise<string> {
-  let text = ''
-  for await (const b of process.stdin) {
-    text += String(b)
-    if (text.includes('\n')) break
-  }
-  process.stdin.pause()
-  return text.split('\n')[0]!
-}
-
 /** A map from texts such as "a=b"; "a" alone has the value "". */
 export function pairs(all: readonly string[] | undefined): Record<string, string> {
   return Object.fromEntries(
@@ -163,7 +155,8 @@ export function printList(
 ): void {
   const width = tableWidth(flags)
   const fitted = f.narrowing && width > 0 ? fitTable(rows, f, f.narrowing, width) : null
-  cli.out(fitted ?? formatList(rows, { ...f, format: flags.format ?? '', quiet: flags.quiet ?? false }))
+  const { format = '', quiet = false } = flags
+  cli.out(fitted ?? formatList(rows, { ...f, format, quiet }), templateMode(format))
 }
 
 /**
@@ -185,14 +178,14 @@ export async function inspectAll(
       missing.push((e as Error).message)
     }
   }
-  if (typeof format === 'function') cli.out(found.map((f) => format(f as object)).join(''))
+  if (typeof format === 'function') cli.out(found.map((f) => format(printableJson(f as object))).join(''))
   else if (!format || format === 'json')
-    cli.out(`${format === 'json' ? JSON.stringify(found) : JSON.stringify(found, null, 4)}\n`)
+    cli.out(`${format === 'json' ? JSON.stringify(found) : JSON.stringify(found, null, 4)}\n`, 'data')
   else {
     const template = compile(format, { strict: true })
     for (const f of found) {
       try {
-        cli.out(`${template(f)}\n`)
+        cli.out(`${template(f)}\n`, templateMode(format))
       } catch (e) {
         cli.out('\n')
         throw e

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseJsonText } from '../common/json-file.js'
 import { type ConfigFile, readConfig } from './config-file.js'
 
 /** The key under which logins to Docker Hub are stored. */
@@ -81,11 +82,7 @@ function loginOf(entry: Auths[string] | undefined): Login | null {
 function authsOfEnvironment(): Auths {
   const text = process.env.DOCKER_AUTH_CONFIG
   if (!text) return {}
-  try {
-    return (JSON.parse(text) as ConfigFile).auths ?? {}
-  } catch (e) {
-    throw new Error(`DOCKER_AUTH_CONFIG is not valid JSON: ${(e as Error).message}`)
-  }
+  return (parseJsonText(text, 'DOCKER_AUTH_CONFIG is not valid JSON') as ConfigFile | null)?.auths ?? {}
 }
 
 /** The user's login to a registry; null if there is none. Throws if a helper fails. */

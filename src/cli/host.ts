@@ -1,5 +1,6 @@
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { readFileText } from '../common/file-text.js'
+import { readPemFile } from '../common/file-text.js'
 import { configDir, readConfig } from './config-file.js'
 import { contextDirs, readContext } from './context/store.js'
 
@@ -8,9 +9,15 @@ export const DEFAULT_HOST = 'unix:///var/run/shoal/shoal.sock'
 
 /** An engine's address, with the certificates to use. */
 export interface Target {
-  /** "unix://..." or "tcp://...". */
+  /** "unix://...", "tcp://..." or "ssh://...". */
   readonly host: string
-  readonly tls: { readonly ca: string; readonly cert: string; readonly key: string } | null
+  /** Without `ca`, the system's CAs are trusted. */
+  readonly tls: {
+    readonly ca?: string
+    readonly cert?: string
+    readonly key?: string
+    readonly rejectUnauthorized?: boolean
+  } | null
 }
 
 /** The global flags that choose the engine. */
@@ -24,7 +31,8 @@ export interface HostFlags {
   readonly tlskey?: string
 }
 
-const hostFromEnvironment = (): string | undefined => process.env.SHOAL_HOST || process.env.DOCKER_HOST || undefined
+const hostFromEnvironment = (): string | undefined =>
+  process.env.SHOAL_HOST?.trim() || process.env.DOCKER_HOST?.trim() || undefined
 
 /** The context chosen by flags, environment and configuration; "default" if a host overrides it. */
 export function contextName(flags: HostFlags): string {
@@ -41,28 +49,33 @@ export function contextName(flags: HostFlags): string {
 export function resolveTarget(flags: HostFlags): Target {
   const name = contextName(flags)
   if (name === 'default') return defaultTarget(flags)
-  const host = readContext(name).Endpoints.docker?.Host
+  const { Host: host, SkipTLSVerify: skipsVerify = false } = readContext(name).Endpoints?.docker ?? {}
   if (!host)
     throw new Error(`context "${name}" names no Docker endpoint: give it one with shoal context update --docker`)
-  const dir = join(contextDirs(name).tls, 'docker')
-  try {
-    const read = (f: string): string => readFileText(join(dir, f))
-    return { host, tls: { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') } }
-  } catch {
-    return { host, tls: null } // the context has no certificates
-  }
+  const files = tlsFilesIn(join(contextDirs(name).tls, 'docker'))
+  if (skipsVerify) return { host, tls: { ...files, rejectUnauthorized: false } }
+  return { host, tls: Object.keys(files).length > 0 ? files : null }
 }
+
+/** Those of ca.pem, cert.pem and key.pem that a directory has. */
+const tlsFilesIn = (dir: string): NonNullable<Target['tls']> =>
+  Object.fromEntries(
+    ['ca', 'cert', 'key'].flatMap((name) => {
+      const path = join(dir, `${name}.pem`)
+      return existsSync(path) ? [[name, readPemFile(path)]] : []
+    }),
+  )
 
 /**
  * The engine to use if no context is chosen: from the flags, the environment, or the default socket. For TLS this reads
  * the certificates.
  */
 export function defaultTarget(flags: HostFlags): Target {
-  const host = flags.host ?? hostFromEnvironment() ?? DEFAULT_HOST
+  const host = flags.host?.trim() ?? hostFromEnvironment() ?? DEFAULT_HOST
   const wanted = flags.tls || flags.tlsverify || process.env.DOCKER_TLS_VERIFY
   if (!wanted || !/^(tcp|https):\/\//.test(host)) return { host, tls: null }
-  const dir = process.env.DOCKER_CERT_PATH ?? configDir()
-  const read = (given: string | undefined, f: string): string => readFileText(given ?? join(dir, f))
+  const dir = process.env.DOCKER_CERT_PATH || configDir()
+  const read = (given: string | undefined, f: string): string => readPemFile(given ?? join(dir, f))
   return {
     host,
     tls: {

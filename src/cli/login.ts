@@ -1,6 +1,7 @@
 import { type Cli, type Command, Exit, readLine } from './command.js'
 import { changeConfig, configDir } from './config-file.js'
 import { eraseLogin, findLogin, HUB, storeLogin } from './credential-store.js'
+import { readPassword, withTrimmedPassword } from './stdin.js'
 
 /** The key of a registry. Docker Hub has several names that all mean its index. */
 const registryName = (server: string | undefined): string =>
@@ -53,12 +54,10 @@ export function registerLogin(parent: Command, cli: Cli): void {
         cli.err('WARNING! Using --password via the CLI is insecure. Use --password-stdin.\n')
       const isNew = f.username !== undefined || f.password !== undefined
       const known = isNew ? null : findLogin(registry)
-      let { username, password } = f
-      if (f.passwordStdin) {
-        password = ''
-        for await (const b of process.stdin) password += String(b)
-        password = password.replace(/\r?\n$/, '')
-      } else if (known) {
+      let username = f.username?.trim()
+      let { password } = f
+      if (f.passwordStdin) password = await readPassword()
+      else if (known) {
         cli.out('Authenticating with existing credentials...\n')
         username = known.username
         password = known.password
@@ -75,8 +74,12 @@ export function registerLogin(parent: Command, cli: Cli): void {
       const identitytoken = known?.identityToken ?? ''
       if (!username && !identitytoken) throw new Exit(1, 'username is required')
       if (!password && !identitytoken) throw new Exit(1, 'password is required')
-      const done = await (await cli.api()).post<{ Status: string; IdentityToken?: string }>('/auth', {
-        body: { username, password, serveraddress: registry, ...(identitytoken && { identitytoken }) },
+      const api = await cli.api()
+      const done = await withTrimmedPassword(password, (tried) => {
+        password = tried
+        return api.post<{ Status: string; IdentityToken?: string }>('/auth', {
+          body: { username, password, serveraddress: registry, ...(identitytoken && { identitytoken }) },
+        })
       })
       let isHidden = false
       changeConfig((c) => {

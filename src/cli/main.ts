@@ -3,9 +3,11 @@ import { nearest } from '../common/suggest.js'
 import type { Api } from './api.js'
 import { type Cli, Exit } from './command.js'
 import { NOUNS, WORDS } from './commands.js'
+import { applyConfigDefaults } from './config-defaults.js'
 import { Command, checkArguments, helpText, readFlags, UsageError } from './flags.js'
 import { globalFlags } from './global-flags.js'
 import type { HostFlags } from './host.js'
+import { writerFor } from './output.js'
 import { CLIENT_VERSION } from './version.js'
 
 function usage(program: Command): string {
@@ -80,6 +82,7 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
   const read = readFlags(command, rest)
   if (help || read.help) return cli.out(helpText(command))
   checkArguments(command, read.rest.length)
+  applyConfigDefaults(command, path.join(' '))
   await program.parseAsync([...path, '--', ...read.rest], { from: 'user' })
 }
 
@@ -88,8 +91,8 @@ const cli: Cli & { flags: HostFlags } = {
   async api(): Promise<Api> {
     return (await import('./api.js')).Api.fromFlags(cli.flags)
   },
-  out: (t) => void process.stdout.write(t),
-  err: (t) => void process.stderr.write(t),
+  out: writerFor(() => process.stdout),
+  err: writerFor(() => process.stderr),
 }
 // A pipe's reader may stop first (`| head`), which is no error.
 process.stdout.on('error', (e: NodeJS.ErrnoException) => {
@@ -100,7 +103,7 @@ runToEnd('shoal', () => main(process.argv.slice(2), cli))
   .catch((e: unknown) => {
     const error = e as Error & { status?: number }
     if (process.env.SHOAL_DEBUG) process.stderr.write(`${error.stack}\n`)
-    if (error.message) process.stderr.write(`${error.message}\n`)
+    if (error.message) cli.err(`${error.message}\n`)
     process.exitCode = e instanceof Exit || e instanceof UsageError ? e.status : 1
   })
   // Ends the program despite open connections and unread standard input, but only after a slow reader has taken its

@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream'
+import { withoutControls } from '../common/printable.js'
 import { type Cli, Exit, jsonObjects } from './command.js'
 
 interface Message {
@@ -34,11 +35,11 @@ export async function showProgress(
     if (m.aux) options.onAux?.(m.aux)
     if (options.quiet) continue
     if (m.stream !== undefined) {
-      cli.out(m.stream)
+      cli.out(m.stream, 'raw')
       continue
     }
     if (m.status === undefined) continue
-    const text = `${m.id ? `${m.id}: ` : ''}${m.status}${bar(m)}`
+    const text = withoutControls(`${m.id ? `${m.id}: ` : ''}${m.status}${bar(m)}`)
     if (!terminal) {
       if (!m.progressDetail?.current) cli.out(`${text}\n`)
       continue
@@ -55,7 +56,10 @@ export async function showProgress(
       cli.out(`${oneRow(text, options.columns ?? process.stdout.columns)}\n`)
     } else {
       const up = rows - known
-      cli.out(`\u001b[${up}A\r\u001b[2K${oneRow(text, options.columns ?? process.stdout.columns)}\u001b[${up}B\r`)
+      cli.out(
+        `\u001b[${up}A\r\u001b[2K${oneRow(text, options.columns ?? process.stdout.columns)}\u001b[${up}B\r`,
+        'raw',
+      )
     }
   }
 }

@@ -1,3 +1,4 @@
+import { withoutControls } from '../common/printable.js'
 import { findLogin, HUB, knownRegistries } from './credential-store.js'
 
 export { HUB }
@@ -20,7 +21,7 @@ export function credentials(registry: string): Record<string, string> | null {
     const { username, password, identityToken } = login
     return { username, password, serveraddress: registry, ...(identityToken && { identitytoken: identityToken }) }
   } catch (e) {
-    process.stderr.write(`WARNING: ${(e as Error).message}\n`)
+    process.stderr.write(`WARNING: ${withoutControls((e as Error).message)}\n`)
     return null
   }
 }
@@ -38,7 +39,7 @@ export function registryConfigHeader(): Record<string, string> {
   try {
     known = knownRegistries()
   } catch (e) {
-    process.stderr.write(`WARNING: ${(e as Error).message}\n`)
+    process.stderr.write(`WARNING: ${withoutControls((e as Error).message)}\n`)
   }
   const all = Object.fromEntries(
     known.flatMap((registry) => {

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { demux } from '../common/engine-client.js'
 import { Exit } from './command.js'
-import { readConfig } from './config-file.js'
+import { readOptionalConfig } from './config-file.js'
 
 export { demux }
 
@@ -57,7 +57,7 @@ export async function streamTerminal(
   s: Session,
   resize: (width: number, height: number) => Promise<unknown>,
 ): Promise<'ended' | 'detached'> {
-  const keys = detachBytes(s.detachKeys || readConfig().detachKeys || 'ctrl-p,ctrl-q')
+  const keys = detachBytes(s.detachKeys || readOptionalConfig().detachKeys || 'ctrl-p,ctrl-q')
   const raw = s.tty && s.stdin && process.stdin.isTTY === true
   if (raw) {
     process.stdin.setRawMode(true)

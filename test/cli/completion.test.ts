@@ -15,6 +15,7 @@ const container = (name: string, state: string) => ({
   State: state,
   Status: `${state}`,
 })
+const ODD_NAMES = ['*', 'a "b\'; c', 'x $(echo ran) `echo ran`']
 const ANSWERS: Readonly<Record<string, ((query: URLSearchParams) => unknown) | undefined>> = {
   '/containers/json': (query) => {
     const { status } = JSON.parse(query.get('filters') ?? '{}') as { status?: string[] | Record<string, boolean> }
@@ -23,6 +24,7 @@ const ANSWERS: Readonly<Record<string, ((query: URLSearchParams) => unknown) | u
   },
   '/images/json': () => [{ RepoTags: ['nginx:latest', 'host:5000/app:2'] }, { RepoTags: null }],
   '/networks': () => [{ Name: 'front', Driver: 'bridge', Scope: 'local' }],
+  '/volumes': () => ({ Volumes: [...ODD_NAMES, 'line\nend', 'esc\x1b[2J'].map((Name) => ({ Name, Driver: 'local' })) }),
 }
 const server = createServer((request, response) => {
   const url = new URL(request.url!, 'http://engine')
@@ -92,4 +94,13 @@ test.serial('there is a script for each shell', async (t) => {
   const script = async (shell: string) => (await promisify(execFile)('bin/shoal', ['completion', shell])).stdout
   for (const shell of ['bash', 'zsh', 'fish']) t.regex(await script(shell), /__complete/)
   await t.throwsAsync(script('csh'), { message: /unknown shell "csh"/ })
+})
+
+test.serial('bash reads each completed name as one word, and names with control characters are left out', async (t) => {
+  const script = `source <(shoal completion bash); COMP_LINE="shoal volume rm $1"; COMP_POINT=\${#COMP_LINE}
+    COMP_WORDS=(shoal volume rm "$1") COMP_CWORD=3; _shoal; eval "printf '%s\\n' \${COMPREPLY[*]}"`
+  const press = async (typed: string): Promise<string[]> =>
+    (await promisify(execFile)('bash', ['-c', script, 'bash', typed], { env })).stdout.trimEnd().split('\n')
+  t.deepEqual(await press(''), ODD_NAMES)
+  t.deepEqual(await press('x\\ '), [ODD_NAMES[2]])
 })

@@ -1,4 +1,5 @@
 // What the command decides by itself: flags, templates, tables, bodies of requests.
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -10,7 +11,6 @@ import {
   type ContainerFlags,
   containerFlags,
   createBody,
-  envFile,
   parseMount,
   ports,
 } from '../../src/cli/container/create-options.js'
@@ -23,6 +23,7 @@ import { align, formatList } from '../../src/cli/format/table.js'
 import { compile } from '../../src/cli/format/template.js'
 import { binarySize, humanSize } from '../../src/cli/format/units.js'
 import { familiar, splitTag } from '../../src/cli/image/reference.js'
+import { envFile } from '../../src/cli/key-value-file.js'
 import { showProgress } from '../../src/cli/progress.js'
 import { createFlags, createSpec, parsePort, updateFlags, updateSpec, words } from '../../src/cli/service/flags.js'
 import { parseFileReference } from '../../src/cli/service/references.js'

@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream'
 import { withHttp2Alpn } from '../../buildkit/wire/alpn.js'
 import { Api } from '../api.js'
 import { Exit } from '../command.js'
+import { readOptionalConfig } from '../config-file.js'
 import type { Target } from '../host.js'
 
 /**
@@ -21,7 +22,13 @@ export function dialHttp2(
       method: 'POST',
       path,
       createConnection: () => dialer.dial() as Socket,
-      headers: { Host: dialer.authority, Connection: 'Upgrade', Upgrade: 'h2c', ...headers },
+      headers: {
+        ...readOptionalConfig().HttpHeaders,
+        Host: dialer.authority,
+        Connection: 'Upgrade',
+        Upgrade: 'h2c',
+        ...headers,
+      },
     })
     request.once('upgrade', (_, socket: Duplex, head) => {
       if (head.length > 0) socket.unshift(head)

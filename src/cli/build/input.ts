@@ -2,6 +2,8 @@ import { existsSync, lstatSync, mkdtempSync, realpathSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
+import { readStreamBounded } from '../../common/bounded-read.js'
+import { TEXT_FILE_BYTES_MAX } from '../../common/file-text.js'
 import { Exit } from '../command.js'
 import { HEAD_BYTES, isArchive, isRemote } from '../image/build-context.js'
 
@@ -39,7 +41,7 @@ export async function openInput(path: string, file: string, stdin: Readable): Pr
       folders: new Map([...pair('context', context), ...pair('dockerfile', folder)]),
     }
   }
-  const written = writeTempDockerfile(await bytesOf(stdin))
+  const written = writeTempDockerfile(await readDockerfile(stdin))
   return { ...none, ...written, folders: new Map([['context', context], ...written.folders]) }
 }
 
@@ -56,11 +58,8 @@ function writeTempDockerfile(text: Buffer): Pick<BuildInput, 'attributes' | 'fol
   }
 }
 
-async function bytesOf(stream: AsyncIterable<unknown>): Promise<Buffer> {
-  const pieces: Buffer[] = []
-  for await (const piece of stream) pieces.push(Buffer.from(piece as Buffer))
-  return Buffer.concat(pieces)
-}
+const readDockerfile = (from: AsyncIterable<unknown>): Promise<Buffer> =>
+  readStreamBounded(from, TEXT_FILE_BYTES_MAX, 'Dockerfile on stdin')
 
 async function fromInput(stdin: Readable, file: string): Promise<BuildInput> {
   const input = stdin[Symbol.asyncIterator]()
@@ -76,7 +75,7 @@ async function fromInput(stdin: Readable, file: string): Promise<BuildInput> {
     for (let next = await input.next(); !next.done; next = await input.next()) yield next.value as Buffer
   }
   if (!isArchive(head)) {
-    const written = writeTempDockerfile(await bytesOf(whole()))
+    const written = writeTempDockerfile(await readDockerfile(whole()))
     // The build's context is empty.
     const folder = mkdtempSync(join(tmpdir(), 'shoal-build-'))
     return {

@@ -1,21 +1,14 @@
 // Local OCI image layout directories. They hold caches (`type=local`), named contexts (oci-layout://) and images
 // (`tar=false`).
+
 import { createHash, randomUUID } from 'node:crypto'
-import {
-  createReadStream,
-  createWriteStream,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { createReadStream, createWriteStream, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { finished } from 'node:stream/promises'
 import { Content, ReadBlobResponse, WriteAction, type WriteBlobRequest, WriteBlobResponse } from '#proto/buildkit'
 import type { IncomingCall } from '../../buildkit/wire/call-server.js'
 import { conflict, invalid, notFound } from '../../common/errors.js'
+import { readJsonFile } from '../../common/json-file.js'
 import { Exit } from '../command.js'
 
 const DIGEST = /^sha256:([0-9a-f]{64})$/
@@ -36,9 +29,7 @@ const blobPath = (root: string, digest: string): string => {
 
 function manifestsOf(root: string): readonly LayoutDescriptor[] {
   try {
-    return (
-      (JSON.parse(readFileSync(join(root, 'index.json'), 'utf8')) as { manifests?: LayoutDescriptor[] }).manifests ?? []
-    )
+    return (readJsonFile(join(root, 'index.json')) as { manifests?: LayoutDescriptor[] }).manifests ?? []
   } catch (e) {
     if ((e as NodeJS.ErrnoException).code === 'ENOENT') return []
     throw new Exit(1, `${join(root, 'index.json')}: ${(e as Error).message}`)

@@ -1,4 +1,5 @@
 import type { StatusResponse, VertexLog } from '#proto/buildkit'
+import { withoutControls } from '../../common/printable.js'
 import { humanSize } from '../format/units.js'
 import type { BuildStep, BuildSteps, StepStatus } from './steps.js'
 
@@ -62,7 +63,7 @@ export class PlainProgress {
   #once(key: string, vertex: string, text: () => string): void {
     if (this.#printed.has(key) || !this.steps.all.has(vertex)) return
     this.#printed.add(key)
-    this.#line(vertex, text())
+    this.#line(vertex, withoutControls(text()))
   }
 
   /** Prints a line. An empty one separates it from the lines of another step. */

@@ -1,3 +1,4 @@
+import { stripVTControlCharacters } from 'node:util'
 import type { StatusResponse } from '#proto/buildkit'
 import { Exit } from '../command.js'
 import { PlainProgress } from './plain-progress.js'
@@ -101,5 +102,5 @@ export function failedOutput(steps: BuildSteps): string {
   const failed = [...steps.all.values()].find((s: BuildStep) => s.error !== '' && !s.error.endsWith('context canceled'))
   const lines = failed ? lastLines(failed, Number.POSITIVE_INFINITY) : []
   if (!failed || lines.length === 0) return ''
-  return `------\n > ${failed.name}:\n${lines.map((l) => `${l}\n`).join('')}------\n`
+  return `------\n > ${failed.name}:\n${lines.map((l) => `${stripVTControlCharacters(l)}\n`).join('')}------\n`
 }

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, realpathSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { CacheOption, Definition } from '#proto/buildkit'
+import { fileTooLarge, readBounded } from '../../common/bounded-read.js'
 import { commaFields } from '../../common/comma-fields.js'
 import { namedFields } from '../../common/named-fields.js'
 import { proxyVariables } from '../client-proxies.js'
@@ -14,6 +15,9 @@ import { type BuildInput, openInput } from './input.js'
 import { digestInLayout } from './oci-layout.js'
 import { type Output, readOutput } from './outputs.js'
 import type { SessionResources } from './session-services.js'
+
+/** The size limit of a build secret, as in BuildKit. */
+const SECRET_BYTES_MAX = 500 * 1024
 
 /** A solve request: the frontend attributes, and the resources that the client's session provides. */
 export interface BuildRequest {
@@ -239,7 +243,8 @@ function readSecret(text: string): [string, () => Uint8Array] {
   const stat = statSync(path, { throwIfNoEntry: false })
   if (!stat) throw new Exit(1, `failed to stat ${path}: no such file or directory`)
   if (stat.isDirectory()) throw new Exit(1, `secret ${id}: ${path} is a directory, not a file`)
-  return [id, () => readFileSync(path)]
+  if (stat.size > SECRET_BYTES_MAX) throw fileTooLarge(`secret ${id}: ${path}`, SECRET_BYTES_MAX, stat.size)
+  return [id, () => readBounded(path, SECRET_BYTES_MAX)]
 }
 
 function readAgent(text: string): [string, string] {

@@ -1,3 +1,4 @@
+import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import type { CommandTables } from '../commands.js'
 import { Command as Line, readFlags } from '../flags.js'
@@ -38,8 +39,9 @@ export function registerComplete(parent: Command, cli: Cli, tables: CommandTable
     .argument('[words...]')
     .action(async (words: string[]) => {
       const late = new Promise<readonly Completion[]>((resolve) => setTimeout(resolve, ENGINE_TIMEOUT_MS, []).unref())
+      // A tab or a line end in a name would make other candidates of it.
       for (const [word, about] of await Promise.race([candidates(parent, cli, words, tables), late]))
-        cli.out(about ? `${word}\t${about}\n` : `${word}\n`)
+        if (printable(word) === word) cli.out(about ? `${word}\t${printable(about)}\n` : `${word}\n`)
     })
 }
 

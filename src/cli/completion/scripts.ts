@@ -7,14 +7,22 @@ _shoal() {
     # the part of each candidate after the last such character.
     local line=\${COMP_LINE:0:COMP_POINT} current=\${COMP_WORDS[COMP_CWORD]}
     local -a words found
-    read -ra words <<<"$line"
-    [[ $line == *[[:space:]] ]] && words+=('')
+    local word
+    # Without -r, read removes the backslashes of an earlier completion. The _ keeps an empty last word.
+    IFS=$' \\t\\n' read -a words <<<"\${line}_"
+    IFS= read current <<<"$current"
     [[ $current == [:=] ]] && current=
-    local last=\${words[\${#words[@]}-1]}
+    local last=\${words[\${#words[@]}-1]%_}
+    words[\${#words[@]}-1]=$last
     local before=\${last%"$current"}
-    local IFS=$'\\n'
-    found=($(shoal __complete -- "\${words[@]:1}" 2>/dev/null | cut -f1))
-    COMPREPLY=("\${found[@]#"$before"}")
+    mapfile -t found < <(shoal __complete -- "\${words[@]:1}" 2>/dev/null | cut -f1)
+    COMPREPLY=()
+    # bash inserts candidates as they are, so each is quoted.
+    for word in "\${found[@]}"; do
+        word=\${word#"$before"}
+        [[ $word ]] && printf -v word %q "$word"
+        COMPREPLY+=("$word")
+    done
     [[ \${#found[@]} -eq 1 && $found == *[:=] ]] && compopt -o nospace
 }
 complete -o default -F _shoal shoal

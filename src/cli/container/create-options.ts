@@ -1,5 +1,5 @@
 import { Option } from 'commander'
-import { readFileText } from '../../common/file-text.js'
+import { readJsonFile } from '../../common/json-file.js'
 import {
   type Command,
   collect,
@@ -13,6 +13,7 @@ import {
   sizeOrUnlimited,
   whole,
 } from '../command.js'
+import { envFile, labelFile } from '../key-value-file.js'
 
 /** Adds the flags for a health check, which containers and services share. */
 export const healthFlags = (c: Command, retries: (text: string) => number): Command =>
@@ -171,7 +172,7 @@ export function createBody(
     User: f.user,
     WorkingDir: f.workdir,
     Env: environment([...strings(f.envFile).flatMap(envFile), ...strings(f.env)]),
-    Labels: pairs([...strings(f.labelFile).flatMap(envFile), ...strings(f.label)]),
+    Labels: pairs([...strings(f.labelFile).flatMap(labelFile), ...strings(f.label)]),
     Tty: f.tty ?? false,
     OpenStdin: f.interactive ?? false,
     StdinOnce: (f.interactive ?? false) && attached.stdin,
@@ -319,21 +320,6 @@ function byteRate(text: string): { Path: string; Rate: number } {
   return rate(`${text.slice(0, i)}:${size(text.slice(i + 1))}`)
 }
 
-/** Reads lines of KEY=VALUE or KEY from a file, without comments and empty lines. */
-export function envFile(path: string): string[] {
-  let text: string
-  try {
-    text = readFileText(path)
-  } catch (caught) {
-    const isMissing = (caught as NodeJS.ErrnoException).code === 'ENOENT'
-    throw new Exit(125, `open ${path}: ${isMissing ? 'no such file or directory' : (caught as Error).message}`)
-  }
-  return text
-    .split('\n')
-    .map((l) => l.trimStart().replace(/\r$/, ''))
-    .filter((l) => l !== '' && !l.startsWith('#'))
-}
-
 function healthcheck(f: ContainerFlags): object {
   const given = {
     Interval: f.healthInterval,
@@ -469,5 +455,5 @@ export function ulimit(spec: string): object {
 export function securityOption(option: string): string {
   const m = /^seccomp[=:](.*)$/.exec(option)
   if (!m || m[1] === 'unconfined' || m[1] === 'builtin') return option
-  return `seccomp=${JSON.stringify(JSON.parse(readFileText(m[1]!)))}`
+  return `seccomp=${JSON.stringify(readJsonFile(m[1]!))}`
 }

@@ -1,5 +1,6 @@
 import { createWriteStream } from 'node:fs'
 import { pipeline } from 'node:stream/promises'
+import { printable } from '../../common/printable.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 
 const at = (id: string): string => `/containers/${encodeURIComponent(id)}`
@@ -24,7 +25,7 @@ export function registerFiles(parent: Command, cli: Cli): void {
     .argument('<container>')
     .action(async (id: string) => {
       const changes = await (await cli.api()).get<{ Path: string; Kind: number }[] | null>(`${at(id)}/changes`)
-      for (const c of changes ?? []) cli.out(`${'CAD'[c.Kind]} ${c.Path}\n`)
+      for (const c of changes ?? []) cli.out(`${'CAD'[c.Kind]} ${printable(c.Path)}\n`)
     })
   parent
     .command('export')

@@ -1,8 +1,8 @@
 import { parseNonNegativeDuration } from '../../common/duration.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, environment, forEach } from '../command.js'
+import { envFile } from '../key-value-file.js'
 import { demux, proxySignals, streamTerminal } from '../streams.js'
-import { envFile } from './create-options.js'
 import { orServiceTask } from './service-task.js'
 
 interface Inspect {
@@ -89,14 +89,17 @@ function registerStart(parent: Command, cli: Cli): void {
     .action(async (ids: string[], f: { attach?: boolean; interactive?: boolean; detachKeys: string }) => {
       const api = await cli.api()
       const start = (id: string) => api.post(`${at(id)}/start`, { query: { detachKeys: f.detachKeys } })
-      if (!f.attach && !f.interactive)
-        return forEach(cli, ids, start).catch((e: Exit) => {
-          const failed = e.message.split('\n').length
-          throw new Exit(
-            1,
-            `${e.message}\nError: failed to start containers: ${ids.slice(0, Math.max(failed, 1)).join(', ')}`,
-          )
+      if (!f.attach && !f.interactive) {
+        const failed: string[] = []
+        const startOne = (id: string) =>
+          start(id).catch((e: unknown) => {
+            failed.push(id)
+            throw e
+          })
+        return forEach(cli, ids, startOne).catch((e: Exit) => {
+          throw new Exit(1, `${e.message}\nError: failed to start containers: ${failed.join(', ')}`)
         })
+      }
       if (ids.length > 1) throw new Exit(1, 'you cannot start and attach multiple containers at once')
       const c = await api.get<Inspect>(`${at(ids[0]!)}/json`)
       await join(

@@ -141,7 +141,7 @@ async function follow(cli: Cli, api: Api, requested: readonly string[], f: Flags
   const plain = f.format !== '' && !f.format.startsWith('table')
   for (;;) {
     if (failure) throw failure
-    if (!plain) cli.out('\u001b[H\u001b[J')
+    if (!plain) cli.out('\u001b[H\u001b[J', 'raw')
     show(cli, [...last.values()], f)
     if (requested.length > 0 && open.size === 0) return
     await new Promise((resolve) => setTimeout(resolve, 500))

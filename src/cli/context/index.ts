@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { readPemFile } from '../../common/file-text.js'
 import { type Cli, type Command, collect, Exit, inspectAll, type ListFlags, printList } from '../command.js'
 import { changeConfig } from '../config-file.js'
 import { contextName, defaultTarget } from '../host.js'
@@ -46,7 +47,7 @@ function endpoint(spec: readonly string[]): {
   if (unknown !== undefined)
     throw new Exit(1, `unable to create docker endpoint config: ${unknown}: unrecognized config key`)
   if (given.from) return copied(given.from)
-  const host = given.host ?? defaultTarget({}).host
+  const host = given.host?.trim() ?? defaultTarget({}).host
   if (!/^(unix|tcp|http|https|ssh|fd|npipe):\/\//.test(host))
     throw new Exit(1, `unable to create docker endpoint config: unable to parse docker host \`${host}\``)
   const tls: Record<string, Buffer> = {}
@@ -55,7 +56,7 @@ function endpoint(spec: readonly string[]): {
     ['cert', 'cert.pem'],
     ['key', 'key.pem'],
   ] as const)
-    if (given[key]) tls[file] = readFileSync(given[key])
+    if (given[key]) tls[file] = Buffer.from(readPemFile(given[key]))
   return { docker: { Host: host, SkipTLSVerify: given['skip-tls-verify'] === 'true' }, tls }
 }
 

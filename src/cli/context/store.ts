@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { readJsonFile } from '../../common/json-file.js'
 import { configDir } from '../config-file.js'
 
 /** A context's meta.json, in the docker command's format. */
@@ -22,10 +23,9 @@ export const hasContext = (name: string): boolean => existsSync(join(contextDirs
 export function readContext(name: string): ContextMeta {
   const file = join(contextDirs(name).meta, 'meta.json')
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as ContextMeta
+    return readJsonFile(file) as ContextMeta
   } catch (e) {
-    if ((e as NodeJS.ErrnoException).code !== 'ENOENT')
-      throw new Error(`context "${name}": ${file}: ${(e as Error).message}`)
+    if ((e as NodeJS.ErrnoException).code !== 'ENOENT') throw new Error(`context "${name}": ${(e as Error).message}`)
     throw new Error(`context "${name}": context not found: open ${file}: no such file or directory`)
   }
 }
@@ -35,7 +35,7 @@ export function allContexts(): ContextMeta[] {
   const top = join(configDir(), 'contexts/meta')
   const ids = existsSync(top) ? readdirSync(top) : []
   return ids
-    .map((id) => JSON.parse(readFileSync(join(top, id, 'meta.json'), 'utf8')) as ContextMeta)
+    .map((id) => readJsonFile(join(top, id, 'meta.json')) as ContextMeta)
     .sort((a, b) => (a.Name < b.Name ? -1 : 1))
 }
 

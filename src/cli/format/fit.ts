@@ -23,9 +23,9 @@ export function fitTable(
   { optional, shortenable, noted }: Narrowing,
   width: number,
 ): string | null {
-  const values = (column: string): string[] => rows.map((row) => String(row[column] ?? ''))
+  const values = (column: string): string[] => rows.map((row) => printable(String(row[column] ?? '')))
   const lines = (names: readonly string[], cell: (text: string, column: string) => string): string[] =>
-    [columns, ...rows].map((row) => names.map((c) => cell(String(row[c] ?? ''), c)).join('\t'))
+    [columns, ...rows].map((row) => names.map((c) => cell(printable(String(row[c] ?? '')), c)).join('\t'))
   const fits = align(lines(shown, (text) => text))
     .split('\n')
     .every((line) => [...line].length <= width)

@@ -1,3 +1,4 @@
+import { printable } from '../../common/printable.js'
 import { compile, ROW } from './template.js'
 
 /** The columns of a list: name in Go templates → heading, in the default order. */
@@ -30,9 +31,12 @@ export const NOTE = Symbol('note')
 
 /** Prints rows as docker does: an aligned table, `table TEMPLATE`, a template per row, or `json`. */
 export function formatList(rows: readonly Row[], f: ListFormat): string {
+  // In a table, a tab or a line end in a value would pass for another column or row.
+  const isTable = f.format === '' ? !f.quiet : f.format === 'table' || f.format.startsWith('table ')
+  const cell = (v: unknown): unknown => (isTable && typeof v === 'string' ? printable(v) : v)
   const known = rows.map((r) => ({
-    ...r,
-    ...(r[LABELS] ? { Label: (key: string) => r[LABELS]?.[key] ?? '' } : {}),
+    ...Object.fromEntries(Object.entries(r).map(([name, v]) => [name, cell(v)])),
+    ...(r[LABELS] ? { Label: (key: string) => cell(r[LABELS]?.[key] ?? '') } : {}),
     [ROW]: true,
   }))
   if (f.quiet && f.format === '') return lines(known.map((r) => String((r as Row)[f.id] ?? '')))

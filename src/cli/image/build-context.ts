@@ -4,7 +4,8 @@ import { basename, isAbsolute, join, relative, resolve } from 'node:path'
 import { PassThrough, type Readable, Transform } from 'node:stream'
 import { createGzip } from 'node:zlib'
 import { pack } from 'tar-stream'
-import { readFileText } from '../../common/file-text.js'
+import { readStreamBounded } from '../../common/bounded-read.js'
+import { readFileText, TEXT_FILE_BYTES_MAX } from '../../common/file-text.js'
 import { ignoreMatcher, readIgnoreFile } from '../../common/path-patterns.js'
 import { Exit } from '../command.js'
 import { packPath } from '../container/copy.js'
@@ -73,9 +74,11 @@ async function fromInput(stdin: Readable, file: string): Promise<SentContext> {
     rest().catch((e: Error) => body.destroy(e))
     return { body: counted(body, count), remote: '', dockerfile: file, count }
   }
-  for (let next = await input.next(); !next.done; next = await input.next())
-    chunks.push(Buffer.from(next.value as Buffer))
-  const text = Buffer.concat(chunks)
+  const whole = async function* (): AsyncGenerator<Buffer> {
+    yield head
+    yield* input
+  }
+  const text = await readStreamBounded(whole(), TEXT_FILE_BYTES_MAX, 'Dockerfile on stdin')
   const tar = pack()
   tar.entry({ name: 'Dockerfile', mode: 0o600 }, text)
   tar.finalize()
@@ -156,22 +159,17 @@ async function outsideDockerfile(
   o: { readonly file: string; readonly stdin: Readable },
 ): Promise<{ name: string; text: Buffer } | null> {
   const name = `.dockerfile.${randomBytes(10).toString('hex')}`
-  if (o.file === '-') {
-    const chunks: Buffer[] = []
-    for await (const chunk of o.stdin) chunks.push(Buffer.from(chunk as Buffer))
-    return { name, text: Buffer.concat(chunks) }
-  }
+  if (o.file === '-')
+    return { name, text: await readStreamBounded(o.stdin, TEXT_FILE_BYTES_MAX, 'Dockerfile on stdin') }
   if (o.file === '' || isInside(root, resolve(o.file))) return null
-  const chunks: Buffer[] = []
   try {
-    for await (const chunk of createReadStream(o.file)) chunks.push(chunk as Buffer)
+    return { name, text: await readStreamBounded(createReadStream(o.file), TEXT_FILE_BYTES_MAX, o.file) }
   } catch (e) {
     throw new Exit(
       1,
       `unable to prepare context: unable to open Dockerfile ${basename(o.file)}: ${(e as Error).message}`,
     )
   }
-  return { name, text: Buffer.concat(chunks) }
 }
 
 function isInside(root: string, path: string): boolean {

@@ -59,7 +59,7 @@ async function buildClassic(cli: Cli, api: Api, path: string, f: BuildFlags): Pr
       },
     })
   } catch (caught) {
-    if (f.quiet) cli.err(buffered.join(''))
+    if (f.quiet) cli.err(buffered.join(''), 'raw')
     throw caught
   }
   if (f.quiet) {

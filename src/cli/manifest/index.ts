@@ -1,6 +1,7 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { digestOf } from '../../common/digest.js'
+import { readJsonFile } from '../../common/json-file.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { configDir } from '../config-file.js'
 import {
@@ -35,7 +36,7 @@ function readStored(list: Name): StoredManifest[] {
   if (!existsSync(dir)) throw new Exit(1, `No such manifest: ${list.full}`)
   return readdirSync(dir)
     .sort()
-    .map((f) => JSON.parse(readFileSync(join(dir, f), 'utf8')) as StoredManifest)
+    .map((f) => readJsonFile(join(dir, f)) as StoredManifest)
 }
 
 function storeManifest(list: Name, stored: StoredManifest): void {
@@ -102,7 +103,7 @@ export function registerManifest(parent: Command, cli: Cli): void {
     .description('Add additional information to a local image manifest')
     .argument('<list>')
     .argument('<manifest>')
-    .takes('[OPTIONS] MANIFEST_LIST MANIFEST')
+    .takes('MANIFEST_LIST MANIFEST')
     .option('--arch <architecture>', 'set architecture')
     .option('--os <os>', 'set operating system')
     .option('--os-features <feature>', 'set operating system feature (repeatable)', collect)
@@ -139,7 +140,7 @@ export function registerManifest(parent: Command, cli: Cli): void {
     .description('Display an image manifest, or manifest list')
     .argument('<list>')
     .argument('[manifest]')
-    .takes('[OPTIONS] [MANIFEST_LIST] MANIFEST')
+    .takes('[MANIFEST_LIST] MANIFEST')
     .option('--insecure', 'allow communication with an insecure registry')
     .option('-v, --verbose', 'output additional info including layers and platform')
     .action(async (first: string, second: string | undefined, f: { insecure?: boolean; verbose?: boolean }) => {

@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from 'commander'
+import { withoutControls } from '../../common/printable.js'
 import type { Api, MigrateOptions, PreparedMigration, Step } from '../../migrate/index.js'
 import { type Cli, type Command, Exit, printList } from '../command.js'
 import { humanSize } from '../format/units.js'
@@ -120,18 +121,19 @@ const line = (what: string, kind: string, name: string, note: string | null): st
 function reporter(cli: Cli, p: PreparedMigration) {
   const isTerminal = process.stdout.isTTY === true
   const sizes = new Map(p.steps.map(({ step, bytes }) => [step, bytes]))
-  const clear = isTerminal ? '\r\u001b[2K' : ''
+  const replaceLine = (write: Cli['out'], text: string): void =>
+    write(`${isTerminal ? '\r\u001b[2K' : ''}${withoutControls(text)}`, 'raw')
   const show = (step: Step, bytes: number): void => {
     const total = sizes.get(step) ?? 0
     const part = bytes > 0 ? `${humanSize(bytes)}${total > 0 ? ` of ${humanSize(total)}` : ''}` : null
-    if (isTerminal) cli.out(clear + line('copying', step.kind, step.name, part).trimEnd())
+    if (isTerminal) replaceLine(cli.out, line('copying', step.kind, step.name, part).trimEnd())
   }
   return {
     onBegin: (step: Step): void => show(step, 0),
     onBytes: show,
     onEnd: (step: Step, reason: string | null): void =>
       reason === null
-        ? cli.out(clear + line('migrated', step.kind, step.name, step.note))
-        : cli.err(clear + line('failed', step.kind, step.name, reason)),
+        ? replaceLine(cli.out, line('migrated', step.kind, step.name, step.note))
+        : replaceLine(cli.err, line('failed', step.kind, step.name, reason)),
   }
 }

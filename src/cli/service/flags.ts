@@ -13,7 +13,8 @@ import {
   unsigned,
   whole,
 } from '../command.js'
-import { device, envFile, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
+import { device, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
+import { envFile } from '../key-value-file.js'
 
 type Json = Record<string, unknown>
 

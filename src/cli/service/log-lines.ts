@@ -1,4 +1,3 @@
-import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { Exit } from '../command.js'
 
@@ -13,8 +12,15 @@ export async function* logLines(
   isTty: boolean,
 ): AsyncGenerator<{ readonly isStderr: boolean; readonly line: string }> {
   if (isTty) {
-    for await (const line of createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }))
-      yield { isStderr: false, line }
+    // Only a line feed ends a line. A carriage return is text, as in progress bars.
+    let partial = ''
+    for await (const chunk of stream.setEncoding('utf8') as AsyncIterable<string>) {
+      const lines = chunk.split('\n')
+      lines[0] = partial + lines[0]
+      partial = lines.pop()!
+      for (const line of lines) yield { isStderr: false, line: line.replace(/\r$/, '') }
+    }
+    if (partial !== '') yield { isStderr: false, line: partial }
     return
   }
   let rest: Buffer = Buffer.alloc(0)

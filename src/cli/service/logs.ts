@@ -1,3 +1,6 @@
+import { pipeline } from 'node:stream/promises'
+import { demux } from '../../common/engine-client.js'
+import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
 import type { Cli, Command } from '../command.js'
 import { timestamp } from '../container/session.js'
@@ -54,9 +57,15 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
             since: timestamp(f.since),
             tail: f.tail,
             timestamps: f.timestamps ?? false,
-            details: true,
+            details: !f.raw || (f.details ?? false),
           },
         })
+        const container = (found?.Spec.TaskTemplate ?? task?.Spec)?.ContainerSpec as { TTY?: boolean } | undefined
+        const isTty = container?.TTY === true
+        if (f.raw)
+          return isTty
+            ? pipeline(stream, process.stdout, { end: false })
+            : demux(stream, process.stdout, process.stderr)
         const nodes = new Map<string, string>()
         const tasks = new Map<string, string>()
         // The width of the longest name that a task can have now, since docker aligns the lines.
@@ -79,8 +88,7 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
           const text = `${name}${task}@${f.resolve ? (nodes.get(node) ?? node) : node}`
           return `${text}${' '.repeat(width - name.length)}`
         }
-        const container = (found?.Spec.TaskTemplate ?? task?.Spec)?.ContainerSpec as { TTY?: boolean } | undefined
-        for await (const { isStderr, line } of logLines(stream, container?.TTY === true)) {
+        for await (const { isStderr, line } of logLines(stream, isTty)) {
           // With --details a line is "[TIME ]ATTRIBUTES TEXT", where the attributes are URL-encoded pairs.
           const parts = line.split(' ')
           const time = f.timestamps ? `${parts.shift()} ` : ''
@@ -93,11 +101,8 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
             .map(([k, v]) => `${k}=${v}`)
             .join(',')
           const out = isStderr ? cli.err : cli.out
-          out(
-            f.raw
-              ? `${text}\n`
-              : `${time}${await label(attributes)}    | ${f.details && extra ? `${extra} ` : ''}${text}\n`,
-          )
+          const prefix = `${time}${await label(attributes)}    | ${f.details && extra ? `${extra} ` : ''}`
+          out(`${printable(prefix)}${text}\n`, 'raw')
         }
       },
     )

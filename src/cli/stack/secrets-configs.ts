@@ -1,8 +1,9 @@
-import { readFileSync } from 'node:fs'
+import { readBounded } from '../../common/bounded-read.js'
 import type { Project } from '../../compose/index.js'
 import { type FindFile, STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
+import { payloadBytesMax } from '../secret/content.js'
 
 type Kind = 'secret' | 'config'
 
@@ -92,7 +93,7 @@ function contentOf(kind: Kind, key: string, f: Project['secrets'][string]): Buff
   if (!f.file)
     throw new Exit(1, `the ${kind} ${key} takes its content from the variable ${f.environment}, which is not set`)
   try {
-    return readFileSync(f.file)
+    return readBounded(f.file, payloadBytesMax(kind))
   } catch (e) {
     throw new Exit(1, `the ${kind} ${key}: ${(e as Error).message}`)
   }

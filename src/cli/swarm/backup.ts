@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { open, rename, rm } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
-import { type Cli, type Command, Exit, readLine } from '../command.js'
+import { type Cli, type Command, Exit } from '../command.js'
+import { readKey } from '../stdin.js'
 
 /** Upper bound for the size of a backup's first two lines. */
 const HEADER_BYTES_MAX = 20 * 1024
@@ -51,7 +52,7 @@ export function registerBackup(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const locked = await isLocked(file)
       if (locked && process.stdin.isTTY) cli.err('Enter unlock key: ')
-      const key = locked ? (await readLine()).trim() : ''
+      const key = locked ? await readKey() : ''
       const response = await api.stream('POST', '/swarm/restore', {
         query: {
           listenAddr: f.listenAddr,

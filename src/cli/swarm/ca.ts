@@ -1,4 +1,4 @@
-import { readFileText } from '../../common/file-text.js'
+import { readPemFile } from '../../common/file-text.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, duration, Exit } from '../command.js'
 
@@ -54,8 +54,8 @@ export function registerCa(parent: Command, cli: Cli): void {
       if (f.externalCa) config.ExternalCAs = f.externalCa.map(externalCa)
       // Without a certificate from the user, a higher number makes the managers create one.
       if (f.caCert) {
-        config.SigningCACert = readFileText(f.caCert)
-        config.SigningCAKey = f.caKey ? readFileText(f.caKey) : ''
+        config.SigningCACert = readPemFile(f.caCert)
+        config.SigningCAKey = f.caKey ? readPemFile(f.caKey) : ''
       } else {
         config.SigningCACert = ''
         config.SigningCAKey = ''
@@ -95,7 +95,7 @@ export function externalCa(text: string): {
       125,
       `invalid argument "${text}" for "--external-ca" flag: unrecognized external CA protocol ${protocol}`,
     )
-  return { Protocol: 'cfssl', URL: url, CACert: cacert ? readFileText(cacert) : '', Options }
+  return { Protocol: 'cfssl', URL: url, CACert: cacert ? readPemFile(cacert) : '', Options }
 }
 
 /** Waits until every node has a certificate from the new root, and returns that root. */

@@ -1,5 +1,6 @@
-import { type Cli, type Command, collect, duration, Exit, readLine, unsigned } from '../command.js'
+import { type Cli, type Command, collect, duration, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
+import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
 import { registerRecover } from './recover.js'
@@ -220,7 +221,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       if (state === 'inactive') throw new Exit(1, 'Error: This node is not part of a swarm')
       if (state !== 'locked') throw new Exit(1, 'Error: swarm is not locked')
       if (process.stdin.isTTY) cli.err('Enter unlock key: ')
-      await api.post('/swarm/unlock', { body: { UnlockKey: (await readLine()).trim() } })
+      await api.post('/swarm/unlock', { body: { UnlockKey: await readKey() } })
     })
   registerBackup(parent, cli)
   registerCa(parent, cli)

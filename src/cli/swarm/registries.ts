@@ -1,5 +1,6 @@
 import { type Cli, type Command, Exit, printList } from '../command.js'
 import { credentials, HUB } from '../registry-auth.js'
+import { readPassword, withTrimmedPassword } from '../stdin.js'
 
 interface LoginJson {
   readonly Registry: string
@@ -14,12 +15,6 @@ interface Flags {
 }
 
 const COLUMNS = { Registry: 'REGISTRY', Username: 'USERNAME', Helper: 'HELPER' }
-
-async function standardInput(): Promise<string> {
-  let text = ''
-  for await (const b of process.stdin) text += String(b)
-  return text.replace(/\r?\n$/, '')
-}
 
 /** Commands for the cluster's logins to registries. Tasks without a login of their own use them. */
 export function registerRegistries(parent: Command, cli: Cli): void {
@@ -41,10 +36,14 @@ export function registerRegistries(parent: Command, cli: Cli): void {
           1,
           `you are not logged in to ${server ?? 'Docker Hub'}: use --username with --password-stdin, or log in first`,
         )
-      const login = f.username ? { username: f.username, password: await standardInput() } : { ...own }
-      await (await cli.api()).post('/shoal/registries', {
-        body: { ...login, serveraddress: server ?? '', ...(f.helper && { helper: f.helper }) },
-      })
+      const api = await cli.api()
+      const login = (fields: object) =>
+        api.post('/shoal/registries', {
+          body: { ...fields, serveraddress: server ?? '', ...(f.helper && { helper: f.helper }) },
+        })
+      const username = f.username?.trim()
+      if (username) await withTrimmedPassword(await readPassword(), (password) => login({ username, password }))
+      else await login({ ...own })
       cli.out('Login Succeeded\n')
     })
   parent

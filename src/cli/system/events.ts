@@ -1,6 +1,8 @@
+import { printable } from '../../common/printable.js'
 import { type Cli, type Command, filterFlag, filters, jsonObjects } from '../command.js'
 import { timestamp } from '../container/session.js'
 import { compile } from '../format/template.js'
+import { templateMode } from '../output.js'
 
 interface EventJson {
   Type: string
@@ -23,16 +25,15 @@ export function registerEvents(parent: Command, cli: Cli): void {
       })
       const template = f.format && f.format !== 'json' ? compile(f.format) : null
       for await (const e of jsonObjects(stream) as AsyncGenerator<EventJson & Record<string, unknown>>) {
-        if (template) cli.out(`${template(e)}\n`)
+        if (template) cli.out(`${template(e)}\n`, templateMode(f.format!))
         else if (f.format === 'json') cli.out(`${JSON.stringify(e)}\n`)
         else {
           const attributes = Object.entries(e.Actor.Attributes)
             .sort(([a], [b]) => (a < b ? -1 : 1))
             .map(([k, v]) => `${k}=${v}`)
             .join(', ')
-          cli.out(
-            `${nanoTime(e.timeNano)} ${e.Type} ${e.Action} ${e.Actor.ID}${attributes ? ` (${attributes})` : ''}\n`,
-          )
+          const text = `${e.Type} ${e.Action} ${e.Actor.ID}${attributes ? ` (${attributes})` : ''}`
+          cli.out(`${nanoTime(e.timeNano)} ${printable(text)}\n`)
         }
       }
     })

@@ -86,7 +86,10 @@ async function watch(
         const report = line as unknown as StatusReport & { readonly Error?: string }
         if (report.Error) throw new Exit(1, printable(report.Error))
         const text = await render(report)
-        if (text !== shown || !isConnected) cli.out(separator(shown === null) + text)
+        if (text !== shown || !isConnected) {
+          cli.out(separator(shown === null), 'raw')
+          cli.out(text)
+        }
         shown = text
         isConnected = true
       }

@@ -1,0 +1,39 @@
+import { fileTooLarge, readStreamBounded } from '../common/bounded-read.js'
+import { fileText } from '../common/file-text.js'
+
+/** The limit for answers, keys and passwords. The longest passwords are JSON service account keys of a few KiB. */
+const BYTES_MAX = 64 * 1024
+
+async function readUntil(isComplete: (text: string) => boolean): Promise<string> {
+  let bytes = Buffer.alloc(0)
+  for await (const chunk of process.stdin) {
+    bytes = Buffer.concat([bytes, chunk as Buffer])
+    if (isComplete(fileText(bytes))) break
+    if (bytes.length > BYTES_MAX) throw fileTooLarge('stdin', BYTES_MAX)
+  }
+  process.stdin.pause()
+  return fileText(bytes)
+}
+
+/** Reads one line of standard input; "" at its end. */
+export const readLine = async (): Promise<string> => (await readUntil((text) => text.includes('\n'))).split('\n')[0]!
+
+/** Reads a key from the first line that is not blank, without the whitespace around it. */
+export async function readKey(): Promise<string> {
+  const text = await readUntil((read) => (process.stdin.isTTY ? read : read.trimStart()).includes('\n'))
+  return text.trimStart().split('\n')[0]!.trim()
+}
+
+/** Reads the value of `--password-stdin`, without its line end. */
+export const readPassword = async (): Promise<string> =>
+  fileText(await readStreamBounded(process.stdin, BYTES_MAX, 'stdin')).replace(/\r?\n$/, '')
+
+/**
+ * Logs in with a password without the whitespace around it, as docker does. If that fails, the whitespace may be part
+ * of the password, and it is tried as given.
+ */
+export async function withTrimmedPassword<T>(password: string, login: (password: string) => Promise<T>): Promise<T> {
+  const trimmed = password.trim()
+  if (trimmed === password) return login(password)
+  return login(trimmed).catch(() => login(password))
+}
