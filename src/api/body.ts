@@ -139,14 +139,19 @@ const isObject = (v: unknown): v is Record<string, unknown> => typeof v === 'obj
  * The paths of everything in a checked body that its table does not have, except for nulls. Newer clients ask for such
  * things, and nothing here obeys them.
  */
-export function unknownFields(body: object, shape: Shape, path = ''): string[] {
+export function unknownFields(
+  body: object,
+  shape: Shape,
+  path = '',
+  counts = (_value: unknown): boolean => true,
+): string[] {
   return Object.entries(body).flatMap(([field, v]) => {
     if (v === null || v === undefined) return []
     const want = Object.hasOwn(shape, field) ? shape[field] : shape['*']
     const where = `${path}${field}`
-    if (want === undefined) return [where]
-    if (isList(want)) return (v as object[]).flatMap((x, i) => unknownFields(x, want[0], `${where}[${i}].`))
-    return typeof want === 'object' ? unknownFields(v, want, `${where}.`) : []
+    if (want === undefined) return counts(v) ? [where] : []
+    if (isList(want)) return (v as object[]).flatMap((x, i) => unknownFields(x, want[0], `${where}[${i}].`, counts))
+    return typeof want === 'object' ? unknownFields(v, want, `${where}.`, counts) : []
   })
 }
 

@@ -177,6 +177,6 @@ export interface ApiModules {
 }
 
 /** The newest version of Docker's API that is served. */
-export const API_VERSION = '1.50'
+export const API_VERSION = '1.52'
 /** The oldest one. */
 export const MIN_API_VERSION = '1.12'

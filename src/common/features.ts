@@ -5,4 +5,5 @@
 export const FEATURES: readonly string[] = [
   // One line for each. A name is never removed or reused.
   'volume-homes',
+  'device-requests',
 ]

@@ -62,7 +62,8 @@ export function mounts(p: Project, service: Service, r: ContainerRequest): objec
     const path = posix.normalize(v.target!).replace(/(.)\/$/, '$1')
     if (inherited.has(path)) continue
     // Only binds in this form create missing directories on the host and accept the letters for SELinux.
-    if (v.type === 'bind' && v.bind && (v.bind.create_host_path !== false || v.bind.selinux)) binds.push(bind(v))
+    const isShort = v.bind && (v.bind.create_host_path !== false || v.bind.selinux)
+    if (v.type === 'bind' && isShort && !recursiveOptions(v)) binds.push(bind(v))
     else all.set(path, mount(p, v, path))
   }
   for (const { file, use, path, kind } of files(p, service)) {
@@ -100,6 +101,24 @@ function bind(v: Mount): string {
   return `${v.source}:${v.target}:${options.join(',')}`
 }
 
+const RECURSIVE_OPTIONS = new Map([
+  ['disabled', 'NonRecursive'],
+  ['writable', 'ReadOnlyNonRecursive'],
+  ['readonly', 'ReadOnlyForceRecursive'],
+])
+
+/** The BindOptions for `bind.recursive`, which an entry of Binds cannot express; null for the default. */
+function recursiveOptions({ bind, target }: Mount): object | null {
+  if (!bind?.recursive || bind.recursive === 'enabled') return null
+  const option = RECURSIVE_OPTIONS.get(bind.recursive)
+  if (!option)
+    throw composeError(
+      `mount ${target}: bind.recursive "${bind.recursive}" is not valid: use enabled, disabled, writable or readonly`,
+    )
+  if (bind.selinux) throw composeError(`mount ${target}: bind.recursive and bind.selinux cannot be used together`)
+  return { [option]: true, ...(bind.create_host_path !== false ? { CreateMountpoint: true } : {}) }
+}
+
 function mount(p: Project, v: Mount, path: string): object {
   const volume = v.type === 'volume' && v.source ? p.volumes[v.source] : undefined
   return {
@@ -108,7 +127,9 @@ function mount(p: Project, v: Mount, path: string): object {
     Target: path,
     ReadOnly: v.read_only ?? false,
     ...(v.consistency ? { Consistency: v.consistency } : {}),
-    ...(v.type === 'bind' && v.bind ? { BindOptions: { Propagation: v.bind.propagation ?? '' } } : {}),
+    ...(v.type === 'bind' && v.bind
+      ? { BindOptions: { Propagation: v.bind.propagation ?? '', ...recursiveOptions(v) } }
+      : {}),
     ...(v.type === 'volume' && v.volume
       ? {
           VolumeOptions: { NoCopy: v.volume.nocopy ?? false, Subpath: v.volume.subpath ?? '', Labels: v.volume.labels },

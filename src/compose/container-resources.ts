@@ -6,7 +6,10 @@ const throttled = (all: readonly { path?: string; rate?: number }[] | undefined)
 /** The limits and devices of a container, as HostConfig has them. */
 export function resources(s: Service): object {
   const { limits, reservations } = s.deploy?.resources ?? {}
-  const requests = [...(s.gpus ?? []).map((g) => ({ capabilities: ['gpu'], ...g })), ...(reservations?.devices ?? [])]
+  const requests = [
+    ...(s.gpus ?? []).map((g) => ({ ...g, capabilities: [...new Set([...(g.capabilities ?? []), 'gpu'])] })),
+    ...(reservations?.devices ?? []),
+  ]
   return {
     CgroupParent: s.cgroup_parent ?? '',
     Memory: limits?.memory || s.mem_limit || 0,

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { isCdiName } from '../common/cdi-name.js'
 import { type DocumentPath, type Mapping, mapping } from './tree.js'
 
 const PROPAGATION = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave']
@@ -46,7 +47,7 @@ export function parseVolume(text: string, at: DocumentPath): Mapping {
 
 /** Reads "/dev/a:/dev/b:rwm" into the long form. */
 export function parseDevice(text: string, at: DocumentPath): Mapping {
-  const [source, target, permissions, ...more] = text.split(':') as [string, ...string[]]
+  const [source, target, permissions, ...more] = (isCdiName(text) ? [text] : text.split(':')) as [string, ...string[]]
   if (more.length > 0) at.fail(`${JSON.stringify(text)} has too many colons: use source, target and permissions`)
   return mapping({ source, target: target || source, permissions: permissions ?? 'rwm' })
 }

@@ -7,14 +7,15 @@ export interface BuilderSetting {
   readonly gc?: {
     readonly enabled?: boolean
     readonly defaultKeepStorage?: string
-    /** Newer names of `defaultKeepStorage`. */
     readonly defaultReservedSpace?: string
     readonly defaultMaxUsedSpace?: string
+    readonly defaultMinFreeSpace?: string
     readonly policy?: readonly {
       readonly all?: boolean
       readonly keepStorage?: string
       readonly reservedSpace?: string
       readonly maxUsedSpace?: string
+      readonly minFreeSpace?: string
       readonly filter?: Filter | null
     }[]
   }
@@ -54,6 +55,21 @@ function size(text: string | undefined): number | null {
   }
 }
 
+/** `keepStorage` is the older name of the reserved space. Without another limit, the cache shrinks to that size. */
+function spaceLimits(
+  given: Readonly<Record<'maxUsed' | 'reserved' | 'minFree', string | undefined>>,
+): Pick<BuildCacheLimits, 'keepBytes' | 'reservedBytes' | 'minFreeBytes'> {
+  const [maxUsed, reservedBytes, minFreeBytes] = [given.maxUsed, given.reserved, given.minFree].map((text) =>
+    size(text || undefined),
+  )
+  if (!maxUsed && !minFreeBytes) return { keepBytes: reservedBytes || null }
+  return {
+    keepBytes: maxUsed || null,
+    ...(reservedBytes ? { reservedBytes } : {}),
+    ...(minFreeBytes ? { minFreeBytes } : {}),
+  }
+}
+
 /** Translates the setting to the solver's limits. @throws invalid `configuration` */
 export function buildCacheLimits({ gc = {} }: BuilderSetting = {}): BuildCacheLimits {
   const policies = (gc.policy ?? []).map((p) => {
@@ -70,12 +86,16 @@ export function buildCacheLimits({ gc = {} }: BuilderSetting = {}): BuildCacheLi
       all: p.all === true,
       filters,
       keepMs,
-      keepBytes: size(p.maxUsedSpace || p.reservedSpace || p.keepStorage) || null,
+      ...spaceLimits({ maxUsed: p.maxUsedSpace, reserved: p.reservedSpace || p.keepStorage, minFree: p.minFreeSpace }),
     }
   })
   return {
     isOff: gc.enabled === false,
-    keepBytes: size(gc.defaultMaxUsedSpace || gc.defaultReservedSpace || gc.defaultKeepStorage) || null,
+    ...spaceLimits({
+      maxUsed: gc.defaultMaxUsedSpace,
+      reserved: gc.defaultReservedSpace || gc.defaultKeepStorage,
+      minFree: gc.defaultMinFreeSpace,
+    }),
     policies,
   }
 }

@@ -47,6 +47,9 @@ export const networkOptions = (
   dns: { servers: o.dns, search: o.dnsSearch, options: o.dnsOptions },
 })
 
+/** None if the feature `cdi` is turned off. */
+export const cdiSpecDirs = (o: DaemonOptions): readonly string[] => (o.features.cdi === false ? [] : o.cdiSpecDirs)
+
 export const engineOptionsOf = (
   o: DaemonOptions,
   { execRoot, nativeDir, dataRootId }: Paths,
@@ -60,6 +63,7 @@ export const engineOptionsOf = (
   cgroupParent,
   defaultRuntime: o.defaultRuntime,
   runtimes: o.runtimes,
+  cdiSpecDirs: cdiSpecDirs(o),
   logDriver: o.logDriver,
   logOptions: o.logOptions,
   defaultUlimits: o.defaultUlimits,

@@ -42,6 +42,7 @@ import { type CgroupPaths, containersGroup, isHostShuttingDown, moveShimsOutOfUn
 import { checkThisHost } from './check-host.js'
 import {
   addressPools,
+  cdiSpecDirs,
   containerDefaults,
   engineOptionsOf,
   imageSettings,
@@ -301,6 +302,7 @@ export class Daemon {
       liveRestore: options.liveRestore,
       shutdownTimeoutSeconds: options.shutdownTimeoutSeconds,
       runtimes: options.runtimes,
+      cdiSpecDirs: cdiSpecDirs(options),
       defaultRuntime: options.defaultRuntime,
       defaults: containerDefaults(options),
     })

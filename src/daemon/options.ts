@@ -51,6 +51,7 @@ export interface DaemonOptions {
    */
   features: Readonly<Record<string, boolean>>
   storageDriver: string
+  cdiSpecDirs: readonly string[]
   runtimes: Record<string, RuntimeSetting>
   defaultRuntime: string
   /** If no flag names one, it depends on the host. */
@@ -285,6 +286,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     imageGcThreshold: number('image-gc-threshold'),
     buildCache: buildCacheLimits(),
     features: {},
+    cdiSpecDirs: (values.get('cdi-spec-dirs') as string[] | undefined) ?? ['/etc/cdi', '/var/run/cdi'],
     storageDriver: text('storage-driver'),
     runtimes: (values.get('runtimes') as DaemonOptions['runtimes'] | undefined) ?? {},
     defaultRuntime: text('default-runtime'),

@@ -19,6 +19,7 @@ const RELOADABLE = {
   maxDownloadAttempts: 'max-download-attempts',
   buildCache: 'builder',
   features: 'features',
+  cdiSpecDirs: 'cdi-spec-dirs',
   imageGcThreshold: 'image-gc-threshold',
 } as const satisfies Partial<Record<keyof DaemonOptions, string>>
 

@@ -236,6 +236,9 @@ export const SETTINGS: readonly Setting[] = [
   ),
   setting('storage-driver', string('name', 'overlay2'), 'storage driver (overlay2)', { short: 's' }),
 
+  setting('cdi-spec-dir', list('path'), 'directory of CDI spec files (repeatable; default /etc/cdi and /var/run/cdi)', {
+    key: 'cdi-spec-dirs',
+  }),
   setting('add-runtime', runtimes, 'another OCI runtime (repeatable)', { key: 'runtimes' }),
   setting('default-runtime', string('name', 'shoal'), 'default OCI runtime for containers'),
   setting('cgroup-parent', string('path'), 'parent cgroup of all containers: PATH, or X.slice of systemd'),
@@ -323,6 +326,7 @@ const BUILDER = {
         defaultKeepStorage: TEXT,
         defaultReservedSpace: TEXT,
         defaultMaxUsedSpace: TEXT,
+        defaultMinFreeSpace: TEXT,
         policy: {
           type: 'array',
           items: {
@@ -332,6 +336,7 @@ const BUILDER = {
               keepStorage: TEXT,
               reservedSpace: TEXT,
               maxUsedSpace: TEXT,
+              minFreeSpace: TEXT,
               filter: {
                 type: ['array', 'object', 'null'],
                 items: TEXT,

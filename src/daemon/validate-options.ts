@@ -2,10 +2,11 @@ import { existsSync, readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { createSecureContext } from 'node:tls'
 import { readPemFile } from '../common/file-text.js'
-import { invalid, ShoalError, shownProxy } from '../common/index.js'
+import { invalid, ShoalError, shownProxy, validateEtcFileValues } from '../common/index.js'
 import { readJsonFile } from '../common/json-file.js'
 import { BUILT_IN_RUNTIMES, checkLogDriver } from '../engine/index.js'
 import { type HostPort, splitHostPort } from '../node/index.js'
+import { validateInterfaceName } from '../overlay/index.js'
 import type { DaemonOptions } from './options.js'
 
 /** One value of `--host`, parsed. */
@@ -79,6 +80,10 @@ export function validateOptions(o: DaemonOptions): string[] {
     if (proxy !== '' && !URL.canParse(/^[a-z\d]+:\/\//i.test(proxy) ? proxy : `http://${proxy}`))
       mistakes.push(`proxy "${shownProxy(proxy)}": use http://[USER:PASSWORD@]HOST:PORT`)
   for (const address of o.dns) if (isIP(address) === 0) mistakes.push(`dns "${address}" is not an IP address`)
+  for (const dir of o.cdiSpecDirs)
+    if (!dir.startsWith('/')) mistakes.push(`cdi-spec-dirs: "${dir}" is not an absolute path`)
+  const resolvConf = validateEtcFileValues({ dnsSearch: o.dnsSearch, dnsOptions: o.dnsOptions })
+  if (resolvConf !== null) mistakes.push(resolvConf)
   mistakes.push(...validateBridge(o), ...validateContainerDefaults(o))
   for (const { base, size } of o.defaultAddressPools) {
     const isBlock = (isBlock4(base) && size <= 30) || (isBlock6(base) && size <= 126)
@@ -134,6 +139,8 @@ function validateBridge(o: DaemonOptions): string[] {
   const mistakes: string[] = []
   if (o.bip !== '' && (!isBlock4(o.bip) || Number(o.bip.split('/')[1]) > 30))
     mistakes.push(`bip "${o.bip}": use ADDRESS/BITS, e.g. 172.17.0.1/16`)
+  const name = o.bridge === '' ? null : validateInterfaceName(o.bridge)
+  if (name !== null) mistakes.push(`bridge: ${name}`)
   if (o.bridge !== '' && o.bip !== '')
     mistakes.push('bridge and bip cannot be given together: an existing bridge has its own address')
   if (o.bridge === 'none' && (o.fixedCidr !== '' || o.defaultGateway !== ''))

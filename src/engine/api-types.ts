@@ -1,5 +1,5 @@
 /**
- * JSON types of the Engine API that the engine itself accepts and returns (swagger.yaml, API 1.50). The routes pass
+ * JSON types of the Engine API that the engine itself accepts and returns (swagger.yaml, API 1.52). The routes pass
  * bodies on after checking their types, so the names of fields are Docker's. Absent and null both mean "not given".
  */
 
@@ -65,12 +65,23 @@ export interface MountSpec {
     Subpath?: string
   } | null
   TmpfsOptions?: { SizeBytes?: number; Mode?: number; Options?: string[][] } | null
+  ImageOptions?: { Subpath?: string } | null
 }
 
 export interface DeviceMapping {
   PathOnHost: string
   PathInContainer?: string
   CgroupPermissions?: string
+}
+
+export interface DeviceRequest {
+  Driver?: string
+  /** -1 for all devices. */
+  Count?: number
+  DeviceIDs?: string[] | null
+  /** Alternatives, each a list of capabilities that the driver needs to have. */
+  Capabilities?: string[][] | null
+  Options?: Record<string, string> | null
 }
 
 export interface HostConfig {
@@ -129,7 +140,7 @@ export interface HostConfig {
   CpusetMems?: string
   Devices?: DeviceMapping[] | null
   DeviceCgroupRules?: string[] | null
-  DeviceRequests?: { Driver?: string; Capabilities?: string[][] | null }[] | null
+  DeviceRequests?: DeviceRequest[] | null
   KernelMemory?: number
   MemoryReservation?: number
   MemorySwap?: number

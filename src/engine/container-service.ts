@@ -179,7 +179,9 @@ export class Containers implements ContainerService {
   }
 
   userOfImage(id: Digest): { readonly container: string; readonly running: boolean } | null {
-    const using = this.ctx.registry.all().filter((c) => c.record.image === id)
+    const using = this.ctx.registry
+      .all()
+      .filter(({ record }) => record.image === id || record.mounts.some((m) => m.image?.id === id))
     const running = using.find((c) => c.isRunning || c.record.status === 'restarting')
     const container = (running ?? using[0])?.id ?? this.ctx.registry.claimants(id)[0]
     return container === undefined ? null : { container, running: running !== undefined }

@@ -2,6 +2,7 @@ import type { ContainerRuntime } from '../runtime/index.js'
 import type { ContainerIndex } from './container/container-index.js'
 import type { RecordStore } from './container/record.js'
 import type { EngineModules, EngineOptions } from './contract.js'
+import type { CdiRegistry } from './devices/cdi-registry.js'
 import type { EventHub } from './events.js'
 import type { HostInfo } from './host-info.js'
 import type { GarbageCollector } from './lifecycle/garbage-collector.js'
@@ -35,6 +36,7 @@ export interface EngineContext extends EngineModules {
   readonly registry: ContainerIndex
   readonly hub: EventHub
   readonly facts: HostInfo
+  readonly cdi: CdiRegistry
   readonly seccomp: SeccompFilters
   readonly apparmor: AppArmor
   readonly selinux: Selinux

@@ -13,7 +13,7 @@ import type {
 
 /** A mount as it was resolved when the container was created (`Mounts` of docker inspect). */
 export interface MountPoint {
-  readonly type: 'bind' | 'volume' | 'tmpfs'
+  readonly type: 'bind' | 'volume' | 'tmpfs' | 'image'
   readonly name: string
   readonly source: string
   readonly destination: string
@@ -223,6 +223,8 @@ export interface ContainerService {
       readonly inherited?: MigratedContainer
       /** Another container replaces this one after a power failure, so nothing of it has to be flushed to the disk. */
       readonly isReplaceable?: boolean
+      /** Submounts of read-only mounts stay writable unless a mount says otherwise, as before API 1.44. */
+      readonly hasWritableSubmounts?: boolean
     },
   ): Promise<{ readonly id: string; readonly warnings: readonly string[] }>
   /** @throws if a migrated container needs anything that this engine does not support, regardless of current state */
@@ -354,6 +356,8 @@ export interface EngineOptions {
   readonly nativeDir: string
   /** The parent of every container's cgroup: "/shoal", or a slice of systemd's. */
   readonly cgroupParent: string
+  /** The directories with CDI spec files; later ones take precedence. Without any, CDI is disabled. */
+  readonly cdiSpecDirs?: readonly string[]
   readonly defaultRuntime: string
   readonly runtimes: Readonly<Record<string, { readonly path: string; readonly runtimeArgs?: readonly string[] }>>
   readonly logDriver: string
@@ -416,6 +420,19 @@ export interface Confinement {
   readonly warnings: readonly string[]
 }
 
+/** The devices that containers on this host can request by name. */
+export interface DeviceInventory {
+  readonly specDirs: readonly string[]
+  /** Each CDI device with its fully qualified name, and the paths of its own device nodes on the host. */
+  readonly devices: readonly { readonly name: string; readonly nodes: readonly string[] }[]
+  /** The names of the CDI devices that are one GPU each. */
+  readonly gpus: readonly string[]
+  /** Whether a request for GPUs can be served, by CDI or by NVIDIA's hook. */
+  readonly hasGpuDriver: boolean
+  /** Why spec files or devices were left out. */
+  readonly warnings: readonly string[]
+}
+
 /** The container engine of one host. */
 export interface Engine {
   readonly containers: ContainerService
@@ -424,6 +441,8 @@ export interface Engine {
   readonly volumes: VolumeService
   readonly networks: NetworkService
   confinement(): Promise<Confinement>
+  /** Reads the CDI spec files, as far as they have changed. */
+  devices(): Promise<DeviceInventory>
   /**
    * Resolves with the command's exit code. If the signal aborts, the command is killed. When the promise settles,
    * nothing of it is left.

@@ -5,6 +5,8 @@ import { RecordStore } from './container/record.js'
 import { Containers } from './container-service.js'
 import type { EngineContext, HostMounts } from './context.js'
 import type { Engine, EngineModules, EngineOptions } from './contract.js'
+import { CdiRegistry } from './devices/cdi-registry.js'
+import { deviceInventory } from './devices/device-requests.js'
 import { EventHub } from './events.js'
 import { killBuildCommands, runBuildCommand } from './exec/build-command.js'
 import { openContainersDir } from './files/dockerd-layout.js'
@@ -43,6 +45,7 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
     registry: new ContainerIndex(),
     hub,
     facts: readHostInfo(),
+    cdi: new CdiRegistry(() => options.cdiSpecDirs ?? []),
     accounts: new PasswdCache(modules.snapshots),
     mounts: native.mounts,
     sweeper: new GarbageCollector(modules.clock, (removed) => sweepRemoved(ctx, removed)),
@@ -74,6 +77,8 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
         warnings: [apparmor.warning, selinux.warning].filter((t) => t !== ''),
       }
     },
+
+    devices: () => deviceInventory(ctx.cdi),
 
     runBuildCommand: (command, o) => runBuildCommand(ctx, command, o),
 

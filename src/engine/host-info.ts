@@ -35,7 +35,8 @@ const numbers = (rdev: number): { major: number; minor: number } => {
   }
 }
 
-const deviceOf = (stats: Stats): DeviceNumber | null =>
+/** Null if the file is no device node. */
+export const deviceOf = (stats: Stats): DeviceNumber | null =>
   stats.isCharacterDevice()
     ? { type: 'c', ...numbers(stats.rdev) }
     : stats.isBlockDevice()

@@ -4,6 +4,7 @@ import type { IpamPool, NetworkRecord } from './contract.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, EGRESS_NETWORK, egressBridge } from './drivers/bridge-options.js'
 import { isShoalLink, linkAlias } from './drivers/link-alias.js'
 import { programPath } from './find-program.js'
+import { validateInterfaceName } from './interface-name.js'
 import { contains, isIpv4, isV6, overlaps, parseCidr, parseIp } from './ipam/ip.js'
 import { completePool, type SubnetAllocator } from './ipam/subnet-allocator.js'
 import type { AddressState, LinkState, RouteState } from './native.js'
@@ -18,10 +19,14 @@ const GUEST_PORT_KINDS = ['veth', 'tun', 'vxlan']
  */
 export function foreignBridges(links: readonly LinkState[], own: ReadonlySet<string>, ownAlias: string): string[] {
   const outer = new Set(links.filter((l) => l.master !== '' && !GUEST_PORT_KINDS.includes(l.kind)).map((l) => l.master))
-  return links
-    .filter((l) => l.kind === 'bridge' && !own.has(l.name) && !l.alias.startsWith(ownAlias) && !outer.has(l.name))
-    .map((l) => l.name)
-    .sort()
+  return (
+    links
+      .filter((l) => l.kind === 'bridge' && !own.has(l.name) && !l.alias.startsWith(ownAlias) && !outer.has(l.name))
+      .map((l) => l.name)
+      // One name that nftables cannot express would make every update of the host's table fail.
+      .filter((name) => validateInterfaceName(name) === null)
+      .sort()
+  )
 }
 
 const MAIN_TABLE = 254

@@ -21,6 +21,8 @@ export interface LocalNetworkSpec {
   readonly attachable: boolean
   /** Whether endpoints get an IPv6 address too. Without it, IPv6 pools are left out. */
   readonly ipv6: boolean
+  /** The network has no IPv4 subnet, and its endpoints no IPv4 address. */
+  readonly isIpv4Disabled?: boolean | undefined
   readonly ipam: {
     /** "default", "null" (no addresses), or the name of a plugin that is an IpamDriver. */
     readonly driver: string

@@ -207,7 +207,8 @@ export class LocalNetworks {
 
   async #pools(spec: LocalNetworkSpec, allocated: readonly IpamPool[] | null): Promise<readonly IpamPool[]> {
     if (spec.configOnly) return spec.ipam.pools
-    if (spec.ipam.driver === 'null') return [{ subnet: '0.0.0.0/0' }, ...(spec.ipv6 ? [{ subnet: '::/0' }] : [])]
+    if (spec.ipam.driver === 'null')
+      return [...(spec.isIpv4Disabled ? [] : [{ subnet: '0.0.0.0/0' }]), ...(spec.ipv6 ? [{ subnet: '::/0' }] : [])]
     if (!allocated) {
       const pools = await this.#subnets.plan(spec)
       const device = spec.options[BRIDGE_OPTION.name]
@@ -346,6 +347,7 @@ export class LocalNetworks {
       ...spec,
       internal: base.internal,
       ipv6: base.ipv6,
+      ...(base.isIpv4Disabled ? { isIpv4Disabled: true } : {}),
       ipam: base.ipam,
       options: { ...base.options, ...spec.options },
     }

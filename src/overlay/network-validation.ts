@@ -1,9 +1,9 @@
 import { conflict, forbidden, invalid } from '../common/index.js'
 import type { LocalNetworkSpec, NetworkRecord } from './contract.js'
-import { BRIDGE_OPTION, bridgeName } from './drivers/bridge-options.js'
+import { bridgeName } from './drivers/bridge-options.js'
+import { checkBridgeOptions } from './drivers/bridge-validation.js'
 import type { Attachment } from './drivers/driver.js'
 import { validateSubInterfaceOptions } from './drivers/macvlan-ipvlan.js'
-import { isIpv4 } from './ipam/ip.js'
 import { poolsOf } from './ipam/subnet-allocator.js'
 
 /** Networks that exist from the start. */
@@ -24,6 +24,10 @@ export function checkName(name: string): void {
 export function checkDriver(spec: LocalNetworkSpec): void {
   if (spec.driver === 'host' || spec.driver === 'null' || spec.driver === 'none')
     throw forbidden('singleInstance', `only one network of driver "${spec.driver}" can exist: use the one that does`)
+  if (spec.isIpv4Disabled && !spec.ipv6) throw invalid('noAddressFamily', 'IPv4 or IPv6 must be enabled')
+  const [ipv4] = poolsOf(spec.ipam.pools, 4)
+  if (spec.isIpv4Disabled && ipv4)
+    throw invalid('ipam', `network ${spec.name} has IPv4 disabled: remove subnet ${ipv4.subnet}, or enable IPv4`)
   if (spec.driver === 'bridge') checkBridge(spec)
   const fault = validateSubInterfaceOptions(spec)
   if (fault !== null) throw invalid('networkOption', `network ${spec.name}: ${fault}`)
@@ -31,12 +35,7 @@ export function checkDriver(spec: LocalNetworkSpec): void {
 
 /** Checks that a bridge has at most one subnet of each family, and a gateway in it. @throws invalid */
 function checkBridge(spec: LocalNetworkSpec): void {
-  const source = spec.options[BRIDGE_OPTION.sourceAddress]
-  if (source && !isIpv4(source))
-    throw invalid(
-      'hostAddress',
-      `network ${spec.name}: ${BRIDGE_OPTION.sourceAddress}=${source} is not an IPv4 address`,
-    )
+  checkBridgeOptions(spec)
   for (const family of [4, 6] as const)
     if (poolsOf(spec.ipam.pools, family).length > 1)
       throw invalid('severalSubnets', `network ${spec.name}: a bridge network has one IPv${family} subnet`)
@@ -48,11 +47,6 @@ function checkBridge(spec: LocalNetworkSpec): void {
 export function checkBridgeName(record: NetworkRecord, others: readonly NetworkRecord[]): void {
   if (record.driver !== 'bridge' || record.configOnly) return
   const name = bridgeName(record)
-  if (name.length > 15 || /[\s/]/.test(name))
-    throw invalid(
-      'bridgeName',
-      `bridge name "${name}" of network ${record.name}: at most 15 characters, no space or slash`,
-    )
   const other = others.find((n) => n.driver === 'bridge' && !n.configOnly && bridgeName(n) === name)
   if (other)
     throw conflict('bridgeNameInUse', `bridge ${name} already belongs to network ${other.name}: choose another name`)

@@ -26,10 +26,11 @@ import { RecordStore } from './record-store.js'
 import { chooseGateway, chooseIpv6Gateway, dnsNamesOf } from './sandbox/default-gateway.js'
 import { Endpoints } from './sandbox/endpoints.js'
 import { SandboxFiles } from './sandbox/etc-files.js'
-import { PublishedPorts } from './sandbox/published-ports.js'
+import { hasPortRules, PublishedPorts } from './sandbox/published-ports.js'
 import { ownsNetns, type SandboxRecord, type SandboxState } from './sandbox/sandbox-state.js'
 import { Discovery, hasNames } from './sandbox/service-discovery.js'
 import { planExpansion } from './sandbox/subnet-expansion.js'
+import { sysctlError } from './sandbox/sysctl-error.js'
 
 const NOT_SERVED = { isServed: false, table: null, table6: null, namesInFile: null }
 
@@ -149,12 +150,8 @@ export class Sandboxes {
         if (own) await this.ctx.native.netnsDelete(own)
         await this.#store.delete(spec.id)
         if (!isNativeError(e)) throw e
-        const sysctl = e.stage?.startsWith('sysctl ') ? e.stage.slice('sysctl '.length) : null
-        if (sysctl !== null && Object.hasOwn(spec.sysctls, sysctl))
-          throw invalid(
-            'badSysctl',
-            `cannot set sysctl ${sysctl} to "${spec.sysctls[sysctl]}": ${e.code === 'ENOENT' ? 'this kernel has no such setting' : `the kernel does not take this value (${e.code})`}`,
-          )
+        const refused = sysctlError(e, spec.sysctls)
+        if (refused) throw refused
         throw unavailable(
           'sandboxSetup',
           `cannot create the network namespace of ${spec.name}: ${e.message}`,
@@ -426,7 +423,7 @@ export class Sandboxes {
     const steps = await Promise.allSettled([this.ctx.native.netLink(s.netns, routes), this.#discovery.reconcile(s)])
     for (const step of steps) if (step.status === 'rejected') throw step.reason
     await this.#program(s)
-    if (s.ports.length > 0 || s.spec.links?.length) await this.#ports.updateEndpoint(s, () => this.#save(s))
+    if (hasPortRules(s)) await this.#ports.updateEndpoint(s, () => this.#save(s))
   }
 
   /** Has the plugin whose endpoint has the default route publish the ports. Others that did so stop. */

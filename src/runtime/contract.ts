@@ -229,6 +229,8 @@ export interface ImageService {
     options: {
       readonly force: boolean
       readonly prune: boolean
+      /** Removes the image only if it has exactly these platforms. @throws notFound `noSuchImage`, invalid `otherPlatforms` */
+      readonly platforms?: readonly ImagePlatform[]
       readonly inUse: (id: Digest) => { readonly container: string; readonly running: boolean } | null
     },
   ): Promise<readonly ImageDeletion[]>

@@ -17,6 +17,10 @@ export interface BuildCacheLimits {
   readonly isOff: boolean
   /** Null for a tenth of the disk. */
   readonly keepBytes: number | null
+  /** The cache is never made smaller than this. */
+  readonly reservedBytes?: number
+  /** The cache shrinks while less of the disk is free. */
+  readonly minFreeBytes?: number
   /** Rules for removing cached layers, applied in order. An empty list means the default rules. */
   readonly policies: readonly {
     readonly all: boolean
@@ -24,6 +28,8 @@ export interface BuildCacheLimits {
     readonly keepMs: number
     /** Null for the value above. */
     readonly keepBytes: number | null
+    readonly reservedBytes?: number
+    readonly minFreeBytes?: number
   }[]
 }
 

@@ -20,6 +20,7 @@ export interface Parts {
   readonly authorizers?: readonly Authorizer[]
   readonly containers?: object
   readonly images?: object
+  readonly events?: object
   readonly control?: object
   readonly state?: Partial<ClusterState>
   readonly facts?: object
@@ -47,7 +48,8 @@ export async function listen(
     },
     images: { list: async () => [], lineageOf: () => [], isCalled: () => false, ...parts.images },
     volumes: { list: async () => [], drivers: async () => ['local'] },
-    events: { readers: 0 },
+    events: { readers: 0, ...parts.events },
+    devices: async () => ({ specDirs: [], devices: [], gpus: [], hasGpuDriver: false, warnings: [] }),
   }
   const cluster = {
     state: () => ({ localNodeState: 'inactive', controlAvailable: false, ...parts.state }),

@@ -37,6 +37,9 @@ test('each key gives the same specification as its flag of service create', (t) 
     ['devices: [/dev/kvm, "/dev/fuse:/dev/f:r"]', '--device /dev/kvm --device /dev/fuse:/dev/f:r'],
     ['security_opt: ["no-new-privileges:true"]', '--security-opt no-new-privileges:true'],
     ['gpus: [{count: 2}]', '--gpus 2'],
+    ['gpus: all', '--gpus all'],
+    ['gpus: [{device_ids: ["0", "2"]}]', '--gpus "device=0,2"'],
+    ['devices: ["vendor.com/gpu=0:1"]', '--device vendor.com/gpu=0:1'],
     ['deploy: {resources: {reservations: {devices: [{capabilities: [gpu], count: 1}]}}}', '--gpus 1'],
     ['ports: ["127.0.0.1:5432:5432"]', '-p 127.0.0.1:5432:5432'],
     ['ports: ["[::1]:53:53/udp"]', '-p [::1]:53:53/udp'],
@@ -63,8 +66,8 @@ test('each key gives the same specification as its flag of service create', (t) 
 
 test('values that no service can have are refused with their place in the file', (t) => {
   const cases: readonly [string, RegExp][] = [
-    ['gpus: all', /services\.a\.gpus: .*give their number/],
-    ['gpus: [{device_ids: ["0"]}]', /give their number/],
+    ['gpus: [{count: 1, options: {a: b}}]', /services\.a\.gpus: no device driver has options/],
+    ['deploy: {resources: {reservations: {devices: [{driver: cdi, capabilities: [gpu]}]}}}', /needs device_ids/],
     ['deploy: {resources: {reservations: {devices: [{capabilities: [tpu], count: 1}]}}}', /only GPUs/],
     ['pid: "container:x"', /services\.a\.pid: "container:x" is not supported .* use host, private$/],
     ['volumes: [{type: bind, source: /a, target: /b, bind: {recursive: sometimes}}]', /"sometimes" is not valid/],

@@ -321,7 +321,11 @@ test('fields below the top level match in any case, null is absent, and an empty
   t.deepEqual(o.defaultAddressPools, [{ base: '10.200.0.0/16', size: 24 }])
   t.deepEqual(o.defaultUlimits, [{ Name: 'nofile', Soft: 1024, Hard: 2048 }])
   t.deepEqual(o.logOptions, { 'max-size': '1m' })
-  t.like(o, { logLevel: 'warn', dataRoot: '/var/lib/shoal', buildCache: { keepBytes: 2 ** 30 } })
+  t.like(o, {
+    logLevel: 'warn',
+    dataRoot: '/var/lib/shoal',
+    buildCache: { reservedBytes: 2 ** 30, minFreeBytes: 2 ** 31 },
+  })
 })
 
 test('a mistake in the file is reported with its line, or with its key and the type of its value', (t) => {

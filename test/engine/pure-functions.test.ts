@@ -324,8 +324,8 @@ test('mistakes in a configuration are refused with docker sentences', (t) => {
   t.is(refused({}, { CpusetCpus: 'a-b' }), 'Invalid value a-b for cpuset cpus: invalid format: a-b')
   t.is(refused({}, { Isolation: 'hyperv' }), `Invalid isolation: "hyperv" - linux only supports 'default'`)
   t.is(
-    refused({}, { DeviceRequests: [{ Driver: '', Capabilities: [['gpu']] }] }),
-    'could not select device driver "" with capabilities: [[gpu]]',
+    refused({}, { DeviceRequests: [{ Driver: '', Capabilities: [['tpu']] }] }),
+    'could not select device driver "" with capabilities: [[tpu]]: use the capability "gpu", or the driver "cdi" with device names',
   )
   t.regex(refused({}, { StorageOpt: { size: '1G' } }), /--storage-opt is not supported/)
   t.is(

@@ -32,6 +32,7 @@ const EXPLAINED: readonly Explanation[] = [
     pointer:
       /^\/NetworkSettings\/(Bridge|EndpointID|Gateway|GlobalIPv6Address|GlobalIPv6PrefixLen|HairpinMode|IPAddress|IPPrefixLen|IPv6Gateway|LinkLocalIPv6Address|LinkLocalIPv6PrefixLen|MacAddress|SecondaryIPAddresses|SecondaryIPv6Addresses)$/,
     message: UNKNOWN,
+    before: '1.52',
     why: 'the default bridge is shown at the top too up to API 1.51',
   },
   {
@@ -44,6 +45,7 @@ const EXPLAINED: readonly Explanation[] = [
     operation: /^GET \/events 200$/,
     pointer: /^\/(status|id|from)$/,
     message: UNKNOWN,
+    before: '1.52',
     why: 'the first form of events, sent beside the second up to API 1.51',
   },
   {
@@ -56,6 +58,7 @@ const EXPLAINED: readonly Explanation[] = [
     operation: /^GET \/networks 200$/,
     pointer: /^\/\d+\/Containers$/,
     message: UNKNOWN,
+    before: '1.52',
     why: 'dockerd sends an empty map in lists up to API 1.51',
   },
   {
@@ -86,7 +89,7 @@ const EXPLAINED: readonly Explanation[] = [
     operation: /^GET \/system\/df 200$/,
     pointer: /^\/(LayersSize|Images|Containers|Volumes|BuildCache|BuilderSize)$/,
     message: UNKNOWN,
-    why: 'the layout up to API 1.51',
+    why: 'the layout up to API 1.51, which 1.52 sends beside its own',
   },
   {
     operation: /^POST \/(configs|secrets)\/create 201$/,

@@ -78,7 +78,7 @@ export class Swagger {
     const violations: Violation[] = []
     if (x.status >= 400 && type !== 'application/json') violations.push(wrong(`an error with content type "${type}"`))
     if (x.isUpgraded || x.method === 'HEAD') return { operation: name, checked: 0, violations }
-    if (!type.startsWith('application/json')) {
+    if (!/^application\/(json|x-ndjson)/.test(type)) {
       if (x.body !== '' && response.schema?.$ref !== undefined)
         violations.push(wrong(`content type "${type}", not JSON`))
       return { operation: name, checked: 0, violations }

@@ -1,5 +1,6 @@
 import type { CreateContainerBody, EndpointSettings, HealthcheckConfig, HostConfig } from '../../engine/index.js'
 import type { Shape, ShapeOf } from '../body.js'
+import { DEVICE_REQUEST } from './service-extensions.js'
 import { MOUNT } from './service-shape.js'
 
 const HEALTH: ShapeOf<HealthcheckConfig> = {
@@ -89,7 +90,7 @@ export const HOST_CONFIG: ShapeOf<HostConfig> = {
   CpusetMems: 'string',
   Devices: [{ PathOnHost: 'string', PathInContainer: 'string', CgroupPermissions: 'string' }],
   DeviceCgroupRules: 'string[]',
-  DeviceRequests: [{ Driver: 'string', Capabilities: 'string[][]' }],
+  DeviceRequests: [DEVICE_REQUEST],
   KernelMemory: 'number',
   MemoryReservation: 'number',
   MemorySwap: 'number',

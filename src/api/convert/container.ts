@@ -89,7 +89,7 @@ function portSummary(c: ContainerView): object[] {
 const mountsJson = (c: ContainerView): object[] =>
   c.mounts.map((p) => ({
     Type: p.type,
-    ...(p.type === 'volume' ? { Name: p.name } : {}),
+    ...(p.type === 'volume' || p.type === 'image' ? { Name: p.name } : {}),
     Source: p.source,
     Destination: p.destination,
     ...(p.driver ? { Driver: p.driver } : {}),
@@ -121,6 +121,19 @@ export function containerSummary(c: ContainerView, nowMs: number, isNamed: boole
     HostConfig: { NetworkMode: c.networkMode },
     NetworkSettings: { Networks: networks(c) },
     Mounts: mountsJson(c),
+  }
+}
+
+/** The summary with what later versions have added: annotations from 1.46 on, and the health from 1.52 on. */
+export function withNewerFields(summary: Summary, c: ContainerView, apiVersion: string): Summary {
+  const { Annotations } = c.hostConfig
+  const { status = 'none', failingStreak = 0 } = c.state.health ?? {}
+  return {
+    ...summary,
+    ...(atLeast(apiVersion, '1.46') && Object.keys(Annotations ?? {}).length > 0
+      ? { HostConfig: { NetworkMode: c.networkMode, Annotations } }
+      : {}),
+    ...(atLeast(apiVersion, '1.52') ? { Health: { Status: status, FailingStreak: failingStreak } } : {}),
   }
 }
 

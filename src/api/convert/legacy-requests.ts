@@ -2,7 +2,8 @@ import { invalid } from '../../common/index.js'
 import type { CreateContainerBody, HostConfig } from '../../engine/index.js'
 import { multipleEndpointsMessage } from '../../engine/index.js'
 import { atLeast } from '../streams.js'
-import { HOST_CONFIG } from './container-shape.js'
+import { unknownFieldWarnings } from '../unknown-fields.js'
+import { CREATE_BODY, HOST_CONFIG } from './container-shape.js'
 
 type Fields = Record<string, unknown>
 
@@ -36,6 +37,20 @@ export function createBodyOf(body: CreateContainerBody, apiVersion: string): Cre
     ...(host ? { HostConfig: host } : {}),
     ...(NetworkingConfig ? { NetworkingConfig } : {}),
   }
+}
+
+/** Warnings about the body of a creation as the client sent it. */
+export function createWarnings(body: CreateContainerBody, apiVersion: string): string[] {
+  const bindings = Object.entries(atLeast(apiVersion, '1.52') ? (body.HostConfig?.PortBindings ?? {}) : {})
+  const unbound = bindings.filter(([, list]) => !list?.length).map(([port]) => port)
+  return [
+    ...unknownFieldWarnings(body, CREATE_BODY),
+    ...(unbound.length > 0
+      ? [
+          `An empty list of port bindings is deprecated: ${unbound.join(', ')} will be published on any free port; ask for that with [{"HostPort": ""}]`,
+        ]
+      : []),
+  ]
 }
 
 function hostConfigOf(given: HostConfig | null | undefined, topLevel: Fields, cpuset: unknown): HostConfig | null {

@@ -38,8 +38,9 @@ export function legacyInspect(shown: Fields, c: ContainerView, apiVersion: strin
   }
 }
 
-/** Statistics as API 1.12 to 1.20 gave them: the sum of all interfaces as one. */
+/** Statistics for a version. API 1.52 names the system; 1.12 to 1.20 gave the sum of all interfaces as one. */
 export function legacyStats(shown: object, apiVersion: string): object {
+  if (atLeast(apiVersion, '1.52')) return { ...shown, os_type: 'linux' }
   if (atLeast(apiVersion, '1.21')) return shown
   const { name: _, id: __, networks, ...rest } = shown as Fields
   const network: Record<string, number> = {}

@@ -1,5 +1,5 @@
 import { BlockList, isIPv6 } from 'node:net'
-import type { EndpointRecord, NetworkRecord } from '../../overlay/index.js'
+import type { EndpointRecord, IpamPool, NetworkRecord } from '../../overlay/index.js'
 
 /** With more addresses than this, their number does not matter. */
 const MAX_COUNTED = 2 ** 32
@@ -26,4 +26,16 @@ export function localUsage(
     }).length
     return { subnet: p.subnet, total: Math.max(0, size - reservedCount), used }
   })
+}
+
+/**
+ * A subnet in `Status` of an inspected network. Reserved addresses count as in use: those of the network and the gateway,
+ * IPv4's broadcast address, and auxiliary ones. Pure.
+ */
+export function subnetStatus(
+  { subnet, total, used }: { readonly subnet: string; readonly total: number; readonly used: number },
+  pool: IpamPool | undefined,
+): object {
+  const reserved = (subnet.includes(':') ? 2 : 3) + Object.keys(pool?.reserved ?? {}).length
+  return { IPsInUse: used + reserved, DynamicIPsAvailable: Math.max(0, total - used) }
 }

@@ -18,7 +18,7 @@ export function networkJson(
     Created: n.createdMs > 0 ? rfc3339(n.createdMs) : ZERO_TIME,
     Scope: n.scope,
     Driver: n.driver,
-    EnableIPv4: n.scope === 'local' || n.ipam.pools.length === 0 || n.ipam.pools.some((p) => !p.subnet.includes(':')),
+    EnableIPv4: !n.isIpv4Disabled,
     EnableIPv6: n.ipv6,
     IPAM: {
       Driver: n.ipam.driver || 'default',
@@ -70,6 +70,7 @@ export function swarmNetworkRecord(n: Network): NetworkRecord {
     attachable: spec?.attachable ?? false,
     ingress: spec?.ingress ?? false,
     ipv6: spec?.ipv6Enabled ?? false,
+    ...(spec?.ipv4Disabled ? { isIpv4Disabled: true } : {}),
     ipam: {
       driver: n.ipam?.driver?.name || 'default',
       options: n.ipam?.driver?.options ?? {},

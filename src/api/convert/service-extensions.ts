@@ -1,4 +1,6 @@
 import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
+import { invalid } from '../../common/index.js'
+import { checkDeviceRequests, type DeviceRequest } from '../../engine/index.js'
 import type { ShapeOf } from '../body.js'
 import { enumNames } from './enum-names.js'
 import { omitEmpty, timeJson } from './proto.js'
@@ -18,6 +20,7 @@ export interface ScheduleJson {
 /** The names of a container's HostConfig (swagger.yaml). */
 export interface TaskHostJson {
   Devices?: { PathOnHost?: string; PathInContainer?: string; CgroupPermissions?: string }[] | null
+  DeviceRequests?: DeviceRequest[] | null
   DeviceCgroupRules?: string[] | null
   Privileged?: boolean
   ShmSize?: number
@@ -35,9 +38,19 @@ export const SCHEDULE: ShapeOf<ScheduleJson> = {
   Overlap: 'string',
 }
 
+/** The types of a request for devices. */
+export const DEVICE_REQUEST: ShapeOf<DeviceRequest> = {
+  Driver: 'string',
+  Count: 'number',
+  DeviceIDs: 'string[]',
+  Capabilities: 'string[][]',
+  Options: 'map',
+}
+
 /** The types of the options of a task's host. */
 export const TASK_HOST: ShapeOf<TaskHostJson> = {
   Devices: [{ PathOnHost: 'string', PathInContainer: 'string', CgroupPermissions: 'string' }],
+  DeviceRequests: [DEVICE_REQUEST],
   DeviceCgroupRules: 'string[]',
   Privileged: 'boolean',
   ShmSize: 'number',
@@ -82,6 +95,14 @@ export const scheduleJson = (s: Schedule): ScheduleJson => ({
   Overlap: overlaps.to(s.overlap),
 })
 
+function deviceRequestFrom(r: DeviceRequest): HostOptions['deviceRequests'][number] {
+  checkDeviceRequests({ DeviceRequests: [r] })
+  const [capabilities = [], ...alternatives] = r.Capabilities ?? []
+  if (alternatives.length > 0)
+    throw invalid('invalidDeviceRequest', 'a device request of a service can have only one list of Capabilities')
+  return { driver: r.Driver ?? '', count: r.Count ?? 0, deviceIds: r.DeviceIDs ?? [], capabilities }
+}
+
 /** Reads the options of a task's host. */
 export const hostFrom = (h: TaskHostJson | null | undefined): HostOptions | null =>
   h
@@ -91,6 +112,7 @@ export const hostFrom = (h: TaskHostJson | null | undefined): HostOptions | null
           pathInContainer: d.PathInContainer || (d.PathOnHost ?? ''),
           permissions: d.CgroupPermissions || 'rwm',
         })),
+        deviceRequests: (h.DeviceRequests ?? []).map(deviceRequestFrom),
         deviceCgroupRules: h.DeviceCgroupRules ?? [],
         privileged: h.Privileged ?? false,
         shmBytes: h.ShmSize ?? 0,
@@ -109,6 +131,14 @@ export const hostJson = (h: HostOptions): TaskHostJson =>
       PathInContainer: d.pathInContainer,
       CgroupPermissions: d.permissions,
     })),
+    DeviceRequests: h.deviceRequests.map((r) =>
+      omitEmpty({
+        Driver: r.driver,
+        Count: r.count,
+        DeviceIDs: r.deviceIds,
+        Capabilities: r.capabilities.length > 0 ? [r.capabilities] : [],
+      }),
+    ),
     DeviceCgroupRules: h.deviceCgroupRules,
     Privileged: h.privileged,
     ShmSize: h.shmBytes,

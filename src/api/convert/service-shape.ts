@@ -29,6 +29,7 @@ export const MOUNT: ShapeOf<MountJson> = {
   },
   VolumeOptions: { NoCopy: 'boolean', Labels: 'map', DriverConfig: DRIVER, Subpath: 'string' },
   TmpfsOptions: { SizeBytes: 'number', Mode: 'number', Options: 'string[][]' },
+  ImageOptions: { Subpath: 'string' },
 }
 
 const PRIVILEGES: ShapeOf<PrivilegesJson> = {

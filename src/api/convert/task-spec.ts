@@ -14,7 +14,7 @@ import {
   RestartCondition,
   type TaskSpec,
 } from '#proto'
-import { unimplemented } from '../../common/index.js'
+import { invalid, unimplemented } from '../../common/index.js'
 import { enumNames } from './enum-names.js'
 import { driverFrom, driverJson, omitEmpty } from './proto.js'
 import { hostFrom, hostJson } from './service-extensions.js'
@@ -54,6 +54,11 @@ export const endpointModes = enumNames<EndpointMode>('endpoint mode', {
 })
 
 function mountFrom(m: MountJson): Mount {
+  if (m.Type === 'image' || m.ImageOptions)
+    throw invalid(
+      'imageMount',
+      `mount ${m.Target}: services do not support mounts of type image or ImageOptions; use a volume or a config`,
+    )
   const b = m.BindOptions
   const v = m.VolumeOptions
   const t = m.TmpfsOptions

@@ -63,12 +63,20 @@ export function registerBuild(app: FastifyInstance, m: ApiModules): void {
       filters: Object.fromEntries(Object.entries(filters).filter(([key]) => key !== 'until' && key !== 'unused-for')),
       all: bool(q, 'all'),
       keepMs: age === undefined ? 0 : ageOf(age),
-      keepBytes: int(q, 'reserved-space', int(q, 'keep-storage', 0)),
+      keepBytes: bytesOf(q, 'reserved-space') || bytesOf(q, 'keep-storage'),
+      maxUsedBytes: bytesOf(q, 'max-used-space'),
+      minFreeBytes: bytesOf(q, 'min-free-space'),
     })
     const reclaimed = removed.reduce((sum, r) => sum + (r.isShared ? 0 : r.sizeBytes), 0)
     m.engine.events.publish(pruneEvent('builder', reclaimed))
     return { CachesDeleted: removed.length > 0 ? removed.map((r) => r.id) : null, SpaceReclaimed: reclaimed }
   })
+}
+
+function bytesOf(q: Query, name: string): number {
+  const bytes = int(q, name, 0)
+  if (bytes < 0) throw invalid('badParameter', `parameter ${name}: ${bytes} is negative; give a number of bytes`)
+  return bytes
 }
 
 function ageOf(text: string): number {
@@ -84,6 +92,11 @@ function buildRequest(request: FastifyRequest, isExperimental: boolean): BuildRe
     throw invalid('badParameter', `invalid version ${JSON.stringify(version)}; use 1 or 2`)
   if (list(q, 'securityopt').length > 0)
     throw invalid('securityOpt', 'The daemon on this platform does not support setting security options on build')
+  if (!['', '[]', 'null'].includes(text(q, 'outputs')))
+    throw invalid(
+      'badParameter',
+      'parameter outputs needs BuildKit (version=2): the classic builder only creates an image',
+    )
   const isolation = text(q, 'isolation')
   if (!['', 'default'].includes(isolation.toLowerCase()))
     throw invalid('badParameter', `Unsupported isolation: ${JSON.stringify(isolation)}`)

@@ -1,6 +1,7 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { invalid, isKind, ShoalError, unimplemented } from '../../common/index.js'
-import type { HostConfig } from '../../engine/index.js'
+import { type HostConfig, UPDATABLE_FIELDS } from '../../engine/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { HOST_CONFIG, START_BODY } from '../convert/container-shape.js'
@@ -8,6 +9,7 @@ import { int, type Query, terminalSize, text } from '../query.js'
 import { atLeast } from '../streams.js'
 import { withNetworks } from '../swarm-networks.js'
 import { refuseTaskContainer } from '../task-containers.js'
+import { isSet } from '../unknown-fields.js'
 
 type Params = { id: string }
 type StartBody = HostConfig & { HostConfig?: HostConfig }
@@ -81,7 +83,18 @@ export function registerContainerLifecycle(app: FastifyInstance, m: ApiModules):
   app.post<{ Params: Params }>('/containers/:id/update', async (request) => {
     const body = object<HostConfig>(request.body, HOST_CONFIG, 'update')
     if (!atLeast(request.apiVersion, '1.40')) delete body.PidsLimit
-    const { warnings } = await containers.update(request.params.id, body)
+    const updated = await containers.update(request.params.id, body)
+    // Some clients send the whole configuration back.
+    const present = containers.get(request.params.id).hostConfig as Record<string, unknown>
+    const ignored = Object.entries(body)
+      .filter(
+        ([field, value]) =>
+          !UPDATABLE_FIELDS.includes(field) && isSet(value) && !isDeepStrictEqual(value, present[field]),
+      )
+      // Older clients write -1 for a swappiness that is not set.
+      .filter(([field, value]) => field !== 'MemorySwappiness' || value !== -1)
+      .map(([field]) => `${field} cannot be updated and was ignored: create the container again to change it`)
+    const warnings = [...updated.warnings, ...ignored]
     return { Warnings: warnings.length > 0 ? warnings : null }
   })
 }

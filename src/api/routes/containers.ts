@@ -6,12 +6,14 @@ import { NotJson, object } from '../body.js'
 import { CONTAINER_FILTERS, checkContainerFilters, matchesContainer } from '../container-filters.js'
 import { summariesWithSize, summary } from '../container-summaries.js'
 import type { ApiModules } from '../contract.js'
-import { containerInspect } from '../convert/container.js'
+import { containerInspect, withNewerFields } from '../convert/container.js'
 import { CONTAINER_BODY, CREATE_BODY } from '../convert/container-shape.js'
-import { createBodyOf } from '../convert/legacy-requests.js'
+import { createBodyOf, createWarnings } from '../convert/legacy-requests.js'
 import { legacyInspect } from '../convert/legacy-responses.js'
+import { currentContainer } from '../convert/removed-fields.js'
 import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, int, list, type Query, text } from '../query.js'
+import { atLeast } from '../streams.js'
 import { ensureNetworks, networksOf } from '../swarm-networks.js'
 import { registerArchive } from './container-archive.js'
 import { registerContainerLifecycle } from './container-lifecycle.js'
@@ -38,7 +40,9 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
       )
       .sort((a, b) => b.createdMs - a.createdMs)
     if (limit !== null && limit > 0) found = found.slice(0, limit)
-    const shown = bool(q, 'size') ? await summariesWithSize(m, found) : found.map((c) => summary(m, c))
+    const summaries = bool(q, 'size') ? await summariesWithSize(m, found) : found.map((c) => summary(m, c))
+    const byId = new Map(found.map((c) => [c.id, c]))
+    const shown = summaries.map((s) => withNewerFields(s, byId.get(s.Id)!, request.apiVersion))
     const others = linkNames(containers.list())
     return others.size === 0
       ? shown
@@ -47,17 +51,24 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
 
   app.post('/containers/create', async (request, reply) => {
     const q = request.query as Query
-    const body = createBodyOf(object<CreateContainerBody>(request.body, CREATE_BODY, 'container'), request.apiVersion)
+    const given = object<CreateContainerBody>(request.body, CREATE_BODY, 'container')
+    const body = createBodyOf(given, request.apiVersion)
     await ensureNetworks(m, networksOf(body))
-    const made = await containers.create(body, { name: text(q, 'name'), platform: text(q, 'platform') || undefined })
+    const made = await containers.create(body, {
+      name: text(q, 'name'),
+      platform: text(q, 'platform') || undefined,
+      hasWritableSubmounts: !atLeast(request.apiVersion, '1.44'),
+    })
     reply.code(201)
-    return { Id: made.id, Warnings: made.warnings }
+    return { Id: made.id, Warnings: [...made.warnings, ...createWarnings(given, request.apiVersion)] }
   })
 
   app.get<{ Params: Params }>('/containers/:id/json', async (request) => {
+    const withSize = bool(request.query as Query, 'size')
     const c = containers.get(request.params.id)
-    const shown = legacyInspect(containerInspect(c, request.apiVersion), c, request.apiVersion)
-    if (!bool(request.query as Query, 'size')) return shown
+    const all = containerInspect(c, request.apiVersion)
+    const shown = request.hasLegacyFields ? legacyInspect(all, c, request.apiVersion) : currentContainer(all)
+    if (!withSize) return shown
     const size = await containers.size(c.id)
     return { ...shown, SizeRw: size.rw, SizeRootFs: size.rootFs }
   })

@@ -1,9 +1,10 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { invalid } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { eventJson, eventMatches } from '../convert/event.js'
+import { currentEvent } from '../convert/removed-fields.js'
 import { Filters, type Query, text, timestamp } from '../query.js'
-import { clientGone, startStream, writeChunk } from '../streams.js'
+import { atLeast, clientGone, startStream, writeChunk } from '../streams.js'
 
 const EVENT_FILTERS = [
   'config',
@@ -22,6 +23,20 @@ const EVENT_FILTERS = [
   'volume',
 ]
 
+/** RFC 7464: each document begins with the separator. */
+const JSON_SEQUENCE = 'application/json-seq'
+const RECORD_SEPARATOR = '\x1e'
+const JSON_LINES = 'application/x-ndjson'
+
+/** From API 1.52 on, the client chooses by `Accept`: the first of the types with the highest weight. */
+function streamTypeOf({ headers, apiVersion, hasLegacyFields }: FastifyRequest): string {
+  const accepted = (atLeast(apiVersion, '1.52') ? (headers.accept ?? '').toLowerCase().split(',') : [])
+    .map((entry) => ({ type: entry.split(';')[0]!.trim(), weight: Number(/;\s*q=([\d.]+)/.exec(entry)?.[1] ?? 1) }))
+    .filter(({ type, weight }) => [JSON_SEQUENCE, JSON_LINES].includes(type) && weight > 0)
+    .sort((a, b) => b.weight - a.weight)
+  return accepted[0]?.type ?? (hasLegacyFields ? 'application/json' : JSON_LINES)
+}
+
 /** The stream of events. */
 export function registerEvents(app: FastifyInstance, m: ApiModules): void {
   app.get('/events', async (request, reply) => {
@@ -39,10 +54,13 @@ export function registerEvents(app: FastifyInstance, m: ApiModules): void {
         `\`since\` time (${text(q, 'since')}) cannot be after \`until\` time (${text(q, 'until')})`,
       )
     const events = m.engine.events.subscribe({ sinceMs, untilMs, signal: gone })
-    const out = startStream(request, reply, 'application/json')
+    const type = streamTypeOf(request)
+    const prefix = type === JSON_SEQUENCE ? RECORD_SEPARATOR : ''
+    const out = startStream(request, reply, type)
     for await (const e of events) {
       if (!eventMatches(filters, e)) continue
-      if (!(await writeChunk(out, `${JSON.stringify(eventJson(e))}\n`))) break
+      const shown = request.hasLegacyFields ? eventJson(e) : currentEvent(eventJson(e))
+      if (!(await writeChunk(out, `${prefix}${JSON.stringify(shown)}\n`))) break
     }
     out.end()
   })

@@ -10,11 +10,12 @@ import {
 } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { imageHistory, imageInspect, imageSummary } from '../convert/image.js'
+import { currentImage } from '../convert/removed-fields.js'
 import { progress } from '../progress.js'
 import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, int, list, type Query, text } from '../query.js'
 import { registryAuth } from '../registry-auth.js'
-import { bodyOf, clientGone } from '../streams.js'
+import { atLeast, bodyOf, clientGone } from '../streams.js'
 
 /** How many results a search has: docker's default, and the most that it permits. */
 const SEARCH_LIMIT = 25
@@ -49,8 +50,9 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
       .sort((a, b) => b.createdMs - a.createdMs)
       .map((i) => ({
         ...imageSummary(i, request.apiVersion),
-        ...(shared
-          ? { SharedSize: shared.sharedBytes.get(i.id) ?? 0, Containers: used.filter((c) => c.image === i.id).length }
+        ...(shared ? { SharedSize: shared.sharedBytes.get(i.id) ?? 0 } : {}),
+        ...(shared || atLeast(request.apiVersion, '1.51')
+          ? { Containers: used.filter((c) => c.image === i.id).length }
           : {}),
       }))
   })
@@ -166,7 +168,10 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
   app.get<{ Params: { '*': string } }>('/images/*', async (request, reply) => {
     const { name, verb } = split(request.params['*'], ['json', 'history', 'get', 'attestations'])
     const image = await images.get(name, verb === 'get' ? undefined : platformOf(request))
-    if (verb === 'json') return imageInspect(image, request.apiVersion)
+    if (verb === 'json') {
+      const shown = imageInspect(image, request.apiVersion)
+      return request.hasLegacyFields ? shown : currentImage(shown)
+    }
     if (verb === 'history') {
       const lineage = images.lineageOf(image.id).map((id) => images.get(id))
       return imageHistory(image, await Promise.all(lineage))
@@ -197,11 +202,25 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
     const q = request.query as Query
     const name = request.params['*']
     if (name.trim() === '') throw invalid('noImage', 'image name cannot be blank')
-    return images.remove(name, { force: bool(q, 'force'), prune: !bool(q, 'noprune'), inUse })
+    const platforms = list(q, 'platforms').flatMap((p) => parsePlatform(p) ?? [])
+    return images.remove(name, {
+      force: bool(q, 'force'),
+      prune: !bool(q, 'noprune'),
+      inUse,
+      ...(platforms.length > 0 ? { platforms } : {}),
+    })
   })
 }
 
-const platformOf = (request: FastifyRequest) => parsePlatform(text(request.query as Query, 'platform'))
+function platformOf(request: FastifyRequest): ReturnType<typeof parsePlatform> {
+  const [platform = '', ...others] = new Set(list(request.query as Query, 'platform'))
+  if (others.length > 0)
+    throw invalid(
+      'badParameter',
+      'multiple platform parameters are not supported: give one platform, or none for all that the image has',
+    )
+  return parsePlatform(platform)
+}
 
 /** Leaves out intermediate images: untagged images that are parents of others. */
 export function withoutIntermediate(all: readonly Image[]): readonly Image[] {

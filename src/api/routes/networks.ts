@@ -3,10 +3,12 @@ import { AnySpec, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
 import { conflict, forbidden, invalid, isKind } from '../../common/index.js'
 import type { EndpointSettings } from '../../engine/index.js'
 import {
+  checkBridgeOptions,
   findNetwork,
   type IpamPool,
   type LocalNetworkSpec,
   type NetworkRecord,
+  unusedNetworkOptions,
   validateMtu,
   validatePools,
 } from '../../overlay/index.js'
@@ -14,11 +16,14 @@ import { object, type ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { ENDPOINT } from '../convert/container-shape.js'
 import { networkJson, swarmNetworkRecord } from '../convert/network.js'
+import { currentNetworkSummary } from '../convert/removed-fields.js'
+import { networkServices, networkStatus } from '../network-details.js'
 import { networkEvent } from '../object-events.js'
 import { pruneEvent, pruneUntil } from '../prune.js'
-import { Filters, type Query, text } from '../query.js'
+import { bool, Filters, type Query, text } from '../query.js'
 import { atLeast } from '../streams.js'
 import { withNetworks } from '../swarm-networks.js'
+import { isSet, unknownFieldWarnings } from '../unknown-fields.js'
 import { registerNetworkDoctor } from './network-doctor.js'
 import { registerNetworkSize } from './network-size.js'
 
@@ -137,6 +142,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       .filter((n) => !f.has('type') || f.values('type').includes(PREDEFINED.has(n.name) ? 'builtin' : 'custom'))
       .filter((n) => !f.has('dangling') || f.bool('dangling', false) === (!PREDEFINED.has(n.name) && !inUse(n)))
       .map((n) => networkJson(n, networks, used, request.apiVersion < '1.28'))
+      .map((n) => (request.hasLegacyFields ? n : currentNetworkSummary(n)))
   }
   registerNetworkSize(app, m, (reference) => find(reference, ''))
   registerNetworkDoctor(app, m, async (reference) => (await find(reference, '')).id)
@@ -144,8 +150,13 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
   app.get('/networks/', listNetworks)
 
   app.get<{ Params: { id: string } }>('/networks/:id', async (request) => {
-    const n = await find(request.params.id, text(request.query as Query, 'scope'))
-    return networkJson(n, networks, containers.list(), true)
+    const q = request.query as Query
+    const n = await find(request.params.id, text(q, 'scope'))
+    return {
+      ...networkJson(n, networks, containers.list(), true),
+      ...(atLeast(request.apiVersion, '1.52') ? await networkStatus(m, n) : {}),
+      ...(bool(q, 'verbose') && n.scope === 'swarm' && isManager() ? { Services: await networkServices(m, n.id) } : {}),
+    }
   })
 
   app.post('/networks/create', async (request, reply) => {
@@ -155,6 +166,12 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       throw forbidden('predefinedNetwork', `operation is not permitted on predefined ${b.Name} network`)
     const driver = b.Driver || 'bridge'
     checkConfig(b, driver)
+    const warnings = [
+      ...unknownFieldWarnings(b, CREATE),
+      ...unusedNetworkOptions(driver, b.Options ?? {}).map(
+        (option) => `option ${option} is not known to the ${driver} driver and has no effect`,
+      ),
+    ]
     const toSwarm = b.Scope === 'swarm' || driver === 'overlay' || (b.Ingress ?? false)
     const others = toSwarm ? networks.networks().filter((n) => n.scope === 'local') : await swarmNetworks()
     // Up to API 1.43, names were unique only if the client asked for that.
@@ -165,12 +182,12 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       await networks.requireDriver(driver)
       const created = await m.cluster.control().create({ spec: AnySpec.create({ network: swarmSpec(b, driver) }) })
       reply.code(201)
-      return { Id: created.object?.network?.id ?? '', Warning: created.warnings.join('; ') }
+      return { Id: created.object?.network?.id ?? '', Warning: [...created.warnings, ...warnings].join('; ') }
     }
     const n = await networks.createNetwork(localSpec(b, driver), sameName)
     events.publish(networkEvent('create', n))
     reply.code(201)
-    return { Id: n.id, Warning: '' }
+    return { Id: n.id, Warning: warnings.join('; ') }
   })
 
   const remove = async (n: NetworkRecord): Promise<void> => {
@@ -243,13 +260,21 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
-/** Refuses wrong addresses and MTUs. Conflicts with other networks are found when the network is made. */
+/** Refuses wrong addresses, MTUs and options. Conflicts with other networks are found when the network is made. */
 function checkConfig(b: CreateBody, driver: string): void {
+  if (b.Scope && !['local', 'swarm', 'global'].includes(b.Scope))
+    throw invalid('networkConfig', `invalid Scope "${b.Scope}": use local or swarm`)
+  const incomplete = b.IPAM?.Config?.find((c) => !c.Subnet && isSet(c))
+  if (incomplete)
+    throw invalid('networkConfig', 'invalid network config: IPRange, Gateway and AuxiliaryAddresses need a Subnet')
   const ipv6 = b.EnableIPv6 ?? false
   // A plugin may have its own rules for addresses.
   const isOurs = ['', 'default'].includes(b.IPAM?.Driver ?? '')
   const fault = (isOurs ? validatePools(pools(b.IPAM), ipv6) : null) ?? validateMtu(b.Options ?? {}, { driver, ipv6 })
   if (fault !== null) throw invalid('networkConfig', fault, { network: b.Name })
+  // A network of the swarm is only created on a node when a task needs it.
+  if (driver === 'bridge' && !b.ConfigFrom?.Network)
+    checkBridgeOptions({ name: b.Name!, options: b.Options ?? {}, internal: b.Internal ?? false })
 }
 
 function pools(ipam: IpamBody | null | undefined): IpamPool[] {
@@ -270,6 +295,7 @@ export const localSpec = (b: CreateBody, driver: string): LocalNetworkSpec => ({
   internal: b.Internal ?? false,
   attachable: b.Attachable ?? false,
   ipv6: b.EnableIPv6 ?? false,
+  ...(b.EnableIPv4 === false ? { isIpv4Disabled: true } : {}),
   ipam: { driver: b.IPAM?.Driver || 'default', options: b.IPAM?.Options ?? {}, pools: pools(b.IPAM) },
   options: b.Options ?? {},
   labels: b.Labels ?? {},

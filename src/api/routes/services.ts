@@ -12,7 +12,7 @@ import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { volumeWarnings } from '../convert/service-volumes.js'
 import { bool, Filters, type Query, text } from '../query.js'
-import { ignoredText } from '../unknown-fields.js'
+import { ignoredText, isSet } from '../unknown-fields.js'
 import { PREDEFINED } from './networks.js'
 import { sendLogs } from './tasks.js'
 
@@ -38,8 +38,9 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   })
 
   app.get<P>('/services/:id', async (request) => {
+    const withDefaults = bool(request.query as Query, 'insertDefaults')
     const json = serviceJson(await service(request.params.id))
-    return bool(request.query as Query, 'insertDefaults') ? { ...json, Spec: withServiceDefaults(json.Spec) } : json
+    return withDefaults ? { ...json, Spec: withServiceDefaults(json.Spec) } : json
   })
 
   /** Replaces local network ids by names. Managers know only the predefined networks, by name. */
@@ -114,7 +115,12 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
 /** The managers' warnings, and one for each field that this engine does not know. */
 function warnings(given: readonly string[], body: ServiceSpecJson): readonly string[] | null {
   const ignored = unknownFields(body, SERVICE_BODY).map(ignoredText)
-  const all = [...given, ...ignored]
+  const { Privileges, Isolation } = body.TaskTemplate?.ContainerSpec ?? {}
+  const forWindows = [
+    ...(isSet(Privileges?.CredentialSpec) ? ['CredentialSpec'] : []),
+    ...(Isolation && Isolation !== 'default' ? ['Isolation'] : []),
+  ].map((field) => `${field} only applies to Windows and has no effect`)
+  const all = [...given, ...ignored, ...forWindows]
   return all.length > 0 ? all : null
 }
 

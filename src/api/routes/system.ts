@@ -4,16 +4,11 @@ import type { FastifyInstance } from 'fastify'
 import { DOCKER_VERSION, rfc3339, shownProxy } from '../../common/index.js'
 import { LOG_DRIVERS } from '../../engine/index.js'
 import { object } from '../body.js'
-import { summariesWithSize } from '../container-summaries.js'
 import { API_VERSION, type ApiModules, MIN_API_VERSION, type SystemInfo } from '../contract.js'
-import { cacheJson } from '../convert/build-cache.js'
-import { imageSummary } from '../convert/image.js'
 import { swarmInfo } from '../convert/swarm.js'
-import { takesSpace, volumeJson } from '../convert/volume.js'
-import { unlessGoneOrInUse } from '../prune.js'
 import { clientAgent } from '../registry-auth.js'
 import { atLeast, clientGone } from '../streams.js'
-import { withoutIntermediate } from './images.js'
+import { registerDiskUsage } from './disk-usage.js'
 
 const NETWORK_DRIVERS = ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay']
 
@@ -61,35 +56,7 @@ export function registerSystem(app: FastifyInstance, m: ApiModules): void {
     return { Status: 'Login Succeeded', IdentityToken }
   })
 
-  app.get('/system/df', async (request) => {
-    const { engine } = m
-    const containers = engine.containers.list()
-    const images = withoutIntermediate(await engine.images.list())
-    const usage = await engine.images.usage()
-    const volumes = (await engine.volumes.list()).filter(takesSpace)
-    const cache = await m.buildkit.usage()
-    return {
-      LayersSize: usage.layersBytes,
-      Images: images.map((i) => ({
-        ...imageSummary(i, request.apiVersion),
-        SharedSize: usage.sharedBytes.get(i.id) ?? 0,
-        Containers: containers.filter((c) => c.image === i.id).length,
-      })),
-      Containers: await summariesWithSize(m, containers),
-      Volumes: (
-        await Promise.all(
-          volumes.map(async (v) => {
-            const Size = await unlessGoneOrInUse(engine.volumes.usage(v.name))
-            return Size === null
-              ? []
-              : [{ ...volumeJson(v), UsageData: { Size, RefCount: engine.volumes.users(v.name).length } }]
-          }),
-        )
-      ).flat(),
-      BuildCache: cache.map((r) => cacheJson(r, request.apiVersion)),
-      BuilderSize: cache.reduce((sum, r) => sum + (r.isShared ? 0 : r.sizeBytes), 0),
-    }
-  })
+  registerDiskUsage(app, m)
 }
 
 function version(m: ApiModules): object {
@@ -146,7 +113,13 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
   const host = await f.host()
   const swarm = await swarmInfo(m)
   const conflicts = engine.networks.subnetConflicts().map((c) => `WARNING: ${c.cause}; ${c.remedy}`)
-  const warnings = [...host.warnings, ...(swarm.Warnings ?? []), ...conflicts]
+  const cdi = await engine.devices()
+  const warnings = [
+    ...host.warnings,
+    ...cdi.warnings.map((w) => `WARNING: ${w}`),
+    ...(swarm.Warnings ?? []),
+    ...conflicts,
+  ]
   const security = [
     ...host.securityModules.map((name) => `name=${name}`),
     `name=seccomp,profile=${f.seccompProfile}`,
@@ -230,6 +203,11 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
     SecurityOptions: isOld ? security.map((o) => o.split(',')[0]!.slice('name='.length)) : security,
     ...(isOld ? { ExecutionDriver: '<not supported>' } : {}),
     DefaultAddressPools: f.defaultAddressPools.map((p) => ({ Base: p.base, Size: p.size })),
+    ...(atLeast(apiVersion, '1.44') ? { CDISpecDirs: cdi.specDirs } : {}),
+    ...(atLeast(apiVersion, '1.49') ? { FirewallBackend: { Driver: 'nftables' } } : {}),
+    ...(atLeast(apiVersion, '1.50') && cdi.devices.length > 0
+      ? { DiscoveredDevices: cdi.devices.map((d) => ({ Source: 'cdi', ID: d.name })) }
+      : {}),
     Warnings: warnings.length > 0 ? warnings : null,
   }
 }

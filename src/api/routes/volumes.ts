@@ -1,11 +1,12 @@
 import type { FastifyInstance } from 'fastify'
-import { notFound } from '../../common/index.js'
+import { notFound, unimplemented } from '../../common/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { takesSpace, volumeJson } from '../convert/volume.js'
 import { volumeEvent } from '../object-events.js'
 import { pruneEvent, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
+import { isSet } from '../unknown-fields.js'
 
 /** The calls about volumes. */
 export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
@@ -31,7 +32,17 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
       Driver?: string
       DriverOpts?: Record<string, string> | null
       Labels?: Record<string, string> | null
-    }>(request.body, { Name: 'string', Driver: 'string', DriverOpts: 'map', Labels: 'map' }, 'volume')
+      ClusterVolumeSpec?: object | null
+    }>(
+      request.body,
+      { Name: 'string', Driver: 'string', DriverOpts: 'map', Labels: 'map', ClusterVolumeSpec: 'object' },
+      'volume',
+    )
+    if (isSet(b.ClusterVolumeSpec))
+      throw unimplemented(
+        'clusterVolume',
+        'ClusterVolumeSpec is not supported: this engine has no CSI plugins; create the volume without it',
+      )
     const v = await volumes.create({
       name: b.Name || undefined,
       driver: b.Driver || undefined,

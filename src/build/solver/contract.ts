@@ -78,8 +78,11 @@ export interface PruneOptions {
   readonly all: boolean
   /** Records that were used within this time are kept, in milliseconds. */
   readonly keepMs: number
-  /** Removal stops once the cache has no more than this many bytes. 0 means no such limit. */
+  /** Removal stops once the cache has no more than this many bytes, whatever the two below say. 0 means no such limit. */
   readonly keepBytes: number
+  /** With one of these, records are removed only while the cache is larger, or while less of the disk is free. */
+  readonly maxUsedBytes?: number | undefined
+  readonly minFreeBytes?: number | undefined
   readonly onRemoved?: (record: CacheRecord) => void
 }
 

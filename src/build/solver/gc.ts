@@ -74,8 +74,11 @@ export class GarbageCollector {
 
   async #prune(options: PruneOptions): Promise<readonly CacheRecord[]> {
     const { cache, clock, store } = this.deps
+    const { bavail, bsize } = await statfs(store.options.root)
     // Records that came into use after the list was made are kept.
-    const removed = planPrune(await this.usage(), options, clock.now()).filter((r) => !cache.isInUse(r.id))
+    const removed = planPrune(await this.usage(), options, clock.now(), bavail * bsize).filter(
+      (r) => !cache.isInUse(r.id),
+    )
     const images = removed.flatMap((r) => pulledImage(cache.notes.get(r.id)) ?? [])
     await cache.remove(removed.map((r) => r.id))
     if (images.length > 0) await removeUnlisted(store, images)
@@ -104,10 +107,15 @@ export class GarbageCollector {
     const { cache, store } = this.deps
     const unreachable = unreachableLayers(cache.notes).filter((id) => !cache.isInUse(id))
     if (unreachable.length > 0) await cache.remove(unreachable)
-    const { keepBytes: wanted, policies } = store.options.buildCache
+    const { keepBytes: wanted, reservedBytes = 0, minFreeBytes, policies } = store.options.buildCache
     const { blocks, bsize } = await statfs(store.options.root)
     const keepBytes = wanted ?? Math.floor((blocks * bsize) / 10)
-    for (const policy of policies) await this.prune({ ...policy, keepBytes: policy.keepBytes ?? keepBytes })
+    for (const policy of policies)
+      await this.prune({
+        ...policy,
+        maxUsedBytes: policy.keepBytes ?? (policy.reservedBytes || policy.minFreeBytes ? 0 : keepBytes),
+        keepBytes: policy.reservedBytes ?? 0,
+      })
     if (policies.length > 0) return
     const all = { filters: {}, all: true, keepMs: 0, keepBytes: 0 }
     await this.prune({
@@ -118,9 +126,9 @@ export class GarbageCollector {
     })
     await this.prune({ ...all, keepMs: UNUSED_MS })
     const usedBytes = (await this.usage()).reduce((sum, r) => sum + r.sizeBytes, 0)
-    if (usedBytes <= keepBytes) return
+    if (usedBytes <= keepBytes && !minFreeBytes) return
     // Newer layers may share files with these, so that their sizes have changed.
     await cache.layers.measure([...cache.notes.keys()], true)
-    await this.prune({ ...all, keepBytes })
+    await this.prune({ ...all, keepBytes: reservedBytes, maxUsedBytes: keepBytes, minFreeBytes })
   }
 }

@@ -46,6 +46,7 @@ export function planPrune(
   records: readonly CacheRecord[],
   options: Omit<PruneOptions, 'onRemoved'>,
   nowMs: number,
+  freeBytes = Number.POSITIVE_INFINITY,
 ): readonly CacheRecord[] {
   const fits = cacheFilter(options.filters)
   const byId = new Map(records.map((r) => [r.id, r]))
@@ -72,15 +73,30 @@ export function planPrune(
     (a, b) => used.get(a.id)! - used.get(b.id)! || depth.get(a.id)! - depth.get(b.id)! || (a.id < b.id ? -1 : 1),
   )
   let bytes = records.reduce((sum, r) => sum + ownBytes(r), 0)
+  const target = targetBytes(options, bytes, freeBytes)
   const selected = new Set<string>()
   for (const r of order) {
-    if (options.keepBytes > 0 && bytes <= options.keepBytes) break
+    if (target !== null && bytes <= target) break
     if (r.isInUse || !isOld(r) || !isWanted(r) || !fits(r)) continue
     if (children.get(r.id)?.some((c) => !selected.has(c.id))) continue
     selected.add(r.id)
     bytes -= ownBytes(r)
   }
   return order.filter((r) => selected.has(r.id))
+}
+
+/** The size to which the cache has to shrink; null if no limit is given, so that every matching record is removed. */
+function targetBytes(
+  { keepBytes, maxUsedBytes = 0, minFreeBytes = 0 }: Omit<PruneOptions, 'onRemoved'>,
+  usedBytes: number,
+  freeBytes: number,
+): number | null {
+  const limits = [
+    ...(maxUsedBytes > 0 ? [maxUsedBytes] : []),
+    ...(minFreeBytes > 0 ? [usedBytes + freeBytes - minFreeBytes] : []),
+  ]
+  if (limits.length === 0) return keepBytes > 0 ? keepBytes : null
+  return Math.max(keepBytes, Math.min(...limits))
 }
 
 /** The bytes that removing a record frees. The files of a shared one stay, as an image has them. */

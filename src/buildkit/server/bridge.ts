@@ -45,7 +45,7 @@ const GRAPH_CAPABILITIES = [
   ...['source.local', 'source.image', 'source.git', 'source.git.fullurl', 'source.git.keepgitdir', 'source.http'],
   ...['source.http.checksum', 'source.ocilayout', 'meta.description', 'exec.meta.base', 'file.base', 'platform'],
   ...['constraints', 'exporter.image.annotations', 'exporter.image.attestations', 'exporter.sourcedateepoch'],
-  'exporter.multiple',
+  ...['exporter.multiple', 'gc.freespacefilter'],
 ]
 
 const enabled = (ids: readonly string[]) => ids.map((id) => ({ id, enabled: true }))

@@ -97,6 +97,7 @@ export class Control {
       const stop = (): void => build.abort(new ShoalError('cancelled', 'cancelled', 'context canceled'))
       call.once('cancelled', stop)
       if (call.cancelled) stop()
+      refusePolicies(r)
       if (r.frontend !== '') checkFrontend(r.frontend, r.frontendAttributes)
       const { outcome } = await (r.frontend === '' ? verdict : build.plan(r.frontendAttributes))
       return ControlSolveResponse.create({ exporterResponse: outcome ? { ...(await build.finish(outcome)) } : {} })
@@ -110,10 +111,26 @@ export class Control {
         all: r.all,
         keepMs: r.keepDuration / 1e6,
         keepBytes: r.keepBytes,
+        maxUsedBytes: r.maxUsedBytes,
+        minFreeBytes: r.minFreeBytes,
       })
       for (const record of removed) await write(usageRecord(record))
     }
   }
+}
+
+/** A build that ignored its policy would use sources that the user has forbidden. */
+function refusePolicies(r: ControlSolveRequest): void {
+  if (r.sourcePolicy?.rules.length)
+    throw unimplemented(
+      'sourcePolicy',
+      'source policies are not supported: unset EXPERIMENTAL_BUILDKIT_SOURCE_POLICY, and pin sources with --build-context',
+    )
+  if (r.sourcePolicySession !== '' || r.proxyNetwork)
+    throw unimplemented(
+      'sourcePolicy',
+      'build policies (Dockerfile.rego, --policy) are not supported: to build without them, use --policy disabled=true',
+    )
 }
 
 const usageRecord = (r: CacheRecord): UsageRecord =>

@@ -1,6 +1,6 @@
 import { Control, type WorkerRecord } from '#proto/buildkit'
 import { registerBake } from '../bake/index.js'
-import { type Cli, type Command, Exit, size } from '../command.js'
+import { type Cli, type Command, Exit } from '../command.js'
 import { align } from '../format/table.js'
 import { compile } from '../format/template.js'
 import { pruneCommand, registerBuild } from '../image/build.js'
@@ -33,10 +33,7 @@ export function registerBuildx(parent: Command, cli: Cli): void {
   registerBake(parent, cli)
   registerDiskUsage(parent, cli)
   registerImageTools(parent, cli)
-  pruneCommand(parent, cli)
-    .option('--builder <builder>', 'ignored: the daemon has one builder')
-    .option('--max-used-space <bytes>', 'maximum amount of disk space allowed to keep for cache', size)
-    .option('--reserved-space <bytes>', 'amount of disk space always allowed to keep for cache', size)
+  pruneCommand(parent, cli).option('--builder <builder>', 'ignored: the daemon has one builder')
   parent
     .command('version')
     .description('Show buildx version information')

@@ -1,4 +1,6 @@
 import { Option } from 'commander'
+import { isCdiName } from '../../common/cdi-name.js'
+import { commaFields } from '../../common/comma-fields.js'
 import { readJsonFile } from '../../common/json-file.js'
 import {
   type Command,
@@ -14,6 +16,7 @@ import {
   whole,
 } from '../command.js'
 import { envFile, labelFile } from '../key-value-file.js'
+import { gpuRequest } from './gpus.js'
 
 /** Adds the flags for a health check, which containers and services share. */
 export const healthFlags = (c: Command, retries: (text: string) => number): Command =>
@@ -163,6 +166,7 @@ export function createBody(
   }
   if (networks.length === 0 && Object.keys(endpoint).length > 0) networks.push({ target: 'default', endpoint: {} })
   const restart = restartPolicy(String(f.restart))
+  const cdiNames = strings(f.device).filter(isCdiName)
   return {
     Image: image,
     ...(command.length > 0 ? { Cmd: command } : {}),
@@ -210,9 +214,14 @@ export function createBody(
       DnsSearch: strings(f.dnsSearch),
       ExtraHosts: strings(f.addHost),
       Links: strings(f.link),
-      Devices: strings(f.device).map(device),
+      Devices: strings(f.device)
+        .filter((d) => !isCdiName(d))
+        .map(device),
       DeviceCgroupRules: strings(f.deviceCgroupRule),
-      DeviceRequests: strings(f.gpus).map(gpuRequest),
+      DeviceRequests: [
+        ...strings(f.gpus).map(gpuRequest),
+        ...(cdiNames.length > 0 ? [{ Driver: 'cdi', DeviceIDs: cdiNames }] : []),
+      ],
       BlkioWeight: f.blkioWeight ?? 0,
       BlkioDeviceReadBps: strings(f.deviceReadBps).map(byteRate),
       BlkioDeviceWriteBps: strings(f.deviceWriteBps).map(byteRate),
@@ -273,7 +282,7 @@ function parseNetwork(text: string): { target: string; endpoint: Record<string, 
   let target = ''
   const e: { Aliases?: string[]; DriverOpts?: Record<string, string>; IPAMConfig?: object; [more: string]: unknown } =
     {}
-  for (const part of text.split(',')) {
+  for (const part of commaFields(text)) {
     const key = part.slice(0, part.indexOf('=')).trim().toLowerCase()
     const value = part.slice(part.indexOf('=') + 1).trim()
     if (key === 'name') target = value
@@ -289,24 +298,6 @@ function parseNetwork(text: string): { target: string; endpoint: Record<string, 
   if (target === '')
     throw new Exit(125, `invalid argument "${text}" for "--network" flag: network name/id is not specified`)
   return { target, endpoint: e }
-}
-
-/** Parses --gpus: "all", "2", "device=0,1" or "count=2,capabilities=gpu". */
-function gpuRequest(text: string): object {
-  if (text === 'all' || /^\d+$/.test(text))
-    return { Driver: '', Count: text === 'all' ? -1 : Number(text), Capabilities: [['gpu']], Options: {} }
-  const out: Record<string, unknown> = { Driver: '', Count: 0, Capabilities: [['gpu']], Options: {} }
-  for (const [, , quoted, plain] of text.matchAll(/("([^"]+)"|([^,]+))/g)) {
-    const part = quoted ?? plain ?? ''
-    const [key, ...rest] = part.split('=')
-    const value = rest.join('=')
-    if (key === 'device') out.DeviceIDs = value.split(',')
-    else if (key === 'count') out.Count = value === 'all' ? -1 : Number(value)
-    else if (key === 'driver') out.Driver = value
-    else if (key === 'capabilities') out.Capabilities = [['gpu', ...value.split(',').filter((c) => c !== 'gpu')]]
-    else throw new Exit(125, `invalid argument "${text}" for "--gpus" flag: unexpected key '${key}' in '${part}'`)
-  }
-  return out
 }
 
 function rate(text: string): { Path: string; Rate: number } {
@@ -412,6 +403,7 @@ export function parseMount(spec: string): Record<string, unknown> {
       driver.Options = { ...driver.Options, ...pairs([value]) }
     } else if (key === 'volume-label')
       sub('VolumeOptions').Labels = { ...(sub('VolumeOptions').Labels as object), ...pairs([value]) }
+    else if (key === 'image-subpath') sub('ImageOptions').Subpath = value
     else if (key === 'tmpfs-size') sub('TmpfsOptions').SizeBytes = size(value)
     else if (key === 'tmpfs-mode') sub('TmpfsOptions').Mode = Number.parseInt(value, 8)
     else throw new Exit(125, `unexpected key '${key}' in '${part}'`)
@@ -431,9 +423,9 @@ function recursive(bind: Record<string, unknown>, value: string): void {
 export const mountFlag = collectAs(parseMount)
 const ulimitFlag = collectAs(ulimit)
 
-/** Reads the value of --device: HOST[:CONTAINER][:PERMISSIONS]. */
+/** Reads the value of --device: HOST[:CONTAINER][:PERMISSIONS], or the name of a CDI device. */
 export function device(spec: string): object {
-  const [host, second, third] = spec.split(':')
+  const [host, second, third] = isCdiName(spec) ? [spec] : spec.split(':')
   const permissions = (p: string | undefined): boolean => p !== undefined && /^[rwm]{1,3}$/.test(p)
   if (permissions(second) && third === undefined)
     return { PathOnHost: host, PathInContainer: host, CgroupPermissions: second }

@@ -7,6 +7,7 @@ import { ulimit } from '../container/create-options.js'
 import { humanSize } from '../format/units.js'
 import { showProgress } from '../progress.js'
 import { registryConfigHeader } from '../registry-auth.js'
+import { requireNewerDaemon } from '../require-daemon.js'
 
 export function registerBuild(parent: Command, cli: Cli): void {
   const command = parent.command('build').description('Build an image from a Dockerfile').argument('<path>')
@@ -127,6 +128,7 @@ interface PruneFlags {
   readonly keepStorage?: number
   readonly reservedSpace?: number
   readonly maxUsedSpace?: number
+  readonly minFreeSpace?: number
 }
 
 /** Registers `prune`, which removes build cache. */
@@ -138,16 +140,24 @@ export const pruneCommand = (parent: Command, cli: Cli): Command =>
     .option('--filter <filter>', 'provide filter values (e.g. "until=24h")', filterFlag)
     .option('-f, --force', 'do not prompt for confirmation')
     .option('--keep-storage <bytes>', 'amount of disk space to keep for cache', size)
+    .option('--max-used-space <bytes>', 'maximum amount of disk space allowed to keep for cache', size)
+    .option('--min-free-space <bytes>', 'target amount of free disk space after pruning', size)
+    .option('--reserved-space <bytes>', 'amount of disk space always allowed to keep for cache', size)
     .action(async (f: PruneFlags) => {
       await confirm(
         cli,
         f.force,
         f.all ? 'WARNING! This will remove all build cache.' : 'WARNING! This will remove all dangling build cache.',
       )
-      const keep = f.keepStorage ?? f.reservedSpace ?? f.maxUsedSpace
+      const reserved = f.keepStorage ?? f.reservedSpace ?? 0
+      if (f.minFreeSpace) await requireNewerDaemon(await cli.api(), '--min-free-space')
+      // The other two limits amount to one size, which every daemon understands.
+      const limits = f.minFreeSpace
+        ? { 'reserved-space': reserved, 'max-used-space': f.maxUsedSpace, 'min-free-space': f.minFreeSpace }
+        : { 'keep-storage': Math.max(reserved, f.maxUsedSpace ?? 0) || undefined }
       const done = await (await cli.api()).post<{ CachesDeleted: string[] | null; SpaceReclaimed: number }>(
         '/build/prune',
-        { query: { all: f.all ?? false, filters: filters(f.filter), 'keep-storage': keep } },
+        { query: { all: f.all ?? false, filters: filters(f.filter), ...limits } },
       )
       if (done.CachesDeleted?.length) cli.out(`Deleted build cache objects:\n${done.CachesDeleted.join('\n')}\n\n`)
       cli.out(`Total reclaimed space: ${humanSize(done.SpaceReclaimed)}\n`)

@@ -1,6 +1,7 @@
 import {
   type Cli,
   type Command,
+  collect,
   confirm,
   Exit,
   filterFlag,
@@ -10,6 +11,7 @@ import {
   printList,
 } from '../command.js'
 import { ago, humanSize, rfc3339 } from '../format/units.js'
+import { requireNewerDaemon } from '../require-daemon.js'
 import { registerBuild } from './build.js'
 import { registerDistribute } from './distribute.js'
 import { registerImageLs } from './ls.js'
@@ -24,14 +26,24 @@ export function registerRmi(parent: Command, cli: Cli, name: string, aliases: re
     .argument('<image...>')
     .option('-f, --force', 'force removal of an image that stopped containers use')
     .option('--no-prune', 'keep untagged parents')
-    .action(async (references: string[], f: { force?: boolean; prune: boolean }) => {
+    .option(
+      '--platform <platform>',
+      'remove the image only if it is for these platforms (OS/ARCH[/VARIANT],...)',
+      collect,
+    )
+    .action(async (references: string[], f: { force?: boolean; prune: boolean; platform?: string[] }) => {
       const api = await cli.api()
+      const platforms = (f.platform ?? [])
+        .flatMap((list) => list.split(','))
+        .map((p) => JSON.stringify(platformQuery(p).platform ?? {}))
+      if (platforms.length > 0) await requireNewerDaemon(api, '--platform')
       const failures: string[] = []
       for (const r of references) {
         try {
           for (const d of await api.delete<({ Untagged: string } | { Deleted: string })[]>(`/images/${r}`, {
             force: f.force ?? false,
             noprune: !f.prune,
+            platforms,
           }))
             cli.out('Untagged' in d ? `Untagged: ${d.Untagged}\n` : `Deleted: ${d.Deleted}\n`)
         } catch (e) {

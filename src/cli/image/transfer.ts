@@ -69,11 +69,12 @@ function registerFiles(parent: Command, cli: Cli): void {
     .description('Load images from a tar archive or standard input')
     .option('-i, --input <file>', 'read from a file')
     .option('-q, --quiet', 'suppress the load output')
-    .action(async (f: { input?: string; quiet?: boolean }) => {
+    .option('--platform <platform>', 'load only the given platform variant (OS/ARCH[/VARIANT])')
+    .action(async (f: { input?: string; quiet?: boolean; platform?: string }) => {
       if (!f.input && process.stdin.isTTY) throw new Exit(1, 'requested load from stdin, but stdin is empty')
       const api = await cli.api()
       const stream = await api.stream('POST', '/images/load', {
-        query: { quiet: f.quiet ?? false },
+        query: { quiet: f.quiet ?? false, ...platformQuery(f.platform) },
         stream: f.input ? await readable(f.input) : process.stdin,
         headers: { 'Content-Type': 'application/x-tar' },
       })

@@ -14,6 +14,7 @@ import {
   whole,
 } from '../command.js'
 import { device, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
+import { gpuRequest } from '../container/gpus.js'
 import { envFile } from '../key-value-file.js'
 
 type Json = Record<string, unknown>
@@ -66,7 +67,10 @@ function commonFlags(c: Command): Command {
     .option('--rollback-monitor <duration>', 'duration after each task rollback to monitor for failure', duration)
     .option('--rollback-order <order>', 'rollback order: stop-first or start-first')
     .option('--rollback-parallelism <n>', 'maximum number of tasks rolled back simultaneously (0 for all)', unsigned)
-    .option('--gpus <n>', 'number of GPUs to reserve for each task', unsigned)
+    .option(
+      '--gpus <request>',
+      'number of GPUs to reserve for each task; "all" or device=ID shares the GPUs of the node',
+    )
     .option('--privileged', 'give extended privileges to the containers')
     .option('--shm-size <bytes>', 'size of /dev/shm', size)
     .option('--pid <mode>', 'PID namespace: host or private')
@@ -385,7 +389,7 @@ function scalars(spec: Json, f: Json): void {
   put(spec, ['Schedule', 'TimeZone'], f.scheduleZone)
   put(spec, ['Schedule', 'CatchUp'], f.catchUp)
   put(spec, ['Schedule', 'Overlap'], f.overlap)
-  if (f.gpus !== undefined) gpus(spec, Number(f.gpus))
+  if (f.gpus !== undefined) gpus(spec, String(f.gpus))
   for (const [prefix, place] of [
     ['update', 'UpdateConfig'],
     ['rollback', 'RollbackConfig'],
@@ -404,8 +408,19 @@ function scalars(spec: Json, f: Json): void {
   }
 }
 
-/** GPUs are a generic resource, since managers know how many each node has and which are taken. */
-function gpus(spec: Json, count: number): void {
+/** Whether the value of --gpus asks for all GPUs or named ones, which tasks share, and not for a number. */
+export function sharesGpus(text: string): boolean {
+  const { Count, DeviceIDs } = gpuRequest(text)
+  return Count < 0 || DeviceIDs !== undefined
+}
+
+/** A number of GPUs is a generic resource, since managers know how many each node has and which are taken. */
+function gpus(spec: Json, text: string): void {
+  const request = gpuRequest(text)
+  const count = request.Count
+  const host = HOST.reduce<Json | undefined>((at, field) => at?.[field] as Json | undefined, spec)
+  if (sharesGpus(text) || host?.DeviceRequests)
+    put(spec, [...HOST, 'DeviceRequests'], sharesGpus(text) ? [request] : [])
   const reserved = copyAlongPath(spec, ['TaskTemplate', 'Resources', 'Reservations'])
   const others = ((reserved.GenericResources as Json[] | null | undefined) ?? []).filter(
     (g) => ((g.DiscreteResourceSpec ?? g.NamedResourceSpec) as Json | undefined)?.Kind !== 'gpu',
@@ -445,7 +460,7 @@ export function createSpec(image: string, args: readonly string[], f: Json): Jso
     const given = f[camel(l.flag)] as unknown[] | undefined
     if (given) put(spec, l.path, given)
   }
-  if (f.gpus !== undefined) gpus(spec, Number(f.gpus))
+  if (f.gpus !== undefined) gpus(spec, String(f.gpus))
   const fromFiles = ((f.envFile as string[] | undefined) ?? []).flatMap(envFile)
   if (fromFiles.length > 0) {
     const given = (f.env as string[] | undefined) ?? []

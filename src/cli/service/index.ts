@@ -12,10 +12,11 @@ import {
   printList,
 } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
+import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
 import { waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
-import { createFlags, createSpec, scaleSpec, updateFlags, updateSpec } from './flags.js'
+import { createFlags, createSpec, scaleSpec, sharesGpus, updateFlags, updateSpec } from './flags.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
 import { prettyService } from './pretty.js'
@@ -122,6 +123,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const auth = f.withRegistryAuth ? registryAuthHeader(image) : {}
       const spec = createSpec(tagged(image), args, f)
+      await checkGpus(api, f)
       await resolveReferences(api, spec, f)
       const resolved =
         f.resolveImage === false ? { image: tagged(image), platforms: [] } : await pinned(api, cli, image)
@@ -143,6 +145,7 @@ export function registerService(parent: Command, cli: Cli): void {
     .argument('<service>')
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
+      await checkGpus(api, f)
       const s = await getService(api, name)
       if (f.rollback) await rollBack(api, s)
       else {
@@ -270,3 +273,8 @@ export function registerService(parent: Command, cli: Cli): void {
 }
 
 const detached = (f: Record<string, unknown>): boolean => f.detach === true
+
+/** An older daemon would create the tasks without their GPUs. */
+async function checkGpus(api: Api, { gpus }: Record<string, unknown>): Promise<void> {
+  if (typeof gpus === 'string' && sharesGpus(gpus)) await requireNewerDaemon(api, `--gpus ${gpus}`)
+}

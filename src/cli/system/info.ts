@@ -42,7 +42,11 @@ export const INFO = `Server:
  Plugins:
   Volume: {{join .Plugins.Volume " "}}
   Network: {{join .Plugins.Network " "}}
-  Log: {{join .Plugins.Log " "}}
+  Log: {{join .Plugins.Log " "}}{{if .CDISpecDirs}}
+ CDI spec directories:{{range .CDISpecDirs}}
+  {{.}}{{end}}{{end}}{{if .DiscoveredDevices}}
+ Discovered Devices:{{range .DiscoveredDevices}}
+  {{.Source}}: {{.ID}}{{end}}{{end}}
  Swarm: {{.Swarm.LocalNodeState}}{{if .Swarm.NodeID}}
   NodeID: {{.Swarm.NodeID}}{{if .Swarm.Error}}
   Error: {{.Swarm.Error}}{{end}}

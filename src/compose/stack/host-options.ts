@@ -13,6 +13,13 @@ export function hostConfig(s: Service): Json | undefined {
       PathInContainer: d.target || d.source,
       CgroupPermissions: d.permissions || 'rwm',
     })),
+    DeviceRequests: deviceRequests(s)
+      .filter(isShared)
+      .map((r) => ({
+        ...(r.driver ? { Driver: r.driver } : {}),
+        ...(r.device_ids ? { DeviceIDs: r.device_ids } : { Count: r.count }),
+        ...(r.capabilities?.length ? { Capabilities: [r.capabilities] } : {}),
+      })),
     DeviceCgroupRules: s.device_cgroup_rules,
     Privileged: s.privileged,
     ShmSize: s.shm_size,
@@ -24,9 +31,19 @@ export function hostConfig(s: Service): Json | undefined {
   return given.length > 0 ? Object.fromEntries(given) : undefined
 }
 
-/** The number of GPUs that each task reserves. `checkForSwarm` has refused requests without a count. */
+type DeviceRequest = NonNullable<Service['gpus']>[number]
+
+const deviceRequests = (s: Service): DeviceRequest[] => [
+  ...(s.gpus ?? []).map((r) => ({ ...r, capabilities: [...new Set(['gpu', ...(r.capabilities ?? [])])] })),
+  ...(s.deploy?.resources?.reservations?.devices ?? []),
+]
+
+/** A request for all devices, or for named ones, reserves nothing: the tasks on a node share them. */
+const isShared = (r: DeviceRequest): boolean => r.device_ids !== undefined || (r.count ?? 0) < 0
+
+/** The number of GPUs that each task reserves. */
 export const gpuCount = (s: Service): number =>
-  [...(s.gpus ?? []), ...(s.deploy?.resources?.reservations?.devices ?? [])].reduce((n, r) => n + (r.count ?? 0), 0)
+  deviceRequests(s).reduce((n, r) => n + (isShared(r) ? 0 : (r.count ?? 0)), 0)
 
 /** The single address that a port is published on; undefined if it is published on all. */
 export const hostAddress = ({ host_ip: ip }: Port): string | undefined =>

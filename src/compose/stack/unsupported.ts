@@ -1,3 +1,4 @@
+import { isCdiName } from '../../common/cdi-name.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import { composeError } from '../tree.js'
@@ -43,6 +44,7 @@ const REFUSED: Readonly<Partial<Record<Key, string>>> = {
 }
 
 const NAMESPACE_MODES = { pid: ['host', 'private'], ipc: ['host', 'private', 'shareable', 'none'] }
+const GPU_DRIVERS = ['nvidia', 'amd']
 const RECURSIVE = ['enabled', 'disabled', 'writable', 'readonly']
 
 const isGiven = (s: Service, key: Key): boolean => {
@@ -86,8 +88,8 @@ function checkHostOptions(p: Project, name: string, s: Service): void {
         `"${s[key]}" is not supported in a stack, where tasks cannot share a namespace: use ${modes.join(', ')}`,
       )
   for (const [i, { source = '' }] of (s.devices ?? []).entries())
-    if (!source.startsWith('/'))
-      refuse(['devices', i], `invalid device "${source}": give its path on the nodes, as in /dev/kvm`)
+    if (!source.startsWith('/') && !isCdiName(source))
+      refuse(['devices', i], `invalid device "${source}": give its path on the nodes, as in /dev/kvm, or its CDI name`)
   for (const [i, { bind }] of (s.volumes ?? []).entries())
     if (bind?.recursive && !RECURSIVE.includes(bind.recursive))
       refuse(['volumes', i, 'bind', 'recursive'], `"${bind.recursive}" is not valid: use ${RECURSIVE.join(', ')}`)
@@ -101,11 +103,17 @@ function checkHostOptions(p: Project, name: string, s: Service): void {
     })),
   ]
   for (const { path, request, isGpu } of requests) {
-    if (!isGpu) refuse(path, 'only GPUs can be reserved here: use generic_resources for other devices')
-    if (request.device_ids || (request.count ?? 0) < 0)
-      refuse(
-        path,
-        'the scheduler assigns GPUs to tasks: give their number, as in [{count: 1}], instead of "all" or device_ids',
-      )
+    if (request.driver === 'cdi') {
+      if (!request.device_ids?.length || !request.device_ids.every(isCdiName))
+        refuse(path, 'the driver cdi needs device_ids such as vendor.com/class=name')
+    } else if (!isGpu)
+      refuse(path, 'only GPUs and CDI devices can be requested here: use generic_resources for other devices')
+    else if (
+      request.driver &&
+      !GPU_DRIVERS.includes(request.driver) &&
+      (request.device_ids || (request.count ?? 0) < 0)
+    )
+      refuse(path, `unknown driver "${request.driver}": use ${GPU_DRIVERS.join(', ')} or cdi`)
+    if (Object.keys(request.options ?? {}).length > 0) refuse(path, 'no device driver has options: remove them')
   }
 }

@@ -2,12 +2,17 @@ import { newerFormat, RecordDatabase, unavailable } from '../../common/index.js'
 import type { Digest } from '../../runtime/index.js'
 import type { ContainerConfig, ContainerStatus, EndpointSettings, HostConfig } from '../api-types.js'
 import type { MountPoint } from '../contract.js'
+import type { RecursiveReadOnly } from '../mounts/mount-spec.js'
 import type { Labels } from '../security/selinux-labels.js'
 
 /** A mount as it was resolved at creation, with what the start needs beyond that. */
 export interface MountRecord extends MountPoint {
   readonly recursive: boolean
-  /** A path inside the volume. */
+  /** Absent in older records. */
+  readonly recursiveReadOnly?: RecursiveReadOnly
+  /** Of an image mount: the image, and the snapshot that keeps its layers. */
+  readonly image?: { readonly id: Digest; readonly snapshot: string }
+  /** A path inside the volume or image. */
   readonly subpath: string
   /** The volume was made for this container and has no name. `rm -v` and auto-remove remove it. */
   readonly isAnonymous: boolean
@@ -52,6 +57,8 @@ export interface ContainerRecord {
   readonly isReplaceable?: boolean
   /** The profile of the last run; "" on a host without AppArmor, absent in older records. */
   appArmorProfile?: string
+  /** What the devices of the last run add to every process; absent if nothing. */
+  deviceProcess?: { readonly env: readonly string[]; readonly additionalGids: readonly number[] } | undefined
   /** The SELinux labels; absent in older records. */
   labels?: Labels
 }

@@ -1,14 +1,15 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { cpus } from 'node:os'
-import { invalid } from '../../common/index.js'
+import { invalid, validateEtcFileValues } from '../../common/index.js'
 import type { ContainerConfig, HostConfig } from '../api-types.js'
 import type { EngineOptions } from '../contract.js'
+import { checkDeviceRequests } from '../devices/device-requests.js'
 import { deviceNumber } from '../host-info.js'
 import { checkRuntime } from '../lifecycle/oci-runtime.js'
 import { parseSignal } from '../lifecycle/signals.js'
 import { checkLogDriver } from '../logs/drivers.js'
-import { normalizeLink } from '../network/links.js'
+import { normalizeLink, parseLink } from '../network/links.js'
 import { parsePortKey, publications } from '../network/ports.js'
 import { parseSecurity } from '../security/security-options.js'
 import { checkUsernsMode } from '../security/user-namespace.js'
@@ -34,9 +35,6 @@ export function checkName(name: string): string {
   return bare
 }
 
-/** Formats lists of lists as Go does: [[gpu] [a b]]. */
-const goLists = (lists: unknown): string =>
-  `[${(Array.isArray(lists) ? lists : []).map((l) => `[${Array.isArray(l) ? l.join(' ') : l}]`).join(' ')}]`
 const RESTART_POLICIES = ['', 'no', 'always', 'unless-stopped', 'on-failure']
 
 /** Docker's message for links in the host's network. */
@@ -108,6 +106,8 @@ export function checkResources(host: HostConfig): string[] {
         refuse(`${field}: Path must be the absolute path of a device, not ${JSON.stringify(Path) ?? 'missing'}`)
       deviceNumber(Path)
     }
+  if (host.KernelMemory && host.KernelMemory > 0)
+    warnings.push('Kernel memory limits are not supported, since Linux has removed them. Limitation discarded.')
   if (host.OomKillDisable && !host.Memory)
     warnings.push(
       'OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.',
@@ -171,6 +171,17 @@ export function checkConfig(
   for (const key of Object.keys(config.ExposedPorts ?? {})) parsePortKey(key)
   publications(config, host)
   for (const extra of host.ExtraHosts ?? []) checkExtraHost(extra)
+  const problem = validateEtcFileValues({
+    domainname: config.Domainname ?? '',
+    hostNames: [
+      ...(host.ExtraHosts ?? []).map((e) => e.split(':')[0]!),
+      ...(host.Links ?? []).map((l) => parseLink(l).alias),
+    ],
+    dnsServers: host.Dns,
+    dnsSearch: host.DnsSearch,
+    dnsOptions: host.DnsOptions,
+  })
+  if (problem !== null) refuse(problem)
   for (const c of host.CapAdd ?? []) normalizeCapability(c, 'CapAdd')
   for (const c of host.CapDrop ?? []) normalizeCapability(c, 'CapDrop')
   for (const rule of host.DeviceCgroupRules ?? [])
@@ -194,14 +205,17 @@ export function checkConfig(
   checkUsernsMode(host, options.users)
   if (host.NetworkMode === 'host' && (Object.keys(host.PortBindings ?? {}).length > 0 || host.PublishAllPorts))
     warnings.push('Published ports are discarded when using host network mode')
+  if (host.Cgroup)
+    warnings.push("Cgroup is ignored: a container cannot join another container's cgroup; use CgroupParent")
+  if (host.VolumeDriver && host.Mounts?.some((m) => m.Type === 'volume' && !m.VolumeOptions?.DriverConfig?.Name))
+    warnings.push('The container-wide volume driver is ignored for volumes of --mount: use its option volume-driver')
   if (host.Isolation && host.Isolation !== 'default')
     refuse(`Invalid isolation: "${host.Isolation}" - linux only supports 'default'`)
   if (host.StorageOpt && Object.keys(host.StorageOpt).length > 0)
     refuse(
       `--storage-opt is not supported: container layers have no quota here (${Object.keys(host.StorageOpt)[0]} was asked for)`,
     )
-  for (const r of host.DeviceRequests ?? [])
-    refuse(`could not select device driver "${r.Driver ?? ''}" with capabilities: ${goLists(r.Capabilities)}`)
+  checkDeviceRequests(host)
   // Only the container's own log settings are checked. The daemon's were checked when it started.
   if (host.LogConfig?.Type || Object.keys(host.LogConfig?.Config ?? {}).length > 0)
     checkLogDriver(host.LogConfig?.Type || options.logDriver, host.LogConfig?.Config ?? {})

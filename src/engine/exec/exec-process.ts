@@ -6,6 +6,7 @@ import { linkEnvironment } from '../network/links.js'
 import { containerUser } from '../security/passwd-cache.js'
 import { parseSecurity } from '../security/security-options.js'
 import { effectiveCapabilities } from '../spec/capabilities.js'
+import { withDeviceGroups } from '../spec/device-edits.js'
 import { mergeEnvironment, processEnvironment } from '../spec/environment.js'
 import { processSpec } from '../spec/index.js'
 import { rlimits } from '../spec/ulimits.js'
@@ -19,18 +20,18 @@ export async function execProcess(
   container: Container,
   exec: Pick<ExecConfig, 'cmd' | 'env' | 'user' | 'workingDir' | 'tty' | 'privileged'>,
 ): Promise<Record<string, unknown>> {
-  const { config, hostConfig } = container.record
+  const { config, hostConfig, deviceProcess } = container.record
   const user = await containerUser(ctx, container, exec.user || config.User || '')
   const containerEnv = processEnvironment({
     hostname: hostnameOf(container.id, config),
     tty: exec.tty,
     links: linkEnvironment(ctx, container),
-    env: config.Env ?? [],
+    env: [...(config.Env ?? []), ...(deviceProcess?.env ?? [])],
     home: user.home,
   })
   return processSpec({
     tty: exec.tty,
-    user,
+    user: withDeviceGroups(user, deviceProcess?.additionalGids),
     args: exec.cmd,
     env: mergeEnvironment(containerEnv, exec.env),
     cwd: exec.workingDir || config.WorkingDir || '/',

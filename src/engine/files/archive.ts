@@ -124,20 +124,22 @@ const viaSnapshot = <T>(
   lookup: PathLookup,
   fn: (place: ResolvedPath) => Promise<T>,
 ): Promise<T> =>
-  withSources(ctx, container, async (sources) => {
-    const hostPathOf = (inside: string): { readonly root: string; readonly path: string } => {
-      const mount = mountAt(container, inside)
-      const source = sources.get(mount?.destination ?? '')
-      if (mount && source !== undefined)
-        return { root: source.root, path: join(source.path, inside.slice(mount.destination.length)) }
-      const own = join(container.dir, basename(inside))
-      if (!mount && NETWORK_FILES.has(inside) && existsSync(own)) return { root: container.dir, path: own }
-      return { root, path: join(root, inside) }
-    }
-    const inside = await resolveLinks(lookup.path, (p) => hostPathOf(p).path, lookup.followLast)
-    const isMounted = mountAt(container, inside) !== undefined
-    return fn({ ...hostPathOf(inside), isWritable: isWritable(container, inside), isMounted, users: null })
-  })
+  withSources(ctx, container, (volumes) =>
+    withImages(ctx, container.record.mounts, volumes, async (sources) => {
+      const hostPathOf = (inside: string): { readonly root: string; readonly path: string } => {
+        const mount = mountAt(container, inside)
+        const source = sources.get(mount?.destination ?? '')
+        if (mount && source !== undefined)
+          return { root: source.root, path: join(source.path, inside.slice(mount.destination.length)) }
+        const own = join(container.dir, basename(inside))
+        if (!mount && NETWORK_FILES.has(inside) && existsSync(own)) return { root: container.dir, path: own }
+        return { root, path: join(root, inside) }
+      }
+      const inside = await resolveLinks(lookup.path, (p) => hostPathOf(p).path, lookup.followLast)
+      const isMounted = mountAt(container, inside) !== undefined
+      return fn({ ...hostPathOf(inside), isWritable: isWritable(container, inside), isMounted, users: null })
+    }),
+  )
 
 interface Source {
   /** The directory that links must not escape: the whole volume, even if only a subpath is mounted. */
@@ -166,6 +168,21 @@ async function withSources<T>(
   } finally {
     for (const name of pinned) await ctx.volumes.unmount(name, user)
   }
+}
+
+/** Adds the sources of image mounts. They stay mounted until `fn` is done. */
+function withImages<T>(
+  ctx: EngineContext,
+  mounts: readonly MountRecord[],
+  sources: ReadonlyMap<string, Source>,
+  fn: (sources: ReadonlyMap<string, Source>) => Promise<T>,
+): Promise<T> {
+  const mount = mounts.find((m) => m.image && !sources.has(m.destination))
+  if (!mount?.image) return fn(sources)
+  return ctx.snapshots.withView(mount.image.snapshot, async (root) => {
+    const source = { root, path: await resolveInRoot(root, mount.subpath) }
+    return withImages(ctx, mounts, new Map(sources).set(mount.destination, source), fn)
+  })
 }
 
 const missing = (container: Container, path: string, cause: unknown): Error =>

@@ -3,7 +3,8 @@ import type { Container } from '../container/container.js'
 import type { MountRecord } from '../container/record.js'
 import { checkConfig, withDefaults } from '../container/validate.js'
 import type { EngineContext } from '../context.js'
-import { requestedMounts } from '../mounts/mount-spec.js'
+import { removeImageMounts } from '../mounts/image-mounts.js'
+import { requestedMounts, withWritableSubmounts } from '../mounts/mount-spec.js'
 import { commitAnonymousVolumes, populateVolumes, removeAnonymousVolumes, resolveMounts } from '../mounts/volumes.js'
 import { requestedEndpoints } from '../network/endpoints.js'
 import { labelsFor } from '../security/label-options.js'
@@ -28,7 +29,7 @@ export async function configureContainer(ctx: EngineContext, container: Containe
         : requestedEndpoints(ctx, id, record.config, host, undefined)
     resolveNamespaceContainers(ctx, host)
     const labels = labelsFor(ctx, host)
-    const wanted = requestedMounts(record.config, host, volumesFromMounts(ctx, host))
+    const wanted = requestedMounts(record.config, host, volumesFromMounts(ctx, host)).map(withWritableSubmounts)
     const anonymous = new Map(record.mounts.filter((m) => m.isAnonymous).map((m) => [m.destination, m]))
     const isReused = (m: { readonly type: string; readonly source: string; readonly destination: string }): boolean =>
       m.type === 'volume' && m.source === '' && anonymous.has(m.destination)
@@ -53,6 +54,7 @@ export async function configureContainer(ctx: EngineContext, container: Containe
       await undo.run()
       throw caught
     }
+    await removeImageMounts(ctx, before)
     const names = new Set(record.mounts.map((m) => m.name))
     await removeAnonymousVolumes(
       ctx,

@@ -16,7 +16,14 @@ import type { EngineContext } from '../context.js'
 import type { ContainerService } from '../contract.js'
 import { removeDockerFiles, updateDockerFiles } from '../files/dockerd-layout.js'
 import { resolveInRoot } from '../files/resolve-in-root.js'
-import { copyMount, parseVolumesFrom, type RequestedMount, requestedMounts } from '../mounts/mount-spec.js'
+import {
+  copyMount,
+  parseVolumesFrom,
+  type RequestedMount,
+  requestedMounts,
+  withWritableSubmounts,
+} from '../mounts/mount-spec.js'
+import { recursiveReadOnly } from '../mounts/recursive-read-only.js'
 import { commitAnonymousVolumes, populateVolumes, resolveMounts } from '../mounts/volumes.js'
 import { isUserDefined, requestedEndpoints } from '../network/endpoints.js'
 import { parseLink } from '../network/links.js'
@@ -97,7 +104,12 @@ export async function createContainer(
     if (prepared.status === 'rejected') throw prepared.reason
     if (created.status === 'rejected') throw created.reason
     const rootfs = prepared.value
-    const { mounts, toPopulate } = await resolveMounts(ctx, id, wanted, undo)
+    const { mounts, toPopulate } = await resolveMounts(
+      ctx,
+      id,
+      options.hasWritableSubmounts ? wanted.map(withWritableSubmounts) : wanted,
+      undo,
+    )
     await populateVolumes(ctx, id, toPopulate)
     if (inherited) await copyMigrated(ctx, inherited, { upper: rootfs.upper, dir })
     else if (userConfig.WorkingDir && config.WorkingDir !== image.config.config?.WorkingDir)
@@ -200,14 +212,17 @@ function notFoundAsInvalid<T>(find: () => T, prefix = ''): T {
 export function volumesFromMounts(ctx: EngineContext, host: HostConfig): RequestedMount[] {
   return (host.VolumesFrom ?? []).flatMap((text) => {
     const { container, rw } = parseVolumesFrom(text)
-    return notFoundAsInvalid(() => ctx.registry.find(container))
-      .record.mounts.filter((m) => m.type !== 'tmpfs')
+    const { record } = notFoundAsInvalid(() => ctx.registry.find(container))
+    return record.mounts
+      .filter((m) => m.type !== 'tmpfs')
       .map(
         (m): RequestedMount => ({
           ...copyMount(m),
           rw: rw === null ? m.rw : rw && m.rw,
           propagation: m.propagation,
           recursive: m.recursive,
+          recursiveReadOnly: recursiveReadOnly(record, m),
+          ...(m.image ? { source: m.image.id } : {}),
           driver: m.driver,
           subpath: m.subpath,
         }),

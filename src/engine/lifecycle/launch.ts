@@ -1,10 +1,12 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isCdiName } from '../../common/index.js'
 import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../runtime/index.js'
 import type { ContainerConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { sharedWith } from '../container/record.js'
 import type { EngineContext } from '../context.js'
+import { requestedDeviceEdits } from '../devices/device-requests.js'
 import { deviceNumber, hostDevices, mappedDevices } from '../host-info.js'
 import { shimLog } from '../logs/drivers.js'
 import { releaseShm, shmSource } from '../mounts/shared-memory.js'
@@ -39,13 +41,16 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
   })
   let users: UserNamespace | null = null
   try {
+    const runtime = await runtimeProgram(hostConfig.Runtime || ctx.options.defaultRuntime, ctx.options)
+    const edits = await requestedDeviceEdits(ctx.cdi, hostConfig)
+    record.deviceProcess = edits ? { env: edits.env, additionalGids: edits.additionalGids } : undefined
     users = await openUserNamespace(ctx, container)
     undo.add('volumes', () => unmountAll(ctx, container))
     undo.add('shared memory', () => releaseShm(ctx, container))
     undo.add('networks', () => disconnectNetworks(ctx, container))
     // These are independent. Wait for all, even after a failure, so that nothing is in flight during the rollback.
     const [mounts, sandbox, seccomp, user, devices, shm, log, apparmor] = await allSettled([
-      mountAll(ctx, container),
+      mountAll(ctx, container, runtime),
       openSandbox(ctx, container, users?.path),
       ctx.seccomp.filter(security.seccomp, capabilities),
       containerUser(ctx, container, config.User ?? ''),
@@ -96,6 +101,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       mounts,
       files,
       devices,
+      edits,
       deviceNumber,
       namespaces,
       users,
@@ -103,7 +109,6 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       hostHasMqueue: ctx.facts.hasMqueue,
       defaultUlimits: ctx.options.defaultUlimits,
     })
-    const runtime = await runtimeProgram(hostConfig.Runtime || ctx.options.defaultRuntime, ctx.options)
     // An external runtime cannot take a compiled filter. It gets the profile with Docker's conditions resolved.
     if (runtime && security.seccomp !== 'unconfined') {
       const linux = spec['linux'] as Record<string, unknown>
@@ -146,7 +151,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     throw caught
   } finally {
     await users?.close()
-    if (record.mounts.some((m) => m.subpath !== '')) await releaseSubpaths(ctx, container.id)
+    if (record.mounts.some((m) => m.subpath !== '' || m.image)) await releaseSubpaths(ctx, container.id)
   }
 }
 
@@ -178,7 +183,8 @@ export async function allSettled<T extends readonly unknown[]>(
 
 async function containerDevices(container: Container): Promise<readonly SpecDevice[]> {
   const { Devices, Privileged } = container.record.hostConfig
-  const mapped = Devices?.length ? (await Promise.all(Devices.map(mappedDevices))).flat() : []
+  const nodes = (Devices ?? []).filter((d) => !isCdiName(d.PathOnHost))
+  const mapped = (await Promise.all(nodes.map(mappedDevices))).flat()
   if (!Privileged) return mapped
   const own = new Set(mapped.map((d) => d.path))
   return [...(await hostDevices()).filter((d) => !own.has(d.path)), ...mapped]

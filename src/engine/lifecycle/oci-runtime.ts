@@ -28,6 +28,15 @@ export async function runtimeProgram(name: string, options: EngineOptions): Prom
   return args.length === 0 ? program : wrapper(name, [program, ...args], options)
 }
 
+/** The path of a program in the daemon's PATH; null if there is none. */
+export function programInPath(name: string): string | null {
+  try {
+    return findProgram(name)
+  } catch {
+    return null
+  }
+}
+
 function findProgram(path: string): string {
   const candidates = path.includes('/') ? [path] : (process.env.PATH ?? '').split(':').map((dir) => join(dir, path))
   let error: unknown

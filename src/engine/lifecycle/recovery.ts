@@ -12,6 +12,7 @@ import { Container } from '../container/container.js'
 import type { ContainerRecord } from '../container/record.js'
 import type { EngineContext } from '../context.js'
 import { listDockerFiles, removeDockerFiles, updateDockerFiles } from '../files/dockerd-layout.js'
+import { sweepImageMounts } from '../mounts/image-mounts.js'
 import { sweepShm } from '../mounts/shared-memory.js'
 import { sweepSubpaths } from '../mounts/volume-subpath.js'
 import { reconcileNetworks } from '../network/endpoints.js'
@@ -72,6 +73,7 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
     (c) => updateDockerFiles(ctx, c),
   )
   await sweepSubpaths(ctx)
+  await sweepImageMounts(ctx)
   await sweepShm(ctx, (id) => live.has(id) || foreign.has(id))
 
   await forEach(ctx.registry.all(), async (container) => {

@@ -4,6 +4,7 @@ import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
 import type { EngineContext } from '../context.js'
 import { dockerFiles } from '../files/dockerd-layout.js'
+import { removeImageMounts } from '../mounts/image-mounts.js'
 import { releaseShm } from '../mounts/shared-memory.js'
 import { removeAnonymousVolumes, unmountAll } from '../mounts/volumes.js'
 import { dropLinksTo } from '../network/links.js'
@@ -104,6 +105,7 @@ export async function finishRemoval(ctx: EngineContext, container: Container, vo
     await ctx.store.remove(record)
   })
   container.isRemoved = true
+  await removeImageMounts(ctx, record.mounts)
   // Without a record, the layer and the directory are leftovers. If they are not removed in time, the next start does
   // it.
   ctx.sweeper.add({ id: container.id, dir: container.dir })

@@ -31,6 +31,9 @@ const RESOURCE_FIELDS = [
   'MemorySwap',
 ] as const satisfies readonly (keyof HostConfig)[]
 
+/** The fields of a host configuration that an update can change. */
+export const UPDATABLE_FIELDS: readonly string[] = [...RESOURCE_FIELDS, 'PidsLimit', 'RestartPolicy']
+
 /**
  * Changes limits and restart policy. The limits of a running container change at once, those of a stopped one at its
  * next start.

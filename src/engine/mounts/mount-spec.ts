@@ -3,10 +3,13 @@ import { invalid } from '../../common/index.js'
 import type { ContainerConfig, HostConfig, MountSpec } from '../api-types.js'
 import type { MountPoint } from '../contract.js'
 
+/** Whether the submounts of a read-only mount are read-only too. "enabled" fails where that is not possible. */
+export type RecursiveReadOnly = 'disabled' | 'ifPossible' | 'enabled'
+
 /** A requested mount, in any of the syntaxes. */
 export interface RequestedMount {
-  readonly type: 'bind' | 'volume' | 'tmpfs'
-  /** A path on the host, or the volume's name ("" for an anonymous volume). */
+  readonly type: MountPoint['type']
+  /** A path on the host, an image, or the volume's name ("" for an anonymous volume). */
   readonly source: string
   /** Whether the volume is removed with the last container that has it, if that is removed with its volumes. */
   readonly isAnonymous: boolean
@@ -17,6 +20,7 @@ export interface RequestedMount {
   /** The propagation of a bind mount; "" lets the engine choose. */
   readonly propagation: string
   readonly recursive: boolean
+  readonly recursiveReadOnly: RecursiveReadOnly
   /** Whether a new volume gets the image's content at this place. */
   readonly copy: boolean
   /** Whether a missing source directory of a bind is made: `-v` does that, `--mount` does not. */
@@ -44,6 +48,7 @@ const plain = (type: RequestedMount['type'], source: string, destination: string
   mode: '',
   propagation: '',
   recursive: true,
+  recursiveReadOnly: 'ifPossible',
   copy: type === 'volume',
   createSource: false,
   driver: '',
@@ -57,7 +62,7 @@ const plain = (type: RequestedMount['type'], source: string, destination: string
 export const copyMount = (
   m: Pick<MountPoint, 'type' | 'name' | 'source' | 'destination' | 'mode' | 'rw'> & { readonly isAnonymous: boolean },
 ): RequestedMount => ({
-  ...plain(m.type, m.type === 'volume' ? m.name : m.source, m.destination),
+  ...plain(m.type, m.type === 'volume' || m.type === 'image' ? m.name : m.source, m.destination),
   isAnonymous: m.isAnonymous,
   rw: m.rw,
   mode: m.mode,
@@ -137,6 +142,11 @@ export function fromMountSpec(spec: MountSpec): RequestedMount {
     ? posix.normalize(spec.Target).replace(/(.)\/$/, '$1')
     : bad(`invalid mount path: '${spec.Target}' mount path must be absolute`)
   if (destination === '/') bad("invalid specification: destination can't be '/'")
+  if (spec.ImageOptions && spec.Type !== 'image') bad('field ImageOptions must not be specified')
+  const checkSubpath = (path = ''): string =>
+    path.startsWith('/') || posix.normalize(path).startsWith('..')
+      ? bad(`subpath must be a relative path within the ${spec.Type}`)
+      : path
   switch (spec.Type) {
     case 'bind': {
       if (spec.VolumeOptions) bad('field VolumeOptions must not be specified')
@@ -145,11 +155,17 @@ export function fromMountSpec(spec: MountSpec): RequestedMount {
       if (!spec.Source!.startsWith('/')) bad(`invalid mount path: '${spec.Source}' mount path must be absolute`)
       const propagation = spec.BindOptions?.Propagation ?? ''
       if (propagation && !PROPAGATIONS.includes(propagation)) bad(`invalid propagation mode: ${propagation}`)
+      const { NonRecursive, ReadOnlyNonRecursive, ReadOnlyForceRecursive } = spec.BindOptions ?? {}
+      if (ReadOnlyNonRecursive && ReadOnlyForceRecursive)
+        bad('ReadOnlyNonRecursive and ReadOnlyForceRecursive cannot both be set')
+      if (ReadOnlyForceRecursive && !spec.ReadOnly)
+        bad('ReadOnlyForceRecursive (bind-recursive=readonly) needs ReadOnly')
       return {
         ...plain('bind', posix.normalize(spec.Source!), destination),
         rw: !spec.ReadOnly,
         propagation,
-        recursive: !spec.BindOptions?.NonRecursive,
+        recursive: !NonRecursive,
+        recursiveReadOnly: recursiveReadOnlyOf(spec),
         createSource: spec.BindOptions?.CreateMountpoint === true,
       }
     }
@@ -158,9 +174,7 @@ export function fromMountSpec(spec: MountSpec): RequestedMount {
       if (spec.TmpfsOptions) bad('field TmpfsOptions must not be specified')
       if (spec.Source && !NAME.test(spec.Source)) bad(invalidVolumeName(spec.Source))
       if (spec.ReadOnly && !spec.Source) bad('must not set ReadOnly mode when using anonymous volumes')
-      const subpath = spec.VolumeOptions?.Subpath ?? ''
-      if (subpath && (subpath.startsWith('/') || posix.normalize(subpath).startsWith('..')))
-        bad('subpath must be a relative path within the volume')
+      const subpath = checkSubpath(spec.VolumeOptions?.Subpath ?? '')
       return {
         ...plain('volume', spec.Source ?? '', destination),
         rw: !spec.ReadOnly,
@@ -187,10 +201,32 @@ export function fromMountSpec(spec: MountSpec): RequestedMount {
         ],
       }
     }
+    case 'image': {
+      for (const field of ['BindOptions', 'VolumeOptions', 'TmpfsOptions'] as const)
+        if (spec[field]) bad(`field ${field} must not be specified`)
+      if (!spec.Source) bad('field Source must not be empty')
+      return {
+        ...plain('image', spec.Source!, destination),
+        rw: false,
+        subpath: checkSubpath(spec.ImageOptions?.Subpath ?? ''),
+      }
+    }
     default:
       return bad('mount type unknown')
   }
 }
+
+/** What an entry of HostConfig.Mounts asks for. */
+export const recursiveReadOnlyOf = (spec: MountSpec | undefined): RecursiveReadOnly =>
+  spec?.BindOptions?.ReadOnlyForceRecursive
+    ? 'enabled'
+    : spec?.BindOptions?.ReadOnlyNonRecursive
+      ? 'disabled'
+      : 'ifPossible'
+
+/** The mount as clients before API 1.44 mean it. */
+export const withWritableSubmounts = (mount: RequestedMount): RequestedMount =>
+  mount.recursiveReadOnly === 'ifPossible' ? { ...mount, recursiveReadOnly: 'disabled' } : mount
 
 /** Reads "id[:ro|rw]" of `--volumes-from`. */
 export function parseVolumesFrom(text: string): { readonly container: string; readonly rw: boolean | null } {

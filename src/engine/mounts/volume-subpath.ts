@@ -10,6 +10,13 @@ const MNT_DETACH = 2
 
 const subpathsDir = (ctx: EngineContext): string => join(ctx.options.execRoot, 'parts')
 
+/** A path in the container's private staging directory, which is created. */
+export async function stagingPath(ctx: EngineContext, containerId: string, name: string): Promise<string> {
+  const dir = join(subpathsDir(ctx), containerId)
+  await mkdir(dir, { recursive: true, mode: 0o700 })
+  return join(dir, name)
+}
+
 /**
  * Bind-mounts a volume's subpath to a private staging directory until the runtime has mounted it into the container.
  * With the plain path, another container could swap in a symlink (TOCTOU). @throws as `openInRoot`
@@ -22,8 +29,7 @@ export async function pinSubpath(
 ): Promise<string> {
   const handle = await openInRoot(subpath.volume, subpath.path)
   try {
-    const target = join(subpathsDir(ctx), containerId, String(index))
-    await mkdir(join(subpathsDir(ctx), containerId), { recursive: true, mode: 0o700 })
+    const target = await stagingPath(ctx, containerId, String(index))
     if ((await handle.stat()).isDirectory()) await mkdir(target)
     else await writeFile(target, '')
     await ctx.mounts.mount({ source: pathOf(handle), target, type: '', flags: MS_BIND | MS_REC, data: '' })
@@ -33,7 +39,7 @@ export async function pinSubpath(
   }
 }
 
-/** Unmounts the staged subpaths of a container, if any. */
+/** Unmounts the staged subpaths and images of a container, if any. */
 export async function releaseSubpaths(ctx: EngineContext, containerId: string): Promise<void> {
   const dir = join(subpathsDir(ctx), containerId)
   for (const name of await namesIn(dir)) {

@@ -8,8 +8,10 @@ import type { EngineContext } from '../context.js'
 import { resolveInRoot } from '../files/resolve-in-root.js'
 import type { UndoList } from '../lifecycle/rollback.js'
 import type { SpecMount } from '../spec/mounts.js'
+import { mountImage, resolveImageMount } from './image-mounts.js'
 import type { RequestedMount } from './mount-spec.js'
 import { bindPropagation, usablePropagation } from './propagation.js'
+import { isRecursivelyReadOnly } from './recursive-read-only.js'
 import { pinSubpath } from './volume-subpath.js'
 
 /** Resolves requested mounts: creates volumes and checks bind sources. What it creates is added to the undo list. */
@@ -28,12 +30,16 @@ export async function resolveMounts(
       mode: want.mode,
       propagation: want.propagation,
       recursive: want.recursive,
+      recursiveReadOnly: want.recursiveReadOnly,
       subpath: want.subpath,
       options: want.options,
       isAnonymous: want.isAnonymous,
     }
     if (want.type === 'tmpfs') mounts.push({ ...base, type: 'tmpfs', name: '', source: '', driver: '' })
-    else if (want.type === 'bind') {
+    else if (want.type === 'image') {
+      const image = await resolveImageMount(ctx, containerId, want.source, undo)
+      mounts.push({ ...base, type: 'image', name: want.source, source: image.id, driver: '', image })
+    } else if (want.type === 'bind') {
       await checkBindSource(want)
       const propagation = bindPropagation(ctx.options.dataRoot, want)
       mounts.push({ ...base, propagation, type: 'bind', name: '', source: want.source, driver: '' })
@@ -135,14 +141,20 @@ export async function populateVolumes(
 
 /**
  * Mounts all volumes, and returns what the runtime has to bind. `unmountAll` undoes this. The caller must call
- * `releaseSubpaths` as soon as the container has its mounts.
+ * `releaseSubpaths` as soon as the container has its mounts. `runtime`: the program of an external OCI runtime.
  */
-export async function mountAll(ctx: EngineContext, container: Container): Promise<readonly SpecMount[]> {
+export async function mountAll(
+  ctx: EngineContext,
+  container: Container,
+  runtime: string | null = null,
+): Promise<readonly SpecMount[]> {
   const specs: SpecMount[] = []
-  for (const [index, mount] of container.record.mounts.entries()) {
+  const { record } = container
+  for (const [index, recorded] of record.mounts.entries()) {
+    const mount = { ...recorded, isRecursivelyReadOnly: await isRecursivelyReadOnly(record, recorded, runtime) }
     let source = mount.source
-    if (mount.type === 'volume') {
-      source = await ctx.volumes.mount(mount.name, container.id)
+    if (mount.type === 'volume' || mount.image) {
+      source = await (mount.image ? mountImage(ctx, record, mount.image) : ctx.volumes.mount(mount.name, container.id))
       if (mount.subpath)
         source = await pinSubpath(ctx, container.id, index, { volume: source, path: mount.subpath }).catch((cause) => {
           throw cause.code === 'ENOENT' ? noSubpath(mount, cause) : cause
@@ -197,10 +209,10 @@ async function relabel(ctx: EngineContext, container: Container, mount: MountRec
     await ctx.selinux.relabel([source], container.record.labels?.mount ?? '', isShared)
 }
 
-const noSubpath = ({ name, subpath }: MountRecord, cause: unknown): Error =>
+const noSubpath = ({ type, name, subpath }: MountRecord, cause: unknown): Error =>
   invalid(
     'subpathMissing',
-    `cannot access path ${join(name, subpath)}: no such file or directory in the volume`,
+    `cannot access path ${join(name, subpath)}: no such file or directory in the ${type}`,
     { volume: name, subpath },
     { cause },
   )

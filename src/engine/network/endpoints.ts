@@ -1,6 +1,12 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import { conflict, invalid, isKind, isObjectId, STACK_LABEL, shortId } from '../../common/index.js'
-import type { JoinRequest, NetworkRecord, Sandbox, SandboxSpec } from '../../overlay/index.js'
+import {
+  endpointOptions,
+  type JoinRequest,
+  type NetworkRecord,
+  type Sandbox,
+  type SandboxSpec,
+} from '../../overlay/index.js'
 import type { ContainerConfig, EndpointSettings, HostConfig, NetworkingConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { sharedWith } from '../container/record.js'
@@ -105,6 +111,7 @@ function endpointSettings(
   const isPredefined = network !== null && PREDEFINED.has(network.name)
   checkMac(settings?.MacAddress)
   checkAddress(network, settings?.IPAMConfig)
+  endpointOptions(settings?.DriverOpts)
   const links: unknown = settings?.Links ?? []
   if (!Array.isArray(links) || !links.every((l) => typeof l === 'string' && /^[^:]+(:[^:]+)?$/.test(l)))
     throw invalid('badLink', `bad format for links: ${JSON.stringify(links)}`)
@@ -219,7 +226,10 @@ export const openSandbox = (ctx: EngineContext, container: Container, users?: st
 
 /** Gives the container its interfaces, names and published ports. */
 export async function joinNetworks(ctx: EngineContext, container: Container): Promise<Sandbox> {
-  for (const [name, settings] of Object.entries(container.record.endpoints)) {
+  const all = Object.entries(container.record.endpoints)
+  // Interfaces with a chosen name come first, since that may be "eth0".
+  const isNamed = ([, e]: (typeof all)[number]): boolean => endpointOptions(e.DriverOpts).interfaceName !== null
+  for (const [name, settings] of [...all.filter(isNamed), ...all.filter((e) => !isNamed(e))]) {
     // The network may have been removed and recreated under the same name.
     const byId = (): NetworkRecord | undefined => ctx.networks.networks().find((n) => n.id === settings.NetworkID)
     if (isObjectId(settings.NetworkID ?? '') && !byId()) await ctx.networks.fetchSwarmNetwork?.(name)

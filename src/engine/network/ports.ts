@@ -1,3 +1,4 @@
+import { isIP } from 'node:net'
 import { invalid } from '../../common/index.js'
 import type { PortPublication } from '../../overlay/index.js'
 import type { ContainerConfig, HostConfig } from '../api-types.js'
@@ -40,6 +41,11 @@ export function publications(config: ContainerConfig, host: HostConfig): PortPub
     for (let port = first; port <= last; port++) {
       bound.add(`${port}/${protocol}`)
       for (const binding of bindings?.length ? bindings : [{}]) {
+        // An address with a zone cannot be written in a firewall rule.
+        if (binding.HostIp && (isIP(binding.HostIp) === 0 || binding.HostIp.includes('%')))
+          throw invalid('invalidPort', `invalid IP address ${JSON.stringify(binding.HostIp)} for port ${key}`, {
+            port: key,
+          })
         const [hostFirst, hostLast] = binding.HostPort ? parseRange(binding.HostPort, binding.HostPort) : [0, 0]
         // "8000-8010:80-90" arrives as single ports. A range on the host for one port means any of these.
         list.push({

@@ -2,6 +2,14 @@ import type { UserMaps } from '../../common/index.js'
 import type { OciSpec } from '../../runtime/index.js'
 import type { ContainerConfig, HostConfig } from '../api-types.js'
 import type { Labels } from '../security/selinux-labels.js'
+import {
+  type DeviceEdits,
+  type DeviceNode,
+  ociHooks,
+  withDeviceGroups,
+  withDeviceMounts,
+  withDeviceNodes,
+} from './device-edits.js'
 import { processEnvironment } from './environment.js'
 import {
   baseMounts,
@@ -50,6 +58,8 @@ export interface SpecInput {
   readonly mounts: readonly SpecMount[]
   readonly files: { readonly hosts: string; readonly hostname: string; readonly resolvConf: string } | null
   readonly devices: readonly SpecDevice[]
+  /** What requested CDI devices and GPUs add. */
+  readonly edits?: DeviceEdits | null
   readonly deviceNumber: (path: string) => DeviceNumber
   readonly namespaces: {
     readonly network: NamespaceSource
@@ -68,7 +78,8 @@ export interface SpecInput {
 
 /** Generates a container's OCI runtime spec (1.2), with the same content as Docker's for the same request. */
 export function generateSpec(input: SpecInput): OciSpec {
-  const { config, host } = input
+  const { config, host, edits = null } = input
+  const devices = withDeviceNodes(input.devices, edits, input.user)
   const privileged = host.Privileged === true
   const mounts = input.shmSource
     ? [
@@ -90,13 +101,13 @@ export function generateSpec(input: SpecInput): OciSpec {
     ociVersion: '1.2.0',
     process: processSpec({
       tty: config.Tty === true,
-      user: input.user,
+      user: withDeviceGroups(input.user, edits?.additionalGids),
       args: [input.path, ...input.args],
       env: processEnvironment({
         hostname: input.hostname,
         tty: config.Tty === true,
         links: input.links,
-        env: config.Env ?? [],
+        env: [...(config.Env ?? []), ...(edits?.env ?? [])],
         home: input.user.home,
       }),
       cwd: config.WorkingDir || '/',
@@ -111,24 +122,28 @@ export function generateSpec(input: SpecInput): OciSpec {
     ...(input.namespaces.uts === 'private'
       ? { hostname: input.hostname, ...(config.Domainname ? { domainname: config.Domainname } : {}) }
       : {}),
-    mounts: composeMounts(
-      baseMounts({
-        privileged,
-        writableCgroups: input.writableCgroups,
-        shm: host.IpcMode === 'none' || input.shmSource ? null : { bytes: shmBytes(host) },
-        mqueue: input.namespaces.ipc !== 'host' ? 'own' : input.hostHasMqueue ? 'host' : 'none',
-      }),
-      input.files ? fileMounts({ ...input.files, readonly: host.ReadonlyRootfs === true }) : [],
-      mounts,
-      input.users ?? null,
+    mounts: withDeviceMounts(
+      composeMounts(
+        baseMounts({
+          privileged,
+          writableCgroups: input.writableCgroups,
+          shm: host.IpcMode === 'none' || input.shmSource ? null : { bytes: shmBytes(host) },
+          mqueue: input.namespaces.ipc !== 'host' ? 'own' : input.hostHasMqueue ? 'host' : 'none',
+        }),
+        input.files ? fileMounts({ ...input.files, readonly: host.ReadonlyRootfs === true }) : [],
+        mounts,
+        input.users ?? null,
+      ),
+      edits,
     ),
+    ...(edits?.hooks.length ? { hooks: ociHooks(edits.hooks) } : {}),
     annotations: host.Annotations ?? {},
     linux: {
       namespaces: [...(input.users ? [{ type: 'user', path: input.users.path }] : []), ...namespaces(input.namespaces)],
       ...(input.users ? { uidMappings: input.users.uids, gidMappings: input.users.gids } : {}),
       cgroupsPath: input.cgroupsPath,
-      resources: { ...limits(host, input.deviceNumber), devices: deviceRules(host, input.devices) },
-      devices: input.devices.map(({ access: _, ...device }) => device),
+      resources: { ...limits(host, input.deviceNumber), devices: deviceRules(host, devices) },
+      devices: devices.map(({ access: _, ...device }) => device),
       sysctl: Object.fromEntries(Object.entries(host.Sysctls ?? {}).filter(([name]) => !name.startsWith('net.'))),
       ...(rootPropagation(input.mounts) ? { rootfsPropagation: rootPropagation(input.mounts) } : {}),
       maskedPaths,
@@ -184,11 +199,13 @@ function namespaces(from: SpecInput['namespaces']): object[] {
   return list
 }
 
-function deviceRules(host: HostConfig, devices: readonly SpecDevice[]): readonly DeviceRule[] {
+function deviceRules(host: HostConfig, devices: readonly DeviceNode[]): readonly DeviceRule[] {
   if (host.Privileged) return [{ allow: true, access: 'rwm' }]
   return [
     ...DEFAULT_DEVICE_RULES,
-    ...devices.map(({ type, major, minor, access }) => ({ allow: true, type, major, minor, access })),
+    ...devices.flatMap(({ type, major, minor, access }) =>
+      type === 'p' || access === '' ? [] : [{ allow: true, type, major, minor, access }],
+    ),
     ...(host.DeviceCgroupRules ?? []).map(parseDeviceRule).filter((r) => r !== null),
   ]
 }

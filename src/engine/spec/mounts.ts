@@ -15,13 +15,15 @@ export interface OciMount {
 
 /** A mount of the container with the path on the host that backs it. */
 export interface SpecMount {
-  readonly type: 'bind' | 'volume' | 'tmpfs'
+  readonly type: 'bind' | 'volume' | 'tmpfs' | 'image'
   /** Empty for a tmpfs. */
   readonly source: string
   readonly destination: string
   readonly rw: boolean
   readonly propagation: string
   readonly recursive: boolean
+  /** Whether the submounts are read-only too. */
+  readonly isRecursivelyReadOnly?: boolean
   /** Options of a tmpfs beyond the defaults ("size=64m"). */
   readonly options: readonly string[]
   /**
@@ -126,6 +128,7 @@ function userMount(mount: SpecMount): OciMount {
   return m(mount.destination, 'bind', mount.source, [
     mount.recursive ? 'rbind' : 'bind',
     ...(mount.rw ? [] : ['ro']),
+    ...(mount.isRecursivelyReadOnly ? ['rro'] : []),
     mount.propagation || 'rprivate',
   ])
 }

@@ -25,6 +25,7 @@ import { checkSchedule, equal, ingressPortsOf, isNodeLocalNetwork, nextDue } fro
 import { beginRun, newIteration } from '../orchestrator/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
+import { requireManagers } from './features.js'
 import { presentIngress } from './networks.js'
 import { lookUp } from './objects.js'
 import { applyServiceAction } from './service-actions.js'
@@ -219,6 +220,8 @@ function resolveNetworks(tx: Transaction, spec: ServiceSpec, old: ServiceSpec | 
 
 function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): void {
   checkPortConflicts(view, spec, ownId)
+  if (spec.task?.container?.host?.deviceRequests.length)
+    requireManagers(view, 'device-requests', 'a request for all or named GPUs')
   if (ingressPortsOf(spec.endpoint?.ports).length > 0 && !presentIngress(view))
     throw refused('noIngress', 'service needs ingress network, but no ingress network is present')
   const container = spec.task?.container

@@ -13,6 +13,7 @@ import {
   type TaskSpec,
   type UpdateConfig,
 } from '#proto'
+import { isCdiName, validateEtcFileValues } from '../../common/index.js'
 import { checkContainerTemplates } from '../../common/task-template.js'
 import { badSpec } from './errors.js'
 import { isImageReference } from './image-reference.js'
@@ -100,7 +101,16 @@ function checkContainer(c: ContainerSpec): void {
     if (m.target === '') throw badSpec('ContainerSpec: mount without a target')
     if (targets.has(m.target)) throw badSpec(`ContainerSpec: duplicate mount point: ${m.target}`)
     targets.add(m.target)
+    if (m.bindReadonlyForceRecursive && m.bindReadonlyNonRecursive)
+      throw badSpec(
+        `ContainerSpec: mount ${m.target}: ReadOnlyNonRecursive and ReadOnlyForceRecursive cannot both be set`,
+      )
+    if (m.bindReadonlyForceRecursive && !m.readonly)
+      throw badSpec(`ContainerSpec: mount ${m.target}: ReadOnlyForceRecursive (bind-recursive=readonly) needs ReadOnly`)
   }
+  const { nameservers, search, options } = c.dnsConfig ?? {}
+  const problem = validateEtcFileValues({ dnsServers: nameservers, dnsSearch: search, dnsOptions: options })
+  if (problem !== null) throw badSpec(`ContainerSpec: ${problem}`)
   if (c.stopGracePeriod !== null && c.stopGracePeriod < 0)
     throw badSpec('ContainerSpec: stop-grace-period cannot be negative')
   checkHealth(c.healthcheck)
@@ -131,8 +141,8 @@ function checkHost(host: HostOptions | null): void {
     throw badSpec(`invalid IPC mode: ${host.ipcMode}${none(host.ipcMode) || `; use ${IPC_MODES.slice(1).join(', ')}`}`)
   if (host.shmBytes < 0) throw badSpec('SHM size can not be less than 0')
   for (const d of host.devices) {
-    if (!d.pathOnHost.startsWith('/'))
-      throw badSpec(`invalid device "${d.pathOnHost}": give its path on the nodes, as in /dev/kvm`)
+    if (!d.pathOnHost.startsWith('/') && !isCdiName(d.pathOnHost))
+      throw badSpec(`invalid device "${d.pathOnHost}": give its path on the nodes, as in /dev/kvm, or its CDI name`)
     if (!/^[rwm]{0,3}$/.test(d.permissions)) throw badSpec(`invalid device mode: ${d.permissions}; use r, w and m`)
   }
   for (const option of host.securityOptions)

@@ -1,6 +1,7 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
 import { constraintValue, matchesConstraints, normalArch, parseConstraint } from './constraints.js'
+import { hasDevice, requestedDevices } from './devices.js'
 import { hostPortsOf, type NodeInfo } from './node-info.js'
 import { fits, isEmptyReservation, type Reservation, reservationsOf, totalsOf } from './resources.js'
 
@@ -137,6 +138,17 @@ const plugins: Filter = {
       .join('; '),
 }
 
+const devices: Filter = {
+  name: 'devices',
+  fits: (task, { node }) => requestedDevices(task).every((device) => hasDevice(node, device)),
+  explain: on('missing device'),
+  requested: (task) => requestedDevices(task).join(', '),
+  compare: (task, { node }) =>
+    requestedDevices(task)
+      .map((device) => `${device}: ${hasDevice(node, device) ? 'present' : 'missing'}`)
+      .join('; '),
+}
+
 const constraints: Filter = {
   name: 'constraints',
   fits: (task, { node }) => {
@@ -227,7 +239,16 @@ const maxReplicas: Filter = {
  * The filters in the order in which they are asked. The first one that refuses a node is the reason that is counted for
  * it.
  */
-export const FILTERS: readonly Filter[] = [ready, resources, plugins, constraints, platform, hostPort, maxReplicas]
+export const FILTERS: readonly Filter[] = [
+  ready,
+  resources,
+  plugins,
+  devices,
+  constraints,
+  platform,
+  hostPort,
+  maxReplicas,
+]
 
 /** Counts the rejected nodes by filter, and formats the message. */
 export class Explanation {

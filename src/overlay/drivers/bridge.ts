@@ -3,13 +3,26 @@ import type { OverlayContext } from '../context.js'
 import type { NetworkRecord } from '../contract.js'
 import { isV6, LOCAL_MAC, macOf, parseCidr } from '../ipam/ip.js'
 import type { LinkOperation, LinkState } from '../native.js'
-import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, isInterConnected, mtuOf } from './bridge-options.js'
+import {
+  BRIDGE_OPTION,
+  bridgeName,
+  DOCKERS_BRIDGES,
+  hasHostAddress,
+  isInterConnected,
+  mtuOf,
+} from './bridge-options.js'
 import type { Attachment, NetworkDriver } from './driver.js'
 import { bringUp, ipv6Sysctls, removeAddresses } from './interface-setup.js'
 import { isShoalLink, linkAlias } from './link-alias.js'
 
 /** The address that every bridge with IPv6 has, as with Docker. */
 const LINK_LOCAL = { address: 'fe80::1', prefix: 64 }
+
+/** The gateway addresses that the bridge has, or those that the network's options keep off it. */
+const gatewayAddresses = (n: NetworkRecord, isAssigned: boolean): { address: string; prefix: number }[] =>
+  n.ipam.pools
+    .filter((p) => hasHostAddress(n, isV6(p.subnet) ? 6 : 4) === isAssigned)
+    .map((p) => ({ address: p.gateway!, prefix: parseCidr(p.subnet)!.prefix }))
 
 /** A Linux bridge on the host; each endpoint is a veth pair between it and the sandbox. */
 export class BridgeDriver implements NetworkDriver {
@@ -36,6 +49,7 @@ export class BridgeDriver implements NetworkDriver {
         { op: 'linkSet', name, up: true, alias: linkAlias(this.ctx, `br:${n.id.slice(0, 12)}`) },
       ])
       await this.#setUp(n)
+      await this.#removeInhibitedAddresses(n)
     } catch (e) {
       throw unavailable(
         'bridgeSetup',
@@ -68,7 +82,7 @@ export class BridgeDriver implements NetworkDriver {
   async #externalBridge(n: NetworkRecord): Promise<LinkState | null> {
     const name = n.options[BRIDGE_OPTION.name]
     // A link with our own name is ours even without the mark, since a crash may have come before it was set.
-    if (name === undefined || name.startsWith(this.ctx.options.instance)) return null
+    if (!name || name.startsWith(this.ctx.options.instance)) return null
     const link = (await this.ctx.native.netLinks(null)).find((l) => l.name === name)
     if (link === undefined) return null
     const isOurs = DOCKERS_BRIDGES.includes(name)
@@ -95,7 +109,7 @@ export class BridgeDriver implements NetworkDriver {
    */
   async #setUp(n: NetworkRecord): Promise<void> {
     const name = bridgeName(n)
-    const own = n.ipam.pools.map((p) => ({ address: p.gateway!, prefix: parseCidr(p.subnet)!.prefix }))
+    const own = gatewayAddresses(n, true)
     const hasIpv6 = this.ctx.kernelIpv6 && own.some((a) => isV6(a.address))
     const proc = name.replaceAll('.', '/')
     await this.ctx.native.netSysctl(null, {
@@ -112,6 +126,20 @@ export class BridgeDriver implements NetworkDriver {
         (a): LinkOperation => ({ op: 'addrAdd', dev: name, ...a, tolerate: ['EEXIST'] }),
       ),
     )
+  }
+
+  /** An older version assigned the gateway addresses whatever the options said. */
+  async #removeInhibitedAddresses(n: NetworkRecord): Promise<void> {
+    const dev = bridgeName(n)
+    const inhibited = gatewayAddresses(n, false).filter((a) => !isV6(a.address))
+    if (inhibited.length > 0)
+      await this.ctx.native.netLink(
+        null,
+        inhibited.map((a): LinkOperation => ({ op: 'addrDel', dev, ...a, tolerate: ['EADDRNOTAVAIL'] })),
+      )
+    // This also removes the link-local address, at which containers would reach the host.
+    if (this.ctx.kernelIpv6 && !hasHostAddress(n, 6))
+      await this.ctx.native.netSysctl(null, { [`net.ipv6.conf.${dev.replaceAll('.', '/')}.disable_ipv6`]: '1' })
   }
 
   async attach(n: NetworkRecord, a: Attachment, netns: string): Promise<Attachment> {

@@ -8,6 +8,7 @@ import {
   type LinkRule,
   type PortForward,
   type RelayedPort,
+  type RoutedPort,
 } from './host-table.js'
 import { PortIsolation } from './port-isolation.js'
 import { mergePortRanges } from './port-ranges.js'
@@ -31,6 +32,7 @@ const anyAddress = (ip: string): string => (ip === '0.0.0.0' || ip === '::' ? ''
 export class HostFirewall {
   readonly #bridges = new Map<string, BridgeState>()
   readonly #forwards = new Map<string, PortForward[]>()
+  readonly #routedPorts = new Map<string, readonly RoutedPort[]>()
   readonly #relayed = new Map<string, RelayedPort[]>()
   readonly #linkRules = new Map<string, readonly LinkRule[]>()
   #foreignBridges: HostState['neighbours'] = []
@@ -103,6 +105,11 @@ export class HostFirewall {
       )
   }
 
+  setRoutedPorts(owner: string, ports: readonly RoutedPort[]): void {
+    if (ports.length > 0) this.#routedPorts.set(owner, ports)
+    else this.#routedPorts.delete(owner)
+  }
+
   setLinkRules(owner: string, linkRules: readonly LinkRule[]): void {
     if (linkRules.length > 0) this.#linkRules.set(owner, linkRules)
     else this.#linkRules.delete(owner)
@@ -116,6 +123,7 @@ export class HostFirewall {
       hostTable(instance, {
         bridges: this.bridges,
         forwards: [...this.#forwards.values()].flat(),
+        routedPorts: [...this.#routedPorts.values()].flat(),
         relayed: this.relayed,
         ways: [...this.#linkRules.values()].flat(),
         neighbours: this.#foreignBridges,

@@ -4,15 +4,24 @@ import { PASS_CHAINS, PASS_PRIORITY } from './pass-mark.js'
 import { formatPortRange, type HostPortRange, portsOf } from './port-ranges.js'
 import type { SetModel, TableModel } from './table-model.js'
 
+/** How the containers of a bridge are reached from outside, for one address family. */
+export const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const
+export type GatewayMode = (typeof GATEWAY_MODES)[number]
+
 /** What the host's table needs to know about a bridge. */
 export interface BridgeState {
   readonly bridge: string
+  /** "" if the bridge has no IPv4. */
   readonly subnet: string
   /** "" if the bridge has no IPv6. */
   readonly subnet6: string
   readonly masquerade: boolean
   /** The source address that masquerading uses; "" for the address of the interface through which a packet leaves. */
   readonly sourceAddress: string
+  readonly sourceAddress6?: string
+  /** "nat" by default. */
+  readonly gatewayMode4?: GatewayMode
+  readonly gatewayMode6?: GatewayMode
   readonly internal: boolean
   /** Whether endpoints of the bridge may reach each other directly. Otherwise they only can through published ports. */
   readonly interConnected: boolean
@@ -26,6 +35,13 @@ export interface PortForward extends HostPortRange {
   /** An address of the same family as `hostIp`. */
   readonly targetIp: string
   readonly targetPort: number
+}
+
+/** A published port that is reached at the container's own address, on a bridge in the gateway mode "routed". */
+export interface RoutedPort {
+  readonly protocol: 'tcp' | 'udp' | 'sctp'
+  readonly address: string
+  readonly port: number
 }
 
 /**
@@ -50,6 +66,7 @@ export interface RelayedPort extends HostPortRange {
 export interface HostState {
   readonly bridges: readonly BridgeState[]
   readonly forwards: readonly PortForward[]
+  readonly routedPorts?: readonly RoutedPort[]
   readonly ways: readonly LinkRule[]
   readonly relayed: readonly RelayedPort[]
   /** Bridges that other programs use for their own containers or virtual machines. */
@@ -75,13 +92,44 @@ const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const
 const RELAYED_PROTOCOLS = ['tcp', 'udp'] as const
 const PORTS = `meta l4proto { ${PROTOCOLS.join(', ')} }`
 
+/** The part of the state that concerns one address family. */
+interface FamilyState {
+  readonly bridges: readonly {
+    readonly subnet: string
+    readonly mode: GatewayMode
+    readonly isMasqueraded: boolean
+    readonly sourceAddress: string
+  }[]
+  readonly forwards: readonly PortForward[]
+  readonly routedPorts: readonly RoutedPort[]
+}
+
+function familyState(s: HostState, v6: boolean): FamilyState {
+  if (v6 && !s.withIpv6) return { bridges: [], forwards: [], routedPorts: [] }
+  const bridges = s.bridges.map((b) => {
+    const mode = (v6 ? b.gatewayMode6 : b.gatewayMode4) ?? 'nat'
+    return {
+      subnet: v6 ? b.subnet6 : b.subnet,
+      mode,
+      isMasqueraded: b.masquerade && !b.internal && mode !== 'routed',
+      sourceAddress: (v6 ? b.sourceAddress6 : b.sourceAddress) ?? '',
+    }
+  })
+  return {
+    bridges: bridges.filter((b) => b.subnet !== ''),
+    forwards: s.forwards.filter((f) => isV6(f.targetIp) === v6),
+    routedPorts: (s.routedPorts ?? []).filter((p) => isV6(p.address) === v6),
+  }
+}
+
 /** The sets that exist for both families. `v` is "" or "6", which is added to their names. */
-function familySets(
-  v: '' | '6',
-  bridges: readonly { readonly subnet: string; readonly isMasqueraded: boolean }[],
-  forwards: readonly PortForward[],
-): Record<string, SetModel> {
+function familySets(v: '' | '6', { bridges, forwards, routedPorts }: FamilyState): Record<string, SetModel> {
   const type = v === '' ? 'ipv4_addr' : 'ipv6_addr'
+  const subnetsIn = (mode: GatewayMode): SetModel =>
+    setOf(
+      `type ${type}; flags interval;`,
+      bridges.filter((b) => b.mode === mode).map((b) => b.subnet),
+    )
   const target = (f: PortForward): string => `${f.targetIp} . ${f.targetPort}`
   const isRun = (f: PortForward): boolean => f.hostIp === '' && (f.lastPort ?? f.hostPort) > f.hostPort
   const runs = forwards.filter(isRun)
@@ -98,6 +146,16 @@ function familySets(
     [`nat-nets${v}`]: setOf(
       `type ${type}; flags interval;`,
       bridges.filter((b) => b.isMasqueraded).map((b) => b.subnet),
+    ),
+    [`nat-sources${v}`]: mapOf(
+      `type ${type} : ${type}; flags interval;`,
+      bridges.filter((b) => b.isMasqueraded && b.sourceAddress).map((b) => [b.subnet, b.sourceAddress]),
+    ),
+    [`unprotected${v}`]: subnetsIn('nat-unprotected'),
+    [`routed${v}`]: subnetsIn('routed'),
+    [`routed-ports${v}`]: setOf(
+      `type ${type} . inet_proto . inet_service;`,
+      routedPorts.map((p) => `${p.address} . ${p.protocol} . ${p.port}`),
     ),
     [`pub-any${v}`]: mapOf(
       `type inet_proto . inet_service : ${type} . inet_service;`,
@@ -124,7 +182,7 @@ function familySets(
  * The table for this host's own networks: published ports, masquerading and isolation. Pure.
  *
  * The order of rules in `ours` matters. Replies are accepted first, then traffic inside one bridge, then links, then
- * connections to published ports. Everything else that goes to a bridge is dropped after that. This isolates networks,
+ * connections to published ports, then what a gateway mode opens. Everything else that goes to a bridge is dropped after that. This isolates networks,
  * and closes unpublished ports even for a neighbour that routes straight to a container.
  *
  * Accepted packets are marked for the chains of other programs (pass-mark.ts), except those to another program's
@@ -137,14 +195,6 @@ function familySets(
  */
 export function hostTable(name: string, s: HostState): TableModel {
   const { withIpv6 } = s
-  const family = (v6: boolean) => ({
-    bridges: s.bridges
-      .map((b) => ({ subnet: v6 ? b.subnet6 : b.subnet, isMasqueraded: b.masquerade && !b.internal }))
-      .filter((b) => b.subnet !== '' && (withIpv6 || !v6)),
-    forwards: s.forwards.filter((f) => isV6(f.targetIp) === v6 && (withIpv6 || !v6)),
-  })
-  const v4 = family(false)
-  const v6 = family(true)
   const quoted = (b: BridgeState): string => `"${b.bridge}"`
   const relayed = withIpv6 ? s.relayed : []
   const closed = s.closed.filter((f) => withIpv6 || f === 'ipv4')
@@ -183,12 +233,8 @@ export function hostTable(name: string, s: HostState): TableModel {
           .filter((r) => r.hostIp !== '')
           .flatMap((r) => portsOf(r).map((port) => `${r.hostIp} . ${r.protocol} . ${port}`)),
       ),
-      ...familySets('', v4.bridges, v4.forwards),
-      ...familySets('6', v6.bridges, v6.forwards),
-      'nat-sources': mapOf(
-        'type ipv4_addr : ipv4_addr; flags interval;',
-        s.bridges.filter((b) => b.masquerade && !b.internal && b.sourceAddress).map((b) => [b.subnet, b.sourceAddress]),
-      ),
+      ...familySets('', familyState(s, false)),
+      ...familySets('6', familyState(s, true)),
     },
     chains: {
       publish: [
@@ -208,8 +254,14 @@ export function hostTable(name: string, s: HostState): TableModel {
         'iifname . oifname @same goto pass',
         `${PORTS} ip saddr . ip daddr . meta l4proto . th dport @ways goto pass`,
         'ct status dnat iifname != @internal oifname != @internal goto pass',
-        'oifname @bridges drop',
         'iifname @internal drop',
+        `${PORTS} ip daddr . meta l4proto . th dport @routed-ports goto pass`,
+        `${PORTS} ip6 daddr . meta l4proto . th dport @routed-ports6 goto pass`,
+        'ip daddr @routed meta l4proto icmp goto pass',
+        'ip6 daddr @routed6 meta l4proto icmpv6 goto pass',
+        'ip daddr @unprotected iifname != @bridges goto pass',
+        'ip6 daddr @unprotected6 iifname != @bridges goto pass',
+        'oifname @bridges drop',
         'oifname @neighbours accept',
         'goto pass',
       ],
@@ -223,6 +275,7 @@ export function hostTable(name: string, s: HostState): TableModel {
         'oifname != @bridges snat ip to ip saddr map @nat-sources',
         'ip saddr @nat-nets oifname != @bridges masquerade',
         'ct status dnat ip6 saddr . ip6 daddr @hairpin6 masquerade',
+        'oifname != @bridges snat ip6 to ip6 saddr map @nat-sources6',
         'ip6 saddr @nat-nets6 oifname != @bridges masquerade',
       ],
       in: [

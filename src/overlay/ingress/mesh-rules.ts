@@ -261,7 +261,7 @@ function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard'
         : [skipOthers]),
       // The conditions that genuine frames do not meet come first, since each costs every frame a little.
       `${vxlan} ct status snat ip saddr @nodes ct original ip saddr != @nodes drop`,
-      `${vxlan} meta skuid 0-4294967295 ct status != dnat ip saddr @nodes drop`,
+      `${vxlan} meta skuid 0-4294967295 ct status & dnat == 0 ip saddr @nodes drop`,
     ],
   }
 }

@@ -35,7 +35,10 @@ export class SubnetAllocator {
 
   /** The network's pools with their subnets and gateways, those of IPv4 first. */
   async plan(spec: LocalNetworkSpec): Promise<IpamPool[]> {
-    const pools = [...(await this.#family(spec, 4)), ...(spec.ipv6 ? await this.#family(spec, 6) : [])]
+    const pools = [
+      ...(spec.isIpv4Disabled ? [] : await this.#family(spec, 4)),
+      ...(spec.ipv6 ? await this.#family(spec, 6) : []),
+    ]
     this.checkOverlap(spec, pools)
     return pools
   }

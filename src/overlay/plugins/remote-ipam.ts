@@ -40,7 +40,7 @@ export class RemoteIpam {
     const plugin = spec.ipam.driver
     const spaces = await this.calls.request(call(plugin, 'GetDefaultAddressSpaces', {}))
     const space = text(spaces.LocalDefaultAddressSpace)
-    const given = [4, ...(spec.ipv6 ? [6] : [])].flatMap((family) => {
+    const given = [...(spec.isIpv4Disabled ? [] : [4]), ...(spec.ipv6 ? [6] : [])].flatMap((family) => {
       const pools = poolsOf(spec.ipam.pools, family as 4 | 6)
       return (pools.length > 0 ? pools : [{ subnet: '', isAutomatic: true }]).map((pool) => ({
         pool,

@@ -43,9 +43,9 @@ const best = (
     )[0]?.attachment ?? null
 
 /** The first free name of eth0, eth1, ... */
-export function nextInterface(attachments: readonly Attachment[]): string {
+export function nextInterface(attachments: readonly Attachment[], prefix = 'eth'): string {
   const used = new Set(attachments.map((a) => a.record.interfaceName))
-  for (let i = 0; ; i++) if (!used.has(`eth${i}`)) return `eth${i}`
+  for (let i = 0; ; i++) if (!used.has(`${prefix}${i}`)) return `${prefix}${i}`
 }
 
 /** The names by which a container is found on networks with a name server. */

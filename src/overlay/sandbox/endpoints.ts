@@ -2,6 +2,7 @@ import { invalid, newHexId, unavailable } from '../../common/index.js'
 import type { ClusterNetworkProvider } from '../cluster-network-provider.js'
 import type { OverlayContext } from '../context.js'
 import type { EndpointRecord, JoinRequest, NetworkRecord } from '../contract.js'
+import { BRIDGE_OPTION } from '../drivers/bridge-options.js'
 import type { Attachment, NetworkDriver } from '../drivers/driver.js'
 import { addressesOf } from '../drivers/interface-setup.js'
 import { SUB_INTERFACES } from '../drivers/macvlan-ipvlan.js'
@@ -11,11 +12,11 @@ import type { LocalNetworks } from '../local-networks.js'
 import { isNativeError } from '../native.js'
 import type { PendingReleases } from '../plugins/pending-releases.js'
 import { dnsNamesOf, nextInterface } from './default-gateway.js'
+import { endpointOptions } from './endpoint-options.js'
 import type { SandboxState } from './sandbox-state.js'
 import { hasNames } from './service-discovery.js'
+import { sysctlError } from './sysctl-error.js'
 
-/** Docker's option for the name of an interface. */
-const IFNAME_OPTION = 'com.docker.network.endpoint.ifname'
 const LINK_LOCAL = [parseCidr('169.254.0.0/16')!, parseCidr('fe80::/10')!]
 
 /** What endpoints need of networking. */
@@ -47,16 +48,29 @@ export class Endpoints {
 
   async attach(s: SandboxState, network: NetworkRecord, request: JoinRequest, hidden: boolean): Promise<Attachment> {
     const driver = this.driver(network)
-    const interfaceName = driver ? (request.driverOptions?.[IFNAME_OPTION] ?? nextInterface(s.attachments)) : ''
-    if (interfaceName.length > 15)
-      throw invalid('interfaceName', `interface name "${interfaceName}": at most 15 characters`)
+    const options = endpointOptions(request.driverOptions)
+    const prefix = network.options[BRIDGE_OPTION.interfacePrefix] || undefined
+    const interfaceName = driver ? (options.interfaceName ?? nextInterface(s.attachments, prefix)) : ''
+    if (driver && ['lo', ...s.attachments.map((a) => a.record.interfaceName)].includes(interfaceName))
+      throw invalid(
+        'interfaceName',
+        `container ${s.spec.name} already has an interface ${interfaceName}: choose another name`,
+      )
+    const sysctls = options.sysctls(interfaceName)
+    if (!driver && (options.interfaceName !== null || Object.keys(sysctls).length > 0))
+      throw invalid(
+        'noInterface',
+        `network ${network.name} creates no interface: remove the endpoint's interface name and sysctls`,
+      )
     const linkLocalAddresses = driver ? (request.linkLocalAddresses ?? []) : []
     for (const address of linkLocalAddresses) checkLinkLocal(address)
     const endpointId = newHexId()
     const isRemote = driver === this.deps.local.remote
     let addresses: Addressed
     try {
-      addresses = driver ? await this.#allocateAddresses(s, network, endpointId, request) : UNADDRESSED
+      addresses = driver
+        ? await this.#allocateAddresses(s, network, { ...request, endpointId, withIpv6: !options.isIpv6Disabled })
+        : UNADDRESSED
     } catch (e) {
       await this.deps.releases.release(endpointId)
       throw e
@@ -93,9 +107,12 @@ export class Endpoints {
     try {
       const { isUnfinished: _, ...made } = (await driver?.attach(network, attachment, s.netns!)) ?? attachment
       attachment = await this.replaceAttachment(s, attachment, made)
+      if (Object.keys(sysctls).length > 0) await this.ctx.native.netSysctl(s.netns, sysctls)
     } catch (e) {
       await this.detach(s, attachment)
       if (!isNativeError(e)) throw e
+      const refused = sysctlError(e, sysctls)
+      if (refused) throw refused
       throw unavailable(
         'endpointSetup',
         `cannot connect ${s.spec.name} to network ${network.name}: ${e.message}`,
@@ -173,9 +190,16 @@ export class Endpoints {
     }
   }
 
-  async #allocateAddresses(s: SandboxState, n: NetworkRecord, endpointId: string, r: JoinRequest): Promise<Addressed> {
+  async #allocateAddresses(
+    s: SandboxState,
+    n: NetworkRecord,
+    r: JoinRequest & { readonly endpointId: string; readonly withIpv6: boolean },
+  ): Promise<Addressed> {
+    const { endpointId } = r
     if (n.driver === 'overlay') {
-      const [v4, v6] = [r.ipv4Address, r.ipv6Address].map((a) => (a ? allocatedIn(n, a.split('/')[0]!) : NOTHING))
+      const [v4, v6] = [r.ipv4Address, r.withIpv6 ? r.ipv6Address : ''].map((a) =>
+        a ? allocatedIn(n, a.split('/')[0]!) : NOTHING,
+      )
       const first = v4!.ip || v6!.ip
       if (first === '')
         throw invalid('addressMissing', `network ${n.name} belongs to the cluster: its managers choose addresses`, {
@@ -191,6 +215,7 @@ export class Endpoints {
     const random = `${LOCAL_MAC}:${endpointId.slice(0, 8).replace(/..(?=.)/g, '$&:')}`
     const made = this.driver(n) === this.deps.local.remote ? '' : v4.ip === '' ? random : macOf(v4.ip, LOCAL_MAC)
     const mac = (given || made).toLowerCase()
+    if (!r.withIpv6) return { v4, v6: NOTHING, mac }
     try {
       const v6 = await addresses.allocate(n, { ...about, family: 6, wanted: n.ipv6 ? r.ipv6Address : '', mac })
       return { v4, v6, mac }

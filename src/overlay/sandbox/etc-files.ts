@@ -1,6 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { isIP } from 'node:net'
 import { join } from 'node:path'
-import { type FileStep, invalid, readSmallFile, writeSmallFiles } from '../../common/index.js'
+import { type FileStep, invalid, readSmallFile, validateEtcFileValues, writeSmallFiles } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import type { SandboxLink, SandboxSpec } from '../contract.js'
 import type { SandboxDnsConfig } from '../dns/resolver-protocol.js'
@@ -48,12 +49,23 @@ export class SandboxFiles {
   async writeAll(spec: SandboxSpec, hostGateway: string): Promise<void> {
     const extra = spec.extraHosts.map((text): HostsEntry => {
       const e = parseExtraHost(text)
-      if (!e) throw invalid('extraHost', `extra host "${text}": write NAME:ADDRESS`, { extraHost: text })
+      if (!e || (e.address !== 'host-gateway' && isIP(e.address) === 0))
+        throw invalid('extraHost', `extra host ${JSON.stringify(text)}: write NAME:ADDRESS`, { extraHost: text })
       if (e.address === 'host-gateway' && hostGateway === '')
         throw invalid('hostGateway', 'unable to derive the IP value for host-gateway: set --host-gateway-ip')
       return { address: e.address === 'host-gateway' ? hostGateway : e.address, names: [e.name] }
     })
     extra.push(...linkEntries(spec.links ?? []))
+    // Builds and containers of older versions get here without the checks of `create`.
+    const problem = validateEtcFileValues({
+      hostname: spec.hostname,
+      domainname: spec.domainname,
+      hostNames: extra.flatMap((e) => e.names).filter((name) => name !== ''),
+      dnsServers: spec.dns.servers,
+      dnsSearch: spec.dns.search,
+      dnsOptions: spec.dns.options,
+    })
+    if (problem !== null) throw invalid('etcFileValue', problem)
     const hosts = spec.mode === 'host' ? editHosts(await this.#hostHosts(), [], extra) : renderHosts(extra)
     await writeSmallFiles([
       { folder: spec.filesDir, mode: 0o777 },

@@ -1,6 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkRecord, PortPublication } from '../contract.js'
-import { BRIDGE_OPTION, isInterConnected } from '../drivers/bridge-options.js'
+import { BRIDGE_OPTION, gatewayMode, isInterConnected } from '../drivers/bridge-options.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { HostFirewall, Target } from '../firewall/host-firewall.js'
 import { NO_TARGET } from '../firewall/host-firewall.js'
@@ -9,6 +9,7 @@ import { RelaySupervisor, type RelayTarget } from '../firewall/relay-supervisor.
 import { isV6 } from '../ipam/ip.js'
 import { chooseGateway, chooseIpv6Gateway } from './default-gateway.js'
 import { linkRulesOf } from './link-rules.js'
+import { type SplitPorts, splitRoutedPorts } from './routed-ports.js'
 import type { SandboxState } from './sandbox-state.js'
 
 /** What published ports need of networking. */
@@ -55,8 +56,7 @@ export class PublishedPorts {
   async replace(s: SandboxState, wanted: readonly PortPublication[], save: () => Promise<void>): Promise<void> {
     const id = s.spec.id
     const { ports: before, published } = s
-    const standard = this.#defaultHostIp(s)
-    const requested = wanted.map((p) => (p.hostIp === '' ? { ...p, hostIp: standard } : p))
+    const requested = this.#split(s, wanted).mapped
     const unchanged = before.filter((p) => requested.some((a) => matchesRequest(p, a)))
     const dropped = before.filter((p) => !unchanged.includes(p))
     await this.#waitForMesh(requested)
@@ -83,6 +83,12 @@ export class PublishedPorts {
     await this.#flushConntrack([...added, ...dropped])
   }
 
+  #split(s: SandboxState, wanted: readonly PortPublication[]): SplitPorts {
+    const standard = this.#defaultHostIp(s)
+    const ports = wanted.map((p) => (p.hostIp === '' ? { ...p, hostIp: standard } : p))
+    return splitRoutedPorts(ports, this.#target(s), this.#target(s, true))
+  }
+
   /** Resolves when the routing mesh has none of these ports, or after the timeout. */
   async #waitForMesh(ports: readonly PortPublication[]): Promise<void> {
     const { reservations } = this.deps
@@ -107,8 +113,12 @@ export class PublishedPorts {
    */
   async updateEndpoint(s: SandboxState, save: () => Promise<void>): Promise<void> {
     const by = this.publishingEndpoint(s)?.record.endpointId ?? null
-    if (by === null || !s.published || s.published.by === by) await this.forward(s)
-    else await this.replace(s, s.published.wanted, save)
+    const isIpv6Only = by === null && this.#target(s).v6 !== ''
+    if ((by === null && !isIpv6Only) || !s.published || s.published.by === by) return this.forward(s)
+    const { wanted } = s.published
+    // The sockets of IPv4 did not listen so far. The relay needs ones that do.
+    if (isIpv6Only) await this.replace(s, [], save)
+    await this.replace(s, wanted, save)
   }
 
   /** Resolves when the kernel forwards the ports to their current endpoint. */
@@ -123,6 +133,7 @@ export class PublishedPorts {
   stageRules(s: SandboxState): void {
     const target = this.#target(s)
     this.deps.firewall.setForwards(s.spec.id, s.ports, target)
+    this.deps.firewall.setRoutedPorts(s.spec.id, s.published ? this.#split(s, s.published.wanted).routed : [])
     this.deps.firewall.setLinkRules(s.spec.id, linkRulesOf(s, this.deps.networkOf))
     this.deps.firewall.isolation.set(s.spec.id, this.#publishingLink(s))
     const isRelayed = this.ctx.options.relay !== null && (target.v4 !== '' || target.v6 !== '')
@@ -132,7 +143,8 @@ export class PublishedPorts {
 
   async release(s: SandboxState): Promise<void> {
     const { id } = s.spec
-    if (s.ports.length === 0 && !s.spec.links?.length) return
+    if (!hasPortRules(s)) return
+    this.deps.firewall.setRoutedPorts(id, [])
     this.deps.firewall.setForwards(id, [], NO_TARGET)
     this.deps.firewall.setLinkRules(id, [])
     this.deps.firewall.setRelayed(id, [])
@@ -169,7 +181,7 @@ export class PublishedPorts {
     const hasRelay = this.ctx.options.relay !== null
     return {
       ipv6: this.ctx.kernelIpv6 && (hasRelay || this.#target(s).v6 !== ''),
-      isServed: (hostIp) => hasRelay && this.#needsRelay(hostIp),
+      isServed: (hostIp) => hasRelay && this.#needsRelay(hostIp, this.#target(s)),
       holder: () => `container ${s.spec.name}`,
     }
   }
@@ -188,16 +200,17 @@ export class PublishedPorts {
     return link !== undefined && this.#isolatedLinks(s).includes(link) ? link : null
   }
 
-  #needsRelay(hostIp: string): boolean {
-    return isV6(hostIp) || !this.ctx.options.packetRules
+  /** DNAT cannot translate between the families, so IPv4 clients reach a container without IPv4 through the relay. */
+  #needsRelay(hostIp: string, target: Target): boolean {
+    return isV6(hostIp) || !this.ctx.options.packetRules || (target.v4 === '' && target.v6 !== '')
   }
 
   #relayTargets(ports: readonly PortPublication[], target: Target): RelayTarget[] {
     if (this.ctx.options.relay === null) return []
     return ports.flatMap((p): RelayTarget[] => {
-      const targetIp = isV6(p.hostIp) ? target.v6 || target.v4 : target.v4
+      const targetIp = isV6(p.hostIp) ? target.v6 || target.v4 : target.v4 || target.v6
       const fd = this.deps.reservations.descriptor(p)
-      if (!this.#needsRelay(p.hostIp) || p.protocol === 'sctp' || targetIp === '' || fd === null) return []
+      if (!this.#needsRelay(p.hostIp, target) || p.protocol === 'sctp' || targetIp === '' || fd === null) return []
       return [{ protocol: p.protocol, fd, targetIp, targetPort: p.containerPort }]
     })
   }
@@ -205,18 +218,31 @@ export class PublishedPorts {
   /** Where ports without an address are published: the network's own setting, or else the daemon's. */
   #defaultHostIp(s: SandboxState): string {
     const choice = chooseGateway(s.attachments, this.deps.networkOf)
-    const network = choice.by === 'attachment' ? this.deps.networkOf(choice.attachment.record.networkId) : null
+    const gateway =
+      choice.by === 'none'
+        ? chooseIpv6Gateway(s.attachments, this.deps.networkOf)
+        : choice.by === 'attachment'
+          ? choice.attachment
+          : null
+    const network = gateway && this.deps.networkOf(gateway.record.networkId)
     const own = network?.options[BRIDGE_OPTION.hostBinding] ?? ''
     return own === '' || own === '0.0.0.0' ? this.ctx.options.publishAddress : own
   }
 
-  /** The targets of published ports: the bridge endpoints that have the default routes. */
-  #target(s: SandboxState): Target {
-    const v4 = this.publishingEndpoint(s)
-    const v6 = chooseIpv6Gateway(s.attachments, this.deps.networkOf)
+  /**
+   * The targets of published ports: the bridge endpoints that have the default routes. `onlyRouted`: as far as they are
+   * in the gateway mode "routed".
+   */
+  #target(s: SandboxState, onlyRouted = false): Target {
+    const addressOf = (a: Attachment | null, family: 4 | 6): string => {
+      if (a?.driver !== 'bridge') return ''
+      const network = onlyRouted ? this.deps.networkOf(a.record.networkId) : null
+      if (onlyRouted && (!network || gatewayMode(network, family) !== 'routed')) return ''
+      return family === 4 ? a.record.ipv4Address : a.record.ipv6Address
+    }
     return {
-      v4: v4?.driver === 'bridge' ? v4.record.ipv4Address : '',
-      v6: v6?.driver === 'bridge' ? v6.record.ipv6Address : '',
+      v4: addressOf(this.publishingEndpoint(s), 4),
+      v6: addressOf(chooseIpv6Gateway(s.attachments, this.deps.networkOf), 6),
     }
   }
 
@@ -227,6 +253,10 @@ export class PublishedPorts {
       await this.ctx.native.netConntrackDelete(null, { protocol: 'udp', originalDestinationPorts: [...numbers] })
   }
 }
+
+/** Whether the container has published ports or links. */
+export const hasPortRules = (s: SandboxState): boolean =>
+  s.ports.length > 0 || Boolean(s.published?.wanted.length) || Boolean(s.spec.links?.length)
 
 /** Whether the port that was reserved is the one that was asked for. */
 const matchesRequest = (bound: PortPublication, requested: PortPublication): boolean =>

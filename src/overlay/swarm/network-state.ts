@@ -270,6 +270,7 @@ export function recordOf(s: Pick<NetworkState, 'network'>): NetworkRecord {
     internal: n.spec?.internal ?? false,
     attachable: n.spec?.attachable ?? false,
     ipv6: n.spec?.ipv6Enabled ?? false,
+    ...(n.spec?.ipv4Disabled ? { isIpv4Disabled: true } : {}),
     ipam: {
       driver: n.ipam?.driver?.name || 'default',
       options: n.ipam?.driver?.options ?? {},
@@ -293,6 +294,7 @@ export const localSpecOf = (n: NetworkRecord): LocalNetworkSpec => ({
   internal: n.internal,
   attachable: n.attachable,
   ipv6: n.ipv6,
+  ...(n.isIpv4Disabled ? { isIpv4Disabled: true } : {}),
   ipam: n.ipam,
   options: n.options,
   labels: n.labels,

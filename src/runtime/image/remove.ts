@@ -1,7 +1,10 @@
-import { conflict, isOutOfSpace, shortId } from '../../common/index.js'
+import { conflict, invalid, isOutOfSpace, notFound, shortId } from '../../common/index.js'
 import type { Change, ImageRecord, ReferenceRecord } from '../content/database.js'
-import type { Digest, ImageDeletion, ImageService } from '../contract.js'
+import type { Digest, ImageDeletion, ImagePlatform, ImageService } from '../contract.js'
+import { platformString } from '../registry/media-types.js'
+import { isSamePlatform, otherPlatform } from '../registry/platform-match.js'
 import { familiarString, parseReference, repositoryOf } from '../registry/reference.js'
+import { walkManifest } from './manifest-graph.js'
 import type { ImageStore } from './store.js'
 
 /** The options of `docker rmi`, and a function that tells which container uses an image. */
@@ -36,6 +39,33 @@ function checkDeletable(store: ImageStore, record: ImageRecord, repositories: nu
     )
 }
 
+/** The platforms that would be removed with these names. Attestations have the platform unknown/unknown. */
+async function platformsOf(
+  store: ImageStore,
+  record: ImageRecord,
+  names: readonly ReferenceRecord[],
+): Promise<ImagePlatform[]> {
+  const platforms: ImagePlatform[] = []
+  for (const { manifest, parts } of names)
+    if (manifest && parts) platforms.push(...(await walkManifest(store, manifest)).flatMap((d) => d.platform ?? []))
+  const real = platforms.filter((p) => p.os !== 'unknown')
+  return real.length > 0 ? real : [(await store.config(record.id)).config]
+}
+
+function checkPlatforms(reference: string, has: readonly ImagePlatform[], wanted: readonly ImagePlatform[]): void {
+  const lacking = wanted.find((w) => !has.some((h) => isSamePlatform(h, w)))
+  if (lacking)
+    throw notFound('noSuchImage', `No such image: ${reference}: ${otherPlatform(reference, has[0]!, lacking)}`, {
+      reference,
+    })
+  const others = has.filter((h) => !wanted.some((w) => isSamePlatform(h, w))).map(platformString)
+  if (others.length > 0)
+    throw invalid(
+      'otherPlatforms',
+      `removing some platforms of an image is not supported: ${reference} also has ${[...new Set(others)].join(', ')}; remove it without --platform`,
+    )
+}
+
 /**
  * Removes an image. A name is removed by itself, and the image with its last name. An id removes all names of the
  * image, if they belong to one repository or with `force`. Layers that a container uses stay until the container is
@@ -49,6 +79,7 @@ export async function removeImage(
   return store.exclusive(async () => {
     const { record, reference: named } = store.mustFind(reference)
     const all = store.referencesOf(record.id)
+    if (o.platforms) checkPlatforms(reference, await platformsOf(store, record, named ? [named] : all), o.platforms)
     const report: ImageDeletion[] = []
     const changes: Change[] = []
     const untag = (r: ReferenceRecord): void => {

@@ -80,6 +80,9 @@ function runnableOn(platform: ImagePlatform): string[] {
 export const runsOn = (have: ImagePlatform, want: ImagePlatform): boolean =>
   have.os === want.os && runnableOn(want).includes(kindOf(have))
 
+/** Whether both name the same platform, in any spelling. */
+export const isSamePlatform = (a: ImagePlatform, b: ImagePlatform): boolean => a.os === b.os && kindOf(a) === kindOf(b)
+
 /** dockerd's message for an image that only exists for other platforms. */
 export const otherPlatform = (reference: string, have: ImagePlatform, wanted: ImagePlatform): string =>
   `image with reference ${reference} was found but its platform (${platformString(have)}) does not match the specified platform (${platformString(wanted)})`

@@ -144,6 +144,16 @@ function hostOptions(host: ContainerSpec['host']): HostConfig {
       PathInContainer: d.pathInContainer || d.pathOnHost,
       CgroupPermissions: d.permissions || 'rwm',
     })),
+    ...(host.deviceRequests.length > 0
+      ? {
+          DeviceRequests: host.deviceRequests.map((r) => ({
+            Driver: r.driver,
+            Count: r.count,
+            DeviceIDs: r.deviceIds,
+            Capabilities: r.capabilities.length > 0 ? [r.capabilities] : [],
+          })),
+        }
+      : {}),
     DeviceCgroupRules: host.deviceCgroupRules,
     Privileged: host.privileged,
     ...(host.shmBytes ? { ShmSize: host.shmBytes } : {}),
@@ -185,6 +195,9 @@ function mountSpec(m: Mount): MountSpec {
             Propagation: m.bindPropagation || undefined,
             NonRecursive: m.bindNonRecursive,
             CreateMountpoint: m.bindCreateMountpoint,
+            ...(m.bindReadonlyNonRecursive ? { ReadOnlyNonRecursive: true } : {}),
+            // Older versions stored this for writable mounts too, where it means nothing.
+            ...(m.bindReadonlyForceRecursive && m.readonly ? { ReadOnlyForceRecursive: true } : {}),
           },
         }
       : {}),

@@ -101,7 +101,8 @@ export class ContainerController implements TaskController {
     const node = await this.modules.node()
     const given = this.modules.dependencies
     const dependencies = fetchSecret ? await withDriverSecrets(this.#task, given, fetchSecret) : given
-    const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node))
+    const cdi = this.#task.assignedGenericResources.length > 0 ? await this.engine.devices() : undefined
+    const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node), '/dev', cdi)
     const wanted = filesOf(this.#task, spec, node, dependencies)
     const paths = await files.write(this.#task.id, wanted)
     const mounts = wanted.map((f, i) => ({ source: paths[i]!, target: f.target }))

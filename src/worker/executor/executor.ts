@@ -60,6 +60,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   const describe = async (): Promise<NodeDescription> => {
     const membership = m.membership()
     const issuer = membership ? issuerOf(membership.ca) : null
+    const cdi = await m.engine.devices()
     return {
       hostname: hostname(),
       platform,
@@ -67,10 +68,12 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         nanoCpus: cpus().length * 1e9,
         memoryBytes: totalmem(),
         pids: 0,
-        generic: [...options.genericResources, ...gpusOf(options.genericResources)],
+        generic: [...options.genericResources, ...gpusOf(options.genericResources, '/dev', cdi)],
       },
       engineVersion: options.engineVersion,
       features: [...FEATURES],
+      cdiDevices: cdi.devices.map((d) => d.name),
+      hasGpuDriver: cdi.hasGpuDriver,
       engineLabels: { ...options.labels },
       plugins: [
         ...['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'].map((name) => ({ type: 'Network', name })),

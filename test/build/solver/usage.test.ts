@@ -29,6 +29,19 @@ test('who stands on another goes before it, and what is in use keeps what it sta
   t.is(pruned([chain[0]!, { ...chain[1]!, isInUse: true }, chain[2]!]), 'c')
 })
 
+test('the cache shrinks to the lower of its maximum and what frees enough space, but not below the reserved space', (t) => {
+  const all = ['a', 'b', 'c', 'd'].map((id, i) => record(id, { lastUsedMs: i }))
+  const withFree = (freeBytes: number, options: object): string =>
+    planPrune(all, { ...everything, ...options }, 100, freeBytes)
+      .map((r) => r.id)
+      .join(' ')
+  t.is(withFree(100, { maxUsedBytes: 30 }), 'a')
+  t.is(withFree(100, { minFreeBytes: 100 }), '')
+  t.is(withFree(100, { minFreeBytes: 115, maxUsedBytes: 30 }), 'a b')
+  t.is(withFree(100, { minFreeBytes: 1000 }), 'a b c d')
+  t.is(withFree(100, { minFreeBytes: 1000, keepBytes: 10 }), 'a b c')
+})
+
 test('what was used longest ago goes first, until no more than the limit is left', (t) => {
   const all = [record('new', { lastUsedMs: 90 }), record('old', { lastUsedMs: 10 }), record('mid', { lastUsedMs: 50 })]
   t.is(pruned(all, { keepBytes: 20 }), 'old')

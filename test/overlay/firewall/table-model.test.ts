@@ -116,6 +116,10 @@ test('IPv6 is in sets of its own, which stay empty where it is to pass by', (t) 
     'relay-tcp6': [],
     'relay-udp6': [],
     'relay-addr6': [],
+    'nat-sources6': [],
+    unprotected6: [],
+    routed6: [],
+    'routed-ports6': [],
   })
   t.deepEqual(elements(false), {
     hairpin6: [],
@@ -128,6 +132,10 @@ test('IPv6 is in sets of its own, which stay empty where it is to pass by', (t) 
     'relay-tcp6': [],
     'relay-udp6': [],
     'relay-addr6': [],
+    'nat-sources6': [],
+    unprotected6: [],
+    routed6: [],
+    'routed-ports6': [],
   })
   t.true(hostTable('shoal', [], [], { withIpv6: false }).chains.forw!.includes('meta nfproto ipv6 accept'))
 })

@@ -37,8 +37,16 @@ export interface AllowedTraffic {
 export function policyRules(p: AllowedTraffic): Readonly<Record<Policy, readonly string[]>> {
   const family = (address: string): string => `rule family="${isV6(address) ? 'ipv6' : 'ipv4'}"`
   const subnets = p.bridges.filter((b) => !b.internal).flatMap((b) => [b.subnet, b.subnet6].filter((s) => s !== ''))
+  // The host's own table decides which ports of these subnets are open.
+  const isDirect = (mode = 'nat'): boolean => mode === 'routed' || mode === 'nat-unprotected'
+  const direct = p.bridges
+    .flatMap((b) => [isDirect(b.gatewayMode4) ? b.subnet : '', isDirect(b.gatewayMode6) ? b.subnet6 : ''])
+    .filter((s) => s !== '')
   return {
-    forward: subnets.map((s) => `${family(s)} source address="${s}" accept`),
+    forward: [
+      ...subnets.map((s) => `${family(s)} source address="${s}" accept`),
+      ...direct.map((s) => `${family(s)} destination address="${s}" accept`),
+    ],
     input: [
       ...p.members.flatMap((m) =>
         p.dataPathPorts.map((port) => `${family(m)} source address="${m}" port port="${port}" protocol="udp" accept`),
