@@ -72,7 +72,7 @@ const report = (what, ms, count = taskCount) => {
       counts,
       nowMs: 0,
       place: (task, node) => {
-        node.note({ ...task, nodeId: node.node.id, status: { ...task.status, state: TaskState.TASK_ASSIGNED } })
+        node.updateTask({ ...task, nodeId: node.node.id, status: { ...task.status, state: TaskState.TASK_ASSIGNED } })
       },
     })
     if (unplaced.length > 0) throw new Error(`${unplaced.length} tasks found no node`)

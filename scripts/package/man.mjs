@@ -121,7 +121,7 @@ async function pagesOfDaemon(version) {
   const type = ({ type: t, enum: values }) =>
     values ? values.map((v) => JSON.stringify(v)).join(', ') : [t].flat().join(' or ')
   const keys = [
-    ...SETTINGS.map((s) => [s.key, s.kind.schema, s.about, s.kind.initial]),
+    ...SETTINGS.map((s) => [s.key, s.kind.schema, s.description, s.kind.initial]),
     ...FILE_ONLY.map((s) => [s.key, s.schema, `accepted without effect: ${s.ignored}`, undefined]),
   ].sort(([a], [b]) => (a < b ? -1 : 1))
   return [

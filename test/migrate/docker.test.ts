@@ -250,7 +250,7 @@ run('damaged records leave their object, and what needs it, with the reason', as
   for (const [args, why] of [
     [['--from', '/nowhere'], /there is no data root of dockerd at \/nowhere: name it with --from DIR/],
     [['--from', '/proc'], /\/proc is not a data root of dockerd/],
-    [['--only', 'pods'], /"pods" is none of images, volumes, networks, containers/],
+    [['--only', 'pods'], /"pods" is not one of images, volumes, networks, containers/],
     [['nothing'], /docker has nothing called nothing/],
   ] as const)
     t.regex(migrate('m3', foreign, ...args).stderr, why)

@@ -107,7 +107,7 @@ run('each of eleven problems is named with its cause and remedy, and a node repa
     /^h4 packets of more than 1400 bytes are dropped .*driver\.mtu=1400/,
   )
   t.true(
-    lost.some((x) => /no interface of this node has 10\.88\.0\.12/.test(x)),
+    lost.some((x) => /no interface of this node has its data path address 10\.88\.0\.12/.test(x)),
     lost.join('\n'),
   )
 })

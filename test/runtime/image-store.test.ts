@@ -191,8 +191,8 @@ test('hostile archives are refused and leave nothing', async (t) => {
   const manifest = (m: object): TarEntry => ({ name: 'manifest.json', data: JSON.stringify([m]) })
   const rows: [string, readonly TarEntry[], RegExp][] = [
     ['empty', [], /holds no image/],
-    ['no json', [{ name: 'manifest.json', data: '{' }], /no JSON/],
-    ['no list', [{ name: 'manifest.json', data: '{}' }], /no list/],
+    ['no json', [{ name: 'manifest.json', data: '{' }], /not valid JSON/],
+    ['no list', [{ name: 'manifest.json', data: '{}' }], /is not an array/],
     ['wrong types', [manifest({ Config: 1, Layers: [] })], /non-string values/],
     ['config outside', [manifest({ Config: '../../../../etc/passwd', Layers: [] })], /not in it|not a regular file/],
     [
