@@ -21,6 +21,6 @@ if [ -d /run/systemd/system ]; then
 fi
 purge=$(cat "$lib/purge.sh")
 while read -r file; do rm -f "$prefix/$file"; done <"$lib/shared-files"
-rm -rf "$prefix/share/doc/shoal" "$lib"
+rm -rf "$prefix/share/doc/shoal" "$prefix/share/shoal" "$lib"
 rm -f "$prefix/bin/shoal" "$prefix/bin/shoald"
 if [ "${1-}" = --purge ]; then sh -c "$purge"; else echo "images, volumes and containers are still in /var/lib/shoal, settings in /etc/shoal"; fi

@@ -13,6 +13,7 @@ const REPLACED = [
     contents: `
       import Dispatcher from 'undici/lib/dispatcher/dispatcher.js'
       import api from 'undici/lib/api/index.js'
+      import { getGlobalDispatcher } from 'undici/lib/global.js'
       export { Dispatcher }
       export { default as Agent } from 'undici/lib/dispatcher/agent.js'
       export { default as ProxyAgent } from 'undici/lib/dispatcher/proxy-agent.js'
@@ -20,7 +21,8 @@ const REPLACED = [
       Object.assign(Dispatcher.prototype, api)
       export const request = (url, options) => {
         const { origin, pathname, search } = new URL(url)
-        return api.request.call(options.dispatcher, { ...options, origin, path: pathname + search })
+        const dispatcher = options.dispatcher ?? getGlobalDispatcher()
+        return api.request.call(dispatcher, { ...options, origin, path: pathname + search })
       }`,
   },
   {

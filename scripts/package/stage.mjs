@@ -111,6 +111,7 @@ export async function stage({ arch, out, release }) {
     put(join(out, place), execFileSync('bin/shoal', ['completion', shell]))
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
   await writeManuals(join(out, 'usr/share/man'), version)
+  copy('packaging/monitoring', join(out, 'usr/share/shoal/monitoring'))
   const doc = join(out, 'usr/share/doc/shoal')
   for (const page of ['README.md', 'LICENSE', 'NOTICE', 'docs']) copy(page, join(doc, page))
   put(join(doc, 'copyright'), copyright())

@@ -14,6 +14,7 @@ import { goJsonError } from './json-error.js'
 import { registerTaskProxy } from './node-proxy/task-proxy.js'
 import { TunnelServer } from './node-proxy/tunnel-server.js'
 import { rejectPlaintextRequests } from './plaintext-on-tls.js'
+import { registerAlerts } from './routes/alerts.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
@@ -36,6 +37,7 @@ import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServices } from './routes/services.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
+import { registerStacks } from './routes/stacks.js'
 import { registerStatus } from './routes/status.js'
 import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
@@ -193,6 +195,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerNodeOperations(app, modules)
   registerClusterStats(app, modules)
   registerStatus(app, modules)
+  registerAlerts(app, modules)
+  registerStacks(app, modules)
   registerStackVolumes(app, modules)
   registerImagePreload(app, modules)
   registerRegistries(app, modules)

@@ -45,6 +45,7 @@ export interface CommandTables {
 
 /** Management commands, which have subcommands. */
 export const NOUNS: Readonly<Record<string, Entry>> = {
+  alert: { text: 'Manage alert receivers', load: async () => (await import('./alert/index.js')).registerAlert },
   builder: { text: 'Manage builds', load: async () => (await import('./image/build.js')).registerBuilder },
   buildx: {
     text: 'Manage builds (docker buildx compatible)',

@@ -6,4 +6,6 @@ export const FEATURES: readonly string[] = [
   // One line for each. A name is never removed or reused.
   'volume-homes',
   'device-requests',
+  'alerts',
+  'stack-history',
 ]

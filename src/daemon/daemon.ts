@@ -272,6 +272,7 @@ export class Daemon {
             engine,
             facts,
             isManager: () => cluster.state().controlAvailable,
+            node: { hostname: facts.name, containers: engine.containers, cluster },
           })
     if (metrics) logger.info('metrics API listening', { address: metrics.address })
     await listenAll(api, o, logger)

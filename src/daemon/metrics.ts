@@ -3,9 +3,11 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { cpus, release, totalmem } from 'node:os'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
-import type { SystemInfo } from '../api/index.js'
+import type { ClusterBackend, SystemInfo } from '../api/index.js'
 import type { Engine } from '../engine/index.js'
 import { type HostPort, joinHostPort } from '../node/index.js'
+import { ClusterMetrics, collectCertificates } from './metrics-cluster.js'
+import { type ContainerSource, collectNodeUsage, ServiceUsage } from './metrics-usage.js'
 
 /** What the metrics are read from, at each request. */
 export interface MetricSources {
@@ -15,11 +17,22 @@ export interface MetricSources {
   }
   readonly facts: Pick<SystemInfo, 'id' | 'version' | 'gitCommit' | 'storageDriver'>
   readonly isManager: () => boolean
+  /** Without it there are only dockerd's metrics. */
+  readonly node?: NodeSources
+}
+
+/** What the metrics whose names begin with `shoal_` are read from. */
+export interface NodeSources {
+  readonly hostname: string
+  readonly containers: ContainerSource
+  readonly cluster: Pick<ClusterBackend, 'state' | 'monitoring'> & {
+    membership(): { readonly cert: string; readonly ca: string } | null
+  }
 }
 
 /**
- * Serves metrics for Prometheus on /metrics. They have dockerd's names; prom-client adds what it knows of every
- * process.
+ * Serves metrics for Prometheus on /metrics. Those of the engine have dockerd's names; prom-client adds what it knows
+ * of every process.
  */
 export class Metrics {
   private constructor(
@@ -30,12 +43,14 @@ export class Metrics {
   static async start(where: HostPort, sources: MetricSources): Promise<Metrics> {
     const stopped = new AbortController()
     const registry = registryOf(sources, stopped.signal)
+    const collect = sources.node ? nodeCollector(sources.node) : async () => []
+    const scrape = async (): Promise<string> => Registry.merge([registry, ...(await collect())]).metrics()
     const server = createServer((request, response) => {
       if (request.method !== 'GET' || request.url?.split('?')[0] !== '/metrics') {
         response.writeHead(404).end('page not found\n')
         return
       }
-      registry.metrics().then(
+      scrape().then(
         (text) => response.writeHead(200, { 'Content-Type': registry.contentType }).end(text),
         (e: unknown) => response.writeHead(500).end(`${String(e)}\n`),
       )
@@ -54,6 +69,23 @@ export class Metrics {
     this.stopped.abort()
     this.server.closeAllConnections()
     await new Promise((resolve) => this.server.close(resolve))
+  }
+}
+
+/** Returns the function that collects the metrics of node and cluster for one scrape. */
+function nodeCollector({ hostname, containers, cluster }: NodeSources): () => Promise<Registry[]> {
+  const clusterMetrics = new ClusterMetrics()
+  const usage = new ServiceUsage(containers)
+  return async () => {
+    const registry = new Registry()
+    await usage.collect(hostname, registry)
+    await collectNodeUsage({ node: hostname, address: cluster.state().nodeAddress }, registry)
+    const membership = cluster.membership()
+    if (membership) collectCertificates(membership, registry)
+    const monitoring = cluster.monitoring()
+    if (!monitoring) return [registry]
+    clusterMetrics.collect(monitoring.status.current(), registry)
+    return [registry, monitoring.metrics]
   }
 }
 

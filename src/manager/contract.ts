@@ -1,5 +1,8 @@
 import type { Duplex } from 'node:stream'
+import type { Registry } from 'prom-client'
 import type {
+  AlertReceiver,
+  AlertReceiverStatus,
   AttachNetworkRequest,
   AttachNetworkResponse,
   CreateRequest,
@@ -18,6 +21,8 @@ import type {
   ServiceLogsResponse,
   ServiceStatusRequest,
   ServiceStatusResponse,
+  StackCheckpointRequest,
+  StackRevision,
   UpdateRequest,
   UpdateResponse,
   WatchEvent,
@@ -174,6 +179,29 @@ export interface NodeProxy {
 /** What a manager reports about the cluster. */
 export interface Monitoring {
   readonly status: StatusSource
+  readonly alerts: AlertApi
+  readonly stacks: StackApi
+  /** The metrics of this manager's Raft member. */
+  readonly metrics: Registry
+}
+
+/** The receivers of alerts. A follower forwards each call to the leader. */
+export interface AlertApi {
+  /** @throws invalid `badName` | `badUrl`; conflict `nameInUse` | `managersTooOld` */
+  add(receiver: AlertReceiver): Promise<void>
+  /** @throws notFound `noReceiver` */
+  remove(name: string): Promise<void>
+  list(): Promise<readonly AlertReceiverStatus[]>
+  /** Sends a test message and a heartbeat from the leader. @throws conflict `testFailed` with the reason */
+  test(name: string): Promise<void>
+}
+
+/** The history of stacks. @throws conflict `managersTooOld` */
+export interface StackApi {
+  /** The oldest first. The last one has the stack's services as they are, apart from scaling. */
+  revisions(stack: string): Promise<readonly StackRevision[]>
+  /** Marks the beginning or end of a deploy. */
+  checkpoint(request: StackCheckpointRequest): Promise<void>
 }
 
 /** A running manager of the cluster. */

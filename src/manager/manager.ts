@@ -1,5 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
 import {
+  Alerts,
   CA,
   Control,
   Empty,
@@ -12,6 +13,7 @@ import {
   Reach,
   Registries,
   Secrets,
+  Stacks,
 } from '#proto'
 import {
   callUnary,
@@ -180,9 +182,9 @@ class SwarmManager implements Manager {
       await raft.start()
       this.#raftRuns = true
       this.#hub.attach(raft)
-      this.#started().monitoring.start()
       this.#catchingUp = this.#catchUp(raft)
       if (bootstrap.kind !== 'join') this.#updatingAddress = this.#updateAddress(raft)
+      await this.#started().monitoring.start()
       await this.#waitUntilReady(raft)
     } catch (e) {
       await this.stop()
@@ -352,6 +354,8 @@ class SwarmManager implements Manager {
         Object.fromEntries(Object.keys(definition).map((name) => [name, this.#whenReady(name, pick)])),
       )
     late(serviceDefinition(Control), (p) => p.services.control)
+    late(serviceDefinition(Alerts), (p) => p.monitoring.alerts.handlers())
+    late(serviceDefinition(Stacks), (p) => p.monitoring.stacks.handlers())
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)
     late(serviceDefinition(Reach), (p) => p.services.reach)
@@ -449,7 +453,6 @@ class SwarmManager implements Manager {
         transport: this.#hub.transport,
       },
     )
-    this.#store.connect(raft)
     return raft
   }
 
@@ -519,6 +522,7 @@ class SwarmManager implements Manager {
     const forwarding = new ForwardingControl(link, local)
     const authority = new CertificateAuthority(store, clock, external)
     const monitoring = new MonitoringComponents({ ...shared, raft, logger: this.#logger, dir: this.options.dir })
+    store.connect(monitoring.raftMetrics)
     this.#components = {
       raft,
       monitoring,

@@ -1,15 +1,22 @@
+import type { Registry } from 'prom-client'
 import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
-import type { Monitoring } from './contract.js'
+import { AlertNotifier, AlertReceivers, QuorumAlert, Sender } from './alerts/index.js'
+import type { Monitoring, NodeIdentity } from './contract.js'
+import type { LeaderCallModules } from './leader-calls.js'
 import type { LeaderConnection } from './leader-connection.js'
-import { StatusMonitor } from './problems/index.js'
+import { nodeName, StatusMonitor } from './problems/index.js'
+import { RaftMetrics } from './raft-metrics.js'
+import { StackHistory } from './stacks/index.js'
 import type { Store } from './store/index.js'
 
 export interface MonitoringModules {
   readonly store: Store
   readonly raft: RaftNode
   readonly link: LeaderConnection
+  readonly authorise: LeaderCallModules['authorise']
+  readonly identity: () => NodeIdentity
   readonly clock: Clock
   readonly logger: Logger
   /** <data-root>/swarm */
@@ -19,18 +26,65 @@ export interface MonitoringModules {
 /** The components that report on the cluster. They run on every manager, since one without a leader reports too. */
 export class MonitoringComponents implements Monitoring {
   readonly status: StatusMonitor
+  readonly alerts: AlertReceivers
+  readonly stacks: StackHistory
+  readonly raftMetrics: RaftMetrics
+  readonly #sender: Sender
+  readonly #notifier: AlertNotifier
+  readonly #quorumAlert: QuorumAlert
+  readonly #stops: (() => void)[] = []
+  #isStopped = false
 
-  constructor(modules: MonitoringModules) {
-    const { raft, link } = modules
+  constructor(private readonly modules: MonitoringModules) {
+    const { store, raft, link, identity, clock } = modules
     const barrier = (): Promise<void> => raft.readBarrier()
-    this.status = new StatusMonitor({ ...modules, catchUp: () => link.call(barrier, barrier) })
+    const catchUp = (): Promise<void> => link.call(barrier, barrier)
+    const origin = (): { clusterId: string; manager: string } => {
+      const { clusterId, nodeId } = identity()
+      const node = store.view().get('node', nodeId)
+      return { clusterId, manager: node ? nodeName(node) : nodeId }
+    }
+    const logger = modules.logger.child({ component: 'alerts' })
+    this.#sender = new Sender({ clock, logger })
+    const alerting = { ...modules, logger, origin, sender: this.#sender }
+    this.status = new StatusMonitor({ ...modules, catchUp })
+    this.stacks = new StackHistory({ ...modules, catchUp })
+    this.raftMetrics = new RaftMetrics(raft, clock)
+    this.alerts = new AlertReceivers(alerting)
+    this.#quorumAlert = new QuorumAlert(alerting)
+    this.#notifier = new AlertNotifier({
+      ...alerting,
+      isLeader: () => link.leading,
+      acknowledge: (ack) => this.alerts.acknowledge(ack),
+    })
   }
 
-  start(): void {
+  get metrics(): Registry {
+    return this.raftMetrics.registry
+  }
+
+  /** Call it when Raft runs. */
+  async start(): Promise<void> {
+    if (this.#isStopped) return
+    const { link } = this.modules
     this.status.start()
+    this.stacks.setLeading(link.leading)
+    this.#stops.push(
+      this.raftMetrics.start(),
+      link.onChange(() => this.stacks.setLeading(link.leading)),
+      this.status.onEvaluated((status) => {
+        this.#notifier.observe(status)
+        this.#quorumAlert.observe(status)
+      }),
+    )
+    await this.#quorumAlert.load()
   }
 
   async stop(): Promise<void> {
+    this.#isStopped = true
+    for (const stop of this.#stops.splice(0)) stop()
     this.status.stop()
+    this.stacks.setLeading(false)
+    await this.#sender.stop()
   }
 }

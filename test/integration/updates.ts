@@ -6,7 +6,7 @@ import type { LoadResult } from './http-load.js'
 import { docker, type Lab, type LabHost, ok, type Result, running, until } from './support.js'
 
 const here = dirname(fileURLToPath(import.meta.url))
-const SHOAL = join(here, '../../../bin/shoal')
+export const SHOAL = join(here, '../../../bin/shoal')
 const PROGRAM = join(here, 'http-load.js')
 export const shoal = (h: LabHost, ...args: string[]): Promise<Result> => docker(h, args, { docker: SHOAL })
 

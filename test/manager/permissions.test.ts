@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import type * as grpc from '@grpc/grpc-js'
 import test from 'ava'
 import {
+  Alerts,
   AttachNetworkRequest,
   CA,
   Control,
@@ -19,6 +20,7 @@ import {
   Registries,
   RemoveRequest,
   Secrets,
+  Stacks,
   TunnelEndpoint,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
@@ -27,7 +29,18 @@ import type { NodeIdentity } from '../../src/manager/index.js'
 import { until } from '../support/until.js'
 import { ManagerLab, node, setRole } from './lab.js'
 
-const SERVICES: Readonly<Record<string, object>> = { CA, Control, Dispatcher, Images, Raft, Reach, Registries, Secrets }
+const SERVICES: Readonly<Record<string, object>> = {
+  Alerts,
+  Stacks,
+  CA,
+  Control,
+  Dispatcher,
+  Images,
+  Raft,
+  Reach,
+  Registries,
+  Secrets,
+}
 /** Codes that say who may not; any other answer is one to a caller who may. */
 const REFUSALS = new Set(['noCertificate', 'notManager', 'nodeRemoved', 'foreignCluster', 'wrongToken'])
 /** An allowed stream that has nothing to say is ended by this. */

@@ -7,7 +7,7 @@ const round = (n: number): number => Math.round(n * 100) / 100
  * The memory in use without the page cache that the kernel would free at once: total_inactive_file on cgroup v1,
  * inactive_file on v2.
  */
-function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
+export function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
   const cache = memoryStats.total_inactive_file ?? memoryStats.inactive_file ?? 0
   return cache < memoryUsageBytes ? memoryUsageBytes - cache : memoryUsageBytes
 }

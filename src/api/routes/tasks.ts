@@ -49,7 +49,7 @@ export async function sendLogs(
   m: ApiModules,
   request: FastifyRequest,
   reply: FastifyReply,
-  selector: { serviceIds: string[]; taskIds: string[] },
+  selector: { serviceIds: string[]; taskIds: string[]; stack?: string },
   tty: boolean,
 ): Promise<FastifyReply> {
   const q = request.query as Query
@@ -61,6 +61,7 @@ export async function sendLogs(
   const gone = clientGone(request)
   const responses = m.cluster.control().logs(
     {
+      stack: '',
       ...selector,
       options: LogRequest.create({
         follow: query.follow,

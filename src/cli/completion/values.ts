@@ -59,6 +59,7 @@ const withTasks =
     ])
     return [...words, ...tasks.map((name): Completion => [name, 'task'])]
   }
+const ALERT_RECEIVERS = fromEngine('/shoal/alerts', (r) => [[String(r.Name)]])
 export const SECRETS = named('/secrets')
 export const CONFIGS = named('/configs')
 export const CONTEXTS: CompletionSource = async () => {
@@ -145,6 +146,8 @@ export const FILTER_KEYS: Readonly<Record<string, readonly string[]>> = {
 export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | null | '...')[]>> = {
   ...COMPOSE_ARGUMENTS,
   ...STACK_ARGUMENTS,
+  'alert rm': [ALERT_RECEIVERS, '...'],
+  'alert test': [ALERT_RECEIVERS, '...'],
   'config inspect': [CONFIGS, '...'],
   'config rm': [CONFIGS, '...'],
   'container attach': [withTasks(RUNNING)],

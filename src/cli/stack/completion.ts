@@ -8,6 +8,10 @@ const STACKS: CompletionSource = async (cli) => {
 /** The arguments of each verb of `stack`, for completion. */
 export const STACK_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | '...')[]>> = {
   'stack deploy': [STACKS],
+  'stack history': [STACKS],
+  'stack logs': [STACKS],
+  'stack rollback': [STACKS],
+  'stack status': [STACKS],
   'stack ps': [STACKS],
   'stack rm': [STACKS, '...'],
   'stack services': [STACKS],

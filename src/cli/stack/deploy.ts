@@ -17,6 +17,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { buildMissingImages } from './build.js'
+import { asOneRevision } from './history.js'
 import { authHeader, ImageResolver, type Resolve } from './images.js'
 import { removeOutdated } from './outdated.js'
 import { PortMoves } from './port-moves.js'
@@ -65,20 +66,22 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   if (plan.services.some((s) => s.do === 'create')) await waitForRemovedTasks(api, p.name, progress, context.warn)
   const watch = new StackWatcher(api, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, existing.tasks)
   const undos: Undo[] = []
-  try {
-    if (f.prune) await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, undos)))
-    await Promise.all([
-      ...plan.networks.map((key) => createStackNetwork(api, p, key, progress, undos)),
-      ...files.filter((s) => s.id === null).map((s) => createStackFile(api, s, progress, undos)),
-    ])
-    // The plan is made again, now that everything that it refers to has an id.
-    await deployServices({ api, p, watch, progress, undos, flags: f, warn: context.warn }, planned().services)
-  } catch (e) {
-    if (!f.rollbackOnFailure) throw e
-    context.warn(`${(e as Error).message}\nRolling back the stack.`)
-    await undo(api, p.name, undos, progress)
-    throw new Exit(1, `the deploy failed and was rolled back: ${(e as Error).message}`)
-  }
+  await asOneRevision(api, p.name, 'deploy', async () => {
+    try {
+      if (f.prune) await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, undos)))
+      await Promise.all([
+        ...plan.networks.map((key) => createStackNetwork(api, p, key, progress, undos)),
+        ...files.filter((s) => s.id === null).map((s) => createStackFile(api, s, progress, undos)),
+      ])
+      // The plan is made again, now that everything that it refers to has an id.
+      await deployServices({ api, p, watch, progress, undos, flags: f, warn: context.warn }, planned().services)
+    } catch (e) {
+      if (!f.rollbackOnFailure) throw e
+      context.warn(`${(e as Error).message}\nRolling back the stack.`)
+      await undo(api, p.name, undos, progress)
+      throw new Exit(1, `the deploy failed and was rolled back: ${(e as Error).message}`)
+    }
+  })
   if (!f.detach) await removeOutdated(api, p, files)
 }
 
@@ -137,7 +140,8 @@ async function createStackFile(api: Api, s: FileStep, progress: Progress, undos:
   progress.report(label(s), 'Created')
 }
 
-async function removeService(api: Api, s: Service, progress: Progress, undos: Undo[]): Promise<void> {
+/** Removes a service, and notes how to create it again. */
+export async function removeService(api: Api, s: Service, progress: Progress, undos: Undo[]): Promise<void> {
   progress.report(`Service ${s.Spec.Name}`, 'Removing')
   await api.delete(`/services/${s.ID}`)
   undos.push({ what: `Service ${s.Spec.Name}`, spec: s.Spec })
@@ -146,11 +150,11 @@ async function removeService(api: Api, s: Service, progress: Progress, undos: Un
 
 interface DeployContext {
   readonly api: Api
-  readonly p: Project
+  readonly p: Pick<Project, 'services'>
   readonly watch: StackWatcher
   readonly progress: Progress
   readonly undos: Undo[]
-  readonly flags: DeployFlags
+  readonly flags: Pick<DeployFlags, 'detach' | 'withRegistryAuth'>
   readonly warn: (text: string) => void
 }
 
@@ -167,7 +171,7 @@ class DependencyFailed extends Error {}
  * Deploys each service as soon as its dependencies are in the state that it requires. This holds for every deploy, not
  * only the first.
  */
-async function deployServices(d: DeployContext, steps: readonly ServiceStep[]): Promise<void> {
+export async function deployServices(d: DeployContext, steps: readonly ServiceStep[]): Promise<void> {
   const { p, watch, progress } = d
   const ports = new PortMoves(d, steps)
   const submitted = new Map<string, Promise<void>>()
@@ -183,7 +187,7 @@ async function deployServices(d: DeployContext, steps: readonly ServiceStep[]): 
     }
   }
   const submit = async (s: ServiceStep): Promise<void> => {
-    const needs = Object.entries(p.services[s.service]!.depends_on ?? {}).filter(([on]) => nameOf.has(on))
+    const needs = Object.entries(p.services[s.service]?.depends_on ?? {}).filter(([on]) => nameOf.has(on))
     if (needs.length > 0 && s.do !== 'keep') progress.report(`Service ${s.spec.Name}`, 'Waiting')
     await Promise.all(needs.map(([on, { condition = '', required = true }]) => dependency(on, condition, required)))
     await perform(d, await ports.prepare(s))

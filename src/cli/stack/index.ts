@@ -15,10 +15,14 @@ import { style } from '../compose/bring-up.js'
 import { Context } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
 import { runSubcommand } from '../compose/run-subcommand.js'
+import { type StatusFlags, showStatus, statusFlags } from '../system/status.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { type DeployFlags, deploy } from './deploy.js'
+import { printHistory } from './history.js'
+import { type LogFlags, printStackLogs } from './logs.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
 import { removeStacks, stackRows } from './remove.js'
+import { type RollbackFlags, restoreRevision } from './restore-revision.js'
 
 const fileFlags = (c: Command): Command =>
   c
@@ -103,4 +107,59 @@ export function registerStack(parent: Command, cli: Cli): void {
       if (tasks.length === 0) return cli.err(`Nothing found in stack: ${stack}\n`)
       await printCurrentTasks(cli, tasks, f)
     })
+  registerOperations(parent, cli)
+}
+
+/** The subcommands that treat a running stack as a whole. */
+function registerOperations(parent: Command, cli: Cli): void {
+  const named = (stack: string): string => {
+    if (stack.trim() === '') throw new Exit(1, 'invalid stack name: it is empty')
+    return stack
+  }
+  statusFlags(
+    parent
+      .command('status')
+      .description('Show the services and problems of a stack; exits with status 1 if there is a problem'),
+  )
+    .argument('<stack>')
+    .action((stack: string, f: StatusFlags) => showStatus(cli, f, named(stack)))
+  parent
+    .command('logs')
+    .description('Fetch the logs of all services of a stack, merged by time')
+    .argument('<stack>')
+    .option('-f, --follow', 'follow log output')
+    .option('--since <time>', 'show logs since a timestamp or relative time (e.g. "42m")')
+    .option('-n, --tail <lines>', "number of lines to show from the end of each task's log", 'all')
+    .option('-t, --timestamps', 'show timestamps')
+    .action((stack: string, f: LogFlags) => printStackLogs(cli, named(stack), f))
+  parent
+    .command('history')
+    .description('List the revisions of a stack')
+    .argument('<stack>')
+    .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
+    .option('--no-trunc', 'do not truncate output')
+    .option('-q, --quiet', 'only display revision numbers')
+    .action((stack: string, f: ListFlags) => printHistory(cli, named(stack), f))
+  parent
+    .command('rollback')
+    .description('Roll back all services of a stack to its previous revision, or to the given one')
+    .argument('<stack>')
+    .argument('[revision]')
+    .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
+    .option('--dry-run', 'show the planned changes without applying them')
+    .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
+    .option('-q, --quiet', 'suppress progress output')
+    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', whole)
+    .option('--with-registry-auth', 'send registry authentication details to the nodes')
+    .action(
+      async (stack: string, number: string | undefined, f: RollbackFlags & { progress: string; quiet?: boolean }) => {
+        const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
+        const progress = new Progress(cli, style(context, f.quiet))
+        try {
+          await restoreRevision(context, { stack: named(stack), number }, f, progress)
+        } finally {
+          progress.close()
+        }
+      },
+    )
 }

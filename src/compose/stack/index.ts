@@ -1,6 +1,7 @@
 export { findConflicts, type NodeVolume, volumesOf } from './conflicts.js'
 export { replacing } from './host-options.js'
 export { type Existing, planStack, type ServiceStep, type StackPlan, serviceText } from './plan.js'
+export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
 export { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 export { type State, stateOf } from './state.js'
 export { hasSchedule, isJob, type Service, type ServiceSpec, STACK, type StoredFile, type Task } from './types.js'

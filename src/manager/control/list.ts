@@ -88,6 +88,8 @@ const AVAILABILITIES = { active: NodeAvailability.ACTIVE, pause: NodeAvailabilit
 
 const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>> } = {
   cluster: annotated as Record<string, Test<Tables['cluster']>>,
+  alertState: {},
+  stackRevision: {},
   node: {
     id: annotated.id as Test<Tables['node']>,
     name: (n, v) => begins(n.description?.hostname ?? '', v) || (nameOf(n) !== '' && begins(nameOf(n), v)),

@@ -14,6 +14,9 @@ const KIND_OF: Readonly<Record<number, Kind>> = {
   [ObjectKind.KIND_VOLUME]: 'volume',
 }
 
+/** The kinds that the control API serves. Others may contain secrets. */
+export const SERVED_KINDS: readonly Kind[] = Object.values(KIND_OF)
+
 /** The store's name for a kind of the API. @throws invalid if it is none */
 export function kindOf(wire: ObjectKind): Kind {
   const kind = KIND_OF[wire]

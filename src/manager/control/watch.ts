@@ -1,7 +1,7 @@
 import { type AnyObject, WatchEvent, type WatchRequest } from '#proto'
 import { BoundedQueue, unavailable } from '../../common/index.js'
 import type { Kind, Store } from '../store/index.js'
-import { kindOf, wrap } from './objects.js'
+import { kindOf, SERVED_KINDS, wrap } from './objects.js'
 
 /** How many events a slow reader may fall behind. */
 const BACKLOG = 10_000
@@ -15,7 +15,7 @@ export async function* watchStore(
   request: WatchRequest,
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  const kinds = new Set<Kind>(request.kinds.map(kindOf))
+  const kinds = new Set<Kind>(request.kinds.length > 0 ? request.kinds.map(kindOf) : SERVED_KINDS)
   const queue = new BoundedQueue<WatchEvent>(BACKLOG)
   const stop = store.onCommit((commit) => {
     if (commit.reset) {
@@ -23,7 +23,7 @@ export async function* watchStore(
       return
     }
     for (const e of commit.events) {
-      if (kinds.size > 0 && !kinds.has(e.kind)) continue
+      if (!kinds.has(e.kind)) continue
       const object: AnyObject = wrap(e.kind, e.object)
       const old = e.old && e.action === 'update' ? wrap(e.kind, e.old) : null
       queue.push(WatchEvent.create({ action: e.action, object, old }))

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { Metadata } from '@grpc/grpc-js'
 import { Control, LogRequest, ServiceLogsRequest, ServiceLogsResponse, type Task, TaskState } from '#proto'
 import { dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
-import { type Clock, notFound, ShoalError, unavailable } from '../../common/index.js'
+import { type Clock, notFound, ShoalError, STACK_LABEL, unavailable } from '../../common/index.js'
 import { readStream } from '../control/forwarding.js'
 import { LOCAL_NODES } from '../control/handlers.js'
 import type { Dispatcher } from '../dispatcher/index.js'
@@ -234,5 +234,7 @@ const isReplaced = (t: Task): boolean => t.desiredState > TaskState.TASK_COMPLET
 function wantedTasks(request: ServiceLogsRequest): (task: Task) => boolean {
   const services = new Set(request.serviceIds)
   const tasks = new Set(request.taskIds)
-  return (t) => services.has(t.serviceId) || tasks.has(t.id)
+  const isInStack = (t: Task): boolean =>
+    request.stack !== '' && t.serviceAnnotations?.labels[STACK_LABEL] === request.stack
+  return (t) => services.has(t.serviceId) || tasks.has(t.id) || isInStack(t)
 }

@@ -1,4 +1,5 @@
 import type {
+  AlertState,
   Cluster,
   Config,
   Network,
@@ -6,6 +7,7 @@ import type {
   PortProtocol,
   Secret,
   Service,
+  StackRevision,
   StoreAction,
   Task,
   Version,
@@ -16,6 +18,8 @@ import type { Specified } from './read-versions.js'
 /** The types of the store's tables. Each object is plain and frozen; to change one, it is replaced. */
 export interface Tables {
   readonly cluster: Cluster
+  readonly alertState: AlertState
+  readonly stackRevision: StackRevision
   readonly node: Node
   readonly service: Service
   readonly task: Task

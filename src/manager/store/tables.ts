@@ -1,4 +1,5 @@
 import {
+  AlertState,
   Cluster,
   type Codec,
   Config,
@@ -8,6 +9,7 @@ import {
   Secret,
   Service,
   type ServiceSpec,
+  StackRevision,
   StoreAction,
   StoreActionKind,
   Task,
@@ -26,7 +28,18 @@ export interface Table<T> {
 }
 
 /** All tables. */
-export const KINDS: readonly Kind[] = ['cluster', 'node', 'service', 'task', 'network', 'secret', 'config', 'volume']
+export const KINDS: readonly Kind[] = [
+  'cluster',
+  'node',
+  'service',
+  'task',
+  'network',
+  'secret',
+  'config',
+  'volume',
+  'alertState',
+  'stackRevision',
+]
 
 /** Makes the secondary keys. */
 export const key = {
@@ -88,6 +101,8 @@ function taskKeys(task: Task): readonly string[] {
 /** The tables' descriptions. */
 export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   cluster: { codec: Cluster, uniqueName: named, keys: byName },
+  alertState: { codec: AlertState, uniqueName: () => null, keys: () => [] },
+  stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
   // Several hosts may have the same name.
   node: {
     codec: Node,

@@ -1,0 +1,103 @@
+import { buffer } from 'node:stream/consumers'
+import { fileText } from '../../common/file-text.js'
+import { ApiError } from '../api.js'
+import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
+
+const FORMATS = ['json', 'slack', 'ntfy']
+const COLUMNS = { Name: 'NAME', Format: 'FORMAT', Webhook: 'WEBHOOK', Heartbeat: 'HEARTBEAT', Status: 'STATUS' }
+
+interface Receiver {
+  readonly Name: string
+  readonly Format: string
+  readonly WebhookHost: string
+  readonly HeartbeatHost: string
+  readonly Pending: number
+  readonly Error: string
+}
+
+interface AddFlags {
+  readonly webhook?: string
+  readonly format?: string
+  readonly heartbeat?: string
+}
+
+const pathOf = (name: string): string => `/shoal/alerts/${encodeURIComponent(name)}`
+
+/** `alert` manages the receivers that the cluster notifies of its problems. */
+export function registerAlert(parent: Command, cli: Cli): void {
+  const list = async (): Promise<Receiver[]> => supported((await cli.api()).get<Receiver[]>('/shoal/alerts'))
+  parent
+    .command('add')
+    .description('Add a receiver that is notified when a problem has lasted 30 seconds, and when it ends')
+    .argument('<name>')
+    .option('--format <format>', 'format of the messages: "json" (default), "slack" or "ntfy"')
+    .option('--heartbeat <url>', 'URL that the leader requests every minute, or "-" to read it from stdin')
+    .option('--webhook <url>', 'URL that messages are posted to, or "-" to read it from stdin')
+    .action(async (name: string, f: AddFlags) => {
+      checkFlags(f)
+      const body = {
+        Name: name,
+        Webhook: await urlOf(f.webhook),
+        Format: f.format,
+        Heartbeat: await urlOf(f.heartbeat),
+      }
+      await supported((await cli.api()).post('/shoal/alerts', { body }))
+      cli.out(`${name}\n`)
+    })
+  parent
+    .command('ls')
+    .alias('list')
+    .description('List alert receivers')
+    .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
+    .option('-q, --quiet', 'only display names')
+    .action(async (f: ListFlags) => {
+      const rows = (await list()).map((r) => ({
+        Name: r.Name,
+        Format: r.Format,
+        Webhook: r.WebhookHost,
+        Heartbeat: r.HeartbeatHost,
+        Status: [r.Pending > 0 ? `${r.Pending} pending` : '', r.Error].filter(Boolean).join('; ') || 'ok',
+      }))
+      printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Name' }, f)
+    })
+  parent
+    .command('test')
+    .description('Send a test message to one or more receivers, or to all')
+    .argument('[name...]')
+    .action(async (given: string[]) => {
+      const api = await cli.api()
+      const names = given.length > 0 ? given : (await list()).map((r) => r.Name)
+      if (names.length === 0) throw new Exit(1, 'there are no alert receivers: add one with shoal alert add')
+      await forEach(cli, names, (name) => supported(api.post(`${pathOf(name)}/test`)))
+    })
+  parent
+    .command('rm')
+    .alias('remove')
+    .description('Remove one or more alert receivers')
+    .argument('<name...>')
+    .action(async (names: string[]) => {
+      const api = await cli.api()
+      await forEach(cli, names, (name) => supported(api.delete(pathOf(name))))
+    })
+}
+
+function checkFlags({ webhook, format, heartbeat }: AddFlags): void {
+  if (webhook === undefined && heartbeat === undefined) throw new Exit(1, 'give --webhook URL, --heartbeat URL or both')
+  if (webhook === '-' && heartbeat === '-') throw new Exit(1, 'only one URL can be read from stdin')
+  if (format === undefined) return
+  if (!FORMATS.includes(format))
+    throw new Exit(1, `invalid --format ${JSON.stringify(format)}: use json, slack or ntfy`)
+  if (webhook === undefined) throw new Exit(1, '--format needs --webhook')
+}
+
+async function urlOf(flag: string | undefined): Promise<string | undefined> {
+  const url = flag === '-' ? fileText(await buffer(process.stdin)).trim() : flag
+  if (url === '') throw new Exit(1, 'the URL is empty: give one that begins with http:// or https://')
+  return url
+}
+
+const supported = <T>(call: Promise<T>): Promise<T> =>
+  call.catch((e: unknown) => {
+    if (!(e instanceof ApiError) || !e.message.endsWith('page not found')) throw e
+    throw new Exit(1, 'this daemon has no alerts: it is an older shoald, or dockerd. Upgrade and restart it')
+  })

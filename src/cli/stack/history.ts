@@ -1,0 +1,91 @@
+import { humanDuration } from '../../common/duration.js'
+import { printable } from '../../common/printable.js'
+import { type ServiceSpec, specChanges } from '../../compose/stack/index.js'
+import { type Api, ApiError } from '../api.js'
+import { type Cli, Exit, type ListFlags, printList } from '../command.js'
+
+const COLUMNS = { Revision: 'REVISION', Created: 'CREATED', Description: 'DESCRIPTION', Changes: 'CHANGES' }
+/** The length of the column CHANGES without `--no-trunc`, in characters. */
+const CHANGES_LENGTH_MAX = 100
+
+/** The services of a stack at one time. */
+export interface Revision {
+  readonly Revision: number
+  readonly CreatedAt: string
+  readonly Description: string
+  readonly Services: readonly ServiceSpec[]
+}
+
+/** The path of a stack in the API. */
+export const stackPath = (stack: string): string => `/shoal/stacks/${encodeURIComponent(stack)}`
+
+/** The error for a 404 of a stack's path. */
+export function stackNotFound(stack: string, e?: ApiError): Exit {
+  return e?.message.endsWith('page not found')
+    ? new Exit(1, 'this daemon lacks this command: it is an older shoald, or dockerd. Upgrade and restart it')
+    : new Exit(1, `Nothing found in stack: ${printable(stack)}`)
+}
+
+/** The revisions of a stack, the oldest first. @throws Exit if there are none */
+export async function fetchRevisions(api: Api, stack: string): Promise<Revision[]> {
+  const revisions = await api.get<Revision[]>(`${stackPath(stack)}/revisions`).catch((e: unknown) => {
+    throw e instanceof ApiError && e.status === 404 ? stackNotFound(stack, e) : e
+  })
+  if (revisions.length === 0) throw stackNotFound(stack)
+  return revisions
+}
+
+/** Makes all changes of `change` one revision, also if it fails. */
+export async function asOneRevision(
+  api: Api,
+  stack: string,
+  description: string,
+  change: () => Promise<void>,
+): Promise<void> {
+  // A deploy also works without a history, as with older managers or dockerd.
+  const mark = (verb: string, query = {}): Promise<unknown> =>
+    api.post(`${stackPath(stack)}/revisions/${verb}`, { query }).catch(() => {})
+  await mark('begin')
+  try {
+    await change()
+  } catch (e) {
+    await mark('end', { description: `${description} (failed)` })
+    throw e
+  }
+  await mark('end', { description })
+}
+
+/** Prints the revisions of a stack, each with what it has changed. */
+export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promise<void> {
+  const revisions = await fetchRevisions(await cli.api(), stack)
+  const isShortened = f.trunc !== false && !f.format
+  const rows = revisions.map((r, i) => {
+    const changes = changesText(stack, revisions[i - 1], r)
+    return {
+      Revision: r.Revision,
+      Created: `${humanDuration(Math.max(0, Date.now() - Date.parse(r.CreatedAt)))} ago`,
+      CreatedAt: r.CreatedAt,
+      Description: r.Description || 'update',
+      Changes: isShortened ? printable(shortDigests(changes), CHANGES_LENGTH_MAX) : printable(changes),
+    }
+  })
+  printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Revision' }, f)
+}
+
+const shortDigests = (text: string): string => text.replace(/@sha256:([0-9a-f]{7})[0-9a-f]{57}/g, '@$1')
+
+/** "web: Image app:1 -> app:2; cache: added". The values of variables are not shown. */
+export function changesText(stack: string, before: Revision | undefined, after: Revision): string {
+  const short = ({ Name }: ServiceSpec): string => (Name.startsWith(`${stack}_`) ? Name.slice(stack.length + 1) : Name)
+  if (!before) return `services: ${after.Services.map(short).join(', ')}`
+  const changed = after.Services.flatMap((spec) => {
+    const old = before.Services.find((s) => s.Name === spec.Name)
+    // This label repeats the image.
+    const changes = old
+      ? specChanges(old, spec).filter((c) => !c.startsWith('Labels.com.docker.stack.image'))
+      : ['added']
+    return changes.length > 0 ? `${short(spec)}: ${changes.join(', ')}` : []
+  })
+  const removed = before.Services.filter((old) => !after.Services.some((s) => s.Name === old.Name))
+  return [...changed, ...removed.map((s) => `${short(s)}: removed`)].join('; ')
+}

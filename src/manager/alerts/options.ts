@@ -1,0 +1,26 @@
+/** How long a problem has to last before it is announced, in ms. */
+export const FIRING_DELAY_MS = 30_000
+/** How long it has to be absent before its end is announced, in ms, so that a flapping problem is one alert. */
+export const RESOLVE_DELAY_MS = 10_000
+/** How long an alert waits for others that are about to be due, in ms, to share a message with them. */
+export const GROUP_WAIT_MS = 5000
+/** How long a receiver has to answer, in ms. */
+export const REQUEST_TIMEOUT_MS = 10_000
+/** How long a new leader waits before it sends, in ms. The previous one may still acknowledge a delivery. */
+export const NEW_LEADER_DELAY_MS = REQUEST_TIMEOUT_MS + 2000
+/** The delay after a failed request, in ms. It doubles up to the maximum. */
+export const RETRY_MIN_MS = 2000
+export const RETRY_MAX_MS = 60_000
+export const HEARTBEAT_INTERVAL_MS = 60_000
+
+// All state is one object, which has to fit into a Raft entry of 1.5 MiB.
+export const RECEIVERS_MAX = 16
+export const URL_LENGTH_MAX = 2048
+/** Further problems are announced when others have ended. */
+export const FIRING_MAX = 200
+/** Beyond this the oldest events are dropped. */
+export const QUEUE_MAX = 300
+/** In characters. */
+export const CAUSE_LENGTH_MAX = 360
+export const REMEDY_LENGTH_MAX = 200
+export const NAME_LENGTH_MAX = 80

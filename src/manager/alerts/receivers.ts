@@ -1,0 +1,140 @@
+import type * as grpc from '@grpc/grpc-js'
+import {
+  type AlertAcknowledgement,
+  type AlertReceiver,
+  AlertReceiverList,
+  type AlertReceiverName,
+  type AlertReceiverStatus,
+  type AlertState,
+  Alerts,
+  Empty,
+} from '#proto'
+import { conflict, invalid, newObjectId, notFound, ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { AlertApi } from '../contract.js'
+import { requireManagers } from '../control/features.js'
+import { type LeaderCallModules, LeaderCalls } from '../leader-calls.js'
+import type { Store } from '../store/index.js'
+import { type Notification, webhookRequest } from './message.js'
+import { RECEIVERS_MAX } from './options.js'
+import type { Sender } from './sender.js'
+import { alertState, changeState, pendingEvents, withAcknowledgement, withoutReceiver, withReceiver } from './state.js'
+import { checkUrl, hostOf } from './webhook.js'
+
+const NAME = /^[a-zA-Z0-9][\w.-]{0,63}$/
+
+export interface ReceiverModules extends LeaderCallModules {
+  readonly store: Store
+  readonly sender: Sender
+  readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
+}
+
+/** The receivers of alerts. Their URLs are encrypted on the managers' disks as secrets are, and never returned. */
+export class AlertReceivers implements AlertApi {
+  readonly #calls: LeaderCalls<typeof Alerts>
+
+  constructor(private readonly modules: ReceiverModules) {
+    this.#calls = new LeaderCalls(modules, Alerts, {
+      Add: (receiver) => this.#add(receiver),
+      Remove: ({ name }: AlertReceiverName) => this.#change((state) => withoutReceiver(state, find(state, name).name)),
+      List: async () => this.#list(),
+      Test: ({ name }: AlertReceiverName) => this.#test(name),
+      Acknowledge: (ack) => this.#change((state) => withAcknowledgement(state, ack)),
+    })
+  }
+
+  async add(receiver: AlertReceiver): Promise<void> {
+    // An older leader does not know the call.
+    requireManagers(this.modules.store.view(), 'alerts', 'an alert receiver')
+    await this.#calls.call('Add', receiver)
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#calls.call('Remove', { name })
+  }
+
+  async list(): Promise<readonly AlertReceiverStatus[]> {
+    return (await this.#calls.call('List', Empty.create())).receivers
+  }
+
+  async test(name: string): Promise<void> {
+    await this.#calls.call('Test', { name })
+  }
+
+  async acknowledge(ack: AlertAcknowledgement): Promise<void> {
+    await this.#calls.call('Acknowledge', ack)
+  }
+
+  handlers(): grpc.UntypedServiceImplementation {
+    return this.#calls.handlers()
+  }
+
+  async #add(receiver: AlertReceiver): Promise<Empty> {
+    const { name, webhookUrl, heartbeatUrl } = receiver
+    if (!NAME.test(name))
+      throw invalid(
+        'badName',
+        // A URL in the place of the name is not repeated.
+        `invalid alert receiver name${name.includes('://') ? '' : ` "${printable(name, 80)}"`}: use up to 64 letters, digits, "-", "_" and ".", beginning with a letter or digit`,
+      )
+    if (!webhookUrl && !heartbeatUrl) throw invalid('noUrl', `alert receiver ${name} needs a webhook or heartbeat URL`)
+    if (webhookUrl) checkUrl('webhook', webhookUrl)
+    if (heartbeatUrl) checkUrl('heartbeat', heartbeatUrl)
+    requireManagers(this.modules.store.view(), 'alerts', 'an alert receiver')
+    return this.#change((state) => {
+      if (state.receivers.some((r) => r.name === name))
+        throw conflict('nameInUse', `alert receiver ${name} already exists; to replace it: shoal alert rm ${name}`)
+      if (state.receivers.length >= RECEIVERS_MAX)
+        throw invalid('tooManyReceivers', `a cluster has at most ${RECEIVERS_MAX} alert receivers: remove one first`)
+      return withReceiver(state, { ...receiver, id: newObjectId() })
+    })
+  }
+
+  #list(): AlertReceiverList {
+    const { store, sender } = this.modules
+    const state = alertState(store.view())
+    const receivers = state.receivers.map((receiver) => ({
+      name: receiver.name,
+      format: receiver.format,
+      webhookHost: hostOf(receiver.webhookUrl),
+      heartbeatHost: hostOf(receiver.heartbeatUrl),
+      pending: pendingEvents(state, receiver).length,
+      error: (['webhook', 'heartbeat'] as const)
+        .flatMap((channel) => (sender.error(receiver, channel) ? `${channel}: ${sender.error(receiver, channel)}` : []))
+        .join('; '),
+    }))
+    return AlertReceiverList.create({ receivers })
+  }
+
+  async #test(name: string): Promise<Empty> {
+    const { store, sender, origin } = this.modules
+    const receiver = find(alertState(store.view()), name)
+    const requests = Object.entries({
+      webhook: webhookRequest(receiver, { ...origin(), events: [], dropped: 0 }),
+      heartbeat: { url: receiver.heartbeatUrl },
+    }).filter(([, request]) => request.url !== '')
+    const failures = await Promise.all(
+      requests.map(([what, request]) =>
+        sender.send(request).then(
+          () => [],
+          (e: unknown) => [`the ${what} at ${hostOf(request.url)} failed: ${ShoalError.from(e).message}`],
+        ),
+      ),
+    )
+    const text = failures.flat().join('; ')
+    if (text)
+      throw conflict('testFailed', `alert receiver ${name}, called from ${printable(origin().manager)}: ${text}`)
+    return Empty.create()
+  }
+
+  async #change(change: (state: AlertState) => AlertState): Promise<Empty> {
+    await this.modules.store.update((tx) => changeState(tx, change))
+    return Empty.create()
+  }
+}
+
+function find(state: AlertState, name: string): AlertReceiver {
+  const receiver = state.receivers.find((r) => r.name === name)
+  if (!receiver) throw notFound('noReceiver', `alert receiver ${printable(name, 80)} not found: see shoal alert ls`)
+  return receiver
+}

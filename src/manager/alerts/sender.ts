@@ -1,0 +1,96 @@
+import type { AlertReceiver } from '#proto'
+import { type Clock, unavailable, unlessAborted } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import type { WebhookRequest } from './message.js'
+import { REQUEST_TIMEOUT_MS, RETRY_MAX_MS, RETRY_MIN_MS } from './options.js'
+import { httpTransport, type Transport } from './webhook.js'
+
+/** How long a request in flight may delay the manager's shutdown, in ms. One that is cut off may be sent twice. */
+const STOP_GRACE_MS = 1000
+
+/** A receiver's independent kinds of requests. */
+export type Channel = 'webhook' | 'heartbeat' | 'quorum'
+
+interface Attempts {
+  running: Promise<void> | null
+  failures: number
+  /** In ms of the monotonic clock. */
+  notBeforeMs: number
+  error: string
+}
+
+/** Sends requests in the background: one at a time for each receiver and channel, with a timeout and backoff. */
+export class Sender {
+  readonly #attempts = new Map<string, Map<Channel, Attempts>>()
+  readonly #stopped = new AbortController()
+  #isStopping = false
+
+  constructor(
+    private readonly modules: { readonly clock: Clock; readonly logger: Logger; readonly transport?: Transport },
+  ) {}
+
+  /** Fires when this manager stops. */
+  get signal(): AbortSignal {
+    return this.#stopped.signal
+  }
+
+  /** Sends one request now. */
+  async send(request: WebhookRequest): Promise<void> {
+    const { clock, transport = httpTransport } = this.modules
+    this.signal.throwIfAborted()
+    const abort = new AbortController()
+    const stop = (): void => abort.abort(this.signal.reason)
+    const timer = clock.after(REQUEST_TIMEOUT_MS, () =>
+      abort.abort(unavailable('webhookFailed', `no response within ${REQUEST_TIMEOUT_MS / 1000} s`)),
+    )
+    this.signal.addEventListener('abort', stop)
+    try {
+      // A connection attempt does not end with the signal.
+      await unlessAborted(transport(request, abort.signal), abort.signal)
+    } finally {
+      timer.cancel()
+      this.signal.removeEventListener('abort', stop)
+    }
+  }
+
+  /**
+   * Starts `deliver`, unless the last one still runs, failed a moment ago, or succeeded less than `intervalMs` ago.
+   * Callers repeat the call for as long as there is something to deliver.
+   */
+  attempt(receiver: AlertReceiver, channel: Channel, deliver: () => Promise<void>, intervalMs = 0): void {
+    const { clock, logger } = this.modules
+    const channels = this.#attempts.get(receiver.id) ?? new Map<Channel, Attempts>()
+    const state = channels.get(channel) ?? { running: null, failures: 0, notBeforeMs: 0, error: '' }
+    this.#attempts.set(receiver.id, channels.set(channel, state))
+    if (this.#isStopping || state.running || clock.monotonic() < state.notBeforeMs) return
+    const succeeded = (): void => {
+      Object.assign(state, { running: null, failures: 0, notBeforeMs: clock.monotonic() + intervalMs, error: '' })
+    }
+    const failed = ({ message: error }: Error): void => {
+      if (error !== state.error && !this.#isStopping)
+        logger.warn('failed to notify alert receiver, retrying', { receiver: receiver.name, channel, error })
+      const delayMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** state.failures++)
+      Object.assign(state, { running: null, notBeforeMs: clock.monotonic() + delayMs, error })
+    }
+    state.running = deliver().then(succeeded, failed)
+  }
+
+  /** Why the last attempt failed; "" if it did not. */
+  error(receiver: AlertReceiver, channel: Channel): string {
+    return this.#attempts.get(receiver.id)?.get(channel)?.error ?? ''
+  }
+
+  /** Forgets all other receivers. */
+  retain(receivers: readonly AlertReceiver[]): void {
+    for (const id of this.#attempts.keys()) if (!receivers.some((r) => r.id === id)) this.#attempts.delete(id)
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    const abort = (): void => this.#stopped.abort(unavailable('stopping', 'this manager is shutting down'))
+    const timer = this.modules.clock.after(STOP_GRACE_MS, abort)
+    await Promise.all([...this.#attempts.values()].flatMap((channels) => [...channels.values()].map((a) => a.running)))
+    timer.cancel()
+    abort()
+  }
+}

@@ -1,0 +1,103 @@
+// Pure changes of the replicated alert state.
+import { Alert, type AlertAcknowledgement, AlertEvent, type AlertReceiver, AlertState } from '#proto'
+import { printable } from '../../common/printable.js'
+import { timestamp } from '../objects/index.js'
+import type { ActiveProblem } from '../problems/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { CAUSE_LENGTH_MAX, FIRING_MAX, NAME_LENGTH_MAX, QUEUE_MAX, REMEDY_LENGTH_MAX } from './options.js'
+
+const ID = 'alerts'
+
+/** The problems whose beginning or end is to be announced. */
+export interface Transitions {
+  readonly begun: readonly ActiveProblem[]
+  readonly ended: readonly { readonly key: string; readonly atMs: number }[]
+}
+
+export const alertState = (view: ReadView): AlertState => view.get('alertState', ID) ?? AlertState.create({ id: ID })
+
+/** Writes the state that `change` returns, unless it is the same object. */
+export function changeState(tx: Transaction, change: (state: AlertState) => AlertState): void {
+  const before = alertState(tx)
+  const state = change(before)
+  if (state === before) return
+  if (before.meta === null) tx.create('alertState', state)
+  else tx.update('alertState', state)
+}
+
+/** The problem with bounded texts that contain no control characters. */
+export const alertOf = (p: ActiveProblem): Alert =>
+  Alert.create({
+    key: p.key,
+    kind: p.kind,
+    subjectType: p.subject.type,
+    subjectName: printable(p.subject.name, NAME_LENGTH_MAX),
+    cause: printable(p.cause, CAUSE_LENGTH_MAX),
+    remedy: printable(p.remedy, REMEDY_LENGTH_MAX),
+    since: timestamp(p.sinceMs),
+  })
+
+const awaits = (receiver: AlertReceiver, event: AlertEvent): boolean =>
+  receiver.webhookUrl !== '' && event.sequence > receiver.delivered && ['', receiver.id].includes(event.receiverId)
+
+/** The events that the receiver has not accepted yet. */
+export const pendingEvents = (state: AlertState, receiver: AlertReceiver): AlertEvent[] =>
+  state.queue.filter((event) => awaits(receiver, event))
+
+/** A new receiver is told of the alerts that are firing, since it will be told of their ends. */
+export function withReceiver(state: AlertState, receiver: AlertReceiver): AlertState {
+  const receivers = [...state.receivers, { ...receiver, delivered: state.lastSequence, dropped: 0 }]
+  return enqueue(
+    { ...state, receivers },
+    state.firing.map((alert) => ({ alert, receiverId: receiver.id })),
+  )
+}
+
+export function withoutReceiver(state: AlertState, name: string): AlertState {
+  const receivers = state.receivers.filter((r) => r.name !== name)
+  const firing = receivers.some((r) => r.webhookUrl !== '') ? state.firing : []
+  return trimmed({ ...state, receivers, firing })
+}
+
+/** Queues the transitions. Those that the state already reflects are ignored, so a repeated write changes nothing. */
+export function withTransitions(state: AlertState, { begun, ended }: Transitions): AlertState {
+  if (!state.receivers.some((r) => r.webhookUrl !== '')) return state
+  const firing = new Map(state.firing.map((alert) => [alert.key, alert]))
+  const events: Partial<AlertEvent>[] = []
+  for (const { key, atMs } of ended) {
+    const alert = firing.get(key)
+    if (alert) events.push({ alert, resolvedAt: timestamp(atMs) })
+    firing.delete(key)
+  }
+  for (const problem of begun) {
+    if (firing.has(problem.key) || firing.size >= FIRING_MAX) continue
+    const alert = alertOf(problem)
+    firing.set(alert.key, alert)
+    events.push({ alert })
+  }
+  return events.length === 0 ? state : enqueue({ ...state, firing: [...firing.values()] }, events)
+}
+
+/** Records a delivery. Idempotent. */
+export function withAcknowledgement(state: AlertState, ack: AlertAcknowledgement): AlertState {
+  const receiver = state.receivers.find((r) => r.id === ack.receiverId)
+  if (!receiver || ack.sequence <= receiver.delivered) return state
+  const next = { ...receiver, delivered: ack.sequence, dropped: Math.max(0, receiver.dropped - ack.dropped) }
+  return trimmed({ ...state, receivers: state.receivers.map((r) => (r === receiver ? next : r)) })
+}
+
+function enqueue(state: AlertState, events: readonly Partial<AlertEvent>[]): AlertState {
+  const numbered = events.map((event, i) => AlertEvent.create({ ...event, sequence: state.lastSequence + i + 1 }))
+  return trimmed({ ...state, queue: [...state.queue, ...numbered], lastSequence: state.lastSequence + events.length })
+}
+
+/** Removes the events that no receiver awaits, and the oldest ones above the limit. */
+function trimmed(state: AlertState): AlertState {
+  const queue = state.queue.filter((event) => state.receivers.some((r) => awaits(r, event)))
+  const dropped = queue.splice(0, Math.max(0, queue.length - QUEUE_MAX))
+  const receivers = state.receivers.map((r) => ({
+    ...r,
+    dropped: r.dropped + dropped.filter((event) => awaits(r, event)).length,
+  }))
+  return { ...state, queue, receivers }
+}

@@ -1,0 +1,50 @@
+import type { Alert } from '#proto'
+import type { Clock } from '../../common/index.js'
+import { type ActiveProblem, problemKey } from '../problems/index.js'
+import { FIRING_DELAY_MS, GROUP_WAIT_MS, RESOLVE_DELAY_MS } from './options.js'
+import type { Transitions } from './state.js'
+
+/** Decides when the beginning or end of a problem is announced. */
+export class TransitionTracker {
+  /** Since when each firing alert's problem has been absent, in ms of the monotonic clock. */
+  #absentSince = new Map<string, number>()
+
+  constructor(private readonly clock: Pick<Clock, 'now' | 'monotonic'>) {}
+
+  /** Forgets the absences, for a time in which the problems are not known. */
+  reset(): void {
+    this.#absentSince.clear()
+  }
+
+  /** The transitions that are due. To be called with each evaluation. */
+  due(problems: readonly ActiveProblem[], firing: readonly Alert[]): Transitions {
+    const [nowMs, monotonicMs] = [this.clock.now(), this.clock.monotonic()]
+    const active = new Set(problems.map((p) => p.key))
+    const announced = new Set(firing.map((alert) => alert.key))
+    this.#absentSince = new Map(
+      [...announced].filter((key) => !active.has(key)).map((key) => [key, this.#absentSince.get(key) ?? monotonicMs]),
+    )
+    // A manager that is down is unreachable too, which needs no second alert.
+    const isInhibited = ({ kind, subject }: ActiveProblem): boolean => {
+      const down = problemKey({ kind: 'node_down', subject })
+      return kind === 'manager_unreachable' && (active.has(down) || announced.has(down))
+    }
+    const beginnings = problems
+      .filter((p) => !announced.has(p.key) && !isInhibited(p))
+      .map((problem) => {
+        const ageMs = Math.min(monotonicMs - problem.observedMs, nowMs - (problem.progressMs ?? 0))
+        return { problem, remainingMs: FIRING_DELAY_MS - ageMs }
+      })
+    const ends = [...this.#absentSince].map(([key, sinceMs]) => {
+      const ageMs = monotonicMs - sinceMs
+      return { key, atMs: nowMs - ageMs, remainingMs: RESOLVE_DELAY_MS - ageMs }
+    })
+    const remaining = [...beginnings, ...ends].map((t) => t.remainingMs)
+    const firstMs = remaining.reduce((a, b) => Math.min(a, b), 0)
+    if (remaining.some((ms) => ms > 0 && ms - firstMs <= GROUP_WAIT_MS)) return { begun: [], ended: [] }
+    return {
+      begun: beginnings.filter((t) => t.remainingMs <= 0).map((t) => t.problem),
+      ended: ends.filter((t) => t.remainingMs <= 0),
+    }
+  }
+}

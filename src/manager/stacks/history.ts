@@ -1,0 +1,54 @@
+import type * as grpc from '@grpc/grpc-js'
+import { Empty, StackCheckpoint, StackCheckpointRequest, type StackRevision, Stacks } from '#proto'
+import { invalid, unavailable } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { StackApi } from '../contract.js'
+import { type LeaderCallModules, LeaderCalls } from '../leader-calls.js'
+import { type RecorderModules, RevisionRecorder } from './recorder.js'
+import { revisionsOf } from './revisions.js'
+
+const DESCRIPTION_LENGTH_MAX = 100
+
+export interface HistoryModules extends LeaderCallModules, RecorderModules {
+  /** Resolves when this replica has everything that was committed before. */
+  readonly catchUp: () => Promise<void>
+}
+
+/** The revisions of stacks, on any manager. */
+export class StackHistory implements StackApi {
+  readonly #calls: LeaderCalls<typeof Stacks>
+  #recorder: RevisionRecorder | null = null
+
+  constructor(private readonly modules: HistoryModules) {
+    this.#calls = new LeaderCalls(modules, Stacks, {
+      Checkpoint: async (request) => {
+        if (request.stack === '') throw invalid('noStack', 'a stack name is required')
+        if (!this.#recorder) throw unavailable('notLeader', 'this manager is not the leader')
+        const description = printable(request.description, DESCRIPTION_LENGTH_MAX)
+        await this.#recorder.checkpoint({ ...request, description })
+        return Empty.create()
+      },
+    })
+  }
+
+  /** Only the leader records. */
+  setLeading(isLeading: boolean): void {
+    if (isLeading === (this.#recorder !== null)) return
+    this.#recorder?.stop()
+    this.#recorder = isLeading ? new RevisionRecorder(this.modules) : null
+  }
+
+  async revisions(stack: string): Promise<readonly StackRevision[]> {
+    await this.checkpoint(StackCheckpointRequest.create({ stack, checkpoint: StackCheckpoint.CHECKPOINT_FLUSH }))
+    await this.modules.catchUp()
+    return revisionsOf(this.modules.store.view(), stack)
+  }
+
+  async checkpoint(request: StackCheckpointRequest): Promise<void> {
+    await this.#calls.call('Checkpoint', request)
+  }
+
+  handlers(): grpc.UntypedServiceImplementation {
+    return this.#calls.handlers()
+  }
+}

@@ -1,0 +1,1 @@
+export { StackHistory } from './history.js'

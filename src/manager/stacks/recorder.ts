@@ -1,0 +1,141 @@
+import { StackCheckpoint, type StackCheckpointRequest } from '#proto'
+import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import { requireManagers } from '../control/features.js'
+import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
+import { isRevised, type NewRevision, record, specsOf, stackOf } from './revisions.js'
+
+/** Changes of different services are one revision until the stack has been unchanged for this long, in ms. */
+const QUIET_MS = 10_000
+/** How long a deploy suspends the recording, in ms. Its client may have been killed. */
+const DEPLOY_MAX_MS = 30 * 60_000
+
+const UNFINISHED = 'deploy (unfinished)'
+
+/** Changes of a stack that are not recorded yet. */
+interface Unrecorded {
+  readonly serviceIds: ReadonlySet<string>
+  /** During a deploy: the number of the revision before it. */
+  readonly deployAfter: number | undefined
+  readonly timer: Timer
+}
+
+type RevisionOptions = Omit<NewRevision, 'services' | 'description'> & { readonly description?: string }
+
+export interface RecorderModules {
+  readonly store: Store
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/**
+ * Records the revisions of stacks, on the leader. `shoal stack deploy` marks its beginning and end. Other clients do
+ * not, so their revision ends when the stack has been quiet, or when one of its services changes a second time.
+ */
+export class RevisionRecorder {
+  readonly #unrecorded = new Map<string, Unrecorded>()
+  readonly #stopWatch: () => void
+  /** The state before the commit that is being handled. */
+  #before: ReadView
+  #isStopped = false
+
+  constructor(private readonly modules: RecorderModules) {
+    const { store } = modules
+    const view = store.view()
+    this.#before = view
+    this.#stopWatch = store.onCommit((commit) => {
+      this.#onCommit(commit)
+      this.#before = store.view()
+    })
+    // The previous leader may have left changes unrecorded, and older versions have recorded nothing.
+    const stacks = [...view.list('service').map(stackOf), ...view.list('stackRevision').map((r) => r.stack)]
+    for (const stack of new Set(stacks)) if (stack !== '') this.#postpone(stack, [])
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#stopWatch()
+    for (const stack of this.#unrecorded.keys()) this.#forget(stack)
+  }
+
+  /**
+   * A deploy that has not ended is recorded as it stands, so that one that was interrupted can be rolled back. Its end
+   * replaces that revision. @throws conflict `managersTooOld`
+   */
+  async checkpoint({ stack, checkpoint, description }: StackCheckpointRequest): Promise<void> {
+    const after = this.#unrecorded.get(stack)?.deployAfter
+    const isFlush = checkpoint === StackCheckpoint.CHECKPOINT_FLUSH
+    const isEnd = checkpoint === StackCheckpoint.CHECKPOINT_END
+    if (!isFlush || after === undefined) this.#forget(stack)
+    const last = await this.#record(this.modules.store.view(), {
+      stack,
+      after,
+      description: isEnd ? description : after === undefined ? '' : UNFINISHED,
+      countsReplicas: !isFlush || after !== undefined,
+    })
+    if (checkpoint === StackCheckpoint.CHECKPOINT_BEGIN) this.#postpone(stack, [], last)
+  }
+
+  #onCommit(commit: Commit): void {
+    const changed = new Map<string, string[]>()
+    for (const event of commit.events)
+      for (const stack of revisedStacks(event)) changed.set(stack, [...(changed.get(stack) ?? []), event.object.id])
+    for (const [stack, ids] of changed) {
+      const { serviceIds = new Set<string>(), deployAfter } = this.#unrecorded.get(stack) ?? {}
+      if (deployAfter !== undefined) continue
+      const view = this.modules.store.view()
+      const isRemoved = !view.list('service').some((s) => stackOf(s) === stack && !s.pendingDelete)
+      const isNewRevision = serviceIds.size === 0 || ids.some((id) => serviceIds.has(id))
+      if (isRemoved) this.#recordLater(view, { stack, countsReplicas: false })
+      // With the replica counts, since a rollback has to return to the size that the stack had.
+      else if (isNewRevision) this.#recordLater(this.#before, { stack, countsReplicas: true })
+      this.#postpone(stack, isNewRevision ? ids : [...serviceIds, ...ids])
+    }
+  }
+
+  #postpone(stack: string, serviceIds: readonly string[], deployAfter?: number): void {
+    if (this.#isStopped) return
+    const { store, clock } = this.modules
+    const isDeploy = deployAfter !== undefined
+    this.#forget(stack)
+    const timer = clock.after(isDeploy ? DEPLOY_MAX_MS : QUIET_MS, () => {
+      this.#forget(stack)
+      const description = isDeploy ? UNFINISHED : ''
+      this.#recordLater(store.view(), { stack, description, after: deployAfter, countsReplicas: isDeploy })
+    })
+    this.#unrecorded.set(stack, { serviceIds: new Set(serviceIds), deployAfter, timer })
+  }
+
+  #forget(stack: string): void {
+    this.#unrecorded.get(stack)?.timer.cancel()
+    this.#unrecorded.delete(stack)
+  }
+
+  /** Writes in a microtask, since a commit's listener must not start a transaction. */
+  #recordLater(view: ReadView, revision: RevisionOptions): void {
+    Promise.resolve()
+      .then(() => this.#record(view, revision))
+      .catch((e: unknown) => {
+        // The next leader, change or checkpoint records it.
+        const level = isKind(e, 'unavailable') || isKind(e, 'conflict') ? 'debug' : 'warn'
+        const error = ShoalError.from(e).message
+        this.modules.logger[level]('failed to record stack revision', { stack: revision.stack, error })
+      })
+  }
+
+  #record(view: ReadView, revision: RevisionOptions): Promise<number> {
+    return this.modules.store.update((tx) => {
+      requireManagers(tx, 'stack-history', 'the history of stacks')
+      return record(tx, { description: '', ...revision, services: specsOf(view, revision.stack) })
+    })
+  }
+}
+
+/** The stacks that a change of the store gives a new revision. */
+function revisedStacks(event: StoreEvent): string[] {
+  if (event.kind !== 'service' || event.old?.pendingDelete) return []
+  const { old, object } = event
+  const stacks = [...new Set([stackOf(old), stackOf(object)])].filter((stack) => stack !== '')
+  if (stacks.length === 0 || event.action !== 'update' || object.pendingDelete) return stacks
+  return isRevised(old!.spec!, object.spec!) ? stacks : []
+}

@@ -1,0 +1,134 @@
+import { readFileSync } from 'node:fs'
+import test from 'ava'
+import { Registry } from 'prom-client'
+import { ServiceAction, TaskState } from '#proto'
+import { ClusterMetrics, collectCertificates } from '../../src/daemon/metrics-cluster.js'
+import { type ContainerSource, collectNodeUsage, ServiceUsage } from '../../src/daemon/metrics-usage.js'
+import type { StatsSample } from '../../src/engine/index.js'
+import { createCaClient } from '../../src/manager/index.js'
+import { RaftMetrics } from '../../src/manager/raft-metrics.js'
+import { RUNS, startCluster } from '../manager/support/cluster.js'
+import { FakeClock } from '../manager/support/fake-clock.js'
+import { FakeRaft, startMonitor } from '../manager/support/monitor.js'
+import { run } from '../support/run.js'
+import { requireProgram } from '../support/skip.js'
+
+const RULES = 'packaging/monitoring/alert-rules.yml'
+
+async function scrape(collect: (registry: Registry) => unknown): Promise<string[]> {
+  const registry = new Registry()
+  await collect(registry)
+  return (await registry.metrics()).split('\n').filter((line) => line.startsWith('shoal_'))
+}
+
+/** Containers of the service web, with their CPU seconds. Those with a negative time have stopped. */
+const containers = (cpu: Map<string, number>): ContainerSource => ({
+  list: () =>
+    [...cpu].map(([id, seconds]) => {
+      const config = { Labels: { 'com.docker.swarm.service.name': 'web' } }
+      return { id, config, state: { pid: seconds < 0 ? 0 : 1 } } as never
+    }),
+  stats: async (id) =>
+    ({
+      ...{ cpuTotalNs: cpu.get(id)! * 1e9, memoryUsageBytes: 100, memoryStats: { inactive_file: 30 } },
+      networks: [{ rxBytes: cpu.get(id)!, txBytes: 0 }],
+    }) as unknown as StatsSample,
+})
+
+function raftMetrics(raft: FakeRaft, clock: FakeClock): RaftMetrics {
+  const propose = () => clock.sleep(20).then(() => ({ result: 'applied', index: 1 }) as const)
+  return new RaftMetrics({ status: () => raft.status(), onStatus: (l) => raft.onStatus(l), propose }, clock)
+}
+
+test('the metrics of the cluster follow its status, and are absent without a quorum', async (t) => {
+  const c = await startCluster(2, { behaviours: { crash: { ...RUNS, runMs: 2000, end: TaskState.TASK_FAILED } } })
+  const raft = new FakeRaft()
+  const monitor = startMonitor(c, raft)
+  const metrics = new ClusterMetrics()
+  const lines = (): Promise<string[]> => scrape((registry) => metrics.collect(monitor.current(), registry))
+  await c.lose('n2')
+  await c.createService('web', { replicas: 2 })
+  await c.operate(await c.createService('off'), ServiceAction.SERVICE_STOP)
+  const loop = await c.createService('loop', { image: 'crash' })
+  await c.clock.advance(20_000)
+  const all = await lines()
+  for (const line of [
+    'shoal_cluster_has_leader 1',
+    'shoal_nodes{state="ready"} 1',
+    'shoal_nodes{state="down"} 1',
+    'shoal_service_tasks{service="web",state="running"} 2',
+    'shoal_service_tasks{service="loop",state="running"} 0',
+    'shoal_service_tasks{service="loop",state="ready"} 1',
+    'shoal_service_desired_tasks{service="web"} 2',
+    'shoal_service_desired_tasks{service="off"} 0',
+    'shoal_service_task_restarts_total{service="loop"} 3',
+    'shoal_problems{kind="crash_loop"} 1',
+    'shoal_problems{kind="tasks_missing"} 0',
+    'shoal_problem_start_timestamp_seconds{kind="node_down",type="node",name="n2"} 1700000000',
+  ])
+    t.true(all.includes(line), `${line} in\n${all.join('\n')}`)
+  await c.removeService(loop)
+  t.notRegex((await lines()).join(), /"loop"/)
+  raft.set(0, [])
+  await c.clock.advance(10_000)
+  t.deepEqual((await lines()).slice(0, -1), ['shoal_cluster_has_leader 0', 'shoal_problems{kind="quorum_lost"} 1'])
+})
+
+test("a service's counters do not fall when tasks are replaced, nor jump when the daemon restarts", async (t) => {
+  const cpu = new Map([['old', 1000]])
+  const usage = new ServiceUsage(containers(cpu))
+  const values = async (): Promise<number[]> =>
+    (await scrape((registry) => usage.collect('m1', registry))).map((line) => Number(line.split(' ')[1]))
+  t.deepEqual(await values(), [0, 0, 0, 70])
+  cpu.set('old', 1002).set('new', 3)
+  t.deepEqual(await values(), [5, 5, 0, 140])
+  cpu.set('old', -1).set('new', 4)
+  t.deepEqual(await values(), [6, 6, 0, 70])
+  cpu.clear()
+  t.deepEqual(await values(), [])
+})
+
+test('commits are timed, and a leader that is elected again is no change', async (t) => {
+  const [raft, clock] = [new FakeRaft(), new FakeClock()]
+  const metrics = raftMetrics(raft, clock)
+  metrics.start()
+  for (const leader of [0, 1, 0, 2]) raft.set(leader)
+  await Promise.all([metrics.propose([]), clock.advance(20)])
+  const text = await metrics.registry.metrics()
+  t.regex(text, /_bucket\{le="0.01"\} 0\n.*_bucket\{le="0.025"\} 1\n/)
+  t.regex(text, /\nshoal_raft_leader_changes_total 1\n/)
+  t.regex(text, /\nshoal_raft_is_leader 0\n/)
+})
+
+test('promtool accepts the metrics and the rules; rules, dashboard and manual name metrics that exist', async (t) => {
+  const promtool = requireProgram('promtool')
+  const c = await startCluster(1)
+  await c.createService('web')
+  await c.lose('n1')
+  const { registry } = raftMetrics(new FakeRaft(), c.clock)
+  new ClusterMetrics().collect(startMonitor(c).current(), registry)
+  const { cert } = await createCaClient({ clock: c.clock }).createRoot()
+  collectCertificates({ cert, ca: cert }, registry)
+  await new ServiceUsage(containers(new Map([['a', 1]]))).collect('m1', registry)
+  await collectNodeUsage({ node: 'm1', address: '127.0.0.1' }, registry)
+  const input = await registry.metrics()
+  t.regex(input, /\nshoal_node_network_receive_bytes_total\{node="m1",device="lo"\} \d+\n/)
+  for (const args of [
+    ['check', 'metrics'],
+    ['check', 'rules', RULES],
+    ['test', 'rules', 'test/daemon/alert-rules.test.yml'],
+  ]) {
+    const { status, stdout, stderr } = await run(promtool, args, { input: args[1] === 'metrics' ? input : undefined })
+    t.is(status, 0, stdout + stderr)
+  }
+  const names = registry.getMetricsAsArray().map((m) => m.name)
+  const namesIn = (file: string): string[] =>
+    readFileSync(file, 'utf8').match(/\bshoal_[a-z_]+?(?=(_bucket|_count)?\b)/g) ?? []
+  for (const file of [RULES, 'packaging/monitoring/grafana-dashboard.json'])
+    t.deepEqual(
+      namesIn(file).filter((name) => !names.includes(name)),
+      [],
+      file,
+    )
+  t.deepEqual([...new Set(namesIn('docs/manual/monitoring.md'))].sort(), names.sort())
+})

@@ -1,0 +1,52 @@
+// Programs that run beside a lab's hosts, and only reach those.
+import { spawn } from 'node:child_process'
+import type { ExecutionContext } from 'ava'
+import { netnsPath } from '../../src/lab/kernel.js'
+import { type Lab, until } from './support.js'
+
+export const METRICS_PORT = 9323
+export const METRICS_FLAGS = ['--metrics-addr', `0.0.0.0:${METRICS_PORT}`]
+
+const WEBHOOK = `require('node:http').createServer(async (request, response) => {
+  const body = await require('node:stream/consumers').text(request)
+  console.log(JSON.stringify({ path: request.url, body }))
+  if (request.url !== '/hang') response.end()
+}).listen(8080, () => console.log('{}'))`
+
+/** Starts a program that is killed at the end of the test. Returns the function that gives its output so far. */
+export function background(t: ExecutionContext, command: readonly string[], env = process.env): () => string {
+  const child = spawn(command[0]!, command.slice(1), { env, stdio: ['ignore', 'pipe', 'pipe'] })
+  t.teardown(() => void child.kill('SIGKILL'))
+  let output = ''
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk) => {
+      output += chunk
+    })
+  return () => output
+}
+
+/** The same in the network namespace of the lab's switch. */
+export const atSwitch = (t: ExecutionContext, l: Lab, ...command: string[]): (() => string) =>
+  background(t, ['nsenter', `--net=${netnsPath(l.plan.switchNetns)}`, ...command])
+
+/** A server that accepts every request but those to /hang. */
+export async function startWebhook(
+  t: ExecutionContext,
+  l: Lab,
+): Promise<{ readonly url: string; bodies(path: string): string[] }> {
+  const output = atSwitch(t, l, process.execPath, '-e', WEBHOOK)
+  await until('the webhook listens', 60, async () => output() !== '')
+  const requests = (): { path?: string; body: string }[] =>
+    output()
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line))
+  return {
+    url: `http://${l.plan.subnet}.254:8080`,
+    bodies: (path) => requests().flatMap((r) => (r.path === path ? r.body : [])),
+  }
+}
+
+/** The body of a response from inside the lab. */
+export const getInLab = (l: Lab, url: string): Promise<string> =>
+  l.inNetns(l.plan.switchNetns, ['curl', '-fsS', '--noproxy', '*', '-m', '30', url])
