@@ -28,6 +28,8 @@ if [ -n "$missing" ]; then
   log=$(mktemp)
   { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing; } >"$log" 2>&1 || { tail -20 "$log" >&2; say "apt-get failed; see $log"; exit 1; }
   rm -f "$log"
+  # Debian starts a service without listeners with this package. The gateway only needs the program.
+  case "$missing " in *" haproxy "*) [ ! -d /run/systemd/system ] || systemctl -q disable --now haproxy || true ;; esac
 fi
 
 # Serializes concurrent runs in one checkout.

@@ -24,6 +24,7 @@ import { registerContainers } from './routes/containers.js'
 import { registerDistribution } from './routes/distribution.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
+import { registerGateway } from './routes/gateway.js'
 import { registerImagePreload } from './routes/image-preload.js'
 import { registerImages } from './routes/images.js'
 import { registerMigrate } from './routes/migrate.js'
@@ -200,6 +201,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStackVolumes(app, modules)
   registerImagePreload(app, modules)
   registerRegistries(app, modules)
+  registerGateway(app, modules)
   await app.ready()
 
   const servers = new Set<Server>()

@@ -58,6 +58,11 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   container: { text: 'Manage containers', load: container },
   context: { text: 'Manage contexts', load: async () => (await import('./context/index.js')).registerContext },
   config: { text: 'Manage Swarm configs', load: async () => (await import('./secret/index.js')).registerConfig },
+  domain: {
+    text: 'Manage domains and their certificates',
+    load: async () => (await import('./domain/index.js')).registerDomain,
+  },
+  gateway: { text: 'Manage the HTTPS gateway', load: async () => (await import('./gateway/index.js')).registerGateway },
   image: { text: 'Manage images', load: async () => (await import('./image/index.js')).registerImage },
   lab: {
     text: 'Run a test cluster of simulated hosts on this host',

@@ -4,6 +4,7 @@
  */
 export const FEATURES: readonly string[] = [
   // One line for each. A name is never removed or reused.
+  'gateway',
   'volume-homes',
   'device-requests',
   'alerts',

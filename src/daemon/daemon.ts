@@ -3,6 +3,7 @@ import { TunnelEndpoint } from '#proto'
 import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
+import { isGatewayContainer } from '../common/gateway.js'
 import { type Clock, DOCKER_VERSION, Quarantine, systemClock, systemRng, unavailable } from '../common/index.js'
 import type { Logger, RootLogger } from '../common/log.js'
 import {
@@ -31,6 +32,8 @@ import {
 import {
   createAgent,
   createExecutor,
+  createGateway,
+  type GatewaySupervisor,
   ImageDistribution,
   listServiceImages,
   managerSecretFetcher,
@@ -153,7 +156,9 @@ export class Daemon {
       mayBeInSwarm: () => !isNodeStarted || cluster.state().localNodeState !== 'inactive',
       container: (id) => {
         const c = engine.containers.list().find((x) => x.id === id)
-        return c ? { name: c.name, hostname: c.config.Hostname ?? '', isTask: isTaskContainer(c) } : null
+        return c
+          ? { name: c.name, hostname: c.config.Hostname ?? '', isTask: isTaskContainer(c) || isGatewayContainer(c) }
+          : null
       },
     })
     const engineOptions: Mutable<EngineOptions> = engineOptionsOf(
@@ -203,6 +208,10 @@ export class Daemon {
       preferLocalImages: process.env.DOCKER_SERVICE_PREFER_OFFLINE_IMAGE === '1',
     }
     const nodeImages = new ImageDistribution({ ...modules('images'), images, swarm: () => cluster.place() })
+    const gateway = createGateway(
+      { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '' },
+      { ...modules('gateway'), engine, mounts: native() },
+    )
     const cluster: ClusterNode = new ClusterNode(
       {
         dir: join(o.dataRoot, 'swarm'),
@@ -213,9 +222,10 @@ export class Daemon {
       {
         ...modules('cluster'),
         networks,
-        disconnect: () => disconnectFromSwarm(engine, logger),
+        disconnect: () => gateway.leave().then(() => disconnectFromSwarm(engine, logger)),
         executor: createExecutor(executorOptions, {
           engine,
+          gateway,
           mounts: native(),
           clock,
           logger: logger.child({ component: 'executor' }),
@@ -265,10 +275,12 @@ export class Daemon {
     })
     await cluster.start()
     isNodeStarted = true
+    gateway.start()
     const metrics =
       o.metricsAddr === ''
         ? null
         : await Metrics.start(metricsAddress(o.metricsAddr), {
+            gateway,
             engine,
             facts,
             isManager: () => cluster.state().controlAvailable,
@@ -282,6 +294,7 @@ export class Daemon {
       metrics,
       imageGc,
       nodeImages,
+      gateway,
       logger,
       facts,
       engineOptions,
@@ -350,6 +363,7 @@ export class Daemon {
       builder,
       buildkit,
       cluster,
+      gateway: running.gateway,
       nodeImages: running.nodeImages,
       engine,
       plugins,
@@ -361,7 +375,7 @@ export class Daemon {
       await (typeof part === 'function' ? part() : part.stop())
       ms[name] = Math.round(performance.now() - begun)
     }
-    if (engineOptions.liveRestore) moveShimsOutOfUnit(cgroups)
+    if (engineOptions.liveRestore || running.gateway.isRunning) moveShimsOutOfUnit(cgroups)
     else await removeEmptyCgroup(cgroups.parent)
     logger.info('stopped', { ms })
   }
@@ -371,6 +385,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /** The options and components of the running daemon. A reload changes some of them. */
 interface RunningState {
+  readonly gateway: GatewaySupervisor
   readonly nodeImages: ImageDistribution
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc

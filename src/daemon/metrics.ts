@@ -8,9 +8,11 @@ import type { Engine } from '../engine/index.js'
 import { type HostPort, joinHostPort } from '../node/index.js'
 import { ClusterMetrics, collectCertificates } from './metrics-cluster.js'
 import { type ContainerSource, collectNodeUsage, ServiceUsage } from './metrics-usage.js'
+import { type GatewayStats, registerGatewayMetrics } from './metrics-gateway.js'
 
 /** What the metrics are read from, at each request. */
 export interface MetricSources {
+  readonly gateway?: GatewayStats
   readonly engine: {
     readonly containers: { list(): readonly { readonly state: { readonly status: string } }[] }
     readonly events: Pick<Engine['events'], 'subscribe'>
@@ -45,6 +47,7 @@ export class Metrics {
     const registry = registryOf(sources, stopped.signal)
     const collect = sources.node ? nodeCollector(sources.node) : async () => []
     const scrape = async (): Promise<string> => Registry.merge([registry, ...(await collect())]).metrics()
+    if (sources.gateway) registerGatewayMetrics(registry, sources.gateway)
     const server = createServer((request, response) => {
       if (request.method !== 'GET' || request.url?.split('?')[0] !== '/metrics') {
         response.writeHead(404).end('page not found\n')

@@ -34,6 +34,7 @@ import type { Logger } from '../common/log.js'
 import type { RaftNodeStatus } from '../raft/index.js'
 import type { SubnetUsage } from './allocator/usage.js'
 import type { ManagerTime } from './ca/clock-skew.js'
+import type { GatewayApi } from './domains/index.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
@@ -168,6 +169,8 @@ export interface NodeProxy {
     /** The login for the registry of an image; null if the cluster has none there. */
     credentials(reference: string): Promise<RegistryLogin | null>
   }
+  /** The HTTPS gateway and its domains. */
+  readonly gateway: GatewayApi
   /** Permits nodes to fetch an image that none of their tasks needs yet. */
   permitImage(reference: string, nodeIds: readonly string[]): Promise<void>
   /** The connected nodes; with a service only those that run tasks of it. */

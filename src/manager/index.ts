@@ -9,6 +9,7 @@ export {
 } from './ca/index.js'
 export * from './contract.js'
 export { CLUSTER_DEFAULTS, localAttachments, NO_LEADER, remoteAttachments } from './control/index.js'
+export type { DomainExplanation, DomainSummary, GatewayApi, GatewaySummary } from './domains/index.js'
 export { formatUnlockKey, openNodeKey, parseUnlockKey, sealNodeKey } from './keys/index.js'
 export { createManager } from './manager.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'

@@ -6,6 +6,7 @@ import { newNode, RootRotator, timestamp } from './ca/index.js'
 import type { ClusterInit, NodeIdentity } from './contract.js'
 import { firstSubnet, ingressNetwork, newCluster } from './control/index.js'
 import { NodeLivenessTracker } from './dispatcher/index.js'
+import { startDomains } from './domains/index.js'
 import type { LeaderConnection } from './leader-connection.js'
 import { startOrchestration } from './orchestrator/index.js'
 import { RoleManager } from './role-manager.js'
@@ -91,11 +92,14 @@ export class Leadership {
     const orchestration = startOrchestration({ store, clock, rng, logger })
     const roles = new RoleManager(store, raft, clock, logger.child({ component: 'roles' }))
     const rotator = new RootRotator(store, clock, logger.child({ component: 'ca' }))
+    const isConnected = (nodeId: string): boolean => tracker.managerOf(nodeId) !== null
+    const domains = startDomains({ store, clock, rng, isConnected, logger: logger.child({ component: 'domains' }) })
     this.#components = {
       tracker,
       async stop() {
         watch()
         tracker.stop()
+        await domains.stop()
         await Promise.all([orchestration.stop(), roles.stop(), rotator.stop()])
       },
     }

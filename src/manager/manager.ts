@@ -4,6 +4,7 @@ import {
   CA,
   Control,
   Empty,
+  Gateway,
   Images,
   IssueNodeCertificateRequest,
   type Node,
@@ -66,6 +67,7 @@ import type {
 } from './contract.js'
 import { controlHandlers, ForwardingControl, LeaderControl } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
+import { GatewayControl } from './domains/index.js'
 import { ImageLocator } from './images/index.js'
 import { AutolockReconciler } from './keys/index.js'
 import { LeaderConnection } from './leader-connection.js'
@@ -114,7 +116,7 @@ interface Components {
   readonly monitoring: MonitoringComponents
   readonly services: Readonly<
     Record<
-      'control' | 'ca' | 'dispatcher' | 'reach' | 'images' | 'registries' | 'secrets',
+      'control' | 'gateway' | 'ca' | 'dispatcher' | 'reach' | 'images' | 'registries' | 'secrets',
       grpc.UntypedServiceImplementation
     >
   >
@@ -356,6 +358,7 @@ class SwarmManager implements Manager {
     late(serviceDefinition(Control), (p) => p.services.control)
     late(serviceDefinition(Alerts), (p) => p.monitoring.alerts.handlers())
     late(serviceDefinition(Stacks), (p) => p.monitoring.stacks.handlers())
+    late(serviceDefinition(Gateway), (p) => p.services.gateway)
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)
     late(serviceDefinition(Reach), (p) => p.services.reach)
@@ -514,6 +517,7 @@ class SwarmManager implements Manager {
     const managerOf = (nodeId: string): string | null => leadership.tracker?.managerOf(nodeId) ?? null
     const shared = { store, clock, logger, dispatcher, link, managerOf, identity, authorise: check }
     const reach = new TunnelBroker(shared)
+    const gateway = new GatewayControl({ ...shared, readBarrier: () => raft.readBarrier() })
     const images = new ImageLocator(shared)
     const registries = new RegistryLogins(shared)
     const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
@@ -539,7 +543,7 @@ class SwarmManager implements Manager {
       ),
       authority,
       control: forwarding,
-      reach: createNodeProxy({ store, reach, images, registries }, () => this.#identity.nodeId),
+      reach: createNodeProxy({ store, gateway, reach, images, registries }, () => this.#identity.nodeId),
       services: {
         control: controlHandlers({
           authorise: (peer) => check(peer, 'manager'),
@@ -550,6 +554,7 @@ class SwarmManager implements Manager {
           localLogs: (request, nodes, signal) => broker.local(request, nodes, signal),
         }),
         ca: caHandlers({ store, link, authority, clock: this.modules.clock, authorise: check }),
+        gateway: gateway.handlers(),
         dispatcher: dispatcher.handlers(),
         reach: reach.handlers(),
         images: images.handlers(),

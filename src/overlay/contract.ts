@@ -47,6 +47,8 @@ export interface NetworkRecord extends LocalNetworkSpec {
   readonly scope: 'local' | 'swarm'
   readonly createdMs: number
   readonly ingress: boolean
+  /** It connects gateways to tasks, and has no names. */
+  readonly isGateway?: boolean
   /** The VXLAN ids and the like of networks of the cluster. */
   readonly driverState: Readonly<Record<string, string>>
   /**

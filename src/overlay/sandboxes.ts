@@ -177,7 +177,9 @@ export class Sandboxes {
       const { record } = await this.#endpoints.attach(s, network, request, false)
       try {
         await this.#reconcile(s)
-        if (hostsAddresses(record).length > 0) await this.#files.editHosts(s.spec, [], hostsAddresses(record))
+        // Other containers cannot reach the address on the gateway network, so the host name must not resolve to it.
+        if (hostsAddresses(record).length > 0 && !network.isGateway)
+          await this.#files.editHosts(s.spec, [], hostsAddresses(record))
       } catch (e) {
         await this.#endpoints.detach(s, s.attachments.find((a) => a.record.endpointId === record.endpointId)!)
         await this.#reconcile(s)

@@ -3,6 +3,7 @@ import type {
   ClusterMembers,
   Config,
   ContainerStatus,
+  GatewayUpdate,
   ImageAnswer,
   ImageQuery,
   LogLine,
@@ -46,6 +47,8 @@ export interface TaskController {
   start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean>
   /** Resolves when the container has ended by itself. @throws `unhealthy` if its health check failed */
   wait(signal: AbortSignal): Promise<{ readonly exitCode: number; readonly message: string }>
+  /** Before a running task is stopped: waits until it has finished the requests that gateways sent it. */
+  drain?(signal: AbortSignal): Promise<void>
   /** Sends the stop signal, and SIGKILL after the grace period. */
   shutdown(): Promise<void>
   /** Removes the container and its writable layer. Idempotent. */
@@ -71,6 +74,8 @@ export interface Executor {
   configureNode(node: Node, onDescriptionChange: () => void): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
+  /** Passes settings and domains to this node's gateway. `onDescriptionChange` is called when its status changes. */
+  applyGatewayUpdate?(update: GatewayUpdate, onDescriptionChange: () => void): void
   /** Removes all cluster networks but these, the only ones that managers send updates for. */
   keepNetworks(ids: readonly string[]): Promise<void>
   ensureNetwork(network: Network): Promise<void>

@@ -332,7 +332,9 @@ export function taskSpecFrom(t: TaskSpecJson): TaskSpec {
   const r = t.RestartPolicy
   return {
     container: t.ContainerSpec ? containerSpecFrom(t.ContainerSpec) : null,
-    attachment: t.NetworkAttachmentSpec ? { containerId: t.NetworkAttachmentSpec.ContainerID ?? '' } : null,
+    attachment: t.NetworkAttachmentSpec
+      ? { containerId: t.NetworkAttachmentSpec.ContainerID ?? '', gateway: false }
+      : null,
     resources: t.Resources
       ? {
           limits: resourcesFrom(t.Resources.Limits),

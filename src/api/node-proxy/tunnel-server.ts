@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { isGatewayContainer } from '../../common/gateway.js'
 import { forbidden, notFound } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { isTaskContainer } from '../task-containers.js'
@@ -41,6 +42,7 @@ export class TunnelServer {
     if (!isExec && !FOR_CONTAINERS.test(request.url))
       throw forbidden('notForManagers', `managers may not ask ${request.method} ${request.url} of another node`)
     const container = containers.get(isExec ? containers.execInspect(id).containerId : id)
+    if (isGatewayContainer(container) && /\/logs$/.test(request.url.split('?')[0]!)) return
     if (!isTaskContainer(container)) throw notFound('noSuchContainer', `No such container: ${id}`)
   }
 }

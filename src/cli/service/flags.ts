@@ -16,6 +16,7 @@ import {
 import { device, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
 import { gpuRequest } from '../container/gpus.js'
 import { envFile } from '../key-value-file.js'
+import { withDomains } from './domain-flags.js'
 
 type Json = Record<string, unknown>
 
@@ -223,6 +224,7 @@ export function createFlags(c: Command): Command {
   for (const m of MAPS)
     c.option(`${m.short ? `-${m.short}, ` : ''}--${m.flag} <value>`, `${m.what} (repeatable)`, collect)
   return c
+    .option('--domain <domain>', 'serve it through the gateway: NAME[/PATH][:PORT] (repeatable)', collect)
     .option('--env-file <file>', 'file of environment variables (repeatable)', collect)
     .option(
       '--secret <secret>',
@@ -237,6 +239,8 @@ export function updateFlags(c: Command): Command {
   commonFlags(c)
     .option('--args <command>', "the command's arguments")
     .option('--image <image>', 'image')
+    .option('--domain-add <domain>', 'add: domain, as NAME[/PATH][:PORT] (repeatable)', collect)
+    .option('--domain-rm <domain>', 'remove: domain, as NAME[/PATH] (repeatable)', collect)
     .option('--force', 'force update even if no changes require it')
     .option('--rollback', 'roll back to the previous specification')
   for (const l of LISTS)
@@ -470,6 +474,7 @@ export function createSpec(image: string, args: readonly string[], f: Json): Jso
     const given = f[camel(m.flag)] as string[] | undefined
     if (given) put(spec, m.path, pairs(given))
   }
+  if (f.domain) spec.Labels = withDomains(spec.Labels as Record<string, string>, f.domain as string[], [])
   return spec
 }
 
@@ -531,6 +536,8 @@ export function updateSpec(old: Json, f: Json): Json {
     for (const r of rm ?? []) delete value[r]
     parent[name] = value
   }
+  const { domainAdd, domainRm } = f as { domainAdd?: string[]; domainRm?: string[] }
+  if (domainAdd || domainRm) spec.Labels = withDomains({ ...(spec.Labels as object) }, domainAdd ?? [], domainRm ?? [])
   return spec
 }
 

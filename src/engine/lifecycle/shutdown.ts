@@ -1,3 +1,4 @@
+import { isGatewayContainer } from '../../common/gateway.js'
 import { ShoalError } from '../../common/index.js'
 import type { Container } from '../container/container.js'
 import type { EngineContext } from '../context.js'
@@ -21,7 +22,8 @@ export async function shutdownContainers(ctx: EngineContext): Promise<void> {
 
 /** Stops all containers at once. Each gets its own stop signal and timeout, within that of the daemon. */
 async function stopAll(ctx: EngineContext): Promise<void> {
-  const all = ctx.registry.all()
+  // The gateway serves the tasks of other nodes too, so it stops only with the host.
+  const all = ctx.registry.all().filter((c) => ctx.options.isHostShuttingDown || !isGatewayContainer(c.record))
   const maxSeconds = ctx.options.shutdownTimeoutSeconds
   await forEach(
     all,

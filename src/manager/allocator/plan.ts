@@ -16,7 +16,14 @@ import {
   NetworkSpec,
   Network as NetworkType,
 } from '#proto'
-import { ingressPortsOf, isNodeLocalNetwork, networksOf, usesIngress } from '../objects/index.js'
+import {
+  gatewayNetwork,
+  ingressPortsOf,
+  isNodeLocalNetwork,
+  joinsGateway,
+  networksOf,
+  usesIngress,
+} from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { type AllocationState, addressesOf, type Outcome } from './allocation-state.js'
 
@@ -105,7 +112,7 @@ export function planEndpoint(service: Service, view: NetworkReads, allocations: 
   }
 }
 
-/** The task's network attachments with their addresses, including ingress for published ports. */
+/** The task's network attachments with their addresses, including those for published ports and domains. */
 export function planAttachments(
   task: Task,
   service: Service | null,
@@ -120,6 +127,13 @@ export function planAttachments(
     if (ingress === null) return { ok: false, reason: 'the cluster has no ingress network for the published ports' }
     if (!configs.some((c) => resolveNetwork(c.target, view)?.id === ingress.id))
       configs.push({ target: ingress.id, aliases: [], driverOpts: {}, addresses: [] })
+  }
+  if (joinsGateway(task)) {
+    const gateway = gatewayNetwork(view)
+    if (gateway === null) return { ok: false, reason: 'the cluster has no gateway network for the domains' }
+    // The gateway network is internal. A task without other networks keeps the default bridge for its outbound traffic.
+    for (const target of configs.length > 0 ? [gateway.id] : ['bridge', gateway.id])
+      configs.push({ target, aliases: [], driverOpts: {}, addresses: [] })
   }
   const attachments: NetworkAttachment[] = []
   const undo = (reason: string): Outcome<NetworkAttachment[]> => {

@@ -126,6 +126,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
     type: (_, v) => v.some((x) => oneOf({ custom: true, builtin: false }, 'type', x)),
     scope: (_, v) => v.includes('swarm'),
   },
+  domain: {},
   secret: {
     ...(annotated as Record<string, Test<Tables['secret']>>),
     names: (s, v) => v.includes(nameOf(s)),

@@ -15,6 +15,7 @@ import { conflict, forbidden, newObjectId } from '../../common/index.js'
 import { overlaps, parseCidr } from '../allocator/cidr.js'
 import { parseRoutes, routedBy } from '../allocator/host-routes.js'
 import { SubnetPool } from '../allocator/subnet-pool.js'
+import { usesGateway } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
 import { resizeSubnets } from './network-resize.js'
@@ -83,6 +84,7 @@ export class NetworkControl {
       if (spec.annotations?.name !== network.spec.annotations?.name)
         throw badSpec('a network cannot be renamed: only its labels can change')
       const configs = resizeSubnets(network, spec.ipam?.configs ?? [])
+      if (configs && network.spec.gateway) throw badSpec('the gateway network cannot be resized: create it again')
       const ipam = configs && network.ipam ? { ...network.ipam, configs } : network.ipam
       if (configs) checkOverlap(tx, { ...network.spec, ipam }, network.id)
       tx.update('network', {
@@ -169,6 +171,11 @@ function userOf(view: ReadView, network: Network): string | null {
     const service = view
       .list('service')
       .find((s) => !s.pendingDelete && s.spec?.endpoint?.ports.some((p) => p.publishMode === 0))
+    if (service) return `service ${service.id}`
+  }
+  if (network.spec?.gateway) {
+    if (view.cluster()?.gateway?.enabled) return 'the gateway'
+    const service = view.list('service').find((s) => !s.pendingDelete && usesGateway(s))
     if (service) return `service ${service.id}`
   }
   // A task whose service was removed is about to end: `stack rm` removes services, and their network immediately

@@ -1,6 +1,7 @@
 import { Config, type ConfigSpec, Secret, type SecretSpec, type UpdateRequest } from '#proto'
-import { conflict, newObjectId } from '../../common/index.js'
+import { type Clock, conflict, newObjectId } from '../../common/index.js'
 import { checkPayloadSyntax } from '../../common/swarm-template.js'
+import { checkSecretForDomains, checkSecretRemoval } from '../domains/validate.js'
 import type { Store } from '../store/index.js'
 import { badSpec, objectNotFound } from './errors.js'
 import {
@@ -24,6 +25,7 @@ export class PayloadControl {
     private readonly store: Store,
     private readonly kind: 'secret' | 'config',
     private readonly replaced: ServiceUpdater,
+    private readonly clock: Clock,
   ) {}
 
   async create(spec: PayloadSpec): Promise<{ id: string; warnings: string[] }> {
@@ -92,6 +94,7 @@ export class PayloadControl {
         request.rollback ? { toNumber: request.toNumber } : { data },
         this.replaced,
       )
+      if (kind === 'secret') checkSecretForDomains(tx, tx.get('secret', done.id)!, this.clock.now())
     })
     return done
   }
@@ -103,6 +106,7 @@ export class PayloadControl {
       if (!stored) throw objectNotFound(kind, id)
       const versions = stored.replaced === '' ? versionsOf(tx, kind, nameOf(stored)) : [stored]
       checkUnused(tx, kind, versions)
+      if (kind === 'secret' && stored.replaced === '') checkSecretRemoval(tx, nameOf(stored))
       for (const v of versions) tx.remove(kind, v.id)
     })
   }

@@ -21,6 +21,7 @@ import {
 } from '#proto'
 import { type Clock, newObjectId, unimplemented } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
+import { admitDomains, domainWarnings } from '../domains/validate.js'
 import { checkSchedule, equal, ingressPortsOf, isNodeLocalNetwork, nextDue } from '../objects/index.js'
 import { beginRun, newIteration } from '../orchestrator/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
@@ -47,6 +48,7 @@ export class ServiceControl {
     await this.store.update((tx) => {
       const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
       checkAgainstCluster(tx, spec, id)
+      admitDomains(tx, { id, spec }, this.clock.now())
       tx.create(
         'service',
         Service.create({
@@ -57,7 +59,7 @@ export class ServiceControl {
         }),
       )
     })
-    return { id, warnings: warningsFor(given, null) }
+    return { id, warnings: [...warningsFor(given, null), ...domainWarnings(this.store.view(), id)] }
   }
 
   async update(request: UpdateRequest): Promise<{ warnings: string[] }> {
@@ -69,10 +71,12 @@ export class ServiceControl {
       const next = request.rollback
         ? rolledBack(tx, service, this.clock.now())
         : this.#updated(tx, service, given, request)
+      admitDomains(tx, { id: next.id, spec: next.spec! }, this.clock.now())
       tx.updateAsRead('service', next, request.version)
     })
     const stored = this.store.view().get('service', request.id)
-    return { warnings: warningsFor(request.rollback ? null : given, stored) }
+    const warnings = warningsFor(request.rollback ? null : given, stored)
+    return { warnings: [...warnings, ...domainWarnings(this.store.view(), request.id)] }
   }
 
   #check(spec: ServiceSpec): void {
@@ -207,6 +211,8 @@ function resolveNetworks(tx: Transaction, spec: ServiceSpec, old: ServiceSpec | 
     if (isNodeLocalNetwork(n.target)) return n
     const network = lookUp(tx, 'network', n.target)
     if (network.spec?.ingress) throw badSpec('Service cannot be explicitly attached to the ingress network', {})
+    if (network.spec?.gateway)
+      throw badSpec('Service cannot be explicitly attached to the gateway network: give it a domain instead')
     return { ...n, target: network.id }
   })
   const seen = new Set<string>()

@@ -83,7 +83,8 @@ function checkPlacement(placement: Placement | null): void {
     if (p.spreadOver === '') throw badSpec('placement preference without a label to spread over')
 }
 
-function checkConstraint(text: string): void {
+/** @throws invalid `badSpec` */
+export function checkConstraint(text: string): void {
   const parts = /^(.*?)(==|!=)(.*)$/s.exec(text)
   if (!parts) throw badSpec('constraint expected one operator from ==, !=', { constraint: text })
   const key = parts[1]!.trim()

@@ -19,6 +19,7 @@ import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unava
 import type { Logger } from '../../common/log.js'
 import { isRemoved, signer } from '../ca/index.js'
 import type { Commit, Store, StoreEvent } from '../store/index.js'
+import { GatewayFeed } from './gateway-feed.js'
 import { clusterMembers, managerPeers, memberKey } from './members.js'
 import { NetworkState } from './network-state.js'
 import {
@@ -61,6 +62,7 @@ export interface DispatcherModules {
 export class Dispatcher {
   readonly #sessions = new Map<string, Session>()
   readonly #networks = new NetworkState()
+  readonly #gateways = new GatewayFeed()
   readonly #registrations = new Map<string, number[]>()
   #clusterInfo: AgentClusterInfo
   #flushTimer: Timer | null = null
@@ -263,6 +265,7 @@ export class Dispatcher {
     session.send(clusterMembers(store.view()))
     this.#flush()
     session.sendFullState(store.view(), this.#networks)
+    this.#gateways.sendFull(store.view(), session)
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
     return session
   }
@@ -362,6 +365,7 @@ export class Dispatcher {
     }
     let dirty = false
     for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
+    for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
     if (dirty) this.#flushSoon()
   }
 
@@ -378,6 +382,7 @@ export class Dispatcher {
       }
       session.sendSessionInfo(node, this.#clusterInfo, session.hasOldRole(node))
       session.sendFullState(store.view(), this.#networks)
+      this.#gateways.sendFull(store.view(), session)
     }
     this.#renewNextBatch()
     this.#membersChanged()
@@ -492,6 +497,7 @@ export class Dispatcher {
     if (this.#sessions.size === 0) {
       // There are no sessions. A later one begins with the full state, which contains the changes.
       this.#networks.flush(this.modules.store.version)
+      this.#gateways.flush(this.modules.store.view(), [])
       return
     }
     const { clock } = this.modules
@@ -507,6 +513,10 @@ export class Dispatcher {
     let hasChanges = updates.size > 0
     for (const s of [...this.#sessions.values()])
       if (s.assignmentsSent) hasChanges = s.flush(store.view(), this.#networks, updates) || hasChanges
+    this.#gateways.flush(
+      store.view(),
+      [...this.#sessions.values()].filter((s) => s.assignmentsSent),
+    )
     if (hasChanges) this.#flushedMs = clock.monotonic()
   }
 

@@ -70,8 +70,8 @@ function endpointsOf(task: Task | null, nodes: Descriptions, availability: Avail
         name: taskName(task),
         aliases: n.aliases,
         ready: availability === 'ready',
-        // The ingress network has no DNS names, and its updates go to every node.
-        ...(n.network.spec?.ingress ? {} : { hostNames, stack }),
+        // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
+        ...(n.network.spec?.ingress || n.network.spec?.gateway ? {} : { hostNames, stack }),
       }),
     )
   }

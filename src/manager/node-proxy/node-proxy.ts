@@ -1,5 +1,6 @@
 import { FindImageRequest, NodeState, PermitImageRequest, TunnelEndpoint } from '#proto'
 import type { NodeProxy } from '../contract.js'
+import type { GatewayApi } from '../domains/index.js'
 import type { ImageLocator } from '../images/index.js'
 import { holdsNode } from '../objects/index.js'
 import type { RegistryLogins } from '../registries/index.js'
@@ -9,6 +10,7 @@ import type { TunnelBroker } from './tunnel-broker.js'
 
 interface NodeProxyModules {
   readonly store: Store
+  readonly gateway: GatewayApi
   readonly reach: TunnelBroker
   readonly images: ImageLocator
   readonly registries: RegistryLogins
@@ -16,10 +18,11 @@ interface NodeProxyModules {
 
 /** What the Engine API of a manager needs of other nodes. */
 export const createNodeProxy = (
-  { store, reach, images, registries }: NodeProxyModules,
+  { store, gateway, reach, images, registries }: NodeProxyModules,
   self: () => string,
 ): NodeProxy => ({
   registries,
+  gateway,
   task: (reference) => findTaskContainer(store.view(), reference),
   connect: (nodeId, signal) =>
     signal

@@ -1,5 +1,6 @@
 export * from './cron-schedule.js'
 export * from './equal.js'
+export * from './gateway.js'
 export * from './planned-writes.js'
 export * from './task.js'
 export * from './time.js'

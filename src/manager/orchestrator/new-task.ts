@@ -1,7 +1,16 @@
 import type { Cluster, Node, Service, Task, TaskSpec } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
-import { equal, isJob, networksOf, PENDING_STATUS, stateOf, timestamp } from '../objects/index.js'
+import {
+  equal,
+  isJob,
+  joinsGateway,
+  networksOf,
+  PENDING_STATUS,
+  stateOf,
+  timestamp,
+  usesGateway,
+} from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
@@ -16,7 +25,8 @@ export function objectIdFrom(rng: Rng): string {
 const CREATED = { state: TaskState.TASK_NEW, message: 'created' } as const
 
 /** Whether the service's tasks need the allocator. If not, they go straight to the scheduler. */
-const needsAllocation = ({ spec }: Service): boolean => networksOf(spec).length > 0 || !!spec?.endpoint?.ports.length
+const needsAllocation = ({ spec }: Service): boolean =>
+  networksOf(spec).length > 0 || !!spec?.endpoint?.ports.length || usesGateway({ spec })
 
 /**
  * Makes a task of a service in its first state, from the service's present specification. For global modes `slot` is 0
@@ -81,6 +91,8 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   if (want === null || have === null) return want !== have
   const endpointWant = service.spec?.endpoint ?? null
   if (task.endpoint !== null && !equal(task.endpoint.spec, endpointWant)) return true
+  // The first domain adds a network.
+  if (usesGateway(service) && !joinsGateway(task)) return true
   if (isSameSpec(want, have)) return false
   const state = stateOf(task)
   const hasImage = state >= TaskState.TASK_READY && state <= TaskState.TASK_RUNNING

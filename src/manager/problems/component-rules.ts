@@ -1,6 +1,8 @@
+import { gatewayProblems } from '../domains/problems.js'
 import type { ProblemRule } from './contract.js'
 
 /** The rules that components keep beside their own code. */
 export const COMPONENT_RULES: readonly ProblemRule[] = [
   // One line for each.
+  gatewayProblems,
 ]

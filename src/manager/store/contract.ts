@@ -2,6 +2,7 @@ import type {
   AlertState,
   Cluster,
   Config,
+  Domain,
   Network,
   Node,
   PortProtocol,
@@ -24,6 +25,7 @@ export interface Tables {
   readonly service: Service
   readonly task: Task
   readonly network: Network
+  readonly domain: Domain
   readonly secret: Secret
   readonly config: Config
   readonly volume: Volume

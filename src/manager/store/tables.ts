@@ -3,6 +3,7 @@ import {
   Cluster,
   type Codec,
   Config,
+  Domain,
   Network,
   Node,
   type PortProtocol,
@@ -39,6 +40,7 @@ export const KINDS: readonly Kind[] = [
   'volume',
   'alertState',
   'stackRevision',
+  'domain',
 ]
 
 /** Makes the secondary keys. */
@@ -116,6 +118,8 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
     uniqueName: nameOfNetwork,
     keys: (network) => (network.pendingDelete ? [] : byName(network)),
   },
+  // Its id is its name.
+  domain: { codec: Domain, uniqueName: () => null, keys: () => [] },
   secret: { codec: Secret, uniqueName: named, keys: byName },
   config: { codec: Config, uniqueName: named, keys: byName },
   // Names that differ only in case are different volumes (`findVolume` in volumes/homes.ts).

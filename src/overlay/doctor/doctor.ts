@@ -45,7 +45,7 @@ export class Doctor {
       checkConnectivity(ctx, networks),
       ...networks.map((n) => checkDevices(ctx, n)),
       ...networks.map((n) => checkForwarding(n)),
-      ...networks.filter((n) => !n.record.ingress).map((n) => checkServiceDiscovery(ctx, n)),
+      ...networks.filter((n) => !n.record.ingress && !n.record.isGateway).map((n) => checkServiceDiscovery(ctx, n)),
       ...networks.filter((n) => n.record.ingress).map((n) => checkPublishedPorts(ctx, n, this.deps.mesh())),
     ])
     return rootCauses(found.flat())

@@ -18,11 +18,11 @@ import type { SandboxFiles, ServersInFile } from './etc-files.js'
 import { ownsNetns, type SandboxState } from './sandbox-state.js'
 
 /**
- * Whether containers find each other by name on the network. They do not on the default bridge, host, none and the
- * mesh.
+ * Whether containers find each other by name on the network. They do not on the default bridge, host, none, the
+ * mesh and the gateway network.
  */
 export const hasNames = (n: NetworkRecord | null): boolean =>
-  n !== null && n.driver !== 'host' && n.driver !== 'null' && !n.ingress && !isDefaultBridge(n)
+  n !== null && n.driver !== 'host' && n.driver !== 'null' && !n.ingress && !n.isGateway && !isDefaultBridge(n)
 
 /** What discovery needs of networking. */
 export interface DiscoveryModules {

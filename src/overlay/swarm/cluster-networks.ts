@@ -20,6 +20,7 @@ import { isV6 } from '../ipam/ip.js'
 import type { CreateNetworkOptions } from '../local-networks.js'
 import { PREDEFINED } from '../network-validation.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './forwarding-plan.js'
+import { addGatewayIsolation, removeGatewayIsolation } from './gateway-isolation.js'
 import { Membership, type Self } from './membership.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './network-entry.js'
 import {
@@ -537,6 +538,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
             'ingressNotReady',
             `network ${n.name} is not usable yet: this node has not received its ingress index`,
           )
+        if (n.isGateway) await addGatewayIsolation(this.ctx, a.record, segment.subnet, netns)
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)
       } catch (error) {
@@ -552,6 +554,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
       if (!e) return
       await this.#provisioner.sandboxOf(e).detach(a)
       if (n.ingress) await removeReturnPath(this.ctx, a, netns)
+      if (n.isGateway) await removeGatewayIsolation(this.ctx, netns)
       e.locals.delete(a.record.endpointId)
       // The address may already belong to a container on another node. Now the managers decide about it again.
       await this.#syncForwarding(e, noop, new Set(ownAddresses(a)))

@@ -267,6 +267,7 @@ export function recordOf(s: Pick<NetworkState, 'network'>): NetworkRecord {
     scope: 'swarm',
     createdMs: t ? t.seconds * 1000 + t.nanos / 1e6 : 0,
     ingress: n.spec?.ingress ?? false,
+    ...(n.spec?.gateway ? { isGateway: true } : {}),
     internal: n.spec?.internal ?? false,
     attachable: n.spec?.attachable ?? false,
     ipv6: n.spec?.ipv6Enabled ?? false,

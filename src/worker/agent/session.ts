@@ -144,6 +144,7 @@ export class Session {
       const members = message.members
       await this.#applyState('cluster members', () => executor.applyMembers(members))
     } else if (message.network) await this.#onNetwork(message.network)
+    else if (message.gateway) executor.applyGatewayUpdate?.(message.gateway, () => void this.#register(false))
     else if (message.ack) reporter.acknowledge(message.ack.sequence)
     else if (message.log) this.#logs.handle(message.log)
     else if (message.reach) this.#acceptTunnel(message.reach)

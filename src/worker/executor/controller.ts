@@ -8,11 +8,12 @@ import {
   PublishMode,
   type Task,
 } from '#proto'
-import { isKind, millisOf, ShoalError } from '../../common/index.js'
+import { type Clock, isKind, millisOf, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { Dependencies, TaskController } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
+import { drainTask } from '../gateway/drain.js'
 import type { ImageDistribution } from '../images/index.js'
 import { containerBody, TASK_LABEL } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
@@ -34,6 +35,7 @@ const unhealthy = ({ state }: ContainerView): ShoalError =>
 
 /** What a controller needs from the node. */
 export interface ControllerModules {
+  readonly clock: Clock
   readonly engine: Engine
   readonly logger: Logger
   readonly dependencies: Dependencies
@@ -206,6 +208,10 @@ export class ContainerController implements TaskController {
         throw unhealthy(this.#requireContainer())
     }
     return new Promise(() => {})
+  }
+
+  async drain(signal: AbortSignal): Promise<void> {
+    await drainTask(this.#task, this.#container()?.state.pid ?? 0, { clock: this.modules.clock, signal })
   }
 
   async shutdown(): Promise<void> {

@@ -13,6 +13,7 @@ import { isKind, type UserMaps } from '../../common/index.js'
 import { type Engine, LOG_DRIVERS } from '../../engine/index.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
+import type { GatewaySupervisor } from '../gateway/index.js'
 import type { ImageDistribution } from '../images/index.js'
 import { TASK_LABEL } from './container-config.js'
 import { ContainerController } from './controller.js'
@@ -37,6 +38,7 @@ export interface ExecutorOptions {
 export interface ExecutorModules extends PrunerModules {
   readonly engine: Engine
   readonly mounts: MountCalls
+  readonly gateway?: GatewaySupervisor
   readonly images?: ImageDistribution
   readonly fetchSecret?: FetchSecret
   /** The root CA and certificate in PEM, and the data path address; null outside a swarm. */
@@ -87,6 +89,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],
       hostRoutes: await m.engine.networks.hostRoutes(),
+      gateway: m.gateway?.status ?? null,
       volumes: [],
       volumeTransfers: [],
     }
@@ -95,6 +98,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
     describe,
     controller(task: Task, dependencies: Dependencies): TaskController {
       return new ContainerController(task, {
+        clock: m.clock,
         engine: m.engine,
         logger: m.logger,
         dependencies,
@@ -124,7 +128,9 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
     },
     configureNode: async (node, describeAgain) => cleaner.handleNodeUpdate(node, describeAgain),
     applyMembers: (members: ClusterMembers) => m.engine.networks.applyMembers(members),
-    applyNetworkUpdate: (update: NetworkUpdate) => m.engine.networks.applyNetworkUpdate(update),
+    applyNetworkUpdate: (update: NetworkUpdate) =>
+      m.engine.networks.applyNetworkUpdate(update).finally(() => m.gateway?.handleNetworkUpdate(update)),
+    applyGatewayUpdate: (update, describeAgain) => m.gateway?.handleUpdate(update, describeAgain),
     keepNetworks: (ids: readonly string[]) => m.engine.networks.keepNetworks(ids),
     async ensureNetwork(network: Network) {
       await m.engine.networks.ensureSwarmNetwork(network)

@@ -103,7 +103,7 @@ export class TaskFiles {
     await mkdir(dir, { recursive: true, mode: 0o700 })
     const bytes = files.reduce((sum, f) => sum + f.data.length + 8192, SLACK_BYTES)
     try {
-      await this.#mount(dir, `mode=0700,size=${bytes},nr_inodes=${files.length + 8}`)
+      await mountSecretTmpfs(this.calls, dir, `mode=0700,size=${bytes},nr_inodes=${files.length + 8}`)
       const paths: string[] = []
       for (const [i, file] of files.entries()) {
         const path = join(dir, String(i))
@@ -127,17 +127,6 @@ export class TaskFiles {
     return known
   }
 
-  /** Mounts a tmpfs. Swap is a disk too, so kernels from 6.4 on keep it in memory. */
-  async #mount(target: string, data: string): Promise<void> {
-    const request = { source: 'tmpfs', target, type: 'tmpfs', flags: MOUNT_FLAGS }
-    try {
-      await this.calls.mount({ ...request, data: `${data},noswap` })
-    } catch (caught) {
-      if ((caught as NodeJS.ErrnoException).code !== 'EINVAL') throw caught
-      await this.calls.mount({ ...request, data })
-    }
-  }
-
   /** Removes a task's files. Can be called again. */
   async remove(taskId: string): Promise<void> {
     this.#written.delete(taskId)
@@ -154,5 +143,16 @@ export class TaskFiles {
       throw caught
     }
     for (const id of ids) if (!this.#written.has(id) && !hasContainer(id)) await this.remove(id)
+  }
+}
+
+/** Mounts a tmpfs for secrets. Swap is a disk too, so kernels from 6.4 on keep it in memory. */
+export async function mountSecretTmpfs(calls: MountCalls, target: string, data: string): Promise<void> {
+  const request = { source: 'tmpfs', target, type: 'tmpfs', flags: MOUNT_FLAGS }
+  try {
+    await calls.mount({ ...request, data: `${data},noswap` })
+  } catch (caught) {
+    if ((caught as NodeJS.ErrnoException).code !== 'EINVAL') throw caught
+    await calls.mount({ ...request, data })
   }
 }

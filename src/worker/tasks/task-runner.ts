@@ -33,6 +33,7 @@ export class TaskRunner {
   #controller: TaskController | null = null
   #isAdopted: boolean
   #isReleased = false
+  readonly #released = new AbortController()
   #isRemoving = false
   #updatePending = false
   #abort: AbortController | null = null
@@ -114,6 +115,7 @@ export class TaskRunner {
     this.#isReleased = true
     this.#reportTimer?.cancel()
     this.#interrupt('release')
+    this.#released.abort()
     await this.#running
   }
 
@@ -250,11 +252,25 @@ export class TaskRunner {
       await this.#pause(HANDOVER_MS)
       if (this.#isReleased) return
     }
+    if (this.observed === TaskState.TASK_RUNNING && this.#task.networks.some((n) => n.network?.spec?.gateway)) {
+      await this.#drain()
+      if (this.#isReleased) return
+    }
     if (this.observed >= TaskState.TASK_PREPARING)
       await this.#retryWithBackoff('stopping', () => this.controller.shutdown())
     if (this.#isReleased) return
     const seen = this.observed >= TaskState.TASK_PREPARING ? await this.#containerStatus() : {}
     await this.#transition(TaskState.TASK_SHUTDOWN, seen)
+  }
+
+  /** Only the daemon's stop ends the wait early: a task that is removed meanwhile still finishes its requests. */
+  async #drain(): Promise<void> {
+    // Gateways have to learn of the stop first. After a handover the task has waited for that already.
+    if (this.#task.replace !== UpdateOrder.START_FIRST) await this.#pause(HANDOVER_MS)
+    await this.controller.drain?.(this.#released.signal).catch((error: unknown) => {
+      if (!this.#isReleased)
+        this.modules.logger.warn('failed to drain task', { taskId: this.#task.id, error: String(error) })
+    })
   }
 
   async #removeAll(): Promise<void> {

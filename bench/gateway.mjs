@@ -1,0 +1,177 @@
+// npm run bench -- gateway [ROUNDS [SECONDS [DOMAINS]]]: the gateway beside Traefik and Caddy; the time until a new task gets
+// requests; many domains. It needs wrk. PROXIES names a directory with traefik and caddy; without it micromamba installs
+// conda-forge's. All of them run in a lab, which has no route to the outside.
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import { netnsPath } from '../build/src/lab/kernel.js'
+import { call, docker, header, image, median, running, SHOALD, swarm, until, withLab } from './lib.mjs'
+
+const [rounds = 3, seconds = 5, domainCount = 1000] = process.argv.slice(2).map(Number)
+const NAME = 'bench.test'
+const PORTS = { shoal: 443, traefik: 8443, caddy: 9443 }
+const CLIENT = resolve('bench/gateway/client.mjs')
+const programs = process.env.PROXIES ?? resolve('build/proxies/bin')
+if (!existsSync(join(programs, 'caddy')))
+  execFileSync('micromamba', ['create', '-qy', '-p', resolve('build/proxies'), '-c', 'conda-forge', 'traefik', 'caddy'])
+const versionOf = (program, flag) => /\d+\.\d+\.\d+/.exec(execFileSync(program, [flag], { encoding: 'utf8' }))?.[0]
+
+header('HTTPS gateway')
+await withLab({ name: 'bgw', subnet: '10.93.39', engine: SHOALD }, async (lab) => {
+  const [host] = lab.plan.hosts
+  const file = (name, text) => {
+    if (text !== undefined) writeFileSync(join(lab.plan.dir, name), text)
+    return join(lab.plan.dir, name)
+  }
+  await swarm(lab)
+  const web = await image(lab, host)
+  const enable = (body) => call(host.socket, 'POST', '/shoal/gateway/enable', { body, timeoutMs: 120_000 })
+  const { Nodes, InternalCA } = await enable({ AccessLog: false })
+  const versions = ['traefik', 'caddy'].map((name) => `${name} ${versionOf(join(programs, name), 'version')}`)
+  console.log(`HAProxy ${Nodes[0].HAProxy}, ${versions.join(', ')}`)
+  const context = { lab, host, web, file, enable }
+  await measureThroughput(context)
+  await measureNewTask(context)
+  await measureManyDomains(context, file('root.pem', InternalCA))
+})
+
+/** Each proxy is a container with a port in host mode, and reaches the same task over an overlay network. */
+async function startProxies({ host, web, file }) {
+  const [cert, key] = [file('cert.pem'), file('key.pem')]
+  const subject = ['-subj', `/CN=${NAME}`, '-addext', `subjectAltName=DNS:${NAME}`]
+  const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', key]
+  execFileSync('openssl', ['req', '-x509', ...newKey, ...subject, '-out', cert], { stdio: 'ignore' })
+  docker(host, 'secret', 'create', 'bench', file('both.pem', readFileSync(cert, 'utf8') + readFileSync(key, 'utf8')))
+  docker(host, 'network', 'create', '-d', 'overlay', 'front')
+  const service = async (name, flags, command) => {
+    const shared = ['--network', 'front', '--mount', 'type=bind,source=/,target=/host,readonly']
+    docker(host, 'service', 'create', '-d', '--name', name, ...shared, ...flags, web, 'chroot', '/host', ...command)
+    return (await running(host, name, 1, 120))[0]
+  }
+  const origin = `global\n  maxconn 5000\n  nbthread 1\nfrontend origin\n  mode http\n  timeout client 1m\n  bind :80\n  http-request return status 200 content-type text/plain string ${'x'.repeat(1000)}\n`
+  const labels = ['-l', `shoal.domain=${NAME}`, '-l', 'shoal.domain.tls=secret:bench']
+  const task = await service('origin', labels, ['/usr/sbin/haproxy', '-f', file('origin.cfg', origin)])
+  const address = task.NetworksAttachments[0].Addresses[0].split('/')[0]
+  const publish = (name) => ['-p', `mode=host,published=${PORTS[name]},target=${PORTS[name]}`]
+  const dynamic = {
+    http: {
+      routers: { origin: { rule: `Host(\`${NAME}\`)`, service: 'origin', tls: {} } },
+      services: { origin: { loadBalancer: { servers: [{ url: `http://${address}` }] } } },
+    },
+    tls: { certificates: [{ certFile: cert, keyFile: key }] },
+  }
+  await service('traefik', publish('traefik'), [
+    join(programs, 'traefik'),
+    '--global.checkNewVersion=false',
+    '--global.sendAnonymousUsage=false',
+    `--entryPoints.https.address=:${PORTS.traefik}`,
+    `--providers.file.filename=${file('traefik.yml', JSON.stringify(dynamic))}`,
+  ])
+  const caddyfile = `{\nadmin off\nauto_https off\nocsp_stapling off\npersist_config off\n}\nhttps://${NAME}:${PORTS.caddy} {\ntls ${cert} ${key}\nreverse_proxy ${address}:80 {\ntransport http {\nkeepalive_idle_conns_per_host 200\n}\n}\n}\n`
+  await service('caddy', publish('caddy'), [join(programs, 'caddy'), 'run', '--config', file('Caddyfile', caddyfile)])
+}
+
+async function measureThroughput(context) {
+  const { lab, host, file, enable } = context
+  await startProxies(context)
+  // wrk takes the name for SNI from the URL, so it gets a hosts file of its own.
+  const hosts = file('hosts', `${host.address} ${NAME}\n`)
+  const withHosts = ['unshare', '-m', 'sh', '-c', 'mount --bind "$0" /etc/hosts && exec "$@"', hosts]
+  const wrk = async (port, duration) => {
+    const command = [
+      ...withHosts,
+      'wrk',
+      '-t1',
+      '-c50',
+      `-d${duration}s`,
+      '--timeout',
+      '10s',
+      `https://${NAME}:${port}/`,
+    ]
+    const output = await lab.inNetns(lab.plan.switchNetns, command)
+    const rate = Number(/Requests\/sec: +([\d.]+)/.exec(output)?.[1])
+    if (!(rate > 0) || /Non-2xx|Socket errors/.test(output)) throw new Error(`port ${port}: ${output}`)
+    return rate
+  }
+  const rates = { shoal: [], traefik: [], caddy: [], logged: [] }
+  for (const [name, port] of Object.entries(PORTS)) await until(`${name} serves`, 120, () => wrk(port, 1))
+  for (let round = 0; round < rounds; round++) {
+    for (const [name, port] of Object.entries(PORTS)) rates[name].push(await wrk(port, seconds))
+    await enable({ AccessLog: true })
+    rates.logged.push(await wrk(PORTS.shoal, seconds))
+    await enable({ AccessLog: false })
+  }
+  console.log(`HTTPS requests a second: 1 kB, 50 connections, median of ${rounds} rounds of ${seconds} s`)
+  for (const [name, values] of Object.entries(rates)) {
+    const ratio = median(rates.shoal.map((rate, i) => rate / values[i])).toFixed(2)
+    const title = name === 'logged' ? 'shoal, with access log' : name
+    console.log(
+      `  ${title.padEnd(24)} ${median(values).toFixed(0).padStart(7)}${name === 'shoal' ? '' : `   shoal: ${ratio} times that`}`,
+    )
+  }
+  docker(host, 'service', 'rm', 'traefik', 'caddy')
+}
+
+/** From the time at which its node finds a task healthy to the first response through the gateway. */
+async function measureNewTask({ lab, host, web }) {
+  const flags = ['-l', 'shoal.domain=new.test', '-l', 'shoal.domain.tls=none', '--stop-signal', 'KILL']
+  const health = [
+    '--health-cmd',
+    'wget -qO- http://127.0.0.1/',
+    '--health-interval',
+    '200ms',
+    '--health-retries',
+    '100',
+  ]
+  docker(host, 'service', 'create', '-d', '--name', 'new', '--replicas', '0', ...flags, ...health, web)
+  const delays = []
+  for (let i = 0; i < 3 * rounds; i++) {
+    const args = [
+      `--net=${netnsPath(lab.plan.switchNetns)}`,
+      process.execPath,
+      CLIENT,
+      'first',
+      host.address,
+      'new.test',
+    ]
+    const client = spawn('nsenter', args, { stdio: ['ignore', 'pipe', 'inherit'], timeout: 120_000 })
+    const lines = createInterface({ input: client.stdout })
+    await once(lines, 'line')
+    const answered = once(lines, 'line')
+    docker(host, 'service', 'scale', '-d', 'new=1')
+    const [firstMs] = await answered
+    const [task] = await running(host, 'new', 1, 60)
+    delays.push(Number(firstMs) - Date.parse(task.Status.Timestamp))
+    docker(host, 'service', 'scale', '-d', 'new=0')
+  }
+  console.log(
+    `from ready to the first response: median ${median(delays)} ms, at most ${Math.max(...delays)} ms, of ${delays.length}`,
+  )
+}
+
+async function measureManyDomains({ lab, host, web }, root) {
+  const names = Array.from({ length: domainCount }, (_, i) => `d${i}.test`)
+  const begun = performance.now()
+  docker(host, 'service', 'create', '-d', '--name', 'many', '-l', `shoal.domain=${names.join()}`, web)
+  await until('all domains are served', 600, async () => {
+    await new Promise((done) => setTimeout(done, 500))
+    return (
+      (await call(host.socket, 'GET', '/shoal/domains')).filter((d) => d.ServedBy.length > 0).length >= domainCount + 2
+    )
+  })
+  const servedSeconds = (performance.now() - begun) / 1000
+  await running(host, 'many', 1, 60)
+  const answered = await lab.inNetns(lab.plan.switchNetns, [
+    process.execPath,
+    CLIENT,
+    'all',
+    host.address,
+    root,
+    ...names,
+  ])
+  console.log(
+    `${domainCount} domains: issued and served after ${servedSeconds.toFixed(1)} s; ${answered.trim()} answered with a valid certificate`,
+  )
+}

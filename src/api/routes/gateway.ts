@@ -1,0 +1,152 @@
+import type { FastifyInstance } from 'fastify'
+import type { GatewaySpec } from '#proto'
+import { GATEWAY_NAME } from '../../common/gateway.js'
+import { invalid, notFound, rfc3339 } from '../../common/index.js'
+import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
+import { object, type ShapeOf, unknownFields } from '../body.js'
+import type { ApiModules } from '../contract.js'
+import { forward } from '../node-proxy/forward.js'
+import { clientGone } from '../streams.js'
+
+/** Used only if a request gives an email address and no directory. */
+const DEFAULT_ACME_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory'
+
+/** Absent fields keep their values. */
+interface GatewayBody {
+  readonly Constraints?: string[]
+  readonly Email?: string
+  readonly ACMEDirectory?: string
+  readonly ACMERootCA?: string
+  readonly ACMEProfile?: string
+  readonly TrustedProxies?: string[]
+  readonly InternalSuffixes?: string[]
+  readonly Resolvers?: string[]
+  readonly AccessLog?: boolean
+  readonly Subnet?: string
+}
+const GATEWAY_BODY: ShapeOf<GatewayBody> = {
+  Constraints: 'string[]',
+  Email: 'string',
+  ACMEDirectory: 'string',
+  ACMERootCA: 'string',
+  ACMEProfile: 'string',
+  TrustedProxies: 'string[]',
+  InternalSuffixes: 'string[]',
+  Resolvers: 'string[]',
+  AccessLog: 'boolean',
+  Subnet: 'string',
+}
+
+/** The HTTPS gateway and its domains (docs/api.md). */
+export function registerGateway(app: FastifyInstance, m: ApiModules): void {
+  const gateway = (): GatewayApi => {
+    m.cluster.control() // throws the explanation if this node is no manager
+    return m.cluster.reach()!.gateway
+  }
+  type Named = { Params: { name: string } }
+
+  app.get('/shoal/gateway', async () => gatewayJson(await gateway().inspect()))
+
+  app.post('/shoal/gateway/enable', async (request) => {
+    const control = gateway()
+    const body = object<GatewayBody>(request.body ?? {}, GATEWAY_BODY, 'gateway')
+    const [unknown] = unknownFields(body, GATEWAY_BODY)
+    if (unknown) throw invalid('badBody', `gateway: unknown field ${JSON.stringify(unknown)}`)
+    return gatewayJson(await control.enable((spec) => changedSpec(spec, body), body.Subnet ?? ''))
+  })
+
+  app.post('/shoal/gateway/disable', async (_, reply) => {
+    await gateway().disable()
+    return reply.code(204).send()
+  })
+
+  app.get<Named>('/shoal/gateway/nodes/:name/logs', async (request, reply) => {
+    const { name } = request.params
+    const node = (await gateway().inspect()).nodes.find((n) => n.nodeId === name || n.hostname === name)
+    if (!node)
+      throw notFound('noSuchGateway', `node ${JSON.stringify(name)} is not a gateway: see \`shoal gateway ls\``)
+    const connection = await m.cluster.reach()!.connect(node.nodeId, clientGone(request))
+    const path = `/v${request.apiVersion}/containers/${GATEWAY_NAME}/logs${/\?.*/.exec(request.url)?.[0] ?? ''}`
+    await forward(m, request, reply, connection, { path, isStream: false }).catch((caught: unknown) => {
+      connection.destroy()
+      throw caught
+    })
+    return reply
+  })
+
+  app.get('/shoal/domains', async () => (await gateway().domains()).map((d) => domainJson(d, m.clock.now())))
+
+  app.get<Named>('/shoal/domains/:name/explain', async (request) => {
+    const domain = await gateway().explain(request.params.name)
+    return {
+      ...domainJson(domain, m.clock.now()),
+      DNSError: domain.dnsError,
+      Addresses: domain.addresses.map((a) => ({ Address: a.address, Gateway: a.gateway, Error: a.error })),
+    }
+  })
+
+  app.post<Named>('/shoal/domains/:name/renew', async (request, reply) => {
+    await gateway().renew(request.params.name)
+    return reply.code(204).send()
+  })
+}
+
+/** The settings after a request. A root and a profile belong to one directory, and are dropped with it. Pure. */
+export function changedSpec(spec: GatewaySpec, body: GatewayBody): GatewaySpec {
+  const acmeDirectory = body.ACMEDirectory ?? (spec.acmeDirectory || (body.Email ? DEFAULT_ACME_DIRECTORY : ''))
+  const isSameCa = acmeDirectory === spec.acmeDirectory
+  return {
+    constraints: body.Constraints ?? spec.constraints,
+    acmeDirectory,
+    email: body.Email ?? (acmeDirectory === '' ? '' : spec.email),
+    acmeCa: body.ACMERootCA ?? (isSameCa ? spec.acmeCa : ''),
+    acmeProfile: body.ACMEProfile ?? (isSameCa ? spec.acmeProfile : ''),
+    trustedProxies: body.TrustedProxies ?? spec.trustedProxies,
+    internalSuffixes: body.InternalSuffixes ?? spec.internalSuffixes,
+    resolvers: body.Resolvers ?? spec.resolvers,
+    disableAccessLog: !(body.AccessLog ?? !spec.disableAccessLog),
+  }
+}
+
+const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): object => ({
+  Enabled: enabled,
+  Spec: {
+    Constraints: spec.constraints,
+    Email: spec.email,
+    ACMEDirectory: spec.acmeDirectory,
+    ACMERootCA: spec.acmeCa,
+    ACMEProfile: spec.acmeProfile,
+    TrustedProxies: spec.trustedProxies,
+    InternalSuffixes: spec.internalSuffixes,
+    Resolvers: spec.resolvers,
+    AccessLog: !spec.disableAccessLog,
+  },
+  InternalCA: internalCa,
+  Nodes: nodes.map((n) => ({
+    NodeID: n.nodeId,
+    Hostname: n.hostname,
+    Addr: n.address,
+    State: n.error === null ? 'starting' : n.error === '' ? 'serving' : 'failed',
+    Error: n.error ?? '',
+    HAProxy: n.proxyVersion,
+  })),
+})
+
+const domainJson = (d: DomainSummary, nowMs: number): object => ({
+  Name: d.name,
+  TLS: d.tls,
+  Services: d.services,
+  Routes: d.routes.map((r) => ({ Path: r.path || '/', Service: r.service, Port: r.port, ReadyTasks: r.readyTasks })),
+  RedirectTo: d.redirectTo,
+  Certificate: d.certificate && {
+    Issuer: d.certificate.issuer,
+    Serial: d.certificate.serial,
+    NotBefore: rfc3339(d.certificate.notBeforeMs),
+    NotAfter: rfc3339(d.certificate.notAfterMs),
+  },
+  NextAttempt: d.nextAttemptMs === null ? null : rfc3339(Math.max(d.nextAttemptMs, Math.floor(nowMs))),
+  Error: d.error,
+  FailedAttempts: d.failedAttempts,
+  ServedBy: d.servedBy,
+  Gateways: d.gateways,
+})

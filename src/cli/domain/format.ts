@@ -1,0 +1,81 @@
+// Domains as a table row and as an explanation. Pure.
+import { timeText } from '../../common/clock.js'
+import type { Row } from '../format/table.js'
+
+/** An element of GET /shoal/domains. */
+export interface DomainJson {
+  readonly Name: string
+  readonly TLS: string
+  readonly Services: readonly string[]
+  readonly Routes: readonly { Path: string; Service: string; Port: number; ReadyTasks: number }[]
+  readonly RedirectTo: string
+  readonly Certificate: { Issuer: string; Serial: string; NotAfter: string } | null
+  readonly NextAttempt: string | null
+  readonly Error: string
+  readonly FailedAttempts: number
+  readonly ServedBy: readonly string[]
+  readonly Gateways: number
+}
+
+export interface ExplanationJson extends DomainJson {
+  readonly DNSError: string
+  readonly Addresses: readonly { Address: string; Gateway: string; Error: string }[]
+}
+
+const day = (time: string | null | undefined): string => time?.slice(0, 10) ?? ''
+const exact = (time: string): string => timeText(Date.parse(time))
+
+function statusOf(d: DomainJson, nowMs: number): string {
+  if (d.Gateways === 0) return 'no gateway'
+  if (d.Certificate && Date.parse(d.Certificate.NotAfter) <= nowMs) return 'expired'
+  if (d.Error) return d.Certificate ? 'renewal failed' : 'failed'
+  if (!d.Certificate && d.TLS !== 'none') return 'pending'
+  if (d.ServedBy.length === 0) return 'not served'
+  return d.Routes.some((r) => r.ReadyTasks === 0) ? 'no ready task' : 'ready'
+}
+
+/** Whether `domain explain` exits with status 1. DNS does not count: it may look different from a manager. */
+export const hasProblem = (d: DomainJson, nowMs: number): boolean => statusOf(d, nowMs) !== 'ready'
+
+export const domainRow = (d: DomainJson, nowMs: number): Row => ({
+  Name: d.Name,
+  Service: d.Services.join(', '),
+  TLS: d.TLS,
+  Issuer: d.Certificate?.Issuer ?? '',
+  Serial: d.Certificate?.Serial ?? '',
+  Expires: day(d.Certificate?.NotAfter),
+  Renewal: day(d.NextAttempt),
+  Gateways: `${d.ServedBy.length}/${d.Gateways}`,
+  Status: statusOf(d, nowMs),
+  Error: d.Error,
+})
+
+export function explanationText(d: ExplanationJson, nowMs: number): string {
+  const { Certificate: certificate, NextAttempt: next } = d
+  const attempts = d.FailedAttempts > 1 ? ` (${d.FailedAttempts} attempts)` : ''
+  const routes = d.Routes.map((r) => `${r.Path} -> ${r.Service}:${r.Port}, ready tasks: ${r.ReadyTasks}`)
+  const needsDnsFix = d.TLS === 'acme' && (d.DNSError !== '' || d.Addresses.some((a) => a.Error))
+  const sections: readonly (readonly [string, readonly string[]])[] = [
+    ['Domain', [d.Name]],
+    ['Status', [statusOf(d, nowMs)]],
+    ['Routes', d.RedirectTo ? [`redirect to ${d.RedirectTo}`] : routes],
+    [
+      'Gateways',
+      [`${d.ServedBy.length} of ${d.Gateways} serve it${d.ServedBy.length > 0 ? ':' : ''} ${d.ServedBy.join(', ')}`],
+    ],
+    ['DNS', [d.DNSError || d.Addresses.map((a) => a.Address).join(', ')]],
+    ['Port 80', d.Addresses.map((a) => `${a.Address}: ${a.Error || `gateway ${a.Gateway}`}`)],
+    ['TLS', [d.TLS]],
+    ['Issuer', certificate ? [certificate.Issuer] : []],
+    ['Serial', certificate ? [certificate.Serial] : []],
+    ['Expires', certificate ? [exact(certificate.NotAfter)] : []],
+    ['Last error', d.Error ? [d.Error + attempts] : []],
+    [d.Error || !certificate ? 'Next attempt' : 'Renewal', next ? [exact(next)] : []],
+    ['Remedy', needsDnsFix ? ['point every A and AAAA record at a gateway (shoal gateway ls), and open port 80'] : []],
+  ]
+  return sections
+    .flatMap(([title, lines]) =>
+      lines.map((line, i) => `${(i === 0 ? `${title}:` : '').padEnd(14)}${line.trimEnd()}\n`),
+    )
+    .join('')
+}

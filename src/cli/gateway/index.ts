@@ -1,0 +1,101 @@
+import { readFileText } from '../../common/file-text.js'
+import { type Cli, type Command, collect, Exit, inspectAll, type ListFlags, printList } from '../command.js'
+import { registerGatewayLogs } from './logs.js'
+import { type GatewayJson, getGateway } from './summary.js'
+
+interface EnableFlags {
+  readonly email?: string
+  readonly acme?: string
+  readonly acmeCa?: string
+  readonly acmeProfile?: string
+  readonly constraint?: string[]
+  readonly trustedProxy?: string[]
+  readonly internalSuffix?: string[]
+  readonly resolver?: string[]
+  readonly accessLog?: boolean
+  readonly subnet?: string
+}
+
+const COLUMNS = { Hostname: 'NODE', Addr: 'ADDRESS', State: 'STATE', HAProxy: 'HAPROXY', Error: 'ERROR' }
+
+export function registerGateway(parent: Command, cli: Cli): void {
+  parent
+    .command('enable')
+    .description('Serve domains on ports 80 and 443, or change the settings; those not given are kept')
+    .option('--email <address>', "order certificates by ACME with this contact, and accept the CA's terms of service")
+    .option('--acme <url>', "ACME directory (default: Let's Encrypt)")
+    .option('--acme-ca <file>', "root certificate of the ACME directory's own HTTPS server")
+    .option('--acme-profile <name>', 'certificate profile of the CA')
+    .option('--constraint <constraint>', 'nodes that are gateways (default: the managers; repeatable)', collect)
+    .option('--trusted-proxy <cidr>', 'proxies whose X-Forwarded-* headers are kept (repeatable)', collect)
+    .option('--internal-suffix <suffix>', 'further domain suffix for the internal CA (repeatable)', collect)
+    .option('--resolver <address>', 'DNS server for checking domains (repeatable)', collect)
+    .option('--access-log', 'log each request (default true)')
+    .option('--subnet <cidr>', 'subnet of the network between gateways and tasks')
+    .action(async (f: EnableFlags) => {
+      const gateway = await (await cli.api()).post<GatewayJson>('/shoal/gateway/enable', { body: enableBody(f) })
+      printGateways(cli, gateway, {})
+      if (!gateway.Spec.ACMEDirectory)
+        cli.err('Without --email, only internal domains and those with a secret get a certificate.\n')
+      const failed = gateway.Nodes.filter((n) => n.State !== 'serving').length
+      if (failed > 0)
+        throw new Exit(1, `the gateway is enabled, but ${failed} of ${gateway.Nodes.length} nodes do not serve yet`)
+    })
+
+  parent
+    .command('disable')
+    .description('Stop serving domains; settings and certificates are kept')
+    .action(async () => void (await (await cli.api()).post('/shoal/gateway/disable')))
+
+  parent
+    .command('ls')
+    .alias('list')
+    .description('List the gateway nodes')
+    .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
+    .option('-q, --quiet', 'only display node IDs')
+    .action(async (f: ListFlags) => {
+      const gateway = await getGateway(await cli.api())
+      printGateways(cli, gateway, f)
+      if (!gateway.Enabled) cli.err('The gateway is not enabled: shoal gateway enable --email ADDRESS\n')
+    })
+
+  parent
+    .command('inspect')
+    .description("Display the gateway's settings and state")
+    .option('-f, --format <format>', 'format output using a custom template')
+    .action(async (f: { format?: string }) => {
+      const gateway = await getGateway(await cli.api())
+      await inspectAll(cli, ['gateway'], async () => gateway, f.format)
+    })
+  registerGatewayLogs(parent, cli)
+}
+
+/** An empty value, as in `--trusted-proxy ""`, clears a list. */
+const enableBody = (f: EnableFlags): object => ({
+  Email: f.email,
+  ACMEDirectory: f.acme,
+  ACMERootCA: f.acmeCa && readRoot(f.acmeCa),
+  ACMEProfile: f.acmeProfile,
+  Constraints: f.constraint?.filter(Boolean),
+  TrustedProxies: f.trustedProxy?.filter(Boolean),
+  InternalSuffixes: f.internalSuffix?.filter(Boolean),
+  Resolvers: f.resolver?.filter(Boolean),
+  AccessLog: f.accessLog,
+  Subnet: f.subnet,
+})
+
+function readRoot(path: string): string {
+  let text: string
+  try {
+    text = readFileText(path)
+  } catch (caught) {
+    throw new Exit(1, `cannot read --acme-ca: ${(caught as Error).message}`)
+  }
+  if (text === '') throw new Exit(1, `cannot use --acme-ca: ${path} is empty`)
+  return text
+}
+
+function printGateways(cli: Cli, { Nodes }: GatewayJson, flags: ListFlags): void {
+  const rows = Nodes.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname)).map((node) => ({ ...node }))
+  printList(cli, rows, { columns: { ...COLUMNS, NodeID: 'ID' }, shown: Object.keys(COLUMNS), id: 'NodeID' }, flags)
+}

@@ -1,0 +1,96 @@
+import { type Domain, GatewayAssignment, GatewayUpdate, ManagerMessage, ServedDomain } from '#proto'
+import { isGatewayNode } from '../domains/gateway-nodes.js'
+import { gatewayAttachment } from '../domains/network.js'
+import { DOMAINS_PER_MESSAGE } from '../domains/options.js'
+import { healthIdOf } from '../domains/reachability.js'
+import { isInUse } from '../domains/schedule.js'
+import { equal, isGatewayAttachment } from '../objects/index.js'
+import type { ReadView, StoreEvent } from '../store/index.js'
+import type { Session } from './session.js'
+
+type Recipient = Pick<Session, 'nodeId' | 'send'>
+
+/** Sends gateway nodes their settings and the domains. No other node gets a certificate's key. */
+export class GatewayFeed {
+  /** The assignment that each session got last; null if it was told that the node is no gateway. */
+  readonly #sent = new WeakMap<Recipient, GatewayAssignment | null>()
+  readonly #changedDomains = new Set<string>()
+  readonly #changedNodes = new Set<string>()
+  #haveSettingsChanged = false
+
+  /** Returns whether the event has to be sent to nodes. */
+  handleEvent(event: StoreEvent): boolean {
+    if (event.kind === 'domain') this.#changedDomains.add(event.object.id)
+    else if (event.kind === 'cluster' && event.object.gateway) this.#haveSettingsChanged = true
+    else if (event.kind === 'task' && isGatewayAttachment(event.object)) this.#changedNodes.add(event.object.nodeId)
+    else if (event.kind === 'node' && event.object.description?.gateway) this.#changedNodes.add(event.object.id)
+    else return false
+    return true
+  }
+
+  /** Sends the whole state, at the start of a session and after a snapshot. */
+  sendFull(view: ReadView, session: Recipient): void {
+    this.#sent.delete(session)
+    // A cluster that never had a gateway sends nothing, unless it was restored from before a node became one.
+    if (view.cluster()?.gateway || view.get('node', session.nodeId)?.description?.gateway)
+      this.#send(view, session, true)
+  }
+
+  /** Sends the changes since the last call. */
+  flush(view: ReadView, sessions: readonly Recipient[]): void {
+    for (const session of sessions) {
+      const mayBeReassigned = this.#haveSettingsChanged || this.#changedNodes.has(session.nodeId)
+      if (mayBeReassigned || (this.#changedDomains.size > 0 && this.#sent.get(session)))
+        this.#send(view, session, mayBeReassigned)
+    }
+    this.#changedDomains.clear()
+    this.#changedNodes.clear()
+    this.#haveSettingsChanged = false
+  }
+
+  #send(view: ReadView, session: Recipient, mayBeReassigned: boolean): void {
+    const before = this.#sent.get(session)
+    const assignment = mayBeReassigned ? assignmentOf(view, session.nodeId) : (before ?? null)
+    this.#sent.set(session, assignment)
+    const full = !before
+    const names = !assignment ? [] : full ? view.list('domain').map((d) => d.id) : [...this.#changedDomains]
+    if (names.length === 0 && equal(before, assignment)) return
+    for (let from = 0; from === 0 || from < names.length; from += DOMAINS_PER_MESSAGE) {
+      const more = from + DOMAINS_PER_MESSAGE < names.length
+      const gateway = GatewayUpdate.create({ assignment, full: full && from === 0, more })
+      for (const name of names.slice(from, from + DOMAINS_PER_MESSAGE)) {
+        const domain = view.get('domain', name)
+        if (domain && isInUse(domain)) gateway.domains.push(toServedDomain(domain))
+        else gateway.removedDomains.push(name)
+      }
+      session.send(ManagerMessage.create({ gateway }))
+    }
+  }
+}
+
+function assignmentOf(view: ReadView, nodeId: string): GatewayAssignment | null {
+  const [node, gateway] = [view.get('node', nodeId), view.cluster()?.gateway]
+  const attachment = node && isGatewayNode(view, node) ? gatewayAttachment(view, nodeId)?.networks[0] : null
+  const address = attachment?.addresses[0]?.split('/')[0]
+  if (!gateway || !attachment || !address) return null
+  return GatewayAssignment.create({
+    revision: gateway.revision,
+    network: attachment.network,
+    address,
+    accountThumbprint: gateway.accountThumbprint,
+    trustedProxies: gateway.spec?.trustedProxies ?? [],
+    accessLog: !gateway.spec?.disableAccessLog,
+    healthId: healthIdOf(nodeId),
+  })
+}
+
+const toServedDomain = ({ id, meta, routes, redirectTo, tls, certificate }: Domain): ServedDomain =>
+  ServedDomain.create({
+    name: id,
+    version: meta?.version?.index ?? 0,
+    routes,
+    redirectTo: redirectTo && `${tls === 'none' ? 'http' : 'https'}://${redirectTo}`,
+    https: tls !== 'none',
+    acme: tls === 'acme',
+    pem: tls !== 'none' && certificate ? certificate.chain + certificate.key : '',
+  })

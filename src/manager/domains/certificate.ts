@@ -1,0 +1,106 @@
+import { createPrivateKey, generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
+import { DomainCertificate, type Secret } from '#proto'
+import { fileText, invalid, type ShoalError, timeText } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { PEM_BYTES_MAX } from './options.js'
+
+const RSA_BITS_MIN = 2048
+const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]{1,40})-----[^-]*(?:-[^-]+)*-----END \1-----/g
+
+const badCertificate = (why: string): ShoalError => invalid('badCertificate', why)
+
+/** A new P-256 key in PKCS#8 PEM. */
+export const newKey = (): string =>
+  generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+
+/** A certificate chain and the key of its leaf. */
+export interface KeyPair {
+  readonly chain: readonly X509Certificate[]
+  readonly key: KeyObject
+}
+
+function pemBlocks(text: string, type: string): string[] {
+  if (text.length > PEM_BYTES_MAX) throw badCertificate(`it is larger than ${PEM_BYTES_MAX} bytes`)
+  return [...text.matchAll(PEM_BLOCK)].filter((m) => m[1]!.endsWith(type)).map((m) => m[0].replace(/^[ \t]+/gm, ''))
+}
+
+/** The certificates in a PEM text. @throws invalid `badCertificate` if there is none, or a malformed one */
+export function parseCertificates(text: string): X509Certificate[] {
+  const blocks = pemBlocks(text, 'CERTIFICATE')
+  if (blocks.length === 0) throw badCertificate('it has no certificate in PEM format')
+  return blocks.map((block, i) => {
+    try {
+      return new X509Certificate(block)
+    } catch {
+      throw badCertificate(`its certificate number ${i + 1} is malformed`)
+    }
+  })
+}
+
+/** Reads a chain and its key from one PEM text, in any order. @throws invalid `badCertificate` */
+export function parseKeyPair(text: string): KeyPair {
+  const certificates = parseCertificates(text)
+  const [block] = pemBlocks(text, 'PRIVATE KEY')
+  if (!block) throw badCertificate('it has no private key: put the certificate chain and its key into one PEM file')
+  if (/ENCRYPTED[ \r\n]/.test(block))
+    throw badCertificate('its private key is encrypted: remove the passphrase with `openssl pkey -in KEY`')
+  let key: KeyObject
+  try {
+    key = createPrivateKey(block)
+  } catch {
+    throw badCertificate('its private key is malformed')
+  }
+  const leaf = certificates.find((c) => c.checkPrivateKey(key))
+  if (!leaf) throw badCertificate('its private key does not match its certificate')
+  const bits = key.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN
+  if (bits < RSA_BITS_MIN) throw badCertificate(`its key has ${bits} bits: use at least ${RSA_BITS_MIN}`)
+  return { chain: [leaf, ...certificates.filter((c) => c !== leaf)], key }
+}
+
+/** Whether the certificate is valid for the name, by the rules of browsers. */
+export const coversName = (leaf: X509Certificate, name: string): boolean =>
+  leaf.checkHost(name, { subject: 'never', partialWildcards: false }) !== undefined
+
+/**
+ * The stored form of a domain's certificate. The PEM is encoded anew, so that no other text reaches the proxy.
+ *
+ * @throws invalid `badCertificate` if it is for other names, or has expired
+ */
+export function toDomainCertificate(
+  { chain, key }: KeyPair,
+  { name, source, nowMs }: { readonly name: string; readonly source: string; readonly nowMs: number },
+): DomainCertificate {
+  const leaf = chain[0]!
+  if (!coversName(leaf, name)) {
+    const names = leaf.subjectAltName?.replaceAll('DNS:', '') ?? 'no subject alternative name'
+    throw badCertificate(`its certificate is for ${printable(names, 200)}, not for ${name}`)
+  }
+  const notAfterMs = Date.parse(leaf.validTo)
+  if (notAfterMs <= nowMs) throw badCertificate(`its certificate expired at ${timeText(notAfterMs)}`)
+  const issuerField = (field: string): string | undefined => new RegExp(`^${field}=(.*)$`, 'm').exec(leaf.issuer)?.[1]
+  return DomainCertificate.create({
+    chain: chain.map((c) => c.toString()).join(''),
+    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    source,
+    issuer: printable([issuerField('O'), issuerField('CN')].filter(Boolean).join(' '), 100),
+    serial: leaf.serialNumber.toLowerCase(),
+    notBeforeMs: Date.parse(leaf.validFrom),
+    notAfterMs,
+    obtainedMs: Math.floor(nowMs),
+  })
+}
+
+const secretPairs = new WeakMap<Secret, KeyPair>()
+
+/** The certificate in a secret. @throws invalid `badCertificate`, with the names of secret and domain */
+export function certificateOfSecret(secret: Secret, name: string, nowMs: number): DomainCertificate {
+  try {
+    if (secret.spec?.driver) throw badCertificate('its data is kept by a driver')
+    const pair = secretPairs.get(secret) ?? parseKeyPair(fileText(secret.spec?.data ?? new Uint8Array()))
+    secretPairs.set(secret, pair)
+    return toDomainCertificate(pair, { name, source: `secret:${secret.id}`, nowMs })
+  } catch (caught) {
+    const secretName = secret.spec?.annotations?.name ?? secret.id
+    throw badCertificate(`secret ${secretName} cannot be used for domain ${name}: ${(caught as Error).message}`)
+  }
+}

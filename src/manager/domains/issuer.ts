@@ -1,0 +1,268 @@
+import { setMaxListeners } from 'node:events'
+import type { Dispatcher } from 'undici'
+import type { Domain, DomainCertificate, GatewayState } from '#proto'
+import { type Clock, isKind, type Rng, ShoalError, type Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import { WorkLoop } from '../objects/index.js'
+import type { Store } from '../store/index.js'
+import { AcmeClient, AcmeError } from './acme-client.js'
+import { completeOrder, createOrder, fetchRenewalWindow } from './acme-order.js'
+import { newKey, parseKeyPair, toDomainCertificate } from './certificate.js'
+import { isServing } from './gateway-nodes.js'
+import { ARI_INTERVAL, CHECK_GRACE_MS, CHECK_RETRY_MS, HOUR_MS, ORDERS_MAX, RECHECK_MS } from './options.js'
+import { healthIdOf, judgeReachability, type Probe, type Verdict } from './reachability.js'
+import {
+  earliestRetryMs,
+  nextAttemptMs,
+  renewalInWindow,
+  settingsOf,
+  sourceFor,
+  withCertificate,
+  withFailure,
+} from './schedule.js'
+import { issueInternal } from './x509.js'
+
+/** How long a domain waits after its result could not be committed, in ms. */
+const COMMIT_RETRY_MS = 5_000
+
+export interface IssuerModules {
+  readonly store: Store
+  readonly clock: Clock
+  readonly rng: Rng
+  readonly logger: Logger
+  readonly probe: Probe
+  /** Creates the HTTP agent for the CA. `ca`: its roots in PEM; "" for the system's. */
+  readonly createAgent: (ca: string) => Dispatcher
+  /** Whether the node has a session with a manager of this cluster. */
+  readonly isConnected: (nodeId: string) => boolean
+}
+
+/** What only this leader knows about a domain. A new leader starts without it. Times are in ms since 1970. */
+interface Progress {
+  /** Nothing is done for the domain before this. */
+  pausedUntilMs: number
+  /** When the check before the next order first failed. */
+  checkFailedMs: number | null
+  recheckAtMs: number
+  /** When to ask for the renewal window of the certificate with this serial number. */
+  ari: { readonly serial: string; readonly atMs: number } | null
+}
+
+interface Job {
+  readonly atMs: number
+  /** Whether it talks to the CA or the network, so that it may take long. */
+  readonly isRemote: boolean
+  readonly run: () => Promise<void>
+}
+
+/** Obtains and renews the certificates of all domains. It runs on the leader only, so each is ordered once. */
+export class CertificateIssuer {
+  readonly #loop: WorkLoop
+  readonly #stop = new AbortController()
+  readonly #running = new Map<string, { readonly isRemote: boolean; readonly done: Promise<void> }>()
+  readonly #progress = new Map<string, Progress>()
+  #acme: { readonly key: string; readonly client: AcmeClient; readonly agent: Dispatcher } | null = null
+  #timer: Timer | null = null
+
+  constructor(private readonly modules: IssuerModules) {
+    setMaxListeners(0, this.#stop.signal)
+    this.#loop = new WorkLoop(async () => this.#startDueJobs(), modules)
+    this.#loop.follow(
+      modules.store,
+      () => this.#loop.kick(),
+      ({ events }) => {
+        if (events.some((e) => e.kind === 'domain' || e.kind === 'cluster' || e.kind === 'node')) this.#loop.kick()
+      },
+    )
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort()
+    await this.#loop.stop()
+    this.#timer?.cancel()
+    await Promise.all([...this.#running.values()].map((job) => job.done))
+    await this.#acme?.agent.destroy()
+  }
+
+  #startDueJobs(): void {
+    const { store, clock } = this.modules
+    const view = store.view()
+    const gateway = view.cluster()?.gateway
+    this.#timer?.cancel()
+    if (!gateway?.enabled) return
+    for (const name of this.#progress.keys()) if (!view.get('domain', name)) this.#progress.delete(name)
+    // A validation that no gateway answers would only use up the CA's limit.
+    const canValidate = view.list('node').some((node) => isServing(view, node))
+    // Timers are bounded, and the wall clock may be stepped.
+    let wakeMs = clock.now() + HOUR_MS
+    // Counted apart, so that a CA that hangs does not delay internal certificates.
+    const running = { remote: 0, local: 0 }
+    for (const job of this.#running.values()) running[job.isRemote ? 'remote' : 'local']++
+    for (const domain of view.list('domain')) {
+      const job = this.#running.has(domain.id) ? null : this.#nextJob(domain, gateway)
+      if (!job || (job.isRemote && !canValidate)) continue
+      const atMs = Math.max(job.atMs, this.#progressOf(domain.id).pausedUntilMs)
+      if (atMs > clock.now()) wakeMs = Math.min(wakeMs, atMs)
+      else if (running[job.isRemote ? 'remote' : 'local']++ < ORDERS_MAX) this.#start(domain.id, job)
+    }
+    this.#timer = clock.after(wakeMs - clock.now(), () => this.#loop.kick())
+  }
+
+  #nextJob(domain: Domain, gateway: GatewayState): Job | null {
+    const atMs = nextAttemptMs(domain, gateway)
+    if (atMs === null) return null
+    if (domain.tls === 'internal') return { atMs, isRemote: false, run: () => this.#issueInternal(domain, gateway) }
+    const { certificate, failure } = domain
+    const { ari, recheckAtMs } = this.#progressOf(domain.id)
+    let job = { atMs, run: () => this.#order(domain, gateway) }
+    // An order that is due comes first.
+    const consider = (other: typeof job): void => {
+      if (job.atMs > Math.max(other.atMs, this.modules.clock.now())) job = other
+    }
+    if (failure?.checkError)
+      consider({ atMs: Math.max(recheckAtMs, earliestRetryMs(domain)), run: () => this.#recheck(domain, gateway) })
+    if (certificate?.source === sourceFor(domain, gateway) && !failure)
+      consider({
+        atMs: ari?.serial === certificate.serial ? ari.atMs : 0,
+        run: () => this.#updateRenewalTime(domain.id, certificate, gateway),
+      })
+    return { ...job, isRemote: true }
+  }
+
+  #start(name: string, { isRemote, run }: Job): void {
+    const { clock, logger } = this.modules
+    const done = run()
+      .catch((caught: unknown) => {
+        if (this.#stop.signal.aborted) return
+        this.#progressOf(name).pausedUntilMs = clock.now() + COMMIT_RETRY_MS
+        logger.warn('failed to update domain, retrying', { domain: name, error: ShoalError.from(caught).message })
+      })
+      .finally(() => {
+        this.#running.delete(name)
+        this.#loop.kick()
+      })
+    this.#running.set(name, { isRemote, done })
+  }
+
+  async #issueInternal({ id: name }: Domain, gateway: GatewayState): Promise<void> {
+    const [key, nowMs] = [newKey(), this.modules.clock.now()]
+    const chain = await issueInternal(
+      { cert: gateway.internalCaCert, key: gateway.internalCaKey },
+      { name, key, nowMs },
+    )
+    const certificate = toDomainCertificate(parseKeyPair(chain + key), { name, source: 'internal', nowMs })
+    await this.#update(name, (d) => (d.tls === 'internal' ? withCertificate(d, certificate) : d))
+  }
+
+  async #order(domain: Domain, gateway: GatewayState): Promise<void> {
+    const { clock, rng, logger } = this.modules
+    const name = domain.id
+    const progress = this.#progressOf(name)
+    const client = this.#client(gateway)
+    let checkError = domain.failure?.checkError ?? ''
+    try {
+      let order = domain.order?.directory === client.options.directory ? domain.order : null
+      if (!order) {
+        const verdict = await this.#check(name, gateway)
+        checkError = verdict.error
+        if (checkError !== '' && !domain.failure && !domain.renewalRequested) {
+          progress.checkFailedMs ??= clock.now()
+          progress.pausedUntilMs = clock.now() + CHECK_RETRY_MS
+          if (clock.now() < progress.checkFailedMs + CHECK_GRACE_MS) return
+        }
+        progress.checkFailedMs = null
+        if (verdict.isForeign) throw new AcmeError('refused', 'not ordered: the domain points to another cluster')
+        const replaces = domain.certificate?.source === client.options.directory ? domain.certificate.chain : null
+        order = await createOrder(client, { name, profile: gateway.spec!.acmeProfile, replaces })
+        // This commit comes before the order is finalized. If it fails, no certificate is issued for the order.
+        if (!(await this.#update(name, (d) => ({ ...d, order })))) return
+      }
+      const chain = await completeOrder(client, { name, order }, { clock, signal: this.#stop.signal })
+      const certificate = acceptChain(chain + order.key, { name, source: order.directory, nowMs: clock.now() })
+      await this.#update(name, (d) => (d.tls === 'acme' ? withCertificate(d, certificate) : d))
+      logger.info('certificate issued', { domain: name, serial: certificate.serial, issuer: certificate.issuer })
+    } catch (caught) {
+      if (!(caught instanceof AcmeError) || this.#stop.signal.aborted) throw caught
+      client.reset()
+      logger.warn('failed to obtain certificate', { domain: name, error: caught.message })
+      progress.recheckAtMs = clock.now() + RECHECK_MS
+      const attempt = { settings: settingsOf(domain, gateway), checkError, nowMs: clock.now(), random: rng.random() }
+      await this.#update(name, (d) => (d.tls === 'acme' ? withFailure(d, caught, attempt) : d))
+    }
+  }
+
+  /** Ends the backoff once the operator has corrected DNS or opened port 80. */
+  async #recheck({ id: name }: Domain, gateway: GatewayState): Promise<void> {
+    const { error } = await this.#check(name, gateway)
+    this.#progressOf(name).recheckAtMs = this.modules.clock.now() + RECHECK_MS
+    if (error === '')
+      await this.#update(name, (d) => ({ ...d, failure: d.failure && { ...d.failure, checkError: '', retryAtMs: 0 } }))
+  }
+
+  async #check(name: string, gateway: GatewayState): Promise<Verdict> {
+    const { store, probe, isConnected } = this.modules
+    const reachability = await probe(name, gateway.spec!.resolvers)
+    const connected = store
+      .view()
+      .list('node')
+      .filter((n) => isConnected(n.id))
+    return judgeReachability(reachability, new Set(connected.map((n) => healthIdOf(n.id))))
+  }
+
+  async #updateRenewalTime(name: string, certificate: DomainCertificate, gateway: GatewayState): Promise<void> {
+    const { clock, rng, logger } = this.modules
+    const client = this.#client(gateway)
+    const window = await fetchRenewalWindow(client, certificate.chain).catch((caught: unknown) => {
+      // The renewal time that is stored still applies.
+      client.reset()
+      logger.debug('failed to get renewal information', { domain: name, error: String(caught) })
+      return null
+    })
+    const { minMs, defaultMs, maxMs } = ARI_INTERVAL
+    const waitMs = window?.retryAtMs ? Math.min(maxMs, Math.max(minMs, window.retryAtMs - clock.now())) : defaultMs
+    const renewAtMs = window ? renewalInWindow(certificate, window, rng.random()) : certificate.renewAtMs
+    if (renewAtMs !== certificate.renewAtMs)
+      await this.#update(name, (d) =>
+        d.certificate?.serial === certificate.serial ? { ...d, certificate: { ...d.certificate, renewAtMs } } : d,
+      )
+    this.#progressOf(name).ari = { serial: certificate.serial, atMs: clock.now() + waitMs }
+  }
+
+  /** Resolves with false if the domain is gone. */
+  #update(name: string, change: (domain: Domain) => Domain): Promise<boolean> {
+    this.#stop.signal.throwIfAborted()
+    return this.modules.store.update((tx) => {
+      const domain = tx.get('domain', name)
+      if (domain) tx.update('domain', change(domain))
+      return domain !== null
+    })
+  }
+
+  #client({ spec, accountKey }: GatewayState): AcmeClient {
+    const { acmeDirectory: directory, acmeCa, email } = spec!
+    const key = JSON.stringify([directory, acmeCa, email])
+    if (this.#acme?.key !== key) {
+      // Closing waits for the requests in flight. Later ones fail, and are retried with the new settings.
+      this.#acme?.agent.close().catch(() => {})
+      const agent = this.modules.createAgent(acmeCa)
+      const modules = { clock: this.modules.clock, agent, signal: this.#stop.signal }
+      this.#acme = { key, agent, client: new AcmeClient({ directory, accountKey, email }, modules) }
+    }
+    return this.#acme.client
+  }
+
+  #progressOf(name: string): Progress {
+    const progress = this.#progress.get(name) ?? { pausedUntilMs: 0, checkFailedMs: null, recheckAtMs: 0, ari: null }
+    this.#progress.set(name, progress)
+    return progress
+  }
+}
+
+function acceptChain(pem: string, options: Parameters<typeof toDomainCertificate>[1]): DomainCertificate {
+  try {
+    return toDomainCertificate(parseKeyPair(pem), options)
+  } catch (caught) {
+    if (!isKind(caught, 'invalid')) throw caught
+    throw new AcmeError('refused', `the CA's response cannot be used: ${(caught as Error).message}`)
+  }
+}

@@ -1,0 +1,55 @@
+export const MINUTE_MS = 60_000
+export const HOUR_MS = 60 * MINUTE_MS
+export const DAY_MS = 24 * HOUR_MS
+
+/** Suffixes that are reserved for private use (RFC 6761, RFC 8375, ICANN), for which no public CA issues. */
+export const RESERVED_SUFFIXES: readonly string[] = ['localhost', 'test', 'internal', 'home.arpa']
+/** How many routes and redirects one service may have. Tasks carry a copy of the labels. */
+export const ROUTES_PER_SERVICE_MAX = 1_000
+/** How many entries each list of the gateway's settings may have. */
+export const SETTINGS_LIST_MAX = 256
+/** The size limit of a certificate chain, and of the roots for an ACME directory, in bytes. */
+export const PEM_BYTES_MAX = 64 * 1024
+
+/** The sizes of the gateway network that are tried in the default address pools. A /19 has room for 4,095 tasks. */
+export const SUBNET_PREFIXES: readonly number[] = [19, 20, 21, 22, 23, 24, 25, 26]
+/** How many domains one message to a gateway has. With the largest certificates it stays below gRPC's limit. */
+export const DOMAINS_PER_MESSAGE = 50
+/** How long `gateway enable` waits for the gateways' first status, in ms. */
+export const ENABLE_TIMEOUT_MS = 45_000
+
+/** How many certificates are ordered at a time. */
+export const ORDERS_MAX = 4
+/** The timeout of one request to the CA, in ms. */
+export const ACME_REQUEST_MS = 30_000
+/** How long one attempt polls an order, in ms. The next attempt continues with it. */
+export const ACME_POLL_TIMEOUT_MS = 2 * MINUTE_MS
+/** The timeout of each DNS query and HTTP request of the check before an order, in ms. */
+export const CHECK_TIMEOUT_MS = 3_000
+/** How many addresses of a name are checked. */
+export const CHECKED_ADDRESSES_MAX = 16
+/** How long a failing check delays an order, in ms. It cannot forbid it: many routers have no hairpin NAT. */
+export const CHECK_GRACE_MS = 15_000
+/** The interval between checks during that time, in ms. */
+export const CHECK_RETRY_MS = 2_000
+/** The interval between checks after a failed order, in ms. The order is retried as soon as one passes. */
+export const RECHECK_MS = MINUTE_MS
+
+/** The backoff after the CA has refused an order, in ms. It doubles, so that an hour has at most four failures. */
+export const REFUSED_BACKOFF = { minMs: 5 * MINUTE_MS, maxMs: 12 * HOUR_MS } as const
+/** The backoff while the CA is unavailable, in ms. */
+export const UNAVAILABLE_BACKOFF = { minMs: 10_000, maxMs: HOUR_MS } as const
+/** The longest Retry-After that is obeyed, in ms. Let's Encrypt's longest limits last a week. */
+export const RETRY_AFTER_MAX_MS = 8 * DAY_MS
+/** Let's Encrypt allows five failed validations an hour for a name. One is left for the operator's other tools. */
+export const FAILED_VALIDATIONS_PER_HOUR = 4
+/** It allows five certificates a week for a name. Renewals on request leave one for an emergency. */
+export const CERTIFICATES_PER_WEEK = 4
+/** The interval between requests for renewal information (RFC 9773), in ms. The CA chooses within the limits. */
+export const ARI_INTERVAL = { minMs: MINUTE_MS, defaultMs: 6 * HOUR_MS, maxMs: DAY_MS } as const
+
+/** The lifetimes of the internal CA's root and certificates, in ms. */
+export const INTERNAL_ROOT_MS = 20 * 365 * DAY_MS
+export const INTERNAL_CERTIFICATE_MS = 90 * DAY_MS
+/** A certificate is reported when less than a sixth of its lifetime is left, and less than this, in ms. */
+export const EXPIRY_WARNING_MS = 21 * DAY_MS

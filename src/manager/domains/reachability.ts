@@ -1,0 +1,77 @@
+import { createHash } from 'node:crypto'
+import { Resolver } from 'node:dns/promises'
+import { get } from 'node:http'
+import { GATEWAY_HEALTH_PATH } from '../../common/gateway.js'
+import { connectionFailure } from '../../common/index.js'
+import { CHECK_TIMEOUT_MS, CHECKED_ADDRESSES_MAX } from './options.js'
+
+const RESPONSE_BYTES_MAX = 1024
+
+/** What a gateway puts into its health responses. Unlike the node's id, it is of no use to the public. */
+export const healthIdOf = (nodeId: string): string => createHash('sha256').update(nodeId).digest('hex').slice(0, 16)
+
+/** What DNS says about a name, and who answers on port 80 of each of its addresses. */
+export interface Reachability {
+  /** Why there are no addresses; "" if there are some. */
+  readonly dnsError: string
+  /** `healthId`: of the gateway that answered. If none did, it is "" and `error` says why. */
+  readonly addresses: readonly { readonly address: string; readonly healthId: string; readonly error: string }[]
+}
+
+/** Finds out how a CA would reach the name. `resolvers`: the DNS servers to ask; none for the host's. Never rejects. */
+export type Probe = (name: string, resolvers: readonly string[]) => Promise<Reachability>
+
+/** Asks DNS itself: a CA does not see /etc/hosts, and getaddrinfo would occupy the threads that write the Raft log. */
+export async function probeDomain(name: string, resolvers: readonly string[], port = 80): Promise<Reachability> {
+  const resolver = new Resolver({ timeout: CHECK_TIMEOUT_MS, tries: 1 })
+  if (resolvers.length > 0) resolver.setServers(resolvers)
+  const answers = await Promise.allSettled([resolver.resolve6(name), resolver.resolve4(name)])
+  const found = answers.flatMap((a) => (a.status === 'fulfilled' ? a.value.slice(0, CHECKED_ADDRESSES_MAX) : []))
+  if (found.length > 0)
+    return { dnsError: '', addresses: await Promise.all(found.map((address) => askHealth(name, address, port))) }
+  const codes = answers.flatMap((a) => (a.status === 'rejected' ? [(a.reason as NodeJS.ErrnoException).code] : []))
+  const failure = codes.find((code) => code !== 'ENOTFOUND' && code !== 'ENODATA')
+  return { dnsError: failure ? `the DNS lookup failed (${failure})` : 'it has no A or AAAA record', addresses: [] }
+}
+
+function askHealth(name: string, address: string, port: number): Promise<Reachability['addresses'][number]> {
+  return new Promise((resolve) => {
+    const signal = AbortSignal.timeout(CHECK_TIMEOUT_MS)
+    const fail = (e: unknown): void =>
+      resolve({ address, healthId: '', error: signal.aborted ? 'no response' : connectionFailure(e) })
+    const options = { host: address, port, path: GATEWAY_HEALTH_PATH, headers: { host: name }, agent: false, signal }
+    get(options, (response) => {
+      let body = ''
+      const finish = (): void => {
+        const healthId = /^ok ([0-9a-f]{16})\n$/.exec(body)?.[1] ?? ''
+        resolve({ address, healthId, error: healthId ? '' : `another server answered (status ${response.statusCode})` })
+        response.destroy()
+      }
+      response.on('error', fail).on('end', finish)
+      response.on('data', (chunk: Buffer) => {
+        body += chunk.toString('latin1')
+        if (body.length > RESPONSE_BYTES_MAX) finish()
+      })
+    }).on('error', fail)
+  })
+}
+
+/** Whether a CA's validation would reach this cluster. */
+export interface Verdict {
+  /** "" if every address leads to a gateway of this cluster. */
+  readonly error: string
+  /** Only gateways of another cluster answer. A restored copy has the same account key, and must not order there. */
+  readonly isForeign: boolean
+}
+
+/** Judges a probe's result. `ownIds`: the health ids of the nodes that are connected to this cluster. Pure. */
+export function judgeReachability({ dnsError, addresses }: Reachability, ownIds: ReadonlySet<string>): Verdict {
+  if (dnsError !== '') return { error: dnsError, isForeign: false }
+  const bad = addresses.filter((a) => !ownIds.has(a.healthId))
+  const errors = bad.map(({ address, error }) => {
+    const why = error || 'the gateway there is not connected to this cluster'
+    return `port 80 of ${address} (${address.includes(':') ? 'AAAA' : 'A'} record): ${why}`
+  })
+  const isForeign = bad.length === addresses.length && bad.some((a) => a.healthId !== '')
+  return { error: errors.slice(0, 3).join('; '), isForeign }
+}

@@ -1,0 +1,127 @@
+import { Domain, DomainFailure } from '#proto'
+import type { Clock, Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import {
+  equal,
+  gatewayNetwork,
+  isGatewayAttachment,
+  throwUnavailable,
+  usesGateway,
+  WorkLoop,
+} from '../objects/index.js'
+import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js'
+import { certificateOfSecret } from './certificate.js'
+import { secretOf } from './labels.js'
+import { ensureGatewayNetwork, reconcileAttachments } from './network.js'
+import { DAY_MS, HOUR_MS } from './options.js'
+import { type DesiredDomain, RoutingTable } from './routing-table.js'
+
+/** Keeps the store's domains in line with services and secrets, and the gateways' attachments with the nodes. */
+export class DomainReconciler {
+  readonly #loop: WorkLoop
+  readonly #sweep: Timer
+  #areDomainsDirty = true
+  #areNodesDirty = true
+
+  constructor(private readonly modules: { readonly store: Store; readonly clock: Clock; readonly logger: Logger }) {
+    this.#loop = new WorkLoop(() => this.#pass(), modules)
+    const resync = (): void => {
+      this.#areDomainsDirty = true
+      this.#areNodesDirty = true
+      this.#loop.kick()
+    }
+    this.#loop.follow(modules.store, resync, ({ events }) => {
+      this.#areDomainsDirty ||= events.some(affectsDomains)
+      this.#areNodesDirty ||= events.some(affectsAttachments)
+      if (this.#areDomainsDirty || this.#areNodesDirty) this.#loop.kick()
+    })
+    // Removes unused domains whose certificates have expired.
+    this.#sweep = modules.clock.every(HOUR_MS, resync)
+  }
+
+  async stop(): Promise<void> {
+    this.#sweep.cancel()
+    await this.#loop.stop()
+  }
+
+  async #pass(): Promise<void> {
+    const { store, clock, logger } = this.modules
+    const view = store.view()
+    const nowMs = clock.now()
+    const writes = this.#areDomainsDirty ? planDomains(view, nowMs) : []
+    const hasNetwork = gatewayNetwork(view) !== null
+    const isEnabled = view.cluster()?.gateway?.enabled ?? false
+    // An automatic rollback can bring back a domain after the network was pruned.
+    if (!hasNetwork && (isEnabled || (this.#areDomainsDirty && view.list('service').some(isLiveUser))))
+      writes.push((tx) => ensureGatewayNetwork(tx))
+    if (hasNetwork && this.#areNodesDirty) writes.push((tx) => reconcileAttachments(tx, nowMs))
+    this.#areDomainsDirty = false
+    this.#areNodesDirty = false
+    if (writes.length === 0) return
+    const errors = await store.batch(writes)
+    throwUnavailable(errors)
+    for (const error of errors) if (error) logger.warn('failed to reconcile domains', { error: error.message })
+  }
+}
+
+const isLiveUser = (service: Parameters<typeof usesGateway>[0] & { pendingDelete: boolean }): boolean =>
+  !service.pendingDelete && usesGateway(service)
+
+function affectsDomains(e: StoreEvent): boolean {
+  if (e.kind !== 'service') return e.kind === 'secret' || e.kind === 'cluster'
+  return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))
+}
+
+const affectsAttachments = (e: StoreEvent): boolean =>
+  e.kind === 'task' ? isGatewayAttachment(e.object) : e.kind === 'node' || e.kind === 'cluster' || e.kind === 'network'
+
+/** The writes that bring the domains up to date. Each reads its domain again, since the issuer writes them too. */
+function planDomains(view: ReadView, nowMs: number): ((tx: Transaction) => void)[] {
+  const { domains } = new RoutingTable(view)
+  const names = new Set([...domains.keys(), ...view.list('domain').map((d) => d.id)])
+  return [...names].flatMap((name) => {
+    const next = (at: ReadView): Domain | null => nextDomain(at, name, domains.get(name) ?? null, nowMs)
+    if (equal(view.get('domain', name), next(view))) return []
+    return (tx: Transaction): void => {
+      const [stored, wanted] = [tx.get('domain', name), next(tx)]
+      if (wanted) tx[stored ? 'update' : 'create']('domain', wanted)
+      else if (stored) tx.remove('domain', name)
+    }
+  })
+}
+
+function nextDomain(view: ReadView, name: string, desired: DesiredDomain | null, nowMs: number): Domain | null {
+  const stored = view.get('domain', name) ?? Domain.create({ id: name })
+  if (!desired)
+    return isWorthKeeping(stored, nowMs)
+      ? { ...stored, routes: [], redirectTo: '', serviceIds: [], renewalRequested: false }
+      : null
+  const isSameMode = stored.tls === desired.tls
+  // The old certificate is served until the new mode has one.
+  const domain = {
+    ...stored,
+    ...desired,
+    ...(isSameMode ? {} : { order: null, failure: null, renewalRequested: false }),
+  }
+  const secretName = secretOf(domain.tls)
+  return secretName === null ? domain : withSecret(view, domain, secretName, nowMs)
+}
+
+/** A service that is created again must neither order a second certificate, nor escape a backoff. */
+const isWorthKeeping = ({ certificate, failure, order, meta }: Domain, nowMs: number): boolean =>
+  (!!certificate?.source.startsWith('https://') && certificate.notAfterMs > nowMs) ||
+  (!!failure?.settings && failure.retryAtMs + HOUR_MS > nowMs) ||
+  (order !== null && (meta?.updatedAt?.seconds ?? 0) * 1000 + DAY_MS > nowMs)
+
+function withSecret(view: ReadView, domain: Domain, secretName: string, nowMs: number): Domain {
+  const secret = view.byName('secret', secretName)
+  if (secret && domain.certificate?.source === `secret:${secret.id}`) return { ...domain, failure: null }
+  let error = `secret ${secretName} not found`
+  try {
+    if (secret) return { ...domain, certificate: certificateOfSecret(secret, domain.id, nowMs), failure: null }
+  } catch (caught) {
+    error = (caught as Error).message
+  }
+  if (domain.failure?.error === error) return domain
+  return { ...domain, failure: DomainFailure.create({ error, count: 1, sinceMs: Math.floor(nowMs) }) }
+}

@@ -1,0 +1,121 @@
+// When certificates are ordered, renewed and retried. Pure.
+import { createHash } from 'node:crypto'
+import { type Domain, type DomainCertificate, DomainFailure, type GatewayState } from '#proto'
+import { timeText } from '../../common/index.js'
+import type { AcmeError } from './acme-client.js'
+import type { RenewalWindow } from './acme-order.js'
+import { hasSuffix, internalSuffixes } from './labels.js'
+import {
+  CERTIFICATES_PER_WEEK,
+  DAY_MS,
+  FAILED_VALIDATIONS_PER_HOUR,
+  HOUR_MS,
+  REFUSED_BACKOFF,
+  UNAVAILABLE_BACKOFF,
+} from './options.js'
+
+const WEEK_MS = 7 * DAY_MS
+
+/** Whether a service's labels name the domain. */
+export const isInUse = (domain: Domain): boolean => domain.serviceIds.length > 0
+
+/** The `source` that a certificate issued now would have; null if the cluster cannot issue one for the domain. */
+export function sourceFor(domain: Domain, { spec }: GatewayState): string | null {
+  if (domain.tls === 'internal') return hasSuffix(domain.id, internalSuffixes(spec)) ? 'internal' : null
+  return (domain.tls === 'acme' && spec?.acmeDirectory) || null
+}
+
+/** Identifies everything that the operator can change to make a failed attempt succeed. */
+export const settingsOf = ({ tls }: Pick<Domain, 'tls'>, { spec }: GatewayState): string =>
+  createHash('sha256')
+    .update(JSON.stringify([tls, spec?.acmeDirectory, spec?.acmeCa, spec?.acmeProfile, spec?.email]))
+    .digest('hex')
+    .slice(0, 16)
+
+/** When the next attempt to get a certificate is due, in ms since 1970; null if there will be none. */
+export function nextAttemptMs(domain: Domain, gateway: GatewayState): number | null {
+  const source = gateway.enabled && isInUse(domain) ? sourceFor(domain, gateway) : null
+  if (source === null) return null
+  const { certificate, failure, order, renewalRequested } = domain
+  const isUrgent = certificate?.source !== source || renewalRequested || order !== null
+  const dueMs = isUrgent ? 0 : certificate.renewAtMs
+  if (!failure || failure.settings !== settingsOf(domain, gateway)) return dueMs
+  return Math.max(dueMs, renewalRequested ? 0 : failure.retryAtMs, earliestRetryMs(domain))
+}
+
+/** The time before which the CA's limits forbid another attempt, whatever the backoff. */
+export function earliestRetryMs({ failure, failedValidationsMs }: Domain): number {
+  const oldest = failedValidationsMs.at(-FAILED_VALIDATIONS_PER_HOUR)
+  return Math.max(failure?.blockedUntilMs ?? 0, oldest === undefined ? 0 : oldest + HOUR_MS)
+}
+
+/** Why a renewal on request would risk the CA's rate limits; null if it would not. */
+export function renewalRefusal(domain: Domain, gateway: GatewayState, nowMs: number): string | null {
+  const retryMs = domain.failure?.settings === settingsOf(domain, gateway) ? earliestRetryMs(domain) : 0
+  if (retryMs > nowMs) return `the CA's rate limits allow no further attempt before ${timeText(retryMs)}`
+  const oldest = domain.certificate?.source === sourceFor(domain, gateway) && domain.issuedMs.at(-CERTIFICATES_PER_WEEK)
+  if (oldest && oldest + WEEK_MS > nowMs)
+    return `${CERTIFICATES_PER_WEEK} certificates were issued for it within a week, so the CA's rate limit is near: try again after ${timeText(oldest + WEEK_MS)}`
+  return null
+}
+
+/** No schedule renews a new certificate at once, even if the CA's window or this host's clock says so. */
+const earliestRenewalMs = ({ obtainedMs, notBeforeMs, notAfterMs }: DomainCertificate): number =>
+  obtainedMs + Math.min(HOUR_MS, (notAfterMs - notBeforeMs) / 3)
+
+/** The time of renewal within the CA's window. The present one stays if it is inside. `random`: in [0, 1). */
+export function renewalInWindow(certificate: DomainCertificate, window: RenewalWindow, random: number): number {
+  const { renewAtMs, notAfterMs, notBeforeMs } = certificate
+  const latestMs = notAfterMs - (notAfterMs - notBeforeMs) / 10
+  const clamp = (ms: number): number => Math.floor(Math.max(earliestRenewalMs(certificate), Math.min(ms, latestMs)))
+  const [startMs, endMs] = [clamp(window.startMs), clamp(window.endMs)]
+  return renewAtMs >= startMs && renewAtMs <= endMs ? renewAtMs : Math.floor(startMs + random * (endMs - startMs))
+}
+
+/** The domain with a new certificate, which is due after two thirds of its lifetime unless ARI says otherwise. */
+export function withCertificate(domain: Domain, certificate: DomainCertificate): Domain {
+  const { notBeforeMs, notAfterMs, obtainedMs, source } = certificate
+  const twoThirdsMs = notBeforeMs + ((notAfterMs - notBeforeMs) * 2) / 3
+  const earlier = domain.certificate?.source === source ? domain.issuedMs : []
+  return {
+    ...domain,
+    certificate: { ...certificate, renewAtMs: Math.floor(Math.max(twoThirdsMs, earliestRenewalMs(certificate))) },
+    order: null,
+    failure: null,
+    renewalRequested: false,
+    issuedMs: source === 'internal' ? [] : [...earlier, obtainedMs].slice(-CERTIFICATES_PER_WEEK),
+  }
+}
+
+/** The domain after a failed attempt. It keeps its certificate, and its order unless the CA has refused that. */
+export function withFailure(
+  domain: Domain,
+  error: Pick<AcmeError, 'kind' | 'message' | 'fields'>,
+  attempt: { readonly settings: string; readonly checkError: string; readonly nowMs: number; readonly random: number },
+): Domain {
+  const nowMs = Math.floor(attempt.nowMs)
+  const isRepeated = domain.failure?.settings === attempt.settings
+  const count = isRepeated ? domain.failure!.count + 1 : 1
+  const isTransient = error.kind === 'unavailable'
+  const { minMs, maxMs } = isTransient && error.fields.type !== 'rateLimited' ? UNAVAILABLE_BACKOFF : REFUSED_BACKOFF
+  const backoffMs = Math.min(maxMs, minMs * 2 ** (count - 1)) * (1 + attempt.random / 10)
+  const blockedUntilMs = error.fields.retryAtMs ?? 0
+  const validations = isRepeated || !domain.failure ? domain.failedValidationsMs : []
+  return {
+    ...domain,
+    order: isTransient ? domain.order : null,
+    renewalRequested: false,
+    failedValidationsMs: [...validations, ...(error.kind === 'validation' ? [nowMs] : [])].slice(
+      -FAILED_VALIDATIONS_PER_HOUR,
+    ),
+    failure: DomainFailure.create({
+      error: error.message,
+      count,
+      sinceMs: domain.failure?.sinceMs ?? nowMs,
+      retryAtMs: Math.floor(Math.max(nowMs + backoffMs, blockedUntilMs)),
+      blockedUntilMs,
+      settings: attempt.settings,
+      checkError: attempt.checkError,
+    }),
+  }
+}

@@ -1,0 +1,138 @@
+// The gateway and the domains as operators see them: without keys. Pure.
+import { type Domain, type DomainCertificate, GatewaySpec, TaskState } from '#proto'
+import { isWanted, stateOf } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { currentStatus, gatewayError, isServing, nodeName, selectedNodes } from './gateway-nodes.js'
+import { secretOf } from './labels.js'
+import { healthIdOf, type Reachability } from './reachability.js'
+import { serviceName } from './routing-table.js'
+import { nextAttemptMs, sourceFor } from './schedule.js'
+import { NO_ACME } from './validate.js'
+
+export interface GatewaySummary {
+  readonly enabled: boolean
+  readonly revision: number
+  readonly spec: GatewaySpec
+  /** The internal CA's root in PEM; "" if the gateway was never enabled. */
+  readonly internalCa: string
+  readonly nodes: readonly {
+    readonly nodeId: string
+    readonly hostname: string
+    readonly address: string
+    /** "" if it serves; null while it starts. */
+    readonly error: string | null
+    readonly proxyVersion: string
+  }[]
+}
+
+export interface DomainSummary {
+  readonly name: string
+  readonly tls: string
+  readonly services: readonly string[]
+  readonly routes: readonly {
+    readonly path: string
+    readonly service: string
+    readonly port: number
+    readonly readyTasks: number
+  }[]
+  readonly redirectTo: string
+  readonly certificate: Pick<DomainCertificate, 'issuer' | 'serial' | 'notBeforeMs' | 'notAfterMs'> | null
+  /** When a certificate is ordered next; 0 for now, null for never. */
+  readonly nextAttemptMs: number | null
+  /** Why the domain has no new certificate; "" if nothing has failed. */
+  readonly error: string
+  readonly failedAttempts: number
+  /** The host names of the gateways that serve it as it is now, and how many are selected. */
+  readonly servedBy: readonly string[]
+  readonly gateways: number
+}
+
+export interface DomainExplanation extends DomainSummary {
+  readonly dnsError: string
+  /** `gateway`: the host name of the node that answers on port 80 there; "" if `error` says why none does. */
+  readonly addresses: readonly { readonly address: string; readonly gateway: string; readonly error: string }[]
+}
+
+export function summarizeGateway(view: ReadView): GatewaySummary {
+  const gateway = view.cluster()?.gateway
+  return {
+    enabled: gateway?.enabled ?? false,
+    revision: gateway?.revision ?? 0,
+    spec: gateway?.spec ?? GatewaySpec.create(),
+    internalCa: gateway?.internalCaCert ?? '',
+    nodes: selectedNodes(view).map((node) => ({
+      nodeId: node.id,
+      hostname: nodeName(node),
+      address: node.status?.address ?? '',
+      error: gatewayError(view, node),
+      proxyVersion: currentStatus(view, node)?.proxyVersion ?? '',
+    })),
+  }
+}
+
+/** Why the domain has no new certificate, or a gateway does not serve it; "" if nothing has failed. */
+export function certificateError(view: ReadView, domain: Domain, nodes = selectedNodes(view)): string {
+  const gateway = view.cluster()?.gateway
+  if (!gateway?.enabled || domain.tls === 'none') return ''
+  if (secretOf(domain.tls) === null && sourceFor(domain, gateway) === null)
+    return domain.tls === 'acme' ? NO_ACME : 'the internal CA does not issue for its suffix any more'
+  if (domain.failure) return domain.failure.error
+  for (const node of nodes) {
+    const rejected = currentStatus(view, node)?.rejected ?? {}
+    if (Object.hasOwn(rejected, domain.id))
+      return `HAProxy on ${nodeName(node)} refuses the certificate: ${rejected[domain.id]}`
+  }
+  return ''
+}
+
+export function summarizeDomain(view: ReadView, domain: Domain, nodes = selectedNodes(view)): DomainSummary {
+  const gateway = view.cluster()?.gateway
+  const certificate = domain.tls === 'none' ? null : domain.certificate
+  const servedBy = nodes.filter((node) => {
+    const status = isServing(view, node) ? currentStatus(view, node) : null
+    const isApplied = !!status && status.domainsVersion >= (domain.meta?.version?.index ?? 0)
+    return isApplied && !Object.hasOwn(status.rejected, domain.id) && (certificate !== null || domain.tls === 'none')
+  })
+  return {
+    name: domain.id,
+    tls: domain.tls,
+    services: domain.serviceIds.map((id) => serviceName(view.get('service', id))),
+    routes: domain.routes.map(({ path, port, serviceId }) => ({
+      path,
+      port,
+      service: serviceName(view.get('service', serviceId)),
+      readyTasks: view
+        .tasksOfService(serviceId)
+        .filter((t) => isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING)
+        .filter((t) => t.networks.some((n) => n.network?.spec?.gateway)).length,
+    })),
+    redirectTo: domain.redirectTo,
+    certificate: certificate && {
+      issuer: certificate.issuer,
+      serial: certificate.serial,
+      notBeforeMs: certificate.notBeforeMs,
+      notAfterMs: certificate.notAfterMs,
+    },
+    nextAttemptMs: gateway ? nextAttemptMs(domain, gateway) : null,
+    error: certificateError(view, domain, nodes),
+    failedAttempts: domain.failure?.count ?? 0,
+    servedBy: servedBy.map(nodeName).sort(),
+    gateways: nodes.length,
+  }
+}
+
+export function explainDomain(
+  view: ReadView,
+  domain: Domain,
+  { dnsError, addresses }: Reachability,
+): DomainExplanation {
+  const names = new Map(selectedNodes(view).map((node) => [healthIdOf(node.id), nodeName(node)]))
+  return {
+    ...summarizeDomain(view, domain),
+    dnsError,
+    addresses: addresses.map(({ address, healthId, error }) => {
+      const gateway = names.get(healthId) ?? ''
+      return { address, gateway, error: gateway ? '' : error || 'a gateway of another cluster answered' }
+    }),
+  }
+}

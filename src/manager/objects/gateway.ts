@@ -1,0 +1,19 @@
+import type { Annotations, Network, Service, Task, TaskSpec } from '#proto'
+import { DOMAIN_LABEL } from '../../common/domain-labels.js'
+import type { ReadView } from '../store/contract.js'
+
+const hasLabel = (annotations: Annotations | null | undefined, task: TaskSpec | null | undefined): boolean =>
+  (annotations?.labels[DOMAIN_LABEL] ?? task?.container?.labels[DOMAIN_LABEL] ?? '').trim() !== ''
+
+/** Whether the service has domains, so that its tasks join the gateway network. */
+export const usesGateway = ({ spec }: Pick<Service, 'spec'>): boolean => hasLabel(spec?.annotations, spec?.task)
+
+/** Whether the task's service had domains when the task was created. */
+export const joinsGateway = (task: Task): boolean => hasLabel(task.serviceAnnotations, task.spec)
+
+/** The network between gateways and tasks; null if the cluster has none. */
+export const gatewayNetwork = (view: Pick<ReadView, 'list'>): Network | null =>
+  view.list('network').find((n) => n.spec?.gateway && !n.pendingDelete) ?? null
+
+/** Whether the task holds a gateway's address. */
+export const isGatewayAttachment = (task: Task): boolean => task.spec?.attachment?.gateway === true

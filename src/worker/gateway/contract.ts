@@ -1,0 +1,27 @@
+import type { GatewayStatus } from '#proto'
+import type { BackendStats } from './haproxy-socket.js'
+import type { DesiredState } from './proxy-state.js'
+
+/** What a proxy that serves reports. */
+export type ProxyStatus = Omit<GatewayStatus, 'error'>
+
+/** The counters of one route on this gateway. */
+export interface RouteStats extends BackendStats {
+  readonly domain: string
+  /** "" for the whole domain. */
+  readonly path: string
+}
+
+/** The reverse proxy of a gateway node. Calls of `apply` and `remove` must not overlap. */
+export interface GatewayProxy {
+  /**
+   * Makes the proxy run and serve the state. With null, it keeps serving the last one, which an earlier daemon may have
+   * applied; the result is null if there is none. @throws with a message for operators
+   */
+  apply(desired: DesiredState | null, signal: AbortSignal): Promise<ProxyStatus | null>
+  /** Stops the proxy, and removes its files and keys. Idempotent. */
+  remove(): Promise<void>
+  readonly isRunning: boolean
+  waitForExit(signal: AbortSignal): Promise<void>
+  stats(): Promise<RouteStats[]>
+}

@@ -1,0 +1,56 @@
+import { execFile } from 'node:child_process'
+import { realpath, stat } from 'node:fs/promises'
+import { isAbsolute, join } from 'node:path'
+import { unavailable } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { CONFIG_FILE } from './haproxy-config.js'
+import { LOAD_TIMEOUT_MS, PROXY_VERSION_MIN } from './options.js'
+
+/** Searched after the daemon's PATH. */
+export const SYSTEM_DIRS: readonly string[] = ['/usr/local/sbin', '/usr/sbin', '/usr/bin']
+
+/** The host's HAProxy. */
+export interface Program {
+  readonly path: string
+  readonly version: string
+  /** Changes when the program is upgraded. */
+  readonly stamp: string
+}
+
+/** Finds HAProxy. `known` saves asking the same file for its version again. @throws unavailable, with the remedy */
+export async function findProgram(dirs: readonly string[], known: Program | null = null): Promise<Program> {
+  for (const dir of dirs.filter(isAbsolute)) {
+    const path = await realpath(join(dir, 'haproxy')).catch(() => null)
+    if (path === null) continue
+    const { ino, mtimeMs } = await stat(path)
+    const stamp = `${path} ${ino} ${mtimeMs}`
+    return known?.stamp === stamp ? known : { path, stamp, version: await versionOf(path) }
+  }
+  throw unavailable('noProxy', 'HAProxy is not installed: install it (apt install haproxy, or dnf install haproxy)')
+}
+
+async function versionOf(path: string): Promise<string> {
+  const { output } = await run(path, ['-v'], '/')
+  const [version, major, minor] = /(?<=version )(\d+)\.(\d+)(?:\.\d+)?/.exec(output) ?? []
+  if (!version) throw unavailable('noProxy', `${path} -v does not print a version: ${printable(output.trim(), 200)}`)
+  const [majorMin, minorMin] = PROXY_VERSION_MIN
+  if (Number(major) < majorMin || (Number(major) === majorMin && Number(minor) < minorMin))
+    throw unavailable('oldProxy', `HAProxy ${version} is too old: install ${majorMin}.${minorMin} or newer`)
+  return version
+}
+
+/** Has HAProxy check the configuration in the directory. Resolves with its alerts; none if it accepts it. */
+export async function checkConfig(program: Program, dir: string): Promise<string[]> {
+  const { isOk, output } = await run(program.path, ['-c', '-f', CONFIG_FILE], dir)
+  if (isOk) return []
+  const alerts = output.split('\n').filter((line) => line.includes('[ALERT]'))
+  return alerts.length > 0 ? alerts.map((line) => line.replace(/^.*?\) : /, '')) : [output.trim()]
+}
+
+function run(path: string, args: readonly string[], cwd: string): Promise<{ isOk: boolean; output: string }> {
+  return new Promise((resolve) => {
+    execFile(path, args, { cwd, env: {}, timeout: LOAD_TIMEOUT_MS }, (error, stdout, stderr) =>
+      resolve({ isOk: !error, output: stdout + stderr || (error?.message ?? '') }),
+    )
+  })
+}

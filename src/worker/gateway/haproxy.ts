@@ -1,0 +1,260 @@
+import { GatewayAssignment, type ServedDomain } from '#proto'
+import { type Clock, ShoalError, unavailable } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import { printable } from '../../common/printable.js'
+import type { GatewayProxy, ProxyStatus, RouteStats } from './contract.js'
+import { runtimeCommands } from './haproxy-commands.js'
+import { ADMIN_SOCKET, backendName, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
+import { checkConfig, findProgram, type Program } from './haproxy-program.js'
+import { parseStats, sendCommand } from './haproxy-socket.js'
+import { LOAD_POLL_MS, LOAD_TIMEOUT_MS } from './options.js'
+import { hasIpv6, type ProxyContainer } from './proxy-container.js'
+import type { ProxyFiles } from './proxy-files.js'
+import { certificateDigest, type DesiredState, initialState, nextState, type ProxyState } from './proxy-state.js'
+
+const RECORD_VERSION = 1
+
+/** What HAProxy serves. The next daemon reads it, to continue without a reload and without managers. */
+export interface ProxyRecord {
+  readonly version: number
+  /** A GatewayAssignment in base64. */
+  readonly assignment: string
+  readonly domainsVersion: number
+  readonly program: Program
+  readonly state: ProxyState
+}
+
+export interface HaproxyModules {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly files: ProxyFiles<ProxyRecord>
+  readonly container: Pick<ProxyContainer, 'isRunning' | 'start' | 'stop' | 'remove' | 'waitForExit' | 'lastErrors'>
+  /** The directories that HAProxy is searched in. */
+  readonly searchPath: readonly string[]
+}
+
+const assignmentOf = (record: ProxyRecord): GatewayAssignment =>
+  GatewayAssignment.decode(Buffer.from(record.assignment, 'base64'))
+
+/**
+ * Runs HAProxy. Routes, servers and certificates change through its runtime API, so that open connections never see an
+ * old configuration. The files always describe the same state: whatever goes wrong, a reload corrects it.
+ */
+export class Haproxy implements GatewayProxy {
+  #record: ProxyRecord | null = null
+  /** Whether the process may differ from the record. */
+  #needsReload = false
+  #loaded: Promise<void> | null = null
+  /** The certificates that HAProxy refuses, by domain. They are left out, so that all other domains are served. */
+  readonly #rejected = new Map<string, { readonly digest: string; readonly reason: string }>()
+
+  constructor(private readonly modules: HaproxyModules) {}
+
+  async apply(given: DesiredState | null, signal: AbortSignal): Promise<ProxyStatus | null> {
+    const { container, files, searchPath } = this.modules
+    this.#loaded ??= this.#loadRecord()
+    await this.#loaded
+    const record = this.#record
+    if (!given) return record && this.#keepRunning(record, signal)
+    const desired = this.#withoutRejected(given)
+    const old = record && assignmentOf(record)
+    // A running HAProxy does not need its program: the package may be in the middle of an upgrade.
+    const program = await findProgram(searchPath, record?.program).catch((caught: unknown) => {
+      if (record && container.isRunning) return record.program
+      throw caught
+    })
+    const { address, network } = desired.assignment
+    if (old?.address !== address || old.network?.id !== network?.id || record?.program.path !== program.path)
+      await container.stop()
+    await files.create()
+    await files.begin()
+    const isCurrent = record && container.isRunning && !this.#needsReload && record.program.stamp === program.stamp
+    this.#needsReload = true
+    const state =
+      (isCurrent && (await this.#update(record.state, desired))) || (await this.#load(desired, program, signal))
+    await files.retainCertificates(state.hosts.flatMap((h) => (h.certificate ? h.name : [])))
+    this.#record = {
+      version: RECORD_VERSION,
+      assignment: Buffer.from(GatewayAssignment.encode(desired.assignment)).toString('base64'),
+      domainsVersion: desired.domains.reduce((max, d) => Math.max(max, d.version), 0),
+      program,
+      state,
+    }
+    await files.commit(this.#record)
+    this.#needsReload = false
+    return this.#status(this.#record)
+  }
+
+  async remove(): Promise<void> {
+    await this.#loaded
+    await this.modules.container.remove()
+    await this.modules.files.remove()
+    this.#record = null
+    this.#rejected.clear()
+  }
+
+  get isRunning(): boolean {
+    return this.modules.container.isRunning
+  }
+
+  waitForExit(signal: AbortSignal): Promise<void> {
+    return this.modules.container.waitForExit(signal)
+  }
+
+  async stats(): Promise<RouteStats[]> {
+    const state = this.#record?.state
+    if (!state || !this.isRunning) return []
+    const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 2 -1' }))
+    return state.backends.flatMap(({ index, domain, path }) => {
+      const own = stats.get(backendName(index))
+      return own ? [{ domain, path, ...own }] : []
+    })
+  }
+
+  async #loadRecord(): Promise<void> {
+    const { files, logger } = this.modules
+    try {
+      const found = await files.load()
+      if (found?.saved.version !== RECORD_VERSION) return
+      // Another version of Shoal may have written another configuration.
+      this.#needsReload = found.isPending || !(await files.matches(render(found.saved.state)))
+      this.#record = found.saved
+    } catch (caught) {
+      logger.warn("failed to read the gateway's state", { error: String(caught) })
+    }
+  }
+
+  /** Without news from the managers, starts HAProxy with its last configuration if it has exited. */
+  async #keepRunning(record: ProxyRecord, signal: AbortSignal): Promise<ProxyStatus> {
+    if (!this.isRunning) {
+      await this.modules.files.write(render(record.state))
+      await this.#start(assignmentOf(record), record.program, signal)
+    }
+    return this.#status(record)
+  }
+
+  /** Changes the running process. Null if that takes a reload. */
+  async #update(current: ProxyState, desired: DesiredState): Promise<ProxyState | null> {
+    const next = nextState(current, desired)
+    if (!next) return null
+    const pems = new Map(desired.domains.map((d) => [d.name, d.pem]))
+    try {
+      for (const command of runtimeCommands(current, next, (name) => pems.get(name)!)) {
+        const response = await this.#send(ADMIN_SOCKET, command)
+        if (!command.success.test(response)) throw new Error(`${command.line}: ${printable(response.trim(), 300)}`)
+      }
+    } catch (caught) {
+      this.modules.logger.info('failed to update HAProxy at runtime, reloading it', {
+        error: (caught as Error).message,
+      })
+      return null
+    }
+    await this.#writeFiles(next, desired.domains)
+    return next
+  }
+
+  /** Starts or reloads HAProxy with new files, once it has accepted them. */
+  async #load(given: DesiredState, program: Program, signal: AbortSignal): Promise<ProxyState> {
+    for (let desired = given; ; desired = this.#withoutRejected(desired)) {
+      signal.throwIfAborted()
+      const state = initialState(desired)
+      await this.#writeFiles(state, desired.domains)
+      const alerts = await checkConfig(program, this.modules.files.configDir)
+      if (alerts.length === 0) {
+        await (this.isRunning ? this.#reload(signal) : this.#start(desired.assignment, program, signal))
+        return state
+      }
+      if (!this.#rejectCertificate(desired.domains, alerts))
+        throw unavailable('proxyConfig', `HAProxy refuses its configuration: ${printable(alerts[0]!, 400)}`)
+    }
+  }
+
+  /** Returns false if the alerts name no certificate. */
+  #rejectCertificate(domains: readonly ServedDomain[], alerts: readonly string[]): boolean {
+    for (const domain of domains.filter((d) => d.pem)) {
+      const file = certificateFile(domain.name)
+      const reason = alerts.find((alert) => alert.includes(file))?.replace(file, domain.name)
+      if (!reason) continue
+      const short = printable(reason.split(' : ').at(-1)!, 200)
+      this.#rejected.set(domain.name, { digest: certificateDigest(domain), reason: short })
+      this.modules.logger.warn('HAProxy refuses a certificate', { domain: domain.name, error: reason })
+      return true
+    }
+    return false
+  }
+
+  #withoutRejected(desired: DesiredState): DesiredState {
+    if (this.#rejected.size === 0) return desired
+    const byName = new Map(desired.domains.map((d) => [d.name, d]))
+    for (const [name, { digest }] of this.#rejected) {
+      const domain = byName.get(name)
+      if (!domain || (domain.pem !== '' && certificateDigest(domain) !== digest)) this.#rejected.delete(name)
+    }
+    return { ...desired, domains: desired.domains.map((d) => (this.#rejected.has(d.name) ? { ...d, pem: '' } : d)) }
+  }
+
+  async #writeFiles(state: ProxyState, domains: readonly ServedDomain[]): Promise<void> {
+    const certificates = domains.filter((d) => d.pem).map((d) => [certificateFile(d.name), d.pem] as const)
+    await this.modules.files.write([...certificates, ...render(state)])
+  }
+
+  async #start(assignment: GatewayAssignment, program: Program, signal: AbortSignal): Promise<void> {
+    const { container, files, logger } = this.modules
+    const { configDir, socketsDir } = files
+    try {
+      await container.start({ program: program.path, configDir, socketsDir, assignment })
+    } catch (caught) {
+      // The engine's message suggests another port, which the gateway cannot use.
+      const inUse = /tcp (\d+) is in use on this host( by [^,]+)?/.exec(ShoalError.from(caught).message)
+      if (!inUse) throw caught
+      throw unavailable(
+        'portInUse',
+        `port ${inUse[1]} is in use${inUse[2] ?? ''}: stop that, or move it to another port`,
+      )
+    }
+    await this.#waitForWorker(null, signal)
+    logger.info('gateway started', { haproxy: program.version })
+  }
+
+  /** The old worker keeps its open connections, and the listening sockets are passed on. */
+  async #reload(signal: AbortSignal): Promise<void> {
+    const before = await this.#workerPid()
+    // HAProxy 2.6 resets the connection instead of answering.
+    await this.#send(MASTER_SOCKET, { line: 'reload' }).catch(() => {})
+    await this.#waitForWorker(before, signal)
+    this.modules.logger.info('gateway reloaded')
+  }
+
+  async #waitForWorker(oldPid: string | null, signal: AbortSignal): Promise<void> {
+    const { clock, container } = this.modules
+    const deadlineMs = clock.monotonic() + LOAD_TIMEOUT_MS
+    for (;;) {
+      const pid = await this.#workerPid()
+      if (pid !== null && pid !== oldPid) return
+      if (!this.isRunning || clock.monotonic() > deadlineMs)
+        throw unavailable('proxyFailed', `HAProxy did not load its configuration: ${await container.lastErrors()}`)
+      await clock.sleep(LOAD_POLL_MS, signal)
+    }
+  }
+
+  /** Null while no worker answers. */
+  async #workerPid(): Promise<string | null> {
+    const info = await this.#send(ADMIN_SOCKET, { line: 'show info' }).catch(() => '')
+    return /^Pid: (\d+)$/m.exec(info)?.[1] ?? null
+  }
+
+  #send(socket: string, command: Parameters<typeof sendCommand>[1]): Promise<string> {
+    return sendCommand({ dir: this.modules.files.socketsDir, socket }, command)
+  }
+
+  #status(record: ProxyRecord): ProxyStatus {
+    return {
+      revision: assignmentOf(record).revision,
+      domainsVersion: record.domainsVersion,
+      proxyVersion: record.program.version,
+      rejected: Object.fromEntries([...this.#rejected].map(([name, { reason }]) => [name, reason])),
+    }
+  }
+}
+
+const render = (state: ProxyState): Map<string, string> => renderFiles(state, { ipv6: hasIpv6() })

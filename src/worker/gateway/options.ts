@@ -1,0 +1,26 @@
+/** The user and group that HAProxy runs as. Debian reserves this range, so no account of the host has the id. */
+export const PROXY_ID = 65_443
+/** The oldest version of HAProxy that the configuration works with. */
+export const PROXY_VERSION_MIN = [2, 6] as const
+/** How many unused backends a configuration has at least. New routes take these, and need no reload. */
+export const SPARE_BACKENDS = 256
+/** The size limit of the tmpfs with configuration and certificates, in bytes. */
+export const FILES_BYTES_MAX = 512 * 1024 * 1024
+/** The timeout of one command on HAProxy's socket, in ms. */
+export const COMMAND_TIMEOUT_MS = 10_000
+/** How long HAProxy may take to check or load its configuration, in ms. It reads every certificate. */
+export const LOAD_TIMEOUT_MS = 120_000
+/** How often to poll for the end of a start or reload, in ms. */
+export const LOAD_POLL_MS = 25
+/** The backoff after a failure, in ms. */
+export const RETRY = { minMs: 250, maxMs: 10_000 } as const
+/** How often to check whether HAProxy's package was upgraded, in ms. */
+export const UPGRADE_CHECK_MS = 60_000
+/** The minimum interval between status reports, in ms. Each is a Raft write. */
+export const STATUS_INTERVAL_MS = 250
+/** How long open requests may take when a node stops being a gateway, in seconds. */
+export const STOP_TIMEOUT_SECONDS = 5
+/** How often a stopping task's connections are counted, in ms. */
+export const DRAIN_POLL_MS = 100
+/** How long a task is drained if its service has no stop grace period, in ms. */
+export const DRAIN_DEFAULT_MS = 10_000

@@ -1,0 +1,170 @@
+import { isDeepStrictEqual } from 'node:util'
+import {
+  type GatewayAssignment,
+  GatewayStatus,
+  type GatewayUpdate,
+  type NetworkEndpoint,
+  type NetworkUpdate,
+  type ServedDomain,
+} from '#proto'
+import { type Clock, Mutex, ShoalError, type Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import { printable } from '../../common/printable.js'
+import type { GatewayProxy, RouteStats } from './contract.js'
+import { RETRY, STATUS_INTERVAL_MS, UPGRADE_CHECK_MS } from './options.js'
+import type { DesiredState } from './proxy-state.js'
+
+/**
+ * Keeps this node's gateway in line with what managers send. It is not a task: it needs no manager to restart, and
+ * neither a drain nor missed heartbeats stop it.
+ */
+export class GatewaySupervisor {
+  /** Undefined until a manager has said whether this node is a gateway. */
+  #assignment: GatewayAssignment | null | undefined
+  #domains = new Map<string, ServedDomain>()
+  /** The domains of an update that has several messages, until its last one. */
+  #incoming: Map<string, ServedDomain> | null = null
+  #network: { readonly id: string; readonly endpoints: Map<string, NetworkEndpoint> } | null = null
+  #status: GatewayStatus | null = null
+  #report: () => void = () => {}
+  #reportTimer: Timer | null = null
+  #reportedMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | null = null
+  #isQueued = false
+  #isWatching = false
+  #failures = 0
+  readonly #mutex = new Mutex()
+  readonly #stop = new AbortController()
+
+  constructor(
+    private readonly proxy: GatewayProxy,
+    private readonly modules: { readonly clock: Clock; readonly logger: Logger },
+  ) {}
+
+  /** Takes over the proxy of an earlier daemon, if there is one. */
+  start(): void {
+    this.#queue()
+  }
+
+  /** Leaves the proxy running. */
+  async stop(): Promise<void> {
+    this.#stop.abort()
+    await this.#mutex.idle()
+    this.#timer?.cancel()
+    this.#reportTimer?.cancel()
+  }
+
+  /** Removes the proxy, since the node leaves its cluster. */
+  async leave(): Promise<void> {
+    this.#network = null
+    this.#incoming = null
+    this.#domains = new Map()
+    this.#assignment = null
+    await this.#mutex.run(() => this.#reconcile())
+  }
+
+  /** For the node's description; null unless the node is a gateway. */
+  get status(): GatewayStatus | null {
+    return this.#status
+  }
+
+  get isRunning(): boolean {
+    return this.proxy.isRunning
+  }
+
+  stats(): Promise<RouteStats[]> {
+    return this.proxy.stats()
+  }
+
+  /** `report`: sends the node's description to the manager that the update is from. */
+  handleUpdate(update: GatewayUpdate, report: () => void): void {
+    this.#report = report
+    const domains = update.full ? new Map<string, ServedDomain>() : (this.#incoming ?? new Map(this.#domains))
+    for (const domain of update.domains) domains.set(domain.name, domain)
+    for (const name of update.removedDomains) domains.delete(name)
+    this.#incoming = update.more ? domains : null
+    if (update.more) return
+    this.#assignment = update.assignment
+    this.#domains = update.assignment ? domains : new Map()
+    this.#queue()
+  }
+
+  /** Call it once the kernel has the update, so that a new task is reachable before it gets requests. */
+  handleNetworkUpdate(update: NetworkUpdate): void {
+    if (update.full && update.network?.spec?.gateway) this.#network = { id: update.networkId, endpoints: new Map() }
+    if (update.networkId !== this.#network?.id) return
+    const { endpoints } = this.#network
+    for (const id of update.removedEndpoints) endpoints.delete(id)
+    for (const endpoint of update.endpoints) endpoints.set(endpoint.id, endpoint)
+    if (update.withdrawn) this.#network = null
+    // A proxy that fails is not started more often because tasks change.
+    else if (this.#assignment && (this.#failures === 0 || this.proxy.isRunning)) this.#queue()
+  }
+
+  /** Changes that arrive during a pass share the next one. */
+  #queue(): void {
+    if (this.#isQueued) return
+    this.#isQueued = true
+    void this.#mutex.run(async () => {
+      this.#isQueued = false
+      await this.#reconcile()
+    })
+  }
+
+  #desired(): DesiredState | null {
+    const assignment = this.#assignment
+    if (!assignment || !this.#network || this.#network.id !== assignment.network?.id) return null
+    return { assignment, domains: [...this.#domains.values()], endpoints: [...this.#network.endpoints.values()] }
+  }
+
+  /** Never rejects. */
+  async #reconcile(): Promise<void> {
+    const { signal } = this.#stop
+    if (signal.aborted) return
+    const revision = this.#assignment?.revision ?? this.#status?.revision ?? 0
+    try {
+      const isGateway = this.#assignment !== null
+      if (!isGateway) await this.proxy.remove()
+      const status = isGateway ? await this.proxy.apply(this.#desired(), signal) : null
+      this.#setStatus(status && GatewayStatus.create(status))
+      this.#failures = 0
+      this.#timer?.cancel()
+      if (status) this.#watch()
+    } catch (caught) {
+      if (signal.aborted) return
+      const error = printable(ShoalError.from(caught).message, 500)
+      if (error !== this.#status?.error) this.modules.logger.error('gateway failed, retrying', { error })
+      this.#setStatus(GatewayStatus.create({ revision, error }))
+      this.#queueAfter(Math.min(RETRY.maxMs, RETRY.minMs * 2 ** this.#failures++))
+    }
+  }
+
+  #watch(): void {
+    this.#queueAfter(UPGRADE_CHECK_MS)
+    if (this.#isWatching) return
+    this.#isWatching = true
+    void this.proxy
+      .waitForExit(this.#stop.signal)
+      .catch(() => {}) // the container was removed, or the daemon stops
+      .then(() => {
+        this.#isWatching = false
+        if (!this.#stop.signal.aborted) this.#queueAfter(RETRY.minMs)
+      })
+  }
+
+  #queueAfter(ms: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.modules.clock.after(ms, () => this.#queue())
+  }
+
+  #setStatus(status: GatewayStatus | null): void {
+    if (isDeepStrictEqual(status, this.#status)) return
+    this.#status = status
+    const { clock } = this.modules
+    this.#reportTimer ??= clock.after(Math.max(0, this.#reportedMs + STATUS_INTERVAL_MS - clock.monotonic()), () => {
+      this.#reportTimer = null
+      this.#reportedMs = clock.monotonic()
+      this.#report()
+    })
+  }
+}
