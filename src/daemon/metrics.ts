@@ -7,8 +7,8 @@ import type { ClusterBackend, SystemInfo } from '../api/index.js'
 import type { Engine } from '../engine/index.js'
 import { type HostPort, joinHostPort } from '../node/index.js'
 import { ClusterMetrics, collectCertificates } from './metrics-cluster.js'
-import { type ContainerSource, collectNodeUsage, ServiceUsage } from './metrics-usage.js'
 import { type GatewayStats, registerGatewayMetrics } from './metrics-gateway.js'
+import { type ContainerSource, collectNodeUsage, ServiceUsage } from './metrics-usage.js'
 
 /** What the metrics are read from, at each request. */
 export interface MetricSources {

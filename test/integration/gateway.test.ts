@@ -169,22 +169,20 @@ test.serial('a renewal, a new domain and a killed daemon fail no request and end
   const before = await g.served(SHOP)
   await g.shoal('domain', 'renew', SHOP)
   await g.served(SHOP, before)
-  t.log('T renewed', Date.now())
   await g.lab.killDaemon(victim)
   await g.startDaemon(victim)
-  t.log('T started', Date.now())
   const addDomain = ['service', 'update', '-d', '--domain-add', 'new.test:3000', 'shop']
   await until('the swarm accepts a new domain', WAIT_S, () => g.shoal(...addDomain))
-  t.log('T added', Date.now())
   await g.served('new.test')
-  t.log('T served', Date.now())
   const { sent, failures, webSockets } = await stop()
-  t.log('T stopped', Date.now())
   t.deepEqual(failures.slice(0, 10), [])
   t.true(sent > 20, `${sent} requests`)
   t.is(await gatewayPid(victim), pid)
   t.is(reloads(), 0)
-  t.deepEqual(Object.values(webSockets).map((w) => w.isOpen), [true, true, true])
+  t.deepEqual(
+    Object.values(webSockets).map((w) => w.isOpen),
+    [true, true, true],
+  )
 })
 
 test.serial('an update and a drain fail no request, and WebSockets end with their tasks', async (t) => {

@@ -23,8 +23,6 @@ export async function* watchStore(
       return
     }
     for (const e of commit.events) {
-      // Domains have private keys, and no place in the control API.
-      if (e.kind === 'domain') continue
       if (!kinds.has(e.kind)) continue
       const object: AnyObject = wrap(e.kind, e.object)
       const old = e.old && e.action === 'update' ? wrap(e.kind, e.old) : null

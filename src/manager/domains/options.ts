@@ -17,6 +17,8 @@ export const SUBNET_PREFIXES: readonly number[] = [19, 20, 21, 22, 23, 24, 25, 2
 export const DOMAINS_PER_MESSAGE = 50
 /** How long `gateway enable` waits for the gateways' first status, in ms. */
 export const ENABLE_TIMEOUT_MS = 45_000
+/** After this long without a status, in ms, a gateway is reported. */
+export const START_OVERDUE_MS = 3 * MINUTE_MS
 
 /** How many certificates are ordered at a time. */
 export const ORDERS_MAX = 4

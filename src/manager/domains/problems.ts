@@ -1,12 +1,12 @@
 import type { Domain, Node } from '#proto'
 import { timeText } from '../../common/index.js'
 import { hasFeature } from '../control/features.js'
-import { holdsNode, joinsGateway, usesGateway } from '../objects/index.js'
+import { holdsNode, joinsGateway, millis, usesGateway } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
 import { GATEWAY_FEATURE, gatewayError, nodeName, selectedNodes } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
-import { EXPIRY_WARNING_MS } from './options.js'
+import { EXPIRY_WARNING_MS, START_OVERDUE_MS } from './options.js'
 import { RoutingTable, serviceName } from './routing-table.js'
 import { isInUse } from './schedule.js'
 import { certificateError } from './summaries.js'
@@ -28,7 +28,7 @@ export const gatewayProblems: ProblemRule = (view, nowMs) => {
   if (!isEnabled) return problems
   return [
     ...problems,
-    ...nodes.flatMap((node) => nodeProblems(view, node)),
+    ...nodes.flatMap((node) => nodeProblems(view, node, nowMs)),
     ...domains.flatMap((domain) => [...failureProblems(view, domain, nodes), ...expiryProblems(domain, nowMs)]),
   ]
 }
@@ -57,8 +57,9 @@ const isolationProblems = (view: ReadView): Problem[] =>
       remedy: 'upgrade Shoal on it, then restart those services',
     }))
 
-function nodeProblems(view: ReadView, node: Node): Problem[] {
-  const error = gatewayError(view, node)
+function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
+  const changedMs = Math.max(...[node, view.cluster()].map((object) => millis(object?.meta?.updatedAt ?? null)))
+  const error = gatewayError(view, node) ?? (nowMs > changedMs + START_OVERDUE_MS ? 'it has not finished starting' : '')
   if (!error) return []
   return [
     {

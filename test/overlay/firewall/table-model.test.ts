@@ -1,4 +1,5 @@
 // Rendered rulesets: what changes become, and that nftables takes them (in a namespace of the test's own).
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -25,6 +26,7 @@ import {
 import { unmappingTable } from '../../../src/overlay/ingress/host-route.js'
 import { clusterTable, gateways, sandboxTables, udpReplyTable } from '../../../src/overlay/ingress/mesh-rules.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
+import { gatewayIsolationTable } from '../../../src/overlay/swarm/gateway-isolation.js'
 import { whyNoLab } from '../support/lab.js'
 
 const reason = await whyNoLab()
@@ -384,7 +386,10 @@ run('other rules, and intervals at the ends of their range, are the same by netl
   const elements = new Map(['0-9', '10', '11-20', '65000-65535'].map((e) => [e, '']))
   const sets = { ports: { kind: 'set', spec: 'type inet_service; flags interval;', elements } } as const
   const m: TableModel = { family: 'inet', name: 'x', sets, chains: { c: RULES } }
-  const answers = udpReplyTable('shoal', 'eth1', '10.0.0.5')
+  const isolation = Object.entries({ gateway: '10.0.32.2', task: '10.0.48.2' }).map(([name, ipv4Address]) =>
+    renderReplace(gatewayIsolationTable(name, { interfaceName: 'eth2', ipv4Address }, '10.0.32.0/19')),
+  )
+  const answers = udpReplyTable('shoal', 'eth1', '10.0.0.5') + isolation.join('')
   await native.netNftSend(ours.netns, tableBatch(renderReplace(m) + answers)!)
   await native.netNft(theirs.netns, renderTable(m) + answers)
   t.is(await native.netNft(ours.netns, 'list ruleset'), await native.netNft(theirs.netns, 'list ruleset'))
