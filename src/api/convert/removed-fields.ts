@@ -23,7 +23,7 @@ const OPTIONAL_IN_IMAGE = ['Parent', 'Comment', 'DockerVersion', 'Author']
 export const currentImage = (shown: object): Fields => ({
   ...without(
     shown,
-    (field, value) => field === 'ContainerConfig' || (OPTIONAL_IN_IMAGE.includes(field) && isEmpty(value)),
+    (field, value) => OPTIONAL_IN_IMAGE.includes(field) && isEmpty(value),
   ),
   Config: without((shown as Fields).Config, (_, value) => isEmpty(value)),
 })
