@@ -1,8 +1,12 @@
 // Which events a filter lets through, and how they are written.
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
+import { text } from 'node:stream/consumers'
 import test from 'ava'
 import { eventJson, eventMatches } from '../../src/api/convert/event.js'
 import { Filters } from '../../src/api/query.js'
 import type { EngineEvent } from '../../src/engine/index.js'
+import { serve } from './serve.js'
 
 const event = (
   type: EngineEvent['type'],
@@ -89,4 +93,18 @@ test('an event has both forms, and its time in seconds and nanoseconds', (t) => 
   })
   t.is((eventJson(ALL[0]!) as { timeNano: number }).timeNano, Number(1_700_000_000_123_500_000n))
   t.false('status' in eventJson(ALL[4]!))
+})
+
+test('from API 1.52 on, the client chooses the format of the stream', async (t) => {
+  const socketPath = await serve(t, { events: { subscribe: () => ALL.slice(0, 1) } })
+  const read = async (version: string, accept: string): Promise<string> => {
+    const [response] = (await once(
+      get({ socketPath, path: `/${version}/events`, headers: { accept } }),
+      'response',
+    )) as [IncomingMessage]
+    return `${response.headers['content-type']} ${(await text(response)).split(':')[0]}`
+  }
+  t.is(await read('v1.52', '*/*'), 'application/x-ndjson {"Type"')
+  t.is(await read('v1.52', 'application/x-ndjson;q=0.5, application/json-seq'), 'application/json-seq \x1e{"Type"')
+  t.is(await read('v1.51', 'application/json-seq'), 'application/json {"status"')
 })

@@ -122,7 +122,7 @@ def links_are_seen_in_files_and_variables():
     id = started(["sh", "-c", "env; grep db /etc/hosts"], name="pycli", host={"links": {"pysrv": "my-db"}})
     api.wait(id)
     out = api.logs(id).decode()
-    ip = api.inspect_container("pysrv")["NetworkSettings"]["IPAddress"]
+    ip = api.inspect_container("pysrv")["NetworkSettings"]["Networks"]["bridge"]["IPAddress"]
     for line in (
         "MY_DB_NAME=/pycli/my-db",
         f"MY_DB_PORT=udp://{ip}:53",

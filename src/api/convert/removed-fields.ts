@@ -21,10 +21,7 @@ const OPTIONAL_IN_IMAGE = ['Parent', 'Comment', 'DockerVersion', 'Author']
 
 /** An inspected image. What is not set is left out. */
 export const currentImage = (shown: object): Fields => ({
-  ...without(
-    shown,
-    (field, value) => OPTIONAL_IN_IMAGE.includes(field) && isEmpty(value),
-  ),
+  ...without(shown, (field, value) => OPTIONAL_IN_IMAGE.includes(field) && isEmpty(value)),
   Config: without((shown as Fields).Config, (_, value) => isEmpty(value)),
 })
 

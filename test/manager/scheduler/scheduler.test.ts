@@ -1,5 +1,15 @@
 import test from 'ava'
-import { ContainerSpec, Mount, MountType, NodeAvailability, type Placement, PublishMode, TaskState } from '#proto'
+import {
+  ContainerSpec,
+  DeviceRequest,
+  HostOptions,
+  Mount,
+  MountType,
+  NodeAvailability,
+  type Placement,
+  PublishMode,
+  TaskState,
+} from '#proto'
 import { stateOf } from '../../../src/manager/objects/index.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 
@@ -56,6 +66,24 @@ test('a task goes only where its volume driver is', async (t) => {
   await c.clock.advance(500)
   t.deepEqual(c.spread(web), { has: 2 })
   t.regex(reasons(c, none)[0]!, /^no suitable node \(.*missing plugin on 2 nodes.*\): volume driver nfs$/)
+  await c.stop()
+})
+
+test('tasks that share devices run only on nodes that describe them, which older versions do not', async (t) => {
+  const c = await startCluster(0)
+  await c.addNode('old')
+  await c.addNode('gpu', { hasGpuDriver: true })
+  await c.addNode('fpga', { cdiDevices: ['vendor.com/fpga=0'] })
+  const requesting = (name: string, request: Partial<DeviceRequest>) => {
+    const host = HostOptions.create({ deviceRequests: [DeviceRequest.create(request)] })
+    return c.createService(name, { replicas: 3, task: { container: ContainerSpec.create({ image: 'nginx', host }) } })
+  }
+  const all = await requesting('all', { count: -1, capabilities: ['gpu'] })
+  const named = await requesting('named', { driver: 'cdi', deviceIds: ['vendor.com/fpga=0'] })
+  const none = await requesting('none', { driver: 'cdi', deviceIds: ['vendor.com/fpga=1'] })
+  await c.clock.advance(500)
+  t.deepEqual([c.spread(all), c.spread(named)], [{ gpu: 3 }, { fpga: 3 }])
+  t.deepEqual(reasons(c, none), ['no suitable node (missing device on 3 nodes): vendor.com/fpga=1'])
   await c.stop()
 })
 

@@ -87,4 +87,16 @@ test('GPUs are resources by their devices, and a task gets those that were chose
     [join(dir, 'nvidia1'), join(dir, 'nvidiactl')],
   )
   t.is(withChosenDevices(task(), container, dir), container)
+
+  const gpus = ['nvidia.com/gpu=0', 'nvidia.com/gpu=1']
+  const nodes = found.map((r) => r.value)
+  const devices = [...gpus.map((name, i) => ({ name, nodes: [nodes[i]!] })), { name: 'nvidia.com/gpu=all', nodes }]
+  t.deepEqual(gpusOf([], dir, { gpus, devices }), found, 'a spec file does not rename the cards')
+  t.deepEqual(
+    withChosenDevices(task({ assignedGenericResources: [found[1]!] }), container, dir, {
+      gpus,
+      devices,
+    }).host!.devices.map((d) => d.pathOnHost),
+    ['nvidia.com/gpu=1'],
+  )
 })
