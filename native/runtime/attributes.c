@@ -53,7 +53,7 @@ struct entry {
   bool below;
 };
 
-static int mount_id(int fd) {
+int mount_id(int fd) {
   struct statx x;
   return syscall(SYS_statx, fd, "", AT_EMPTY_PATH, STATX_MNT_ID, &x) < 0 ? -1 : (int)x.stx_mnt_id;
 }

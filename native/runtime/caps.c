@@ -34,15 +34,20 @@ uint64_t caps_own_bounding(void) {
   return set;
 }
 
+int cap_number(const char *name) {
+  if (!strncasecmp(name, "CAP_", 4)) name += 4;
+  for (int c = 0; c < KNOWN; c++)
+    if (!strcasecmp(name, names[c])) return c;
+  return -1;
+}
+
 // The specification (1.1 and newer): what cannot be mapped to the kernel is reported and left out, it does not stop the container.
 static void parse_set(uint64_t *out, const struct json *list) {
   *out = 0;
   J_EACH(i, list) {
     const char *s = j_str(i);
-    int c = 0;
-    if (s && !strncasecmp(s, "CAP_", 4)) s += 4;
-    while (s && c < KNOWN && strcasecmp(s, names[c])) c++;
-    if (s && c < KNOWN) *out |= 1ull << c;
+    int c = s ? cap_number(s) : -1;
+    if (c >= 0) *out |= 1ull << c;
     else fprintf(stderr, "warning: ignoring unknown capability '%s': use the names of capabilities(7)\n", s ? s : "?");
   }
 }

@@ -74,7 +74,8 @@ static int blkio(const struct cgroup_tree *t, const struct json *b, struct err *
                   {"throttleWriteIOPSDevice", "blkio.throttle.write_iops_device"}};
   bool bfq = cgroup_has(t, "blkio.bfq.weight");
   const struct json *weight = j_get(b, "weight");
-  if (j_int(weight, 0) && write_num(t, bfq ? "blkio.bfq.weight" : "blkio.weight", j_int(weight, 0), e) < 0) return -1;
+  if (j_int(weight, 0) && !bfq && !cgroup_has(t, "blkio.weight")) (void)cgroup_no_io_weight();
+  else if (j_int(weight, 0) && write_num(t, bfq ? "blkio.bfq.weight" : "blkio.weight", j_int(weight, 0), e) < 0) return -1;
   if (j_int(j_get(b, "leafWeight"), 0) && write_num(t, "blkio.leaf_weight", j_int(j_get(b, "leafWeight"), 0), e) < 0) return -1;
   char s[96];
   J_EACH(d, j_get(b, "weightDevice")) {
@@ -169,5 +170,25 @@ int cgroup_devices(const struct cgroup *cg, const struct json *rules, struct err
     if (RETRY(write(fa, standard[i], (size_t)n)) != n)
       return fail(e, 0, "write", allow, "cannot write the device rule '%s': %s", standard[i], strerror(errno));
   }
+  return 0;
+}
+
+int cgroup_no_io_weight(void) {
+  fputs("warning: ignoring linux.resources.blockIO.weight: this kernel has no I/O scheduler with weights, such as BFQ\n", stderr);
+  return 0;
+}
+
+int cgroup_allow_realtime(const struct cgroup *cg, const struct json *resources, struct cgroup_fds *fds, struct err *e) {
+  const struct cgroup_tree *t = v1(cg, "cpu");
+  if (!t) return 0;
+  autofree char *path = xasprintf("%s/cpu.rt_runtime_us", t->dir);
+  autobuf budget = {0};
+  if (read_file_at(AT_FDCWD, path, &budget, 64) < 0 || strcmp(budget.p, "0\n")) return 0;
+  STAGE("cgroup");
+  if (j_int(j_path(resources, "cpu.shares"), 0) || j_int(j_path(resources, "cpu.quota"), 0) > 0)
+    return fail(e, EPERM, "cgroup", path, "a real-time scheduling policy with CPU limits needs linux.resources.cpu.realtimeRuntime on this kernel");
+  int k = 0;
+  for (const struct cgroup_tree *before = cg->tree; before < t; before++) k += !before->v2;
+  cleanup_fd(&fds->tasks[k]);
   return 0;
 }

@@ -1,5 +1,6 @@
 // Limits of controllers in the v2 tree, and the device filter program that stands in for the v1 devices controller.
 #include <linux/bpf.h>
+#include <math.h>
 #include <stdio.h>
 #include <sys/syscall.h>
 
@@ -28,9 +29,12 @@ int cgroup_v2_memory(const struct json *m, bool counts_swap, struct cgroup_v2_me
   return 0;
 }
 
+// The curve of runc and crun: a parabola in the logarithms through the minimum (2, 1), the default (1024, 100) and the
+// maximum (262144, 10000).
 int64_t cgroup_v2_weight(uint64_t shares) {
   uint64_t s = shares < 2 ? 2 : shares > 262144 ? 262144 : shares;
-  return (int64_t)(1 + (s - 2) * 9999 / 262142);
+  double l = log2((double)s);
+  return (int64_t)ceil(pow(10, (l - 1) * (l + 126) / 612));
 }
 
 int64_t cgroup_v2_io_weight(int64_t weight) { return 1 + (weight < 10 ? 0 : weight - 10) * 9999 / 990; }
@@ -58,6 +62,7 @@ static int cpu(const struct cgroup_tree *t, const struct json *c, struct err *e)
 static int io_weight(const struct cgroup_tree *t, int64_t weight, struct err *e) {
   char s[96];
   bool bfq = cgroup_has(t, "io.bfq.weight");  // takes 10..1000 as given
+  if (!bfq && !cgroup_has(t, "io.weight")) return cgroup_no_io_weight();
   if (bfq) snprintf(s, sizeof s, "%lld", (long long)weight);
   else snprintf(s, sizeof s, "default %lld", (long long)cgroup_v2_io_weight(weight));
   return cgroup_write(t, bfq ? "io.bfq.weight" : "io.weight", s, e);

@@ -258,7 +258,8 @@ int cgroup_enter(const struct cgroup_fds *d, const struct cgroup *cg, struct err
   STAGE("cgroup");
   for (int i = 0, k = 0; k < d->n; i++) {
     if (cg->tree[i].v2) continue;
-    if (RETRY(write(d->tasks[k++], "0", 1)) != 1)
+    int fd = d->tasks[k++];
+    if (fd >= 0 && RETRY(write(fd, "0", 1)) != 1)
       return fail(e, 0, "write", cg->tree[i].dir, "cannot put the new process into %s: %s", cg->tree[i].dir, strerror(errno));
   }
   return 0;

@@ -75,3 +75,7 @@ const char *cgroup_scope_name(struct arena *a, const char *path);  // the other 
 int cgroup_scope_make(struct cgroup *cg, const struct json *resources, struct err *e);
 int cgroup_scope_apply(const struct cgroup *cg, const struct json *resources, struct err *e);
 int cgroup_scope_empty(const struct cgroup *cg, struct err *e);  // kills its processes
+// For a process with SCHED_FIFO or SCHED_RR. With CONFIG_RT_GROUP_SCHED, a v1 cpu cgroup without a real-time budget refuses it: it then
+// stays in the runtime's own cpu cgroup. That is an error if the container has CPU limits, which would not apply.
+int cgroup_allow_realtime(const struct cgroup *cg, const struct json *resources, struct cgroup_fds *fds, struct err *e);
+int cgroup_no_io_weight(void);  // warns that the weight has no effect; 0

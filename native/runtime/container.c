@@ -12,6 +12,7 @@
 #include "devices.h"
 #include "hooks.h"
 #include "kernel.h"
+#include "netdevices.h"
 #include "rootfs.h"
 #include "spec.h"
 #include "tty.h"
@@ -106,6 +107,7 @@ static int spawn(struct container *c, struct child_args *b, struct err *e) {
   c->sync = sv[0];
   b->sync = sv[1];
   if (cgroup_open_fds(&c->cg, NULL, &b->cg_fds, e) < 0) return -1;
+  if (process_is_realtime(b->p) && cgroup_allow_realtime(&c->cg, j_path(c->config, "linux.resources"), &b->cg_fds, e) < 0) return -1;
   unsigned long flags = ns->fresh & ~namespaces_late(ns);
   struct namespaces_saved saved;
   int entered = namespaces_enter(ns, &saved, e);
@@ -124,7 +126,7 @@ static int spawn(struct container *c, struct child_args *b, struct err *e) {
   int returned = namespaces_return(&saved, entered < 0 || c->pid < 0 ? &back : e);
   if (entered < 0 || c->pid < 0 || returned < 0) return -1;
   if ((ns->fresh & CLONE_NEWUSER) && idmap_write(c->pid, ns->uid_map, ns->gid_map, e) < 0) return -1;
-  if (process_limits(b->p, c->pid, e) < 0) return -1;
+  if (process_limits(b->p, c->pid, e) < 0 || netdevices_move(c->config, c->pid, e) < 0) return -1;
   cleanup_fd(&b->sync);
   (void)sync_send(c->sync, SYNC_GO, NULL);  // where that fails, the child has ended: its reason is read next
   return follow_child(c, b->p, e);
@@ -144,7 +146,7 @@ static int validate_config(const struct json *config, const struct namespaces *n
   }
   if (j_path(config, "linux.intelRdt"))
     return fail(e, ENOTSUP, "parse", "linux.intelRdt", "linux.intelRdt is asked for, but this runtime does not manage resctrl: leave it out");
-  return 0;
+  return netdevices_check(config, own & CLONE_NEWNET, e);
 }
 
 // A rootless container runs without a cgroup, unless the config sets a path or limits. Such a user cannot access

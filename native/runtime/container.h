@@ -32,6 +32,7 @@ struct container {
   int stdio[3];  // -1: the caller's own
   int cols, rows;
   bool terminal, no_pivot, no_new_keyring;
+  bool hooks_in_bundle;  // the working directory of createContainer hooks: crun's, instead of runc's
   bool shared;  // others are in its cgroup already: they do not end where the creation fails
   int preserve_fds;
   int listen_fd;  // the child waits for START on connections to this listening socket instead; -1

@@ -132,6 +132,7 @@ int exec_spawn(struct exec *x, struct err *e) {
     goto out;
   }
   if (foreign_namespaces(x->target, &flags, e) < 0 || cgroup_open_fds(x->cg, x->below, &cg_fds, e) < 0) goto out;
+  if (process_is_realtime(&p) && cgroup_allow_realtime(x->cg, j_path(x->config, "linux.resources"), &cg_fds, e) < 0) goto out;
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sv) < 0) {
     fail(e, 0, "socketpair", "", "cannot create a socket pair: %s", strerror(errno));
     goto out;

@@ -131,7 +131,7 @@ static int parse_options(struct parsed *p, const struct json *mnt, struct err *e
       case CLEAR: apply(&p->set, &p->clr, o, false); break;
       case SET_REC: apply(&p->rset, &p->rclr, o, true); break;
       case CLEAR_REC: apply(&p->rset, &p->rclr, o, false); break;
-      case BIND: p->bind = true, p->rec = o->rec; break;
+      case BIND: p->bind = true, p->rec |= o->rec; break;
       case PROP: p->prop = o->value, p->prop_rec = o->rec; break;
       case SB:
         if (p->n_data < 63) p->data[p->n_data++] = (char *)s;
@@ -219,6 +219,11 @@ static int bind_tree(struct mount_plan *m, const struct json *mnt, const struct 
   return steal_fd(&fd);
 }
 
+bool root_is_private(const struct json *config) {
+  const char *propagation = j_gets(j_get(config, "linux"), "rootfsPropagation");
+  return propagation && (strstr(propagation, "private") || strstr(propagation, "unbindable"));
+}
+
 int mounts_prepare(struct mount_plan *m, struct err *e) {
   STAGE("mount");
   const struct json *list = j_get(m->config, "mounts");
@@ -230,7 +235,9 @@ int mounts_prepare(struct mount_plan *m, struct err *e) {
   for (struct json *mnt = j_items(list); mnt; mnt = mnt->next, i++) {
     struct parsed p;
     if (parse_options(&p, mnt, e) < 0) return -1;
-    if (!p.bind || !(m->early || p.idmap)) continue;
+    // Once the child has made its whole namespace private, there is no peer group left to be a slave of.
+    bool needs_master = p.prop == MS_SLAVE && root_is_private(m->config) && geteuid() == 0;
+    if (!p.bind || !(m->early || p.idmap || needs_master)) continue;
     autofree char *link = link_to_copy(m, mnt, &p);
     if (link) continue;
     if ((m->tree_fd[i] = bind_tree(m, mnt, &p, true, e)) < 0) return -1;
@@ -259,6 +266,11 @@ static int link_in_root(struct mount_plan *m, const char *dest, enum make_kind k
   return fd < 0 ? fail(e, 0, "openat", dest, "cannot open %s in the root file system: %s", dest, strerror(errno)) : fd;
 }
 
+static bool is_root(const struct mount_plan *m, int fd) {
+  struct stat a, b;
+  return fstat(fd, &a) == 0 && fstat(m->rootfd, &b) == 0 && a.st_ino == b.st_ino && a.st_dev == b.st_dev && mount_id(fd) == mount_id(m->rootfd);
+}
+
 enum place { PLACE_FOLLOWED, PLACE_PLAIN, PLACE_LINK };
 
 static int attach(struct mount_plan *m, int mfd, const char *dest, enum make_kind kind, enum place place, struct err *e) {
@@ -280,6 +292,9 @@ static int attach(struct mount_plan *m, int mfd, const char *dest, enum make_kin
   }
   if (check_over_proc(target, dest, e) < 0) return -1;
   if (k_move_mount(mfd, target) < 0) return fail(e, 0, "move_mount", dest, "cannot mount on %s: %s", dest, strerror(errno));
+  // A mount over the root is the root from here on: later mounts would be hidden below it.
+  if (is_root(m, target) && RETRY(dup3(mfd, m->rootfd, O_CLOEXEC)) < 0)
+    return fail(e, 0, "dup3", dest, "cannot use the mount on %s as the root: %s", dest, strerror(errno));
   return 0;
 }
 
@@ -364,6 +379,8 @@ static int do_mount(struct mount_plan *m, int index, const struct json *mnt, str
   autofree char *link = p.bind ? link_to_copy(m, mnt, &p) : NULL;
   if (link) return copy_link(m, link, dest, e);
   if (p.bind) {
+    // A tree that the parent has opened is a slave of the host's mount.
+    if (m->tree_fd[index] >= 0 && !p.prop && root_is_private(m->config)) p.prop = MS_PRIVATE, p.prop_rec = true;
     autofd fd = m->tree_fd[index] >= 0 ? steal_fd(&m->tree_fd[index]) : bind_tree(m, mnt, &p, false, e);
     struct stat st;
     if (fd < 0) return -1;
@@ -388,6 +405,8 @@ static int do_mount(struct mount_plan *m, int index, const struct json *mnt, str
   struct stat before = {0};
   autofd old = tmp ? open_in_root(m->rootfd, dest, O_PATH | O_DIRECTORY) : -1;
   if (old >= 0 && fstat(old, &before) < 0) return fail(e, 0, "fstat", dest, "cannot stat %s: %s", dest, strerror(errno));
+  if (old >= 0 && p.copyup && is_root(m, old))
+    return fail(e, EINVAL, "parse", dest, "tmpcopyup on / is not supported: it would copy the whole root file system into memory");
   char mode[16];
   if (old >= 0 && !has_mode) {  // as the image has it
     snprintf(mode, sizeof mode, "mode=%o", before.st_mode & 07777);

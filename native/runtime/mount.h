@@ -22,6 +22,7 @@ int mounts_prepare(struct mount_plan *m, struct err *e);
 int mounts_do(struct mount_plan *m, struct err *e);  // in the child, in order
 int mounts_finish(struct mount_plan *m, struct err *e);
 void mounts_free(struct mount_plan *m);
+bool root_is_private(const struct json *config);  // linux.rootfsPropagation is private or unbindable
 
 // A new file system of that type as a detached mount; options "key=value" or "flag". -1 with e filled.
 int fs_open_mount(const char *type, const char *source, char *const *options, unsigned attrs, struct err *e);
@@ -29,6 +30,7 @@ int fs_open_mount(const char *type, const char *source, char *const *options, un
 // attributes.c: flags (MOUNT_ATTR_*) and propagation (MS_*), on any kernel. -1 with errno.
 int remount_attr(int fd, uint64_t set, uint64_t clr, unsigned long propagation, bool recursive);  // of what is attached in this mount namespace
 int attach_as(int tree, int at, uint64_t set, unsigned long propagation, bool recursive);         // of a detached tree, which it puts there
+int mount_id(int fd);
 // A detached copy of what the host has there, as a slave: what is mounted in it later does not show on the host. -1 with *e filled.
 int clone_slave_tree(const char *path, unsigned flags, struct err *e);
 // Copies what stands in a directory into another one (tmpcopyup): files, links, devices; owners, modes and times kept.

@@ -108,6 +108,7 @@ struct sched_attr_v1 {
   int32_t nice;
   uint32_t priority;
   uint64_t runtime, deadline, period;
+  uint32_t util_min, util_max;
 };
 
 // What the kernel answers with a bare "invalid argument", sched(7). Worded as crun does.
@@ -125,6 +126,10 @@ static int deadline_order(const struct json *s, const struct sched_attr_v1 *a, s
   return 0;
 }
 
+static bool is_realtime(const char *policy) { return policy && (!strcmp(policy, "SCHED_FIFO") || !strcmp(policy, "SCHED_RR")); }
+
+bool process_is_realtime(const struct process *p) { return is_realtime(j_gets(j_get(p->json, "scheduler"), "policy")); }
+
 static int scheduler(const struct json *s, pid_t pid, struct err *e) {
   static const char *const policies[] = {"SCHED_OTHER", "SCHED_FIFO", "SCHED_RR", "SCHED_BATCH", "SCHED_ISO", "SCHED_IDLE", "SCHED_DEADLINE"};
   static const struct {
@@ -138,13 +143,21 @@ static int scheduler(const struct json *s, pid_t pid, struct err *e) {
                             .priority = (uint32_t)j_int(j_get(s, "priority"), 0),
                             .runtime = j_uint(j_get(s, "runtime"), 0),
                             .deadline = j_uint(j_get(s, "deadline"), 0),
-                            .period = j_uint(j_get(s, "period"), 0)};
+                            .period = j_uint(j_get(s, "period"), 0),
+                            .util_max = 1024};
   while (a.policy < 7 && (!policy || strcmp(policy, policies[a.policy]))) a.policy++;
   if (a.policy == 7) return fail(e, EINVAL, "parse", "process.scheduler", "unknown scheduling policy '%s'", policy ? policy : "");
   if (a.policy == 6 && deadline_order(s, &a, e) < 0) return -1;
-  J_EACH(f, j_get(s, "flags"))
-    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
-      if (j_str(f) && !strcmp(f->s, flags[i].name)) a.flags |= flags[i].flag;
+  if (is_realtime(policy) && (a.priority < 1 || a.priority > 99))
+    return fail(e, EINVAL, "parse", "process.scheduler", "scheduler.priority must be from 1 to 99 for %s, not %d", policy, (int)a.priority);
+  if (!is_realtime(policy) && a.priority)
+    return fail(e, EINVAL, "parse", "process.scheduler", "scheduler.priority can only be specified for SCHED_FIFO or SCHED_RR, not for %s", policy);
+  J_EACH(f, j_get(s, "flags")) {
+    size_t i = 0, n = sizeof flags / sizeof flags[0];
+    while (i < n && (!j_str(f) || strcmp(f->s, flags[i].name))) i++;
+    if (i == n) return fail(e, EINVAL, "parse", "process.scheduler", "unknown scheduler flag '%s'", j_str(f) ? f->s : "?");
+    a.flags |= flags[i].flag;
+  }
   if (syscall(SYS_sched_setattr, pid, &a, 0) < 0)
     return fail(e, 0, "sched_setattr", policy, "cannot set the scheduling policy %s: %s", policy, strerror(errno));
   return 0;

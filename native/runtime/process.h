@@ -30,6 +30,7 @@ struct process {
 };
 int process_parse(struct process *p, const struct json *process, const struct json *config, const char *init_path, struct err *e);
 void process_free(struct process *p);
+bool process_is_realtime(const struct process *p);  // SCHED_FIFO or SCHED_RR
 // By the parent, with its rights. Before the child begins: oom_score_adj, scheduler, I/O priority.
 int process_limits(const struct process *p, pid_t pid, struct err *e);
 // When the child is ready: it needs more descriptors than the process may be allowed.

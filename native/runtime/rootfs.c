@@ -80,6 +80,9 @@ int rootfs_attach(struct mount_plan *m, int tree, const char *path, struct err *
     if (at < 0) return fail(e, 0, "open", path, "cannot open the root file system %s: %s", path, strerror(errno));
     if (k_move_mount(tree, at) < 0) return fail(e, 0, "move_mount", path, "cannot mount the root file system on %s: %s", path, strerror(errno));
     m->rootfd = tree;
+    // A tree that the parent has opened is a slave of the host's mount.
+    if (root_is_private(m->config) && remount_attr(tree, 0, 0, MS_PRIVATE, flags & MS_REC) < 0)
+      return fail(e, 0, "mount_setattr", "/", "cannot set the propagation of the root: %s", strerror(errno));
     return 0;
   }
   return fail(e, EACCES, "open", path, "no directory can be reached to put the root file system on");
@@ -257,7 +260,8 @@ int rootfs_seal(struct mount_plan *m, struct err *e) {
     return fail(e, 0, "mount_setattr", "/", "cannot make the root file system read-only: %s", strerror(errno));
   unsigned long flags;
   if (propagation(m->config, &flags, e) < 0) return -1;
-  if (j_path(m->config, "linux.rootfsPropagation") && remount_attr(m->rootfd, 0, 0, flags & ~(unsigned long)MS_REC, flags & MS_REC) < 0)
+  // Private and slave were applied before the mounts, and must not override the propagation that those ask for.
+  if ((flags & (MS_SHARED | MS_UNBINDABLE)) && remount_attr(m->rootfd, 0, 0, flags & ~(unsigned long)MS_REC, flags & MS_REC) < 0)
     return fail(e, 0, "mount_setattr", "/", "cannot set the propagation of the root: %s", strerror(errno));
   return 0;
 }

@@ -16,7 +16,8 @@ static const struct {
               {"linux.namespaces", LIST}, {"linux.uidMappings", LIST}, {"linux.gidMappings", LIST}, {"linux.devices", LIST},
               {"linux.cgroupsPath", STRING}, {"linux.resources", OBJECT}, {"linux.resources.devices", LIST}, {"linux.resources.memory", OBJECT},
               {"linux.resources.cpu", OBJECT}, {"linux.resources.pids", OBJECT}, {"linux.rootfsPropagation", STRING}, {"linux.sysctl", OBJECT},
-              {"linux.seccomp", OBJECT}, {"linux.maskedPaths", LIST}, {"linux.readonlyPaths", LIST}, {"linux.mountLabel", STRING}};
+              {"linux.seccomp", OBJECT}, {"linux.maskedPaths", LIST}, {"linux.readonlyPaths", LIST}, {"linux.mountLabel", STRING},
+              {"linux.netDevices", OBJECT}, {"process.scheduler", OBJECT}, {"process.scheduler.flags", LIST}};
 
 static bool has(const struct json *v, enum form form) {
   switch (form) {

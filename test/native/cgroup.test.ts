@@ -49,11 +49,12 @@ const MiB = 1 << 20
 test('v2: shares become a weight', async (t) => {
   for (const [shares, weight] of [
     [2, 1],
-    [3, 1],
-    [100, 4],
-    [512, 20],
-    [1024, 39],
-    [4096, 157],
+    [3, 2],
+    [100, 17],
+    [512, 59],
+    [1024, 100],
+    [2048, 174],
+    [4096, 303],
     [262144, 10000],
     [1, 1],
     [300000, 10000],
@@ -176,6 +177,11 @@ test('v1: what goes into which file', async (t) => {
     }),
     { 'memory.kmem.tcp.limit_in_bytes': '9000', 'memory.oom_control': '1' },
   )
+})
+
+test('a block I/O weight is left out where the kernel has no file for it', async (t) => {
+  t.deepEqual(await values('v1', 'blkio', [], { blockIO: { weight: 500 } }), {})
+  t.deepEqual(await v2('io', [], { blockIO: { weight: 500 } }), {})
 })
 
 test('a limit without its controller is an error that names both', async (t) => {

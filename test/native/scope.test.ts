@@ -90,7 +90,7 @@ run('limits are sent in the units of the manager, and again when they change', a
     MemoryLow: BigInt(MiB),
     CPUQuotaPeriodUSec: 100_000n,
     CPUQuotaPerSecUSec: 560_000n,
-    CPUWeight: 39n,
+    CPUWeight: 100n,
     TasksMax: 50n,
     IOWeight: 4950n,
     AllowedCPUs: [0b11, 0b10],

@@ -5,6 +5,7 @@
 struct globals {
   const char *root, *log, *log_format;
   bool systemd, debug;
+  bool as_crun;  // the caller has used --cgroup-manager, which runc does not have
 };
 extern struct globals globals;
 

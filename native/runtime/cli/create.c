@@ -235,6 +235,7 @@ int cmd_create(int argc, char **argv, bool run) {
   if (tty && !o.console && !fg) return fail(&e, EINVAL, "parse", "process.terminal", "a terminal without a foreground: use --console-socket, or run without --detach"), cli_fail(&e);
   if (!tty && o.console) return fail(&e, EINVAL, "parse", "process.terminal", "--console-socket is given, but process.terminal is false"), cli_fail(&e);
   c.no_pivot = o.no_pivot;
+  c.hooks_in_bundle = globals.as_crun;
   c.no_new_keyring = o.no_new_keyring;
   c.preserve_fds = o.preserve_fds;
   autofree char *cgroup = cgroup_of(c.config, id, &e);
@@ -384,7 +385,8 @@ static void exec_document(struct buf *b, const struct json *base, const struct e
         one = false;
         json_quote_str(b, v->s);
       }
-      for (int i = 0; i < o->n_caps && k < 3; i++) {
+      // --cap never makes a capability inheritable (CVE-2022-29162). It becomes ambient only if it is inheritable already.
+      for (int i = 0; i < o->n_caps && strcmp(sets[k], "inheritable"); i++) {
         if (!one) buf_str(b, ",");
         one = false;
         json_quote_str(b, o->caps[i]);
@@ -446,6 +448,9 @@ int cmd_exec(int argc, char **argv) {
     else if (ch != 'S') return EXEC_FAILED;
   }
   if (optind >= argc) return fprintf(stderr, "shoal-runtime exec: container ID is required\n"), EXEC_FAILED;
+  for (int i = 0; i < o.n_caps; i++)
+    if (cap_number(o.caps[i]) < 0)
+      return fail(&e, EINVAL, "parse", "--cap", "unknown capability '%s': use the names of capabilities(7)", o.caps[i]), exec_fail(&e);
   struct saved s;
   struct cgroup cg;
   if (state_open(&s, argv[optind], &e) < 0 || cgroup_find(&cg, s.cgroup, &e) < 0) return exec_fail(&e);

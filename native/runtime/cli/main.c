@@ -118,7 +118,7 @@ int main(int argc, char **argv) {
     else if (c == 'l') globals.log = optarg;
     else if (c == 'f') globals.log_format = optarg;
     else if (c == 's') globals.systemd = true;
-    else if (c == 'm') globals.systemd = !strcmp(optarg, "systemd");
+    else if (c == 'm') globals.systemd = !strcmp(optarg, "systemd"), globals.as_crun = true;
     else if (c == 'd') globals.debug = true;
     else if (c == 'R') continue;
     else if (c == 'h') return usage(stdout);
