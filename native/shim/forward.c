@@ -44,6 +44,11 @@ static int open_socket(struct forward *f) {
 }
 
 static void drop_first(struct forward *f, size_t n) {
+  for (size_t at = 0; at < n; f->lines--) {
+    uint32_t length;
+    memcpy(&length, f->waiting.p + at, sizeof length);
+    at += sizeof length + length;
+  }
   memmove(f->waiting.p, f->waiting.p + n, f->waiting.len - n);
   f->waiting.len -= n;
 }
@@ -53,12 +58,8 @@ static void on_connect_failure(struct forward *f) {
   f->retry_at = mono_ms() + f->retry_ms;
   if (!f->retries_max || ++f->failures < f->retries_max) return;
   f->failures = 0;
-  for (size_t at = 0; at < f->waiting.len; f->lost++) {
-    uint32_t n;
-    memcpy(&n, f->waiting.p + at, sizeof n);
-    at += sizeof n + n;
-  }
-  f->waiting.len = 0;
+  f->lost += f->lines;
+  f->lines = f->waiting.len = 0;
 }
 
 static void hang_up(struct forward *f) {
@@ -158,6 +159,8 @@ int forward_open(struct forward *f, const struct json *conf, struct err *e) {
   f->started = (uint32_t)time(NULL);
   f->facility = (int)j_int(j_get(conf, "facility"), 3);
   f->keep = (size_t)j_int(j_get(conf, "bufferBytes"), 1 << 20);
+  f->lines_max = (size_t)j_int(j_get(conf, "bufferLines"), 0);
+  if (!f->lines_max) f->lines_max = SIZE_MAX;
   f->format = !format || !strcmp(format, "unix")  ? FORMAT_UNIX
               : !strcmp(format, "rfc3164")        ? FORMAT_3164
               : !strcmp(format, "rfc5424micro")   ? FORMAT_5424_MICRO
@@ -188,13 +191,14 @@ int forward_open(struct forward *f, const struct json *conf, struct err *e) {
 }
 
 void forward_queue(struct forward *f, const struct buf *m) {
-  if (f->waiting.len + m->len + sizeof(uint32_t) > f->keep) {
+  if (f->waiting.len + m->len + sizeof(uint32_t) > f->keep || f->lines >= f->lines_max) {
     f->lost++;
     return;
   }
   uint32_t n = (uint32_t)m->len;
   buf_add(&f->waiting, &n, sizeof n);
   buf_add(&f->waiting, m->p, m->len);
+  f->lines++;
 }
 
 // {"ack": CHUNK} for each message, in the order of sending; the id stands at a message's end. False: the server has gone.
@@ -203,19 +207,21 @@ static bool read_acks(struct forward *f) {
   ssize_t n;
   while ((n = recv(f->fd, b, sizeof b, MSG_DONTWAIT)) > 0) buf_add(&f->responses, b, (size_t)n);
   bool gone = n == 0;
-  while (f->unacked) {
+  size_t acked = 0;
+  while (acked < f->unacked) {
     uint32_t m;
-    memcpy(&m, f->waiting.p, sizeof m);
-    const char *id = f->waiting.p + sizeof m + m - CHUNK_ID;
+    memcpy(&m, f->waiting.p + acked, sizeof m);
+    const char *id = f->waiting.p + acked + sizeof m + m - CHUNK_ID;
     char *found = f->responses.len ? memmem(f->responses.p, f->responses.len, id, CHUNK_ID) : NULL;
     if (!found) break;
     size_t read = (size_t)(found - f->responses.p) + CHUNK_ID;
     memmove(f->responses.p, f->responses.p + read, f->responses.len - read);
     f->responses.len -= read;
-    drop_first(f, sizeof m + m);
-    f->unacked -= sizeof m + m;
+    acked += sizeof m + m;
     f->since = mono_ms();
   }
+  if (acked) drop_first(f, acked);
+  f->unacked -= acked;
   return !gone && (!f->unacked || mono_ms() - f->since < ACK_MS);
 }
 
@@ -278,7 +284,10 @@ static void report_lost(struct forward *f) {
 void forward_line(struct forward *f, int stream, const char *text, size_t n) {
   if (!f->on) return;
   bool partial = !n || text[n - 1] != '\n';
-  if (f->waiting.len < f->keep / 2) report_lost(f);
+  if (f->lost && f->waiting.len < f->keep / 2 && f->lines <= f->lines_max / 2) {
+    report_lost(f);
+    flush(f);
+  }
   format_message(f, severity_of(stream), text, partial ? n : n - 1, partial);
   flush(f);
 }

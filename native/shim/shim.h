@@ -55,6 +55,7 @@ struct forward {
   size_t field_count;
   size_t keep;         // bytes that may wait
   struct buf waiting;  // messages, each with its length in front
+  size_t lines, lines_max;  // messages in `waiting`, and how many may be
   size_t sent;         // of the one that is being sent
   size_t unacked;      // bytes at the beginning that were sent and are not acknowledged yet
   struct buf responses;    // unparsed responses of the server

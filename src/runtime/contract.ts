@@ -438,6 +438,8 @@ export interface ShimForward {
   readonly hostname: string
   /** How much output is kept while the server does not take any, in bytes. */
   readonly bufferBytes: number
+  /** The same in lines; 0 or absent for no such limit. */
+  readonly bufferLines?: number
   /** Fields that are sent with each line: those of the journal, of GELF, or of Fluentd's record. */
   readonly fields: Readonly<Record<string, string>>
   /** For GELF by UDP. The level is -1 to 9. */

@@ -144,6 +144,16 @@ function fluentdMessages(b: Buffer): FluentdMessage[] {
   return all
 }
 
+run('bufferLines counts lines, whatever their length', async (t) => {
+  const { port, got } = await startServer(t, () => {})
+  // The server acknowledges nothing, so every line stays in the buffer.
+  const script = 'for n in 1 2 3 4 5; do head -c 10000 /dev/zero | tr "\\0" $n; echo; done'
+  await container(script, { driver: 'fluentd', network: 'tcp', port, acknowledged: true, bufferLines: 3 }).run()
+  const lines = (): string[] => fluentdMessages(got[0] ?? Buffer.alloc(0)).map(([, , record]) => record['log']![0]!)
+  await eventually(() => lines().length >= 3, 'three messages')
+  t.deepEqual(lines(), ['1', '2', '3'])
+})
+
 run("lines go by Fluentd's protocol, long ones in pieces that say so", async (t) => {
   const { port, got } = await startServer(t, () => {})
   const script = 'echo out; echo err >&2; head -c 20000 /dev/zero | tr "\\0" x; echo; printf end'

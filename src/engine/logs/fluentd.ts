@@ -14,6 +14,8 @@ import {
 } from './options.js'
 
 const PORT = 24224
+/** With `fluentd-buffer-limit`, which counts lines, this bounds the shim's memory unless `max-buffer-size` does. */
+const LINES_BYTES_MAX = 32 * 1024 * 1024
 
 /** Sends lines by Fluentd's forward protocol, which Fluent Bit and Vector speak too. */
 export const fluentd: ForwardingDriver = {
@@ -68,10 +70,12 @@ export const fluentd: ForwardingDriver = {
 /** Reads the driver's options. A container never waits for the server, so timeouts have no effect. @throws invalid */
 function settings(options: Options, bufferBytes: number) {
   for (const name of ['fluentd-read-timeout', 'fluentd-write-timeout']) milliseconds(name, options, 0)
-  const limit = options['fluentd-buffer-limit']
+  // Docker takes a suffix here, as for a size: 8k are 8192 lines.
+  const bufferLines = parseSize(options['fluentd-buffer-limit'] || '0')
   const retryMs = milliseconds('fluentd-retry-wait', options, 1000)
   return {
-    bufferBytes: limit ? parseSize(limit) : bufferBytes,
+    bufferLines,
+    bufferBytes: bufferLines > 0 && !options['max-buffer-size'] ? LINES_BYTES_MAX : bufferBytes,
     async: parseFlag('fluentd-async', options) ?? parseFlag('fluentd-async-connect', options) ?? false,
     acknowledged: parseFlag('fluentd-request-ack', options) ?? false,
     subSecond: parseFlag('fluentd-sub-second-precision', options) ?? false,
