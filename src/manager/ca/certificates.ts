@@ -79,12 +79,12 @@ const caExtensions = async (publicKey: CryptoKey): Promise<x509.Extension[]> => 
   await x509.SubjectKeyIdentifierExtension.create(publicKey),
 ]
 
-/** Creates the root CA of a new cluster. */
-export async function createRoot(nowMs: number): Promise<RootKeyPair> {
+/** Creates a root CA. With `unlike`, a certificate, its subject differs from that one's. */
+export async function createRoot(nowMs: number, unlike?: string): Promise<RootKeyPair> {
   const keys = await newKeys()
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serialNumber(),
-    name: ROOT_NAME,
+    name: unlike && new x509.X509Certificate(unlike).subject === ROOT_NAME ? `${ROOT_NAME}-2` : ROOT_NAME,
     notBefore: new Date(nowMs - BACKDATE_MS),
     notAfter: new Date(nowMs + ROOT_LIFE_MS),
     signingAlgorithm: SIGNATURE,
@@ -121,6 +121,12 @@ export function checkRoot(root: RootKeyPair, nowMs: number): void {
   }
   if (!spki.equals(Buffer.from(cert.publicKey.rawData)))
     throw invalid('badCaKey', 'the CA certificate and the CA key do not match')
+}
+
+/** Whether TLS would take a certificate for a self-signed one: subject and issuer are equal, and no key ID tells them apart. */
+export function looksSelfSigned(certificate: string): boolean {
+  const parsed = new x509.X509Certificate(certificate)
+  return parsed.subject === parsed.issuer && !parsed.getExtension(x509.AuthorityKeyIdentifierExtension)
 }
 
 /**

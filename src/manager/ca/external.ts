@@ -11,6 +11,10 @@ import { isIssuedBy, type LeafOptions, namesOf, publicKeyOf, unitOf } from './ce
 /** The timeout for an external CA, in ms. Nodes that join or renew their certificate wait for it. */
 const REQUEST_TIMEOUT_MS = 10_000
 const RESPONSE_BYTES_MAX = 256 * 1024
+/** The signing profile for CA certificates, as in Swarm. In cfssl only the profile decides whether a certificate is one. */
+const CA_PROFILE = 'CA'
+/** The parts of a subject that cfssl takes, besides the common name. */
+const NAME_FIELDS = ['C', 'ST', 'L', 'O', 'OU'] as const
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 const isSamePem = (a: string, b: string): boolean => a.trim() === b.trim()
@@ -26,7 +30,9 @@ interface SignResponse {
 interface SignRequest {
   readonly certificate_request: string
   readonly hosts: readonly string[]
-  readonly subject: { readonly CN: string; readonly names: readonly { readonly O?: string; readonly OU?: string }[] }
+  readonly subject: { readonly CN: string; readonly names: readonly Readonly<Record<string, string>>[] }
+  /** Absent for the default profile. */
+  readonly profile?: string
   readonly extensions?: readonly { readonly id: string; readonly critical: boolean; readonly value: string }[]
 }
 
@@ -51,6 +57,9 @@ export class ExternalCaClient {
       subject: { CN: leaf.nodeId, names: [{ OU: unitOf(leaf.role), O: leaf.clusterId }] },
     }
     return this.#signWithAny(issuers, root, csr, signRequest, (got) => {
+      // Its holder could issue certificates for any node and role.
+      if (isCa(got))
+        return `it issued a CA certificate for a node: remove ca_constraint and "cert sign" from its default profile, and keep them in the profile "${CA_PROFILE}"`
       const said = new Set(got.subject.split('\n'))
       const wanted = [`CN=${leaf.nodeId}`, `OU=${unitOf(leaf.role)}`, `O=${leaf.clusterId}`]
       const missing = wanted.find((part) => !said.has(part))
@@ -67,14 +76,22 @@ export class ExternalCaClient {
     const signRequest: SignRequest = {
       certificate_request: requestPem(csr),
       hosts: [],
-      subject: { CN: subject.subjectName.getField('CN')[0] ?? '', names: [] },
+      subject: {
+        CN: subject.subjectName.getField('CN')[0] ?? '',
+        names: NAME_FIELDS.flatMap((field) => subject.subjectName.getField(field).map((value) => ({ [field]: value }))),
+      },
+      profile: CA_PROFILE,
       extensions: [
         { id: constraints.type, critical: constraints.critical, value: Buffer.from(constraints.value).toString('hex') },
       ],
     }
-    return this.#signWithAny(issuers, root, csr, signRequest, (got) =>
-      got.ca ? '' : 'it did not issue a CA certificate: let its profile allow that (ca_constraint, copy_extensions)',
-    )
+    return this.#signWithAny(issuers, root, csr, signRequest, (got) => {
+      if (!got.ca)
+        return `it did not issue a CA certificate: add a signing profile "${CA_PROFILE}" with the usage "cert sign" and ca_constraint {"is_ca": true}, and leave the default profile as it is`
+      // Nodes find the issuer of a certificate by its subject.
+      const [issued, wanted] = [got, new X509Certificate(next)].map((c) => c.subject.replaceAll('\n', ', '))
+      return issued === wanted ? '' : `it issued a certificate for "${issued}" instead of "${wanted}"`
+    })
   }
 
   async #signWithAny(
@@ -137,3 +154,8 @@ export class ExternalCaClient {
     }
   }
 }
+
+/** Node's own test also requires the key usage, which not every TLS library does. */
+const isCa = (certificate: X509Certificate): boolean =>
+  certificate.ca ||
+  new x509.X509Certificate(certificate.toString()).getExtension(x509.BasicConstraintsExtension)?.ca === true

@@ -1,8 +1,16 @@
 import { type Cluster, RootRotation } from '#proto'
-import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
+import { type Clock, invalid, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Store } from '../store/index.js'
-import { checkRoot, createRoot, crossSign, isIssuedBy, newSigningRequest, type RootKeyPair } from './certificates.js'
+import {
+  checkRoot,
+  createRoot,
+  crossSign,
+  isIssuedBy,
+  looksSelfSigned,
+  newSigningRequest,
+  type RootKeyPair,
+} from './certificates.js'
 import { type ExternalCaClient, issuersFor } from './external.js'
 import { newJoinToken, rootDigest } from './token.js'
 
@@ -94,11 +102,14 @@ export async function prepareRotation(
   nowMs: number,
   external: ExternalCaClient | null,
 ): Promise<RootRotation> {
-  const next: RootKeyPair =
-    given.cert.length > 0 ? { cert: text(given.cert), key: text(given.key) } : await createRoot(nowMs)
-  checkRoot(next, nowMs)
   const ca = cluster.rootCa!
   const old = { cert: text(ca.cert), key: text(ca.key) }
+  // cfssl omits the authority key ID if subject and issuer are equal, so the root that follows its own needs another name.
+  const next: RootKeyPair =
+    given.cert.length > 0
+      ? { cert: text(given.cert), key: text(given.key) }
+      : await createRoot(nowMs, old.key === '' ? old.cert : undefined)
+  checkRoot(next, nowMs)
   return RootRotation.create({
     cert: Buffer.from(next.cert),
     key: Buffer.from(next.key),
@@ -115,5 +126,11 @@ async function crossSigned(
 ): Promise<string> {
   if (old.key !== '') return crossSign(old, next.cert)
   const { csr } = await newSigningRequest(next.key)
-  return external!.crossSign(issuersFor(cluster.spec?.ca, old.cert), old.cert, next.cert, csr)
+  const signed = await external!.crossSign(issuersFor(cluster.spec?.ca, old.cert), old.cert, next.cert, csr)
+  if (looksSelfSigned(signed))
+    throw invalid(
+      'badCaCert',
+      'the new CA certificate has the subject of the external CA, which then omits the authority key ID that nodes need: use another subject',
+    )
+  return signed
 }

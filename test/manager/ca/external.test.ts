@@ -27,7 +27,7 @@ interface Asked {
   certificate_request: string
   hosts: string[]
   subject: { CN: string; names: { O?: string; OU?: string }[] }
-  extensions?: { id: string; value: string }[]
+  profile?: string
 }
 
 /** Answers as cfssl's `/api/v1/cfssl/sign`, by a root of its own. */
@@ -35,10 +35,11 @@ async function authority(root: RootKeyPair) {
   const about = { clusterId: 'c', role: 'worker', nowMs: Date.now(), expiryMs: 3_600_000 } as const
   const own = await newSigningRequest()
   const asked: Asked[] = []
-  const other = { signs: root, next: null as RootKeyPair | null }
+  const other = { signs: root, next: null as RootKeyPair | null, isDefaultProfileCa: false }
   const sign = async (a: Asked): Promise<string> => {
     const csr = new Uint8Array(x509.PemConverter.decodeFirst(a.certificate_request))
-    if (a.extensions) return crossSign(other.signs, other.next!.cert)
+    // As in cfssl, the profile alone decides whether a certificate is a CA.
+    if (a.profile === 'CA' || other.isDefaultProfileCa) return crossSign(other.signs, other.next!.cert)
     const [{ O = '', OU = '' } = {}] = a.subject.names
     const role = OU === 'swarm-manager' ? 'manager' : 'worker'
     return signLeaf(other.signs, csr, { ...about, nodeId: a.subject.CN, clusterId: O, role })
@@ -120,6 +121,10 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
     message: /from one external CA to another/,
   })
   ca.other.next = await createRoot(Date.now())
+  // cfssl would leave nothing that tells a cross-signed root of the same name from a self-signed one.
+  const generated = rotate({ forceRotate: 1, signingCaCert: new Uint8Array(), externalCas: [named] })
+  await t.throwsAsync(generated, { message: /for another key/ }) // the mock signs only `next`
+  t.is(ca.asked.at(-1)!.subject.CN, 'swarm-ca-2')
   const next = { signingCaCert: Buffer.from(ca.other.next.cert), signingCaKey: Buffer.from(ca.other.next.key) }
   await rotate({ ...next, externalCas: [named] })
   const { rotation } = cluster().rootCa!
@@ -130,4 +135,18 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
   await store.update((tx) => tx.update('cluster', { ...cluster(), rootCa: { ...cluster().rootCa!, rotation: null } }))
   ca.close()
   t.is(await codeOf(ask(cluster().rootCa!.workerToken)), 'externalCa')
+})
+
+test('a node certificate that is a CA is refused', async (t) => {
+  const root = await createRoot(Date.now())
+  const ca = await authority(root)
+  t.teardown(ca.close)
+  const node = await createRoot(Date.now())
+  Object.assign(ca.other, { next: node, isDefaultProfileCa: true })
+  const external = new ExternalCaClient({ identity: () => ({ ...root, ca: root.cert }), logger: nullLogger })
+  const issuers = [ExternalCA.create({ protocol: 'cfssl', url: ca.url })]
+  const { csr } = await newSigningRequest(node.key)
+  await t.throwsAsync(external.signLeaf(issuers, root.cert, csr, { nodeId: 'n', clusterId: 'c', role: 'worker' }), {
+    message: /issued a CA certificate for a node: remove ca_constraint .* profile "CA"/,
+  })
 })
