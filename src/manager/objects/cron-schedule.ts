@@ -23,7 +23,13 @@ function parseCron({ cron, timeZone }: Schedule): Cron {
       `schedule "${cron}": give minute, hour, day of month, month and day of week, as in "0 3 * * *", or @hourly, @daily, @weekly, @monthly, @yearly`,
     )
   try {
-    return new Cron(cron.trim(), { timezone: timeZone || 'UTC', mode: '5-part', paused: true })
+    // As with cron, lists and ranges are fixed times: each is due once on the days on which the clocks change.
+    return new Cron(cron.trim(), {
+      timezone: timeZone || 'UTC',
+      mode: '5-part',
+      paused: true,
+      fixedTimeRule: 'no-wildcard',
+    })
   } catch (e) {
     throw badSchedule(`schedule "${cron}": ${(e as Error).message.replace(/^\w+: /, '')}`)
   }

@@ -93,3 +93,20 @@ test('due times follow the time zone through its changes, and the last of many i
   const yearly = Schedule.create({ cron: '@yearly' })
   t.is(iso(lastDue(yearly, Date.parse('2020-01-01T00:00:00Z'), now - HOUR)), '2025-01-01T00:00')
 })
+
+test('when the clocks change, each time of a list or range is due once', (t) => {
+  const dueIn = (cron: string, night: string): string[] => {
+    const schedule = Schedule.create({ cron, timeZone: 'Europe/Berlin' })
+    const [from, due] = [Date.parse(night), [] as string[]]
+    for (let at = nextDue(schedule, from)!; at < from + 5 * HOUR; at = nextDue(schedule, at)!)
+      due.push(iso(at).slice(11))
+    return due
+  }
+  const [march, october] = ['2027-03-27T22:00Z', '2027-10-30T22:00Z']
+  for (const cron of ['30 2 * * *', '30 2,14 * * *']) {
+    t.deepEqual(dueIn(cron, march), ['01:00'], cron)
+    t.deepEqual(dueIn(cron, october), ['00:30'], cron)
+  }
+  t.deepEqual(dueIn('30 1-3 * * *', october), ['23:30', '00:30', '02:30'])
+  t.deepEqual(dueIn('30 * * * *', october), ['22:30', '23:30', '00:30', '01:30', '02:30'])
+})
