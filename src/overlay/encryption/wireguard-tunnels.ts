@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ClusterMember } from '#proto'
-import { type Timer, unavailable, unimplemented } from '../../common/index.js'
+import { type Timer, unimplemented } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { programPath } from '../find-program.js'
@@ -19,12 +18,10 @@ import {
   tunnelConfig,
   tunnelNet,
 } from './wireguard-keys.js'
+import { runTool, WireGuardConfigurator } from './wireguard-tools.js'
 
 /** The WireGuard implementation: the kernel's, or else the userspace one. */
 type WireGuardBackend = 'kernel' | 'wireguard-go'
-
-/** How long such a program may take, in ms. */
-const PROGRAM_TIMEOUT_MS = 20_000
 
 /** Where tunnels run, and who is at their other ends. */
 export interface Underlay {
@@ -40,6 +37,7 @@ export interface Underlay {
  * while there is such a network, and outlive the daemon. Private keys never leave the host, and are lost with a reboot.
  */
 export class Tunnels {
+  readonly #configurator: WireGuardConfigurator
   #keys: readonly Key[] = []
   #backend: WireGuardBackend | null | undefined
   #appliedConfig = ''
@@ -50,7 +48,9 @@ export class Tunnels {
   constructor(
     private readonly ctx: OverlayContext,
     private readonly onRotation: () => Promise<void>,
-  ) {}
+  ) {
+    this.#configurator = new WireGuardConfigurator(ctx.options.runDir)
+  }
 
   get #file(): string {
     return join(this.ctx.options.runDir, 'tunnel-keys.json')
@@ -109,7 +109,7 @@ export class Tunnels {
     for (const slot of SLOTS) {
       const name = this.#link(slot)
       if (!there.has(name)) await this.#createLink(name)
-      await this.#configure(name, configs[slot]!)
+      await this.#configurator.configure(name, configs[slot]!)
       const address = tunnelAddress(self.ingressIndex, slot)
       await this.ctx.native.netLink(null, [
         { op: 'linkSet', name, mtu: u.mtu, up: true, alias: linkAlias(this.ctx, 'tunnel') },
@@ -182,39 +182,9 @@ export class Tunnels {
     return this.#backend
   }
 
-  /** Configures the interface by a file that nobody else can read, and that is removed afterwards. */
-  async #configure(name: string, config: string): Promise<void> {
-    const file = join(this.ctx.options.runDir, `${name}.conf`)
-    rmSync(file, { force: true })
-    writeFileSync(file, config, { mode: 0o600 })
-    try {
-      await run('wg', ['syncconf', name, file])
-    } finally {
-      rmSync(file, { force: true })
-    }
-  }
-
   async #createLink(name: string): Promise<void> {
     if ((await this.#detectBackend()) === 'kernel')
       await this.ctx.native.netLink(null, [{ op: 'linkAdd', name, kind: 'wireguard', tolerate: ['EEXIST'] }])
-    else await run('wireguard-go', [name]) // the program continues in the background, and ends with the interface
+    else await runTool('wireguard-go', [name]) // the program continues in the background, and ends with the interface
   }
-}
-
-/** @throws unavailable, with the program's message */
-async function run(program: string, args: readonly string[]): Promise<void> {
-  const path = (await programPath(program)) ?? program
-  await new Promise<void>((resolve, reject) => {
-    const child = spawn(path, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: PROGRAM_TIMEOUT_MS })
-    let stderr = ''
-    child.stderr.on('data', (d) => {
-      stderr += d
-    })
-    child.on('error', reject)
-    child.on('exit', (code) =>
-      code === 0
-        ? resolve()
-        : reject(unavailable('tunnel', `${program} ${args.join(' ')}: ${stderr.trim() || `exit status ${code}`}`)),
-    )
-  })
 }
