@@ -46,6 +46,7 @@ import { registerTasks } from './routes/tasks.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
 import { unknownPath } from './unknown-path.js'
+import { readUpgradeBody } from './upgrade-body.js'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -67,6 +68,8 @@ interface UpgradedMessage extends IncomingMessage {
 
 const JSON_TYPE = 'application/json'
 const MAX_JSON_BYTES = 16 * 1024 * 1024
+/** As with dockerd. For a build, the docker client sends all its registry logins in one header. */
+const MAX_HEADER_BYTES = 1024 * 1024
 const VERSION_PREFIX = /^\/v(\d+\.\d+)(?=\/|$)/
 /** A container that is named by a link, "parent/alias", before a verb. */
 const LINK_NAME = /^(\/containers\/[^/?]+)\/([^/?]+)(?=\/(?!ws\b)[a-z]+(?:\?|$))/
@@ -226,7 +229,12 @@ export async function createApi(modules: ApiModules): Promise<Api> {
       return answer
     },
     listener(tls) {
-      const options = { requestTimeout: 0, headersTimeout: 60_000, keepAliveTimeout: 60_000, maxHeaderSize: 64 * 1024 }
+      const options = {
+        requestTimeout: 0,
+        headersTimeout: 60_000,
+        keepAliveTimeout: 60_000,
+        maxHeaderSize: MAX_HEADER_BYTES,
+      }
       // A client without further input (`docker run` without -i) closes its half and continues to read. That has to
       // work under TLS too, where Node.js would otherwise close its own half.
       const server = tls
@@ -241,27 +249,24 @@ export async function createApi(modules: ApiModules): Promise<Api> {
         : createServer(options)
       if (tls) rejectPlaintextRequests(server)
       server.on('request', handler!)
-      server.on('upgrade', (req: UpgradedMessage, socket: Duplex, head: Buffer) => {
+      server.on('upgrade', (req: UpgradedMessage, stream: Duplex, head: Buffer) => {
+        const { socket } = req
         // Node.js has removed its own listener. A client that goes away before its response must not end the daemon.
-        socket.on('error', () => socket.destroy())
-        collectBody(req, socket, head).then(
-          () => {
+        stream.on('error', () => socket.destroy())
+        readUpgradeBody(req, { stream, head, bytesMax: MAX_JSON_BYTES }).then(
+          (body) => {
+            req.upgradeBody = body
+            req.isUpgraded = true
             const res = new ServerResponse(req)
             res.shouldKeepAlive = false
-            res.assignSocket(req.socket)
+            res.assignSocket(socket)
             res.once('finish', () => socket.end())
             handler!(req, res)
           },
           () => socket.destroy(),
         )
       })
-      server.on('clientError', (_e, socket) => {
-        if (socket.writable)
-          socket.end(
-            'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/json\r\n\r\n{"message":"malformed HTTP request"}\n',
-          )
-        else socket.destroy()
-      })
+      server.on('clientError', rejectMalformedRequest)
       server.on('connection', (socket: Socket) => {
         sockets.add(socket)
         socket.once('close', () => sockets.delete(socket))
@@ -362,31 +367,12 @@ async function readJson(request: FastifyRequest, payload: Readable): Promise<unk
   }
 }
 
-/** Reads the body of an upgrade request: as many bytes as Content-Length says, and none without it. */
-async function collectBody(req: UpgradedMessage, socket: Duplex, head: Buffer): Promise<void> {
-  const length = Number(req.headers['content-length'] ?? 0)
-  if (!Number.isInteger(length) || length < 0 || length > MAX_JSON_BYTES) throw new Error('bad content-length')
-  let have = head
-  while (have.length < length) {
-    const more = await new Promise<Buffer>((resolve, reject) => {
-      const onData = (b: Buffer): void => {
-        socket.off('close', onClose)
-        socket.off('end', onClose)
-        socket.pause()
-        resolve(b)
-      }
-      const onClose = (): void => reject(new Error('closed'))
-      socket.once('data', onData)
-      socket.once('close', onClose)
-      // The client has closed its half before the body was complete, so no more can come.
-      socket.once('end', onClose)
-      socket.resume()
-    })
-    have = Buffer.concat([have, more])
-  }
-  req.upgradeBody = have.subarray(0, length)
-  req.isUpgraded = true
-  // This is done at once: a socket with nothing to read ends as soon as the client has closed its half, and accepts
-  // nothing back then.
-  if (have.length > length) socket.unshift(have.subarray(length))
+function rejectMalformedRequest(error: NodeJS.ErrnoException, socket: Duplex): void {
+  const [status, message] =
+    error.code === 'HPE_HEADER_OVERFLOW'
+      ? ['431 Request Header Fields Too Large', `request headers are larger than ${MAX_HEADER_BYTES} bytes`]
+      : ['400 Bad Request', 'malformed HTTP request']
+  const headers = 'Connection: close\r\nContent-Type: application/json'
+  if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\n${headers}\r\n\r\n${JSON.stringify({ message })}\n`)
+  else socket.destroy()
 }

@@ -341,9 +341,9 @@ bad('bodies and headers that are wrong: 400 with a message that names the field'
   t.is((await ask(m1.socket, 'GET', '/v1.1/info')).status, 400)
 
   // Not even HTTP, or HTTP that stops.
-  const huge = answer(await raw(m1.socket, `GET /info HTTP/1.1\r\nHost: h\r\nX: ${'y'.repeat(200_000)}\r\n\r\n`))
-  t.true([400, 431].includes(huge.status), huge.text)
-  t.true((huge.message ?? '') !== '', huge.text)
+  const withHeader = (bytes: number) => ask(m1.socket, 'GET', '/_ping', '', `X: ${'y'.repeat(bytes)}\r\n`)
+  t.is((await withHeader(1_000_000)).status, 200)
+  t.like(await withHeader(1024 * 1024), { status: 431, message: 'request headers are larger than 1048576 bytes' })
   const noise = answer(await raw(m1.socket, 'hello\r\n\r\n'))
   t.is(noise.status, 400)
   t.true((noise.message ?? '') !== '')
