@@ -1,4 +1,4 @@
-import { type ErrorKind, isOutOfSpace, ShoalError, unavailable } from '../common/index.js'
+import { type ErrorKind, isOutOfSpace, redactSecrets, ShoalError, unavailable } from '../common/index.js'
 
 const STATUS: Record<ErrorKind, number> = {
   notFound: 404,
@@ -33,7 +33,9 @@ export function httpStatus(caught: unknown): number {
 
 /** Body of every error answer of the Engine API. */
 export const errorBody = (caught: unknown): { message: string } => ({
-  message: isOutOfSequence(caught) ? OUT_OF_SEQUENCE : caught instanceof Error ? caught.message : String(caught),
+  message: isOutOfSequence(caught)
+    ? OUT_OF_SEQUENCE
+    : redactSecrets(caught instanceof Error ? caught.message : String(caught)),
 })
 
 declare module 'fastify' {

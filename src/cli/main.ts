@@ -1,4 +1,5 @@
 import { runToEnd } from '../common/program.js'
+import { redactSecrets } from '../common/redact.js'
 import { nearest } from '../common/suggest.js'
 import type { Api } from './api.js'
 import { type Cli, Exit } from './command.js'
@@ -102,8 +103,8 @@ process.stdout.on('error', (e: NodeJS.ErrnoException) => {
 runToEnd('shoal', () => main(process.argv.slice(2), cli))
   .catch((e: unknown) => {
     const error = e as Error & { status?: number }
-    if (process.env.SHOAL_DEBUG) process.stderr.write(`${error.stack}\n`)
-    if (error.message) cli.err(`${error.message}\n`)
+    if (process.env.SHOAL_DEBUG) process.stderr.write(`${redactSecrets(error.stack ?? '')}\n`)
+    if (error.message) cli.err(`${redactSecrets(error.message)}\n`)
     process.exitCode = e instanceof Exit || e instanceof UsageError ? e.status : 1
   })
   // Ends the program despite open connections and unread standard input, but only after a slow reader has taken its

@@ -1,4 +1,5 @@
 import { getSystemErrorMap } from 'node:util'
+import { redactSecrets } from './redact.js'
 
 /** The kinds of errors. Each edge translates them once: the API into an HTTP status, common/grpc into a gRPC status. */
 export type ErrorKind =
@@ -16,7 +17,7 @@ export type ErrorKind =
 /**
  * The only error class that is passed between packages. `code` is the package's own word for what went wrong
  * ("nameInUse") and never changes; `fields` carry data. The message names what was tried, the value and the remedy, and
- * no code may depend on its text.
+ * no code may depend on its text. Passwords in it are hidden.
  */
 export class ShoalError extends Error {
   override readonly name = 'ShoalError'
@@ -27,7 +28,7 @@ export class ShoalError extends Error {
     readonly fields: Readonly<Record<string, unknown>> = {},
     options?: { cause?: unknown },
   ) {
-    super(message, options)
+    super(redactSecrets(message), options)
   }
 
   /** Turns anything that was caught into a ShoalError. Other errors become the cause of one of kind internal. */

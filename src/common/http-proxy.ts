@@ -71,5 +71,5 @@ export function inRange(address: string, cidr: string): boolean {
 
 /** A proxy's address without the password that it may contain, for messages. */
 export function shownProxy(proxy: string): string {
-  return proxy.replace(/^([a-z0-9]+:\/\/)?[^/@]*@/i, (_, scheme: string | undefined) => `${scheme ?? ''}xxxxx:xxxxx@`)
+  return proxy.replace(/^([a-z0-9]+:\/\/)?.*@/is, (_, scheme: string | undefined) => `${scheme ?? ''}xxxxx:xxxxx@`)
 }

@@ -1,5 +1,6 @@
 import { type Logger as PinoLogger, pino } from 'pino'
 import { colourLine, type LineFormat, textLine } from './log-text.js'
+import { redactSecrets } from './redact.js'
 
 /** Writes log lines, each with a constant message and separate data. Each package gets a child of its own. */
 export interface Logger {
@@ -25,7 +26,7 @@ export type LogFormat = 'json' | 'text' | 'colour'
 
 type Write = (level: LogLevel, message: string, fields?: object) => void
 
-/** Creates a logger that writes to standard error. */
+/** Creates a logger that writes to standard error, and hides passwords. */
 export function createLogger(level: LogLevel, format: LogFormat = 'json'): RootLogger {
   let least = RANK[level]
   const wrap = (write: Write, child: (fields: object) => Logger): Logger => {
@@ -34,7 +35,8 @@ export function createLogger(level: LogLevel, format: LogFormat = 'json'): RootL
     }
     return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
   }
-  const out = pino.destination({ dest: 2, sync: true })
+  const stderr = pino.destination({ dest: 2, sync: true })
+  const out = { write: (line: string): void => void stderr.write(redactSecrets(line)) }
   const json = (p: PinoLogger): Logger =>
     wrap(
       (l, message, fields) => p[l](fields ?? {}, message),

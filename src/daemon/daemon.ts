@@ -27,6 +27,7 @@ import {
   native,
   PluginDistribution,
   Plugins,
+  parseMirror,
   removeEmptyCgroup,
 } from '../runtime/index.js'
 import {
@@ -325,7 +326,7 @@ export class Daemon {
       debug: options.debug,
       liveRestore: options.liveRestore,
       insecureRegistries: options.insecureRegistries,
-      registryMirrors: options.registryMirrors,
+      registryMirrors: options.registryMirrors.map((m) => parseMirror(m).url),
       runtimes: { shoal: running.facts.runtimes.shoal, ...options.runtimes },
       defaultRuntime: options.defaultRuntime,
     })

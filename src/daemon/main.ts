@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { isatty } from 'node:tty'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
-import { EXIT_SOFTWARE, keepProcessAlive, runToEnd, ShoalError, systemClock } from '../common/index.js'
+import { EXIT_SOFTWARE, keepProcessAlive, redactSecrets, runToEnd, ShoalError, systemClock } from '../common/index.js'
 import { createLogger, type LogFormat, type Logger } from '../common/log.js'
 import { printCheck } from './check-host.js'
 import { Daemon } from './daemon.js'
@@ -151,6 +151,7 @@ runToEnd('shoald', main).catch((e: unknown) => {
   if (e instanceof CommanderError) process.exit(e.exitCode)
   const error = ShoalError.from(e)
   process.stderr.write(`failed to ${process.argv.includes('--repair') ? 'repair' : 'start daemon'}: ${error.message}\n`)
-  if (error.kind === 'internal' && error.cause instanceof Error) process.stderr.write(`${error.cause.stack}\n`)
+  if (error.kind === 'internal' && error.cause instanceof Error)
+    process.stderr.write(`${redactSecrets(error.cause.stack ?? '')}\n`)
   process.exit(1)
 })

@@ -1,3 +1,4 @@
+import { redactSecrets } from '../common/index.js'
 import type { DaemonOptions } from './options.js'
 
 /** The settings that SIGHUP may change, with dockerd's names. */
@@ -78,7 +79,7 @@ export function planReload(now: DaemonOptions, next: DaemonOptions): Reload {
     const name = (RELOADABLE as Partial<Record<keyof DaemonOptions, string>>)[key]
     const differs = text(now[key]) !== text(next[key])
     if (name !== undefined) {
-      attributes[name] = text(next[key])
+      attributes[name] = redactSecrets(text(next[key]))
       if (differs) {
         Object.assign(options, { [key]: next[key] })
         changed.push(name)

@@ -8,6 +8,7 @@ import { readIfPresent, writeDurable } from '../common/state-files.js'
 import type { Confinement } from '../engine/index.js'
 import { cgroupSupport, missingLimits } from '../host-check/index.js'
 import { joinHostPort } from '../node/index.js'
+import { parseMirror } from '../runtime/index.js'
 import type { DaemonOptions } from './options.js'
 import { effectiveProxies } from './proxies.js'
 import { listenHost, parseHost } from './validate-options.js'
@@ -67,7 +68,7 @@ export async function systemInfo(
     usernsRemap: isRemapped,
     defaultRuntime: o.defaultRuntime,
     insecureRegistries: o.insecureRegistries,
-    registryMirrors: o.registryMirrors,
+    registryMirrors: o.registryMirrors.map((m) => parseMirror(m).url),
     proxies: effectiveProxies(o.proxies, process.env),
     defaultAddressPools: pools,
     initBinary: 'docker-init',

@@ -7,6 +7,7 @@ import { readJsonFile } from '../common/json-file.js'
 import { BUILT_IN_RUNTIMES, checkLogDriver } from '../engine/index.js'
 import { type HostPort, splitHostPort } from '../node/index.js'
 import { validateInterfaceName } from '../overlay/index.js'
+import { parseMirror } from '../runtime/index.js'
 import type { DaemonOptions } from './options.js'
 
 /** One value of `--host`, parsed. */
@@ -71,11 +72,13 @@ export function validateOptions(o: DaemonOptions): string[] {
   for (const [name, count] of countBy(o.labels.filter((l) => l.includes('=')).map((l) => l.split('=')[0]!)))
     if (count > 1) mistakes.push(`label "${name}" is given ${count} times: conflict labels for ${name}`)
   for (const mirror of o.registryMirrors)
-    if (!/^https?:\/\/[^/?#@]+\/?$/.test(mirror))
-      mistakes.push(`registry mirror "${mirror}": use http://HOST[:PORT] or https://HOST[:PORT], without path or user`)
+    if (!/^https?:\/\/[^/?#@]+\/?$/.test(parseMirror(mirror).url))
+      mistakes.push(
+        `registry mirror "${shownProxy(mirror)}": use http[s]://[USER:PASSWORD@]HOST[:PORT], without a path; percent-encode special characters in the login`,
+      )
   for (const registry of o.insecureRegistries)
     if (!isBlock4(registry) && !isBlock6(registry) && !/^[A-Za-z0-9.\-[\]:]+$/.test(registry))
-      mistakes.push(`insecure registry "${registry}": use HOST[:PORT] or a CIDR`)
+      mistakes.push(`insecure registry "${shownProxy(registry)}": use HOST[:PORT] or a CIDR`)
   for (const proxy of [o.proxies.http, o.proxies.https])
     if (proxy !== '' && !URL.canParse(/^[a-z\d]+:\/\//i.test(proxy) ? proxy : `http://${proxy}`))
       mistakes.push(`proxy "${shownProxy(proxy)}": use http://[USER:PASSWORD@]HOST:PORT`)

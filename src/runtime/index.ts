@@ -38,6 +38,7 @@ export {
   MEDIA,
   parseManifest,
 } from './registry/media-types.js'
+export { parseMirror } from './registry/mirror.js'
 export { parsePlatform } from './registry/platform.js'
 export { choosePlatform, otherPlatform, runsOn } from './registry/platform-match.js'
 export {

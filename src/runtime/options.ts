@@ -47,7 +47,7 @@ export interface ImageOptions {
    * loopback always may.
    */
   readonly insecureRegistries?: readonly string[]
-  /** Base addresses that are asked before Docker Hub, in order. */
+  /** Base URLs that are asked before Docker Hub, in order. Each may contain a login. */
   readonly mirrors?: readonly string[]
   /**
    * Directories with HOST/{*.crt,*.cert,*.key}, like docker's /etc/docker/certs.d. The first one that has the host

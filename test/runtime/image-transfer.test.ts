@@ -519,6 +519,27 @@ test("mirrors are asked first for Docker Hub's names, and passed over when they 
   t.true(broken.log.length > 0)
 })
 
+test("a mirror gets the login in its URL and never the caller's, and one that wants another is skipped", async (t) => {
+  const registry = await startRegistry(t)
+  const { id } = await pushNoise(t, registry, 1000, 'library/noise')
+  const seen = new Set<string>()
+  const mirror = await startProxy(t, registry, {
+    before: ({ request, response }) => {
+      const login = Buffer.from(request.headers.authorization?.slice('Basic '.length) ?? '', 'base64').toString()
+      seen.add(login)
+      if (login !== 'joe:p@ss/word') response.writeHead(401, { 'www-authenticate': 'Basic realm="mirror"' }).end()
+      return response.headersSent
+    },
+  })
+  const open = await startProxy(t, registry, {})
+  const logins = ['', 'joe:wrong@', 'joe:p@ss%2Fword@']
+  const mirrors = [...logins.map((login) => `http://${login}${mirror.host}`), `http://${open.host}`]
+  const host = await newHost(t, { attemptsMax: 1, mirrors })
+  t.is((await host.images.pull('noise', { auth: { username: 'hub', password: 'hub' } })).id, id)
+  t.deepEqual([...seen], ['', 'joe:wrong', 'joe:p@ss/word'])
+  t.deepEqual(open.log, [])
+})
+
 test('two pulls of one image at one time fetch each layer once', async (t) => {
   const registry = await startRegistry(t)
   const { id, layer } = await pushNoise(t, registry, MIB)

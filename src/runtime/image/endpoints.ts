@@ -1,6 +1,7 @@
 import { notFound, ShoalError, unavailable } from '../../common/index.js'
 import type { RegistryAuth } from '../contract.js'
 import { registryErrorsOf, registryErrorText, statusOf } from '../registry/errors.js'
+import { parseMirror } from '../registry/mirror.js'
 import { familiarName, familiarString, type Reference } from '../registry/reference.js'
 import { Repository } from '../registry/repository.js'
 import { exponentialBackoff, type RetryPolicy } from '../registry/retry.js'
@@ -51,7 +52,10 @@ export function pullError(e: unknown, ref: Reference): unknown {
   return e
 }
 
-const pickUserAgent = ({ userAgent }: RegistryAuth): RegistryAuth => (userAgent ? { userAgent } : {})
+/** Whether a mirror is down, lacks the image or wants a login. A damaged image would be the same everywhere. */
+const isMirrorFailure = (e: unknown): boolean =>
+  statusOf(e) !== null ||
+  (e instanceof ShoalError && (e.kind === 'unavailable' || e.kind === 'unauthorized' || e.code === 'noCredentials'))
 
 /** Calls `fn` for the first endpoint that works: the mirrors for images of Docker Hub, then the registry itself. */
 export async function onEndpoints<T>(
@@ -61,21 +65,19 @@ export async function onEndpoints<T>(
   fn: (repository: Repository) => Promise<T>,
   signal?: AbortSignal,
 ): Promise<T> {
-  const mirrors = ref.domain === 'docker.io' ? store.options.mirrors : []
-  for (const endpoint of [...mirrors, ref.domain]) {
-    const isMirror = endpoint !== ref.domain
-    // The credentials are for the registry. A mirror belongs to somebody else and must not get them.
-    const transport = openTransport(store, endpoint, isMirror && auth ? pickUserAgent(auth) : auth)
+  const mirrors = ref.domain === 'docker.io' ? store.options.mirrors.map(parseMirror) : []
+  for (const mirror of [...mirrors, null]) {
+    // The caller's credentials are for the registry. A mirror belongs to somebody else and gets only its own.
+    const userAgent = auth?.userAgent ? { userAgent: auth.userAgent } : {}
+    const transport = mirror
+      ? openTransport(store, mirror.url, { ...userAgent, ...mirror.login })
+      : openTransport(store, ref.domain, auth)
     try {
       return await fn(new Repository(transport, ref.path, retryPolicy(store)))
     } catch (e) {
-      // If a mirror is down or lacks the image, the next endpoint is tried. A damaged image would be the same
-      // everywhere.
-      const next =
-        isMirror && !signal?.aborted && (statusOf(e) !== null || (e instanceof ShoalError && e.kind === 'unavailable'))
-      if (!next) throw pullError(e, ref)
+      if (!mirror || signal?.aborted || !isMirrorFailure(e)) throw pullError(e, ref)
       store.modules.logger.warn('failed to pull from registry mirror', {
-        mirror: endpoint,
+        mirror: mirror.url,
         reason: e instanceof Error ? e.message : String(e),
       })
     } finally {

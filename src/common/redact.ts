@@ -1,0 +1,28 @@
+/** The placeholder for a secret, as in dockerd's messages. */
+const REDACTED = 'xxxxx'
+
+/** One character of a word, or an escape sequence, so that the patterns keep a line of JSON valid. */
+const CHARACTER = String.raw`(?:[^\s"\\]|\\.)`
+
+const RULES: readonly (readonly [RegExp, string])[] = [
+  // URL://USER:PASSWORD@, up to the last "@", since people do not escape one in a password. Not HOST:PORT/PATH@ or
+  // NAME:TAG@DIGEST.
+  [
+    new RegExp(String.raw`://[^\s"\\/:[]{0,256}:(?!\d+(?:[/?#]|,\w+://)|/)${CHARACTER}{0,1024}@(?!sha\d+:)`, 'g'),
+    `://${REDACTED}:${REDACTED}@`,
+  ],
+  // https://TOKEN@, as Git hosts take it.
+  [/(https?:\/\/)[^\s"\\/:@[]{1,1024}@/gi, `$1${REDACTED}@`],
+  // Mount options, query parameters and environment variables, but not a reference to a variable.
+  [/((?:password2?|passwd|\bpass|[?&_]token)=)[^\s"'\\,&$][^\s"\\,&]*/gi, `$1${REDACTED}`],
+  [/((?:password|token)": ?")(?:[^"\\]|\\.){1,4096}"/gi, `$1${REDACTED}"`],
+  // JSON.parse quotes the text around a syntax error.
+  [/, (?:\.\.\.)?".{1,64}"(?:\.\.\.)? is not valid JSON/gs, ': the text is not valid JSON'],
+]
+
+/**
+ * Hides passwords and tokens in a message. Errors, log lines and the commands' final messages all pass through it, so
+ * code may quote a URL or an option that a user gave.
+ */
+export const redactSecrets = (text: string): string =>
+  RULES.reduce((result, [pattern, replacement]) => result.replace(pattern, replacement), text)
