@@ -22,11 +22,13 @@ const REPORTED = [/^volumes\/.*\/volume\.json$/, /^plugins\/ID\/plugin\.json$/, 
 /** Damage in these may be harmless, as in the white space of a PEM file, or prevent the start. */
 const SOMETIMES_BLOCKING = [/^format$/, /^swarm\/certificates\//]
 /** The daemon replaces these files in normal operation. */
-const REPLACED = /\/(MANIFEST-\d+|\d+\.log|\d+\.ldb|\w+\.jsonl)$/
+const REPLACED = /\/(MANIFEST-\d+|\d+\.log|\d+\.ldb)$|^network\/cluster\/(networks|changes)\//
 
 let l: Lab
 let h: LabHost
 let pristine: string
+/** The agent may remove it at any time. */
+let taskContainer: string
 let known: Record<string, unknown>
 /** One file of each kind that is not empty, relative to the data root. */
 const samples = new Map<string, string>()
@@ -70,6 +72,7 @@ test.before(async (t) => {
   for (const name of ['c2', 'c3']) await write(name)
   await ok(h, 'service', 'create', '-d', '--name', 'svc', '--mode', 'replicated-job', image, 'true')
   await until('the job completes', 60, async () => (await tasks(h, 'svc')).some((x) => x.Status.State === 'complete'))
+  taskContainer = (await tasks(h, 'svc'))[0]!.Status.ContainerStatus!.ContainerID!
   known = await knownOf(h)
   const imageId = await ok(h, 'image', 'inspect', '-f', '{{.Id}}', image)
   await stopDaemon()
@@ -121,7 +124,9 @@ function repair(): Promise<Result> {
 }
 
 const removedFiles = (): string[] =>
-  filesIn(pristine).filter((file) => !REPLACED.test(file) && !existsSync(join(h.dataRoot, file)))
+  filesIn(pristine).filter(
+    (file) => !REPLACED.test(file) && !file.includes(taskContainer) && !existsSync(join(h.dataRoot, file)),
+  )
 
 const knownWithManager = async (): Promise<Record<string, unknown>> => {
   await until('the manager answers', 60, () => ok(h, 'node', 'ls', '-q'))

@@ -13,6 +13,10 @@ export interface SalvagedRecords extends ScanResult {
   readonly records: Map<string, Buffer>
 }
 
+/** Verifies a closed `RecordDatabase`. Changes nothing. */
+export const verifyRecords = async (path: string): Promise<ScanResult> =>
+  scanLevelDb(path, { syncedSequence: await readSyncMark(path) })
+
 /** Reads a closed `RecordDatabase` without LevelDB, whether it is damaged or not. Changes nothing. */
 export async function salvageRecords(path: string): Promise<SalvagedRecords> {
   const latest = new Map<string, Entry>()

@@ -9,40 +9,48 @@ import {
   type RepairContext,
   rewriteRecords,
   type SalvagedRecords,
+  type ScanResult,
   salvageRecords,
+  verifyRecords,
 } from '../../common/index.js'
 import { containersOnDisk, reconcileContainerRecords } from '../../engine/index.js'
 import { checkImageConfigs, hasImageFiles, reconcileImageRecords, repairBlobs } from '../../runtime/index.js'
 
-const pathsIn = (dataRoot: string): Record<'containers' | 'images' | 'tasks', string> => ({
+type Database = 'containers' | 'images' | 'tasks'
+
+const pathsIn = (dataRoot: string): Record<Database, string> => ({
   containers: join(dataRoot, 'engine'),
   images: join(dataRoot, 'image/images.db'),
   tasks: join(dataRoot, 'swarm/worker'),
 })
 
-/** A database is created before any of the files that it describes, so it must not be missing beside them. */
-async function read(path: string, hasFiles: () => Promise<boolean>): Promise<SalvagedRecords> {
-  const found = await salvageRecords(path)
-  if (found.exists || found.hasLoss || !(await hasFiles())) return found
+/** Whether there are files that a database describes. It is created before them, so it must exist then. */
+const HAS_FILES: Record<Database, (dataRoot: string) => Promise<boolean>> = {
+  containers: async (dataRoot) => (await containersOnDisk(dataRoot)).size > 0,
+  images: (dataRoot) => hasImageFiles(join(dataRoot, 'image')),
+  tasks: async () => false,
+}
+
+async function read<T extends ScanResult>(
+  dataRoot: string,
+  name: Database,
+  scan: (path: string) => Promise<T>,
+): Promise<T> {
+  const path = pathsIn(dataRoot)[name]
+  const found = await scan(path)
+  if (found.exists || found.hasLoss || !(await HAS_FILES[name](dataRoot))) return found
   return { ...found, damage: [{ file: path, detail: 'the database is missing' }], hasLoss: true }
 }
 
-const readContainers = (dataRoot: string): Promise<SalvagedRecords> =>
-  read(pathsIn(dataRoot).containers, async () => (await containersOnDisk(dataRoot)).size > 0)
-
-const readImages = (dataRoot: string): Promise<SalvagedRecords> =>
-  read(pathsIn(dataRoot).images, () => hasImageFiles(join(dataRoot, 'image')))
-
-/** Without node.json, the directory is what an interrupted `swarm leave` has left. */
-const readTasks = async (dataRoot: string): Promise<SalvagedRecords | null> =>
-  existsSync(join(dataRoot, 'swarm/node.json')) ? salvageRecords(pathsIn(dataRoot).tasks) : null
+/** Otherwise the database of tasks is what an interrupted `swarm leave` has left. */
+const isInSwarm = (dataRoot: string): boolean => existsSync(join(dataRoot, 'swarm/node.json'))
 
 /** Returns the damage in the databases and in the configurations of images. */
 export async function checkDatabases(dataRoot: string): Promise<Damage[]> {
   const [containers, images, tasks] = await Promise.all([
-    readContainers(dataRoot),
-    readImages(dataRoot),
-    readTasks(dataRoot),
+    read(dataRoot, 'containers', verifyRecords),
+    read(dataRoot, 'images', salvageRecords),
+    isInSwarm(dataRoot) ? read(dataRoot, 'tasks', verifyRecords) : null,
   ])
   const configs = await checkImageConfigs(join(dataRoot, 'image'), images.records)
   return [...containers.damage, ...images.damage, ...configs, ...(tasks?.damage ?? [])]
@@ -62,7 +70,7 @@ export async function repairDatabases(dataRoot: string, repair: RepairContext): 
     repair.report(path, `rewritten with ${found.records.size} records; ${outcome}`)
   }
 
-  const containers = await readContainers(dataRoot)
+  const containers = await read(dataRoot, 'containers', salvageRecords)
   await rewrite(paths.containers, containers, async () => {
     await reconcileContainerRecords(dataRoot, containers.records, repair)
     // A start removes volumes with this file unless a container has them.
@@ -74,7 +82,7 @@ export async function repairDatabases(dataRoot: string, repair: RepairContext): 
 
   const root = join(dataRoot, 'image')
   const hasLostBlobs = await repairBlobs(root, repair)
-  const images = await readImages(dataRoot)
+  const images = await read(dataRoot, 'images', salvageRecords)
   await rewrite(paths.images, { ...images, hasLoss: images.hasLoss || hasLostBlobs }, () => {
     const imageOf = (json: Buffer): string => (JSON.parse(json.toString()) as { image: string }).image
     const used = new Map([...containers.records].map(([id, json]) => [id, imageOf(json)]))
@@ -82,6 +90,5 @@ export async function repairDatabases(dataRoot: string, repair: RepairContext): 
   })
 
   // The managers send the assignments again.
-  const tasks = await readTasks(dataRoot)
-  if (tasks) await rewrite(paths.tasks, tasks, async () => {})
+  if (isInSwarm(dataRoot)) await rewrite(paths.tasks, await read(dataRoot, 'tasks', salvageRecords), async () => {})
 }

@@ -3,7 +3,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   damagedError,
+  invalid,
   type Logger,
+  listIfPresent,
   Quarantine,
   REPAIR_REMEDY,
   type RepairContext,
@@ -24,6 +26,7 @@ const WARNINGS_MAX = 10
  * @throws internal `damaged`
  */
 export async function checkDataRoot(dataRoot: string, logger: Logger): Promise<string[]> {
+  await refuseDockerdRoot(dataRoot)
   const certificate = await checkCertificates(join(dataRoot, 'swarm'))
   const findings = [
     ...(await checkDatabases(dataRoot)).map((damage) => ({ ...damage, blocksStart: true })),
@@ -34,6 +37,17 @@ export async function checkDataRoot(dataRoot: string, logger: Logger): Promise<s
   if (findings.some((f) => f.blocksStart)) throw damagedError(damage)
   for (const found of damage) logger.error('file is damaged', { ...found, remedy: REPAIR_REMEDY })
   return damage.slice(0, WARNINGS_MAX).map((d) => `WARNING: ${d.file} is damaged: ${d.detail}; ${REPAIR_REMEDY}`)
+}
+
+/** dockerd's containers have no records here, so they would be taken for damage. */
+async function refuseDockerdRoot(dataRoot: string): Promise<void> {
+  if (existsSync(join(dataRoot, 'engine'))) return
+  const dir = join(dataRoot, 'containers')
+  if ((await listIfPresent(dir)).some((id) => existsSync(join(dir, id, 'hostconfig.json'))))
+    throw invalid(
+      'dockerdDataRoot',
+      `${dataRoot} is the data root of dockerd: give shoald another --data-root, and copy the containers with \`shoal system migrate\``,
+    )
 }
 
 /** What a repair needs of the program. */
@@ -49,6 +63,7 @@ export async function repairDataRoot(
   dataRoot: string,
   { version, nowMs, logger, print }: RepairModules,
 ): Promise<boolean> {
+  await refuseDockerdRoot(dataRoot)
   const quarantine = new Quarantine(dataRoot, nowMs)
   let [reports, failures] = [0, 0]
   const repair: RepairContext = {
