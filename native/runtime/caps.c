@@ -46,6 +46,7 @@ static void parse_set(uint64_t *out, const struct json *list) {
   *out = 0;
   J_EACH(i, list) {
     const char *s = j_str(i);
+    if (s && !strncasecmp(s, "CAP_", 4)) s += 4;
     int c = s ? cap_number(s) : -1;
     if (c >= 0) *out |= 1ull << c;
     else fprintf(stderr, "warning: ignoring unknown capability '%s': use the names of capabilities(7)\n", s ? s : "?");

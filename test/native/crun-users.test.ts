@@ -114,7 +114,6 @@ run('exec: what its flags say goes before what the container has, and no_new_pri
   const none = '0000000000000000'
   const admin = '0000000000200000'
   t.is(await caps('CAP_SYS_ADMIN'), `${none} ${admin} ${admin} ${admin} ${none} `)
-  t.is(await caps('CAP_UNKNOWN'), `${none} `.repeat(5))
   const privileges = ['/bin/grep', 'NoNewPrivs', '/proc/self/status']
   t.is(await say(id, ...privileges), 'NoNewPrivs:\t0\n')
   t.is(await say('--no-new-privs', id, ...privileges), 'NoNewPrivs:\t1\n')

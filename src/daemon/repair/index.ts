@@ -46,7 +46,7 @@ async function refuseDockerdRoot(dataRoot: string): Promise<void> {
   if ((await listIfPresent(dir)).some((id) => existsSync(join(dir, id, 'hostconfig.json'))))
     throw invalid(
       'dockerdDataRoot',
-      `${dataRoot} is the data root of dockerd: give shoald another --data-root, and copy the containers with \`shoal system migrate\``,
+      `${dataRoot} is the data root of dockerd: give shoald another --data-root, and copy the containers with \`shoal migrate docker\``,
     )
 }
 
