@@ -22,7 +22,7 @@ export const HASH_VERSIONS: readonly string[] = [
   '2.29.3', // without depends_on; devices are mappings
   '2.30.2', // without profiles
   '2.32.0', // develop.watch has exec
-  '2.34.0', // file modes are octal strings
+  '2.34.0', // file modes are octal strings; with label_file
   '2.36.0', // the keys of networks are sorted
   '5.0.0', // create_host_path is left out if it is true
   '5.1.0', // image mounts name their image by ID
@@ -66,7 +66,15 @@ function schemaOf(format: string): AnySchema {
     volumes: list(struct({ ...MOUNT_FIELDS, bind })),
   }
   const unhashed = ['build', 'pull_policy', 'pull_refresh_after', 'scale']
-  return struct(without(fields, ...unhashed, isSince('2.29.3') && 'depends_on', isSince('2.30.2') && 'profiles'))
+  return struct(
+    without(
+      fields,
+      ...unhashed,
+      isSince('2.29.3') && 'depends_on',
+      isSince('2.30.2') && 'profiles',
+      !isSince('2.34.0') && 'label_file',
+    ),
+  )
 }
 
 /** Old versions hash a device as it was written. The long form has lost that, so this assumes the usual spelling. */
@@ -95,13 +103,13 @@ export function configHash(
     return v.type !== 'bind' && v.bind ? { ...v, bind: { create_host_path: false, ...v.bind } } : v
   })
   return createHash('sha256')
-    .update(schema.json({ ...s, deploy: s.deploy && deploy, volumes }))
+    .update(schema.json({ ...s, deploy: s.deploy && deploy, label_file: s.labelFiles, volumes }))
     .digest('hex')
 }
 
 /** Whether the hash of a service depends on the version of docker compose. */
 export const hasVersionedHash = (s: Service): boolean =>
-  Boolean(s.depends_on || s.profiles || s.develop || s.devices) ||
+  Boolean(s.depends_on || s.profiles || s.develop || s.devices || s.labelFiles) ||
   [...(s.configs ?? []), ...(s.secrets ?? [])].some((f) => f.mode !== undefined) ||
   Object.values(s.networks ?? {}).some((endpoint) => Object.keys(endpoint ?? {}).length > 1) ||
   (s.volumes ?? []).some((v) => v.bind || v.type === 'image')

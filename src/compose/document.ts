@@ -185,11 +185,15 @@ class DocumentReader {
   #mapping(node: { items: { key: unknown; value: unknown }[] }, path: readonly string[]): Mapping {
     const out = mapping()
     const merged: Mapping[] = []
+    const reset = new Map<string, Node>()
     for (const { key, value } of node.items) {
       const name = this.#key(key as Node, path)
       const isMerge = name === '<<' && isScalar(key) && key.type === YamlScalar.PLAIN
       const read = this.#value(value as Node | null, isMerge ? path : [...path, name])
-      if (read === undefined) continue
+      if (read === undefined) {
+        reset.set(name, key as Node)
+        continue
+      }
       if (!isMerge) {
         if (name in out) this.#fail(key as Node, path, `duplicate key ${JSON.stringify(name)}`)
         out[name] = read
@@ -208,6 +212,10 @@ class DocumentReader {
         if (k in out) continue
         out[k] = v
         setLocation(out, k, this.#at(node as unknown as Node))
+        if (reset.has(k))
+          this.warn(
+            `${locationText(this.#at(reset.get(k)!))}: ${[...path, k].join('.')}: !reset does not remove a value that << merges in: set another value instead`,
+          )
       }
     return out
   }

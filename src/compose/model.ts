@@ -119,7 +119,10 @@ export const SERVICE_FIELDS = {
 /** A service. */
 export const service = struct(SERVICE_FIELDS, { refused })
 /** A service as it was read. */
-export type Service = TypeOf<typeof service>
+export type Service = TypeOf<typeof service> & {
+  /** The paths of `label_file`, once their content is in `labels`. Only the hash needs them. */
+  readonly labelFiles?: readonly string[]
+}
 
 /** A network of the project. */
 export const network = struct({

@@ -224,5 +224,10 @@ function withFiles(
     ...own,
   })
   const { env_file, label_file, ...rest } = s
-  return { ...rest, environment: over(environment, s.environment), labels: over(labels, s.labels) }
+  return {
+    ...rest,
+    environment: over(environment, s.environment),
+    labels: over(labels, s.labels),
+    ...(label_file && { labelFiles: label_file }),
+  }
 }

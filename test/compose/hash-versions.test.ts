@@ -1,4 +1,5 @@
 // The hashes of hash-versions.yaml, as `docker compose --profile p config --hash '*'` of upstream builds prints them.
+
 import { resolve } from 'node:path'
 import test from 'ava'
 import { disk } from '../../src/compose/host-files.js'
@@ -11,6 +12,7 @@ import {
   loadProject,
   planUp,
 } from '../../src/compose/index.js'
+import { projectOf } from './support.js'
 
 /** The first digits of each service's hash, in the order of the file. 2.26.0 stands for upstream's 2.26.1. */
 const RECORDED = {
@@ -49,4 +51,12 @@ for (const [version, hashes] of Object.entries(RECORDED))
 test('the installed version is asked for exactly if the hash depends on it', (t) => {
   for (const [name, s] of services)
     t.is(hasVersionedHash(s), new Set(HASH_VERSIONS.map((version) => configHash(s, version))).size > 1, name)
+})
+
+test('from version 2.34 on, the paths of label_file are in the hash beside their labels', (t) => {
+  const fromFile = projectOf('services: {a: {image: a, label_file: l}}', { l: 'a=b' }).services.a!
+  const inline = projectOf('services: {a: {image: a, labels: {a: b}}}').services.a!
+  t.is(configHash(fromFile, '2.33.0'), configHash(inline, '2.33.0'))
+  t.not(configHash(fromFile, '2.34.0'), configHash(inline, '2.34.0'))
+  t.true(hasVersionedHash(fromFile))
 })

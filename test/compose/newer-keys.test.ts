@@ -78,3 +78,10 @@ test('a !reset in another file does not apply to a service of the same name here
   const base = services(ADMIN, `web: {extends: admin, ${CHANGES}}`)
   t.true(projectOf(services(`web: {${from('admin')}}`), { 'base.yaml': base }).services.web!.privileged)
 })
+
+test('a !reset of a key that << merges in has no effect, as with docker, and gives a warning', (t) => {
+  const warnings: string[] = []
+  const text = `x-a: &a {privileged: true}\n${services('web: {<<: *a, image: a, privileged: !reset null}')}`
+  t.true(projectOf(text, {}, { warnings }).services.web!.privileged)
+  t.regex(warnings.join(), /^\/p\/compose.yaml:3:\d+: services.web.privileged: !reset does not remove/)
+})
