@@ -1,11 +1,18 @@
 // `shoal build` as a program, against BuildKit's services in front of a solver that copies files and runs nothing.
-import { existsSync, readFileSync, symlinkSync } from 'node:fs'
+import { once } from 'node:events'
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
 import { join } from 'node:path'
 import test from 'ava'
+import { Control } from '#proto/buildkit'
 import { BuildSteps } from '../../src/cli/build/steps.js'
 import { drawSteps } from '../../src/cli/build/terminal-progress.js'
 import { commaFields } from '../../src/common/index.js'
+import { SHOAL } from '../../src/lab/index.js'
 import { BASE } from '../buildkit/engine.js'
+import { folder } from '../buildkit/fake-client.js'
+import { run as runProgram } from '../support/run.js'
 import { client } from './build-client.js'
 
 const lines = (...all: string[]): string => `${all.join('\n')}\n`
@@ -189,4 +196,28 @@ test('a subrequest that fails ends the build', async (t) => {
   const { status, stderr } = await run(['build', '--call=outline', '.'])
   t.is(status, 1)
   t.regex(stderr, /unknown instruction: FORM/)
+})
+
+test("a build ends if another engine's status exceeds the header limit", async (t) => {
+  const dir = folder(t)
+  writeFileSync(join(dir, 'Dockerfile'), 'FROM scratch\n')
+  const http2 = createHttp2Server({ maxSendHeaderBlockLength: 1 << 20 }, (request, response) => {
+    if (request.url !== Control.Solve.path) return
+    response.addTrailers({ 'grpc-status': '2', 'grpc-status-details-bin': 'Qk/+'.repeat(30_000) })
+    response.end('')
+  })
+  const server = createServer((_, response) => response.setHeader('Builder-Version', '2').end('OK'))
+  server.on('upgrade', (request, socket) => {
+    socket
+      .on('error', () => {})
+      .write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n')
+    t.teardown(() => socket.destroy())
+    if (request.url === '/grpc') http2.emit('connection', socket)
+  })
+  await once(server.listen(join(dir, 'socket')), 'listening')
+  t.teardown(() => server.close())
+  const env = { ...process.env, DOCKER_BUILDKIT: '', DOCKER_CONFIG: dir, SHOAL_HOST: `unix://${dir}/socket` }
+  const { status, stderr } = await runProgram(SHOAL, ['build', '-q', dir], { env, timeout: 60_000 })
+  t.is(status, 1)
+  t.regex(stderr, /above the limit of 64 KiB/)
 })

@@ -1,22 +1,34 @@
 import { randomUUID } from 'node:crypto'
+import type { Duplex } from 'node:stream'
 import { Control } from '#proto/buildkit'
 import { serveCalls } from '../../buildkit/wire/call-server.js'
 import { ClientConnection } from '../../buildkit/wire/connection.js'
 import type { Target } from '../host.js'
 import { dialHttp2 } from './connect.js'
+import { closeOnGoaway } from './goaway.js'
 import { clientServices, type SessionResources } from './session-services.js'
 
 const never = new AbortController().signal
 
 /** The connection to an engine that builds with BuildKit's protocol. */
 export class BuildKitClient {
+  readonly connection: ClientConnection
+  /** Whether this side has ended the connection for a protocol error. */
+  hasSentGoaway = false
+
   private constructor(
     private readonly target: Target,
-    readonly connection: ClientConnection,
-  ) {}
+    socket: Duplex,
+  ) {
+    this.connection = new ClientConnection(
+      closeOnGoaway(socket, () => {
+        this.hasSentGoaway = true
+      }),
+    )
+  }
 
   static async open(target: Target): Promise<BuildKitClient> {
-    return new BuildKitClient(target, new ClientConnection(await dialHttp2(target, '/grpc')))
+    return new BuildKitClient(target, await dialHttp2(target, '/grpc'))
   }
 
   /** Serves what a build needs from its client. The returned id names this session. */

@@ -130,7 +130,7 @@ async function withSession<T>(
   } catch (caught) {
     await status.drain()
     progress.end()
-    throw toBuildError(caught, progress)
+    throw toBuildError(caught, progress, engine)
   } finally {
     session.close()
   }
@@ -167,8 +167,13 @@ function readStatus(
   }
 }
 
-function toBuildError(caught: unknown, { steps }: ProgressDisplay): Error {
+function toBuildError(caught: unknown, { steps }: ProgressDisplay, engine: BuildKitClient): Error {
   if (!(caught instanceof ShoalError)) return caught as Error
+  if (caught.code === 'clientGone' && engine.hasSentGoaway)
+    return new Exit(
+      1,
+      `${failedOutput(steps)}ERROR: failed to build: the daemon's response is not valid HTTP/2, or its error is above the limit of 64 KiB: docker buildx can show such errors`,
+    )
   if (caught.code === 'clientGone')
     return new Exit(1, 'ERROR: failed to build: lost connection to the daemon: build again to resume')
   const details = (caught.fields.details ?? []) as readonly RpcDetail[]
