@@ -46,7 +46,10 @@ test.before(async () => {
         `echo ${name} >>${dir}/${host}.log; exec ${process.execPath} ${resolve('build/src/cli/start.cjs')} "$@"`,
       )
   }
-  script('ssh', `echo "$@" >${dir}/args; while [ "$1" != -- ]; do shift; done; PATH=${dir}/$2 exec /bin/sh -c "$3"`)
+  script(
+    'ssh',
+    `[ -z "$SSH_HOOK" ] || eval "$SSH_HOOK"; echo "$@" >${dir}/args; while [ "$1" != -- ]; do shift; done; PATH=${dir}/$2 exec /bin/sh -c "$3"`,
+  )
   process.env.PATH = dir
 })
 test.after.always(() => {
@@ -84,4 +87,19 @@ test.serial('a failure of ssh is reported with its output, and invalid addresses
   await t.throwsAsync(api('ssh://none').get('/a'), { message: /ssh exited with status 127: .*docker/ })
   for (const host of ['ssh://', 'ssh://-x', 'ssh://me:password@old', 'ssh://old/a b'])
     t.throws(() => api(host), { message: /^unable to parse docker host/ })
+})
+
+test.serial('many requests at once log in a few at a time, and ssh survives Ctrl-C', async (t) => {
+  t.teardown(() => delete process.env.SSH_HOOK)
+  const log = join(dir, 'logins')
+  process.env.SSH_HOOK = `kill -INT $$; echo + >>${log}; /bin/sleep 0.2; echo - >>${log}`
+  const client = api(`ssh://both${socket}`)
+  await Promise.all(Array.from({ length: 7 }, () => client.post('/a')))
+  let pending = 0
+  const counts = readFileSync(log, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => (line === '+' ? ++pending : --pending))
+  t.is(counts.length, 14)
+  t.true(Math.max(...counts) <= 4, counts.join())
 })
