@@ -24,9 +24,11 @@ const CONTROLS = /(?![\n\t]|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
 export const withoutControls = (text: string): string =>
   text.replace(CONTROLS, (c) => (c < ' ' ? escaped(c) : `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`))
 
-/** A copy of parsed JSON in which all keys and strings are `printable`. */
+const PEM = /^-----BEGIN CERTIFICATE-----\r?\n[\w+/=\r\n -]*$/
+
+/** A copy of parsed JSON in which all keys and strings are `printable`. Certificates keep their lines. */
 export function printableJson<T>(value: T): T {
-  if (typeof value === 'string') return printable(value) as T
+  if (typeof value === 'string') return PEM.test(value) ? value : (printable(value) as T)
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(printableJson) as T
   return Object.fromEntries(Object.entries(value).map(([k, v]) => [printable(k), printableJson(v)])) as T
