@@ -1,6 +1,7 @@
-// shoal-relay { tcp|udp FD ADDRESS PORT }...: a userland proxy from inherited sockets to addresses, for published ports
+// shoal-relay [--detached] { tcp|udp FD ADDRESS PORT }...: a userland proxy from inherited sockets to addresses, for published ports
 // that DNAT cannot redirect (from IPv6 to an IPv4-only container, and from ::1). A TCP socket must be listening, a UDP
-// socket bound. It exits at EOF on stdin, whose other end the daemon holds.
+// socket bound. It exits at EOF on stdin, whose other end the daemon holds; with --detached only by a signal.
+// ADDRESS may be an IPv4 range, FIRST+COUNT: a TCP connection goes to the first address that accepts it.
 //
 // One thread, level-triggered epoll. TCP data stays in the kernel (splice through one pipe per direction).
 #include <arpa/inet.h>
@@ -14,19 +15,26 @@
 
 #include "relay.h"
 
-static bool parse_target(const char *address, const char *port, struct target *t) {
+static bool parse_target(char *address, const char *port, struct target *t) {
   struct sockaddr_in *v4 = (struct sockaddr_in *)&t->name;
   struct sockaddr_in6 *v6 = (struct sockaddr_in6 *)&t->name;
   char *end;
   unsigned long n = strtoul(port, &end, 10);
   if (*end || n == 0 || n > 65535) return false;
+  char *plus = strchr(address, '+');
+  t->count = 1;
+  if (plus) {
+    *plus = '\0';
+    t->count = strtoul(plus + 1, &end, 10);
+    if (*end || t->count == 0 || t->count > 256) return false;
+  }
   if (inet_pton(AF_INET, address, &v4->sin_addr) == 1) {
     v4->sin_family = AF_INET;
     v4->sin_port = htons(n);
     t->size = sizeof *v4;
     return true;
   }
-  if (inet_pton(AF_INET6, address, &v6->sin6_addr) != 1) return false;
+  if (plus || inet_pton(AF_INET6, address, &v6->sin6_addr) != 1) return false;
   v6->sin6_family = AF_INET6;
   v6->sin6_port = htons(n);
   t->size = sizeof *v6;
@@ -41,8 +49,10 @@ static void exit_on_stdin_eof(struct source *s, uint32_t events) {
 }
 
 int main(int argc, char **argv) {
+  bool is_detached = argc > 1 && !strcmp(argv[1], "--detached");
+  if (is_detached) argc--, argv++;
   if (argc < 5 || (argc - 1) % 4) {
-    fputs("usage: shoal-relay { tcp|udp FD ADDRESS PORT }...\n", stderr);
+    fputs("usage: shoal-relay [--detached] { tcp|udp FD ADDRESS PORT }...\n", stderr);
     return 2;
   }
   signal_setup();
@@ -50,7 +60,7 @@ int main(int argc, char **argv) {
   poller = epoll_create1(EPOLL_CLOEXEC);
   if (poller < 0) die("epoll_create1");
   static struct source daemon_end = {exit_on_stdin_eof};
-  watch(0, EPOLLIN, &daemon_end);
+  if (!is_detached) watch(0, EPOLLIN, &daemon_end);
   for (int i = 1; i < argc; i += 4) {
     struct target t = {0};
     int fd = atoi(argv[i + 1]);

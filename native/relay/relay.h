@@ -15,6 +15,7 @@ struct source {
 struct target {
   struct sockaddr_storage name;
   socklen_t size;
+  unsigned count;  // consecutive IPv4 addresses from `name` on, which TCP tries in turn; otherwise 1
 };
 
 extern int poller;

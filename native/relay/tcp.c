@@ -1,18 +1,23 @@
 // TCP: for each connection another one to the target, and a pipe each way between them.
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "relay.h"
 
 enum { CHUNK = 65536 };
+// Connect timeouts for a range of addresses. The first pass skips silent addresses quickly; the second is for slow links.
+enum { FIRST_PASS_MS = 1000, SECOND_PASS_MS = 10000 };
 
 struct listener {
   struct source source;
   int fd;
   bool paused;  // out of descriptors: resumed when a connection closes
   struct target target;
+  unsigned preferred;  // the offset of the address that accepted last
   struct listener *next;
 };
 
@@ -33,6 +38,8 @@ struct end {
 };
 struct link {
   struct end ends[2];
+  struct listener *listener;
+  unsigned first, attempts;  // the offset of the first address that was tried, and the number of attempts
   struct link *next;  // among those to be freed
 };
 
@@ -98,14 +105,43 @@ static bool splice_data(struct end *from) {
   }
 }
 
+static void set_timeout(int fd, unsigned ms) { setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms); }
+
+// Starts to connect to the next address of the target; false: none is left.
+static bool connect_next(struct link *l) {
+  const struct target *t = &l->listener->target;
+  struct end *e = &l->ends[1];
+  bool is_range = t->count > 1;
+  while (l->attempts < (is_range ? 2 * t->count : 1)) {
+    if (e->fd >= 0) close(e->fd);
+    e->watched = 0;
+    e->fd = socket(t->name.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (e->fd < 0) return false;
+    struct sockaddr_storage name = t->name;
+    if (is_range) {
+      struct in_addr *address = &((struct sockaddr_in *)&name)->sin_addr;
+      address->s_addr = htonl(ntohl(address->s_addr) + (l->first + l->attempts) % t->count);
+      set_timeout(e->fd, l->attempts < t->count ? FIRST_PASS_MS : SECOND_PASS_MS);
+    }
+    l->attempts++;
+    e->connecting = true;
+    if (connect(e->fd, (struct sockaddr *)&name, t->size) == 0 || errno == EINPROGRESS) return true;
+  }
+  return false;
+}
+
 static void end_ready(struct source *s, uint32_t events) {
   struct end *e = (struct end *)s;
   struct link *l = e->link;
   if (e->connecting) {
     int why = 0;
     socklen_t size = sizeof why;
-    if (getsockopt(e->fd, SOL_SOCKET, SO_ERROR, &why, &size) < 0 || why) return end_link(l);
+    if (getsockopt(e->fd, SOL_SOCKET, SO_ERROR, &why, &size) < 0 || why) return connect_next(l) ? update_events(e) : end_link(l);
     e->connecting = false;
+    if (l->listener->target.count > 1) {
+      set_timeout(e->fd, 0);
+      l->listener->preferred = (l->first + l->attempts - 1) % l->listener->target.count;
+    }
   } else if (events & EPOLLERR) return end_link(l);
   if (!e->other->connecting && (!splice_data(e) || !splice_data(e->other))) return end_link(l);
   // Both sides sent EOF, or one hung up and has no data buffered.
@@ -118,20 +154,16 @@ static void end_ready(struct source *s, uint32_t events) {
 static bool open_end(struct link *l, int i, int fd) {
   struct end *e = &l->ends[i];
   *e = (struct end){{end_ready}, l, &l->ends[!i], fd, {-1, -1}};
-  return fd >= 0 && pipe2(e->pipe, O_NONBLOCK | O_CLOEXEC) == 0;
+  return pipe2(e->pipe, O_NONBLOCK | O_CLOEXEC) == 0;
 }
 
 static void open_link(struct listener *at, int fd) {
   struct link *l = malloc(sizeof *l);
   if (!l) die("malloc");
-  int out = socket(at->target.name.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  *l = (struct link){.listener = at, .first = at->preferred};
   bool ok = open_end(l, 0, fd);
-  ok = open_end(l, 1, out) && ok;
-  if (ok && connect(out, (struct sockaddr *)&at->target.name, at->target.size) < 0) {
-    ok = errno == EINPROGRESS;
-    l->ends[1].connecting = true;
-  }
-  if (!ok) {
+  ok = open_end(l, 1, -1) && ok;
+  if (!ok || !connect_next(l)) {
     // Reset the client's connection immediately.
     struct linger reset = {1, 0};
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
@@ -164,7 +196,7 @@ static void listener_ready(struct source *s, uint32_t events) {
 void tcp_serve(int fd, const struct target *t) {
   struct listener *l = malloc(sizeof *l);
   if (!l) die("malloc");
-  *l = (struct listener){{listener_ready}, fd, false, *t, listeners};
+  *l = (struct listener){{listener_ready}, fd, false, *t, 0, listeners};
   listeners = l;
   watch(fd, EPOLLIN, &l->source);
 }
