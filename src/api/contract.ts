@@ -4,7 +4,7 @@ import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
-import type { AttachmentClient, ControlApi, Monitoring, NodeProxy } from '../manager/index.js'
+import type { AttachmentClient, ControlApi, Manager, Monitoring, NodeProxy } from '../manager/index.js'
 import type { OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
 import type { WebAccess } from './cross-origin.js'
@@ -82,6 +82,8 @@ export interface ClusterBackend {
   unlock(key: string): Promise<void>
   /** The cluster's API. @throws unavailable, with Docker's message, if this node is not a manager */
   control(): ControlApi
+  /** This manager's own view of Raft. @throws as `control` does */
+  raftStatus(): ReturnType<Manager['status']>
   /** The proxy to other nodes; null if this node is not a manager. */
   reach(): NodeProxy | null
   /** The cluster's problems and alerts; null if this node is not a manager. */
@@ -127,6 +129,8 @@ export interface SystemInfo {
   readonly gitCommit: string
   readonly buildTime: string
   readonly dataRoot: string
+  /** What containers can use, if a cgroup may limit that to less than the machine has. */
+  readonly resources?: { readonly nanoCpus: number; readonly memoryBytes: number }
   readonly labels: readonly string[]
   readonly debug: boolean
   readonly experimental: boolean

@@ -32,6 +32,7 @@ import { registerNetworks } from './routes/networks.js'
 import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodes } from './routes/nodes.js'
 import { registerPlugins } from './routes/plugins.js'
+import { registerRaftStatus } from './routes/raft-status.js'
 import { registerRegistries } from './routes/registries.js'
 import { registerSecretConfigVersions } from './routes/secret-config-versions.js'
 import { registerSecrets } from './routes/secrets.js'
@@ -197,6 +198,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerServiceOperations(app, modules)
   registerSecretConfigVersions(app, modules)
   registerNodeOperations(app, modules)
+  registerRaftStatus(app, modules)
   registerClusterStats(app, modules)
   registerStatus(app, modules)
   registerAlerts(app, modules)

@@ -38,6 +38,7 @@ import {
   ImageDistribution,
   listServiceImages,
   managerSecretFetcher,
+  nodeResources,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
 import { startBuilders } from './builders.js'
@@ -117,6 +118,7 @@ export class Daemon {
     const modules = (component: string) => ({ clock, rng, logger: logger.child({ component }) })
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
     const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
+    facts.resources = await nodeResources(cgroups.parent)
 
     const images = createImageService(
       {
@@ -203,6 +205,7 @@ export class Daemon {
       // Tools read the first version; the second one shows how far an upgrade of the cluster has come.
       engineVersion: `${DOCKER_VERSION}+shoal${facts.version}`,
       labels: labelMap(o.labels),
+      resources: facts.resources,
       genericResources: o.genericResources.map(parseGenericResource),
       filesDir: join(execRoot, 'tasks'),
       users,

@@ -235,6 +235,10 @@ export class ClusterNode implements ClusterBackend {
     return this.#requireManager().backup()
   }
 
+  raftStatus(): ReturnType<Manager['status']> {
+    return this.#requireManager().status()
+  }
+
   #requireManager(): Manager {
     this.control() // throws the explanation if this node is no manager
     return this.#supervisor.manager!

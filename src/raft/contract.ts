@@ -52,6 +52,7 @@ export interface RaftNodeStatus {
   readonly raftId: RaftId
   readonly leader: RaftId
   readonly leading: boolean
+  readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
   readonly term: number
   readonly commit: number
   readonly applied: number

@@ -565,6 +565,7 @@ export class Member implements RaftNode {
       raftId: this.raftId,
       leader: running ? this.#leadership.leader : NONE,
       leading: this.#leadership.isReady,
+      role: this.#leadership.role,
       term: this.#leadership.term,
       commit: this.#commit,
       applied: this.#applied,

@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import { cpus, hostname, totalmem } from 'node:os'
+import { hostname } from 'node:os'
 import {
   type ClusterMembers,
   type GenericResource,
@@ -17,6 +17,7 @@ import type { GatewaySupervisor } from '../gateway/index.js'
 import type { ImageDistribution } from '../images/index.js'
 import { TASK_LABEL } from './container-config.js'
 import { ContainerController } from './controller.js'
+import { machineResources, type NodeResources } from './node-resources.js'
 import { Pruner, type PrunerModules } from './pruner.js'
 import { gpusOf } from './task-devices.js'
 import { type MountCalls, TaskFiles } from './task-files.js'
@@ -25,6 +26,8 @@ import { type MountCalls, TaskFiles } from './task-files.js'
 export interface ExecutorOptions {
   readonly engineVersion: string
   readonly labels: Readonly<Record<string, string>>
+  /** By default those of the machine. */
+  readonly resources?: NodeResources
   readonly genericResources: readonly GenericResource[]
   /** <exec-root>/tasks has a tmpfs for each task with secrets or configs. */
   readonly filesDir: string
@@ -67,8 +70,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       hostname: hostname(),
       platform,
       resources: {
-        nanoCpus: cpus().length * 1e9,
-        memoryBytes: totalmem(),
+        ...(options.resources ?? machineResources()),
         pids: 0,
         generic: [...options.genericResources, ...gpusOf(options.genericResources, '/dev', cdi)],
       },

@@ -26,7 +26,8 @@ export class FakeRaft {
       learner: false,
     }))
     const { raftId } = this
-    return { raftId, leader: this.#leader, leading: this.#leader === raftId, term: 1, commit: 1, applied: 1, members }
+    const leading = this.#leader === raftId
+    return { raftId, leader: this.#leader, leading, role: leading ? 'leader' : 'follower', term: 1, commit: 1, applied: 1, members }
   }
 
   onStatus(listener: (status: RaftNodeStatus) => void): () => void {
