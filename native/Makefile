@@ -2,6 +2,7 @@
 #   shoal-shim, shoal-runtime   musl
 #   shoal-init                  musl: pid 1 of containers with --init
 #   shoal-httpd                 musl: the lab's web page on hosts without busybox
+#   shoal-lab-enter             musl: runs a command on a host of a lab
 #   shoal-relay                 musl: published ports that rules cannot lead
 #   shoal-resolver              musl: containers' name servers
 #   shoal-compress              musl, zlib: what a log's rotation left
@@ -54,7 +55,7 @@ SYSTEMD_C := runtime/dbus.c runtime/systemd.c runtime/delegate.c runtime/userns.
 TABLES    := $(OUT)/gen/syscall-tables.c
 SCMP_H    := $(shell pkg-config --variable=includedir libseccomp 2>/dev/null || echo /usr/include)/seccomp-syscalls.h
 
-PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-relay shoal-resolver shoal-compress shoal-layer shoal-tls shoal-seccomp shoal.node)
+PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-lab-enter shoal-relay shoal-resolver shoal-compress shoal-layer shoal-tls shoal-seccomp shoal.node)
 TOOLS     := $(addprefix $(OUT)/,kill-at old-kernel cgroup-values)
 all: $(PRODUCTS) $(if $(SYSROOT),,$(TOOLS))
 
@@ -91,6 +92,7 @@ $(OBJ)/glibc/tables.o: $(TABLES) runtime/syscall-tables.h $(READY)
 
 $(OUT)/shoal-init: $(OBJ)/musl/init/main.o
 $(OUT)/shoal-httpd: $(OBJ)/musl/lab/httpd.o
+$(OUT)/shoal-lab-enter: $(OBJ)/musl/lab/enter.o
 $(OUT)/shoal-relay: $(patsubst %.c,$(OBJ)/musl/%.o,$(wildcard relay/*.c))
 $(OUT)/shoal-resolver: $(patsubst %.c,$(OBJ)/musl/%.o,relay/poll.c $(wildcard resolver/*.c))
 $(OUT)/shoal-runtime: $(OBJ)/musl/tables.o $(LIB_C:%.c=$(OBJ)/musl/%.o) $(CLI_C:%.c=$(OBJ)/musl/%.o)
@@ -98,7 +100,7 @@ $(OUT)/cgroup-values: $(OBJ)/musl/tables.o $(LIB_C:%.c=$(OBJ)/musl/%.o) $(OBJ)/m
 # zlib was compiled for glibc; of that, deflate needs no more than memcpy and malloc.
 $(OUT)/shoal-shim: $(OBJ)/musl/tables.o $(LIB_C:%.c=$(OBJ)/musl/%.o) $(SHIM_C:%.c=$(OBJ)/musl/%.o) $(LIBZ)
 $(OUT)/shoal-compress: $(OBJ)/musl/compress/main.o $(OBJ)/musl/runtime/base.o $(OBJ)/musl/runtime/errors.o $(LIBZ)
-$(addprefix $(OUT)/,shoal-init shoal-httpd shoal-relay shoal-resolver shoal-runtime shoal-shim shoal-compress cgroup-values):
+$(addprefix $(OUT)/,shoal-init shoal-httpd shoal-lab-enter shoal-relay shoal-resolver shoal-runtime shoal-shim shoal-compress cgroup-values):
 	$(MUSL) -s -o $@ $^
 
 # It is started once a layer. Debian's libarchive.so would bring libxml2 and ICU along: 10 ms of relocations that tars never need.

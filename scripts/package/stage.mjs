@@ -24,6 +24,7 @@ const NATIVE = [
   'shoal-compress',
   'shoal-httpd',
   'shoal-init',
+  'shoal-lab-enter',
   'shoal-layer',
   'shoal-relay',
   'shoal-resolver',
@@ -70,6 +71,8 @@ export async function stageProgram({ arch, lib, node }) {
   for (const command of ['certs', 'shoal', 'shoald']) copy(`bin/${command}`, join(lib, 'bin', command))
   for (const file of ['build/.built', 'build/src/version.json', 'build/src/cli/start.cjs'])
     if (existsSync(file)) copy(file, join(lib, file))
+  // The default settings of a lab's hosts.
+  copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
   const files = await bundleCli()
   copy('build/cli/shoal.cjs', join(lib, 'build/cli/shoal.cjs'))
   for (const module of ['build/src/daemon/start.js', 'build/src/lab/index.js'])

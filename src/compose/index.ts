@@ -3,7 +3,8 @@ export { type ContainerRequest, containerBody } from './container.js'
 export { type InjectedFile, injectedFiles } from './container-mounts.js'
 export { findProject, type ProjectRequest } from './discover.js'
 export { mountedImages } from './image-mounts.js'
-export { variables } from './interpolation.js'
+export { readDocuments } from './document.js'
+export { substitute, variables } from './interpolation.js'
 export { COMPOSE_VERSION, LABEL } from './labels.js'
 export type { Files } from './loader.js'
 export type { Network, Service, Volume } from './model.js'
@@ -24,4 +25,5 @@ export {
   type Step,
   stepText,
 } from './steps.js'
+export { DocumentPath, isMapping, type Mapping, shown, type Tree } from './tree.js'
 export { parseDuration } from './units.js'

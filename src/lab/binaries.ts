@@ -1,6 +1,7 @@
-import { existsSync, realpathSync } from 'node:fs'
-import { delimiter, join, relative } from 'node:path'
+import { accessSync, constants, existsSync, realpathSync, statSync } from 'node:fs'
+import { delimiter, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { invalid } from '../common/errors.js'
 
 const bin = (name: string): string => join(fileURLToPath(import.meta.url), '../../../../bin', name)
 
@@ -13,6 +14,18 @@ export const SHOAL = bin('shoal')
 export function onPath(program: string): string | null {
   const found = (process.env.PATH ?? '').split(delimiter).map((dir) => join(dir || '.', program))
   return found.find((file) => existsSync(file)) ?? null
+}
+
+/** The absolute path of an engine that is given by a path or by a name on PATH. @throws invalid if it cannot be run */
+export function enginePath(engine: string, baseDir = '.'): string {
+  const path = (engine.includes('/') ? null : onPath(engine)) ?? resolve(baseDir, engine)
+  try {
+    accessSync(path, constants.X_OK)
+    if (statSync(path).isFile()) return resolve(path)
+  } catch {
+    // Reported below.
+  }
+  throw invalid('badEngine', `engine "${engine}" is not an executable file: give the path of a shoald or dockerd`)
 }
 
 /** How users call this build's command: by its name if it is on PATH, else by its path. */

@@ -6,11 +6,11 @@ import { onPath, SHOALD, shoalCommand } from './binaries.js'
 import { Lab } from './lab.js'
 import { type LabHost, labDir } from './plan.js'
 import { ProbeClient } from './probe-client.js'
+import { formSwarm } from './swarm.js'
+import { until as waitUntil } from './wait.js'
 import { WEB_CHANGES, webRootfs } from './web-image.js'
 
 const PORT = 8080
-/** The timeout of each wait, long enough for a busy host. */
-const TIMEOUT_S = 60
 
 /** Options of `shoal lab demo`. */
 export interface DemoOptions {
@@ -170,23 +170,8 @@ class Demo {
   }
 
   async #swarm(): Promise<void> {
-    const { socket, address } = this.#m1
-    await call(socket, 'POST', '/swarm/init', { body: { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: address } })
-    const { JoinTokens } = await call<{ JoinTokens: { Manager: string; Worker: string } }>(socket, 'GET', '/swarm')
-    for (const h of this.#hosts.slice(1)) {
-      await call(h.socket, 'POST', '/swarm/join', {
-        body: {
-          ListenAddr: '0.0.0.0:2377',
-          AdvertiseAddr: h.address,
-          RemoteAddrs: [`${address}:2377`],
-          JoinToken: h.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker,
-        },
-      })
-      this.print(`    ${h.name} joined`)
-    }
-    await until('five nodes are ready', async () =>
-      (await nodesOf(this.#m1)).filter((n) => n.Status.State === 'ready').length === 5 ? true : null,
-    )
+    const { socket } = this.#m1
+    await formSwarm(this.lab, this.lab.plan, (line) => this.print(`    ${line}`))
     // Managers only manage and workers work, as operators set it up.
     for (const n of (await nodesOf(this.#m1)).filter((x) => x.Spec.Role === 'manager'))
       await call(socket, 'POST', `/nodes/${n.ID}/update?version=${n.Version.Index}`, {
@@ -359,18 +344,4 @@ function mustInclude(now: readonly TaskJson[], before: readonly TaskJson[], othe
   if (!before.every((t) => now.some((x) => x.ID === t.ID))) throw new ShoalError('internal', 'restarted', otherwise)
 }
 
-async function until<T>(what: string, attempt: () => Promise<T | null>): Promise<T> {
-  const deadline = clock.monotonic() + TIMEOUT_S * 1000
-  let last = ''
-  for (;;) {
-    try {
-      const v = await attempt()
-      if (v !== null) return v
-    } catch (e) {
-      last = `: ${(e as Error).message}`
-    }
-    if (clock.monotonic() > deadline)
-      throw new ShoalError('unavailable', 'tooLate', `${what}: timed out after ${TIMEOUT_S} s${last}`)
-    await clock.sleep(50)
-  }
-}
+const until = <T>(what: string, attempt: () => Promise<T | null>): Promise<T> => waitUntil(what, clock, attempt)

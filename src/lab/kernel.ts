@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
-import { mkdir } from 'node:fs/promises'
+import { existsSync, readdirSync, readFileSync, rmdirSync, statfsSync, writeFileSync } from 'node:fs'
+import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Clock } from '../common/clock.js'
@@ -25,18 +25,38 @@ export const NETNS_DIR = '/run/netns'
 /** The path of a network namespace with a name. */
 export const netnsPath = (name: string): string => join(NETNS_DIR, name)
 
+const NSFS_MAGIC = 0x6e736673
+
+/** Whether the network namespace exists. Its file may outlast it. */
+export const hasNetns = (name: string): boolean =>
+  existsSync(netnsPath(name)) && statfsSync(netnsPath(name)).type === NSFS_MAGIC
+
+/** Whether `path` is `dir` or lies below it. */
+export const isWithin = (path: string, dir: string): boolean =>
+  dir === '/' || path === dir || path.startsWith(`${dir}/`)
+
+/** All mount points of this process's mount namespace. */
+export const mountPoints = (): string[] =>
+  readFileSync('/proc/self/mountinfo', 'utf8')
+    .split('\n')
+    .flatMap((l) => l.split(' ')[4] ?? [])
+    .map((path) => path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))))
+
 /** The mounts whose target is at or below `prefix`, the deepest first. */
 export function mountsBelow(prefix: string): string[] {
-  return readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .map((l) => l.split(' ')[4]?.replace(/\\040/g, ' ') ?? '')
-    .filter((m) => m === prefix || m.startsWith(`${prefix}/`))
+  return mountPoints()
+    .filter((m) => isWithin(m, prefix))
     .sort((a, b) => b.length - a.length)
 }
 
 const MS_NOSUID = 2
 const MS_NODEV = 4
+const MS_BIND = 1 << 12
+const MS_PRIVATE = 1 << 18
+const MS_SHARED = 1 << 20
 const MNT_DETACH = 2
+/** A mount that another one covers can only be unmounted in a later pass. */
+const UNMOUNT_PASSES = 10
 
 /** Mounts an empty tmpfs, as /run is on a host that has just booted. */
 export async function mountRun(dir: string): Promise<void> {
@@ -50,12 +70,37 @@ export async function mountRun(dir: string): Promise<void> {
   })
 }
 
-/** Unmounts everything at or below `prefix`, also if it is in use. */
-export async function unmountBelow(prefix: string): Promise<void> {
-  for (const m of mountsBelow(prefix))
-    await native()
-      .umount(m, MNT_DETACH)
-      .catch(() => {}) // it may have gone with its parent
+/**
+ * Empties and unmounts what `mountRun` mounted. Other mount namespaces may have copies of the mounts in it, which would
+ * keep the host's network namespaces alive. Removing a mount point detaches those copies.
+ */
+export async function unmountRun(dir: string): Promise<void> {
+  const names = await readdir(dir).catch(() => [])
+  await unmountAll(() => mountsBelow(dir).filter((m) => m !== dir))
+  for (const name of names) await rm(join(dir, name), { recursive: true, force: true })
+  await unmountBelow(dir)
+}
+
+/** Binds a directory in a peer group of its own, so that mounts below it propagate to copies of this mount only. */
+export async function bindShared(source: string, target: string): Promise<void> {
+  for (const flags of [MS_BIND, MS_PRIVATE, MS_SHARED])
+    await native().mount({ source, target, type: '', flags, data: '' })
+}
+
+/** Unmounts everything at or below `prefix`, also if it is in use. @throws if a mount remains */
+export const unmountBelow = (prefix: string): Promise<void> => unmountAll(() => mountsBelow(prefix))
+
+async function unmountAll(list: () => string[]): Promise<void> {
+  for (let pass = 0; pass < UNMOUNT_PASSES; pass++) {
+    const mounts = list()
+    if (mounts.length === 0) return
+    for (const m of mounts)
+      await native()
+        .umount(m, MNT_DETACH)
+        .catch(() => {}) // it may have gone with its parent
+  }
+  // Callers go on to delete the directory, which must not reach into a file system of the user's.
+  throw new ShoalError('internal', 'cannotUnmount', `failed to unmount ${list().join(', ')}`)
 }
 
 // ------------------------------------------------------------------------------------------------ control groups
@@ -69,7 +114,7 @@ export function cgroupRoots(): string[] {
 }
 
 /** The hierarchy that keeps a lab's processes together: v2 if it is the only one, else v1's pids. */
-function trackingHierarchy(): string {
+export function trackingHierarchy(): string {
   const roots = cgroupRoots()
   return roots.find((r) => /\/pids$/.test(r)) ?? roots.find((r) => r === '/sys/fs/cgroup') ?? roots[0]!
 }
@@ -104,8 +149,8 @@ export function processesIn(cgroup: string): number[] {
 }
 
 /**
- * Sends SIGKILL until no process is left. Frozen groups are thawed first, since a frozen process in v1 ignores even
- * that.
+ * Sends SIGKILL until no process is left. Frozen groups are thawed after it, since a frozen process in v1 does not
+ * exit before.
  */
 export async function killAll(cgroup: string, clock: Clock): Promise<void> {
   const deadline = clock.monotonic() + 20_000
@@ -118,7 +163,6 @@ export async function killAll(cgroup: string, clock: Clock): Promise<void> {
         'cannotKill',
         `processes ${pids.join(', ')} of ${cgroup} did not exit after SIGKILL`,
       )
-    thaw(cgroup)
     for (const pid of pids) {
       try {
         process.kill(pid, 'SIGKILL')
@@ -126,6 +170,7 @@ export async function killAll(cgroup: string, clock: Clock): Promise<void> {
         // It has exited already.
       }
     }
+    thaw(cgroup)
     await clock.sleep(20)
   }
 }
@@ -163,6 +208,17 @@ export async function removeCgroup(cgroup: string, clock: Clock): Promise<void> 
     for (let i = 0; i < 50 && existsSync(join(root, cgroup)); i++) {
       walk(join(root, cgroup))
       if (existsSync(join(root, cgroup))) await clock.sleep(20)
+    }
+  }
+}
+
+/** Removes the group that all labs share, if this was the last of them. */
+export function removeCommonCgroup(): void {
+  for (const root of cgroupRoots()) {
+    try {
+      rmdirSync(join(root, 'shoal-lab'))
+    } catch {
+      // Another lab is in it, or it was never created.
     }
   }
 }

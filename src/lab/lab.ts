@@ -1,82 +1,181 @@
-import { spawn } from 'node:child_process'
-import { closeSync, existsSync, openSync, readFileSync, rmdirSync } from 'node:fs'
-import { mkdir, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises'
-import { request } from 'node:http'
-import { dirname, join } from 'node:path'
+import { existsSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import type { Clock } from '../common/clock.js'
-import { conflict, notFound, ShoalError, unavailable } from '../common/errors.js'
-import { onPath, SHOAL, shoalCommand } from './binaries.js'
+import { conflict, forbidden, notFound } from '../common/errors.js'
+import { Mutex } from '../common/mutex.js'
+import { shoalCommand } from './binaries.js'
+import { addFault, directions, type Fault, pruneFaults } from './faults.js'
+import { freezeHost, thawHost } from './host-cgroup.js'
+import { mountHost, removeLabsDir, unmountUnshared, writeEtcFiles } from './host-mounts.js'
+import { writeSettings } from './host-settings.js'
+import { connectInternet, disconnectInternet, hasUplink } from './internet.js'
 import {
-  addToCgroup,
-  cgroupRoots,
-  isListening,
+  hasNetns,
   killAll,
   mountRun,
   netnsPath,
+  processesIn,
   removeCgroup,
+  removeCommonCgroup,
   run,
-  startTicks,
   unmountBelow,
+  unmountRun,
 } from './kernel.js'
-import { createNetworks, dropPacketsFrom, healAll, removeNetworks, setLinkUp } from './network.js'
-import { type LabHost, type LabOptions, type LabPlan, labDir, planLab } from './plan.js'
+import { applyFaults, removeHostRules } from './links.js'
+import {
+  checkNetnsFree,
+  connectHost,
+  createSwitch,
+  disconnectHost,
+  removeNetworks,
+  setDefaultRoute,
+  setLinkUp,
+} from './network.js'
+import {
+  checkLabName,
+  diffHosts,
+  hostDir,
+  type LabHost,
+  type LabOptions,
+  type LabPlan,
+  labCgroup,
+  labDir,
+  labSocket,
+  planLab,
+} from './plan.js'
+import { spawnDaemon, startRegistry, waitForDaemon } from './processes.js'
+import { publishPort, setRelayTargets, unpublishPort } from './publish.js'
+import {
+  EMPTY_STATE,
+  isAlive,
+  type LabRecord,
+  processId,
+  RECORD,
+  readRecord,
+  withFileLock,
+  writeRecord,
+} from './record.js'
+import { publishText } from './values.js'
+import { settleAll, until } from './wait.js'
 
-const RECORD = 'lab.json'
+/** Longer than the daemon's default shutdown timeout and the grace periods of most containers. */
+const DAEMON_STOP_TIMEOUT_S = 90
+/** It exists while the network is complete. A start that was killed leaves the switch without it. */
+const NETWORK_READY = 'network.ready'
+const DOWN_LOCK = 'down.lock'
 
-/** What the plan does not determine: which process is which host's daemon. */
-interface LabRecord {
-  readonly plan: LabPlan
-  readonly pids: Readonly<Record<string, { readonly pid: number; readonly startTicks: number }>>
+const hostLock = (host: LabHost): string => `host.${host.name}.lock`
+const without = (names: readonly string[], host: LabHost): string[] => names.filter((name) => name !== host.name)
+
+/** @throws forbidden */
+export function requireRoot(): void {
+  if (process.getuid?.() !== 0) throw forbidden('needRoot', 'a lab makes network namespaces and mounts: run it as root')
 }
 
-/** A running or stopped lab. Its state is in its directory and the kernel, so any process can open it. */
+/**
+ * A running or stopped lab. Its state is in its directory and the kernel, so any process can open it, and several can
+ * change it at once. Locks are taken in this order: `exclusive`, the network, a host, the record.
+ */
 export class Lab {
-  #pids: Record<string, { pid: number; startTicks: number }>
-  #saving: Promise<void> = Promise.resolve()
+  #record: LabRecord
+  readonly #updates = new Mutex()
 
   private constructor(
-    readonly plan: LabPlan,
-    pids: LabRecord['pids'],
-    private readonly clock: Clock,
-    private readonly engine: { readonly path: string; readonly flags: readonly string[] },
+    record: LabRecord,
+    readonly clock: Clock,
+    private readonly isCreator: boolean,
   ) {
-    this.#pids = { ...pids }
+    this.#record = record
+  }
+
+  /** The lab of that name; null if there is none. */
+  static find(name: string, clock: Clock): Lab | null {
+    checkLabName(name)
+    const record = readRecord(labDir(name))
+    return record && new Lab(record, clock, false)
   }
 
   static open(name: string, clock: Clock): Lab {
-    const file = join(labDir(name), RECORD)
-    if (!existsSync(file))
-      throw notFound('noSuchLab', `no lab "${name}"; make one with: ${shoalCommand()} lab up --name ${name}`)
-    const record = JSON.parse(readFileSync(file, 'utf8')) as LabRecord & { engine: { path: string; flags: string[] } }
-    return new Lab(record.plan, record.pids, clock, record.engine)
+    const lab = Lab.find(name, clock)
+    if (!lab) throw notFound('noSuchLab', `no lab "${name}"; make one with: ${shoalCommand()} lab up --name ${name}`)
+    return lab
   }
 
   /** Creates the network, the registry and the daemons. If anything fails, everything is removed again. */
   static async up(options: LabOptions, clock: Clock, progress: (line: string) => void): Promise<Lab> {
-    const plan = planLab(options)
-    if (existsSync(join(plan.dir, RECORD)))
-      throw conflict(
-        'labExists',
-        `lab "${plan.name}" is up already; take it down with: ${shoalCommand()} lab down --name ${plan.name}`,
-      )
-    if (process.getuid?.() !== 0)
-      throw new ShoalError('forbidden', 'needRoot', 'a lab makes network namespaces and mounts: run it as root')
-    const lab = new Lab(plan, {}, clock, { path: options.engine, flags: options.engineFlags })
+    const engine = { path: options.engine, flags: options.engineFlags }
+    return Lab.create({ plan: planLab(options), engine }, clock, progress)
+  }
+
+  /** The same for any plan. */
+  static async create(
+    initial: Pick<LabRecord, 'plan' | 'engine' | 'isIncomplete'>,
+    clock: Clock,
+    progress: (line: string) => void,
+  ): Promise<Lab> {
+    const { plan } = initial
+    requireRoot()
+    Lab.checkNameFree(plan.name)
+    checkNetnsFree([plan.switchNetns, ...plan.hosts.map((h) => h.netns)])
+    const lab = new Lab({ ...EMPTY_STATE, ...initial, creator: processId(process.pid) }, clock, true)
     try {
+      await unmountBelow(plan.dir)
       await rm(plan.dir, { recursive: true, force: true }) // what a `down` left that was killed
       await mkdir(plan.dir, { recursive: true, mode: 0o700 })
-      await lab.#save()
-      await createNetworks(plan)
+      // The record comes first, so that `down` finds whatever is created from here on.
+      await writeRecord(plan.dir, lab.#record)
+      await lab.#startNetwork()
       progress(`switch ${plan.subnet}.0/24 and ${plan.hosts.length} hosts are connected`)
-      await lab.#startRegistry()
-      progress(`registry answers at ${plan.registry}`)
-      await Promise.all(plan.hosts.map((h) => mountRun(h.execRoot).then(() => lab.#boot(h))))
+      await settleAll([
+        startRegistry(plan, clock).then(() => progress(`registry answers at ${plan.registry}`)),
+        lab.#startHosts(plan.hosts),
+      ])
       progress(`${plan.hosts.length} daemons answer`)
       return lab
     } catch (e) {
       await lab.down().catch(() => {}) // the first error is the one to report
       throw e
     }
+  }
+
+  /** @throws conflict */
+  static checkNameFree(name: string): void {
+    if (existsSync(join(labDir(name), RECORD)))
+      throw conflict(
+        'labExists',
+        `lab "${name}" is up already; take it down with: ${shoalCommand()} lab down --name ${name}`,
+      )
+  }
+
+  /** As of the last change by this process, or the last `reload`. */
+  get record(): LabRecord {
+    return this.#record
+  }
+
+  get plan(): LabPlan {
+    return this.#record.plan
+  }
+
+  /** False after `stop`, and after a reboot of the machine. */
+  get isRunning(): boolean {
+    const { dir, switchNetns } = this.plan
+    return hasNetns(switchNetns) && (existsSync(join(dir, NETWORK_READY)) || this.#record.hasHostRules === true)
+  }
+
+  /** Reads what other processes have changed. */
+  reload(): void {
+    const record = readRecord(this.plan.dir)
+    if (!record) throw notFound('noSuchLab', `lab "${this.plan.name}" was removed`)
+    this.#record = record
+  }
+
+  /** Runs a change of the whole lab, such as of its hosts. Only one runs at a time. */
+  exclusive<T>(work: () => Promise<T>): Promise<T> {
+    return this.#locked('operation.lock', () => {
+      this.reload()
+      return work()
+    })
   }
 
   host(name: string): LabHost {
@@ -89,55 +188,165 @@ export class Lab {
     return h
   }
 
+  /** Whether the host's daemon runs. */
   isUp(host: LabHost): boolean {
-    const p = this.#pids[host.name]
-    return p !== undefined && startTicks(p.pid) === p.startTicks
+    return isAlive(this.#record.pids[host.name])
+  }
+
+  isFrozen(host: LabHost): boolean {
+    return this.#record.frozen.includes(host.name) && this.isPoweredOn(host)
+  }
+
+  /** Whether the host's daemon can answer. */
+  isResponsive(host: LabHost): boolean {
+    return this.isUp(host) && !this.#record.frozen.includes(host.name)
+  }
+
+  /** Whether any process of the host runs. Containers outlive the daemon. */
+  isPoweredOn(host: LabHost): boolean {
+    return processesIn(host.cgroup).length > 0
   }
 
   daemonPid(host: LabHost): number {
-    return this.#pids[host.name]?.pid ?? 0
+    return this.#record.pids[host.name]?.pid ?? 0
   }
 
+  /** @throws conflict */
+  requireRunning(): void {
+    const { name } = this.plan
+    if (!this.isRunning)
+      throw conflict(
+        'labStopped',
+        `lab "${name}" is stopped; start it with: ${shoalCommand()} lab start --name ${name}`,
+      )
+  }
+
+  // ------------------------------------------------------------------------------------------------ hosts
+
   /** Simulates a power failure: the link goes down, then all processes of the host are killed at once. */
-  async kill(host: LabHost): Promise<void> {
-    await setLinkUp(this.plan, host, false)
-    await killAll(host.cgroup, this.clock)
-    delete this.#pids[host.name]
-    await this.#save()
+  kill(host: LabHost): Promise<void> {
+    return this.#locked(hostLock(host), async () => {
+      if (this.isRunning) await setLinkUp(this.plan, host, false)
+      await killAll(host.cgroup, this.clock)
+      await this.update(({ pids: { [host.name]: _, ...pids }, poweredOff, frozen }) => ({
+        pids,
+        poweredOff: [...without(poweredOff, host), host.name],
+        frozen: without(frozen, host),
+      }))
+    })
   }
 
   /** Sends SIGKILL to the daemon only. Its containers keep running. */
-  async killDaemon(host: LabHost): Promise<void> {
-    const p = this.#pids[host.name]
-    if (!p || startTicks(p.pid) !== p.startTicks) throw conflict('hostDown', `host ${host.name} is down`)
-    process.kill(p.pid, 'SIGKILL')
-    while (startTicks(p.pid) === p.startTicks) await this.clock.sleep(2)
-    delete this.#pids[host.name]
-    await this.#save()
+  killDaemon(host: LabHost): Promise<void> {
+    return this.#signalDaemon(host, 'SIGKILL')
   }
 
-  /** Simulates power on after `kill`: /run is empty as after any boot, and disks are unchanged. */
+  /** Stops the daemon as a service manager does. With live-restore its containers keep running. */
+  stopDaemon(host: LabHost): Promise<void> {
+    return this.#signalDaemon(host, 'SIGTERM')
+  }
+
+  /**
+   * Simulates power on after `kill`: /run is empty as after any boot, and disks are unchanged. If only the daemon has
+   * ended, a new one takes over its containers.
+   */
   async start(host: LabHost): Promise<void> {
-    if (this.isUp(host)) throw conflict('hostUp', `host ${host.name} is up already`)
-    await unmountBelow(host.execRoot)
-    await mountRun(host.execRoot)
-    await this.startDaemon(host)
+    if (!this.isRunning) await this.resume([])
+    await this.#startHost(host)
   }
 
   /** Starts only the daemon, after `killDaemon`. Containers and /run are unchanged. */
   async startDaemon(host: LabHost): Promise<void> {
-    await setLinkUp(this.plan, host, true)
-    await this.#boot(host)
+    const pid = await this.#locked(hostLock(host), () => this.#spawnDaemon(host))
+    await waitForDaemon(this.plan, host, pid, this.clock)
   }
+
+  /** Suspends all processes of a host. */
+  async freeze(host: LabHost): Promise<void> {
+    if (!this.isPoweredOn(host)) throw conflict('hostDown', `host ${host.name} is down`)
+    await freezeHost(host, this.clock)
+    await this.update(({ frozen }) => ({ frozen: [...without(frozen, host), host.name] }))
+  }
+
+  async thaw(host: LabHost): Promise<void> {
+    thawHost(host)
+    await this.update(({ frozen }) => ({ frozen: without(frozen, host) }))
+  }
+
+  // ------------------------------------------------------------------------------------------------ faults
 
   /** Blocks all packets between two hosts, or with `oneWay` only those from `a` to `b`. */
-  async partition(a: LabHost, b: LabHost, options: { readonly oneWay?: boolean } = {}): Promise<void> {
-    await dropPacketsFrom(b, a)
-    if (!options.oneWay) await dropPacketsFrom(a, b)
+  partition(a: LabHost, b: LabHost, { oneWay = false }: { readonly oneWay?: boolean } = {}): Promise<void> {
+    const partition = { from: [a.name], to: [b.name], oneWay, impairment: null }
+    return this.changeFaults((faults) => addFault(faults, partition, this.plan.hosts))
   }
 
+  /** Removes all network faults. */
   async heal(): Promise<void> {
-    await healAll(this.plan)
+    await this.changeFaults(() => [])
+    if (this.#record.hasHostRules && this.isRunning) await removeHostRules(this.plan)
+  }
+
+  /** Replaces the network faults. Those of a stopped lab are applied when it starts. */
+  changeFaults(change: (faults: readonly Fault[]) => readonly Fault[]): Promise<void> {
+    return this.update(async (before) => {
+      const after = { ...before, faults: change(before.faults) }
+      if (!this.isRunning) return after
+      await applyFaults(before, after).catch(async (e: unknown) => {
+        await applyFaults(after, before).catch(() => {}) // the first error is the one to report
+        throw e
+      })
+      return after
+    })
+  }
+
+  // ------------------------------------------------------------------------------------------------ the whole lab
+
+  /** Starts what is missing of network and registry, and those of `hosts` that are not up. */
+  async resume(hosts: readonly LabHost[]): Promise<void> {
+    await this.#startNetwork()
+    await settleAll([startRegistry(this.plan, this.clock), this.#startHosts(hosts.filter((h) => !this.isUp(h)))])
+  }
+
+  /** Powers off all hosts at once, and releases everything but the lab's files. Faults are kept. */
+  async stop(): Promise<void> {
+    await this.#release()
+    await this.update(({ plan }) => ({ pids: {}, frozen: [], poweredOff: plan.hosts.map((h) => h.name) }))
+  }
+
+  /**
+   * Changes a running lab to another plan. Removed hosts are deleted with their files. New hosts are connected and stay
+   * off. The daemons of other hosts are not restarted.
+   */
+  async replan(plan: LabPlan): Promise<void> {
+    const before = this.plan
+    const { added, removed } = diffHosts(before, plan)
+    checkNetnsFree(added.map((h) => h.netns))
+    // Resources are released before the record forgets them, and created after it names them.
+    for (const p of before.publish ?? [])
+      if (!plan.publish?.some((q) => publishText(q) === publishText(p))) await unpublishPort(before, p, this.clock)
+    if (before.internet && !plan.internet) await disconnectInternet(before, this.clock)
+    for (const host of removed) await this.#deleteHost(host)
+    for (const host of before.hosts) await unmountUnshared(host, before, plan)
+    await this.update(async (record) => {
+      const faults = pruneFaults(record.faults, plan.hosts)
+      const poweredOff = plan.hosts.filter((h) => added.includes(h) || record.poweredOff.includes(h.name))
+      const after = { ...record, plan, faults, poweredOff: poweredOff.map((h) => h.name) }
+      await writeRecord(plan.dir, after)
+      for (const host of added) await connectHost(plan, host)
+      await applyFaults(record, after)
+      return after
+    })
+    if (Boolean(before.internet) !== Boolean(plan.internet)) for (const h of plan.hosts) await setDefaultRoute(plan, h)
+    if (plan.isolated) for (const host of plan.hosts) await mountHost(plan, host, this.#engineOf(host))
+    await this.#startNetwork()
+  }
+
+  /** Records another specification of a host. It takes effect when the daemon starts, and limits when the host boots. */
+  respecify(host: LabHost): Promise<void> {
+    return this.update(({ plan }) => ({
+      plan: { ...plan, hosts: plan.hosts.map((h) => (h.name === host.name ? host : h)) },
+    }))
   }
 
   /**
@@ -145,173 +354,158 @@ export class Lab {
    * repeated.
    */
   async down(): Promise<void> {
-    await killAll(`/shoal-lab/${this.plan.name}`, this.clock)
-    await unmountBelow(this.plan.dir)
-    await removeNetworks(this.plan)
-    await removeCgroup(`/shoal-lab/${this.plan.name}`, this.clock)
-    // The record goes last, so that a `down` that was killed can be called again.
-    for (const name of await readdir(this.plan.dir).catch(() => []))
-      if (name !== RECORD) await rm(join(this.plan.dir, name), { recursive: true, force: true })
-    await rm(this.plan.dir, { recursive: true, force: true })
-    await rmdir(dirname(this.plan.dir)).catch(() => {}) // it has another lab's directory
-    dropCommonCgroup()
-  }
-
-  /** Starts the reference implementation if the host has it, else a small registry of our own. */
-  async #startRegistry(): Promise<void> {
-    const dir = join(this.plan.dir, 'registry')
-    const log = join(this.plan.dir, 'registry.log')
-    await mkdir(dir, { recursive: true })
-    const [address, port] = this.plan.registry.split(':') as [string, string]
-    let command = [SHOAL, 'lab', 'registry', dir, this.plan.registry]
-    if (onPath('docker-registry')) {
-      const config = join(this.plan.dir, 'registry.yml')
-      await writeFile(
-        config,
-        `version: 0.1\nlog: {level: error}\nstorage: {filesystem: {rootdirectory: ${dir}}, delete: {enabled: true}}\nhttp: {addr: "${this.plan.registry}"}\n`,
-      )
-      command = ['docker-registry', 'serve', config]
+    const { dir } = this.plan
+    const remove = async (): Promise<void> => {
+      const record = readRecord(dir)
+      // Another `down` may have finished meanwhile, and a new lab may have the name. The creator still releases what
+      // it has created since.
+      if (record ? JSON.stringify(record.creator) !== JSON.stringify(this.#record.creator) : !this.isCreator) return
+      this.#record = record ?? this.#record
+      await this.#release()
+      // The record goes last, so that a `down` that was killed can be called again.
+      for (const name of await readdir(dir).catch(() => []))
+        if (name !== RECORD && name !== DOWN_LOCK) await rm(join(dir, name), { recursive: true, force: true })
+      rmSync(dir, { recursive: true, force: true, maxRetries: 3 })
+      await removeLabsDir()
     }
-    const pid = this.#spawn(this.plan.switchNetns, 'registry', log, command)
-    await addToCgroup(`/shoal-lab/${this.plan.name}/registry`, pid)
-    await this.#until(
-      `registry ${this.plan.registry}`,
-      async () => {
-        if (!isListening(pid, address, Number(port))) throw new Error('not listening')
-      },
-      () => {
-        if (startTicks(pid) === null) throw unavailable('registryEnded', `the registry exited: ${lastLines(log)}`)
-      },
-    )
-  }
-
-  async #boot(host: LabHost): Promise<void> {
-    const config = join(dirname(host.socket), 'daemon.json')
-    await mkdir(dirname(host.socket), { recursive: true })
-    if (!existsSync(config)) await writeFile(config, '{}\n')
-    const pid = this.#spawn(host.netns, host.name, host.log, [
-      this.engine.path,
-      '--data-root',
-      host.dataRoot,
-      '--exec-root',
-      host.execRoot,
-      '--pidfile',
-      join(dirname(host.socket), 'shoald.pid'),
-      '--config-file',
-      config,
-      '--host',
-      `unix://${host.socket}`,
-      '--cgroup-parent',
-      `${host.cgroup}/containers`,
-      '--insecure-registry',
-      this.plan.registry,
-      ...this.engine.flags,
-    ])
-    await addToCgroup(`${host.cgroup}/daemon`, pid)
-    this.#pids[host.name] = { pid, startTicks: startTicks(pid) ?? 0 }
-    await this.#save()
-    await this.#until(
-      `daemon of ${host.name} (log: ${host.log})`,
-      () => ping(host.socket),
-      () => {
-        if (startTicks(pid) === null)
-          throw unavailable('daemonEnded', `the daemon of ${host.name} exited during startup: ${lastLines(host.log)}`)
-      },
-    )
-  }
-
-  /** Starts a process in the host's network namespace, with the host's name. It outlives this process. */
-  #spawn(netns: string, hostname: string, log: string, command: readonly string[]): number {
-    const out = openSync(log, 'a', 0o600)
-    try {
-      const p = spawn(
-        'nsenter',
-        [
-          `--net=${netnsPath(netns)}`,
-          'unshare',
-          '--uts',
-          'sh',
-          '-c',
-          'echo "$1" >/proc/sys/kernel/hostname && shift && exec "$@"',
-          'sh',
-          hostname,
-          ...command,
-        ],
-        {
-          detached: true,
-          stdio: ['ignore', out, out],
-        },
-      )
-      p.unref()
-      if (!p.pid) throw new ShoalError('internal', 'spawnFailed', `cannot start ${command[0]}`)
-      return p.pid
-    } finally {
-      closeSync(out)
-    }
+    await (existsSync(dir) ? this.#locked(DOWN_LOCK, remove) : remove())
   }
 
   inNetns(netns: string, command: readonly string[]): Promise<string> {
     return run('nsenter', `--net=${netnsPath(netns)}`, ...command)
   }
 
-  async #until(what: string, attempt: () => Promise<void>, check: () => void = () => {}): Promise<void> {
-    const deadline = this.clock.monotonic() + 60_000
-    for (;;) {
-      try {
-        return await attempt()
-      } catch (e) {
-        check()
-        if (this.clock.monotonic() > deadline)
-          throw unavailable('notAnswering', `${what} does not respond: ${(e as Error).message}`)
-        await this.clock.sleep(50)
+  /** Changes the record under its lock, so that changes by other processes are kept. */
+  update(change: (record: LabRecord) => Partial<LabRecord> | Promise<Partial<LabRecord>>): Promise<void> {
+    const update = async (): Promise<void> => {
+      this.reload()
+      const record = { ...this.#record, ...(await change(this.#record)) }
+      await writeRecord(record.plan.dir, record)
+      this.#record = record
+      if (record.plan.publish?.length && hasNetns(record.plan.switchNetns)) await setRelayTargets(record)
+      this.#linkSocket()
+    }
+    return this.#updates.run(() => this.#locked('record.lock', update))
+  }
+
+  #locked<T>(file: string, work: () => Promise<T>): Promise<T> {
+    return withFileLock(join(this.plan.dir, file), this.clock, work)
+  }
+
+  #engineOf(host: LabHost): string {
+    return host.engine ?? this.#record.engine.path
+  }
+
+  /** Creates what is missing of switch, cables, faults, uplink and relays. */
+  #startNetwork(): Promise<void> {
+    return this.#locked('network.lock', async () => {
+      this.reload()
+      const { plan } = this
+      const isNew = !this.isRunning
+      if (isNew) {
+        await rm(join(plan.dir, NETWORK_READY), { force: true })
+        await createSwitch(plan)
       }
-    }
-  }
-
-  /**
-   * Saves the record. Hosts boot at the same time, so only one write runs at once, and the file is replaced atomically:
-   * with a torn record `down` could not remove the lab.
-   */
-  #save(): Promise<void> {
-    const file = join(this.plan.dir, RECORD)
-    this.#saving = this.#saving.then(async () => {
-      await writeFile(
-        `${file}.tmp`,
-        JSON.stringify({ plan: this.plan, pids: this.#pids, engine: this.engine }, null, 1),
-      )
-      await rename(`${file}.tmp`, file)
+      const missing = plan.hosts.filter((h) => isNew || !hasNetns(h.netns))
+      for (const host of missing) await connectHost(plan, host)
+      if (plan.isolated) await writeEtcFiles(plan)
+      if (plan.internet && (isNew || !hasUplink(plan))) await connectInternet(plan, this.clock)
+      await this.update(async (record) => {
+        if (missing.length > 0) await applyFaults({ plan, faults: [] }, record)
+        await writeFile(join(plan.dir, NETWORK_READY), '')
+        return isNew ? { pids: {}, frozen: [], poweredOff: plan.hosts.map((h) => h.name), hasHostRules: false } : {}
+      })
+      for (const port of plan.publish ?? []) await publishPort(plan, port)
     })
-    return this.#saving
   }
-}
 
-function ping(socket: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const r = request({ socketPath: socket, path: '/_ping', timeout: 2000 }, (res) => {
-      res.resume()
-      res.on('end', () => (res.statusCode === 200 ? resolve() : reject(new Error(`status ${res.statusCode}`))))
+  async #startHosts(hosts: readonly LabHost[]): Promise<void> {
+    // All are mounted before the first daemon starts, so that each daemon can detach the mounts of all others.
+    if (this.plan.isolated) for (const host of hosts) await mountHost(this.plan, host, this.#engineOf(host))
+    await settleAll(hosts.map((host) => this.#startHost(host)))
+  }
+
+  async #startHost(host: LabHost): Promise<void> {
+    const pid = await this.#locked(hostLock(host), async () => {
+      this.reload()
+      if (this.isFrozen(host)) throw this.#frozenError(host)
+      if (this.isUp(host)) throw conflict('hostUp', `host ${host.name} is up already`)
+      if (!this.isPoweredOn(host)) {
+        await unmountRun(host.execRoot)
+        await removeCgroup(host.cgroup, this.clock) // with the limits that it had
+        if (this.plan.isolated) await mountHost(this.plan, host, this.#engineOf(host))
+        await mountRun(host.execRoot)
+      }
+      return this.#spawnDaemon(host)
     })
-    r.on('timeout', () => r.destroy(new Error('time-out')))
-    r.on('error', reject)
-    r.end()
-  })
-}
-
-const lastLines = (file: string): string => {
-  try {
-    return readFileSync(file, 'utf8').trim().split('\n').slice(-3).join(' | ').slice(-1500)
-  } catch {
-    return '(no log)'
+    await waitForDaemon(this.plan, host, pid, this.clock)
   }
-}
 
-/** Removes the group that all labs share, if this was the last of them. */
-function dropCommonCgroup(): void {
-  for (const root of cgroupRoots()) {
-    try {
-      rmdirSync(join(root, 'shoal-lab'))
-    } catch {
-      // Another lab is in it, or it was never created.
-    }
+  async #spawnDaemon(host: LabHost): Promise<number> {
+    await writeSettings(this.plan, host, this.#engineOf(host))
+    await setLinkUp(this.plan, host, true)
+    const daemon = processId(spawnDaemon(this.#record, host))
+    await this.update(({ pids, poweredOff, frozen }) => ({
+      pids: { ...pids, [host.name]: daemon },
+      poweredOff: without(poweredOff, host),
+      frozen: without(frozen, host),
+    }))
+    return daemon.pid
+  }
+
+  async #signalDaemon(host: LabHost, signal: NodeJS.Signals): Promise<void> {
+    const daemon = this.#record.pids[host.name]
+    if (!isAlive(daemon)) throw conflict('hostDown', `host ${host.name} is down`)
+    if (this.isFrozen(host)) throw this.#frozenError(host)
+    process.kill(daemon.pid, signal)
+    if (signal === 'SIGKILL') while (isAlive(daemon)) await this.clock.sleep(2)
+    const what = `the daemon of ${host.name} has stopped`
+    await until(what, this.clock, async () => !isAlive(daemon), { timeoutS: DAEMON_STOP_TIMEOUT_S })
+    await this.update(({ pids }) => ({
+      pids: Object.fromEntries(Object.entries(pids).filter(([, p]) => p.pid !== daemon.pid)),
+    }))
+  }
+
+  #frozenError(host: LabHost): Error {
+    const thaw = `${shoalCommand()} lab thaw ${host.name} --name ${this.plan.name}`
+    return conflict('hostFrozen', `host ${host.name} is frozen; first run: ${thaw}`)
+  }
+
+  async #deleteHost(host: LabHost): Promise<void> {
+    await this.kill(host)
+    await unmountBelow(hostDir(host))
+    await disconnectHost(this.plan, host)
+    await removeCgroup(host.cgroup, this.clock)
+    await rm(hostDir(host), { recursive: true, force: true })
+  }
+
+  /** Releases all processes and kernel objects of the lab. */
+  async #release(): Promise<void> {
+    const { plan, clock } = this
+    await rm(join(plan.dir, NETWORK_READY), { force: true })
+    await killAll(labCgroup(plan.name), clock)
+    if (plan.internet) await disconnectInternet(plan, clock)
+    for (const host of plan.hosts) await unmountRun(host.execRoot)
+    await unmountBelow(plan.dir)
+    await removeNetworks(plan)
+    await removeCgroup(labCgroup(plan.name), clock)
+    removeCommonCgroup()
+  }
+
+  /** Points the lab's socket at the responsive manager that reaches most others. It only moves for a better one. */
+  #linkSocket(): void {
+    const { plan, faults } = this.#record
+    const managers = plan.hosts.filter((h) => h.role === 'manager' && this.isResponsive(h))
+    const cuts = directions(faults, managers).filter((d) => d.isPartitioned || d.lossPercent === 100)
+    const unreachable = ({ name }: LabHost): number => cuts.filter((d) => d.from === name || d.to === name).length
+    const link = labSocket(plan.name)
+    const current = existsSync(link) ? readlinkSync(link) : ''
+    const [best] = managers.sort(
+      (a, b) => unreachable(a) - unreachable(b) || Number(b.socket === current) - Number(a.socket === current),
+    )
+    if (!best || best.socket === current) return
+    rmSync(`${link}.new`, { force: true })
+    symlinkSync(best.socket, `${link}.new`)
+    renameSync(`${link}.new`, link)
   }
 }

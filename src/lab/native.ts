@@ -6,6 +6,8 @@ interface Native extends NetNative {
   mount(options: { source: string; target: string; type: string; flags: number; data: string }): Promise<void>
   /** `flags` are the MNT_* of umount2(2). */
   umount(target: string, flags: number): Promise<void>
+  /** Takes an exclusive flock(2) without waiting. It is released when the descriptor is closed. */
+  tryLock(fd: number): boolean
 }
 
 /** Loads the addon at the first call. */

@@ -1,68 +1,81 @@
-import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { conflict } from '../common/errors.js'
-import { NETNS_DIR, netnsPath } from './kernel.js'
+import { hasNetns, NETNS_DIR, netnsPath } from './kernel.js'
 import { native } from './native.js'
-import type { LabHost, LabPlan } from './plan.js'
+import { type LabHost, type LabPlan, switchAddress } from './plan.js'
 
-const vethName = (host: LabHost): string => `v-${host.name}`
+/** The name of a host's port on the switch. */
+export const portName = (host: string): string => `v-${host}`
 
-/** Creates the bridge and connects each host to it with a veth pair. */
-export async function createNetworks(plan: LabPlan): Promise<void> {
+/** The address of the machine in a lab with internet access. */
+export const uplinkAddress = (plan: LabPlan): string => `${plan.subnet}.253`
+
+/** @throws conflict if one of these network namespaces exists */
+export function checkNetnsFree(names: readonly string[]): void {
+  const name = names.find(hasNetns)
+  if (name !== undefined)
+    throw conflict(
+      'netnsExists',
+      `network namespace ${name} exists already; remove it with: umount ${netnsPath(name)}; rm ${netnsPath(name)}`,
+    )
+}
+
+async function replaceNetns(name: string): Promise<string> {
   await mkdir(NETNS_DIR, { recursive: true })
-  const gateway = `${plan.subnet}.254`
-  for (const name of [plan.switchNetns, ...plan.hosts.map((h) => h.netns)]) {
-    if (existsSync(netnsPath(name)))
-      throw conflict(
-        'netnsExists',
-        `network namespace ${name} exists already; remove it with: umount ${netnsPath(name)}; rm ${netnsPath(name)}`,
-      )
-    await native().netnsCreate(netnsPath(name), {})
-  }
-  const sw = netnsPath(plan.switchNetns)
-  await native().netLink(sw, [
-    { op: 'linkAdd', name: 'br0', kind: 'bridge', up: true },
-    { op: 'addrAdd', dev: 'br0', address: gateway, prefix: 24 },
+  await native().netnsDelete(netnsPath(name))
+  await native().netnsCreate(netnsPath(name), {})
+  return netnsPath(name)
+}
+
+/** Creates the bridge in a namespace of its own. */
+export async function createSwitch(plan: LabPlan): Promise<void> {
+  const netns = await replaceNetns(plan.switchNetns)
+  await native().netLink(netns, [
+    // Without an address of its own, a bridge changes to that of its lowest port whenever ports come and go.
+    { op: 'linkAdd', name: 'br0', kind: 'bridge', mac: '02:53:00:00:00:fe', up: true },
+    { op: 'addrAdd', dev: 'br0', address: switchAddress(plan), prefix: 24 },
   ])
-  for (const h of plan.hosts) {
-    const host = netnsPath(h.netns)
-    await native().netLink(sw, [
-      { op: 'linkAdd', name: vethName(h), kind: 'veth', peerName: 'eth0', peerNetns: host },
-      { op: 'linkSet', name: vethName(h), master: 'br0', up: true },
-    ])
-    await native().netLink(host, [
-      { op: 'addrAdd', dev: 'eth0', address: h.address, prefix: 24 },
-      { op: 'linkSet', name: 'eth0', up: true },
-      { op: 'routeReplace', to: 'default', via: gateway },
-    ])
-  }
+  // Without internet access, every DNS query is to fail at once.
+  await native().netSysctl(netns, { 'net.ipv4.icmp_ratemask': '0' })
 }
 
-/** Connects a host to the switch, or disconnects it. */
+/** Creates the network namespace of a host, and connects it to the switch with a veth pair. The port stays down. */
+export async function connectHost(plan: LabPlan, host: LabHost): Promise<void> {
+  const netns = await replaceNetns(host.netns)
+  const name = portName(host.name)
+  // The MAC address follows from the IP address, so that ARP caches stay right when a host replaces another.
+  const peerMac = `02:53:00:00:00:${Number(host.address.split('.')[3]).toString(16).padStart(2, '0')}`
+  await native().netLink(netnsPath(plan.switchNetns), [
+    { op: 'linkDel', name, tolerate: ['ENODEV'] },
+    { op: 'linkAdd', name, kind: 'veth', peerName: 'eth0', peerMac, peerNetns: netns },
+    { op: 'linkSet', name, master: 'br0' },
+  ])
+  await native().netLink(netns, [
+    { op: 'addrAdd', dev: 'eth0', address: host.address, prefix: 24 },
+    { op: 'linkSet', name: 'eth0', up: true },
+  ])
+  await setDefaultRoute(plan, host)
+}
+
+/** Routes a host's other traffic to the machine if the lab has internet access, else to the switch. */
+export const setDefaultRoute = (plan: LabPlan, host: LabHost): Promise<void> =>
+  native().netLink(netnsPath(host.netns), [
+    { op: 'routeReplace', to: 'default', via: plan.internet ? uplinkAddress(plan) : switchAddress(plan) },
+  ])
+
+/** Removes the network namespace of a host, and its port. */
+export async function disconnectHost(plan: LabPlan, host: LabHost): Promise<void> {
+  await native().netLink(netnsPath(plan.switchNetns), [
+    { op: 'linkDel', name: portName(host.name), tolerate: ['ENODEV'] },
+  ])
+  await native().netnsDelete(netnsPath(host.netns))
+}
+
+/** Sets a host's port on the switch up or down. */
 export const setLinkUp = (plan: LabPlan, host: LabHost, up: boolean): Promise<void> =>
-  native().netLink(netnsPath(plan.switchNetns), [{ op: 'linkSet', name: vethName(host), up }])
-
-/** Drops packets from `from` as they arrive. That is enough to interrupt both UDP and TCP. */
-export async function dropPacketsFrom(host: LabHost, from: LabHost): Promise<void> {
-  await native().netNft(
-    netnsPath(host.netns),
-    `add table inet shoal_lab
-add set inet shoal_lab cut { type ipv4_addr; }
-add chain inet shoal_lab incoming { type filter hook prerouting priority -400; }
-flush chain inet shoal_lab incoming
-add rule inet shoal_lab incoming ip saddr @cut drop
-add element inet shoal_lab cut { ${from.address} }
-`,
-  )
-}
-
-/** Removes the rules of `dropPacketsFrom` on all hosts. */
-export const healAll = async (plan: LabPlan): Promise<void> => {
-  for (const h of plan.hosts)
-    await native().netNft(netnsPath(h.netns), 'add table inet shoal_lab\ndelete table inet shoal_lab\n')
-}
+  native().netLink(netnsPath(plan.switchNetns), [{ op: 'linkSet', name: portName(host.name), up }])
 
 /** Removes the network namespaces of a lab, and with them their interfaces. */
 export async function removeNetworks(plan: LabPlan): Promise<void> {
-  for (const name of [...plan.hosts.map((h) => h.netns), plan.switchNetns]) await native().netnsDelete(netnsPath(name))
+  for (const name of [plan.switchNetns, ...plan.hosts.map((h) => h.netns)]) await native().netnsDelete(netnsPath(name))
 }

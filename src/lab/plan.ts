@@ -1,11 +1,26 @@
 import { join } from 'node:path'
 import { invalid } from '../common/errors.js'
 
-/** One host of a lab. */
-export interface LabHost {
-  /** m1, m2, ... for managers; w1, ... for workers. */
+/** The roles of hosts. One with `none` has a daemon, and is not part of the swarm. */
+export const ROLES = ['manager', 'worker', 'none'] as const
+
+/** What the user says about a host. */
+export interface HostSpec {
   readonly name: string
-  readonly role: 'manager' | 'worker'
+  readonly role: (typeof ROLES)[number]
+  /** A group of hosts that faults can name. It is also the node label `site`. */
+  readonly site?: string
+  readonly labels?: Readonly<Record<string, string>>
+  readonly cpus?: number
+  readonly memoryBytes?: number
+  /** The path of its daemon, if that is not the lab's. */
+  readonly engine?: string
+  /** Keys of daemon.json, which replace the defaults. */
+  readonly settings?: Readonly<Record<string, unknown>>
+}
+
+/** One host of a lab. */
+export interface LabHost extends HostSpec {
   readonly address: string
   readonly netns: string
   readonly socket: string
@@ -15,8 +30,45 @@ export interface LabHost {
   readonly cgroup: string
 }
 
+/** A TCP port of the machine that is forwarded into the lab. */
+export interface PublishedPort {
+  readonly address: string
+  readonly port: number
+  readonly labPort: number
+  /** Absent for any host that is on. */
+  readonly host?: string
+}
+
+/** A directory that all hosts mount at `target`. Without a `source` on the machine, it is kept in the lab. */
+export interface SharedDirectory {
+  readonly source?: string
+  readonly target: string
+}
+
+/** A stack of a lab file. `environment` has variables for its Compose file. */
+export interface StackSpec {
+  readonly file: string
+  readonly environment: Readonly<Record<string, string>>
+}
+
+/** What a lab has beside its hosts. Labs of format 1 have none of it. */
+export interface LabFeatures {
+  /** Whether each host has a mount namespace with its own directories, and the packages' default settings. */
+  readonly isolated?: boolean
+  /** Whether the lab joins its hosts to a swarm. */
+  readonly swarm?: boolean
+  readonly internet?: boolean
+  readonly publish?: readonly PublishedPort[]
+  readonly shared?: readonly SharedDirectory[]
+  /** Absolute paths of archives, and names of images on the machine's engine. */
+  readonly images?: readonly string[]
+  /** By name: the file with the secret's value, or null for a random value. */
+  readonly secrets?: Readonly<Record<string, string | null>>
+  readonly stacks?: Readonly<Record<string, StackSpec>>
+}
+
 /** All names and addresses of a lab. */
-export interface LabPlan {
+export interface LabPlan extends LabFeatures {
   readonly name: string
   readonly dir: string
   /** The first three bytes of the hosts' /24. */
@@ -26,7 +78,14 @@ export interface LabPlan {
   readonly hosts: readonly LabHost[]
 }
 
-/** What a lab is made from. */
+/** What the user says about a lab. */
+export interface LabSpec extends LabFeatures {
+  readonly name: string
+  readonly subnet: string
+  readonly hosts: readonly HostSpec[]
+}
+
+/** A lab of numbered hosts that share the machine's files. */
 export interface LabOptions {
   readonly name: string
   readonly managers: number
@@ -37,40 +96,142 @@ export interface LabOptions {
   readonly engineFlags: readonly string[]
 }
 
-/** The directory of a lab. */
-export const labDir = (name: string): string => `/var/lib/shoal-lab/${name}`
+/** The directory with all labs. */
+export const LABS_DIR = '/var/lib/shoal-lab'
+export const HOSTS_MAX = 200
+/** The last byte of the first host's address. */
+export const FIRST_HOST = 11
 
-/**
- * Computes every name and address of a lab; pure. Interface names have at most 15 characters, so a lab's name must be
- * short.
- */
-export function planLab(o: LabOptions): LabPlan {
-  if (!/^[a-z][a-z0-9]{0,7}$/.test(o.name))
-    throw invalid('badLabName', `lab name "${o.name}": use up to 8 lower-case letters and digits, a letter first`)
-  if (!(o.managers >= 1 && o.managers + o.workers <= 200))
+/** The directory of a lab. */
+export const labDir = (name: string): string => join(LABS_DIR, name)
+/** The directory with all files of a host. */
+export const hostDir = (host: LabHost): string => join(host.socket, '..')
+/** The cgroup with all processes of a lab. */
+export const labCgroup = (name: string): string => `/shoal-lab/${name}`
+/** A link to the socket of a manager that is up. The lab's context uses it. */
+export const labSocket = (name: string): string => join(labDir(name), 'shoal.sock')
+/** The address of the switch, on which registry and name server listen. */
+export const switchAddress = (plan: LabPlan): string => `${plan.subnet}.254`
+
+/** Host names that the lab uses for its own namespaces, directories and cgroups. */
+const RESERVED = ['sw', 'registry', 'shared', 'snapshots', 'tasks']
+
+/** Interface names have at most 15 characters, so a lab's name must be short. @throws invalid */
+export function checkLabName(name: string): void {
+  if (!/^[a-z][a-z0-9]{0,7}$/.test(name))
+    throw invalid('badLabName', `lab name "${name}": use up to 8 lower-case letters and digits, a letter first`)
+}
+
+/** Checks the name of a host or a site. @throws invalid */
+export function checkName(kind: 'host' | 'site', name: string): void {
+  if (!/^[a-z](?:[a-z0-9-]{0,11}[a-z0-9])?$/.test(name))
+    throw invalid('badName', `${kind} name "${name}": use up to 13 lower-case letters, digits and "-", a letter first`)
+  if (kind === 'host' && RESERVED.includes(name))
+    throw invalid('badName', `host name "${name}" is reserved: choose another`)
+}
+
+/** The first three bytes of "10.88.0" or "10.88.0.0/24". @throws invalid */
+export function parseSubnet(text: string): string {
+  const bytes = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})(?:\.0\/24)?$/.exec(text)?.slice(1, 4).map(Number)
+  if (!bytes?.every((b) => b < 256) || bytes[0] === 0 || bytes[0] === 127 || bytes[0]! >= 224)
+    throw invalid('badLabSubnet', `lab subnet "${text}": give the first three bytes of a /24, such as 10.88.0`)
+  return bytes.join('.')
+}
+
+function checkSize(managers: number, others: number): void {
+  if (!(managers >= 1 && managers + others <= HOSTS_MAX))
     throw invalid(
       'badLabSize',
-      `a lab has 1 to 200 hosts and at least one manager; asked for ${o.managers} managers and ${o.workers} workers`,
+      `a lab has 1 to ${HOSTS_MAX} hosts and at least one manager; asked for ${managers} managers and ${others} workers`,
     )
-  const bytes = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})(?:\.0\/24)?$/.exec(o.subnet)?.slice(1, 4)
-  if (!bytes?.every((b) => Number(b) < 256))
-    throw invalid('badLabSubnet', `lab subnet "${o.subnet}": give the first three bytes of a /24, such as 10.88.0`)
-  const subnet = bytes.join('.')
-  const dir = labDir(o.name)
-  const host = (name: string, role: LabHost['role'], i: number): LabHost => ({
-    name,
-    role,
-    address: `${subnet}.${10 + i}`,
-    netns: `${o.name}-${name}`,
-    socket: join(dir, name, 'shoal.sock'),
-    dataRoot: join(dir, name, 'data'),
-    execRoot: join(dir, name, 'run'),
-    log: join(dir, name, 'shoald.log'),
-    cgroup: `/shoal-lab/${o.name}/${name}`,
-  })
-  const hosts = [
-    ...Array.from({ length: o.managers }, (_, i) => host(`m${i + 1}`, 'manager', i + 1)),
-    ...Array.from({ length: o.workers }, (_, i) => host(`w${i + 1}`, 'worker', o.managers + i + 1)),
+}
+
+/** The managers m1, m2, ... and the workers w1, w2, ... */
+export function numberedHosts({ managers, workers }: Pick<LabOptions, 'managers' | 'workers'>): HostSpec[] {
+  checkSize(managers, workers)
+  return [
+    ...Array.from({ length: managers }, (_, i): HostSpec => ({ name: `m${i + 1}`, role: 'manager' })),
+    ...Array.from({ length: workers }, (_, i): HostSpec => ({ name: `w${i + 1}`, role: 'worker' })),
   ]
-  return { name: o.name, dir, subnet, switchNetns: `${o.name}-sw`, registry: `${subnet}.254:5000`, hosts }
+}
+
+/** Computes every name and address of a lab of numbered hosts; pure. */
+export const planLab = (o: LabOptions): LabPlan => planSpec({ name: o.name, subnet: o.subnet, hosts: numberedHosts(o) })
+
+/**
+ * Computes every name and address of a lab; pure. Hosts that are among `existing` keep their addresses, and new ones
+ * get none of those.
+ */
+export function planSpec(spec: LabSpec, existing: readonly LabHost[] = []): LabPlan {
+  checkLabName(spec.name)
+  checkHosts(spec)
+  const subnet = parseSubnet(spec.subnet)
+  const dir = labDir(spec.name)
+  const free = Array.from({ length: HOSTS_MAX }, (_, i) => `${subnet}.${FIRST_HOST + i}`).filter(
+    (address) => !existing.some((h) => h.address === address),
+  )
+  const hosts = spec.hosts.map((host): LabHost => {
+    const address = existing.find((h) => h.name === host.name)?.address ?? free.shift()
+    if (!address) throw invalid('badLabSize', `no address is free for host ${host.name}: remove other hosts first`)
+    return {
+      ...host,
+      address,
+      netns: `${spec.name}-${host.name}`,
+      socket: join(dir, host.name, 'shoal.sock'),
+      dataRoot: join(dir, host.name, 'data'),
+      execRoot: join(dir, host.name, 'run'),
+      log: join(dir, host.name, 'shoald.log'),
+      cgroup: `${labCgroup(spec.name)}/${host.name}`,
+    }
+  })
+  return { ...spec, dir, subnet, switchNetns: `${spec.name}-sw`, registry: `${subnet}.254:5000`, hosts }
+}
+
+function checkHosts({ hosts, publish = [] }: LabSpec): void {
+  const managers = hosts.filter((h) => h.role === 'manager').length
+  checkSize(managers, hosts.length - managers)
+  const names = hosts.map((h) => h.name)
+  for (const [i, { name, site }] of hosts.entries()) {
+    checkName('host', name)
+    if (names.indexOf(name) !== i) throw invalid('duplicateHost', `host ${name} exists already: choose another name`)
+    if (site === undefined) continue
+    checkName('site', site)
+    if (names.includes(site)) throw invalid('badName', `"${site}" is the name of a host and of a site: rename one`)
+  }
+  for (const [i, { address, port, host }] of publish.entries()) {
+    if (host !== undefined && !names.includes(host))
+      throw invalid('noSuchHost', `port ${port} is published from "${host}", but the hosts are ${names.join(', ')}`)
+    if (publish.findIndex((p) => p.port === port && p.address === address) !== i)
+      throw invalid('duplicatePort', `port ${port} is published twice: remove one`)
+  }
+}
+
+/** The node labels of a host, with that of its site. */
+export const nodeLabels = (host: HostSpec): Record<string, string> => ({
+  ...(host.site !== undefined && { site: host.site }),
+  ...host.labels,
+})
+
+/** What has to be done to the hosts of a lab so that it matches another plan. */
+export interface HostChanges {
+  readonly added: readonly LabHost[]
+  readonly removed: readonly LabHost[]
+  /** Their CPU or memory limits differ, which takes a reboot. */
+  readonly resized: readonly LabHost[]
+  /** Their engines or settings differ, which takes a restart of the daemon. */
+  readonly reconfigured: readonly LabHost[]
+}
+
+/** Compares the hosts of two plans; pure. Roles and labels are compared with the swarm itself. */
+export function diffHosts(before: LabPlan, after: LabPlan): HostChanges {
+  const find = (plan: LabPlan, { name }: LabHost): LabHost | undefined => plan.hosts.find((h) => h.name === name)
+  const changed = (part: (host: LabHost) => unknown): LabHost[] =>
+    after.hosts.filter((h) => JSON.stringify(part(find(before, h) ?? h)) !== JSON.stringify(part(h)))
+  const resized = changed((h) => [h.cpus, h.memoryBytes])
+  return {
+    added: after.hosts.filter((h) => !find(before, h)),
+    removed: before.hosts.filter((h) => !find(after, h)),
+    resized,
+    reconfigured: changed((h) => [h.engine, h.settings ?? {}]).filter((h) => !resized.includes(h)),
+  }
 }

@@ -13,6 +13,8 @@ export interface CopyOptions {
   readonly signal?: AbortSignal
   /** Gets the number of bytes written so far, without blocks that are shared with the source. */
   readonly onBytes?: (bytes: number) => void
+  /** Leaves out the flush to disk, for a copy that can be made again after a crash. */
+  readonly skipsFlush?: boolean
 }
 
 /**
@@ -24,7 +26,7 @@ export async function copyTree(from: string, to: string, o: CopyOptions): Promis
   const preserve = '--preserve=mode,ownership,timestamps,links,xattr'
   await run('cp', ['-dR', preserve, '--reflink=auto', '--', `${from}/.`, `${to}/`], `cannot copy ${from}`, o)
   // This is one flush for many thousand files.
-  await run('sync', ['-f', to], `cannot copy ${from}`, o)
+  if (!o.skipsFlush) await run('sync', ['-f', to], `cannot copy ${from}`, o)
 }
 
 /** Copies one file into a directory, in the same way. */

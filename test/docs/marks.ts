@@ -6,6 +6,7 @@
  *     console m1               commands behind "$ ", each with what it prints
  *     console m1 eventually    repeated until that is printed
  *     console m1 without-m3    while m3 is switched off
+ *     sh lab, console lab      on the machine that runs a lab: lab-exercises.test.ts
  *     sh check                 needs a real host: only read by the programs' parsers
  *     yaml FILE, json FILE ... a file beside the commands that follow
  *     text                     neither
@@ -17,14 +18,16 @@ export const HOSTS: readonly string[] = ['m1', 'm2', 'm3', 'client']
 /** The mark of a block that shows what happens when a host is lost. */
 export const WITHOUT_M3 = 'without-m3'
 
-export type Kind = 'run' | 'check' | 'file' | 'text'
+export type Kind = 'run' | 'check' | 'lab' | 'file' | 'text'
 
 /** Throws for a fence that says none of it. */
 export function kindOf({ language, marks }: Block): Kind {
   const [first = '', ...more] = marks
   const known = { sh: ['fails'], console: ['eventually', 'fails', WITHOUT_M3] }[language]
-  if (known && (first === 'check' || HOSTS.includes(first)) && more.every((m) => known.includes(m)))
-    return first === 'check' ? 'check' : 'run'
+  if (known && more.every((m) => known.includes(m))) {
+    if (first === 'check' || first === 'lab') return first
+    if (HOSTS.includes(first)) return 'run'
+  }
   if (language === 'text' && marks.length === 0) return 'text'
   if (!known && language !== '' && /^[\w.-]+$/.test(first) && more.length === 0) return 'file'
   throw new Error(`a fence "${[language, ...marks].join(' ')}": test/docs/marks.ts says what can stand there`)

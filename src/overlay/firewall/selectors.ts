@@ -80,6 +80,7 @@ const SELECTORS: Readonly<Record<string, Selector>> = {
   ...ports('udp', 6),
   ...ports('sctp'),
   'tcp flags': payload('tcp', TRANSPORT, 13, TYPES.tcp_flag),
+  'meta length': meta(0, integer(4, true)),
   'meta protocol': meta(1, TYPES.ether_type),
   'meta mark': meta(3, TYPES.mark),
   'meta iif': meta(4, TYPES.iface_index),

@@ -23,8 +23,15 @@ export class Shop {
     this.admin = lab.host('m1')
   }
 
-  /** Makes the two images that users pull, and serves the packages that the Dockerfile installs. */
   async prepare(packages: string): Promise<void> {
+    await this.prepareBaseImages(packages)
+    await this.ok(['node', 'update', '--label-add', 'shop.admin=true', 'm1'])
+    await this.ok(['node', 'update', '--label-add', 'shop.db=true', 'm3'])
+    await this.ok(['secret', 'create', 'shop_db_password', '-'], { input: 'only-for-the-lab' })
+  }
+
+  /** Makes the two images that users pull, and serves the packages that the Dockerfile installs. */
+  async prepareBaseImages(packages: string): Promise<void> {
     const { registry, subnet, switchNetns } = this.lab.plan
     const httpd = ['busybox', 'httpd', '-f', '-p', `${subnet}.254:${APT_PORT}`, '-h', join(packages, 'apt')]
     this.#aptServer = spawn('nsenter', [`--net=${netnsPath(switchNetns)}`, ...httpd], { stdio: 'inherit' })
@@ -41,9 +48,6 @@ export class Shop {
       await this.ok(['build', '-q', '-t', `${registry}/${name}`, '-f', '-', join(packages, 'traefik')], { input })
       await this.ok(['push', '-q', `${registry}/${name}`])
     }
-    await this.ok(['node', 'update', '--label-add', 'shop.admin=true', 'm1'])
-    await this.ok(['node', 'update', '--label-add', 'shop.db=true', 'm3'])
-    await this.ok(['secret', 'create', 'shop_db_password', '-'], { input: 'only-for-the-lab' })
   }
 
   close(): void {

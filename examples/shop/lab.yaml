@@ -1,0 +1,31 @@
+# The shop on five simulated hosts, at http://127.0.0.1:8080. docs/manual/lab.md describes it.
+name: shop
+
+hosts:
+  m1: { role: manager, labels: { shop.admin: 'true' } }
+  m2: { role: manager }
+  m3: { role: manager, labels: { shop.db: 'true' } }
+  w: { count: 2 }
+
+publish:
+  - '8080:8080' # nginx
+  - '8081:80' # Traefik
+
+# From this machine's engine.
+images:
+  - ${REGISTRY:-localhost}/shop/db:1
+  - ${REGISTRY:-localhost}/shop/cache:1
+  - ${REGISTRY:-localhost}/shop/app:${APP_VERSION:-1}
+  - ${REGISTRY:-localhost}/shop/web:1
+  - ${REGISTRY:-localhost}/shop/etcd:1
+  - ${REGISTRY:-localhost}/shop/prometheus:1
+  - ${TRAEFIK_IMAGE:-traefik:v3.6}
+
+secrets:
+  shop_db_password: { random: true }
+
+stacks:
+  shop:
+    file: stack.yaml
+    # The socket of the host that a task runs on. /var/run/docker.sock would be the machine's.
+    environment: { ENGINE_SOCKET: /etc/shoal/shoal.sock }

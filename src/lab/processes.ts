@@ -1,0 +1,118 @@
+// Starts the processes of a lab: daemons, the registry and relays.
+import { spawn } from 'node:child_process'
+import { closeSync, openSync, readFileSync } from 'node:fs'
+import { mkdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Clock } from '../common/clock.js'
+import { internal, unavailable } from '../common/errors.js'
+import { nativeProgram } from '../overlay/native.js'
+import { call } from './api-client.js'
+import { onPath, SHOAL } from './binaries.js'
+import { applyLimits, createCgroup } from './host-cgroup.js'
+import { mountSteps } from './host-mounts.js'
+import { configFile } from './host-settings.js'
+import { isListening, netnsPath, processesIn, startTicks } from './kernel.js'
+import { hostDir, type LabHost, type LabPlan, labCgroup } from './plan.js'
+import type { LabRecord } from './record.js'
+import { until } from './wait.js'
+
+/** Runs a command in a lab's cgroups and namespaces (native/lab/enter.c). */
+export const ENTER = nativeProgram('shoal-lab-enter')
+
+interface Background {
+  /** Its cgroup.procs files. It joins them before anything else, so that `down` finds it at any time. */
+  readonly cgroups: readonly string[]
+  readonly steps: readonly string[]
+  readonly command: readonly string[]
+  readonly log: string
+  /** Become its descriptors 3, 4, ... */
+  readonly descriptors?: readonly number[]
+}
+
+/** Starts a process that outlives this one, and returns its pid. */
+export function spawnBackground({ cgroups, steps, command, log, descriptors = [] }: Background): number {
+  const out = openSync(log, 'a', 0o600)
+  try {
+    const args = [...cgroups.flatMap((file) => ['cgroup', file]), ...steps, '--', ...command]
+    const child = spawn(ENTER, args, { detached: true, stdio: ['ignore', out, out, ...descriptors] })
+    child.on('error', () => {}) // it has no pid then
+    child.unref()
+    if (!child.pid) throw internal('spawnFailed', `cannot start ${ENTER} for ${command[0]}`)
+    return child.pid
+  } finally {
+    closeSync(out)
+  }
+}
+
+/** The steps that put a process on a host, or with null on the switch, as a client. */
+export const hostSteps = (plan: LabPlan, host: LabHost | null, options: { detachesOthers: boolean }): string[] => [
+  ...['netns', netnsPath(host?.netns ?? plan.switchNetns), 'hostname', host?.name ?? 'client'],
+  ...(plan.isolated ? mountSteps(plan, host, options) : []),
+]
+
+/** Starts the daemon of a host, and returns its pid. */
+export const spawnDaemon = ({ plan, engine }: LabRecord, host: LabHost): number =>
+  spawnBackground({
+    cgroups: createCgroup(`${host.cgroup}/daemon`, applyLimits(host)),
+    steps: hostSteps(plan, host, { detachesOthers: true }),
+    log: host.log,
+    command: [
+      host.engine ?? engine.path,
+      ...['--data-root', host.dataRoot],
+      ...['--exec-root', host.execRoot],
+      ...['--pidfile', join(hostDir(host), 'shoald.pid')],
+      ...['--config-file', configFile(host)],
+      ...['--host', `unix://${host.socket}`],
+      ...['--cgroup-parent', `${host.cgroup}/containers`],
+      // The daemon refuses a setting that is both a flag and in the file.
+      ...(host.settings?.['insecure-registries'] ? [] : ['--insecure-registry', plan.registry]),
+      ...engine.flags,
+    ],
+  })
+
+/** Waits until a daemon answers. @throws with the end of its log if it exits */
+export async function waitForDaemon(plan: LabPlan, host: LabHost, pid: number, clock: Clock): Promise<void> {
+  const ping = (): Promise<unknown> => call(host.socket, 'GET', '/_ping', { timeoutMs: 2000 })
+  await until(`the daemon of ${host.name} answers (log: ${host.log})`, clock, ping, {
+    // All daemons of a lab may start at once.
+    timeoutS: 60 + 3 * plan.hosts.length,
+    check() {
+      if (startTicks(pid) === null)
+        throw unavailable('daemonEnded', `the daemon of ${host.name} exited during startup: ${lastLines(host.log)}`)
+    },
+  })
+}
+
+/** Starts the registry unless it runs: the reference implementation if the machine has it, else a small one of our own. */
+export async function startRegistry(plan: LabPlan, clock: Clock): Promise<void> {
+  const cgroup = `${labCgroup(plan.name)}/registry`
+  if (processesIn(cgroup).length > 0) return
+  const dir = join(plan.dir, 'registry')
+  const log = join(plan.dir, 'registry.log')
+  await mkdir(dir, { recursive: true })
+  const [address, port] = plan.registry.split(':') as [string, string]
+  let command = [SHOAL, 'lab', 'registry', dir, plan.registry]
+  if (onPath('docker-registry')) {
+    const config = join(plan.dir, 'registry.yml')
+    await writeFile(
+      config,
+      `version: 0.1\nlog: {level: error}\nstorage: {filesystem: {rootdirectory: ${dir}}, delete: {enabled: true}}\nhttp: {addr: "${plan.registry}"}\n`,
+    )
+    command = ['docker-registry', 'serve', config]
+  }
+  const steps = ['netns', netnsPath(plan.switchNetns), 'hostname', 'registry']
+  const pid = spawnBackground({ cgroups: createCgroup(cgroup), steps, command, log })
+  await until(`the registry listens at ${plan.registry}`, clock, async () => isListening(pid, address, Number(port)), {
+    check() {
+      if (startTicks(pid) === null) throw unavailable('registryEnded', `the registry exited: ${lastLines(log)}`)
+    },
+  })
+}
+
+function lastLines(file: string): string {
+  try {
+    return readFileSync(file, 'utf8').trim().split('\n').slice(-3).join(' | ').slice(-1500)
+  } catch {
+    return '(no log)'
+  }
+}

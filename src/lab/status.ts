@@ -1,0 +1,107 @@
+// The tables of `lab ls` and `lab watch`.
+import { ShoalError } from '../common/errors.js'
+import { call } from './api-client.js'
+import type { Fault } from './faults.js'
+import type { Lab } from './lab.js'
+import type { LabHost } from './plan.js'
+import { listSnapshots } from './snapshots.js'
+import { impairmentTexts, listenText } from './values.js'
+
+const QUERY = { timeoutMs: 3000 }
+
+/** A manager's answer to GET /shoal/node/raft. Other engines only tell the role. */
+interface RaftStatus {
+  readonly Role: string
+  readonly Term?: number
+  readonly CommitIndex?: number
+  readonly LeaderAddr?: string
+}
+
+/** Null if the host is no manager, or does not answer. */
+async function raftStatus(lab: Lab, host: LabHost): Promise<RaftStatus | null> {
+  if (!lab.isResponsive(host)) return null
+  try {
+    return await call<RaftStatus>(host.socket, 'GET', '/shoal/node/raft', QUERY).catch(async (e: unknown) => {
+      if (!(e instanceof ShoalError) || e.fields.status !== 404) throw e
+      const { Swarm } = await call<{ Swarm: { NodeID: string } }>(host.socket, 'GET', '/info', QUERY)
+      const path = `/nodes/${Swarm.NodeID}`
+      const { ManagerStatus } = await call<{ ManagerStatus: { Leader?: boolean } }>(host.socket, 'GET', path, QUERY)
+      return { Role: ManagerStatus.Leader ? 'leader' : 'follower' }
+    })
+  } catch {
+    return null
+  }
+}
+
+/** Aligns the columns of rows. */
+function table(rows: readonly (readonly string[])[]): string[] {
+  const width = (column: number): number => Math.max(...rows.map((row) => row[column]!.length))
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(width(column)))
+      .join('  ')
+      .trimEnd(),
+  )
+}
+
+const stateOf = (lab: Lab, host: LabHost): string => (lab.isFrozen(host) ? 'frozen' : lab.isUp(host) ? 'up' : 'down')
+
+/** "partition", or "delay 80ms, loss 2%". */
+export const effectText = ({ impairment }: Pick<Fault, 'impairment'>): string =>
+  impairment === null
+    ? 'partition'
+    : Object.entries(impairmentTexts(impairment))
+        .map((property) => property.join(' '))
+        .join(', ')
+
+export const endpointsText = ({ from, to, oneWay }: Pick<Fault, 'from' | 'to' | 'oneWay'>): string =>
+  `${from.join(',')} ${oneWay ? '->' : '<->'} ${to.join(',')}`
+
+/** The faults in force. Those with an ID are of the network. */
+function faultLines(lab: Lab): string[] {
+  const rows = [
+    ...lab.record.faults.map((f) => [String(f.id), endpointsText(f), effectText(f)]),
+    ...lab.plan.hosts.filter((h) => lab.isFrozen(h)).map((h) => ['-', h.name, 'frozen']),
+    ...lab.plan.hosts.filter((h) => !lab.isUp(h) && lab.isPoweredOn(h)).map((h) => ['-', h.name, 'daemon stopped']),
+  ]
+  return rows.length > 0 ? ['', ...table([['FAULT', 'HOSTS', 'EFFECT'], ...rows])] : []
+}
+
+/** The hosts, then whatever the lab has of faults, ports and snapshots. Scripts read the first six columns. */
+export async function listLines(lab: Lab): Promise<string[]> {
+  const { hosts, publish = [] } = lab.plan
+  const raft = await Promise.all(hosts.map((h) => raftStatus(lab, h)))
+  const optional = [
+    ['SITE', ...hosts.map((h) => h.site ?? '')],
+    ['RAFT', ...raft.map((status) => status?.Role ?? '')],
+  ].filter((column) => column.slice(1).some(Boolean))
+  const rows = [
+    ['HOST', 'ADDRESS', 'ROLE', 'STATE', 'PID', 'SOCKET'],
+    ...hosts.map((h) => {
+      const pid = lab.isUp(h) ? String(lab.daemonPid(h)) : '-'
+      return [h.name, h.address, h.role, stateOf(lab, h), pid, `unix://${h.socket}`]
+    }),
+  ].map((row, i) => [...row, ...optional.map((column) => column[i] || '-')])
+  const ports = publish.map((p) => [listenText(p), `${p.host ?? '*'}:${p.labPort}`])
+  const snapshots = listSnapshots(lab.plan)
+  return [
+    ...table(rows),
+    ...faultLines(lab),
+    ...(ports.length > 0 ? ['', ...table([['PUBLISHED', 'TARGET'], ...ports])] : []),
+    ...(snapshots.length > 0 ? ['', 'SNAPSHOT', ...snapshots] : []),
+  ]
+}
+
+/** Each manager's own view of Raft, then the faults. */
+export async function raftLines(lab: Lab): Promise<string[]> {
+  const { hosts } = lab.plan
+  const raft = await Promise.all(hosts.map((h) => raftStatus(lab, h)))
+  const rows = hosts.flatMap((host, i) => {
+    const status = raft[i]
+    if (!status && host.role !== 'manager') return []
+    const leader = hosts.find((h) => status?.LeaderAddr?.startsWith(`${h.address}:`))?.name
+    const cells = [status?.Role, status?.Term, status?.CommitIndex, leader].map((value) => String(value ?? '-'))
+    return [[host.name, stateOf(lab, host), ...cells]]
+  })
+  return [...table([['HOST', 'STATE', 'ROLE', 'TERM', 'COMMIT', 'LEADER'], ...rows]), ...faultLines(lab)]
+}

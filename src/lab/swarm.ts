@@ -1,0 +1,215 @@
+// Makes the swarm on a lab's hosts match the plan, through the Engine API.
+import { unavailable } from '../common/errors.js'
+import { call } from './api-client.js'
+import type { Lab } from './lab.js'
+import { type LabHost, type LabPlan, nodeLabels } from './plan.js'
+import { settleAll, until } from './wait.js'
+
+type Print = (line: string) => void
+
+const SWARM_PORT = 2377
+/** Five years instead of 90 days, so that a stopped lab or an old snapshot starts without `swarm recover`. */
+const CERT_EXPIRY_NS = 5 * 365 * 24 * 3600e9
+const QUERY = { timeoutMs: 15_000 }
+
+interface SwarmInfo {
+  readonly NodeID: string
+  readonly LocalNodeState: string
+  readonly ControlAvailable: boolean
+  readonly Error: string
+}
+
+interface Node {
+  readonly ID: string
+  readonly Version: { readonly Index: number }
+  readonly Spec: { readonly Role: string; readonly Labels?: Readonly<Record<string, string>> | null }
+  readonly Description?: { readonly Hostname?: string }
+  readonly Status: { readonly State: string }
+  readonly ManagerStatus?: { readonly Reachability: string }
+}
+
+const swarmInfo = async (host: LabHost): Promise<SwarmInfo> =>
+  (await call<{ Swarm: SwarmInfo }>(host.socket, 'GET', '/info', QUERY)).Swarm
+
+const listNodes = (manager: LabHost): Promise<Node[]> => call<Node[]>(manager.socket, 'GET', '/nodes', QUERY)
+
+const getNode = (manager: LabHost, id: string): Promise<Node> =>
+  call<Node>(manager.socket, 'GET', `/nodes/${id}`, QUERY)
+
+async function swarmInfos(lab: Lab, hosts: readonly LabHost[]): Promise<Map<string, SwarmInfo>> {
+  const up = hosts.filter((h) => lab.isResponsive(h))
+  return new Map(await Promise.all(up.map(async (h) => [h.name, await swarmInfo(h)] as const)))
+}
+
+/** Waits for one of these hosts to be a manager with a quorum. Null if none of them is a manager. */
+async function findManager(lab: Lab, hosts: readonly LabHost[]): Promise<LabHost | null> {
+  const found = await until(
+    'a manager has a quorum',
+    lab.clock,
+    async () => {
+      const infos = await swarmInfos(lab, hosts)
+      const managers = hosts.filter((h) => infos.get(h.name)?.ControlAvailable)
+      const healthy = managers.find((h) => infos.get(h.name)!.Error === '')
+      if (healthy) return { manager: healthy }
+      if (managers[0]) throw new Error(infos.get(managers[0].name)!.Error)
+      return [...infos.values()].every((info) => info.LocalNodeState !== 'pending') && { manager: null }
+    },
+    { timeoutS: 30 },
+  )
+  return found.manager
+}
+
+/** Changes a node's spec. An update that races with the node's own status reports is repeated. */
+async function updateNode(
+  lab: Lab,
+  manager: LabHost,
+  id: string,
+  change: (spec: Node['Spec']) => object,
+): Promise<void> {
+  await until(`node ${id} is updated`, lab.clock, async () => {
+    const node = await getNode(manager, id)
+    const body = { ...node.Spec, ...change(node.Spec) }
+    if (JSON.stringify(body) !== JSON.stringify(node.Spec))
+      await call(manager.socket, 'POST', `/nodes/${id}/update?version=${node.Version.Index}`, { body })
+    return true
+  })
+}
+
+async function setRole(lab: Lab, manager: LabHost, id: string, role: 'manager' | 'worker'): Promise<void> {
+  await updateNode(lab, manager, id, () => ({ Role: role }))
+  await until(`node ${id} is a ${role}`, lab.clock, async () => {
+    const { ManagerStatus } = await getNode(manager, id)
+    return role === 'manager' ? ManagerStatus?.Reachability === 'reachable' : !ManagerStatus
+  })
+}
+
+/**
+ * Creates the swarm if no host is in one, joins the hosts that are not, and sets roles and labels. Labels that `before`
+ * had and the plan has not are removed. Hosts that are down are skipped. With `only`, other hosts stay as they are.
+ */
+export async function formSwarm(lab: Lab, before: LabPlan, print: Print, only?: LabHost): Promise<void> {
+  const up = lab.plan.hosts.filter((h) => lab.isResponsive(h))
+  const members = up.filter((h) => h.role !== 'none' && (only === undefined || h.name === only.name))
+  const infos = await swarmInfos(lab, up)
+  const isInactive = (h: LabHost): boolean => infos.get(h.name)!.LocalNodeState === 'inactive'
+  const isNew = only === undefined && up.every((h) => h.role === 'none' || isInactive(h))
+  let manager = isNew ? await initSwarm(members, print) : await findManager(lab, up)
+  if (!manager) throw unavailable('noManager', 'no manager of the swarm is up: start one, then try again')
+  await joinAll(
+    lab,
+    manager,
+    members.filter((h) => h !== manager && isInactive(h)),
+    print,
+  )
+  const ids = new Map([...(await swarmInfos(lab, members))].map(([name, info]) => [name, info.NodeID]))
+  await waitForNodes(lab, manager, [...ids.values()])
+  const nodes = await listNodes(manager)
+  // Promotions come first, so that a manager is left.
+  for (const role of ['manager', 'worker'] as const)
+    for (const host of members.filter((h) => h.role === role)) {
+      const id = ids.get(host.name)!
+      if (nodes.find((n) => n.ID === id)?.Spec.Role === role) continue
+      if (host === manager) manager = up.find((h) => h.role === 'manager') ?? manager
+      await setRole(lab, manager, id, role)
+      print(`${host.name} is a ${role} now`)
+    }
+  for (const host of members) {
+    const old = nodeLabels(before.hosts.find((h) => h.name === host.name) ?? host)
+    if (Object.keys({ ...old, ...nodeLabels(host) }).length === 0) continue
+    await updateNode(lab, manager, ids.get(host.name)!, ({ Labels }) => ({
+      Labels: {
+        ...Object.fromEntries(Object.entries(Labels ?? {}).filter(([key]) => !(key in old))),
+        ...nodeLabels(host),
+      },
+    }))
+  }
+}
+
+const addresses = (host: LabHost): object => ({ ListenAddr: `0.0.0.0:${SWARM_PORT}`, AdvertiseAddr: host.address })
+
+async function initSwarm(hosts: readonly LabHost[], print: Print): Promise<LabHost | null> {
+  const first = hosts.find((h) => h.role === 'manager')
+  if (!first) return null
+  const Spec = { CAConfig: { NodeCertExpiry: CERT_EXPIRY_NS } }
+  await call(first.socket, 'POST', '/swarm/init', { body: { ...addresses(first), Spec } })
+  print(`${first.name} created the swarm`)
+  return first
+}
+
+async function joinAll(lab: Lab, manager: LabHost, hosts: readonly LabHost[], print: Print): Promise<void> {
+  if (hosts.length === 0) return
+  const { JoinTokens } = await call<{ JoinTokens: Record<'Manager' | 'Worker', string> }>(
+    manager.socket,
+    'GET',
+    '/swarm',
+  )
+  const join = async (host: LabHost): Promise<void> => {
+    const JoinToken = host.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker
+    const body = { ...addresses(host), RemoteAddrs: [`${manager.address}:${SWARM_PORT}`], JoinToken }
+    // On a busy machine a join can time out, and may still complete in the background.
+    await until(`${host.name} has joined the swarm`, lab.clock, async () => {
+      await call(host.socket, 'POST', '/swarm/join', { body }).catch(async (e: unknown) => {
+        if ((await swarmInfo(host)).LocalNodeState !== 'active') throw e
+      })
+      return true
+    })
+    print(`${host.name} joined`)
+  }
+  // Raft changes its membership by one manager at a time.
+  const joinManagers = async (): Promise<void> => {
+    for (const host of hosts.filter((h) => h.role === 'manager')) await join(host)
+  }
+  await settleAll([joinManagers(), ...hosts.filter((h) => h.role !== 'manager').map(join)])
+}
+
+async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]): Promise<void> {
+  await until('all nodes are ready', lab.clock, async () => {
+    const nodes = await listNodes(manager)
+    const isReady = (n?: Node): boolean =>
+      n?.Status.State === 'ready' && (n.ManagerStatus?.Reachability ?? 'reachable') === 'reachable'
+    const late = ids.filter((id) => !isReady(nodes.find((n) => n.ID === id)))
+    if (late.length === 0) return true
+    throw new Error(
+      `not ready: ${late.map((id) => nodes.find((n) => n.ID === id)?.Description?.Hostname ?? id).join(', ')}`,
+    )
+  })
+}
+
+/**
+ * Waits until the swarm, if there is one, has a leader and these hosts are ready in it. Returns at once if the lab has
+ * faults that may prevent that.
+ */
+export async function waitForSwarm(lab: Lab, hosts: readonly LabHost[]): Promise<void> {
+  const managers = lab.plan.hosts.filter((h) => h.role === 'manager')
+  const hasQuorum = managers.filter((h) => lab.isResponsive(h)).length > managers.length / 2
+  if (!hasQuorum || lab.record.faults.some((f) => f.impairment === null || f.impairment.lossPercent === 100)) return
+  const manager = await findManager(lab, lab.plan.hosts)
+  if (!manager) return
+  const known = (await listNodes(manager)).map((n) => n.ID)
+  const ids = [...(await swarmInfos(lab, hosts)).values()].map((info) => info.NodeID)
+  await waitForNodes(
+    lab,
+    manager,
+    ids.filter((id) => known.includes(id)),
+  )
+}
+
+/** Takes a host out of the swarm that the other hosts are in, if there is one. The host may be down. */
+export async function leaveSwarm(lab: Lab, host: LabHost, staying: readonly LabHost[]): Promise<void> {
+  const own = lab.isResponsive(host) ? await swarmInfo(host) : null
+  if (own?.LocalNodeState === 'inactive') return
+  const manager = await findManager(lab, staying)
+  if (!manager) {
+    if (!own && !lab.plan.swarm) return
+    throw unavailable(
+      'noManager',
+      `cannot remove ${host.name} from the swarm: no other manager is up; start or promote one`,
+    )
+  }
+  const nodes = (await listNodes(manager)).filter((n) =>
+    own ? n.ID === own.NodeID : n.Description?.Hostname === host.name,
+  )
+  for (const node of nodes) if (node.ManagerStatus) await setRole(lab, manager, node.ID, 'worker')
+  if (own) await call(host.socket, 'POST', '/swarm/leave?force=1', { timeoutMs: 120_000 })
+  for (const node of nodes) await call(manager.socket, 'DELETE', `/nodes/${node.ID}?force=1`)
+}
