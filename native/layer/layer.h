@@ -252,6 +252,11 @@ int command_shares(char **roots, int count);
 /* Of names, modes, owners, xattrs and contents, without times. `known`: the cache file for digests of contents. */
 int command_digest(struct copy_options *o, const char *known);
 
+/* Like usage, but the space that the files take on disk, so without holes. */
+int command_allocated(char **roots, int count);
+int command_send(const char *root);
+int command_receive(const char *root);
+
 int command_probe(const char *root, const char *path);
 int command_ids(const char *root, const struct id_map *uids, const struct id_map *gids);
 int command_hold(const struct overlayfs *spec);

@@ -177,6 +177,12 @@ static int run(int argc, char **argv)
 		return need(overlay.upper, "upper") ? command_changes(&overlay) : 1;
 	if (strcmp(command, "usage") == 0)
 		return command_usage(argv + optind, argc - optind);
+	if (strcmp(command, "allocated") == 0)
+		return command_allocated(argv + optind, argc - optind);
+	if (strcmp(command, "send") == 0)
+		return command_send(need(apply.root, "root"));
+	if (strcmp(command, "receive") == 0)
+		return command_receive(need(apply.root, "root"));
 	if (strcmp(command, "list") == 0)
 		return command_list(need(apply.root, "root"));
 	if (strcmp(command, "inherit") == 0)

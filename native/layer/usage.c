@@ -23,8 +23,13 @@ struct level {
 	char **names; /* subdirectories that are still to be visited */
 	size_t count, capacity;
 };
+enum measure {
+	BY_SIZE,
+	BY_NAMES, /* divide a file's size by its link count */
+	BY_BLOCKS,
+};
 struct usage {
-	bool by_names; /* divide a file's size by its link count */
+	enum measure by;
 	uint64_t bytes;
 	bool any_seen;
 	struct inode *seen[INODE_BUCKETS];
@@ -35,7 +40,7 @@ struct usage {
 /* Sizes as users see them, each inode once; holes count as docker counts them. */
 static void count(struct usage *u, const struct stat *st)
 {
-	if (u->by_names) {
+	if (u->by == BY_NAMES) {
 		if (S_ISREG(st->st_mode))
 			u->bytes += (uint64_t)st->st_size / st->st_nlink;
 		return;
@@ -51,7 +56,7 @@ static void count(struct usage *u, const struct stat *st)
 		u->any_seen = true;
 	}
 	if (S_ISREG(st->st_mode))
-		u->bytes += (uint64_t)st->st_size;
+		u->bytes += u->by == BY_BLOCKS ? (uint64_t)st->st_blocks * 512 : (uint64_t)st->st_size;
 }
 
 /* Counts what is in the directory, and notes its directories as a level of their own. */
@@ -126,11 +131,11 @@ static void tree_usage(struct usage *u, const char *root)
 }
 
 /* One number a tree, null for one that is not there (any more). */
-static int measure(char **roots, int roots_count, bool by_names)
+static int measure(char **roots, int roots_count, enum measure by)
 {
 	struct usage *u = xmalloc(sizeof *u);
 	memset(u, 0, sizeof *u);
-	u->by_names = by_names;
+	u->by = by;
 	fprintf(stderr, "{\"bytes\":[");
 	for (int i = 0; i < roots_count; i++) {
 		if (access(roots[i], F_OK) != 0 && errno == ENOENT) {
@@ -150,10 +155,15 @@ static int measure(char **roots, int roots_count, bool by_names)
 
 int command_usage(char **roots, int count)
 {
-	return measure(roots, count, false);
+	return measure(roots, count, BY_SIZE);
 }
 
 int command_shares(char **roots, int count)
 {
-	return measure(roots, count, true);
+	return measure(roots, count, BY_NAMES);
+}
+
+int command_allocated(char **roots, int count)
+{
+	return measure(roots, count, BY_BLOCKS);
 }

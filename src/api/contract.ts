@@ -5,7 +5,7 @@ import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
 import type { AttachmentClient, ControlApi, Manager, Monitoring, NodeProxy } from '../manager/index.js'
-import type { OnProgress } from '../runtime/index.js'
+import type { InactiveCopy, OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
 import type { WebAccess } from './cross-origin.js'
 
@@ -168,6 +168,16 @@ export interface ApiModules {
   readonly facts: SystemInfo
   /** The ids of the images that services need, which a prune keeps. */
   readonly serviceImages?: () => Promise<ReadonlySet<string>>
+  /** This node's volumes that have a home in its swarm. */
+  readonly volumeHomes?: {
+    /** Whether a swarm that is initialized on this host has volume homes, unless the request says otherwise. */
+    readonly isDefault: boolean
+    hasHome(name: string): boolean
+    /** Has the managers forget the volume. @throws conflict if a service names it */
+    removeHome(name: string): Promise<void>
+    unusedCopies(): readonly InactiveCopy[]
+    transfers(): readonly { readonly name: string; readonly receivedBytes: number; readonly totalBytes: number }[]
+  }
   /** Finds what keeps containers from working on this host. */
   readonly checkHost: () => Promise<readonly Finding[]>
   readonly clock: Clock

@@ -18,6 +18,7 @@ import { registerAlerts } from './routes/alerts.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
+import { registerClusterVolumes } from './routes/cluster-volumes.js'
 import { registerComposeState } from './routes/compose-state.js'
 import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
@@ -44,6 +45,7 @@ import { registerStatus } from './routes/status.js'
 import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
+import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
 import { unknownPath } from './unknown-path.js'
@@ -204,6 +206,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerAlerts(app, modules)
   registerStacks(app, modules)
   registerStackVolumes(app, modules)
+  registerClusterVolumes(app, modules)
+  registerVolumeCopies(app, modules)
   registerImagePreload(app, modules)
   registerRegistries(app, modules)
   registerGateway(app, modules)

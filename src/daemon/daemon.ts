@@ -23,6 +23,7 @@ import {
   createVolumeService,
   DEFAULT_PLUGIN_DIRS,
   type Digest,
+  LayerTool,
   type LocalImageService,
   native,
   PluginDistribution,
@@ -34,11 +35,15 @@ import {
   createAgent,
   createExecutor,
   createGateway,
+  createVolumeAgent,
   type GatewaySupervisor,
   ImageDistribution,
   listServiceImages,
   managerSecretFetcher,
   nodeResources,
+  removeVolumeHome,
+  type VolumeAgent,
+  withVolumes,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
 import { startBuilders } from './builders.js'
@@ -216,6 +221,14 @@ export class Daemon {
       { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '' },
       { ...modules('gateway'), engine, mounts: native() },
     )
+    const volumeAgent: VolumeAgent = createVolumeAgent({
+      ...modules('volume'),
+      engine,
+      tool: new LayerTool(join(nativeDir, 'shoal-layer')),
+      server: nodeImages,
+      nodeId: () => cluster.membership()?.nodeId ?? '',
+      swarm: () => cluster.place(),
+    })
     const cluster: ClusterNode = new ClusterNode(
       {
         dir: join(o.dataRoot, 'swarm'),
@@ -227,18 +240,21 @@ export class Daemon {
         ...modules('cluster'),
         networks,
         disconnect: () => gateway.leave().then(() => disconnectFromSwarm(engine, logger)),
-        executor: createExecutor(executorOptions, {
-          engine,
-          gateway,
-          mounts: native(),
-          clock,
-          logger: logger.child({ component: 'executor' }),
-          cleanUp: (wanted) => systemPrune(api, wanted),
-          cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
-          images: nodeImages,
-          fetchSecret: managerSecretFetcher(() => cluster.place()),
-          membership: () => cluster.membership(),
-        }),
+        executor: withVolumes(
+          createExecutor(executorOptions, {
+            engine,
+            gateway,
+            mounts: native(),
+            clock,
+            logger: logger.child({ component: 'executor' }),
+            cleanUp: (wanted) => systemPrune(api, wanted),
+            cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
+            images: nodeImages,
+            fetchSecret: managerSecretFetcher(() => cluster.place()),
+            membership: () => cluster.membership(),
+          }),
+          volumeAgent,
+        ),
         images: nodeImages,
         endpoints: {
           accept: (endpoint, connection, callerId) =>
@@ -264,6 +280,13 @@ export class Daemon {
       })
     const api: Api = await createApi({
       serviceImages: protectedImages,
+      volumeHomes: {
+        isDefault: o.volumeHomes,
+        hasHome: (name) => volumeAgent.hasHome(name),
+        removeHome: (name) => removeVolumeHome(cluster.place(), name),
+        unusedCopies: () => volumeAgent.unusedCopies(),
+        transfers: () => volumeAgent.transfers(),
+      },
       engine,
       builder,
       buildkit,
@@ -280,6 +303,7 @@ export class Daemon {
     await cluster.start()
     isNodeStarted = true
     gateway.start()
+    if (cluster.state().localNodeState === 'inactive') await volumeAgent.leave()
     const metrics =
       o.metricsAddr === ''
         ? null
@@ -299,6 +323,7 @@ export class Daemon {
       imageGc,
       nodeImages,
       gateway,
+      volumeAgent,
       logger,
       facts,
       engineOptions,
@@ -368,6 +393,7 @@ export class Daemon {
       buildkit,
       cluster,
       gateway: running.gateway,
+      volumeAgent: running.volumeAgent,
       nodeImages: running.nodeImages,
       engine,
       plugins,
@@ -391,6 +417,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 interface RunningState {
   readonly gateway: GatewaySupervisor
   readonly nodeImages: ImageDistribution
+  readonly volumeAgent: VolumeAgent
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
   o: DaemonOptions

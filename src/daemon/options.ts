@@ -44,6 +44,8 @@ export interface DaemonOptions {
   maxDownloadAttempts: number
   /** How full the disk may be, in percent, before unused images are removed; 0: they never are. */
   imageGcThreshold: number
+  /** The default of `swarm init --volume-homes`. */
+  volumeHomes: boolean
   buildCache: BuildCacheLimits
   /**
    * Switches by dockerd's names. Only `containerd-snapshotter` has an effect: clients may then ask for what dockerd's
@@ -284,6 +286,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     maxConcurrentUploads: number('max-concurrent-uploads'),
     maxDownloadAttempts: number('max-download-attempts'),
     imageGcThreshold: number('image-gc-threshold'),
+    volumeHomes: is('volume-homes'),
     buildCache: buildCacheLimits(),
     features: {},
     cdiSpecDirs: (values.get('cdi-spec-dirs') as string[] | undefined) ?? ['/etc/cdi', '/var/run/cdi'],

@@ -234,6 +234,7 @@ export const SETTINGS: readonly Setting[] = [
     integer('percent'),
     'remove unused images while disk usage is above this percentage; 0: never',
   ),
+  setting('volume-homes', boolean(), 'turn on volume homes in a swarm that is initialized on this host'),
   setting('storage-driver', string('name', 'overlay2'), 'storage driver (overlay2)', { short: 's' }),
 
   setting('cdi-spec-dir', list('path'), 'directory of CDI spec files (repeatable; default /etc/cdi and /var/run/cdi)', {

@@ -38,6 +38,7 @@ import type { GatewayApi } from './domains/index.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
+import type { VolumeControl } from './volumes/volume-control.js'
 
 /**
  * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.
@@ -160,6 +161,8 @@ export interface NodeProxy {
   connect(nodeId: string, signal?: AbortSignal): Promise<Duplex>
   /** The image that nodes have under this name; `digest` is empty if none has one. */
   queryImage(reference: string): Promise<FindImageResponse>
+  /** The volumes of all nodes, and the commands for those with a home. */
+  readonly volumes: Omit<VolumeControl, 'handlers'>
   readonly registries: {
     /** The logins without their passwords. */
     list(): readonly RegistryLogin[]

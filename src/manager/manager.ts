@@ -1,6 +1,7 @@
 import type * as grpc from '@grpc/grpc-js'
 import {
   Alerts,
+  type AnySpec,
   CA,
   Control,
   Empty,
@@ -15,6 +16,7 @@ import {
   Registries,
   Secrets,
   Stacks,
+  VolumeHomes,
 } from '#proto'
 import {
   callUnary,
@@ -80,6 +82,7 @@ import { RaftSettings } from './raft-settings.js'
 import { RegistryLogins } from './registries/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
 import { createStore, type ReplicatedStore } from './store/index.js'
+import { requireManagersFor, VolumeControl } from './volumes/index.js'
 
 /** How long a new member may take to find the leader and be accepted, in ms. */
 const JOIN_DEADLINE_MS = 60_000
@@ -116,7 +119,7 @@ interface Components {
   readonly monitoring: MonitoringComponents
   readonly services: Readonly<
     Record<
-      'control' | 'gateway' | 'ca' | 'dispatcher' | 'reach' | 'images' | 'registries' | 'secrets',
+      'control' | 'gateway' | 'ca' | 'dispatcher' | 'reach' | 'images' | 'registries' | 'secrets' | 'volumes',
       grpc.UntypedServiceImplementation
     >
   >
@@ -365,6 +368,7 @@ class SwarmManager implements Manager {
     late(serviceDefinition(Images), (p) => p.services.images)
     late(serviceDefinition(Registries), (p) => p.services.registries)
     late(serviceDefinition(Secrets), (p) => p.services.secrets)
+    late(serviceDefinition(VolumeHomes), (p) => p.services.volumes)
   }
 
   /**
@@ -520,6 +524,7 @@ class SwarmManager implements Manager {
     const gateway = new GatewayControl({ ...shared, readBarrier: () => raft.readBarrier() })
     const images = new ImageLocator(shared)
     const registries = new RegistryLogins(shared)
+    const volumes = new VolumeControl({ ...shared, catchUp })
     const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
     const external = new ExternalCaClient({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
     const local = new LeaderControl({ store, clock, raft, external, logs: (r, s) => broker.logs(r, s) })
@@ -543,7 +548,7 @@ class SwarmManager implements Manager {
       ),
       authority,
       control: forwarding,
-      reach: createNodeProxy({ store, gateway, reach, images, registries }, () => this.#identity.nodeId),
+      reach: createNodeProxy({ store, gateway, reach, images, volumes, registries }, () => this.#identity.nodeId),
       services: {
         control: controlHandlers({
           authorise: (peer) => check(peer, 'manager'),
@@ -559,6 +564,7 @@ class SwarmManager implements Manager {
         reach: reach.handlers(),
         images: images.handlers(),
         registries: registries.handlers(),
+        volumes: volumes.handlers(),
         secrets: new SecretProviders({ ...shared, secretDriver: this.modules.secretDriver ?? noDrivers }).handlers(),
       },
     }
@@ -703,11 +709,15 @@ class SwarmManager implements Manager {
   /** Before the start, this API exists too; its calls then say that the manager has not started. */
   #publicControl(): ControlApi {
     const at = (): ControlApi => this.#started().control
+    const checked = <R extends { readonly spec: AnySpec | null }>(request: R): R => {
+      if (this.#isCurrent) requireManagersFor(this.#store.view(), request.spec)
+      return request
+    }
     return {
       list: async (r) => at().list(r),
       get: async (r) => at().get(r),
-      create: async (r) => at().create(r),
-      update: async (r) => at().update(r),
+      create: async (r) => at().create(checked(r)),
+      update: async (r) => at().update(checked(r)),
       remove: async (r) => at().remove(r),
       serviceStatuses: async (r) => at().serviceStatuses(r),
       attachNetwork: async (r) => at().attachNetwork(r),

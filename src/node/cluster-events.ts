@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import {
   type Node,
   NodeAvailability,
@@ -63,6 +64,7 @@ export function clusterEvent({ action, object, old }: WatchEvent): ClusterEvent 
     attributes,
     scope: 'swarm',
   })
+  if (action === 'update' && object?.node && old?.node && isVolumeReport(old.node, object.node)) return null
   if (object?.node)
     return event('node', object.node.id, {
       name: object.node.spec?.annotations?.name || object.node.description?.hostname || '',
@@ -78,6 +80,16 @@ export function clusterEvent({ action, object, old }: WatchEvent): ClusterEvent 
     if (found) return event(type, found.id, { name: found.spec?.annotations?.name ?? '' })
   }
   return null
+}
+
+/** Whether only the node's list of volumes has changed. Docker has no such list, so it has no event for that. */
+function isVolumeReport(a: Node, b: Node): boolean {
+  const rest = (n: Node): object => ({
+    ...n,
+    meta: null,
+    description: { ...n.description, volumes: [], volumeTransfers: [] },
+  })
+  return !isDeepStrictEqual(a.description, b.description) && isDeepStrictEqual(rest(a), rest(b))
 }
 
 const changed = (name: string, before: string, after: string): Record<string, string> =>

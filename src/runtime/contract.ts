@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import type { UserMaps } from '../common/index.js'
+import type { CopyIdentity, VolumeCopies } from './volume/copies.js'
 
 /** `sha256:` and 64 hexadecimal digits. */
 export type Digest = string
@@ -347,6 +348,10 @@ export interface VolumeRecord {
   /** What the plugin says; local if it is absent. */
   readonly scope?: 'local' | 'global'
   readonly status?: Readonly<Record<string, unknown>>
+  /** Set once the volume has had a home in a swarm. */
+  readonly cluster?: CopyIdentity
+  /** The attempt to move the volume for which it is sealed. Nothing can mount it meanwhile. */
+  readonly sealedBy?: string
 }
 
 /** A volume migrated from another engine. It becomes visible when its data is complete and on disk. */
@@ -363,6 +368,7 @@ export interface MigratedVolume {
 
 /** The volumes of this host. */
 export interface VolumeService {
+  readonly copies: VolumeCopies
   start(): Promise<void>
   /**
    * Creates a volume, or returns the existing one if name and driver agree. An empty name gives an anonymous volume with

@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type {
+  Assignments,
   ClusterMembers,
   Config,
   ContainerStatus,
@@ -61,6 +62,15 @@ export interface TaskController {
 
 /** Runs the tasks of this node, and describes the node. */
 export interface Executor {
+  /** Missing if the node has no volumes. */
+  readonly volumes?: {
+    /** Called with each message before its tasks are handled. */
+    apply(assignments: Assignments): void
+    /** Calls the listener when the node's description has changed. Returns a function that unsubscribes. */
+    onReportChange(listener: () => void): () => void
+    /** Called when the node leaves its swarm. */
+    leave(): Promise<void>
+  }
   describe(): Promise<NodeDescription>
   controller(task: Task, dependencies: Dependencies): TaskController
   /** The ids of all tasks that have a container on this host, including those that are no longer assigned to it. */

@@ -4,3 +4,4 @@ export { expandContainerSpec, managerSecretFetcher, payloadFor, taskName } from 
 export * from './executor/index.js'
 export { createGateway, type GatewaySupervisor, type RouteStats } from './gateway/index.js'
 export { ImageDistribution, listServiceImages, type SwarmContext } from './images/index.js'
+export * from './volumes/index.js'

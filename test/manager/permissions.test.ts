@@ -23,6 +23,7 @@ import {
   Secrets,
   Stacks,
   TunnelEndpoint,
+  VolumeHomes,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
@@ -42,6 +43,7 @@ const SERVICES: Readonly<Record<string, object>> = {
   Reach,
   Registries,
   Secrets,
+  VolumeHomes,
 }
 /** Codes that say who may not; any other answer is one to a caller who may. */
 const REFUSALS = new Set(['noCertificate', 'notManager', 'nodeRemoved', 'foreignCluster', 'wrongToken'])

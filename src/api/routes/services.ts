@@ -10,7 +10,7 @@ import { withServiceDefaults } from '../convert/service-defaults.js'
 import type { ServiceSpecJson } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
-import { volumeWarnings } from '../convert/service-volumes.js'
+import { imageVolumeWarnings, volumeWarnings } from '../convert/service-volumes.js'
 import { bool, Filters, type Query, text } from '../query.js'
 import { ignoredText, isSet } from '../unknown-fields.js'
 import { PREDEFINED } from './networks.js'
@@ -75,7 +75,10 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     const spec = serviceSpecFrom({ ...body, Name: body.Name || generateName(m.rng, () => false) }, auth(request))
     const made = await control().create({ spec: AnySpec.create({ service: withLabelSettings(spec, null) }) })
     reply.code(201)
-    return { ID: idOf(made.object), Warnings: warnings(made.warnings, body) }
+    // No registry is asked: an image that this node does not have gives no warning.
+    const image = await m.engine.images.get(spec.task?.container?.image ?? '').catch(() => null)
+    const unnamed = imageVolumeWarnings(spec, Object.keys(image?.config.config?.Volumes ?? {}))
+    return { ID: idOf(made.object), Warnings: warnings([...made.warnings, ...unnamed], body) }
   })
 
   app.post<P>('/services/:id/update', async (request) => {

@@ -86,7 +86,11 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       subnetSize: b.SubnetSize || 24,
       forceNewCluster: b.ForceNewCluster ?? false,
       availability: availabilities.from(b.Availability, NodeAvailability.ACTIVE),
-      spec: { ...spec, autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false) },
+      spec: {
+        ...spec,
+        volumeHomes: spec.volumeHomes ?? (m.volumeHomes?.isDefault || null),
+        autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
+      },
     })
     // Fastify sends strings as they are, but the response has to be a JSON string.
     return reply.type('application/json').send(JSON.stringify(id))

@@ -62,10 +62,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
   })
 
   app.delete<{ Params: { name: string } }>('/volumes/:name', async (request, reply) => {
-    const force = bool(request.query as Query, 'force')
-    const { name } = request.params
-    const removed = await volumes.remove(name, { force })
-    if (removed) events.publish(volumeEvent('destroy', removed))
+    await removeVolume(m, request.params.name, bool(request.query as Query, 'force'))
     return reply.code(204).send()
   })
 
@@ -77,7 +74,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
     let reclaimed = 0
     for (const v of await volumes.list()) {
       // Volumes of plugins are not pruned, as with dockerd.
-      if (v.driver !== 'local') continue
+      if (v.driver !== 'local' || m.volumeHomes?.hasHome(v.name)) continue
       if (volumes.users(v.name).length > 0 || (!all && !v.anonymous)) continue
       if (!f.labels('label', v.labels) || !f.notLabels('label!', v.labels)) continue
       const size = takesSpace(v) ? ((await unlessGoneOrInUse(volumes.usage(v.name))) ?? 0) : 0
@@ -89,4 +86,12 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
     events.publish(pruneEvent('volume', reclaimed))
     return { VolumesDeleted: deleted, SpaceReclaimed: reclaimed }
   })
+}
+
+/** Removes a volume of this node. For one that has a home, the managers have to agree first. */
+export async function removeVolume({ engine, volumeHomes }: ApiModules, name: string, force: boolean): Promise<void> {
+  // A volume that containers have is refused below, and keeps its home.
+  if (volumeHomes?.hasHome(name) && engine.volumes.users(name).length === 0) await volumeHomes.removeHome(name)
+  const removed = await engine.volumes.remove(name, { force })
+  if (removed) engine.events.publish(volumeEvent('destroy', removed))
 }

@@ -44,6 +44,7 @@ export const IMAGES = fromEngine('/images/json', (i) =>
 )
 export const NETWORKS = fromEngine('/networks', (n) => [[n.Name, `${n.Driver}, ${n.Scope}`]])
 export const VOLUMES = fromEngine('/volumes', (v) => [[v.Name, v.Driver]])
+const CLUSTER_VOLUMES = fromEngine('/shoal/volumes', (v) => [[v.Name, v.Status]])
 export const PLUGINS = fromEngine('/plugins', (p) => [[p.Name, p.Enabled ? 'enabled' : 'disabled']])
 export const NODES = fromEngine('/nodes', (n) => [
   [(n.Description as { Hostname: string }).Hostname, (n.Status as { State: string }).State],
@@ -214,7 +215,10 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'service stop': [withTasks(SERVICES), '...'],
   'service update': [SERVICES],
   'swarm join-token': [['worker', 'manager']],
+  'volume abandon': [CLUSTER_VOLUMES],
+  'volume adopt': [CLUSTER_VOLUMES, NODES],
   'volume inspect': [VOLUMES, '...'],
+  'volume move': [CLUSTER_VOLUMES, NODES],
   'volume rm': [VOLUMES, '...'],
   completion: [['bash', 'fish', 'zsh']],
   inspect: [withTasks(CONTAINERS), '...'],

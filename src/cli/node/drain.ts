@@ -1,5 +1,8 @@
+import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { moveVolumesOff, volumesAt } from '../volume/move.js'
+import { getNode } from './reference.js'
 
 const POLL_MS = 200
 
@@ -15,6 +18,41 @@ interface TaskJson {
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'])
 const runs = (t: TaskJson): boolean =>
   !ENDED.has(t.Status.State) && t.Status.State !== 'new' && t.Status.State !== 'pending'
+
+/** Moves the node's volumes before it is drained, so that their tasks run while the data is copied. */
+export async function moveVolumesFirst(
+  api: Api,
+  cli: Cli,
+  reference: string,
+  availability: string | undefined,
+): Promise<void> {
+  if (availability !== 'drain') throw new Exit(1, '--move-volumes requires --availability drain')
+  await moveVolumesOff(api, cli, (await getNode(api, reference)).ID)
+}
+
+/** Names the volumes that keep tasks from leaving a drained node, and waits for the other tasks if asked to. */
+export async function finishDrain(
+  api: Api,
+  cli: Cli,
+  nodeId: string,
+  flags: { readonly wait?: boolean; readonly moveVolumes?: boolean },
+): Promise<void> {
+  // A volume may have got its home here during the other moves.
+  if (flags.moveVolumes) await moveVolumesOff(api, cli, nodeId)
+  const volumes = (await volumesAt(api, nodeId)).filter((v) => v.Services.length > 0)
+  const { Spec } =
+    volumes.length > 0 ? await api.get<{ Spec: { DrainOrder?: string } }>(`/nodes/${nodeId}`) : { Spec: {} }
+  const keepsRunning = Spec.DrainOrder === 'start-first'
+  for (const { Name, Home, Services } of volumes) {
+    const effect = keepsRunning ? 'keeps running there' : 'is stopped until the node is active again'
+    cli.err(
+      `${printable(`volume ${Name} is on ${Home?.Hostname}: service ${Services.join(', ')} ${effect}; move it with \`shoal volume move ${Name} NODE\`, or drain with --move-volumes`)}\n`,
+    )
+  }
+  if (!flags.wait) return
+  if (keepsRunning) throw new Exit(1, 'the node cannot be drained before its volumes have moved')
+  await waitForDrain(api, cli, nodeId)
+}
 
 /**
  * Waits until no task is left on the node, and reports what the remaining ones wait for. Stops waiting if the node goes

@@ -15,7 +15,7 @@ import {
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { demoteIfDown } from './demote.js'
-import { waitForDrain } from './drain.js'
+import { finishDrain, moveVolumesFirst } from './drain.js'
 import { prettyNode } from './pretty.js'
 import { findNodes, getNode } from './reference.js'
 
@@ -45,6 +45,7 @@ interface UpdateFlags {
   role?: string
   order?: string
   wait?: boolean
+  moveVolumes?: boolean
   advertiseAddr?: string
   dataPathAddr?: string
   listenAddr?: string
@@ -163,12 +164,14 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--role <role>', 'role: worker or manager')
     .option('--order <order>', 'with drain: start-first (new tasks run before old ones stop) or stop-first')
     .option('--wait', 'with drain: wait until no tasks remain on the node')
+    .option('--move-volumes', 'with drain: first move the volumes whose home is the node to other nodes')
     .option('--advertise-addr <address>', 'self only: new advertised address or interface')
     .option('--data-path-addr <address>', 'self only: address or interface of container traffic')
     .option('--listen-addr <address>', 'self only: address to listen on')
     .option('--manager <address>', 'self only: manager address, if none is reachable (repeatable)', collect)
     .action(async (name: string, f: UpdateFlags) => {
       if (await updateAddresses(cli, name, f)) return
+      if (f.moveVolumes) await moveVolumesFirst(await cli.api(), cli, name, f.availability)
       const id = await change(name, (spec) => {
         if ((f.order || f.wait) && (f.availability ?? spec.Availability) !== 'drain')
           throw new Exit(1, '--order and --wait require --availability drain')
@@ -183,7 +186,7 @@ export function registerNode(parent: Command, cli: Cli): void {
         }
       })
       cli.out(`${name}\n`)
-      if (f.wait) await waitForDrain(await cli.api(), cli, id)
+      if (f.availability === 'drain' || f.wait) await finishDrain(await cli.api(), cli, id, f)
     })
 
   for (const [verb, role, done] of [

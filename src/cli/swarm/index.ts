@@ -34,6 +34,7 @@ function specFlags(c: Command): Command {
     .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', unsigned)
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', unsigned)
     .option('--task-history-limit <n>', 'task history retention limit per slot', unsigned)
+    .option('--volume-homes', 'tasks wait for the node that has their volume, instead of failing over without it')
 }
 
 interface SpecFlags {
@@ -44,6 +45,7 @@ interface SpecFlags {
   maxSnapshots?: number
   snapshotInterval?: number
   taskHistoryLimit?: number
+  volumeHomes?: boolean
 }
 
 /** Applies the given flags to a specification. */
@@ -70,6 +72,7 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
       ...(ca.length > 0 ? { ExternalCAs: ca } : {}),
     },
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
+    ...(f.volumeHomes !== undefined ? { VolumeHomes: f.volumeHomes } : {}),
   }
 }
 
@@ -187,6 +190,8 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     const api = await cli.api()
     const s = await api.get<SwarmJson>('/swarm')
     await api.post('/swarm/update', { query: { version: s.Version.Index }, body: mergeSpec(s.Spec, f) })
+    if (f.volumeHomes && !(await api.get<SwarmJson>('/swarm')).Spec.VolumeHomes)
+      throw new Exit(1, '--volume-homes needs a newer Shoal on all managers: upgrade them')
     cli.out('Swarm updated.\n')
     if (f.autolock === true) await showKey(cli)
   })

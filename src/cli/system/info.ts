@@ -62,7 +62,8 @@ export const INFO = `Server:
    Number of Old Snapshots to Retain: {{.Swarm.Cluster.Spec.Raft.KeepOldSnapshots}}
    Heartbeat Tick: {{.Swarm.Cluster.Spec.Raft.HeartbeatTick}}
    Election Tick: {{.Swarm.Cluster.Spec.Raft.ElectionTick}}
-  Autolock Managers: {{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}
+  Autolock Managers: {{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}{{if .Swarm.Cluster.Spec.VolumeHomes}}
+  Volume Homes: true{{end}}
   Root Rotation In Progress: {{.Swarm.Cluster.RootRotationInProgress}}{{end}}
   Node Address: {{.Swarm.NodeAddr}}{{if .Swarm.RemoteManagers}}
   Manager Addresses:{{range .Swarm.RemoteManagers}}

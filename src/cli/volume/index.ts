@@ -14,6 +14,8 @@ import {
   printList,
 } from '../command.js'
 import { humanSize } from '../format/units.js'
+import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
+import { type MoveFlags, moveVolume } from './move.js'
 
 interface VolumeJson {
   Name: string
@@ -37,7 +39,10 @@ const COLUMNS = {
 }
 
 export function registerVolume(parent: Command, cli: Cli): void {
-  listFlags(parent.command('ls').alias('list').description('List volumes')).action(async (f: ListFlags) => {
+  const ls = listFlags(parent.command('ls').alias('list').description('List volumes'))
+  ls.option('--cluster', 'list the volumes of all nodes, with their homes')
+  ls.action(async (f: ListFlags & { cluster?: boolean }) => {
+    if (f.cluster) return listClusterVolumes(cli, f)
     const { Volumes } = await (await cli.api()).get<{ Volumes: VolumeJson[] | null }>('/volumes', {
       filters: filters(f.filter),
     })
@@ -84,9 +89,12 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .description('Display detailed information on volumes')
     .argument('<volume...>')
     .option('-f, --format <format>', 'format output using a custom template')
-    .action(async (names: string[], f: { format?: string }) => {
+    .option('--cluster', 'show the home and the copies on all nodes')
+    .action(async (names: string[], f: { format?: string; cluster?: boolean }) => {
       const api = await cli.api()
-      await inspectAll(cli, names, (n) => api.get(`/volumes/${encodeURIComponent(n)}`), f.format)
+      const get = (n: string): Promise<unknown> =>
+        f.cluster ? api.get(volumePath(n), { size: true }) : api.get(`/volumes/${encodeURIComponent(n)}`)
+      await inspectAll(cli, names, get, f.format)
     })
   parent
     .command('rm')
@@ -94,17 +102,46 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .description('Remove volumes')
     .argument('<volume...>')
     .option('-f, --force', 'do not error if the volume does not exist')
-    .action(async (names: string[], f: { force?: boolean }) => {
+    .option('--cluster', 'remove a volume from its home, on whichever node that is')
+    .action(async (names: string[], f: { force?: boolean; cluster?: boolean }) => {
       const api = await cli.api()
+      if (f.cluster) return forEach(cli, names, (n) => api.delete(volumePath(n), { force: f.force ?? false }))
       await forEach(cli, names, (n) => api.delete(`/volumes/${encodeURIComponent(n)}`, { force: f.force ?? false }))
     })
+  parent
+    .command('move')
+    .description('Move a volume and its tasks to another node')
+    .argument('<volume>')
+    .argument('[node]')
+    .option('--cancel', 'cancel the move that is in progress')
+    .option('-d, --detach', 'exit immediately instead of waiting for the move to end')
+    .option('--dry-run', 'only show what would be moved')
+    .option('-f, --force', 'move even if services cannot run on the node, and retire its volume of the same name')
+    .option('-q, --quiet', 'suppress progress output')
+    .action((name: string, node: string | undefined, f: MoveFlags) => moveVolume(cli, name, node, f))
+  parent
+    .command('adopt')
+    .description("Make a node's copy of a volume the one that tasks use")
+    .argument('<volume>')
+    .argument('<node>')
+    .option('-f, --force', 'do not prompt for confirmation')
+    .option('--retired', "use the node's newest retired copy")
+    .action((name: string, node: string, f: { force?: boolean; retired?: boolean }) => adoptVolume(cli, name, node, f))
+  parent
+    .command('abandon')
+    .description('Give up a volume whose home is lost, and start with an empty one')
+    .argument('<volume>')
+    .option('-f, --force', 'do not prompt for confirmation')
+    .action((name: string, f: { force?: boolean }) => abandonVolume(cli, name, f))
   parent
     .command('prune')
     .description('Remove unused volumes')
     .option('-a, --all', 'remove all unused volumes, not just anonymous ones')
     .option('--filter <filter>', 'provide filter values (e.g. "label=<label>")', filterFlag)
     .option('-f, --force', 'do not prompt for confirmation')
-    .action(async (f: { all?: boolean; filter?: string[]; force?: boolean }) => {
+    .option('--retired', 'remove the copies that moves and restores have left, on all nodes')
+    .action(async (f: { all?: boolean; filter?: string[]; force?: boolean; retired?: boolean }) => {
+      if (f.retired) return pruneRetired(cli, f)
       await confirm(
         cli,
         f.force,

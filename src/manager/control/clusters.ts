@@ -11,6 +11,7 @@ import {
 import type { ClusterInit } from '../contract.js'
 import { newUnlockKey } from '../keys/index.js'
 import type { Store } from '../store/index.js'
+import { requireManagersFor } from '../volumes/service-checks.js'
 import { badSpec, objectNotFound } from './errors.js'
 
 const HOUR_NANOS = 3600 * 1e9
@@ -112,12 +113,14 @@ export class ClusterControl {
     await this.store.update((tx) => {
       const cluster = tx.get('cluster', request.id)
       if (!cluster?.rootCa) throw objectNotFound('cluster', request.id)
+      const volumeHomes = spec.volumeHomes ?? cluster.spec?.volumeHomes ?? null
+      requireManagersFor(tx, request.spec)
       const root = cluster.rootCa
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {
         ...cluster,
         // The new root's key is kept once, with the root.
-        spec: { ...spec, ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY } },
+        spec: { ...spec, volumeHomes, ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY } },
         rootCa: {
           ...root,
           workerToken: request.rotateWorkerToken ? token() : root.workerToken,

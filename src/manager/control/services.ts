@@ -25,6 +25,7 @@ import { admitDomains, domainWarnings } from '../domains/validate.js'
 import { checkSchedule, equal, ingressPortsOf, isNodeLocalNetwork, nextDue } from '../objects/index.js'
 import { beginRun, newIteration } from '../orchestrator/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
+import { checkVolumeMounts, volumeWarnings } from '../volumes/service-checks.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
 import { requireManagers } from './features.js'
 import { presentIngress } from './networks.js'
@@ -59,7 +60,10 @@ export class ServiceControl {
         }),
       )
     })
-    return { id, warnings: [...warningsFor(given, null), ...domainWarnings(this.store.view(), id)] }
+    return {
+      id,
+      warnings: [...warningsFor(given, null), ...domainWarnings(this.store.view(), id), ...this.#volumeWarnings(id)],
+    }
   }
 
   async update(request: UpdateRequest): Promise<{ warnings: string[] }> {
@@ -76,7 +80,15 @@ export class ServiceControl {
     })
     const stored = this.store.view().get('service', request.id)
     const warnings = warningsFor(request.rollback ? null : given, stored)
-    return { warnings: [...warnings, ...domainWarnings(this.store.view(), request.id)] }
+    return {
+      warnings: [...warnings, ...domainWarnings(this.store.view(), request.id), ...this.#volumeWarnings(request.id)],
+    }
+  }
+
+  #volumeWarnings(id: string): string[] {
+    const view = this.store.view()
+    const service = view.get('service', id)
+    return service ? volumeWarnings(view, service) : []
   }
 
   #check(spec: ServiceSpec): void {
@@ -228,6 +240,7 @@ function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): 
   checkPortConflicts(view, spec, ownId)
   if (spec.task?.container?.host?.deviceRequests.length)
     requireManagers(view, 'device-requests', 'a request for all or named GPUs')
+  checkVolumeMounts(view, spec)
   if (ingressPortsOf(spec.endpoint?.ports).length > 0 && !presentIngress(view))
     throw refused('noIngress', 'service needs ingress network, but no ingress network is present')
   const container = spec.task?.container

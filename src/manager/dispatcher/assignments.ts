@@ -1,5 +1,6 @@
 import { Assignment, Assignments, Task, TaskState } from '#proto'
 import type { ReadView } from '../store/index.js'
+import { VolumeAssignments } from './volume-assignments.js'
 
 /** Whether the task is assigned, so that its node gets it. Network attachment tasks stay on the managers. */
 export const isAssigned = (task: Task | null, nodeId: string): task is Task =>
@@ -61,14 +62,19 @@ export class AssignmentSet {
   readonly #secretChanges = new ChangeSet()
   readonly #configChanges = new ChangeSet()
 
-  constructor(private readonly nodeId: string) {}
+  readonly volumes: VolumeAssignments
+
+  constructor(private readonly nodeId: string) {
+    this.volumes = new VolumeAssignments(nodeId)
+  }
 
   /** Everything, as it is now. Forgets the changes noted before. */
   full(view: ReadView): Assignments {
     for (const map of [this.#tasks, this.#secrets, this.#configs]) map.clear()
     for (const changeSet of [this.#taskChanges, this.#secretChanges, this.#configChanges]) changeSet.known.clear()
     for (const task of view.tasksOfNode(this.nodeId)) this.updateTask(null, task)
-    return { ...this.#take(view), full: true, appliesTo: 0 }
+    this.volumes.updateAll(view)
+    return { ...this.#take(view), full: true, appliesTo: 0, hasVolumes: true }
   }
 
   /** Notes the change of a task that is or was this node's. */
@@ -100,12 +106,13 @@ export class AssignmentSet {
 
   /** What has changed since the last message; null if nothing has. */
   changes(view: ReadView): Assignments | null {
-    if (this.#taskChanges.changed.size + this.#secretChanges.changed.size + this.#configChanges.changed.size === 0)
-      return null
+    const changed = this.#taskChanges.changed.size + this.#secretChanges.changed.size + this.#configChanges.changed.size
+    if (changed === 0 && !this.volumes.hasChanges) return null
     const message = this.#take(view)
     const empty =
       message.upserts.length +
         message.removedTasks.length +
+        message.removedVolumes.length +
         message.removedSecrets.length +
         message.removedConfigs.length ===
       0
@@ -115,7 +122,8 @@ export class AssignmentSet {
 
   #take(view: ReadView): Assignments {
     const message = Assignments.create({ appliesTo: this.#version, resultsIn: ++this.#version })
-    // A task's secrets and configs come before the task.
+    // A task's volumes, secrets and configs come before the task.
+    this.volumes.flushInto(message, view)
     this.#secretChanges.flushInto(message, message.removedSecrets, (id) => {
       const secret = this.#secrets.has(id) ? view.get('secret', id) : null
       return secret && Assignment.create({ secret })

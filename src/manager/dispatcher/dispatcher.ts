@@ -257,6 +257,7 @@ export class Dispatcher {
     const old = this.#sessions.get(peer.nodeId)
     const session = new Session(call, peer, clock.monotonic(), this.#clusterInfo.rootEpoch)
     session.isReachable = register.isReachable
+    session.assignments.volumes.addCopies(register.description)
     this.#sessions.set(peer.nodeId, session)
     old?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     reporter.register(peer.nodeId, session.id, register.description, this.#addressOf(peer))
@@ -407,6 +408,8 @@ export class Dispatcher {
       case 'config':
         for (const s of this.#sessions.values()) s.assignments.updateDependency(event.kind, event.object.id)
         return event.action === 'update'
+      case 'volume':
+        return [...this.#sessions.values()].filter((s) => s.assignments.volumes.update(event.object)).length > 0
       case 'network':
         if (event.object.spec?.ingress && event.action !== 'update')
           for (const s of this.#sessions.values()) s.followIngress(event.object.id, removed ? -1 : 1)

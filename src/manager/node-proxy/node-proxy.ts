@@ -5,6 +5,7 @@ import type { ImageLocator } from '../images/index.js'
 import { holdsNode } from '../objects/index.js'
 import type { RegistryLogins } from '../registries/index.js'
 import type { Store } from '../store/index.js'
+import type { VolumeControl } from '../volumes/index.js'
 import { findTaskContainer } from './task-containers.js'
 import type { TunnelBroker } from './tunnel-broker.js'
 
@@ -13,16 +14,18 @@ interface NodeProxyModules {
   readonly gateway: GatewayApi
   readonly reach: TunnelBroker
   readonly images: ImageLocator
+  readonly volumes: VolumeControl
   readonly registries: RegistryLogins
 }
 
 /** What the Engine API of a manager needs of other nodes. */
 export const createNodeProxy = (
-  { store, gateway, reach, images, registries }: NodeProxyModules,
+  { store, gateway, reach, images, volumes, registries }: NodeProxyModules,
   self: () => string,
 ): NodeProxy => ({
   registries,
   gateway,
+  volumes,
   task: (reference) => findTaskContainer(store.view(), reference),
   connect: (nodeId, signal) =>
     signal

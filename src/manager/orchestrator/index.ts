@@ -3,6 +3,8 @@ import type { Logger } from '../../common/log.js'
 import { Allocator } from '../allocator/index.js'
 import { Scheduler } from '../scheduler/index.js'
 import type { Store } from '../store/contract.js'
+import { VolumeReconciler } from '../volumes/reconciler.js'
+import { objectIdFrom } from './new-task.js'
 import { Orchestrator } from './orchestrator.js'
 
 export { isDirty, newTask } from './new-task.js'
@@ -13,7 +15,7 @@ export { replacementOrder } from './update-config.js'
 export { newUpdateProgress } from './updater.js'
 
 /**
- * Starts the leader's orchestrator, allocator and scheduler, which communicate only through the store. Start it when
+ * Starts the leader's orchestrator, allocator, scheduler and volume reconciler, which communicate only through the store. Start it when
  * this manager has become leader and has applied all earlier commits; stop it when it loses leadership.
  */
 export function startOrchestration(modules: {
@@ -23,9 +25,11 @@ export function startOrchestration(modules: {
   readonly logger: Logger
 }): { stop(): Promise<void> } {
   const depsFor = (component: string) => ({ ...modules, logger: modules.logger.child({ component }) })
+  const newId = (): string => objectIdFrom(modules.rng)
   const components = [
     new Allocator(depsFor('allocator')),
-    new Scheduler(depsFor('scheduler')),
+    new Scheduler({ ...depsFor('scheduler'), newId }),
+    new VolumeReconciler({ ...depsFor('volumes'), newId }),
     new Orchestrator(depsFor('orchestrator')),
   ]
   for (const p of components) p.start()

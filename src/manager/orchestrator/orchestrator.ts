@@ -121,6 +121,10 @@ export class Orchestrator {
         if (event.action === 'remove') this.#cancelDown(event.object.id)
         else this.#noteNode(event.object)
         break
+      case 'volume':
+        // A drain and an update treat the tasks at a volume's home differently.
+        if (event.action !== 'update' && event.object.home !== '') this.#dirtyNodes.add(event.object.home)
+        break
       case 'cluster':
         if (event.old?.spec?.taskHistoryRetentionLimit !== event.object.spec?.taskHistoryRetentionLimit)
           for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)

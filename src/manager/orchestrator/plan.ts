@@ -19,7 +19,7 @@ import { planUpdate, type UpdateProgress } from './updater.js'
 export function planService(input: {
   readonly service: Service
   readonly cluster: Cluster | null
-  readonly view: Pick<ReadView, 'get' | 'list' | 'tasksOfService'>
+  readonly view: Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
   readonly nowMs: number
   readonly newId: () => string
   readonly memory: UpdateProgress

@@ -1,6 +1,7 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { isWanted, stateOf } from '../objects/index.js'
+import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { restartsExhausted } from './restart.js'
 import { currentTasks, type ServiceDraft } from './service-draft.js'
 
@@ -11,8 +12,8 @@ interface Slot {
 
 /**
  * Makes the number of slots right. New slots get the lowest free numbers. If there are too many, those on the fullest
- * nodes go first, and those that do not run before those that do. Returns the slots that stay, in order of their
- * number.
+ * nodes go first, and those that do not run before those that do; with a volume for each slot, the highest go first.
+ * Returns the slots that stay, in order of their number.
  */
 export function planReplicas(draft: ServiceDraft): readonly string[] {
   const replicas = draft.service.spec?.mode?.replicated?.replicas ?? 0
@@ -30,7 +31,10 @@ export function planReplicas(draft: ServiceDraft): readonly string[] {
   }
   let retained = occupiedSlots.map((s) => s.key)
   if (retained.length > replicas) {
-    const ordered = sortForScaleDown(occupiedSlots)
+    const hasSlotVolumes = volumeUses(sampleTask(draft.service)).some((use) => use.isPerSlot)
+    const ordered = hasSlotVolumes
+      ? occupiedSlots.sort((a, b) => Number(a.key) - Number(b.key))
+      : sortForScaleDown(occupiedSlots)
     retained = ordered.slice(0, replicas).map((s) => s.key)
     for (const { key } of ordered.slice(replicas)) removeSlot(draft, key)
   }

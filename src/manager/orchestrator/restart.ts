@@ -132,6 +132,8 @@ export function planPromotions(draft: ServiceDraft): void {
         continue
       }
       const stopping = draft.stopping(key)
+      // A second writer is worse than a slot that waits.
+      if (stopping.some((t) => draft.writesAtHome(t))) continue
       const giveUpMs = createdMs(task) + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
       if (stopping.length > 0 && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
       else draft.setDesired(task, wantedState)

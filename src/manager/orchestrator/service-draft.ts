@@ -13,9 +13,11 @@ import {
   timestamp,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
+import { mountsNamedVolume } from '../volumes/uses.js'
 import { isDirty, newTask } from './new-task.js'
 import { restartHistory } from './restart-history.js'
-import { replacementOrder } from './update-config.js'
+import { rulesFor, type UpdateRules } from './update-config.js'
 
 /** Writes that belong together, as one transaction. */
 export type Unit = (tx: Transaction) => void
@@ -35,6 +37,7 @@ export class ServiceDraft {
   readonly #removed = new Set<string>()
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
+  #hasWriterAtHome: boolean | null = null
   /** The earliest wall-clock time (ms) at which the plan could change; Infinity if never. */
   wakeAtMs = Number.POSITIVE_INFINITY
 
@@ -42,7 +45,7 @@ export class ServiceDraft {
     readonly service: Service,
     readonly cluster: Cluster | null,
     readonly nowMs: number,
-    private readonly view: Pick<ReadView, 'get' | 'tasksOfService'>,
+    private readonly view: Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>,
     private readonly newId: () => string,
   ) {
     const global = isGlobal(service)
@@ -87,9 +90,22 @@ export class ServiceDraft {
     return this.stopping(key).length > 0
   }
 
+  /** Whether the task writes to a volume at its home, so that no successor may run beside it. */
+  writesAtHome(task: Task): boolean {
+    return holdsNode(task) && usesAtHome(this.view, task).some((use) => use.isWritable)
+  }
+
+  /** The rules of the service's update or rollback. The writers of a volume with a home are stopped first. */
+  updateRules(isRollback: boolean): UpdateRules {
+    const rules = rulesFor(this.service, isRollback)
+    if (rules.order === UpdateOrder.STOP_FIRST) return rules
+    this.#hasWriterAtHome ??= [...this.#stored.values()].some((task) => this.writesAtHome(task))
+    return this.#hasWriterAtHome ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+  }
+
   /** Gives an empty slot of a service a task. With stop-first, it waits for an earlier one that is still stopping. */
   fill(key: string): void {
-    const mustWait = this.isStopping(key) && replacementOrder(this.service) === UpdateOrder.STOP_FIRST
+    const mustWait = this.isStopping(key) && this.updateRules(false).order === UpdateOrder.STOP_FIRST
     this.create({ key, desiredState: mustWait ? State.TASK_READY : State.TASK_RUNNING })
   }
 
@@ -98,8 +114,11 @@ export class ServiceDraft {
     if (isTerminal(task)) return null
     const node = this.node(task.nodeId)
     if (holdsNode(task) && isLostNode(node)) return UpdateOrder.STOP_FIRST
-    if (task.replace !== null) return task.replace
-    return holdsNode(task) && isDrained(node) ? (node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST) : null
+    if (task.replace !== null) return this.writesAtHome(task) ? UpdateOrder.STOP_FIRST : task.replace
+    if (!holdsNode(task) || !isDrained(node)) return null
+    const order = node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST
+    // No successor can start before the volume has moved.
+    return order === UpdateOrder.START_FIRST && usesAtHome(this.view, task).length > 0 ? null : order
   }
 
   /** Stops a task whose successor runs. Its node delays the stop, so that the change reaches the other nodes first. */
@@ -122,7 +141,10 @@ export class ServiceDraft {
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
     const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
-    const task = hasLimit ? { ...bare, restartHistory: restartHistory(bare, this.slot(options.key)) } : bare
+    const slot = this.slot(options.key)
+    const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot) } : bare
+    const followsData = !global && mountsNamedVolume(this.service.spec)
+    const task = followsData ? { ...limited, ...inheritedLocation(slot.at(-1)) } : limited
     this.#created.add(task.id)
     this.#add(options.key, task)
     return task

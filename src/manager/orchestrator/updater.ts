@@ -2,7 +2,7 @@ import type { Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
 import type { ServiceDraft } from './service-draft.js'
-import { rulesFor, type UpdateRules } from './update-config.js'
+import type { UpdateRules } from './update-config.js'
 import {
   errorOf,
   failingReason,
@@ -85,7 +85,7 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
     draft.setUpdateStatus(UpdateState.UPDATE_UPDATING, 'update in progress', { started: true })
   }
   const isRollback = status?.state === UpdateState.ROLLBACK_STARTED
-  const rules = rulesFor(service, isRollback)
+  const rules = draft.updateRules(isRollback)
   const startedMs = isActive ? millis(status?.startedAt ?? null) : draft.nowMs
   syncProgress(draft, slots, memory, startedMs)
 

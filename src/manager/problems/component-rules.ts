@@ -1,8 +1,10 @@
 import { gatewayProblems } from '../domains/problems.js'
+import { volumeProblems } from '../volumes/problems.js'
 import type { ProblemRule } from './contract.js'
 
 /** The rules that components keep beside their own code. */
 export const COMPONENT_RULES: readonly ProblemRule[] = [
   // One line for each.
   gatewayProblems,
+  volumeProblems,
 ]

@@ -13,11 +13,12 @@ import {
   usesIngress,
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { type VolumeConstraint, VolumePlacement } from '../volumes/placement.js'
 import { earlierExits } from './crash-loop.js'
 import { Explanation, FILTERS } from './filters.js'
 import { NodeInfo, ServiceCounts } from './node-info.js'
-import { placeGroup } from './placement.js'
 import { hasFailed } from './scheduler.js'
+import { chooseNode } from './volume-constraints.js'
 
 /** The answer of one filter for one node. */
 export interface FilterVerdict {
@@ -63,14 +64,17 @@ export interface ServiceVerdict {
   readonly tasks: readonly TaskVerdict[]
 }
 
-type View = Pick<ReadView, 'get' | 'list' | 'tasksOfService'>
+type View = ReadView
 
 /** The nodes as the scheduler sees them, without the task that is being placed. */
 class NodeSet {
   readonly counts = new ServiceCounts()
   readonly nodes = new Map<string, NodeInfo>()
 
-  constructor(view: View, without: Task | null) {
+  constructor(
+    private readonly view: View,
+    without: Task | null,
+  ) {
     for (const node of view.list('node')) this.nodes.set(node.id, new NodeInfo(node, this.counts))
     for (const task of view.list('task')) {
       const node = this.nodes.get(task.nodeId)
@@ -81,12 +85,15 @@ class NodeSet {
   }
 
   verdicts(task: Task, nowMs: number, nodes: Iterable<NodeInfo> = this.nodes.values()): NodeVerdict[] {
+    const constraint = new VolumePlacement(this.view).constraintOf(successorOf(task, this.view))
     return [...nodes].map((mirror) => {
       const filters = FILTERS.map((f) => ({
         filter: f.name,
         fits: f.fits(task, mirror),
         numbers: f.compare(task, mirror),
-      })).filter((v) => v.numbers !== '' || !v.fits)
+      }))
+        .concat(volumeVerdict(constraint, mirror.node))
+        .filter((v) => v.numbers !== '' || !v.fits)
       return {
         nodeId: mirror.node.id,
         hostname: nameOf(mirror.node),
@@ -101,12 +108,34 @@ class NodeSet {
 
   /** Where the scheduler would put the task now. */
   choice(task: Task, nowMs: number): { readonly node: Node | null; readonly reason: string } {
-    let node: Node | null = null
-    const place = (_: Task, mirror: NodeInfo): void => {
-      node = mirror.node
-    }
-    const { reason } = placeGroup({ tasks: [task], nodes: this.nodes.values(), counts: this.counts, nowMs, place })
-    return { node, reason }
+    const { view, nodes, counts } = this
+    const successor = successorOf(task, view)
+    const constraint = new VolumePlacement(view).constraintOf(successor)
+    const { node, reason } = chooseNode(successor, constraint, { view, nodes, counts, nowMs })
+    return { node: node?.node ?? null, reason }
+  }
+}
+
+/** The task as the scheduler would see it if it had to be placed again. */
+function successorOf(task: Task, view: View): Task {
+  const service = view.get('service', task.serviceId)
+  return task.nodeId === '' || (service && isGlobal(service)) ? task : { ...task, nodeId: '', lastNodeId: task.nodeId }
+}
+
+function volumeVerdict(constraint: VolumeConstraint, node: Node): FilterVerdict {
+  const verdict = (fits: boolean, numbers: string): FilterVerdict => ({ filter: 'volumes', fits, numbers })
+  switch (constraint.kind) {
+    case 'wait':
+      return verdict(false, constraint.reason.split(': ')[0]!)
+    case 'home':
+      return verdict(constraint.node.id === node.id, `volume ${constraint.name} is on ${nameOf(constraint.node)}`)
+    case 'prefer':
+      return verdict(
+        true,
+        constraint.nodes.some((n) => n.id === node.id) ? `preferred: it has volume ${constraint.name}` : '',
+      )
+    default:
+      return verdict(true, '')
   }
 }
 
@@ -175,7 +204,9 @@ function explainTask(
   const { node, reason } = nodeSet.choice(task, nowMs)
   const now =
     node === null
-      ? `there would be ${reason} for it now`
+      ? reason.startsWith('volume ')
+        ? `a new one would wait: ${reason}`
+        : `there would be ${reason} for it now`
       : node.id === task.nodeId
         ? 'it would be placed there again'
         : `a new one would go to ${nameOf(node)} now; tasks that run are not moved`

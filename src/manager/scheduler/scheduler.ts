@@ -1,6 +1,6 @@
 import type { Node, Task } from '#proto'
 import { TaskState } from '#proto'
-import type { Clock, Timer } from '../../common/index.js'
+import { type Clock, newObjectId, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
   equal,
@@ -13,10 +13,13 @@ import {
   writePlanned,
 } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
+import { type VolumeAssignment, VolumePlacement } from '../volumes/placement.js'
+import { mountsNamedVolume } from '../volumes/uses.js'
 import { Explanation } from './filters.js'
 import { NodeInfo, ServiceCounts } from './node-info.js'
 import { placeGroup } from './placement.js'
 import { claimGeneric, fits, reservationsOf } from './resources.js'
+import { chooseNode } from './volume-constraints.js'
 
 /**
  * How many tasks are placed in one pass. More follow in the next one, while the first are already on their way to their
@@ -36,6 +39,8 @@ export interface SchedulerModules {
   readonly store: Store
   readonly clock: Clock
   readonly logger: Logger
+  /** Makes the ids of volumes and their copies; random ones by default. */
+  readonly newId?: () => string
 }
 
 /**
@@ -129,6 +134,8 @@ export class Scheduler {
       if (event.action === 'update' && hasFailed(event.object) && !hasFailed(event.old))
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
+    else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()
+    else if (event.kind === 'service' && mountsNamedVolume(event.object.spec)) this.#retryUnschedulable()
   }
 
   #noteNode(action: StoreEvent['action'], node: Node): void {
@@ -136,6 +143,8 @@ export class Scheduler {
     if (action === 'remove') {
       this.#nodes.delete(node.id)
       if (nodeInfo !== undefined) this.#counts.forget(nodeInfo)
+      // Tasks may have waited for its volumes.
+      this.#retryUnschedulable()
       return
     }
     if (nodeInfo === undefined) {
@@ -202,12 +211,15 @@ export class Scheduler {
     this.#arrived = 0
     const writes: (PlannedWrite & { readonly task: Task })[] = []
     let placedCount = 0
+    const state = { view: this.#modules.store.view(), nodes: this.#nodes, counts: this.#counts, nowMs }
+    const volumes = new VolumePlacement(state.view)
     const place = (task: Task, node: NodeInfo): void => {
       const assigned = assign(task, node, nowMs)
+      const volumeAssignment = volumes.assign(task, node.node, this.#modules.newId ?? newObjectId)
       node.updateTask(assigned)
       this.#forgetPending(task)
       this.#inFlight.add(task.id)
-      writes.push({ task, write: writeAssignment(assigned) })
+      writes.push({ task, write: writeAssignment(assigned, volumeAssignment) })
       placedCount++
     }
     for (const key of [...this.#dirty]) {
@@ -216,18 +228,25 @@ export class Scheduler {
       this.#unschedulable.delete(key)
       const group = this.#groups.get(key)
       if (group === undefined) continue
-      const tasks = [...group.values()]
-      const { unplaced, reason } =
-        tasks[0]!.nodeId !== ''
-          ? this.#placePreassigned(tasks, place)
-          : placeGroup({ tasks, nodes: this.#nodes.values(), counts: this.#counts, nowMs, place })
-      if (unplaced.length > 0) this.#unschedulable.add(key)
-      for (const task of unplaced)
-        if (task.status?.err !== reason)
-          writes.push({
-            task,
-            write: writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs }),
-          })
+      const leavePending = (task: Task, reason: string): void => {
+        this.#unschedulable.add(key)
+        if (task.status?.err === reason) return
+        const write = writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs })
+        writes.push({ task, write })
+      }
+      // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them.
+      const tasks: Task[] = []
+      for (const task of [...group.values()]) {
+        const constraint = volumes.constraintOf(task)
+        const choice = constraint.kind === 'none' ? null : chooseNode(task, constraint, state)
+        if (choice === null) tasks.push(task)
+        else if (choice.node === null) leavePending(task, choice.reason)
+        else place(task, choice.node)
+      }
+      const { unplaced, reason } = tasks[0]?.nodeId
+        ? this.#placePreassigned(tasks, place)
+        : placeGroup({ tasks, nodes: this.#nodes.values(), counts: this.#counts, nowMs, place })
+      for (const task of unplaced) leavePending(task, reason)
     }
     if (this.#dirty.size > 0) this.#loop.kick()
     if (writes.length === 0) return
@@ -302,13 +321,15 @@ function assign(task: Task, node: NodeInfo, nowMs: number): Task {
 }
 
 const writeAssignment =
-  (assigned: Task) =>
+  (assigned: Task, volumes: VolumeAssignment | null) =>
   (tx: Transaction): boolean => {
     const present = tx.get('task', assigned.id)
     if (present === null || stateOf(present) !== TaskState.TASK_PENDING || !isWanted(present)) return false
     if (tx.get('node', assigned.nodeId) === null) return false
+    if (volumes !== null && !volumes.write(tx)) return false
     tx.update('task', {
       ...present,
+      ...volumes?.fields,
       nodeId: assigned.nodeId,
       assignedGenericResources: assigned.assignedGenericResources,
       status: assigned.status,

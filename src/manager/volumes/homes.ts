@@ -10,7 +10,7 @@ import {
   VolumeSpec,
   VolumeState,
 } from '#proto'
-import { conflict, notFound } from '../../common/index.js'
+import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, requireManagers } from '../control/features.js'
 import { isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -73,20 +73,24 @@ export function saveVolume(tx: Transaction, volume: Volume): Volume {
  * if it cannot have a home
  */
 export function ensureHome(tx: Transaction, name: string, newId: () => string): Volume {
-  const known = findVolume(tx, name)
+  return findVolume(tx, name) ?? saveVolume(tx, volumeWithHome(tx, name, newId))
+}
+
+/** The same without writing anything. */
+export function volumeWithHome(view: ReadView, name: string, newId: () => string): Volume {
+  const known = findVolume(view, name)
   if (known !== null) return known
-  const index = new VolumeIndex(tx)
-  requireHomeAllowed(tx, index, name)
-  const nodes = index.dataNodes(name).flatMap((id) => tx.get('node', id) ?? [])
-  if (nodes.length === 0)
-    throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``, { name })
+  const index = new VolumeIndex(view)
+  requireHomeAllowed(view, index, name)
+  const nodes = index.dataNodes(name).flatMap((id) => view.get('node', id) ?? [])
+  if (nodes.length === 0) throw noSuchVolume(name)
   if (nodes.length > 1) throw conflict('volumeAmbiguous', ambiguousMessage(name, nodes), { name })
   const volume = newVolume(newId(), name, labelsOf(index, name))
-  return saveVolume(
-    tx,
-    withNewCopy(index, volume, { node: nodes[0]!, origin: VolumeOrigin.ORIGIN_ANY, copyId: newId() }),
-  )
+  return withNewCopy(index, volume, { node: nodes[0]!, origin: VolumeOrigin.ORIGIN_ANY, copyId: newId() })
 }
+
+export const noSuchVolume = (name: string): ShoalError =>
+  notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``, { name })
 
 export const ambiguousMessage = (name: string, nodes: readonly Node[]): string =>
   `volume ${name} exists on ${listOf(nodes.map(hostnameOf).sort())}: choose the copy to use with \`shoal volume adopt ${name} NODE\``

@@ -24,6 +24,7 @@ import { copyTree } from '../copy-tree.js'
 import { defaultLayerTool, type RuntimeModules } from '../options.js'
 import type { Plugins } from '../plugin/registry.js'
 import { LayerTool } from '../snapshot/layer-tool.js'
+import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
 
 /** Where volumes are kept. */
@@ -79,6 +80,7 @@ const directoryName = (name: string): string => encodeURIComponent(name)
  * and the next one either uses it again (`mount`) or removes it (`settle`).
  */
 class Volumes implements VolumeService {
+  readonly copies: LocalVolumeCopies
   readonly #root: string
   readonly #tool: LayerTool
   readonly #records = new Map<string, VolumeRecord>()
@@ -97,14 +99,23 @@ class Volumes implements VolumeService {
       throw invalid('badOptions', `the volume root must be an absolute path, not "${options.root}"`)
     this.#root = options.root
     this.#tool = new LayerTool(options.layerTool ?? defaultLayerTool())
+    this.copies = new LocalVolumeCopies({
+      ...{ clock: modules.clock, logger: modules.logger, root: this.#root, tool: this.#tool },
+      records: this.#records,
+      locks: this.#locks,
+      users: (name) => this.users(name),
+      create: (name, labels) =>
+        this.create({ name, driver: 'local', ...(Object.keys(labels).length > 0 && { labels }) }),
+    })
   }
 
   async start(): Promise<void> {
     await mkdir(this.#root, { recursive: true, mode: 0o701 })
     for (const entry of await readdir(this.#root)) {
       if (entry.startsWith('.tmp-')) await this.#discard(join(this.#root, entry))
-      else await this.#read(entry)
+      else if (!isCopyDirectory(entry)) await this.#read(entry)
     }
+    await this.copies.start()
   }
 
   async #read(entry: string): Promise<void> {
@@ -208,6 +219,7 @@ class Volumes implements VolumeService {
       this.#records.set(name, record)
       if (spec.isUnclaimed) this.#unclaimed.add(name)
       this.#created.emit(created)
+      this.copies.changed.emit()
       return created
     })
   }
@@ -387,6 +399,7 @@ class Volumes implements VolumeService {
     this.#records.delete(name)
     this.#users.delete(name)
     this.#unclaimed.delete(name)
+    this.copies.changed.emit()
   }
 
   /** A volume that a plugin has and that was not made here; null if there is none. */
@@ -422,10 +435,17 @@ class Volumes implements VolumeService {
   async mount(name: string, containerId: string): Promise<string> {
     return this.#locks.run(name, async () => {
       const record = this.#records.get(name) ?? (await this.#adopted(name))
+      if (record.sealedBy !== undefined)
+        throw conflict(
+          'volumeSealed',
+          `volume ${name} is being moved to another node: see \`shoal volume ls --cluster\` on a manager`,
+          { name },
+        )
       const users = this.#users.get(name) ?? new Map<string, string>()
       this.#users.set(name, users)
       if (!isMounted(record)) {
         users.set(containerId, record.mountpoint)
+        if (record.cluster) this.copies.changed.emit()
         return record.mountpoint
       }
       const known = users.get(containerId)
@@ -490,6 +510,7 @@ class Volumes implements VolumeService {
     const users = this.#users.get(name)
     const record = this.#records.get(name)
     if (!record || !users?.delete(containerId)) return
+    if (!record.anonymous) this.copies.changed.emit()
     if (!isMounted(record)) return
     if (record.driver === 'local') {
       if (users.size === 0) await this.#tool.run('umount', ['--root', record.mountpoint])

@@ -87,6 +87,7 @@ class SessionAgent implements Agent {
     giveUp.abort(unavailable('left', 'the node has left'))
     await this.#tasks.stop()
     await this.#tasks.forget()
+    await this.modules.executor.volumes?.leave()
   }
 
   reconnect(): void {

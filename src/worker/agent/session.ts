@@ -77,7 +77,8 @@ export class Session {
   }
 
   async run(): Promise<void> {
-    const { clock, reporter } = this.modules
+    const { clock, reporter, executor } = this.modules
+    const unsubscribe = executor.volumes?.onReportChange(() => void this.#register(false))
     try {
       await this.#register(true)
       this.#timers.push(
@@ -94,6 +95,7 @@ export class Session {
       }
       if (this.#end !== null) throw this.#end
     } finally {
+      unsubscribe?.()
       this.#heartbeatTimer?.cancel()
       for (const timer of this.#timers) timer.cancel()
       this.#logs.close()
@@ -193,6 +195,7 @@ export class Session {
     // Managers send all of a node's networks before its full assignments. Any others were removed while it was offline.
     if (assignments.full)
       await this.#applyState('networks', () => this.modules.executor.keepNetworks([...this.#networkVersions.keys()]))
+    this.modules.executor.volumes?.apply(assignments)
     await this.modules.tasks.apply(assignments)
     this.#assignmentVersion = assignments.resultsIn
   }

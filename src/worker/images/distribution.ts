@@ -28,7 +28,8 @@ export interface ImageDistributionModules {
 }
 
 /** The part of the server for other nodes that is used here. */
-export type ImageServer = Pick<PeerServer, 'grant' | 'listen' | 'accept' | 'close'>
+export type ImageServer = Pick<PeerServer, 'grant' | 'listen' | 'accept' | 'close'> &
+  Partial<Pick<PeerServer, 'onUpgrade'>>
 
 /** Connections to managers and other nodes. A simulated cluster has an implementation of its own. */
 export interface ImageTransport {
@@ -84,6 +85,16 @@ export class ImageDistribution {
 
   stop(): void {
     this.#server.close()
+  }
+
+  /** Opens the port for other nodes for a while, and returns it; 0 if they have to connect through the managers. */
+  listen(swarm: SwarmContext): Promise<number> {
+    return this.#server.listen(swarm)
+  }
+
+  /** Shares that port and the tunnels with another protocol. */
+  onUpgrade(listener: Parameters<PeerServer['onUpgrade']>[0]): void {
+    this.#server.onUpgrade?.(listener)
   }
 
   /** Whether the image is here and in no registry, because it was built on a node. */

@@ -9,6 +9,12 @@ import { DIRECT_CONNECT_TIMEOUT_MS, FETCHERS_PER_SOURCE, PEER_IDLE_TIMEOUT_MS, T
 /** Addresses that accepted no connection, with the time until which they are not tried again (monotonic ms). */
 export type Unreachable = Map<string, number>
 
+interface DialModules {
+  readonly swarm: SwarmContext
+  readonly clock: Clock
+  readonly unreachable: Unreachable
+}
+
 /** Another node that sends one image. A simulated cluster has an implementation of its own. */
 export interface PeerClient {
   readonly nodeId: string
@@ -50,13 +56,13 @@ export class HttpPeerClient implements PeerClient {
   readonly #agent: PeerAgent
 
   constructor(
-    private readonly source: Pick<ImageSource, 'nodeId' | 'address' | 'hostname'>,
+    source: Pick<ImageSource, 'nodeId' | 'address' | 'hostname'>,
     private readonly image: string,
-    private readonly deps: { readonly swarm: SwarmContext; readonly clock: Clock; readonly unreachable: Unreachable },
+    private readonly deps: DialModules,
   ) {
     this.nodeId = source.nodeId
     this.name = source.hostname || source.nodeId
-    this.#agent = new PeerAgent(() => this.#dial())
+    this.#agent = new PeerAgent(() => dialPeer(source, deps))
   }
 
   close(): void {
@@ -121,41 +127,47 @@ export class HttpPeerClient implements PeerClient {
       req.end()
     })
   }
+}
 
-  async #dial(): Promise<Duplex> {
-    const { address } = this.source
-    const { clock, unreachable, swarm } = this.deps
-    if (address !== '' && (unreachable.get(address) ?? 0) < clock.monotonic()) {
-      try {
-        return await this.#direct(address)
-      } catch {
-        // A firewall may block the port, or another program may use it. Fall back to a tunnel through the managers.
-        unreachable.set(address, clock.monotonic() + TUNNEL_FALLBACK_MS)
-      }
+/** Connects to another node's peer server: directly if its port can be reached, else through the managers. */
+export async function dialPeer(
+  { nodeId, address }: Pick<ImageSource, 'nodeId' | 'address'>,
+  { clock, unreachable, swarm }: DialModules,
+): Promise<Duplex> {
+  if (address !== '' && (unreachable.get(address) ?? 0) < clock.monotonic()) {
+    try {
+      return await dialDirectly(nodeId, address, { clock, swarm })
+    } catch {
+      // A firewall may block the port, or another program may use it. Fall back to a tunnel through the managers.
+      unreachable.set(address, clock.monotonic() + TUNNEL_FALLBACK_MS)
     }
-    return openImageTunnel(swarm, this.nodeId)
   }
+  return openImageTunnel(swarm, nodeId)
+}
 
-  #direct(address: string): Promise<Duplex> {
-    const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
-    const { key, cert, ca } = this.deps.swarm.identity
-    return new Promise((resolve, reject) => {
-      const socket = connect({
-        ...{ host, port: Number(port), key, cert, ca },
-        minVersion: 'TLSv1.3',
-        // The certificate is for its name in the cluster, not for its address.
-        checkServerIdentity: (_host, { subject }) =>
-          String(subject.CN) === this.nodeId ? undefined : new Error(`${address} is not node ${this.nodeId}`),
-      })
-      const connectTimer = this.deps.clock.after(DIRECT_CONNECT_TIMEOUT_MS, () =>
-        socket.destroy(new Error(`timed out connecting to ${address}`)),
-      )
-      socket.once('error', reject)
-      socket.once('secureConnect', () => {
-        connectTimer.cancel()
-        socket.off('error', reject)
-        resolve(socket)
-      })
+function dialDirectly(
+  nodeId: string,
+  address: string,
+  { clock, swarm }: Omit<DialModules, 'unreachable'>,
+): Promise<Duplex> {
+  const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
+  const { key, cert, ca } = swarm.identity
+  return new Promise((resolve, reject) => {
+    const socket = connect({
+      ...{ host, port: Number(port), key, cert, ca },
+      minVersion: 'TLSv1.3',
+      // The certificate is for its name in the cluster, not for its address.
+      checkServerIdentity: (_host, { subject }) =>
+        String(subject.CN) === nodeId ? undefined : new Error(`${address} is not node ${nodeId}`),
     })
-  }
+    const connectTimer = clock.after(DIRECT_CONNECT_TIMEOUT_MS, () =>
+      socket.destroy(new Error(`timed out connecting to ${address}`)),
+    )
+    socket.once('error', reject)
+    socket.once('secureConnect', () => {
+      connectTimer.cancel()
+      socket.off('error', reject)
+      resolve(socket)
+    })
+  })
 }

@@ -44,6 +44,13 @@ export class PeerServer {
     this.#http.keepAliveTimeout = 30_000
   }
 
+  /** Hands over the connections whose request asks for another protocol. The listener checks who may ask. */
+  onUpgrade(listener: (request: IncomingMessage, connection: Duplex, callerId: string) => void): void {
+    this.#http.on('upgrade', (request, connection) =>
+      listener(request, connection, this.#clientNodeIds.get(connection) ?? ''),
+    )
+  }
+
   grant(image: string, nodeIds: readonly string[]): void {
     const now = this.deps.clock.monotonic()
     for (const [key, until] of this.#grants) if (until < now) this.#grants.delete(key)

@@ -29,8 +29,8 @@ export interface NodeVolumes {
   blockStarts(name: string): () => void
   /**
    * Creates an empty directory for a new copy of the volume. After `complete`, `switchToStagedCopy` on the managers
-   * makes it the volume's data. An incomplete copy is removed when the daemon starts; a complete one if the switch
-   * fails, or by `volume prune --retired`.
+   * makes it the volume's data. An incomplete copy is removed when the daemon starts. A complete one is retired if the
+   * switch fails, and removed by `volume prune --retired`.
    *
    * @param copyId unique; letters, digits and "-"
    */

@@ -123,6 +123,8 @@ export class TestCluster {
   readonly behaviours = new Map<string, Behaviour>([['nginx', RUNS]])
   /** Called with each commit, after it is visible. */
   readonly checks: ((commit: Commit) => void)[] = []
+  /** False if the test has nodes of its own. */
+  imitatesNodes = true
   #orchestration: { stop(): Promise<void> } | null = null
   /** Nodes that do not answer: what they do is not seen, what is sent to them is lost. */
   readonly #silent = new Set<string>()
@@ -368,6 +370,7 @@ export class TestCluster {
 
   /** One step of the imitated worker; the next follows when its write is seen or its time is over. */
   #act(task: Task): void {
+    if (!this.imitatesNodes) return
     if (task.nodeId === '' || stateOf(task) < TaskState.TASK_ASSIGNED || isTerminal(task)) return
     if (this.#silent.has(task.nodeId)) return
     const { prepareMs, startMs, runMs, end, stopMs, failsIn } = this.behaviourOf(task)

@@ -49,15 +49,15 @@ export class FakeClock implements Clock {
   sleep(ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason)
-      const timer = this.after(ms, resolve)
-      signal?.addEventListener(
-        'abort',
-        () => {
-          timer.cancel()
-          reject(signal.reason)
-        },
-        { once: true },
-      )
+      const abort = (): void => {
+        timer.cancel()
+        reject(signal?.reason)
+      }
+      const timer = this.after(ms, () => {
+        signal?.removeEventListener('abort', abort)
+        resolve()
+      })
+      signal?.addEventListener('abort', abort, { once: true })
     })
   }
 

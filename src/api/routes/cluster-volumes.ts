@@ -1,0 +1,199 @@
+import type { FastifyInstance } from 'fastify'
+import { CopyState, MovePhase, MoveVolumeRequest, NodeState, VolumeRequest } from '#proto'
+import { notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
+import type { ClusterVolume, NodeProxy } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { requestJsonLines } from '../node-proxy/json-lines.js'
+import { bool, list, type Query, text } from '../query.js'
+import type { NodeCopiesJson } from './volume-copies.js'
+
+type P = { Params: { name: string } }
+
+/** How long a node may take to measure its volumes, and to remove some, in ms. */
+const MEASURE_TIMEOUT_MS = 20_000
+const REMOVE_TIMEOUT_MS = 600_000
+const COPY_STATES = {
+  [CopyState.COPY_ACTIVE]: 'active',
+  [CopyState.COPY_STAGED]: 'staged',
+  [CopyState.COPY_RETIRED]: 'retired',
+} as const
+
+/** Shoal's own calls for the volumes of all nodes (docs/api.md). */
+export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): void {
+  const proxy = (): NodeProxy => {
+    // If this node is not a manager, this throws the explanation.
+    m.cluster.control()
+    const found = m.cluster.reach()
+    if (found === null) throw unavailable('starting', 'this manager is starting; try again')
+    return found
+  }
+  const hostname = (id: string): string =>
+    proxy()
+      .nodes()
+      .find((n) => n.nodeId === id)?.hostname ?? id
+  const ask = async <T>(nodeId: string, method: 'GET' | 'POST', path: string, timeoutMs: number): Promise<T> => {
+    const signal = AbortSignal.timeout(timeoutMs)
+    for await (const answer of requestJsonLines(
+      await proxy().connect(nodeId, signal),
+      method,
+      `/shoal/node/volume-copies${path}`,
+      signal,
+    ))
+      return answer as T
+    throw unavailable('nodeSilent', `node ${hostname(nodeId)} did not answer`)
+  }
+  const find = async (name: string): Promise<ClusterVolume> => {
+    const found = (await proxy().volumes.list()).find((v) => v.name === name)
+    if (!found)
+      throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``)
+    return found
+  }
+  /** Sizes and progress are not stored, but asked of the nodes. One that does not answer has none. */
+  const toJson = async (volumes: readonly ClusterVolume[], size: boolean, only = ''): Promise<object[]> => {
+    const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
+    const holders = size ? volumes.flatMap((v) => v.copies.map((c) => c.node.id)) : []
+    const asked = proxy()
+      .nodes()
+      .filter((n) => n.isReady && [...targets, ...holders].includes(n.nodeId))
+    const path = `?${new URLSearchParams({ size: String(size), name: only })}`
+    const answers = await Promise.all(
+      asked.map(
+        async ({ nodeId }) =>
+          [nodeId, await ask<NodeCopiesJson>(nodeId, 'GET', path, MEASURE_TIMEOUT_MS).catch(() => null)] as const,
+      ),
+    )
+    return volumes.map((v) => clusterVolumeJson(v, new Map(answers), hostname))
+  }
+
+  app.get('/shoal/volumes', async (request) => ({
+    Volumes: await toJson(await proxy().volumes.list(), bool(request.query as Query, 'size')),
+  }))
+
+  app.get<P>('/shoal/volumes/:name', async (request) => {
+    const { name } = request.params
+    return (await toJson([await find(name)], bool(request.query as Query, 'size'), name))[0]
+  })
+
+  app.post<P>('/shoal/volumes/:name/move', async (request) => {
+    const q = request.query as Query
+    const dryRun = bool(q, 'dryRun')
+    const moved = await proxy().volumes.move(
+      MoveVolumeRequest.create({ name: request.params.name, nodeId: text(q, 'node'), force: bool(q, 'force'), dryRun }),
+    )
+    const target = dryRun ? await ask<NodeCopiesJson>(moved.targetId, 'GET', '', MEASURE_TIMEOUT_MS) : null
+    return {
+      ID: moved.id,
+      Volumes: moved.names,
+      Source: { NodeID: moved.sourceId, Hostname: hostname(moved.sourceId) },
+      Target: {
+        NodeID: moved.targetId,
+        Hostname: hostname(moved.targetId),
+        ...(target && { FreeBytes: target.FreeBytes }),
+      },
+    }
+  })
+
+  for (const [path, command] of [
+    ['cancel-move', 'cancelMove'],
+    ['adopt', 'adopt'],
+    ['abandon', 'abandon'],
+  ] as const)
+    app.post<P>(`/shoal/volumes/:name/${path}`, async (request, reply) => {
+      const q = request.query as Query
+      await proxy().volumes[command](
+        VolumeRequest.create({ name: request.params.name, nodeId: text(q, 'node'), retired: bool(q, 'retired') }),
+      )
+      return reply.code(204).send()
+    })
+
+  app.delete<P>('/shoal/volumes/:name', async (request, reply) => {
+    const isKnown = (await proxy().volumes.list()).some((v) => v.name === request.params.name)
+    if (!isKnown && bool(request.query as Query, 'force')) return reply.code(204).send()
+    const { name, volume, copies } = await find(request.params.name)
+    if (volume === null)
+      throw notFound(
+        'volumeWithoutHome',
+        `volume ${name} has no home: run \`shoal volume rm ${name}\` on each node that has one`,
+      )
+    const home = copies.find(({ node, copy }) => node.id === volume.home && copy.state === CopyState.COPY_ACTIVE)?.node
+    if (home?.status?.state === NodeState.NODE_DOWN)
+      throw unavailable(
+        'nodeDown',
+        `volume ${name} is on ${volume.homeHostname}, which is down: bring it back, or run \`shoal volume abandon ${name}\` first`,
+      )
+    if (home) await ask(home.id, 'POST', `/remove?name=${encodeURIComponent(name)}`, REMOVE_TIMEOUT_MS)
+    else await proxy().volumes.remove(VolumeRequest.create({ name }))
+    return reply.code(204).send()
+  })
+
+  app.post('/shoal/volumes/prune-retired', async (request) => {
+    const names = list(request.query as Query, 'name')
+    const result = { Deleted: [] as object[], SpaceReclaimed: 0, Warnings: [] as string[] }
+    for (const { name, status, volume, copies } of await proxy().volumes.list()) {
+      const inactive = copies.filter(({ copy }) => copy.state !== CopyState.COPY_ACTIVE)
+      if (inactive.length === 0 || (names.length > 0 && !names.includes(name))) continue
+      const isAvailable = copies.some(
+        ({ node, copy }) =>
+          node.id === volume?.home &&
+          copy.id === volume.copyId &&
+          copy.state === CopyState.COPY_ACTIVE &&
+          node.status?.state !== NodeState.NODE_DOWN,
+      )
+      if (volume !== null && !isAvailable && names.length === 0) {
+        result.Warnings.push(`kept the retired copies of volume ${name}, which is ${status}: they may be its last data`)
+        continue
+      }
+      for (const { node, copy } of inactive)
+        try {
+          const { Size } = await ask<{ Size: number }>(
+            node.id,
+            'POST',
+            `/remove?id=${encodeURIComponent(copy.id)}`,
+            REMOVE_TIMEOUT_MS,
+          )
+          result.Deleted.push({ Name: name, NodeID: node.id, Hostname: hostname(node.id), Size })
+          result.SpaceReclaimed += Size
+        } catch (caught) {
+          result.Warnings.push(
+            `kept a copy of volume ${name} on ${hostname(node.id)}: ${ShoalError.from(caught).message}`,
+          )
+        }
+    }
+    return result
+  })
+}
+
+function clusterVolumeJson(
+  { name, labels, volume, services, copies, status }: ClusterVolume,
+  answers: ReadonlyMap<string, NodeCopiesJson | null>,
+  hostname: (id: string) => string,
+): object {
+  const { move, lastMove } = volume ?? {}
+  return {
+    Name: name,
+    Labels: labels,
+    Status: status,
+    Home: volume?.home ? { NodeID: volume.home, Hostname: volume.homeHostname } : null,
+    Generation: volume?.generation ?? 0,
+    Services: services,
+    Copies: copies.map(({ node, copy }) => ({
+      NodeID: node.id,
+      Hostname: hostname(node.id),
+      State: COPY_STATES[copy.state],
+      Generation: copy.generation,
+      Size: answers.get(node.id)?.Copies.find((c) => c.Name === name && c.ID === copy.id)?.Size ?? -1,
+    })),
+    Move: move
+      ? {
+          ID: move.id,
+          Target: { NodeID: move.target, Hostname: hostname(move.target) },
+          Phase: move.phase === MovePhase.MOVE_COPYING ? 'copying' : 'switching',
+          Attempt: move.attempt,
+          Progress: answers.get(move.target)?.Transfers.find((t) => t.Name === name) ?? null,
+        }
+      : null,
+    LastMove: lastMove
+      ? { ID: lastMove.id, Error: lastMove.error, EndedAt: rfc3339((lastMove.ended?.seconds ?? 0) * 1000) }
+      : null,
+  }
+}

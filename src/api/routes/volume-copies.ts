@@ -1,0 +1,56 @@
+import type { FastifyInstance } from 'fastify'
+import { conflict, notFound } from '../../common/index.js'
+import type { VolumeRecord } from '../../runtime/index.js'
+import type { ApiModules } from '../contract.js'
+import { takesSpace } from '../convert/volume.js'
+import { bool, type Query, text } from '../query.js'
+import { removeVolume } from './volumes.js'
+
+/** What a node says of its copies beyond its description. Sizes are the space on disk, in bytes. */
+export interface NodeCopiesJson {
+  readonly Copies: readonly { readonly Name: string; readonly ID: string; readonly Size: number }[]
+  readonly Transfers: readonly { readonly Name: string; readonly ReceivedBytes: number; readonly TotalBytes: number }[]
+  readonly FreeBytes: number
+}
+
+/** The calls about this node's copies of volumes, which managers make through a tunnel. */
+export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void {
+  const { copies } = m.engine.volumes
+
+  app.get('/shoal/node/volume-copies', async (request): Promise<NodeCopiesJson> => {
+    const q = request.query as Query
+    const all: { id: string; record: VolumeRecord }[] = [
+      ...[...copies.active()]
+        .filter((r) => !r.anonymous && takesSpace(r))
+        .map((record) => ({ id: record.cluster?.copyId ?? '', record })),
+      ...copies.inactive(),
+    ]
+    const Copies: NodeCopiesJson['Copies'][number][] = []
+    for (const { id, record } of bool(q, 'size') ? all : [])
+      if ([record.name, ''].includes(text(q, 'name')))
+        Copies.push({ Name: record.name, ID: id, Size: await copies.allocatedBytes(record) })
+    const Transfers = (m.volumeHomes?.transfers() ?? []).map((t) => ({
+      Name: t.name,
+      ReceivedBytes: t.receivedBytes,
+      TotalBytes: t.totalBytes,
+    }))
+    return { Copies, Transfers, FreeBytes: await copies.freeBytes() }
+  })
+
+  // With `name`, a volume that has a home; with `id`, an inactive copy. The node's other volumes are not the managers'.
+  app.post('/shoal/node/volume-copies/remove', async (request) => {
+    const q = request.query as Query
+    const name = text(q, 'name')
+    if (name !== '') {
+      if (!m.volumeHomes?.hasHome(name)) throw notFound('volumeWithoutHome', `volume ${name} has no home on this node`)
+      await removeVolume(m, name, false)
+      return {}
+    }
+    const copy = m.volumeHomes?.unusedCopies().find(({ id }) => id === text(q, 'id'))
+    if (!copy) throw conflict('copyInUse', 'it is part of a move or a restore')
+    const Size = await copies.allocatedBytes(copy.record)
+    if (!m.volumeHomes?.unusedCopies().includes(copy)) throw conflict('copyInUse', 'it was adopted meanwhile')
+    await copies.remove(copy.id)
+    return { Size }
+  })
+}

@@ -1,0 +1,154 @@
+import { printable } from '../../common/printable.js'
+import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
+import { humanSize } from '../format/units.js'
+import { getNode } from '../node/reference.js'
+
+export interface NodeName {
+  readonly NodeID: string
+  readonly Hostname: string
+}
+
+/** A volume of `GET /shoal/volumes`. */
+export interface ClusterVolumeJson {
+  readonly Name: string
+  readonly Labels: Record<string, string>
+  readonly Status: string
+  readonly Home: NodeName | null
+  readonly Generation: number
+  readonly Services: readonly string[]
+  readonly Copies: readonly (NodeName & { readonly State: 'active' | 'staged' | 'retired'; readonly Size: number })[]
+  readonly Move: {
+    readonly ID: string
+    readonly Phase: 'copying' | 'switching'
+    readonly Attempt: number
+    readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null
+  } | null
+  readonly LastMove: { readonly ID: string; readonly Error: string } | null
+}
+
+export const volumePath = (name: string): string => `/shoal/volumes/${encodeURIComponent(name)}`
+
+const COLUMNS = {
+  Name: 'VOLUME NAME',
+  Home: 'HOME',
+  Size: 'SIZE',
+  Services: 'USED BY',
+  Status: 'STATUS',
+  Generation: 'GENERATION',
+  Labels: 'LABELS',
+}
+
+/** The size of the copies that tasks use, in bytes; −1 if a node did not answer. */
+export function sizeOf({ Home, Copies }: ClusterVolumeJson): number {
+  const used = Copies.filter((c) => c.State === 'active' && (Home === null || c.NodeID === Home.NodeID))
+  return used.length === 0 || used.some((c) => c.Size < 0) ? -1 : used.reduce((sum, c) => sum + c.Size, 0)
+}
+
+/** The status, followed by the nodes that have other copies than the home's. */
+function statusOf({ Status, Home, Copies }: ClusterVolumeJson): string {
+  const on = (what: string, copies: ClusterVolumeJson['Copies']): string[] =>
+    copies.length === 0 ? [] : [`${what} ${[...new Set(copies.map((c) => c.Hostname))].sort().join(', ')}`]
+  const others = Copies.filter((c) => c.State === 'active' && c.NodeID !== Home?.NodeID)
+  return [
+    Status,
+    ...on(Home ? 'same name on' : 'on', others),
+    ...on(
+      'retired copy on',
+      Copies.filter((c) => c.State === 'retired'),
+    ),
+  ].join('; ')
+}
+
+/** `volume ls --cluster`. */
+export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<void> {
+  const tests = Object.entries(filters(flags.filter) ?? {}).map(([key, values]) => filterOf(key, values))
+  const { Volumes } = await (await cli.api()).get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes', {
+    size: !flags.quiet,
+  })
+  const rows = Volumes.filter((v) => tests.every((test) => test(v))).map((v) => ({
+    Name: printable(v.Name),
+    Home: printable(v.Home?.Hostname ?? '-'),
+    Size: sizeOf(v) < 0 ? 'N/A' : humanSize(sizeOf(v)),
+    Services: v.Services.join(', ') || '-',
+    Status: printable(statusOf(v)),
+    Generation: String(v.Generation),
+    ...labels(v.Labels),
+  }))
+  printList(cli, rows, { columns: COLUMNS, shown: ['Name', 'Home', 'Size', 'Services', 'Status'], id: 'Name' }, flags)
+}
+
+function filterOf(key: string, values: readonly string[]): (volume: ClusterVolumeJson) => boolean {
+  if (key === 'name') return (v) => values.some((name) => v.Name.includes(name))
+  if (key === 'node') return (v) => v.Copies.some((c) => values.includes(c.Hostname) || values.includes(c.NodeID))
+  if (key !== 'label') throw new Exit(1, `invalid filter '${key}': with --cluster, use name, node or label`)
+  return (v) =>
+    values.every((text) => {
+      const [name = '', value] = text.split(/=(.*)/s)
+      return Object.hasOwn(v.Labels, name) && (value === undefined || v.Labels[name] === value)
+    })
+}
+
+/** Declining is a failure here, so that a script does not go on as if the home had changed. */
+async function confirmChange(cli: Cli, force: boolean | undefined, warning: string): Promise<void> {
+  await confirm(cli, force, warning).catch((caught: unknown) => {
+    throw caught instanceof Exit ? new Exit(1, 'nothing was changed; use --force to skip the question') : caught
+  })
+}
+
+const CUT_OFF = 'If that host is only cut off, its task may still be taking writes; stop the host first.'
+
+export async function adoptVolume(
+  cli: Cli,
+  name: string,
+  reference: string,
+  flags: { force?: boolean; retired?: boolean },
+): Promise<void> {
+  const api = await cli.api()
+  const { ID, Description } = await getNode(api, reference)
+  const { Home, Copies } = await api.get<ClusterVolumeJson>(volumePath(name))
+  const hasCopy = Copies.some((c) => c.NodeID === ID && c.State === (flags.retired ? 'retired' : 'active'))
+  if (hasCopy && Home !== null && (Home.NodeID !== ID || flags.retired))
+    await confirmChange(
+      cli,
+      flags.force,
+      `WARNING! Tasks will use the ${flags.retired ? 'retired ' : ''}copy of ${name} on ${Description.Hostname}, and the current one on ${Home.Hostname} is retired. ${Home.NodeID === ID ? '' : CUT_OFF}`.trim(),
+    )
+  await api.post(`${volumePath(name)}/adopt`, { query: { node: ID, retired: flags.retired } })
+  cli.out(`${name}\n`)
+}
+
+export async function abandonVolume(cli: Cli, name: string, flags: { force?: boolean }): Promise<void> {
+  const api = await cli.api()
+  const { Home } = await api.get<ClusterVolumeJson>(volumePath(name))
+  await confirmChange(
+    cli,
+    flags.force,
+    `WARNING! Tasks will start on an empty volume ${name}, without the data on ${Home?.Hostname ?? 'its node'}. ${CUT_OFF}`,
+  )
+  await api.post(`${volumePath(name)}/abandon`)
+  cli.out(`${name}\n`)
+}
+
+/** `volume prune --retired`. */
+export async function pruneRetired(
+  cli: Cli,
+  flags: { all?: boolean; filter?: string[]; force?: boolean },
+): Promise<void> {
+  const { name, ...others } = filters(flags.filter) ?? {}
+  if (flags.all || Object.keys(others).length > 0)
+    throw new Exit(1, '--retired takes no --all, and only the filter name=VOLUME')
+  await confirm(
+    cli,
+    flags.force,
+    `WARNING! This will remove the retired copies of ${name?.join(', ') ?? 'all volumes'} on all nodes.`,
+  )
+  const done = await (await cli.api()).post<{
+    Deleted: (NodeName & { Name: string })[]
+    SpaceReclaimed: number
+    Warnings: string[]
+  }>('/shoal/volumes/prune-retired', { query: { name } })
+  if (done.Deleted.length > 0)
+    cli.out(`Deleted Copies:\n${done.Deleted.map((c) => printable(`${c.Name} on ${c.Hostname}`)).join('\n')}\n\n`)
+  for (const warning of done.Warnings) cli.err(`${printable(warning)}\n`)
+  cli.out(`Total reclaimed space: ${humanSize(done.SpaceReclaimed)}\n`)
+}

@@ -1,0 +1,131 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { printable } from '../../common/printable.js'
+import { type Api, ApiError } from '../api.js'
+import { type Cli, Exit } from '../command.js'
+import { humanSize } from '../format/units.js'
+import { getNode } from '../node/reference.js'
+import { type ClusterVolumeJson, type NodeName, sizeOf, volumePath } from './cluster.js'
+
+const POLL_MS = 200
+/** The least time between two lines of progress, in ms. */
+const PROGRESS_MS = 1_000
+/** How long the managers may be unavailable, as in an election, before the command stops following a move, in ms. */
+const UNAVAILABLE_MAX_MS = 60_000
+
+export interface MoveFlags {
+  readonly cancel?: boolean
+  readonly detach?: boolean
+  readonly dryRun?: boolean
+  readonly force?: boolean
+  readonly quiet?: boolean
+}
+
+interface MoveJson {
+  readonly ID: string
+  readonly Volumes: readonly string[]
+  readonly Source: NodeName
+  readonly Target: NodeName & { readonly FreeBytes?: number }
+}
+
+/** `volume move`. */
+export async function moveVolume(
+  cli: Cli,
+  name: string,
+  reference: string | undefined,
+  flags: MoveFlags,
+): Promise<void> {
+  const api = await cli.api()
+  if (flags.cancel) {
+    if (reference !== undefined || flags.detach || flags.dryRun || flags.force)
+      throw new Exit(1, '--cancel takes only the name of the volume')
+    await api.post(`${volumePath(name)}/cancel-move`)
+    return cli.out(`${name}\n`)
+  }
+  if (reference === undefined) throw new Exit(1, `name the node to move the volume to: shoal volume move ${name} NODE`)
+  const query = { node: (await getNode(api, reference)).ID, force: flags.force, dryRun: flags.dryRun }
+  const move = await api.post<MoveJson>(`${volumePath(name)}/move`, { query })
+  if (flags.dryRun) return showDryRun(api, cli, move)
+  const print = (line: string): void => (flags.quiet ? undefined : cli.out(`${printable(line)}\n`))
+  print(`moving ${describe(move)}`)
+  if (!flags.detach) await follow(api, move, print)
+}
+
+/** Moves the volumes whose home is the node, one move at a time, to nodes that the managers choose. */
+export async function moveVolumesOff(api: Api, cli: Cli, nodeId: string): Promise<void> {
+  for (;;) {
+    const [volume] = await volumesAt(api, nodeId)
+    if (volume === undefined) return
+    const move = await api.post<MoveJson>(`${volumePath(volume.Name)}/move`)
+    const print = (line: string): void => cli.out(`${printable(line)}\n`)
+    print(`moving ${describe(move)}`)
+    await follow(api, move, print)
+  }
+}
+
+/** The volumes whose home is the node. None if the daemon has no volume homes. */
+export async function volumesAt(api: Api, nodeId: string): Promise<ClusterVolumeJson[]> {
+  const { Volumes } = await api.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes').catch((caught: unknown) => {
+    if (caught instanceof ApiError && caught.status === 404) return { Volumes: [] }
+    throw caught
+  })
+  return Volumes.filter((v) => v.Home?.NodeID === nodeId)
+}
+
+const describe = ({ Volumes, Source, Target }: MoveJson): string =>
+  `${Volumes.join(', ')} from ${Source.Hostname} to ${Target.Hostname}`
+
+async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
+  const volumes = await Promise.all(
+    move.Volumes.map((name) => api.get<ClusterVolumeJson>(volumePath(name), { size: true })),
+  )
+  const sizes = volumes.map((v) => sizeOf({ ...v, Home: move.Source }))
+  if (sizes.includes(-1))
+    throw new Exit(1, `node ${move.Source.Hostname} did not report the size of ${move.Volumes.join(', ')}: try again`)
+  const [bytes, free] = [sizes.reduce((a, b) => a + b, 0), move.Target.FreeBytes ?? 0]
+  const services = [...new Set(volumes.flatMap((v) => v.Services))]
+  cli.out(`${printable(`would move ${describe(move)}`)}: ${humanSize(bytes)}, with ${humanSize(free)} free there\n`)
+  if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)
+  if (bytes > free) throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
+}
+
+/** Prints the move's progress until it has ended. The move does not depend on this command. */
+async function follow(api: Api, move: MoveJson, print: (line: string) => void): Promise<void> {
+  const [name] = move.Volumes as [string]
+  let shown = { line: '', step: '', atMs: 0 }
+  for (let answeredMs = performance.now(); ; await sleep(POLL_MS)) {
+    const volumes = await Promise.all(move.Volumes.map((n) => api.get<ClusterVolumeJson>(volumePath(n)))).catch(
+      (caught: unknown) => {
+        const isTransient = caught instanceof ApiError && (caught.status === 0 || caught.status >= 500)
+        if (isTransient && performance.now() - answeredMs < UNAVAILABLE_MAX_MS) return null
+        throw new Exit(1, `${(caught as Error).message}\nthe move may go on: see \`shoal volume ls --cluster\``)
+      },
+    )
+    if (volumes === null) continue
+    answeredMs = performance.now()
+    const { Move, LastMove } = volumes[0]!
+    if (Move?.ID !== move.ID) {
+      if (LastMove?.ID !== move.ID)
+        throw new Exit(1, `another move of ${name} has followed this one: see \`shoal volume ls --cluster\``)
+      if (LastMove.Error !== '')
+        throw new Exit(1, printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${move.Source.Hostname}`))
+      return print(
+        `moved and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+      )
+    }
+    const sum = (key: 'ReceivedBytes' | 'TotalBytes'): number =>
+      volumes.reduce((n, v) => n + (v.Move?.Progress?.[key] ?? 0), 0)
+    const attempt = Move.Attempt > 1 ? ` (attempt ${Move.Attempt})` : ''
+    const copied =
+      sum('TotalBytes') === 0
+        ? ''
+        : `: ${humanSize(Math.min(sum('ReceivedBytes'), sum('TotalBytes')))} of ${humanSize(sum('TotalBytes'))}`
+    const line =
+      Move.Phase === 'copying'
+        ? `copying while the tasks run${attempt}${copied}`
+        : 'stopping the tasks and copying the last changes'
+    const step = Move.Phase + attempt
+    if (line === shown.line || (step === shown.step && answeredMs - shown.atMs < PROGRESS_MS)) continue
+    print(line)
+    shown = { line, step, atMs: answeredMs }
+  }
+}

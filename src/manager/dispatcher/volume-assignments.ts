@@ -1,0 +1,45 @@
+import { Assignment, type Assignments, type NodeDescription, type Volume } from '#proto'
+import type { ReadView } from '../store/index.js'
+
+/**
+ * The Volume objects that one node gets: those of which it is the home or a move's target, and those of which it had a
+ * copy when its session began. A node keeps getting a volume for the rest of the session, since it may have a copy.
+ */
+export class VolumeAssignments {
+  readonly #ids = new Set<string>()
+  readonly #changed = new Set<string>()
+
+  constructor(private readonly nodeId: string) {}
+
+  /** The description is that of the registration, which the store may not have yet. */
+  addCopies(description: NodeDescription): void {
+    for (const { volumeId } of description.volumes) if (volumeId !== '') this.#ids.add(volumeId)
+  }
+
+  get hasChanges(): boolean {
+    return this.#changed.size > 0
+  }
+
+  /** Notes a volume that was created, changed or removed. Returns whether it concerns the node. */
+  update({ id, home, move }: Volume): boolean {
+    if (home === this.nodeId || move?.target === this.nodeId) this.#ids.add(id)
+    if (!this.#ids.has(id)) return false
+    this.#changed.add(id)
+    return true
+  }
+
+  /** Notes all volumes, for a full assignment. */
+  updateAll(view: ReadView): void {
+    this.#changed.clear()
+    for (const volume of view.list('volume')) this.update(volume)
+  }
+
+  flushInto(message: Assignments, view: ReadView): void {
+    for (const id of this.#changed) {
+      const volume = view.get('volume', id)
+      if (volume) message.upserts.push(Assignment.create({ volume }))
+      else if (this.#ids.delete(id)) message.removedVolumes.push(id)
+    }
+    this.#changed.clear()
+  }
+}

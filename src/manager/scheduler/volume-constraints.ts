@@ -1,0 +1,94 @@
+import { NodeState, type Task } from '#proto'
+import { hasFeature } from '../control/features.js'
+import { holdsNode, isLostNode, isWanted } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { VOLUME_HOMES } from '../volumes/contract.js'
+import type { VolumeConstraint } from '../volumes/placement.js'
+import { hostnameOf } from '../volumes/volume-index.js'
+import { Explanation } from './filters.js'
+import type { NodeInfo, ServiceCounts } from './node-info.js'
+import { placeGroup } from './placement.js'
+
+/** The nodes as the scheduler sees them at one moment. */
+export interface SchedulingState {
+  readonly view: Pick<ReadView, 'tasksOfSlot'>
+  readonly nodes: ReadonlyMap<string, NodeInfo>
+  readonly counts: ServiceCounts
+  readonly nowMs: number
+}
+
+/** A node, or the reason why there is none. */
+export type Choice = { readonly node: NodeInfo; readonly reason: '' } | { readonly node: null; readonly reason: string }
+
+/** Chooses the node for one task under the constraint of its volumes. A task of a global service has its node already. */
+export function chooseNode(task: Task, constraint: VolumeConstraint, state: SchedulingState): Choice {
+  const own = task.nodeId === '' ? null : state.nodes.get(task.nodeId)
+  const all = own === null ? [...state.nodes.values()] : own ? [own] : []
+  switch (constraint.kind) {
+    case 'none':
+      return bestOf(all, task, state)
+    case 'wait':
+      return { node: null, reason: constraint.reason }
+    case 'home': {
+      const { name } = constraint
+      const on = `volume ${name} is on ${hostnameOf(constraint.node)}`
+      const home = all.find((n) => n.node.id === constraint.node.id)
+      if (home === undefined) return { node: null, reason: on }
+      const filter = new Explanation(task).check(task, home)
+      if (filter === null) return { node: home, reason: '' }
+      const why = [filter.explain(1).replace(/ on 1 node$/, ''), filter.requested(task)].filter(Boolean).join(': ')
+      return {
+        node: null,
+        reason: `${on}, which cannot take the task (${why}): change the service, or run \`shoal volume move ${name} NODE\``,
+      }
+    }
+    case 'newHome': {
+      const choice = bestOf(
+        all.filter((n) => hasFeature(n.node, VOLUME_HOMES)),
+        task,
+        state,
+      )
+      if (choice.node !== null) return choice
+      const any = bestOf(all, task, state)
+      if (any.node === null) return any
+      return {
+        node: null,
+        reason: `volume ${constraint.name} needs a home, but the nodes that fit run a Shoal without volume homes: upgrade ${hostnameOf(any.node.node)}`,
+      }
+    }
+    case 'prefer':
+      return preferred(task, constraint, state) ?? bestOf(all, task, state)
+  }
+}
+
+/** Null if the task has to leave its data. */
+function preferred(
+  task: Task,
+  { nodes, name }: VolumeConstraint & { kind: 'prefer' },
+  state: SchedulingState,
+): Choice | null {
+  const candidates = nodes
+    .flatMap((n) => state.nodes.get(n.id) ?? [])
+    // A task that keeps crashing stays with its data. One that has never started on a node may try another.
+    .filter((n) => n.node.id === task.lastNodeId || !n.isFailing(task, state.nowMs))
+  const choice = bestOf(candidates, task, state)
+  if (choice.node !== null) return choice
+  for (const { node, isReady } of candidates) {
+    const on = `volume ${name} is on ${hostnameOf(node)}`
+    if (isLostNode(node)) continue
+    // After a leader change the node is ready or down within seconds.
+    if (node.status?.state === NodeState.NODE_UNKNOWN)
+      return { node: null, reason: `${on}, which has not reported to the leader yet` }
+    // The predecessor still holds its reservations and ports.
+    const isStopping = (t: Task): boolean => t.nodeId === node.id && holdsNode(t) && !isWanted(t)
+    if (isReady && state.view.tasksOfSlot(task.serviceId, task.slot).some(isStopping))
+      return { node: null, reason: `${on}, where the previous task is stopping` }
+  }
+  return null
+}
+
+function bestOf(nodes: readonly NodeInfo[], task: Task, { counts, nowMs }: SchedulingState): Choice {
+  const chosen: NodeInfo[] = []
+  const { reason } = placeGroup({ tasks: [task], nodes, counts, nowMs, place: (_, node) => chosen.push(node) })
+  return chosen[0] ? { node: chosen[0], reason: '' } : { node: null, reason }
+}

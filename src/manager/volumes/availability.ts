@@ -1,0 +1,101 @@
+import {
+  CopyState,
+  MovePhase,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Task,
+  type Volume,
+  VolumeOrigin,
+  VolumeState,
+} from '#proto'
+import { hasFeature } from '../control/features.js'
+import { isLostNode } from '../objects/index.js'
+import { VOLUME_HOMES } from './contract.js'
+import { copyIdFor, hostnameOf, type VolumeIndex, volumeName } from './volume-index.js'
+
+/** Why no task can start on a volume. */
+export interface Unavailability {
+  /** Follows "volume NAME": "is on w2, which is down". */
+  readonly cause: string
+  /** Empty if it ends by itself. */
+  readonly remedy: string
+}
+
+/** Null if tasks can start at the volume's home, or if the scheduler is still to choose one. */
+export function unavailability(index: VolumeIndex, volume: Volume): Unavailability | null {
+  const name = volumeName(volume)
+  const { move } = volume
+  if (move?.phase === MovePhase.MOVE_SWITCHING) {
+    const target = index.view.get('node', move.target)
+    const what = move.isStaged ? 'restored on' : 'moved to'
+    return { cause: `is being ${what} ${target ? hostnameOf(target) : 'another node'}`, remedy: '' }
+  }
+  if (volume.home === '') return null
+  const newer = newerCopyNode(index, volume)
+  if (newer !== null)
+    return {
+      cause: `has a newer copy on ${hostnameOf(newer)} than the one that the managers know, as after a swarm restore`,
+      remedy: `use it with \`shoal volume adopt ${name} ${hostnameOf(newer)}\``,
+    }
+  const home = index.view.get('node', volume.home)
+  if (home === null)
+    return {
+      cause: `is on ${volume.homeHostname}, which was removed from the swarm`,
+      remedy: `join that host again; ${lostRemedy(name)}`,
+    }
+  const unavailable = nodeUnavailability(name, home)
+  if (unavailable !== null) return unavailable
+  if (isMissing(volume, home)) return { cause: `is missing on its home ${hostnameOf(home)}`, remedy: lostRemedy(name) }
+  return null
+}
+
+/** Why the node that has a volume takes no tasks; null if it does. */
+export function nodeUnavailability(name: string, node: Node): Unavailability | null {
+  const host = hostnameOf(node)
+  const on = `is on ${host}, which`
+  if (isLostNode(node)) return { cause: `${on} is down`, remedy: `bring ${host} back; ${lostRemedy(name)}` }
+  const availability = node.spec?.availability ?? NodeAvailability.ACTIVE
+  if (availability !== NodeAvailability.ACTIVE)
+    return {
+      cause: `${on} is ${availability === NodeAvailability.DRAIN ? 'drained' : 'paused'}`,
+      remedy: `run \`shoal node update --availability active ${host}\`, or \`shoal volume move ${name} NODE\``,
+    }
+  if (node.status?.state !== NodeState.NODE_READY)
+    return { cause: `${on} has not reported to the leader yet`, remedy: '' }
+  return null
+}
+
+const lostRemedy = (name: string): string =>
+  `if the data is lost, restore a backup with \`shoal volume restore ${name}\`, or start empty with \`shoal volume abandon ${name}\``
+
+/** Whether the node reports the volume's current copy. */
+export const hasCurrentCopy = (node: Node, volume: Volume, state: CopyState = CopyState.COPY_ACTIVE): boolean =>
+  node.description?.volumes.some((c) => c.state === state && c.id === volume.copyId) ?? false
+
+/** Whether the home has neither the current copy nor what it is to be made from. */
+export function isMissing(volume: Volume, home: Node): boolean {
+  if (!hasFeature(home, VOLUME_HOMES) || hasCurrentCopy(home, volume)) return false
+  if (volume.state === VolumeState.VOLUME_CREATED) return true
+  const copies = home.description?.volumes ?? []
+  if (volume.origin === VolumeOrigin.ORIGIN_COPY) return !copies.some((c) => c.id === volume.copyId)
+  if (volume.origin === VolumeOrigin.ORIGIN_EXISTING)
+    return !copies.some((c) => c.state === CopyState.COPY_ACTIVE && c.name === volumeName(volume))
+  return false
+}
+
+/** A node with a later generation than the store's, which means that the store was restored from an older backup. */
+export const newerCopyNode = (index: VolumeIndex, volume: Volume): Node | null =>
+  index
+    .copies(volumeName(volume))
+    .find(({ copy }) => copy.volumeId === volume.id && copy.generation > volume.generation)?.node ?? null
+
+/** Whether a user of the volume is on another copy than the current one. */
+export function isOutdated(task: Task, volume: Volume): boolean {
+  if (volume.generation === 0) return false
+  if (task.nodeId !== volume.home) return true
+  const copyId = copyIdFor(task, volumeName(volume))
+  // A task from before the volume had a home is on the right data if the home kept its volume.
+  if (copyId === null) return volume.origin === VolumeOrigin.ORIGIN_EMPTY || volume.origin === VolumeOrigin.ORIGIN_COPY
+  return copyId !== volume.copyId
+}

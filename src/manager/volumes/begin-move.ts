@@ -1,0 +1,177 @@
+import {
+  type MoveVolumeRequest,
+  MoveVolumeResponse,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Task,
+  TaskState,
+  TaskStatus,
+  type Volume,
+  VolumeMove,
+  VolumeOrigin,
+} from '#proto'
+import { conflict } from '../../common/index.js'
+import { hasFeature, requireManagers } from '../control/features.js'
+import { lookUp } from '../control/objects.js'
+import { isLostNode, isWanted } from '../objects/index.js'
+import { FILTERS, NodeInfo, ServiceCounts } from '../scheduler/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { isMissing, newerCopyNode, unavailability } from './availability.js'
+import { VOLUME_HOMES } from './contract.js'
+import {
+  findVolume,
+  labelsOf,
+  listOf,
+  newVolume,
+  requireNoMove,
+  requireVolumeNode,
+  saveVolume,
+  volumeWithHome,
+  withNewCopy,
+} from './homes.js'
+import { HomePolicy } from './policy.js'
+import { isSoleUser, volumeUses } from './uses.js'
+import { hostnameOf, isPerNode, VolumeIndex, volumeName } from './volume-index.js'
+
+/**
+ * Checks a move, and writes it unless it is a dry run. A volume without a home gets one. Asking again for a move that
+ * is in progress returns that move.
+ *
+ * @throws notFound `volumeNotFound`, `nodeNotFound`; conflict with the reason
+ */
+export function beginMove(tx: Transaction, request: MoveVolumeRequest, newId: () => string): MoveVolumeResponse {
+  const { name } = request
+  requireManagers(tx, VOLUME_HOMES, 'moving a volume')
+  const index = new VolumeIndex(tx)
+  const wanted = request.nodeId === '' ? null : lookUp(tx, 'node', request.nodeId)
+  const first = volumeWithHome(tx, name, newId)
+  const { move } = first
+  if (move !== null && !move.isStaged && (wanted === null || wanted.id === move.target)) {
+    const names = tx.list('volume').flatMap((v) => (v.move?.id === move.id ? [volumeName(v)] : []))
+    return MoveVolumeResponse.create({ id: move.id, names, sourceId: first.home, targetId: move.target })
+  }
+  requireNoMove(tx, first)
+  const source = requireSource(index, first)
+  const volumes = mountedTogether(tx, index, first, source, newId)
+  for (const volume of volumes.slice(1)) {
+    requireNoMove(tx, volume)
+    requireSource(index, volume)
+  }
+  if (wanted?.id === source.id) throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)
+  const target = wanted ?? chooseTarget(tx, index, volumes, source)
+  requireVolumeNode(target)
+  const objection = request.force ? null : objectionTo(tx, index, volumes, target)
+  if (objection !== null)
+    throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
+  const id = newId()
+  if (!request.dryRun)
+    for (const volume of volumes)
+      saveVolume(tx, { ...volume, move: VolumeMove.create({ id, copyId: newId(), target: target.id, attempt: 1 }) })
+  return MoveVolumeResponse.create({ id, names: volumes.map(volumeName), sourceId: source.id, targetId: target.id })
+}
+
+/** The volume's home, which may be drained or paused. */
+function requireSource(index: VolumeIndex, volume: Volume): Node {
+  const name = volumeName(volume)
+  if (volume.home === '')
+    throw conflict('volumeWithoutData', `volume ${name} has no data to move: its next task creates it`)
+  const home = index.view.get('node', volume.home)
+  if (home === null || isLostNode(home) || isMissing(volume, home) || newerCopyNode(index, volume) !== null) {
+    const { cause, remedy } = unavailability(index, volume)!
+    throw conflict('volumeUnavailable', `cannot move volume ${name}: it ${cause}; ${remedy}`)
+  }
+  requireVolumeNode(home)
+  return home
+}
+
+/** The volume, and all at the source that tasks mount together with it: they would otherwise wait, or start without. */
+function mountedTogether(
+  view: ReadView,
+  index: VolumeIndex,
+  first: Volume,
+  source: Node,
+  newId: () => string,
+): Volume[] {
+  const policy = new HomePolicy(view, index)
+  const volumes = new Map([[volumeName(first), first]])
+  for (const name of volumes.keys())
+    for (const task of tasksOf(index, name)) {
+      const service = view.get('service', task.serviceId)
+      for (const use of volumeUses(task)) {
+        if (volumes.has(use.name)) continue
+        const known = findVolume(view, use.name)
+        if (known?.home === source.id) volumes.set(use.name, known)
+        else if (
+          known === null &&
+          policy.prefersData(use) &&
+          isSoleUser(service, use) &&
+          index.mayHave(source, use.name)
+        ) {
+          const volume = newVolume(newId(), use.name, labelsOf(index, use.name))
+          volumes.set(
+            use.name,
+            withNewCopy(index, volume, { node: source, origin: VolumeOrigin.ORIGIN_ANY, copyId: newId() }),
+          )
+        }
+      }
+    }
+  return [...volumes.values()]
+}
+
+/** One task for each slot that follows the volume, with its service's current spec where that names the volume. */
+function tasksOf(index: VolumeIndex, name: string): readonly Task[] {
+  const slots = new Map<string, Task>()
+  const samples = index.services(name).filter(({ service, use }) => !isPerNode(service, use))
+  for (const { task } of index.tasks(name)) {
+    const sample = samples.find(({ service }) => service.id === task.serviceId)
+    if (sample && isWanted(task)) slots.set(`${task.serviceId}.${task.slot}`, { ...sample.task, slot: task.slot })
+  }
+  for (const { task } of samples)
+    if (![...slots.values()].some((t) => t.serviceId === task.serviceId))
+      slots.set(`${task.serviceId}.${task.slot}`, task)
+  return [...slots.values()]
+}
+
+/** Why the volumes should not go to the node, with the remedy; null if they can. */
+function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
+  const host = hostnameOf(node)
+  for (const volume of volumes) {
+    const name = volumeName(volume)
+    // An earlier generation is retired anyway.
+    if (index.copies(name).some((c) => c.node.id === node.id && c.copy.volumeId !== volume.id))
+      return `${host} has another volume named ${name}: remove it there, or use --force to keep it as a retired copy`
+  }
+  if (node.spec?.availability !== NodeAvailability.ACTIVE)
+    return `${host} takes no tasks: run \`shoal node update --availability active ${host}\`, or use --force`
+  const info = new NodeInfo(node, new ServiceCounts())
+  for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
+  const tasks = new Map(
+    volumes.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]),
+  )
+  for (const [id, task] of tasks) {
+    const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
+    if (filter)
+      return `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)}): change the service first, or use --force`
+    info.updateTask({ ...task, id, nodeId: node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
+  }
+  return null
+}
+
+/** The suitable node with the fewest volumes, and then the fewest tasks. */
+function chooseTarget(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], source: Node): Node {
+  const others = view
+    .list('node')
+    .filter((n) => n.id !== source.id && n.status?.state === NodeState.NODE_READY && hasFeature(n, VOLUME_HOMES))
+  const load = (node: Node): number =>
+    view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id).length * 2 ** 20 +
+    view.tasksOfNode(node.id).filter(isWanted).length
+  const ranked = others.map((node) => ({ node, load: load(node) })).sort((a, b) => a.load - b.load)
+  const best = ranked.find(({ node }) => objectionTo(view, index, volumes, node) === null)
+  if (best) return best.node
+  const example = ranked[0] && objectionTo(view, index, volumes, ranked[0].node)
+  throw conflict(
+    'noTarget',
+    `no other node can take volume ${listOf(volumes.map(volumeName))}${example ? `; on ${hostnameOf(ranked[0]!.node)}: ${example}` : ': add a node'}`,
+  )
+}

@@ -1,0 +1,52 @@
+import { CopyState, MovePhase, type Volume } from '#proto'
+import type { ReadView } from '../store/contract.js'
+import { unavailability } from './availability.js'
+import { findVolume, labelsOf } from './homes.js'
+import { hostnameOf, type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
+
+/** A named local volume as `shoal volume ls --cluster` shows it. */
+export interface ClusterVolume {
+  readonly name: string
+  readonly labels: Readonly<Record<string, string>>
+  /** Null if it has no home: each node's volume of this name is then a volume of its own. */
+  readonly volume: Volume | null
+  /** The names of the services that mount it. */
+  readonly services: readonly string[]
+  readonly copies: readonly NodeCopy[]
+  /** A few words: "ready", "no home", "moving to w3", "on w2, which is down". */
+  readonly status: string
+}
+
+/** All volumes that have a home or that a node reports, except those of plugins and with driver options, by name. */
+export function listVolumes(view: ReadView): ClusterVolume[] {
+  const index = new VolumeIndex(view)
+  const reported = [...index.allCopies].flatMap(([name, copies]) =>
+    copies.some(({ copy }) => !copy.isExternal) ? [name] : [],
+  )
+  return [...new Set([...view.list('volume').map(volumeName), ...reported])].sort().map((name) => {
+    const volume = findVolume(view, name)
+    return {
+      name,
+      labels: volume?.spec?.annotations?.labels ?? labelsOf(index, name),
+      volume,
+      services: index
+        .services(name)
+        .map(({ service }) => service.spec?.annotations?.name ?? service.id)
+        .sort(),
+      copies: (index.allCopies.get(name) ?? []).filter(({ copy }) => !copy.isExternal),
+      status: volume
+        ? statusOf(index, volume)
+        : index.copies(name, CopyState.COPY_ACTIVE).length > 0
+          ? 'no home'
+          : 'removed',
+    }
+  })
+}
+
+function statusOf(index: VolumeIndex, volume: Volume): string {
+  const target = volume.move?.phase === MovePhase.MOVE_COPYING ? index.view.get('node', volume.move.target) : null
+  if (target) return `being copied to ${hostnameOf(target)}`
+  const unavailable = unavailability(index, volume)
+  if (unavailable) return unavailable.cause.replace(/^is /, '')
+  return volume.home === '' ? 'empty until a task starts' : 'ready'
+}

@@ -1,0 +1,105 @@
+import {
+  CopyState,
+  MovePhase,
+  type Node,
+  UpdateOrder,
+  type Volume,
+  type VolumeMove,
+  VolumeOrigin,
+  type VolumeTransfer,
+} from '#proto'
+import { isLostNode, isWanted, timestamp } from '../objects/index.js'
+import type { Transaction } from '../store/contract.js'
+import { replaceTask, restartUsers, withNewCopy } from './homes.js'
+import { hostnameOf, type VolumeIndex } from './volume-index.js'
+
+/** How often a move begins again after a broken connection or a daemon restart. Each attempt copies everything. */
+export const MOVE_ATTEMPTS_MAX = 3
+
+type Write = (tx: Transaction) => void
+
+/** The next step of one move (drawn in contract.ts). Its volumes are always in the same phase. Pure. */
+export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: number, newId: () => string): Write[] {
+  const move = volumes[0]!.move!
+  const target = index.view.get('node', move.target)
+  const source = move.isStaged ? null : index.view.get('node', volumes[0]!.home)
+  const update = (change: (volume: Volume, move: VolumeMove) => Volume): Write => {
+    const changed = volumes.map((volume) => change(volume, volume.move!))
+    return (tx) => {
+      for (const volume of changed) tx.update('volume', volume)
+    }
+  }
+  const fail = (error: string): Write[] => [update((volume) => withMoveEnded(volume, error, nowMs))]
+
+  if (target === null) return fail('the target was removed from the swarm')
+  if (isLostNode(target)) return fail(`node ${hostnameOf(target)} went down`)
+  const users = volumes.flatMap((volume) => index.users(volume))
+  const stopUsers = users
+    .filter(
+      (task) => move.phase === MovePhase.MOVE_SWITCHING && isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST,
+    )
+    .map(
+      (task): Write =>
+        (tx) =>
+          replaceTask(tx, task),
+    )
+
+  // A move's copy is staged only after the source was sealed, so the source is not needed any more.
+  if (move.phase === MovePhase.MOVE_SWITCHING && volumes.every((volume) => hasStagedCopy(target, volume))) {
+    if (users.some((task) => !isLostNode(index.view.get('node', task.nodeId)))) return stopUsers
+    const origin = VolumeOrigin.ORIGIN_COPY
+    return [
+      update((volume, { copyId }) =>
+        withNewCopy(index, withMoveEnded(volume, '', nowMs), { node: target, origin, copyId }),
+      ),
+    ]
+  }
+  if (!move.isStaged && isLostNode(source)) return fail(`node ${volumes[0]!.homeHostname} went down`)
+
+  const failures = [source, target].flatMap((node) =>
+    volumes.flatMap((volume) => {
+      const transfer = transferOf(node, volume)
+      return node && transfer?.error ? [{ ...transfer, error: `node ${hostnameOf(node)}: ${transfer.error}` }] : []
+    }),
+  )
+  const fatal = failures.find((f) => !f.isRetryable)
+  if (fatal) return fail(fatal.error)
+  if (failures[0] && move.attempt >= MOVE_ATTEMPTS_MAX) return fail(`${failures[0].error} (${move.attempt} attempts)`)
+  if (failures[0]) {
+    const again = { phase: MovePhase.MOVE_COPYING, attempt: move.attempt + 1, sourceAddress: '', sourcePort: null }
+    return [update((volume, own) => ({ ...volume, move: { ...own, ...again, copyId: newId() } }))]
+  }
+  if (move.phase === MovePhase.MOVE_SWITCHING) return stopUsers
+
+  if (move.sourcePort === null) {
+    if (!volumes.every((volume) => transferOf(source, volume))) return []
+    const sourceAddress = source?.status?.address ?? ''
+    return [
+      update((volume, own) => ({
+        ...volume,
+        move: { ...own, sourceAddress, sourcePort: transferOf(source, volume)!.port },
+      })),
+    ]
+  }
+  if (!volumes.every((volume) => transferOf(target, volume)?.isCaughtUp)) return []
+  const switching = update((volume, own) => ({ ...volume, move: { ...own, phase: MovePhase.MOVE_SWITCHING } }))
+  return [
+    (tx) => {
+      switching(tx)
+      for (const volume of volumes) restartUsers(tx, volume)
+    },
+  ]
+}
+
+/** The volume without its move, and with the move's result. */
+export const withMoveEnded = (volume: Volume, error: string, nowMs: number): Volume => ({
+  ...volume,
+  move: null,
+  lastMove: { id: volume.move!.id, copyId: volume.move!.copyId, error, ended: timestamp(nowMs) },
+})
+
+const hasStagedCopy = (node: Node, { move }: Volume): boolean =>
+  node.description?.volumes.some((c) => c.state === CopyState.COPY_STAGED && c.id === move?.copyId) ?? false
+
+const transferOf = (node: Node | null, { move }: Volume): VolumeTransfer | undefined =>
+  node?.description?.volumeTransfers.find((t) => t.copyId === move?.copyId)

@@ -1,0 +1,181 @@
+import { MovePhase, type Node, type Service, type Task, TaskState, type Volume, VolumeOrigin } from '#proto'
+import { isLostNode, isWanted } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
+import type { VolumeUse } from './contract.js'
+import { ambiguousMessage, findVolume, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
+import { HomePolicy } from './policy.js'
+import { isSoleUser, volumeUses } from './uses.js'
+import { hostnameOf, isPerNode, VolumeIndex, volumeName } from './volume-index.js'
+
+/** Where a task's volumes let it run. */
+export type VolumeConstraint =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'wait'; readonly reason: string }
+  /** Only on this node, because of the volume `name`. */
+  | { readonly kind: 'home'; readonly node: Node; readonly name: string }
+  /** On any node that can be a home. */
+  | { readonly kind: 'newHome'; readonly name: string }
+  /** On one of these nodes, which have the volume `name`, if any of them can take it. */
+  | { readonly kind: 'prefer'; readonly nodes: readonly Node[]; readonly name: string }
+
+/** What the assignment of a task changes beside its node. */
+export interface VolumeAssignment {
+  readonly fields: Pick<Task, 'volumes' | 'dataLeftOn'>
+  /** Writes new homes. Returns false, and writes nothing, if a volume has changed since the assignment was planned. */
+  readonly write: (tx: Transaction) => boolean
+}
+
+const NONE: VolumeConstraint = { kind: 'none' }
+
+/** The scheduler's view of volumes for one pass. A home that it chooses counts for the rest of the pass. */
+export class VolumePlacement {
+  readonly #index: VolumeIndex
+  readonly #policy: HomePolicy
+  /** The homes chosen in this pass, by volume name, and the object that each replaces. */
+  readonly #chosen = new Map<string, { readonly volume: Volume; readonly stored: Volume | null }>()
+
+  constructor(private readonly view: ReadView) {
+    this.#index = new VolumeIndex(view)
+    this.#policy = new HomePolicy(view, this.#index)
+  }
+
+  constraintOf(task: Task): VolumeConstraint {
+    if (volumeUses(task).length === 0) return NONE
+    const service = this.view.get('service', task.serviceId)
+    let found: VolumeConstraint = NONE
+    for (const use of this.#homeUses(task, service)) {
+      const next = this.#homeConstraint(task, use)
+      if (next.kind === 'wait') return next
+      if (found.kind !== 'home') found = next
+      else if (next.kind === 'home' && next.node.id !== found.node.id)
+        return wait(found.name, {
+          cause: `is on ${hostnameOf(found.node)}, but volume ${next.name} is on ${hostnameOf(next.node)}`,
+          remedy: `bring them together with \`shoal volume move ${next.name} ${hostnameOf(found.node)}\``,
+        })
+    }
+    return found.kind === 'none' ? this.#preference(task, service) : found
+  }
+
+  /** Records that the task goes to the node. */
+  assign(task: Task, node: Node, newId: () => string): VolumeAssignment | null {
+    const uses = volumeUses(task)
+    if (uses.length === 0) return null
+    const service = this.view.get('service', task.serviceId)
+    const homed = this.#homeUses(task, service).map((use) => this.#homeOn(use.name, node, newId))
+    const others = uses.filter((use) => !isPerNode(service, use) && !homed.some((v) => volumeName(v) === use.name))
+    const chosen = homed.flatMap((volume) => this.#chosen.get(volumeName(volume)) ?? [])
+    return {
+      fields: {
+        volumes: homed.map((volume) => ({ name: volumeName(volume), copyId: volume.copyId })),
+        dataLeftOn: this.#dataLeftOn(task, service, node, others),
+      },
+      write: (tx) => {
+        const unwritten = chosen.filter(
+          ({ volume, stored }) => findVolume(tx, volumeName(volume))?.copyId === stored?.copyId,
+        )
+        const isCurrent = (volume: Volume): boolean => {
+          const present = findVolume(tx, volumeName(volume))
+          if (present?.move?.phase === MovePhase.MOVE_SWITCHING) return false
+          return (
+            unwritten.some((c) => c.volume === volume) ||
+            (present?.copyId === volume.copyId && present.home === node.id)
+          )
+        }
+        if (!homed.every(isCurrent) || others.some((use) => findVolume(tx, use.name) !== null)) return false
+        for (const { volume } of unwritten) saveVolume(tx, volume)
+        return true
+      },
+    }
+  }
+
+  #find(name: string): Volume | null {
+    return this.#chosen.get(name)?.volume ?? findVolume(this.view, name)
+  }
+
+  /** The task's mounts of volumes that have a home, or get one with this task. */
+  #homeUses(task: Task, service: Service | null): readonly VolumeUse[] {
+    return volumeUses(task).filter((use) => {
+      const volume = this.#find(use.name)
+      if (isPerNode(service, use)) return volume !== null && volume.home === task.nodeId
+      return volume !== null || this.#policy.wantsHome(service, use)
+    })
+  }
+
+  #homeConstraint(task: Task, use: VolumeUse): VolumeConstraint {
+    const { name } = use
+    const volume = this.#find(name)
+    if (volume !== null) {
+      const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
+      if (unavailable !== null) return wait(name, unavailable)
+      if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
+      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return { kind: 'newHome', name }
+    }
+    const last = this.view.get('node', task.lastNodeId)
+    const nodes = last && this.#index.mayHave(last, name) ? [last] : this.#nodes(this.#index.dataNodes(name))
+    if (nodes.length > 1) return { kind: 'wait', reason: ambiguousMessage(name, nodes) }
+    const [node] = nodes
+    if (node === undefined) return { kind: 'newHome', name }
+    const unavailable = nodeUnavailability(name, node)
+    return unavailable ? wait(name, unavailable) : { kind: 'home', node, name }
+  }
+
+  /**
+   * Waits for tasks on other copies, and for writers that are being stopped. A task with the desired state READY may be
+   * prepared beside those, since the orchestrator lets it start only after them.
+   */
+  #previousUser(task: Task, use: VolumeUse, volume: Volume): Unavailability | null {
+    const mayStart = use.isWritable && task.desiredState > TaskState.TASK_READY
+    const isWriter = (t: Task): boolean => volumeUses(t).some((u) => u.name === use.name && u.isWritable)
+    for (const user of this.#index.users(volume)) {
+      const node = this.view.get('node', user.nodeId)
+      if (user.id === task.id || node === null || isLostNode(node)) continue
+      if (isOutdated(user, volume) || (mayStart && !isWanted(user) && isWriter(user)))
+        return { cause: `is in use by a task that is stopping on ${hostnameOf(node)}`, remedy: '' }
+    }
+    return null
+  }
+
+  /** The node of the slot's last task, unless only other nodes have the volume. */
+  #preference(task: Task, service: Service | null): VolumeConstraint {
+    const uses = volumeUses(task).filter((use) => !isPerNode(service, use) && this.#policy.prefersData(use))
+    if (uses.length === 0 || task.nodeId !== '') return NONE
+    const last = this.view.get('node', task.lastNodeId)
+    const kept = last && uses.find((use) => this.#index.mayHave(last, use.name))
+    if (last && kept) return { kind: 'prefer', nodes: [last], name: kept.name }
+    for (const use of [...uses].sort((a, b) => Number(b.isWritable) - Number(a.isWritable))) {
+      const nodes = isSoleUser(service, use) ? this.#nodes(this.#index.dataNodes(use.name)) : []
+      if (nodes.length > 0) return { kind: 'prefer', nodes, name: use.name }
+    }
+    // The node may not have reported the volume yet.
+    return last ? { kind: 'prefer', nodes: [last], name: uses[0]!.name } : NONE
+  }
+
+  /** The first node that the slot left stays recorded, since the original data is there. */
+  #dataLeftOn(task: Task, service: Service | null, node: Node, unhomed: readonly VolumeUse[]): string {
+    const inherited = task.dataLeftOn === node.id ? '' : task.dataLeftOn
+    if (inherited !== '' || !unhomed.some((use) => use.isWritable && isSoleUser(service, use))) return inherited
+    const preference = this.#preference(task, service)
+    if (preference.kind !== 'prefer' || preference.nodes.some((n) => n.id === node.id)) return ''
+    return preference.nodes[0]!.id
+  }
+
+  /** The volume with its home, which is this node if it had none. */
+  #homeOn(name: string, node: Node, newId: () => string): Volume {
+    const stored = this.#find(name)
+    if (stored !== null && stored.home !== '') return stored
+    const bare = stored ?? newVolume(newId(), name, labelsOf(this.#index, name))
+    const volume = withNewCopy(this.#index, bare, { node, origin: bare.origin, copyId: newId() })
+    this.#chosen.set(name, { volume, stored })
+    return volume
+  }
+
+  #nodes(ids: readonly string[]): readonly Node[] {
+    return ids.flatMap((id) => this.view.get('node', id) ?? [])
+  }
+}
+
+const wait = (name: string, { cause, remedy }: Unavailability): VolumeConstraint => ({
+  kind: 'wait',
+  reason: `volume ${name} ${cause}${remedy === '' ? '' : `: ${remedy}`}`,
+})

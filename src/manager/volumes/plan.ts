@@ -1,0 +1,88 @@
+import { CopyState, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { equal, isLostNode, isWanted } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { hasCurrentCopy, isOutdated } from './availability.js'
+import { HOME_LABEL } from './contract.js'
+import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
+import { planMove } from './move-plan.js'
+import { HomePolicy } from './policy.js'
+import { hostnameOf, VolumeIndex, volumeName } from './volume-index.js'
+
+/** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
+export type VolumeWrite = (tx: Transaction) => void
+
+/** Decides everything about the cluster's volumes at one moment. Pure. */
+export function planVolumes(view: ReadView, nowMs: number, newId: () => string): VolumeWrite[] {
+  const index = new VolumeIndex(view)
+  const writes = [...homesForRunningTasks(view, index, newId)]
+  const moves = new Map<string, Volume[]>()
+  for (const volume of view.list('volume')) {
+    const refreshed = withReportedState(index, volume)
+    if (isReleased(refreshed)) {
+      writes.push((tx) => {
+        if (tx.get('volume', volume.id) === volume) tx.remove('volume', volume.id)
+      })
+      continue
+    }
+    if (refreshed !== volume) writes.push((tx) => tx.update('volume', refreshed))
+    for (const task of index.users(volume))
+      if (isWanted(task) && task.replace === null && isOutdated(task, volume))
+        writes.push((tx) => replaceTask(tx, task))
+    if (volume.move !== null) moves.set(volume.move.id, [...(moves.get(volume.move.id) ?? []), volume])
+  }
+  // A move's next step waits for the pass after these writes, which it would conflict with.
+  for (const volumes of moves.values())
+    if (volumes.every((volume) => withReportedState(index, volume) === volume))
+      writes.push(...planMove(index, volumes, nowMs, newId))
+  return writes
+}
+
+/** When homes are turned on, or a label is added, the node where the tasks run becomes the home. */
+function* homesForRunningTasks(view: ReadView, index: VolumeIndex, newId: () => string): Iterable<VolumeWrite> {
+  const policy = new HomePolicy(view, index)
+  for (const [name, users] of index.allTasks) {
+    if (findVolume(view, name) !== null) continue
+    const claims = users.filter(({ task, use, isPerNode }) => {
+      const service = view.get('service', task.serviceId)
+      return isWanted(task) && !isPerNode && !service?.pendingDelete && policy.wantsHome(service, use)
+    })
+    const nodes = new Set(claims.map(({ task }) => task.nodeId))
+    const node = nodes.size === 1 ? view.get('node', claims[0]!.task.nodeId) : null
+    const labels = node ? labelsOf(index, name) : {}
+    // The tasks may be of an older spec than the one that has the label.
+    if (node === null || labels[HOME_LABEL] === 'none') continue
+    const volume = withNewCopy(index, newVolume(newId(), name, labels), {
+      node,
+      origin: VolumeOrigin.ORIGIN_ANY,
+      copyId: newId(),
+    })
+    yield (tx) => {
+      if (findVolume(tx, name) === null) tx.create('volume', volume)
+    }
+  }
+}
+
+/** The volume with what nodes report and services say; the same object if nothing has changed. */
+function withReportedState(index: VolumeIndex, volume: Volume): Volume {
+  const name = volumeName(volume)
+  let home = index.view.get('node', volume.home)
+  // A host that joins again has another node id, but the same copy.
+  if (volume.home !== '' && isLostNode(home) && volume.move === null) {
+    const copies = [...index.copies(name), ...index.copies(name, CopyState.COPY_STAGED)]
+    home = copies.find(({ node, copy }) => copy.id === volume.copyId && !isLostNode(node))?.node ?? home
+  }
+  const labels = mountLabels(index, name) ?? volume.spec?.annotations?.labels ?? {}
+  const next: Volume = {
+    ...volume,
+    spec: volume.spec && { ...volume.spec, annotations: { name, labels } },
+    ...(home && { home: home.id, homeHostname: hostnameOf(home) }),
+    state: home && hasCurrentCopy(home, volume) ? VolumeState.VOLUME_CREATED : volume.state,
+  }
+  return equal(next, volume) ? volume : next
+}
+
+/** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
+const isReleased = (volume: Volume): boolean =>
+  volume.spec?.annotations?.labels[HOME_LABEL] === 'none' &&
+  volume.move === null &&
+  (volume.state === VolumeState.VOLUME_CREATED || volume.origin !== VolumeOrigin.ORIGIN_COPY)

@@ -1,0 +1,51 @@
+import type { Service } from '#proto'
+import { isWanted } from '../objects/index.js'
+import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { ReadView } from '../store/contract.js'
+import { unavailability } from './availability.js'
+import { HOME_LABEL } from './contract.js'
+import { HomePolicy } from './policy.js'
+import { hostnameOf, VolumeIndex, volumeName } from './volume-index.js'
+
+/** Volumes that services wait for, and tasks that run without their data. */
+export const volumeProblems: ProblemRule = (view) => {
+  const index = new VolumeIndex(view)
+  return [...unavailableVolumes(view, index), ...dataLeftBehind(view, index)]
+}
+
+function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Problem> {
+  for (const volume of view.list('volume')) {
+    const name = volumeName(volume)
+    const unavailable = unavailability(index, volume)
+    if (!unavailable?.remedy || index.users(volume).some(isWanted)) continue
+    if (index.services(name).some(({ service }) => isToRun(service)))
+      yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable }
+  }
+}
+
+const isToRun = ({ spec, halt }: Service): boolean => !halt?.all && spec?.mode?.replicated?.replicas !== 0
+
+function* dataLeftBehind(view: ReadView, index: VolumeIndex): Iterable<Problem> {
+  const policy = new HomePolicy(view, index)
+  for (const [name, users] of index.allTasks)
+    for (const { task, use } of users) {
+      const [left, node] = [view.get('node', task.dataLeftOn), view.get('node', task.nodeId)]
+      if (
+        !left ||
+        !node ||
+        !isWanted(task) ||
+        !use.isWritable ||
+        !policy.prefersData(use) ||
+        !index.mayHave(left, name)
+      )
+        continue
+      const [there, here] = [hostnameOf(left), hostnameOf(node)]
+      yield {
+        kind: 'volume_data_left_behind',
+        subject: { type: 'volume', name },
+        cause: `has its data on ${there}, but task ${task.serviceAnnotations?.name}.${task.slot} started on ${here} without it`,
+        remedy: `go back to that data with \`shoal volume adopt ${name} ${there}\`, or keep the new data with \`shoal volume adopt ${name} ${here}\`; give a cache the label ${HOME_LABEL}=none`,
+      }
+      break
+    }
+}

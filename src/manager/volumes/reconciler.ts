@@ -1,0 +1,89 @@
+import type { Clock } from '../../common/index.js'
+import { isKind } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import { holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
+import type { Commit, Store, StoreEvent } from '../store/contract.js'
+import { planVolumes } from './plan.js'
+import { mountsNamedVolume, volumeUses } from './uses.js'
+import { volumeName } from './volume-index.js'
+
+export interface VolumeReconcilerModules {
+  readonly store: Store
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly newId: () => string
+}
+
+/** Writes the plans for volumes on the leader. It has no state of its own. */
+export class VolumeReconciler {
+  readonly #loop: WorkLoop
+
+  constructor(private readonly modules: VolumeReconcilerModules) {
+    this.#loop = new WorkLoop(() => this.#pass(), modules)
+  }
+
+  start(): void {
+    this.#loop.follow(
+      this.modules.store,
+      () => this.#loop.kick(),
+      (commit: Commit) => this.#onCommit(commit),
+    )
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop()
+  }
+
+  #onCommit({ events }: Commit): void {
+    for (const event of events) if (event.kind === 'volume' && event.action !== 'remove') this.#log(event)
+    if (events.some(concernsVolumes)) this.#loop.kick()
+  }
+
+  #log({ old, object: volume }: StoreEvent & { kind: 'volume' }): void {
+    const { logger } = this.modules
+    const fields = { volume: volumeName(volume), home: volume.homeHostname, generation: volume.generation }
+    if (volume.home !== '' && (old?.copyId !== volume.copyId || old.home !== volume.home))
+      logger.info('volume home set', fields)
+    if (old?.move && volume.move === null && volume.lastMove?.error)
+      logger.warn('volume move failed', { ...fields, error: volume.lastMove.error })
+  }
+
+  async #pass(): Promise<void> {
+    const { store, clock, logger, newId } = this.modules
+    const writes = planVolumes(store.view(), Math.floor(clock.now()), newId)
+    if (writes.length === 0) return
+    const results = await store.batch(writes)
+    throwUnavailable(results)
+    const errors = results.filter((error) => error !== null)
+    for (const error of errors)
+      if (!isKind(error, 'conflict') && !isKind(error, 'notFound'))
+        logger.warn('failed to update a volume, retrying', { error: error.message })
+    if (errors.length > 0) this.#loop.requeue()
+  }
+}
+
+function concernsVolumes(event: StoreEvent): boolean {
+  switch (event.kind) {
+    case 'volume':
+    case 'cluster':
+      return true
+    case 'node':
+      return (
+        event.action !== 'update' ||
+        event.old.description !== event.object.description ||
+        event.old.role !== event.object.role ||
+        event.old.status?.state !== event.object.status?.state
+      )
+    case 'service':
+      return mountsNamedVolume(event.object.spec) || mountsNamedVolume(event.old?.spec ?? null)
+    case 'task':
+      return (
+        (event.action !== 'update' ||
+          holdsNode(event.old) !== holdsNode(event.object) ||
+          isWanted(event.old) !== isWanted(event.object)) &&
+        volumeUses(event.object).length > 0
+      )
+    default:
+      return false
+  }
+}

@@ -1,0 +1,91 @@
+import { AnySpec, MountType, type Service, type ServiceSpec, UpdateOrder } from '#proto'
+import { STACK_LABEL } from '../../common/index.js'
+import { badSpec } from '../control/errors.js'
+import { requireManagers } from '../control/features.js'
+import type { ReadView } from '../store/contract.js'
+import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { findVolume } from './homes.js'
+import { HomePolicy } from './policy.js'
+import { isSoleUser, sampleTask, volumeUses } from './uses.js'
+import { isPerNode, VolumeIndex } from './volume-index.js'
+
+/** @throws invalid `badSpec` for a mount that cannot be honoured; conflict `managersTooOld` */
+export function checkVolumeMounts(view: ReadView, spec: ServiceSpec): void {
+  const container = spec.task?.container
+  for (const mount of container?.mounts ?? []) {
+    if (mount.type === MountType.CLUSTER_VOLUME)
+      throw badSpec(
+        `mount ${mount.target}: type=cluster (CSI) is not supported: use type=volume with the volume label ${HOME_LABEL}=one`,
+      )
+    const label = mount.volumeLabels[HOME_LABEL]
+    if (label === undefined || label === 'none') continue
+    const volume = `volume ${mount.source || mount.target}`
+    if (label !== 'one')
+      throw badSpec(`${volume}: invalid label ${HOME_LABEL}=${JSON.stringify(label)}: use one or none`)
+    const alone = { ...spec, task: { ...spec.task!, container: { ...container!, mounts: [mount] } } }
+    if (volumeUses(sampleTask({ id: '', spec: alone })).length === 0)
+      throw badSpec(
+        `${volume}: ${HOME_LABEL}=one needs a local volume without driver options, whose name is the same on all nodes and for all tasks of a slot`,
+      )
+  }
+  requireManagersFor(view, AnySpec.create({ service: spec }))
+}
+
+/**
+ * Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one.
+ *
+ * @throws conflict `managersTooOld`
+ */
+export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
+  if (spec?.cluster?.volumeHomes && !view.cluster()?.spec?.volumeHomes)
+    requireManagers(view, VOLUME_HOMES, '--volume-homes')
+  if (spec?.service?.task?.container?.mounts.some((mount) => mount.volumeLabels[HOME_LABEL] === 'one'))
+    requireManagers(view, VOLUME_HOMES, `the volume label ${HOME_LABEL}=one`)
+}
+
+/** Warns of volumes that do not behave as a user may expect. A plain update repeats only what concerns the update. */
+export function volumeWarnings(view: ReadView, service: Service): string[] {
+  const uses = volumeUses(sampleTask(service)).filter((use) => use.isWritable)
+  if (uses.length === 0) return []
+  const index = new VolumeIndex(view)
+  const policy = new HomePolicy(view, index)
+  const { spec, previousSpec } = service
+  const previous = { ...service, spec: previousSpec }
+  // `docker stack deploy` shows only the warnings of updates.
+  const isNew = (use: VolumeUse): boolean =>
+    spec?.annotations?.labels[STACK_LABEL] !== undefined ||
+    !volumeUses(sampleTask(previous)).some(
+      (old) => old.name === use.name && isSoleUser(previous, old) === isSoleUser(service, use),
+    )
+  const isPinned = spec?.task?.placement?.constraints.some((c) => /^\s*node\.(id|hostname)\s*==/i.test(c)) ?? false
+  const isStartFirst =
+    spec?.update?.order === UpdateOrder.START_FIRST || spec?.rollback?.order === UpdateOrder.START_FIRST
+  return uses.flatMap((use) => {
+    if (!policy.prefersData(use)) return []
+    const volume = `volume ${use.name}${use.isPerSlot ? ' (and that of each other slot)' : ''}`
+    const isShared = !isPerNode(service, use) && !isSoleUser(service, use)
+    if (!isPerNode(service, use) && (findVolume(view, use.name) !== null || policy.wantsHome(service, use)))
+      return [
+        ...(isStartFirst
+          ? [`${volume} has a home, and two tasks must not write to it at once: the update order is stop-first`]
+          : []),
+        ...(isShared && isNew(use)
+          ? [
+              `${volume} has a home: all replicas run on that node and write to it at once; for a volume for each replica, put {{.Task.Slot}} in its name`,
+            ]
+          : []),
+      ]
+    const warnings = isStartFirst
+      ? [
+          `${volume}: with the order start-first, the old and the new task write to it at once; use stop-first for a database`,
+        ]
+      : []
+    if (!isNew(use) || isPinned || isPerNode(service, use)) return warnings
+    return [
+      ...warnings,
+      isShared
+        ? `${volume}: each node has its own, so replicas on different nodes see different data; if that is intended, give it the label ${HOME_LABEL}=none`
+        : `${volume} has no home: if its node fails or is drained, the task starts on another node with an empty volume; run \`shoal swarm update --volume-homes\`, or give it the label ${HOME_LABEL}=one (${HOME_LABEL}=none for a cache)`,
+    ]
+  })
+}

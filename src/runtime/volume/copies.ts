@@ -1,0 +1,261 @@
+import { randomBytes } from 'node:crypto'
+import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import {
+  conflict,
+  Emitter,
+  invalid,
+  type KeyedMutex,
+  notFound,
+  parseWithChecksum,
+  replaceFile,
+  stringifyWithChecksum,
+  syncDirectory,
+} from '../../common/index.js'
+import type { VolumeRecord } from '../contract.js'
+import type { RuntimeModules } from '../options.js'
+import type { LayerTool } from '../snapshot/layer-tool.js'
+
+/** Which generation of which of the swarm's volumes a copy is. */
+export interface CopyIdentity {
+  readonly volumeId: string
+  readonly generation: number
+  readonly copyId: string
+}
+
+/** A copy of a volume that no container can mount. */
+export interface InactiveCopy {
+  readonly id: string
+  readonly state: 'staged' | 'retired'
+  /** Its `mountpoint` is the directory with the data. */
+  readonly record: VolumeRecord
+}
+
+/** The copies of this host's local volumes, for volumes that have a home in a swarm. Each change is atomic and durable. */
+export interface VolumeCopies {
+  /** The volumes that containers can name. No plugin is asked. */
+  active(): Iterable<VolumeRecord>
+  get(name: string): VolumeRecord | null
+  inactive(): Iterable<InactiveCopy>
+  /** Who has the volume mounted: container ids, with a suffix for `cp` and the like. */
+  mounts(name: string): readonly string[]
+  /** Calls the listener after a change of copies or mounts. Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void
+  /** Gives the volume an identity. It is created, with these labels, if it does not exist. */
+  claim(name: string, identity: CopyIdentity, labels: Readonly<Record<string, string>>): Promise<void>
+  /** Refuses all mounts from now on, for this move. Returns false, and does nothing, while the volume is mounted. */
+  seal(name: string, moveId: string): Promise<boolean>
+  unseal(name: string): Promise<void>
+  /** Makes the volume a retired copy. Returns false, and does nothing, while it is mounted. */
+  retire(name: string): Promise<boolean>
+  /** Makes an inactive copy the volume of its name, of which there must be none. */
+  activate(id: string, identity: CopyIdentity): Promise<void>
+  /** Creates the empty directory of a staged copy. Until `complete`, it is not listed, and a restart removes it. */
+  stage(id: string): Promise<string>
+  /** Records a staged copy whose data is on disk. */
+  complete(id: string, record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster'>): Promise<void>
+  retireStaged(id: string): Promise<void>
+  /** Deletes an inactive or incomplete copy. */
+  remove(id: string): Promise<void>
+  /** Flushes the file system that has the volumes. */
+  flush(): Promise<void>
+  /** The space that a copy takes on disk, in bytes. */
+  allocatedBytes(record: VolumeRecord): Promise<number>
+  freeBytes(): Promise<number>
+}
+
+/** What the copies share with the volume service. */
+export interface VolumeTable extends Pick<RuntimeModules, 'clock' | 'logger'> {
+  readonly root: string
+  readonly tool: LayerTool
+  readonly records: Map<string, VolumeRecord>
+  readonly locks: KeyedMutex
+  readonly users: (name: string) => readonly string[]
+  readonly create: (name: string, labels: Readonly<Record<string, string>>) => Promise<unknown>
+}
+
+const DIRECTORIES = { staged: '.staged', retired: '.retired' } as const
+const ID = /^[a-zA-Z0-9-]{1,100}$/
+
+/** Whether an entry of the volume root belongs to the inactive copies. */
+export const isCopyDirectory = (entry: string): boolean => entry === DIRECTORIES.staged || entry === DIRECTORIES.retired
+
+/** An inactive copy is a volume's directory below `.staged` or `.retired`. It changes its state by one rename. */
+export class LocalVolumeCopies implements VolumeCopies {
+  readonly #inactive = new Map<string, InactiveCopy>()
+  readonly changed = new Emitter<void>()
+
+  constructor(private readonly table: VolumeTable) {}
+
+  async start(): Promise<void> {
+    for (const state of ['staged', 'retired'] as const)
+      for (const id of await readdir(join(this.table.root, DIRECTORIES[state])).catch(() => [])) {
+        const directory = this.#directory(state, id)
+        try {
+          this.#add(state, id, parseWithChecksum<VolumeRecord>(await readFile(join(directory, 'volume.json'))))
+        } catch (caught) {
+          const isIncomplete = state === 'staged' && (caught as NodeJS.ErrnoException).code === 'ENOENT'
+          if (isIncomplete) await this.table.tool.run('remove', ['--root', directory])
+          else this.table.logger.error('ignoring invalid volume copy', { directory, reason: (caught as Error).message })
+        }
+      }
+  }
+
+  active = (): Iterable<VolumeRecord> => this.table.records.values()
+  get = (name: string): VolumeRecord | null => this.table.records.get(name) ?? null
+  inactive = (): Iterable<InactiveCopy> => this.#inactive.values()
+  mounts = (name: string): readonly string[] => this.table.users(name)
+  onChange = (listener: () => void): (() => void) => this.changed.on(listener)
+
+  async claim(name: string, cluster: CopyIdentity, labels: Readonly<Record<string, string>>): Promise<void> {
+    if (this.get(name) === null) await this.table.create(name, labels)
+    await this.table.locks.run(name, () => {
+      const { sealedBy: _, ...record } = this.#plain(name)
+      return this.#save({ ...record, cluster })
+    })
+  }
+
+  seal(name: string, moveId: string): Promise<boolean> {
+    return this.#unlessMounted(name, (record) => this.#save({ ...record, sealedBy: moveId }))
+  }
+
+  unseal(name: string): Promise<void> {
+    return this.table.locks.run(name, () => {
+      const { sealedBy: _, ...record } = this.#plain(name)
+      return this.#save(record)
+    })
+  }
+
+  retire(name: string): Promise<boolean> {
+    return this.#unlessMounted(name, (record) => this.#retire(record, () => this.table.records.delete(name)))
+  }
+
+  async retireStaged(id: string): Promise<void> {
+    await this.#retire(this.#require(id).record, () => this.#inactive.delete(id))
+  }
+
+  async activate(id: string, cluster: CopyIdentity): Promise<void> {
+    const { sealedBy: _, ...stored } = this.#require(id).record
+    const { name } = stored
+    await this.table.locks.run(name, async () => {
+      if (this.get(name) !== null) throw conflict('volumeExists', `a volume named ${name} already exists`, { name })
+      const [from, to] = [dirname(stored.mountpoint), join(this.table.root, name)]
+      const record = { ...stored, cluster, mountpoint: join(to, '_data') }
+      await replaceFile(join(from, 'volume.json'), stringifyWithChecksum(record))
+      await this.#rename(from, to, () => {
+        this.#inactive.delete(id)
+        this.table.records.set(name, record)
+      })
+    })
+  }
+
+  async stage(id: string): Promise<string> {
+    const data = join(this.#directory('staged', id), '_data')
+    await this.#makeDirectory('staged')
+    await mkdir(dirname(data), { mode: 0o755 })
+    await mkdir(data, { mode: 0o755 })
+    return data
+  }
+
+  async complete(id: string, given: Parameters<VolumeCopies['complete']>[1]): Promise<void> {
+    if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(given.name))
+      throw invalid('badVolumeName', `"${given.name}" is not a valid name for a local volume`, { name: given.name })
+    const directory = this.#directory('staged', id)
+    const record: VolumeRecord = { ...given, driver: 'local', mountpoint: '', options: null, anonymous: false }
+    await replaceFile(join(directory, 'volume.json'), stringifyWithChecksum(record))
+    await syncDirectory(dirname(directory))
+    this.#add('staged', id, record)
+    this.changed.emit()
+  }
+
+  async remove(id: string): Promise<void> {
+    const directory = this.#directory(this.#inactive.get(id)?.state ?? 'staged', id)
+    // The next start removes what is left under this name.
+    const doomed = join(this.table.root, `.tmp-${randomBytes(12).toString('hex')}`)
+    try {
+      await this.#rename(directory, doomed, () => this.#inactive.delete(id))
+    } catch (caught) {
+      if ((caught as NodeJS.ErrnoException).code !== 'ENOENT') throw caught
+      if (this.#inactive.delete(id)) this.changed.emit()
+      return
+    }
+    await this.table.tool.run('remove', ['--root', doomed])
+  }
+
+  async flush(): Promise<void> {
+    await this.table.tool.run('sync', ['--root', this.table.root])
+  }
+
+  async allocatedBytes({ mountpoint }: VolumeRecord): Promise<number> {
+    const { bytes } = (await this.table.tool.run('allocated', [mountpoint])) as { bytes: (number | null)[] }
+    return bytes[0] ?? 0
+  }
+
+  async freeBytes(): Promise<number> {
+    const { bavail, bsize } = await statfs(this.table.root)
+    return bavail * bsize
+  }
+
+  #directory(state: InactiveCopy['state'], id: string): string {
+    if (state === 'staged' && !ID.test(id))
+      throw invalid('badCopyId', `"${id}" is not a valid id for a copy of a volume`)
+    return join(this.table.root, DIRECTORIES[state], id)
+  }
+
+  async #makeDirectory(state: InactiveCopy['state']): Promise<void> {
+    if (await mkdir(join(this.table.root, DIRECTORIES[state]), { recursive: true, mode: 0o700 }))
+      await syncDirectory(this.table.root)
+  }
+
+  #add(state: InactiveCopy['state'], id: string, record: VolumeRecord): void {
+    this.#inactive.set(id, { id, state, record: { ...record, mountpoint: join(this.#directory(state, id), '_data') } })
+  }
+
+  #require(id: string): InactiveCopy {
+    const copy = this.#inactive.get(id)
+    if (!copy) throw notFound('noSuchCopy', `no staged or retired copy ${id}`)
+    return copy
+  }
+
+  #plain(name: string): VolumeRecord {
+    const record = this.get(name)
+    if (record === null) throw notFound('noSuchVolume', `get ${name}: no such volume`, { name })
+    if (record.driver !== 'local' || Object.keys(record.options ?? {}).length > 0)
+      throw conflict('volumeExists', `volume ${name} on this node has a plugin or driver options: remove it`, { name })
+    return record
+  }
+
+  #unlessMounted(name: string, fn: (record: VolumeRecord) => Promise<void>): Promise<boolean> {
+    return this.table.locks.run(name, async () => {
+      if (this.mounts(name).length > 0) return false
+      await fn(this.#plain(name))
+      return true
+    })
+  }
+
+  async #save(record: VolumeRecord): Promise<void> {
+    await replaceFile(join(dirname(record.mountpoint), 'volume.json'), stringifyWithChecksum(record))
+    this.table.records.set(record.name, record)
+    this.changed.emit()
+  }
+
+  /** The id begins with the time, so that ids sort by it. */
+  async #retire(record: VolumeRecord, forget: () => void): Promise<void> {
+    const id = `${Math.floor(this.table.clock.now())}-${randomBytes(6).toString('hex')}`
+    await this.#makeDirectory('retired')
+    await this.#rename(dirname(record.mountpoint), this.#directory('retired', id), () => {
+      forget()
+      this.#add('retired', id, record)
+    })
+  }
+
+  async #rename(from: string, to: string, updateTables: () => void): Promise<void> {
+    await rename(from, to)
+    try {
+      await Promise.all([syncDirectory(dirname(from)), syncDirectory(dirname(to))])
+    } finally {
+      updateTables()
+      this.changed.emit()
+    }
+  }
+}

@@ -1,0 +1,42 @@
+import { type Task, TaskState } from '#proto'
+import type { Executor, TaskController } from '../contract.js'
+import type { TaskGate } from './task-gate.js'
+import type { VolumeAgent } from './volume-agent.js'
+
+/** An executor that also describes the node's volumes, and starts tasks only as their volumes allow. */
+export function withVolumes(executor: Executor, volumes: VolumeAgent): Executor {
+  return {
+    ...executor,
+    volumes,
+    describe: async () => ({ ...(await executor.describe()), ...volumes.report() }),
+    controller(task, dependencies) {
+      const controller = executor.controller(task, dependencies)
+      return task.volumes.length === 0 ? controller : gated(controller, task, volumes.gate)
+    },
+  }
+}
+
+function gated(controller: TaskController, task: Task, gate: TaskGate): TaskController {
+  // A task that an earlier daemon had started only has its container looked up.
+  const wasStarted = (task.status?.state ?? TaskState.TASK_NEW) >= TaskState.TASK_STARTING
+  return {
+    async prepare(signal) {
+      if (!wasStarted) await gate.waitForCopies(task, signal)
+      await controller.prepare(signal)
+    },
+    async start(signal, runs) {
+      const release = await gate.admit(task, signal)
+      try {
+        return await controller.start(signal, runs)
+      } finally {
+        release()
+      }
+    },
+    wait: (signal) => controller.wait(signal),
+    shutdown: () => controller.shutdown(),
+    remove: () => controller.remove(),
+    update: (next) => controller.update(next),
+    status: () => controller.status(),
+    logs: (request, signal) => controller.logs(request, signal),
+  }
+}

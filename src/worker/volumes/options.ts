@@ -1,0 +1,18 @@
+/** How many volumes a node lists in its description, which every manager stores. Those with a home come first. */
+export const REPORTED_VOLUMES_MAX = 2_000
+/** The least time between two reports of volumes that have no home, in ms. Each report is a Raft write. */
+export const REPORT_INTERVAL_MS = 500
+/** How long to wait before a failed change on disk is tried again, in ms. */
+export const RETRY_MS = 5_000
+/** How often the target of a move shows the source that it is still there, in ms. */
+export const PING_INTERVAL_MS = 2_000
+/** After this long without that, in ms, the source ends the transfer. The tasks may be stopped meanwhile. */
+export const PING_TIMEOUT_MS = 15_000
+/** The tasks are stopped after a pass that took no longer, in ms. */
+export const SHORT_PASS_MS = 1_000
+/** They are also stopped after this many passes, since a busy volume never has a short one. */
+export const LIVE_PASSES_MAX = 4
+/** The pause between passes while other volumes of the move are still being copied, in ms. */
+export const PASS_INTERVAL_MS = 10_000
+/** What has to stay free on the target after a move, in bytes. */
+export const FREE_BYTES_MIN = 64 * 1024 * 1024

@@ -1,0 +1,251 @@
+import { type IncomingMessage, request } from 'node:http'
+import { createInterface } from 'node:readline'
+import type { Duplex } from 'node:stream'
+import type { Volume } from '#proto'
+import { type Clock, conflict, humanSize, isKind, ShoalError, unavailable } from '../../common/index.js'
+import type { LayerProcess, LayerTool, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
+import { dialPeer, type ImageDistribution, type SwarmContext } from '../images/index.js'
+import {
+  FREE_BYTES_MIN,
+  LIVE_PASSES_MAX,
+  PASS_INTERVAL_MS,
+  PING_INTERVAL_MS,
+  PING_TIMEOUT_MS,
+  SHORT_PASS_MS,
+} from './options.js'
+import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
+
+export interface PeerVolumeTransportModules {
+  readonly clock: Clock
+  readonly tool: LayerTool
+  readonly copies: Pick<VolumeCopies, 'allocatedBytes' | 'freeBytes'>
+  /** The server that other nodes also fetch images from. */
+  readonly server: Pick<ImageDistribution, 'listen' | 'onUpgrade'>
+  readonly swarm: () => SwarmContext | null
+}
+
+/** The first line that the source sends. */
+type Header = Pick<VolumeRecord, 'labels' | 'createdMs'> & { readonly bytes: number }
+
+const PROTOCOL = 'shoal-volume/1'
+/** The target's requests, a byte each. */
+const [PASS, FINAL_PASS, PING] = ['p', 'f', '.']
+const HEADER_BYTES_MAX = 1024 * 1024
+
+/**
+ * Connects `shoal-layer send` on the source with `shoal-layer receive` on the target, over mutual TLS. The target asks
+ * for `GET /volumes/COPY-ID` with an upgrade, and then for one pass after the other.
+ */
+export class PeerVolumeTransport implements VolumeTransport {
+  /** The sends that wait for their target, by path and node id. */
+  readonly #waiting = new Map<string, (connection: Duplex) => void>()
+
+  constructor(private readonly modules: PeerVolumeTransportModules) {
+    modules.server.onUpgrade((message, connection, callerId) => {
+      const accept = message.headers.upgrade === PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
+      if (accept) accept(connection)
+      else connection.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n')
+    })
+  }
+
+  async send(job: SendJob, signal: AbortSignal): Promise<void> {
+    const { copies, tool, server } = this.modules
+    const { labels, createdMs, mountpoint } = job.record
+    const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record) }
+    const port = await server.listen(this.#swarm())
+    const connection = await this.#accept(job, port, signal)
+    connection.write(
+      `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n\r\n${JSON.stringify(header)}\n`,
+    )
+    const sender = tool.start('send', ['--root', mountpoint])
+    // The target closes the connection when it has verified the copy, or when the move has failed.
+    sender.stdout.pipe(connection, { end: false })
+    signal.addEventListener('abort', () => connection.destroy(), { once: true })
+    try {
+      await Promise.race([sender.done.catch(toolFailure), this.#serveRequests(connection, sender, job, signal)])
+    } finally {
+      await sender.kill()
+    }
+  }
+
+  #accept({ volume, onListening }: SendJob, port: number, signal: AbortSignal): Promise<Duplex> {
+    const key = `${pathOf(volume)} ${volume.move!.target}`
+    return new Promise<Duplex>((resolve, reject) => {
+      signal.throwIfAborted()
+      signal.addEventListener('abort', () => reject(signal.reason), { once: true })
+      this.#waiting.set(key, resolve)
+      onListening(port)
+    }).finally(() => this.#waiting.delete(key))
+  }
+
+  /** Passes requests on to the sender, and rejects when the connection breaks. */
+  #serveRequests(connection: Duplex, sender: LayerProcess, job: SendJob, signal: AbortSignal): Promise<never> {
+    const { clock } = this.modules
+    return new Promise((_, reject) => {
+      // Intervals are counted, so that a pause of this process is not taken for the target's.
+      let silentIntervals = 0
+      const timer = clock.every(PING_INTERVAL_MS, () => {
+        if (++silentIntervals * PING_INTERVAL_MS > PING_TIMEOUT_MS) connection.destroy()
+      })
+      connection.on('data', (requests: Buffer) => {
+        silentIntervals = 0
+        if (requests.includes(PASS)) sender.stdin.write(PASS)
+        if (requests.includes(FINAL_PASS)) job.seal().then(() => sender.stdin.end(FINAL_PASS), reject)
+      })
+      connection.once('end', () => connection.destroy())
+      connection.once('close', () => {
+        timer.cancel()
+        reject(connectionLost('the target'))
+      })
+      if (signal.aborted || connection.destroyed) {
+        connection.destroy()
+        reject(connectionLost('the target'))
+      }
+    })
+  }
+
+  async receive(job: ReceiveJob, signal: AbortSignal): Promise<Pick<VolumeRecord, 'labels' | 'createdMs'>> {
+    const { clock, copies, tool } = this.modules
+    const { home, homeHostname, move } = job.volume
+    const { sourceAddress: host, sourcePort: port } = move!
+    const address = host !== '' && port ? `${host.includes(':') ? `[${host}]` : host}:${port}` : ''
+    const connection = await dialPeer(
+      { nodeId: home, address },
+      { swarm: this.#swarm(), clock, unreachable: new Map() },
+    )
+    const close = (): void => void connection.destroy()
+    connection.on('error', close)
+    signal.addEventListener('abort', close, { once: true })
+    const timeout = clock.after(PING_TIMEOUT_MS, close)
+    let cancelPings = (): void => {}
+    let receiver: LayerProcess | null = null
+    try {
+      signal.throwIfAborted()
+      await upgrade(connection, pathOf(job.volume))
+      const { bytes, labels, createdMs } = await readHeader(connection)
+      timeout.cancel()
+      const pings = clock.every(PING_INTERVAL_MS, () => connection.write(PING))
+      cancelPings = () => pings.cancel()
+      const free = await copies.freeBytes()
+      if (bytes + FREE_BYTES_MIN > free)
+        throw conflict(
+          'noSpace',
+          `not enough space: the volume needs ${humanSize(bytes + FREE_BYTES_MIN)}, and ${humanSize(free)} are free; free some, or choose another node`,
+        )
+      receiver = tool.start('receive', ['--root', job.path])
+      const { stdin } = receiver
+      connection.pipe(stdin).on('error', () => {})
+      connection.once('close', () => stdin.end())
+      if (connection.destroyed) stdin.end()
+      await this.#requestPasses(connection, receiver, { ...job, totalBytes: bytes })
+      await receiver.done.catch((caught: unknown) => {
+        if (ShoalError.from(caught).fields.errno === 'EPIPE') throw connectionLost(homeHostname)
+        toolFailure(caught)
+      })
+      return { labels, createdMs }
+    } finally {
+      timeout.cancel()
+      cancelPings()
+      close()
+      await receiver?.kill()
+    }
+  }
+
+  /** Asks for passes until the final one. Resolves when the receiver has exited. */
+  async #requestPasses(
+    connection: Duplex,
+    receiver: LayerProcess,
+    job: ReceiveJob & { readonly totalBytes: number },
+  ): Promise<void> {
+    const { clock } = this.modules
+    let passes = 0
+    let begunMs = 0
+    let isIdle = false
+    let isSwitching = false
+    let cancelPause = (): void => {}
+    const requestPass = (): void => {
+      cancelPause()
+      isIdle = false
+      begunMs = clock.monotonic()
+      connection.write(isSwitching ? FINAL_PASS : PASS)
+    }
+    void job.switching.then(() => {
+      isSwitching = true
+      if (isIdle) requestPass()
+    })
+    requestPass()
+    for await (const line of createInterface({ input: receiver.stdout })) {
+      const [bytes, endsPass] = line.split(' ')
+      job.onProgress({ receivedBytes: Number(bytes), totalBytes: job.totalBytes })
+      if (!endsPass) continue
+      const isCaughtUp = ++passes >= LIVE_PASSES_MAX || clock.monotonic() - begunMs <= SHORT_PASS_MS
+      if (isSwitching || !isCaughtUp) requestPass()
+      else {
+        isIdle = true
+        const pause = clock.after(PASS_INTERVAL_MS, requestPass)
+        cancelPause = () => pause.cancel()
+        job.onCaughtUp()
+      }
+    }
+    isIdle = false
+    cancelPause()
+  }
+
+  #swarm(): SwarmContext {
+    const swarm = this.modules.swarm()
+    if (swarm === null) throw unavailable('notInSwarm', 'this node is not part of a swarm')
+    return swarm
+  }
+}
+
+const pathOf = ({ move }: Volume): string => `/volumes/${move!.copyId}`
+
+const connectionLost = (peer: string): ShoalError => unavailable('connectionLost', `lost the connection to ${peer}`)
+
+/** A full disk or an unreadable file would end another attempt too. */
+function toolFailure(caught: unknown): never {
+  const { message, fields } = ShoalError.from(caught)
+  const remedy = isKind(caught, 'unavailable') ? '; free some space, or choose another node' : ''
+  // The tool was killed if it has reported no error.
+  throw fields.errno === undefined
+    ? unavailable('transferFailed', message)
+    : conflict('transferFailed', message + remedy)
+}
+
+function upgrade(connection: Duplex, path: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    request({
+      createConnection: () => connection,
+      path,
+      headers: { host: 'node', connection: 'Upgrade', upgrade: PROTOCOL },
+    })
+      .on('upgrade', (_: IncomingMessage, __: Duplex, head: Buffer) => {
+        connection.pause()
+        if (head.length > 0) connection.unshift(head)
+        resolve()
+      })
+      .on('response', ({ statusCode }) =>
+        reject(unavailable('peerRefused', `the source refused the transfer with status ${statusCode}`)),
+      )
+      .on('error', () => reject(connectionLost('the source')))
+      .end()
+  })
+}
+
+/** The source sends nothing after the header until it is asked for a pass. */
+function readHeader(connection: Duplex): Promise<Header> {
+  return new Promise<string>((resolve, reject) => {
+    let received = Buffer.alloc(0)
+    const onData = (chunk: Buffer): void => {
+      received = Buffer.concat([received, chunk])
+      if (received.length > HEADER_BYTES_MAX) connection.destroy()
+      if (!chunk.includes('\n')) return
+      connection.off('data', onData).pause()
+      resolve(received.toString())
+    }
+    connection
+      .on('data', onData)
+      .once('close', () => reject(connectionLost('the source')))
+      .resume()
+  }).then((line) => JSON.parse(line) as Header)
+}

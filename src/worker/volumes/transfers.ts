@@ -1,0 +1,171 @@
+import { MovePhase, type Volume, VolumeTransfer } from '#proto'
+import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import type { VolumeCopies } from '../../runtime/index.js'
+import type { TransferProgress, VolumeTransport } from './transport.js'
+import { identityOf, nameOf, type VolumeState } from './volume-state.js'
+
+export interface TransferModules {
+  readonly logger: Logger
+  readonly copies: VolumeCopies
+  readonly transport: VolumeTransport
+  readonly state: VolumeState
+  /** The name of a container that is no task; null for tasks and for other users of a mount. */
+  readonly standaloneName: (user: string) => string | null
+  /** Called when `statuses` has changed. */
+  readonly onStatus: () => void
+}
+
+interface Transfer {
+  readonly name: string
+  readonly abort: AbortController
+  /** Null until there is something to report. */
+  status: VolumeTransfer | null
+  progress: TransferProgress | null
+  done: Promise<void>
+  /** A seal may still be written after the transfer has failed. */
+  sealing: Promise<void>
+}
+
+/** This node's part in moves, as source or target. A transfer lasts as long as its attempt is in the Volume object. */
+export class Transfers {
+  /** By the id of the staged copy. */
+  readonly #transfers = new Map<string, Transfer>()
+
+  constructor(private readonly modules: TransferModules) {}
+
+  statuses(): VolumeTransfer[] {
+    return [...this.#transfers.values()].flatMap(({ status }) => status ?? [])
+  }
+
+  /** What this node has received of the volumes that are being moved to it. */
+  progress(): (TransferProgress & { readonly name: string })[] {
+    return [...this.#transfers.values()].flatMap(({ name, progress }) => (progress ? [{ name, ...progress }] : []))
+  }
+
+  /** Ends the transfers that are not among these, and waits for them: none may seal a volume afterwards. */
+  async retain(copyIds: ReadonlySet<string>): Promise<void> {
+    const ended = [...this.#transfers].filter(([id]) => !copyIds.has(id))
+    for (const [id, { abort }] of ended) {
+      this.#transfers.delete(id)
+      abort.abort(unavailable('moveEnded', 'the move has ended'))
+    }
+    await Promise.allSettled(ended.flatMap(([, { done, sealing }]) => [done, sealing]))
+    if (ended.length > 0) this.modules.onStatus()
+  }
+
+  /** Starts this node's part in the volume's move, if it has one and that is due. */
+  ensure(volume: Volume): void {
+    const { copies, state } = this.modules
+    const { move } = volume
+    if (move === null || this.#transfers.has(move.copyId)) return
+    const isStaged = [...copies.inactive()].some(({ id }) => id === move.copyId)
+    if (move.target === state.nodeId() && !isStaged && (move.isStaged || move.sourcePort !== null))
+      this.#start(volume, (transfer) => this.#receive(volume, transfer))
+    else if (volume.home === state.nodeId() && !move.isStaged)
+      this.#start(volume, (transfer) => this.#send(volume, transfer))
+  }
+
+  #start(volume: Volume, run: (transfer: Transfer) => Promise<void>): void {
+    const name = nameOf(volume)
+    const transfer: Transfer = {
+      name,
+      abort: new AbortController(),
+      status: null,
+      progress: null,
+      done: Promise.resolve(),
+      sealing: Promise.resolve(),
+    }
+    this.#transfers.set(volume.move!.copyId, transfer)
+    transfer.done = run(transfer).catch((caught: unknown) => {
+      if (transfer.abort.signal.aborted) return
+      const error = ShoalError.from(caught).message
+      this.modules.logger.warn('volume transfer failed', { volume: name, error })
+      this.#setStatus(volume, transfer, { error, isRetryable: isKind(caught, 'unavailable') })
+    })
+  }
+
+  #setStatus({ move }: Volume, transfer: Transfer, change: Partial<VolumeTransfer>): void {
+    transfer.status = VolumeTransfer.create({ ...transfer.status, ...change, copyId: move!.copyId })
+    this.modules.onStatus()
+  }
+
+  async #send(volume: Volume, transfer: Transfer): Promise<void> {
+    const { copies, state, transport } = this.modules
+    const { name, abort } = transfer
+    const move = volume.move!
+    const record = copies.get(name)
+    if (record?.cluster?.copyId !== volume.copyId) throw conflict('volumeMissing', `volume ${name} is missing`)
+    // The target may have all of the data already. If not, it reports the broken connection.
+    if (record.sealedBy === move.copyId) return
+    if (move.sourcePort !== null) throw restarted()
+    this.#requireOnlyTasks(name)
+    const seal = async (): Promise<void> => {
+      await this.#switching(volume, abort.signal)
+      do
+        await state.until(() => {
+          this.#requireOnlyTasks(name)
+          return copies.mounts(name).length === 0
+        }, abort.signal)
+      while (!(await copies.seal(name, move.copyId)))
+    }
+    const job = {
+      volume,
+      record,
+      onListening: (port: number) => this.#setStatus(volume, transfer, { port }),
+      seal: () => {
+        transfer.sealing = seal()
+        return transfer.sealing
+      },
+    }
+    await transport.send(job, abort.signal)
+  }
+
+  async #receive(volume: Volume, transfer: Transfer): Promise<void> {
+    const { copies, transport } = this.modules
+    const { name, abort } = transfer
+    const { copyId, isStaged, phase } = volume.move!
+    if (isStaged) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
+    if (phase === MovePhase.MOVE_SWITCHING) throw restarted()
+    try {
+      const received = await transport.receive(
+        {
+          volume,
+          path: await copies.stage(copyId),
+          onProgress: (progress) => {
+            transfer.progress = progress
+          },
+          onCaughtUp: () => this.#setStatus(volume, transfer, { isCaughtUp: true }),
+          // Aborted: the transfer ends anyway.
+          switching: this.#switching(volume, abort.signal).catch(() => {}),
+        },
+        abort.signal,
+      )
+      await copies.complete(copyId, { name, ...received, cluster: { ...identityOf(volume), copyId } })
+    } catch (caught) {
+      // An incomplete copy: the source still has all of the data.
+      await copies.remove(copyId)
+      throw caught
+    }
+  }
+
+  #switching({ id, move }: Volume, signal: AbortSignal): Promise<void> {
+    const { state } = this.modules
+    return state.until(() => {
+      const current = state.volumes.get(id)?.move
+      return current?.copyId === move!.copyId && current.phase === MovePhase.MOVE_SWITCHING
+    }, signal)
+  }
+
+  /** Managers can stop only tasks. */
+  #requireOnlyTasks(name: string): void {
+    const [container] = this.modules.copies.mounts(name).flatMap((user) => this.modules.standaloneName(user) ?? [])
+    if (container)
+      throw conflict(
+        'volumeInUse',
+        `volume ${name} is in use by container ${container}, which is not a task: stop it first`,
+      )
+  }
+}
+
+const restarted = (): ShoalError => unavailable('daemonRestarted', 'the daemon restarted during the transfer')

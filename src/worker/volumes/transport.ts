@@ -1,0 +1,44 @@
+import type { Volume } from '#proto'
+import type { VolumeRecord } from '../../runtime/index.js'
+
+/** Copies volumes between nodes. A simulated cluster has an implementation of its own. */
+export interface VolumeTransport {
+  /**
+   * Sends the volume to the move's target when that connects, and resolves after the final pass.
+   *
+   * @throws unavailable if another attempt may succeed
+   */
+  send(job: SendJob, signal: AbortSignal): Promise<void>
+  /**
+   * Fills the directory, and resolves when the copy is verified and on disk.
+   *
+   * @throws unavailable if another attempt may succeed
+   */
+  receive(job: ReceiveJob, signal: AbortSignal): Promise<Pick<VolumeRecord, 'labels' | 'createdMs'>>
+}
+
+export interface SendJob {
+  /** It has a move. */
+  readonly volume: Volume
+  readonly record: VolumeRecord
+  /** Called when the target can connect. 0: only through the managers. */
+  readonly onListening: (port: number) => void
+  /** Resolves when the volume is sealed. The final pass must not begin earlier. */
+  readonly seal: () => Promise<void>
+}
+
+export interface ReceiveJob {
+  readonly volume: Volume
+  readonly path: string
+  readonly onProgress: (progress: TransferProgress) => void
+  readonly onCaughtUp: () => void
+  /** Resolves when the tasks are being stopped, so that the final pass is due. */
+  readonly switching: Promise<void>
+}
+
+export interface TransferProgress {
+  /** Of all passes. */
+  readonly receivedBytes: number
+  /** The volume's size when the transfer began. */
+  readonly totalBytes: number
+}

@@ -1,0 +1,259 @@
+import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
+import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import type { InactiveCopy, VolumeCopies } from '../../runtime/index.js'
+import type { NodeVolumes, StagedCopy } from './contract.js'
+import { REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
+import { reportCopies } from './report.js'
+import { TaskGate } from './task-gate.js'
+import { Transfers } from './transfers.js'
+import type { TransferProgress, VolumeTransport } from './transport.js'
+import { identityOf, nameOf, VolumeState } from './volume-state.js'
+
+/** A container that has a volume mounted. */
+export interface VolumeUser {
+  readonly name: string
+  /** Null for a standalone container. */
+  readonly taskId: string | null
+  readonly isWriter: boolean
+}
+
+export interface VolumeAgentModules {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly copies: VolumeCopies
+  readonly transport: VolumeTransport
+  /** This node's id; "" outside a swarm. */
+  readonly nodeId: () => string
+  /** Null if the user of the mount is not a container. */
+  readonly userOf: (user: string, name: string) => VolumeUser | null
+}
+
+/** Makes this node's copies match the Volume objects that the managers send (contract.ts). */
+export class VolumeAgent implements NodeVolumes {
+  readonly gate: TaskGate
+  readonly #state: VolumeState
+  readonly #transfers: Transfers
+  /** Why the last change of a volume failed, by name. */
+  readonly #errors = new Map<string, string>()
+  readonly #reportChanged = new Emitter<void>()
+  readonly #unsubscribe: () => void
+  #reconciling: Promise<void> | null = null
+  #isDirty = false
+  #isStopped = false
+  #retry: Timer | null = null
+  #reportTimer: Timer | null = null
+  #isReportDue = false
+  #lastReport = ''
+
+  constructor(private readonly modules: VolumeAgentModules) {
+    const { copies, userOf } = modules
+    const state = new VolumeState(modules.nodeId)
+    this.#state = state
+    this.#transfers = new Transfers({
+      ...modules,
+      state,
+      standaloneName: (user) => {
+        const found = userOf(user, '')
+        return found?.taskId === null ? found.name : null
+      },
+      onStatus: () => this.#reportNow(),
+    })
+    this.gate = new TaskGate({
+      copies,
+      state,
+      writerTaskId: (user, name) => {
+        const found = userOf(user, name)
+        return found?.isWriter ? found.taskId : null
+      },
+      errorOf: (name) => this.#errors.get(name) ?? null,
+    })
+    this.#unsubscribe = copies.onChange(() => {
+      state.changed.emit()
+      this.#kick()
+      if ([...state.volumes.values()].some((v) => v.move !== null || v.state === CreationState.VOLUME_PENDING))
+        this.#reportNow()
+      else this.#reportSoon()
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#unsubscribe()
+    this.#retry?.cancel()
+    this.#reportTimer?.cancel()
+    await this.#reconciling
+    await this.#transfers.retain(new Set())
+  }
+
+  apply(assignments: Assignments): void {
+    if (this.#state.apply(assignments)) this.#kick()
+  }
+
+  /** Outside a swarm, this node's volumes are ordinary ones again. */
+  async leave(): Promise<void> {
+    this.#state.volumes.clear()
+    this.#state.isSynced = true
+    this.#kick()
+    await this.#reconciling
+    this.#state.isSynced = false
+  }
+
+  report(): Pick<NodeDescription, 'volumes' | 'volumeTransfers'> {
+    return { volumes: reportCopies(this.modules.copies), volumeTransfers: this.#transfers.statuses() }
+  }
+
+  onReportChange(listener: () => void): () => void {
+    return this.#reportChanged.on(listener)
+  }
+
+  /** Whether this node's volume is, or without word from the managers may be, the data of a volume with a home. */
+  hasHome(name: string): boolean {
+    const { isSynced, volumes } = this.#state
+    const identity = this.modules.copies.get(name)?.cluster
+    if (this.modules.nodeId() === '') return false
+    if (this.#state.byName(name)?.home === this.modules.nodeId()) return true
+    return identity !== undefined && (!isSynced || volumes.has(identity.volumeId))
+  }
+
+  /** The retired copies, and the staged ones that no volume waits for. */
+  unusedCopies(): readonly InactiveCopy[] {
+    const { copies, nodeId } = this.modules
+    // Without word from the managers, any of them may have become a volume's data.
+    if (nodeId() !== '' && !this.#state.isSynced) return []
+    return [...copies.inactive()].filter(({ id }) => !this.#isReferenced(id))
+  }
+
+  transfers = (): readonly (TransferProgress & { readonly name: string })[] => this.#transfers.progress()
+  volumes = (): readonly Volume[] => [...this.#state.volumes.values()]
+  onChange = (listener: () => void): (() => void) => this.#state.changed.on(listener)
+  blockStarts = (name: string): (() => void) => this.gate.blockStarts(name)
+
+  dataPath(name: string): string | null {
+    const [volume, record] = [this.#state.byName(name), this.modules.copies.get(name)]
+    return volume?.home === this.modules.nodeId() && record?.cluster?.copyId === volume.copyId
+      ? record.mountpoint
+      : null
+  }
+
+  containers(name: string): readonly string[] {
+    return this.modules.copies.mounts(name).filter((user) => this.modules.userOf(user, name) !== null)
+  }
+
+  whenUnused(name: string, signal: AbortSignal): Promise<void> {
+    return this.#state.until(() => this.modules.copies.mounts(name).length === 0, signal)
+  }
+
+  async stage(name: string, copyId: string): Promise<StagedCopy> {
+    const { copies, clock } = this.modules
+    return {
+      path: await copies.stage(copyId),
+      complete: async (labels) => {
+        await copies.flush()
+        await copies.complete(copyId, { name, labels, createdMs: clock.now() })
+        this.#reportNow()
+      },
+      discard: () => copies.remove(copyId),
+    }
+  }
+
+  #kick(): void {
+    this.#isDirty = true
+    if (this.#reconciling !== null || this.#isStopped || !this.#state.isSynced) return
+    this.#reconciling = Promise.resolve().then(async () => {
+      while (this.#isDirty && !this.#isStopped) {
+        this.#isDirty = false
+        await this.#reconcile()
+      }
+      this.#reconciling = null
+    })
+  }
+
+  /** Never rejects: what fails is tried again later. */
+  async #reconcile(): Promise<void> {
+    const { copies } = this.modules
+    const volumes = this.volumes()
+    await this.#transfers.retain(new Set(volumes.flatMap((v) => v.move?.copyId ?? [])))
+    for (const volume of volumes) await this.#attempt(nameOf(volume), () => this.#reconcileCopy(volume))
+    for (const { name, cluster, sealedBy } of [...copies.active()]) {
+      if (sealedBy === undefined) continue
+      const volume = this.#state.volumes.get(cluster?.volumeId ?? '')
+      // After a move that succeeded, the copy stays sealed until it is retired.
+      const hasFailed = volume === undefined || (volume.copyId === cluster?.copyId && volume.move?.copyId !== sealedBy)
+      if (hasFailed) await this.#attempt(name, () => copies.unseal(name))
+    }
+    for (const { id, state, record } of [...copies.inactive()]) {
+      if (state !== 'staged' || this.#isReferenced(id)) continue
+      // A restored copy has no identity, and its switch may not have begun yet.
+      const isObsolete = record.cluster !== undefined || this.volumes().some((v) => v.lastMove?.copyId === id)
+      if (isObsolete) await this.#attempt(record.name, () => copies.retireStaged(id))
+    }
+    for (const volume of volumes) if (this.#state.volumes.get(volume.id) === volume) this.#transfers.ensure(volume)
+  }
+
+  async #reconcileCopy(volume: Volume): Promise<void> {
+    const { copies, nodeId, logger } = this.modules
+    const name = nameOf(volume)
+    const record = copies.get(name)
+    const identity = record?.cluster
+    if (identity?.copyId === volume.copyId || volume.generation === 0) return
+    const isOwn = identity?.volumeId === volume.id
+    // The managers' state is older than this copy. The operator decides.
+    if (isOwn && identity.generation > volume.generation) return
+    const retire = async (): Promise<boolean> => {
+      if (!(await copies.retire(name))) return false
+      logger.info('retired the earlier copy of a volume', { volume: name })
+      return true
+    }
+    if (volume.home !== nodeId()) {
+      if (isOwn) await retire()
+      return
+    }
+    if (volume.state === CreationState.VOLUME_CREATED) return
+    const { origin, copyId } = volume
+    if (origin === VolumeOrigin.ORIGIN_EXISTING && record === null) return
+    if (origin === VolumeOrigin.ORIGIN_COPY && ![...copies.inactive()].some(({ id }) => id === copyId)) return
+    const replaces = origin === VolumeOrigin.ORIGIN_COPY || origin === VolumeOrigin.ORIGIN_EMPTY
+    if (replaces && record !== null && !(await retire())) return
+    if (origin === VolumeOrigin.ORIGIN_COPY) await copies.activate(copyId, identityOf(volume))
+    else await copies.claim(name, identityOf(volume), volume.spec?.annotations?.labels ?? {})
+  }
+
+  async #attempt(name: string, change: () => Promise<void>): Promise<void> {
+    const { clock, logger } = this.modules
+    try {
+      await change()
+      this.#errors.delete(name)
+    } catch (caught) {
+      const error = ShoalError.from(caught).message
+      if (this.#errors.get(name) !== error) logger.error('failed to update a volume, retrying', { volume: name, error })
+      this.#errors.set(name, error)
+      this.#state.changed.emit()
+      this.#retry?.cancel()
+      if (!this.#isStopped) this.#retry = clock.after(RETRY_MS, () => this.#kick())
+    }
+  }
+
+  #isReferenced(copyId: string): boolean {
+    return this.volumes().some((v) => v.copyId === copyId || v.move?.copyId === copyId)
+  }
+
+  #reportNow(): void {
+    const report = JSON.stringify(this.report())
+    if (report === this.#lastReport) return
+    this.#lastReport = report
+    this.#reportChanged.emit()
+  }
+
+  /** The first change after a pause is reported at once. */
+  #reportSoon(): void {
+    this.#isReportDue = true
+    if (this.#reportTimer !== null || this.#reportChanged.size === 0) return
+    this.#isReportDue = false
+    this.#reportNow()
+    this.#reportTimer = this.modules.clock.after(REPORT_INTERVAL_MS, () => {
+      this.#reportTimer = null
+      if (this.#isReportDue) this.#reportSoon()
+    })
+  }
+}

@@ -1,0 +1,334 @@
+import test, { type ExecutionContext } from 'ava'
+import {
+  AnySpec,
+  ClusterSpec,
+  ContainerSpec,
+  CopyState,
+  Mount,
+  MountType,
+  MoveVolumeRequest,
+  NodeAvailability,
+  NodeRole,
+  Placement,
+  ResourceRequirements,
+  Resources,
+  RestartCondition,
+  RestartPolicy,
+  RootCA,
+  type ServiceSpec,
+  type Task,
+  TaskState,
+  UpdateConfig,
+  UpdateOrder,
+  UpdateRequest,
+  VolumeCopy,
+  VolumeRequest,
+} from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { ClusterControl } from '../../../src/manager/control/clusters.js'
+import { isWanted } from '../../../src/manager/objects/index.js'
+import { explainService } from '../../../src/manager/scheduler/index.js'
+import { beginMove } from '../../../src/manager/volumes/begin-move.js'
+import { abandonVolume, adoptVolume } from '../../../src/manager/volumes/commands.js'
+import { findVolume, switchToStagedCopy } from '../../../src/manager/volumes/index.js'
+import { volumeProblems } from '../../../src/manager/volumes/problems.js'
+import { checkVolumeMounts, volumeWarnings } from '../../../src/manager/volumes/service-checks.js'
+import { type ServiceOptions, startCluster, type TestCluster } from '../support/cluster.js'
+
+const mount = (source: string, more: Partial<Mount> = {}): Mount =>
+  Mount.create({ type: MountType.VOLUME, source, target: `/${source}`, ...more })
+const ONE = { volumeLabels: { 'shoal.home': 'one' } }
+const using = (mounts: Mount[], options: ServiceOptions = {}): ServiceOptions => ({
+  ...options,
+  task: { container: ContainerSpec.create({ image: 'nginx', mounts }), ...options.task },
+})
+const forced = (spec: ServiceSpec): ServiceSpec => ({
+  ...spec,
+  task: { ...spec.task!, forceUpdate: spec.task!.forceUpdate + 1 },
+})
+const START_FIRST = { spec: { update: UpdateConfig.create({ order: UpdateOrder.START_FIRST, parallelism: 1 }) } }
+
+async function cluster(t: ExecutionContext, hasHomes: boolean): Promise<TestCluster> {
+  const c = await startCluster(0)
+  t.teardown(() => c.stop())
+  for (const id of ['n1', 'n2', 'n3']) await c.addNode(id, { features: [...FEATURES] })
+  await setHomes(c, hasHomes)
+  return c
+}
+
+async function setHomes(c: TestCluster, volumeHomes: boolean): Promise<void> {
+  await c.store.update((tx) =>
+    tx.update('cluster', { ...tx.cluster()!, spec: { ...tx.cluster()!.spec!, volumeHomes } }),
+  )
+  await c.clock.advance(200)
+}
+
+/** The node reports these volumes. */
+async function report(c: TestCluster, id: string, ...copies: Partial<VolumeCopy>[]): Promise<void> {
+  await c.store.update((tx) => {
+    const node = tx.get('node', id)!
+    tx.update('node', {
+      ...node,
+      description: { ...node.description!, volumes: copies.map((copy) => VolumeCopy.create(copy)) },
+    })
+  })
+  await c.clock.advance(200)
+}
+
+/** The home reports the volume's current copy. */
+function reportHome(c: TestCluster, name: string): Promise<void> {
+  const { id, home, copyId, generation } = findVolume(c.store.view(), name)!
+  return report(c, home, { name, id: copyId, volumeId: id, generation })
+}
+
+async function settled(c: TestCluster, id: string): Promise<Task> {
+  await c.clock.advance(8000)
+  return c.tasks(id).findLast(isWanted)!
+}
+
+const problems = (c: TestCluster): string[] =>
+  volumeProblems(c.store.view(), 0).map((p) => `${p.subject.name} ${p.cause}`)
+
+test('without homes, updates and rollbacks keep a task on the node with its volume, even the fullest one', async (t) => {
+  const c = await cluster(t, false)
+  const db = await c.createService('db', using([mount('data')], START_FIRST))
+  const { nodeId } = await settled(c, db)
+  await c.createService('filler', {
+    replicas: 3,
+    task: { placement: Placement.create({ constraints: [`node.id==${nodeId}`] }) },
+  })
+  await c.updateService(db, forced)
+  t.is((await settled(c, db)).nodeId, nodeId)
+  await c.rollBack(db)
+  t.is((await settled(c, db)).nodeId, nodeId)
+  t.is(c.tasks(db).length, 3)
+  t.deepEqual(c.store.view().list('volume'), [])
+})
+
+test('a successor waits for the reservation of its predecessor instead of leaving the data', async (t) => {
+  const c = await cluster(t, false)
+  const resources = ResourceRequirements.create({ reservations: Resources.create({ nanoCpus: 6e9 }) })
+  const db = await c.createService('db', using([mount('data')], { task: { resources } }))
+  const first = await settled(c, db)
+  await c.updateService(db, forced)
+  const second = await settled(c, db)
+  t.not(second.id, first.id)
+  t.is(second.nodeId, first.nodeId)
+})
+
+test('without homes a task fails over, which is a problem until the operator chooses a copy', async (t) => {
+  const c = await cluster(t, false)
+  await report(c, 'n2', { name: 'data' })
+  const db = await c.createService('db', using([mount('data')]))
+  t.is((await settled(c, db)).nodeId, 'n2')
+  await c.lose('n2')
+  const { nodeId } = await settled(c, db)
+  await report(c, nodeId, { name: 'data' })
+  await c.comeBack('n2')
+  await c.updateService(db, forced)
+  t.is((await settled(c, db)).nodeId, nodeId)
+  t.deepEqual(problems(c), [`data has its data on n2, but task db.1 started on ${nodeId} without it`])
+  await c.store.update((tx) => adoptVolume(tx, VolumeRequest.create({ name: 'data', nodeId: 'n2' }), () => c.id('v')))
+  t.is((await settled(c, db)).nodeId, 'n2')
+  t.deepEqual(problems(c), [])
+})
+
+test('scaling down a service with a volume for each slot removes the highest slots', async (t) => {
+  const c = await cluster(t, false)
+  const kv = await c.createService('kv', using([mount('kv-{{.Task.Slot}}')], { replicas: 3 }))
+  await settled(c, kv)
+  // A slot that does not run would otherwise be the first to go.
+  await c.report(c.running(kv).find((task) => task.slot === 1)!.id, TaskState.TASK_FAILED)
+  await c.updateService(kv, (spec) => ({ ...spec, mode: { ...spec.mode!, replicated: { replicas: 1 } } }))
+  await settled(c, kv)
+  t.deepEqual(
+    c.running(kv).map((task) => task.slot),
+    [1],
+  )
+})
+
+test('with homes a task waits for its node, until the volume is abandoned', async (t) => {
+  const c = await cluster(t, true)
+  const db = await c.createService('db', using([mount('data')]))
+  const { nodeId: home } = await settled(c, db)
+  await reportHome(c, 'data')
+  await c.lose(home)
+  const waiting = await settled(c, db)
+  t.true(
+    waiting.status!.err.startsWith(`volume data is on ${home}, which is down: bring ${home} back`),
+    waiting.status!.err,
+  )
+  t.deepEqual(problems(c), [`data is on ${home}, which is down`])
+  const [verdict] = explainService(c.store.view(), c.service(db), null, c.clock.now()).tasks
+  t.true(verdict!.nodes.every((n) => n.filters.some((f) => f.filter === 'volumes' && !f.fits)))
+  await c.store.update((tx) => abandonVolume(tx, 'data', () => c.id('v')))
+  const { nodeId } = await settled(c, db)
+  t.true(nodeId !== '' && nodeId !== home)
+  t.true(findVolume(c.store.view(), 'data')!.generation > 1)
+})
+
+test('a missing copy, a newer one and constraints that exclude the home each have their reason', async (t) => {
+  const c = await cluster(t, true)
+  await report(c, 'n1', { name: 'data' })
+  const db = await c.createService('db', using([mount('data')]))
+  await settled(c, db)
+  await reportHome(c, 'data')
+  await c.updateService(db, (spec) => ({
+    ...spec,
+    task: { ...spec.task!, placement: Placement.create({ constraints: ['node.id==n2'] }) },
+  }))
+  const reason = async (): Promise<string> => (await settled(c, db)).status!.err
+  t.regex(
+    await reason(),
+    /^volume data is on n1, which cannot take the task \(scheduling constraints not satisfied: node.id==n2\)/,
+  )
+  await report(c, 'n1')
+  t.regex(await reason(), /^volume data is missing on its home n1/)
+  await report(c, 'n2', { name: 'data', id: 'later', volumeId: findVolume(c.store.view(), 'data')!.id, generation: 5 })
+  t.regex(await reason(), /^volume data has a newer copy on n2/)
+  await c.store.update((tx) => adoptVolume(tx, VolumeRequest.create({ name: 'data', nodeId: 'n2' }), () => c.id('v')))
+  t.is((await settled(c, db)).nodeId, 'n2')
+  t.is(findVolume(c.store.view(), 'data')!.generation, 6)
+})
+
+test('if two nodes have the volume, the task waits for the operator', async (t) => {
+  const c = await cluster(t, true)
+  for (const id of ['n1', 'n3']) await report(c, id, { name: 'data' })
+  const db = await c.createService('db', using([mount('data')]))
+  t.regex((await settled(c, db)).status!.err, /^volume data exists on n1 and n3: .*shoal volume adopt data NODE/)
+})
+
+test('a host that joins again under another node id is the home again', async (t) => {
+  const c = await cluster(t, true)
+  const db = await c.createService('db', using([mount('data')]))
+  const { nodeId } = await settled(c, db)
+  await reportHome(c, 'data')
+  await c.lose(nodeId)
+  await c.addNode('again', {
+    features: [...FEATURES],
+    volumes: c.store.view().get('node', nodeId)!.description!.volumes,
+  })
+  t.is((await settled(c, db)).nodeId, 'again')
+})
+
+test('turning homes on takes the nodes where tasks run, and only for volumes with one writer and data on the node', async (t) => {
+  const c = await cluster(t, false)
+  await report(c, 'n1', { name: 'nfs', isExternal: true })
+  const none = mount('cache', { volumeLabels: { 'shoal.home': 'none' } })
+  const db = await c.createService(
+    'db',
+    using([
+      mount('data'),
+      mount('DATA'),
+      mount('nfs'),
+      mount('n-{{.Node.ID}}'),
+      mount('read', { readonly: true }),
+      none,
+    ]),
+  )
+  await c.createService('web', using([mount('shared')], { replicas: 2 }))
+  await c.createService('agent', using([mount('each')], { mode: { global: {} } }))
+  const before = await settled(c, db)
+  await setHomes(c, true)
+  const homes = c.store
+    .view()
+    .list('volume')
+    .map((v) => `${v.spec!.annotations!.name} ${v.home}`)
+  t.deepEqual(homes.sort(), [`DATA ${before.nodeId}`, `data ${before.nodeId}`])
+  t.is((await settled(c, db)).id, before.id)
+})
+
+test('services that are created together and name one volume get one home', async (t) => {
+  const c = await cluster(t, false)
+  await c.stop()
+  const ids = [
+    await c.createService('a', using([mount('data', ONE)], { replicas: 3 })),
+    await c.createService('b', using([mount('data', ONE)])),
+  ]
+  c.start()
+  await c.clock.advance(1000)
+  t.deepEqual(
+    ids.flatMap((id) => c.tasks(id).map((task) => task.nodeId)),
+    Array(4).fill(findVolume(c.store.view(), 'data')!.home),
+  )
+})
+
+test('a start-first drain leaves a task at its home running', async (t) => {
+  const c = await cluster(t, true)
+  const db = await c.createService('db', using([mount('data')]))
+  const { id, nodeId } = await settled(c, db)
+  await c.setNode(nodeId, { availability: NodeAvailability.DRAIN, drainOrder: UpdateOrder.START_FIRST })
+  t.is((await settled(c, db)).id, id)
+})
+
+test('a staged copy becomes the data after the users have stopped, whatever their restart policy', async (t) => {
+  const c = await cluster(t, true)
+  await report(c, 'n1', { name: 'data' })
+  const db = await c.createService(
+    'db',
+    using([mount('data')], { task: { restart: RestartPolicy.create({ condition: RestartCondition.RESTART_NONE }) } }),
+  )
+  await settled(c, db)
+  await report(c, 'n3', { name: 'data', id: 'restored', state: CopyState.COPY_STAGED })
+  await c.store.update((tx) =>
+    switchToStagedCopy(tx, { name: 'data', labels: {}, nodeId: 'n3', copyId: 'restored' }, () => c.id('v')),
+  )
+  t.like(await settled(c, db), { nodeId: 'n3', volumes: [{ name: 'data', copyId: 'restored' }] })
+  t.like(findVolume(c.store.view(), 'data'), { generation: 2, lastMove: { error: '' } })
+})
+
+test('warnings name the remedy, and labels that cannot be honoured are refused', async (t) => {
+  const c = await cluster(t, false)
+  const warnings = async (name: string, options: ServiceOptions): Promise<string> => {
+    const id = await c.createService(name, options)
+    return volumeWarnings(c.store.view(), c.service(id)).join('\n')
+  }
+  t.regex(await warnings('a', using([mount('a1')])), /^volume a1 has no home: .*shoal swarm update --volume-homes/)
+  t.regex(await warnings('b', using([mount('b1')], START_FIRST)), /the old and the new task write to it at once/)
+  t.regex(await warnings('c', using([mount('c1')], { replicas: 2 })), /each node has its own/)
+  t.is(
+    await warnings(
+      'd',
+      using([
+        mount('d1', ONE),
+        mount('d2', { readonly: true }),
+        mount('d3', { volumeLabels: { 'shoal.home': 'none' } }),
+      ]),
+    ),
+    '',
+  )
+  const check = (m: Mount) => (): void => checkVolumeMounts(c.store.view(), c.serviceSpec('x', using([m])))
+  t.throws(check(mount('x1', { volumeLabels: { 'shoal.home': 'yes' } })), { message: /"yes": use one or none/ })
+  t.throws(check(mount('x-{{.Node.ID}}', ONE)), { message: /needs a local volume/ })
+  t.throws(check(mount('x1', { type: MountType.CLUSTER_VOLUME })), { message: /type=cluster/ })
+})
+
+test('while a manager is older, homes and moves are refused; an older worker is no home and no target', async (t) => {
+  const c = await cluster(t, false)
+  await c.addNode('old')
+  await report(c, 'n1', { name: 'data' })
+  const move = (nodeId: string) =>
+    c.store.update((tx) => beginMove(tx, MoveVolumeRequest.create({ name: 'data', nodeId }), () => c.id('v')))
+  await t.throwsAsync(move('old'), { message: /node old runs a Shoal without volume homes/ })
+  const db = await c.createService(
+    'db',
+    using([mount('new', ONE)], { task: { placement: Placement.create({ constraints: ['node.id==old'] }) } }),
+  )
+  t.regex((await settled(c, db)).status!.err, /needs a home.*upgrade old/)
+  await c.removeService(db)
+
+  await c.store.update((tx) => {
+    tx.update('node', { ...tx.get('node', 'old')!, role: NodeRole.MANAGER })
+    tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() })
+  })
+  const tooOld = { message: /needs a newer Shoal on all managers: upgrade or demote old$/ }
+  await t.throwsAsync(move('n2'), tooOld)
+  t.throws(() => checkVolumeMounts(c.store.view(), c.serviceSpec('x', using([mount('x1', ONE)]))), tooOld)
+  const { id, meta } = c.store.view().cluster()!
+  const spec = AnySpec.create({ cluster: ClusterSpec.create({ volumeHomes: true }) })
+  await t.throwsAsync(
+    new ClusterControl(c.store, c.clock, null).update(UpdateRequest.create({ id, version: meta!.version, spec })),
+    tooOld,
+  )
+  t.deepEqual(c.store.view().list('volume'), [])
+})

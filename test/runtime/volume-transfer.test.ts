@@ -1,0 +1,171 @@
+// `shoal-layer send` and `receive`, connected by a pipe.
+import { execFileSync, spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import {
+  closeSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { Transform } from 'node:stream'
+import test, { type ExecutionContext } from 'ava'
+import { seededRng } from '../../src/common/index.js'
+import { LayerTool } from '../../src/runtime/index.js'
+import { commitSeed } from '../support/seed.js'
+import { requireProgram } from '../support/skip.js'
+import { until } from '../support/until.js'
+import { LAYER_TOOL, temporaryDirectory } from './image-kit.js'
+
+const sh = (cwd: string, script: string): string => execFileSync('sh', ['-ec', script], { cwd, encoding: 'latin1' })
+
+const LISTING = `find . -type d -printf '%p %m %U %G %T@\\n' -o -printf '%p %y %m %U %G %T@ %s %n %l\\n' | LC_ALL=C sort
+find . -type f -size -100M -print0 | LC_ALL=C sort -z | xargs -0r md5sum`
+
+function transfer(t: ExecutionContext, alter: (chunk: Buffer) => Buffer = (chunk) => chunk) {
+  const root = temporaryDirectory(t)
+  const [from, to] = [join(root, 'from'), join(root, 'to')]
+  for (const directory of [from, to]) mkdirSync(directory)
+  const tool = new LayerTool(LAYER_TOOL)
+  const [sender, receiver] = [tool.start('send', ['--root', from]), tool.start('receive', ['--root', to])]
+  t.teardown(() => Promise.all([sender.kill(), receiver.kill()]).then(() => {}))
+  sender.stdout.pipe(new Transform({ transform: (chunk, _, done) => done(null, alter(chunk)) })).pipe(receiver.stdin)
+  const lines = createInterface({ input: receiver.stdout })[Symbol.asyncIterator]()
+  let total = 0
+  const since = (bytes: number): number => {
+    const added = bytes - total
+    total = bytes
+    return added
+  }
+  return {
+    from,
+    to,
+    /** Both resolve with the bytes of file contents that the pass has transferred. */
+    async pass(): Promise<number> {
+      sender.stdin.write('p')
+      for (let line = await lines.next(); !line.done; line = await lines.next())
+        if (line.value.endsWith('pass')) return since(Number.parseInt(line.value, 10))
+      await Promise.all([sender.done, receiver.done])
+      throw new Error('the receiver has exited')
+    },
+    async finish(): Promise<number> {
+      sender.stdin.end('f')
+      return since(Number((await receiver.done).bytes))
+    },
+  }
+}
+
+function overwrite(path: string, offset: number, data: Buffer): void {
+  const fd = openSync(path, 'r+')
+  writeSync(fd, data, 0, data.length, offset)
+  closeSync(fd)
+}
+
+test('every kind of file arrives as it is, and so does each later change', async (t) => {
+  requireProgram('python3')
+  const { from, to, pass, finish } = transfer(t)
+  const python = (cwd: string, code: string): string =>
+    execFileSync('python3', ['-c', `import os\n${code}`], { cwd, encoding: 'utf8' })
+  sh(
+    from,
+    `mkdir -p a/b empty; echo one >a/b/file; ln a/b/file link; ln -s /etc/passwd outside; mkfifo fifo; mknod null c 1 3
+    : >.wh.file; echo x >"$(printf 'bad\\377 name')"; echo x >suid; chown 70:71 suid . empty; chmod 4755 suid; chmod 700 .
+    touch -d '1960-01-02 03:04:05.123456789' a/b/file a; truncate -s 10G sparse; head -c 1000000 /dev/zero >reserved`,
+  )
+  overwrite(join(from, 'sparse'), 5e9, Buffer.from('middle'))
+  python(
+    from,
+    `os.setxattr('suid', 'user.a', b'1'); os.setxattr('suid', 'user.b', b''); os.setxattr('a', 'trusted.overlay.opaque', b'y')`,
+  )
+  await pass()
+  t.is(sh(to, LISTING), sh(from, LISTING))
+  sh(
+    from,
+    'rm fifo outside; mkdir fifo; echo x >outside; rmdir empty; ln -s a empty; ln link 0first; echo two >>link; chmod 600 reserved',
+  )
+  python(from, `os.removexattr('suid', 'user.a')`)
+  await finish()
+  t.is(sh(to, LISTING), sh(from, LISTING))
+  t.is(python(to, `print(os.listxattr('suid'), os.getxattr('a', 'trusted.overlay.opaque'))`), "['user.b'] b'y'\n")
+  t.is(sh(to, 'dd if=sparse bs=1 skip=5000000000 count=6 status=none'), 'middle')
+  t.true(lstatSync(join(to, 'sparse')).blocks * 512 < 64 * 1024)
+  t.true(lstatSync(join(to, 'reserved')).blocks * 512 >= 1_000_000)
+})
+
+test('the final pass transfers only changed blocks, also those written through a mapping', async (t) => {
+  requireProgram('python3')
+  const { from, to, pass, finish } = transfer(t)
+  for (const name of ['table', 'mapped']) writeFileSync(join(from, name), randomBytes(4 << 20))
+  // The second write goes to a page that the first has made dirty, which by itself changes no timestamp.
+  const code = `import mmap,os,sys\nm=mmap.mmap(os.open('mapped',os.O_RDWR),0)\nm[0:3]=b'one'\nprint(flush=True)\nsys.stdin.read()\nm[0:3]=b'two'`
+  const mapper = spawn('python3', ['-c', code], { cwd: from })
+  t.teardown(() => void mapper.kill())
+  await once(mapper.stdout, 'data')
+  await until(
+    'the ctime is old enough to be trusted',
+    () => Date.now() - lstatSync(join(from, 'mapped')).ctimeMs > 3100,
+  )
+  t.is(await pass(), 8 << 20)
+  t.is(await pass(), 0)
+  mapper.stdin.end()
+  await once(mapper, 'exit')
+  overwrite(join(from, 'table'), 1 << 20, Buffer.from('changed'))
+  t.is(await finish(), 2 * 65536)
+  t.is(sh(to, LISTING), sh(from, LISTING))
+})
+
+test('random changes between passes end in an equal tree', async (t) => {
+  const seed = commitSeed()
+  const rng = seededRng(seed)
+  const below = (n: number): number => Math.floor(rng.random() * n)
+  const { from, to, pass, finish } = transfer(t)
+  const path = (): string => join(from, ...Array.from({ length: 1 + below(2) }, () => 'abcd'[below(4)]!))
+  const isFile = (p: string): boolean => lstatSync(p).isFile()
+  const changes: ((p: string) => unknown)[] = [
+    (p) => writeFileSync(p, Buffer.alloc(below(200_000), below(3))),
+    (p) => isFile(p) && overwrite(p, below(400_000), Buffer.alloc(below(70_000), below(3))),
+    (p) => isFile(p) && truncateSync(p, below(400_000)),
+    (p) => mkdirSync(p),
+    (p) => rmSync(p, { recursive: true }),
+    (p) => renameSync(path(), p),
+    (p) => linkSync(path(), p),
+    (p) => symlinkSync('nowhere/at/all', p),
+  ]
+  for (let round = 0; round < 8; round++) {
+    for (let i = 0; i < 60; i++)
+      try {
+        changes[below(changes.length)]!(path())
+      } catch {
+        // The path does not suit the change.
+      }
+    await (round < 7 ? pass() : finish())
+    t.is(sh(to, LISTING), sh(from, LISTING), `seed ${seed}, round ${round}`)
+  }
+})
+
+test('a byte that changes on the way fails the digest', async (t) => {
+  const { from, finish } = transfer(t, (chunk) =>
+    Buffer.from(chunk.toString('latin1').replace('precious', 'precioux'), 'latin1'),
+  )
+  writeFileSync(join(from, 'file'), 'precious')
+  await t.throwsAsync(finish(), { message: /digest differs/ })
+})
+
+test('a name with a slash is refused', async (t) => {
+  const { from, to, finish } = transfer(t, (chunk) =>
+    Buffer.from(chunk.toString('latin1').replace('..-name', '../name'), 'latin1'),
+  )
+  writeFileSync(join(from, '..-name'), 'x')
+  await t.throwsAsync(finish(), { message: /not a file name/ })
+  t.deepEqual(readdirSync(join(to, '..')).sort(), ['from', 'to'])
+})
