@@ -1,4 +1,4 @@
-export * from './cron-schedule.js'
+export * from './schedule.js'
 export * from './equal.js'
 export * from './gateway.js'
 export * from './planned-writes.js'
