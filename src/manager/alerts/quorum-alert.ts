@@ -31,7 +31,7 @@ export interface QuorumAlertModules {
  * in its replica. It keeps the announced alerts in a file, since a recovery restarts the manager.
  */
 export class QuorumAlert {
-  /** By receiver id: the alert whose end it has not been told yet. */
+  /** By receiver id: the alert whose end has not been sent to it yet. */
   #announced: Map<string, Alert> | null = null
   /** Since when there is a leader, by both clocks; null while there is none. */
   #recovered: { readonly wallMs: number; readonly monotonicMs: number } | null = null

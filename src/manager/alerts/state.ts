@@ -44,7 +44,7 @@ const awaits = (receiver: AlertReceiver, event: AlertEvent): boolean =>
 export const pendingEvents = (state: AlertState, receiver: AlertReceiver): AlertEvent[] =>
   state.queue.filter((event) => awaits(receiver, event))
 
-/** A new receiver is told of the alerts that are firing, since it will be told of their ends. */
+/** A new receiver is notified of the alerts that are firing, since it will be notified of their ends. */
 export function withReceiver(state: AlertState, receiver: AlertReceiver): AlertState {
   const receivers = [...state.receivers, { ...receiver, delivered: state.lastSequence, dropped: 0 }]
   return enqueue(

@@ -186,7 +186,7 @@ test('a message in flight when the leader changes is not repeated, even if its a
   t.deepEqual(a.received.ops, [['firing node_down n3']])
 })
 
-test('a new receiver is told of what is firing, and the others are not told again', async (t) => {
+test('a new receiver is notified of what is firing, and the others are not notified again', async (t) => {
   const a = await Alerting.start(t, 'ops')
   await a.c.lose('n2')
   await a.c.clock.advance(40_000)
