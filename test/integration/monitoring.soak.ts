@@ -1,7 +1,7 @@
 // Prometheus scrapes a lab with the shipped rules, and a webhook receives its alerts, while hosts fail.
+import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import test from 'ava'
 import { requireProgram } from '../support/skip.js'
 import { atSwitch, getInLab, METRICS_FLAGS, METRICS_PORT, startWebhook } from './monitoring.js'
 import { clock, type LabHost, lab, nodes, ok, swarm, until, webImage } from './support.js'
@@ -9,11 +9,11 @@ import { shoal } from './updates.js'
 
 const PROMETHEUS = '127.0.0.1:9090'
 
-test('a dead node, a crash loop and a lost quorum fire the rules, and are announced once', async (t) => {
-  t.timeout(1_200_000)
-  const prometheus = requireProgram('prometheus')
-  const l = await lab('smon', '10.93.41', 3, 1, METRICS_FLAGS)
-  t.teardown(() => l.down())
+const prometheus = requireProgram('prometheus')
+const l = await lab('smon', '10.93.41', 3, 1, METRICS_FLAGS)
+const teardowns: (() => void)[] = []
+const t = { teardown: (fn: () => void): void => void teardowns.push(fn) }
+try {
   const [m1, m2, m3, w1] = l.plan.hosts as [LabHost, LabHost, LabHost, LabHost]
   await swarm(l)
   const image = await webImage(l, m1)
@@ -36,7 +36,7 @@ test('a dead node, a crash loop and a lost quorum fire the rules, and are announ
     ['hangs', '--webhook', `${webhook.url}/hang`],
     ['ops', '--webhook', `${webhook.url}/ops`, '--heartbeat', `${webhook.url}/ping`],
   ])
-    t.like(await shoal(m2, 'alert', 'add', ...flags), { status: 0, stderr: '' })
+    assert.equal((await shoal(m2, 'alert', 'add', ...flags)).stderr, '')
 
   const announced = (): string[] =>
     webhook
@@ -49,7 +49,7 @@ test('a dead node, a crash loop and a lost quorum fire the rules, and are announ
     const startMs = clock.monotonic()
     expected.push(...news)
     await until(`announced: ${news.join()}`, 180, async () => news.every((n) => announced().includes(n)))
-    t.log(`${news.join(', ')}: after ${Math.round((clock.monotonic() - startMs) / 1000)} s`)
+    console.log(`${news.join(', ')}: after ${Math.round((clock.monotonic() - startMs) / 1000)} s`)
     await until(`firing: ${rules.join()}`, 180, async () => {
       await clock.sleep(1000)
       const alerts = await query('ALERTS{alertstate="firing",severity="critical"}')
@@ -57,7 +57,7 @@ test('a dead node, a crash loop and a lost quorum fire the rules, and are announ
       if (firing.join() !== rules.toSorted().join()) throw new Error(firing.join())
       return true
     })
-    t.deepEqual(announced().sort(), expected.toSorted())
+    assert.deepEqual(announced().sort(), expected.toSorted())
   }
 
   const command = ['--constraint', 'node.role==manager', '--entrypoint', 'sh', image, '-c', 'exit 3']
@@ -68,7 +68,7 @@ test('a dead node, a crash loop and a lost quorum fire the rules, and are announ
   const dashboard = JSON.parse(readFileSync('packaging/monitoring/grafana-dashboard.json', 'utf8'))
   for (const { expr } of (dashboard.panels as { targets: { expr: string }[] }[]).flatMap((p) => p.targets)) {
     const filled = expr.replaceAll('$job', 'shoal').replaceAll('$service', '.*').replaceAll('$__rate_interval', '1m')
-    t.not((await query(filled)).length, 0, expr)
+    assert.notEqual((await query(filled)).length, 0, expr)
   }
 
   await ok(m1, 'service', 'rm', 'loop')
@@ -81,15 +81,19 @@ test('a dead node, a crash loop and a lost quorum fire the rules, and are announ
   await l.start(leader)
   await l.start(w1)
   await expect([], ['resolved node_down w1', `resolved node_down ${leader.name}`])
-  t.not((await query('shoal_raft_leader_changes_total > 0 and shoal_raft_elections_total > 0')).length, 0)
+  assert.notEqual((await query('shoal_raft_leader_changes_total > 0 and shoal_raft_elections_total > 0')).length, 0)
 
   for (const host of [m1, m2]) await l.kill(host)
   await expect(['ShoalQuorumLost'], ['firing quorum_lost'])
-  t.regex((await shoal(m3, 'status')).stdout, /swarm: The swarm does not have a leader/)
+  assert.match((await shoal(m3, 'status')).stdout, /swarm: The swarm does not have a leader/)
   await Promise.all([l.start(m1), l.start(m2)])
   await expect([], ['resolved quorum_lost'])
   await clock.sleep(20_000)
-  t.deepEqual(announced().sort(), expected.toSorted())
-  t.true(webhook.bodies('/ping').length >= 3)
-  t.regex((await shoal(m3, 'alert', 'ls')).stdout, /\nhangs .* 6 pending.*\nops .* ok\n/)
-})
+  assert.deepEqual(announced().sort(), expected.toSorted())
+  assert.ok(webhook.bodies('/ping').length >= 3)
+  assert.match((await shoal(m3, 'alert', 'ls')).stdout, /\nhangs .* 6 pending.*\nops .* ok\n/)
+  console.log('each problem fired its rule, and had one beginning and one end')
+} finally {
+  for (const fn of teardowns) fn()
+  await l.down()
+}

@@ -1,11 +1,15 @@
 // Programs that run beside a lab's hosts, and only reach those.
 import { spawn } from 'node:child_process'
-import type { ExecutionContext } from 'ava'
 import { netnsPath } from '../../src/lab/kernel.js'
 import { type Lab, until } from './support.js'
 
 export const METRICS_PORT = 9323
 export const METRICS_FLAGS = ['--metrics-addr', `0.0.0.0:${METRICS_PORT}`]
+
+/** A test's context, or a soak's list of what to do at its end. */
+export interface Teardowns {
+  teardown(fn: () => void): void
+}
 
 const WEBHOOK = `require('node:http').createServer(async (request, response) => {
   const body = await require('node:stream/consumers').text(request)
@@ -14,7 +18,7 @@ const WEBHOOK = `require('node:http').createServer(async (request, response) => 
 }).listen(8080, () => console.log('{}'))`
 
 /** Starts a program that is killed at the end of the test. Returns the function that gives its output so far. */
-export function background(t: ExecutionContext, command: readonly string[], env = process.env): () => string {
+export function background(t: Teardowns, command: readonly string[], env = process.env): () => string {
   const child = spawn(command[0]!, command.slice(1), { env, stdio: ['ignore', 'pipe', 'pipe'] })
   t.teardown(() => void child.kill('SIGKILL'))
   let output = ''
@@ -26,12 +30,12 @@ export function background(t: ExecutionContext, command: readonly string[], env 
 }
 
 /** The same in the network namespace of the lab's switch. */
-export const atSwitch = (t: ExecutionContext, l: Lab, ...command: string[]): (() => string) =>
+export const atSwitch = (t: Teardowns, l: Lab, ...command: string[]): (() => string) =>
   background(t, ['nsenter', `--net=${netnsPath(l.plan.switchNetns)}`, ...command])
 
 /** A server that accepts every request but those to /hang. */
 export async function startWebhook(
-  t: ExecutionContext,
+  t: Teardowns,
   l: Lab,
 ): Promise<{ readonly url: string; bodies(path: string): string[] }> {
   const output = atSwitch(t, l, process.execPath, '-e', WEBHOOK)
