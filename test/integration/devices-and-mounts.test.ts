@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { call, docker, type Lab, type LabHost, lab, running, swarm, tasks, until, webImage } from './support.js'
-import { shoal } from './updates.js'
+import { SHOAL, shoal } from './updates.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'shoal-devices-'))
 const [source, submount] = [join(dir, 'source'), join(dir, 'source/disk')]
@@ -119,6 +119,23 @@ test.serial('an image is mounted read-only, and its files stay as long as the co
   t.regex((await shoal(h, 'create', ...mounts, image)).stderr, /No such image: localhost\/data:1: pull it first/)
 })
 
+test.serial('rmi --platform and the limits of builder prune remove no more than they are asked to', async (t) => {
+  t.timeout(300_000)
+  const context = join(dir, 'context')
+  mkdirSync(context)
+  writeFileSync(join(context, 'Dockerfile'), 'FROM scratch\nCOPY Dockerfile /\n')
+  const build = ['build', '--platform', 'linux/amd64,linux/arm64', '-t', 'localhost/multi:1', context]
+  t.regex((await shoal(h, ...build)).stderr, /is not a platform/, 'the classic builder builds for one platform')
+  const built = await docker(h, ['DOCKER_BUILDKIT=1', SHOAL, ...build], { docker: 'env' })
+  t.is(built.status, 0, built.stderr)
+  t.regex((await shoal(h, 'rmi', '--platform', 'linux/arm64', 'localhost/multi:1')).stderr, /also has linux\/amd64/)
+  await done('rmi', '--platform', 'linux/arm64,linux/amd64', 'localhost/multi:1')
+  const pruned = async (limit: string): Promise<number> =>
+    (await call<{ SpaceReclaimed: number }>(h.socket, 'POST', `/build/prune?all=1&${limit}`)).SpaceReclaimed
+  t.deepEqual([await pruned('max-used-space=1000000000'), await pruned('min-free-space=1')], [0, 0])
+  await until('the cache of the build is removed', 60, async () => (await pruned(`min-free-space=${2 ** 52}`)) > 0)
+})
+
 test.serial('containers get CDI devices by --device and --gpus', async (t) => {
   t.timeout(300_000)
   const script = `${GPUS}; head -c 3 /dev/gpu0 | wc -c; cat /usr/lib/vendor/library; echo $VENDOR $(id -G)`
@@ -150,7 +167,7 @@ test.serial('API 1.52 has its own fields; older versions and paths without a ver
       health: 'Health' in (await get(`${v}/containers/json`))[0],
       status: 'Status' in (await get(`${v}/networks/bridge`)),
       system: 'os_type' in (await get(`${v}/containers/gpus/stats?stream=0&one-shot=1`)),
-      counted: (await get(`${v}/images/json`))[0].Containers > 0,
+      counted: (await get(`${v}/images/json`)).some((i: { Containers: number }) => i.Containers > 0),
     }
   }
   const present = async (v: string): Promise<string> =>

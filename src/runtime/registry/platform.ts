@@ -20,7 +20,7 @@ export function parsePlatform(v: string): ImagePlatform | undefined {
   }
   const [os, architecture, variant, ...more] = v.split('/')
   if (architecture === undefined) return lonePart(v)
-  if (!os || !architecture || more.length > 0)
+  if (!os || !architecture || more.length > 0 || v.includes(','))
     throw invalid('badPlatform', `"${v}" is not a platform; use OS/ARCH[/VARIANT], e.g. linux/amd64`)
   return variant ? { os, architecture, variant } : { os, architecture }
 }
