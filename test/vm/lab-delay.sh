@@ -8,13 +8,14 @@ within() { if [ "$2" -ge "$3" ] && [ "$2" -le "$4" ]; then echo "ok: $1: $2"; el
 # The shortest round trip from m1 to an address, in ms
 round_trip() { nsenter --net=/run/netns/delay-m1 ping -c 8 -i 0.3 "$1" | sed -n 's|.* = \([0-9]*\)\..*|\1|p'; }
 
-# Links need no daemons, and an emulated machine takes minutes to start them.
+# Links need neither daemons nor a registry, and an emulated machine takes minutes to start them.
 cat >engine <<'END'
 #!/bin/sh
 while [ "$1" != --host ]; do shift; done
 exec node -e 'require("http").createServer((q, r) => r.end("OK")).listen(process.argv[1].slice(7))' "$2"
 END
-chmod +x engine
+printf '#!/bin/sh\nexec busybox httpd -f -p 10.88.0.254:5000\n' >tools/docker-registry
+chmod +x engine tools/docker-registry
 lab up --managers 1 --workers 2 --engine ./engine --cpus 1 --memory 256m >/dev/null || exit 1
 trap 'lab down' EXIT
 within "memory limit in cgroup v2, MiB" $(($(cat /sys/fs/cgroup/shoal-lab/delay/w1/memory.max) / 1048576)) 256 256
