@@ -9,6 +9,7 @@ import {
   type Node,
   Scalar as YamlScalar,
 } from 'yaml'
+import { positionAt } from '../common/file-text.js'
 import { decode } from './encoding.js'
 import { MAX_DEPTH, MAX_NODES, MAX_TEXT_LENGTH } from './limits.js'
 import { plainScalar, scalarText } from './scalar.js'
@@ -45,12 +46,13 @@ export function readDocuments(bytes: Uint8Array, file: string, warn: (text: stri
     return { file, line: Math.max(line, 1), column: Math.max(col, 1) }
   }
   const tokens = parseTokens(text, lines, (offset, why) => {
-    throw composeError(`${locationText(place(offset))}: ${why}`, place(offset))
+    const at = { file, ...positionAt(text, offset) }
+    throw composeError(`${locationText(at)}: ${why}`, at)
   })
   // With `uniqueKeys` the library compares each key with all others, which is slow. #mapping finds duplicates itself.
   const composer = new Composer({ schema: 'failsafe', uniqueKeys: false, logLevel: 'silent' })
   const size = { nodes: 0, textLength: 0 }
-  return [...composer.compose(tokens)].map((document) => {
+  return withoutStackTraces(() => [...composer.compose(tokens)]).map((document) => {
     const [error] = document.errors
     if (error) {
       const odd = findPasteArtifact(text)
@@ -63,6 +65,17 @@ export function readDocuments(bytes: Uint8Array, file: string, warn: (text: stri
     }
     return new DocumentReader(place, warn, size).read(document.contents as Node | null)
   })
+}
+
+/** The library creates an Error for each mistake, and a file can have a hundred thousand. Only the first is shown. */
+function withoutStackTraces<T>(fn: () => T): T {
+  const limit = Error.stackTraceLimit
+  Error.stackTraceLimit = 0
+  try {
+    return fn()
+  } finally {
+    Error.stackTraceLimit = limit
+  }
 }
 
 /** Finds characters pasted from a web page, for which the YAML library's errors mislead. */

@@ -7,31 +7,20 @@ export const TOO_MANY = `more than ${MAX_NODES} values, counting each use of an 
 /** A key and its value have at most this many lexemes other than whitespace and comments. */
 const LEXEMES_PER_NODE = 10
 
+type Fail = (offset: number, why: string) => never
+
 /**
  * Parses YAML into tokens, and calls `fail` as soon as a limit is exceeded. The library would first spend seconds and a
  * gigabyte. Only syntax counts, not the content of strings and comments. Parsing stops at the first error.
  */
-export function parseTokens(
-  text: string,
-  lines: LineCounter,
-  fail: (offset: number, why: string) => never,
-): CST.Token[] {
+export function parseTokens(text: string, lines: LineCounter, fail: Fail): CST.Token[] {
+  // A shorter text cannot have too many values.
+  if (text.length > MAX_NODES) checkCounts(text, fail)
   const parser = new Parser(lines.addNewLine)
   const tokens: CST.Token[] = []
   lines.addNewLine(0)
-  // Both are lower bounds of the number of values: an entry of a flow mapping has a comma and maybe a colon.
-  let indicators = 0
-  let commas = 0
-  let lexemes = 0
-  let isScalar = false
   for (const lexeme of new Lexer().lex(text)) {
     const { offset } = parser
-    const type = isScalar ? 'scalar' : CST.tokenType(lexeme)
-    isScalar = !isScalar && lexeme === CST.SCALAR
-    if (type === 'map-value-ind' || type === 'seq-item-ind' || type === 'doc-start') indicators++
-    else if (type === 'comma') commas++
-    if (!isScalar && type !== 'space' && type !== 'newline' && type !== 'comment') lexemes++
-    if (Math.max(indicators, commas, lexemes / LEXEMES_PER_NODE) > MAX_NODES) fail(offset, TOO_MANY)
     for (const token of parser.next(lexeme)) {
       tokens.push(token)
       if (token.type === 'error') return tokens
@@ -40,4 +29,22 @@ export function parseTokens(
     if (CST.isCollection(parser.stack[MAX_DEPTH + 2])) fail(offset, TOO_DEEP)
   }
   return [...tokens, ...parser.end()]
+}
+
+/** Counts lexemes without building anything. Each count gives a lower bound of the number of values. */
+function checkCounts(text: string, fail: Fail): void {
+  let [indicators, commas, scalars, lexemes, offset] = [0, 0, 0, 0, 0]
+  let isScalar = false
+  for (const lexeme of new Lexer().lex(text)) {
+    // The lexer announces plain and block scalars with a marker, which is not part of the text.
+    const type: CST.TokenType | null = isScalar ? 'scalar' : CST.tokenType(lexeme)
+    isScalar = !isScalar && lexeme === CST.SCALAR
+    if (isScalar || type === 'doc-mode' || type === 'flow-error-end') continue
+    if (type === 'map-value-ind' || type === 'seq-item-ind' || type === 'doc-start') indicators++
+    else if (type === 'comma') commas++
+    else if (type === 'scalar' || type === 'single-quoted-scalar' || type === 'double-quoted-scalar') scalars++
+    if (type !== 'space' && type !== 'newline' && type !== 'comment') lexemes++
+    if (Math.max(indicators, commas, scalars / 2, lexemes / LEXEMES_PER_NODE) > MAX_NODES) fail(offset, TOO_MANY)
+    offset += lexeme.length
+  }
 }

@@ -242,5 +242,5 @@ test('anchors that explode are refused at a stated number of values', (t) => {
 test('a file nested too deeply is refused', (t) => {
   const told = (text: string): string => t.throws(() => projectOf(text)).message
   t.is(told(`x: ${'['.repeat(100_000)}`), '/p/compose.yaml:1:204: lists or mappings are nested more than 200 deep')
-  t.is(told(`x:\n  ${'- '.repeat(100_000)}a`), '/p/compose.yaml:2:403: lists or mappings are nested more than 200 deep')
+  t.is(told(`x:\n  ${'- '.repeat(50_000)}a`), '/p/compose.yaml:2:403: lists or mappings are nested more than 200 deep')
 })
