@@ -100,6 +100,8 @@ networks:
 
 volumes:
   db:
+    # The backups need a target: shoal backup target add.
+    labels: { shoal.backup: '0 3 * * *', shoal.backup.keep: 'daily=7,weekly=4' }
   prometheus:
   etcd: { name: 'shop_etcd_{{.Task.Slot}}' }
 

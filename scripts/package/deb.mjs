@@ -14,7 +14,7 @@ Installed-Size: ${kib}
 Section: admin
 Priority: optional
 Depends: init-system-helpers (>= 1.54~), libc6 (>= 2.31), passwd
-Suggests: apparmor, docker-cli, git, haproxy (>= 2.6)
+Suggests: apparmor, docker-cli, git, haproxy (>= 2.6), restic
 Description: containers on one host and on a cluster of hosts, with Docker's commands
  Shoal makes Linux hosts into one cluster that runs containers. Its daemon
  speaks the Docker Engine API, so that the docker command, Compose and client

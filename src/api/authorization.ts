@@ -95,8 +95,10 @@ const responsePayload = (authzRequest: AuthzRequest, reply: FastifyReply, payloa
   ResponseHeaders: redactedHeaders(reply.getHeaders()),
 })
 
-/** What is sent to and from /auth contains passwords. */
-const isLogin = (request: FastifyRequest): boolean => request.url.startsWith('/auth')
+/** What is sent to and from these paths contains passwords or keys. */
+const isLogin = (request: FastifyRequest): boolean =>
+  request.url.startsWith('/auth') ||
+  (request.method === 'POST' && /^\/shoal\/backups\/(targets|rebuild)$/.test(request.routeOptions.url ?? ''))
 
 /**
  * The request body as the daemon will execute it, whatever its content type and size. It is serialized from the parsed

@@ -1,10 +1,11 @@
+import type { BackupRepository, BackupSnapshot } from '#proto'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
-import type { AttachmentClient, ControlApi, Manager, Monitoring, NodeProxy } from '../manager/index.js'
+import type { AttachmentClient, BackupApi, ControlApi, Manager, Monitoring, NodeProxy } from '../manager/index.js'
 import type { InactiveCopy, OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
 import type { WebAccess } from './cross-origin.js'
@@ -102,6 +103,18 @@ export interface ClusterBackend {
   unlockKey(): Promise<string>
 }
 
+/** What the backup routes need of the daemon. */
+export interface BackupBackend {
+  /** @throws unavailable, with Docker's message, if this node is not a manager */
+  manager(): BackupApi
+  /** Reads a saved state of a swarm with this host's restic. `choose` gets null if there is no repository. */
+  readState(
+    repository: BackupRepository,
+    choose: (all: readonly BackupSnapshot[] | null) => BackupSnapshot,
+    signal: AbortSignal,
+  ): Promise<{ readonly snapshot: BackupSnapshot; readonly state: Uint8Array }>
+}
+
 /** What this host offers containers. */
 export interface HostSupport {
   readonly cgroupVersion: '1' | '2'
@@ -166,6 +179,8 @@ export interface ApiModules {
   readonly plugins: PluginService
   readonly cluster: ClusterBackend
   readonly facts: SystemInfo
+  /** Without it, the backup routes are missing. */
+  readonly backups?: BackupBackend
   /** The ids of the images that services need, which a prune keeps. */
   readonly serviceImages?: () => Promise<ReadonlySet<string>>
   /** This node's volumes that have a home in its swarm. */

@@ -15,6 +15,7 @@ import { registerTaskProxy } from './node-proxy/task-proxy.js'
 import { TunnelServer } from './node-proxy/tunnel-server.js'
 import { rejectPlaintextRequests } from './plaintext-on-tls.js'
 import { registerAlerts } from './routes/alerts.js'
+import { registerBackups } from './routes/backups.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
@@ -188,6 +189,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerBuildKit(app, modules)
   registerNetworks(app, modules)
   registerVolumes(app, modules)
+  if (modules.backups) registerBackups(app, modules, modules.backups)
   registerComposeState(app, modules)
   registerMigrate(app, modules)
   registerPlugins(app, modules)

@@ -46,6 +46,10 @@ export interface CommandTables {
 /** Management commands, which have subcommands. */
 export const NOUNS: Readonly<Record<string, Entry>> = {
   alert: { text: 'Manage alert receivers', load: async () => (await import('./alert/index.js')).registerAlert },
+  backup: {
+    text: 'Manage backups of volumes and of the swarm',
+    load: async () => (await import('./backup/index.js')).registerBackups,
+  },
   builder: { text: 'Manage builds', load: async () => (await import('./image/build.js')).registerBuilder },
   buildx: {
     text: 'Manage builds (docker buildx compatible)',

@@ -9,4 +9,5 @@ export const FEATURES: readonly string[] = [
   'device-requests',
   'alerts',
   'stack-history',
+  'backups',
 ]

@@ -44,6 +44,7 @@ import {
   removeVolumeHome,
   type VolumeAgent,
   withVolumes,
+  NodeBackups,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
 import { startBuilders } from './builders.js'
@@ -229,6 +230,11 @@ export class Daemon {
       nodeId: () => cluster.membership()?.nodeId ?? '',
       swarm: () => cluster.place(),
     })
+    const backups = new NodeBackups(
+      { cacheDir: join(o.dataRoot, 'backup-cache'), stateDir: join(execRoot, 'backups'), env: process.env },
+      { ...modules('backups'), engine, volumes: volumeAgent },
+    )
+    await backups.start()
     const cluster: ClusterNode = new ClusterNode(
       {
         dir: join(o.dataRoot, 'swarm'),
@@ -251,6 +257,7 @@ export class Daemon {
             cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
             images: nodeImages,
             fetchSecret: managerSecretFetcher(() => cluster.place()),
+            stoppedForBackup: backups.suspensions,
             membership: () => cluster.membership(),
           }),
           volumeAgent,
@@ -260,7 +267,9 @@ export class Daemon {
           accept: (endpoint, connection, callerId) =>
             endpoint === TunnelEndpoint.ENDPOINT_IMAGES
               ? nodeImages.accept(connection, callerId)
-              : api.serveTunnel(connection),
+              : endpoint === TunnelEndpoint.ENDPOINT_BACKUPS
+                ? backups.accept(connection)
+                : api.serveTunnel(connection),
           image: (query) => nodeImages.handleQuery(query),
         },
         publish: (event) => engine.events.publish(event),
@@ -294,6 +303,7 @@ export class Daemon {
       plugins: managed,
       cluster,
       facts,
+      backups: { manager: () => cluster.backups(), readState: (...args) => backups.readState(...args) },
       checkHost: () => checkThisHost(o, top, engine.containers.list()),
       clock,
       rng,
@@ -319,6 +329,7 @@ export class Daemon {
     const imageGc = startImageGc(() => running.o, o.dataRoot, { ...modules('image'), engine, images, protectedImages })
     const running: RunningState = {
       o,
+      backups,
       metrics,
       imageGc,
       nodeImages,
@@ -391,6 +402,7 @@ export class Daemon {
       imageGc,
       builder,
       buildkit,
+      backups: running.backups,
       cluster,
       gateway: running.gateway,
       volumeAgent: running.volumeAgent,
@@ -416,6 +428,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 /** The options and components of the running daemon. A reload changes some of them. */
 interface RunningState {
   readonly gateway: GatewaySupervisor
+  readonly backups: NodeBackups
   readonly nodeImages: ImageDistribution
   readonly volumeAgent: VolumeAgent
   readonly metrics: Metrics | null

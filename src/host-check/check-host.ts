@@ -9,6 +9,7 @@ import { checkEngines, readEngines } from './rules/engines.js'
 import { checkFirewall, readFirewall } from './rules/firewall.js'
 import { checkKernel, readKernel } from './rules/kernel.js'
 import { checkPorts, type RequiredPort, readPorts } from './rules/ports.js'
+import { checkRestic, readRestic } from './rules/restic.js'
 import { checkSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
 
 /** The daemon's settings and its role in a swarm, which decide what a host needs. */
@@ -50,6 +51,7 @@ export async function checkHost(o: CheckOptions, reader: HostReader = createHost
     ports: async () => checkPorts(readPorts(reader, o.ports)),
     sockets: async () => (o.socketMounts ? checkSockets(readStaleSockets(reader, o.socketMounts)) : []),
     apparmor: async () => checkAppArmor(await readAppArmor(reader)),
+    restic: async () => checkRestic(await readRestic(reader)),
     'other engines': async () => checkEngines(readEngines(reader)),
   }
   const all = await Promise.all(

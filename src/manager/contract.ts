@@ -39,6 +39,7 @@ import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
 import type { VolumeControl } from './volumes/volume-control.js'
+import type { BackupApi } from './volume-backups/contract.js'
 
 /**
  * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.
@@ -214,6 +215,7 @@ export interface StackApi {
 export interface Manager {
   readonly control: ControlApi
   readonly nodeProxy: NodeProxy
+  readonly backups: BackupApi
   readonly monitoring: Monitoring
   /** Starts to listen, and joins or creates the cluster. Resolves when this member may vote and a leader is known. */
   start(): Promise<void>

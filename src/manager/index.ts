@@ -17,3 +17,4 @@ export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSourc
 export type { FilterVerdict, NodeVerdict, ServiceVerdict, TaskVerdict } from './scheduler/explain.js'
 export * from './store/index.js'
 export type { ClusterVolume } from './volumes/index.js'
+export * from './volume-backups/index.js'

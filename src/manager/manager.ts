@@ -2,6 +2,7 @@ import type * as grpc from '@grpc/grpc-js'
 import {
   Alerts,
   type AnySpec,
+  Backups,
   CA,
   Control,
   Empty,
@@ -17,6 +18,7 @@ import {
   Secrets,
   Stacks,
   VolumeHomes,
+  TunnelEndpoint,
 } from '#proto'
 import {
   callUnary,
@@ -83,6 +85,7 @@ import { RegistryLogins } from './registries/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
 import { createStore, type ReplicatedStore } from './store/index.js'
 import { requireManagersFor, VolumeControl } from './volumes/index.js'
+import { type BackupApi, BackupService } from './volume-backups/index.js'
 
 /** How long a new member may take to find the leader and be accepted, in ms. */
 const JOIN_DEADLINE_MS = 60_000
@@ -116,6 +119,7 @@ interface Components {
   readonly authority: CertificateAuthority
   readonly control: ControlApi
   readonly reach: NodeProxy
+  readonly backups: BackupService
   readonly monitoring: MonitoringComponents
   readonly services: Readonly<
     Record<
@@ -215,6 +219,7 @@ class SwarmManager implements Manager {
       const { raft } = components
       if (this.#raftRuns && raft.status().leading) await this.#transferLeadership(raft)
       await components.monitoring.stop()
+      await components.backups.stop()
       components.dispatcher.stop()
       components.reporter.stop()
       components.link.close()
@@ -297,6 +302,10 @@ class SwarmManager implements Manager {
     return this.#started().monitoring
   }
 
+  get backups(): BackupApi {
+    return this.#started().backups
+  }
+
   self(): Node | null {
     return this.#store.view().get('node', this.#identity.nodeId)
   }
@@ -310,7 +319,12 @@ class SwarmManager implements Manager {
     return this.#store.view().cluster()?.unlockKey ?? new Uint8Array()
   }
 
-  async backup(): Promise<Iterable<Uint8Array>> {
+  backup(): Promise<Iterable<Uint8Array>> {
+    return this.#writeBackup({ isLocked: true })
+  }
+
+  /** `isLocked`: whether the file needs the unlock key, if the managers have one. */
+  async #writeBackup({ isLocked }: { readonly isLocked: boolean }): Promise<Iterable<Uint8Array>> {
     const { raft } = this.#started()
     await raft.readBarrier()
     // This is all read before the event loop continues, so members, index and state belong to the same moment.
@@ -320,7 +334,7 @@ class SwarmManager implements Manager {
     const about = {
       createdAt: rfc3339(this.#clock.now()),
       clusterId: cluster.id,
-      unlockKey: cluster.unlockKey.length > 0 ? cluster.unlockKey : null,
+      unlockKey: isLocked && cluster.unlockKey.length > 0 ? cluster.unlockKey : null,
     }
     const manifest = {
       ...{ index: applied, term, removed: raft.membership().removed },
@@ -364,6 +378,7 @@ class SwarmManager implements Manager {
     late(serviceDefinition(Gateway), (p) => p.services.gateway)
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)
+    late(serviceDefinition(Backups), (p) => p.backups.handlers())
     late(serviceDefinition(Reach), (p) => p.services.reach)
     late(serviceDefinition(Images), (p) => p.services.images)
     late(serviceDefinition(Registries), (p) => p.services.registries)
@@ -525,6 +540,14 @@ class SwarmManager implements Manager {
     const images = new ImageLocator(shared)
     const registries = new RegistryLogins(shared)
     const volumes = new VolumeControl({ ...shared, catchUp })
+    const backups = new BackupService({
+      ...shared,
+      logger: this.modules.logger.child({ component: 'backups' }),
+      selfId: () => this.#identity.nodeId,
+      connect: (nodeId) => reach.open(nodeId, TunnelEndpoint.ENDPOINT_BACKUPS, this.#identity.nodeId),
+      // restic encrypts it, and the target's key has to be enough for a rebuild.
+      swarmState: () => this.#writeBackup({ isLocked: false }),
+    })
     const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
     const external = new ExternalCaClient({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
     const local = new LeaderControl({ store, clock, raft, external, logs: (r, s) => broker.logs(r, s) })
@@ -547,6 +570,7 @@ class SwarmManager implements Manager {
         this.#unlockKey,
       ),
       authority,
+      backups,
       control: forwarding,
       reach: createNodeProxy({ store, gateway, reach, images, volumes, registries }, () => this.#identity.nodeId),
       services: {

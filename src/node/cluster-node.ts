@@ -9,6 +9,7 @@ import type {
 import { conflict, notFound, type ShoalError, unauthorized, unavailable } from '../common/index.js'
 import {
   type AttachmentClient,
+  type BackupApi,
   type CaClient,
   type ControlApi,
   formatUnlockKey,
@@ -237,6 +238,10 @@ export class ClusterNode implements ClusterBackend {
 
   raftStatus(): ReturnType<Manager['status']> {
     return this.#requireManager().status()
+  }
+
+  backups(): BackupApi {
+    return this.#requireManager().backups
   }
 
   #requireManager(): Manager {

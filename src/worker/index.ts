@@ -1,4 +1,5 @@
 export { type AgentStream, createAgent, type Dial } from './agent/index.js'
+export { NodeBackups } from './backups/index.js'
 export * from './contract.js'
 export { expandContainerSpec, managerSecretFetcher, payloadFor, taskName } from './dependencies/index.js'
 export * from './executor/index.js'

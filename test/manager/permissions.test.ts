@@ -5,6 +5,7 @@ import test from 'ava'
 import {
   Alerts,
   AttachNetworkRequest,
+  Backups,
   CA,
   Control,
   Dispatcher,
@@ -34,6 +35,7 @@ import { ManagerLab, node, setRole } from './lab.js'
 const SERVICES: Readonly<Record<string, object>> = {
   Alerts,
   Stacks,
+  Backups,
   CA,
   Control,
   Dispatcher,

@@ -380,7 +380,7 @@ export function parseMount(spec: string): Record<string, unknown> {
     of[name] ??= {}
     return of[name] as Record<string, unknown>
   }
-  for (const part of spec.split(',')) {
+  for (const part of commaFields(spec)) {
     const i = part.indexOf('=')
     const key = (i < 0 ? part : part.slice(0, i)).trim().toLowerCase()
     if (i < 0 && !['readonly', 'ro', 'volume-nocopy', 'bind-nonrecursive', 'bind-create-src'].includes(key))

@@ -1,3 +1,4 @@
+import { registerRestore } from '../backup/restore.js'
 import {
   type Cli,
   type Command,
@@ -96,6 +97,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
         f.cluster ? api.get(volumePath(n), { size: true }) : api.get(`/volumes/${encodeURIComponent(n)}`)
       await inspectAll(cli, names, get, f.format)
     })
+  registerRestore(parent, cli)
   parent
     .command('rm')
     .alias('remove')

@@ -42,18 +42,25 @@ export function findConflicts(p: Project, networks: Existing['networks'], volume
   for (const [key, wanted] of Object.entries(p.volumes)) {
     if (wanted.external || !mounted.has(key)) continue
     const own = volumes.filter((v) => v.Name === wanted.name || (!names.has(v.Name) && matches(wanted.name, v.Name)))
-    const changed = own.filter((v) => volumeChanges(wanted, v).length + labelChanges(wanted, v).length > 0)
+    const changed = own.filter((v) => volumeChanges(wanted, v).length + fixedLabelChanges(wanted, v).length > 0)
     const hosts = [...new Set(changed.map((v) => v.Hostname).filter(Boolean))].sort()
     const more = hosts.length > MAX_NODES_SHOWN ? ` and ${hosts.length - MAX_NODES_SHOWN} more` : ''
     report(
       ['volumes', key],
       `volume ${wanted.name}${hosts.length > 0 ? ` on ${hosts.slice(0, MAX_NODES_SHOWN).join(', ')}${more}` : ''}`,
       changed.flatMap((v) => volumeChanges(wanted, v)),
-      changed.flatMap((v) => labelChanges(wanted, v)),
+      changed.flatMap((v) => fixedLabelChanges(wanted, v)),
       'give it a new "name:", so that the services get a new volume, or remove the services and then the volume on each node ("shoal volume rm" deletes the data of a local volume)',
     )
   }
   return { errors, warnings }
+}
+
+/** Backup labels can change, since the managers read them from the services. */
+function fixedLabelChanges(wanted: Project['volumes'][string], actual: ExistingVolume): string[] {
+  const fixed = <T>(labels: Readonly<Record<string, T>> | null | undefined): Record<string, T> =>
+    Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => !/^shoal\.backup(\.|$)/.test(name)))
+  return labelChanges({ ...wanted, labels: fixed(wanted.labels) }, { ...actual, Labels: fixed(actual.Labels) })
 }
 
 interface VolumeMount {

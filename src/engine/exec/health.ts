@@ -31,6 +31,7 @@ export class HealthMonitor {
   #timer: Timer | null = null
   #isStopped = false
   #isPaused = false
+  #pauses = 0
 
   constructor(
     private readonly ctx: EngineContext,
@@ -55,6 +56,7 @@ export class HealthMonitor {
   /** A paused container cannot answer, so its checks wait. */
   setPaused(paused: boolean): void {
     this.#isPaused = paused
+    if (paused) this.#pauses++
   }
 
   #sinceStartMs(): number {
@@ -71,13 +73,15 @@ export class HealthMonitor {
 
   async #probe(): Promise<void> {
     const startMs = this.ctx.clock.now()
+    const pauses = this.#pauses
     let outcome: { readonly exitCode: number; readonly output: string }
     try {
       outcome = await this.#run()
     } catch (caught) {
       outcome = { exitCode: -1, output: ShoalError.from(caught).message }
     }
-    if (this.#isStopped) return
+    // A check that was paused with its container fails by its timeout, which says nothing about the container.
+    if (this.#isStopped || (this.#pauses !== pauses && outcome.exitCode !== 0)) return
     const result: ProbeResult = { startMs, endMs: this.ctx.clock.now(), ...outcome }
     const before = this.#state.status
     this.#state = afterProbe(this.#state, result, this.plan, this.#sinceStartMs())

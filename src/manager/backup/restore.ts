@@ -4,6 +4,7 @@ import type { Logger } from '../../common/log.js'
 import { seedRaftState } from '../../raft/index.js'
 import { newNode, newSigningRequest, readIdentity, signer, signLeaf, timestamp } from '../ca/index.js'
 import type { NodeIdentity } from '../contract.js'
+import { withoutStaleRun } from '../volume-backups/jobs.js'
 import type { Backup } from './format.js'
 
 /**
@@ -54,7 +55,8 @@ export async function restoreManager(
     ...newNode(identity.nodeId, NodeRole.MANAGER, NodeAvailability.ACTIVE, identity.cert, ingressIndex),
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),
   }
-  const encoded = StoreSnapshot.encode({ ...state, nodes: [...state.nodes, node] })
+  const backupJobs = state.backupJobs.map(withoutStaleRun)
+  const encoded = StoreSnapshot.encode({ ...state, backupJobs, nodes: [...state.nodes, node] })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },

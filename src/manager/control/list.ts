@@ -132,6 +132,9 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
     names: (s, v) => v.includes(nameOf(s)),
     replaced,
   },
+  // The control API does not serve these.
+  backupTarget: {},
+  backupJob: {},
   config: { ...(annotated as Record<string, Test<Tables['config']>>), replaced },
   volume: annotated as Record<string, Test<Tables['volume']>>,
 }

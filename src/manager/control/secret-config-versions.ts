@@ -134,6 +134,10 @@ const isNeeded = (tx: Transaction, kind: PayloadKind, id: string): boolean =>
 
 /** Refuses to remove a secret or config that services use, since that would remove all its versions. @throws invalid */
 export function checkUnused(tx: Transaction, kind: PayloadKind, versions: readonly Payload[]): void {
+  const name = nameOf(versions[0]!)
+  const target = tx.list('backupTarget').find((t) => t.credentialsSecret.toLowerCase() === name.toLowerCase())
+  if (kind === 'secret' && target && versions.some((v) => v.replaced === ''))
+    throw refused('secretInUse', `secret '${name}' is in use by the backup target ${target.id}`)
   const users = [...new Map(versions.flatMap((v) => usersOf(tx, kind, v.id)).map((s) => [s.id, s])).values()]
   if (users.length === 0) return
   const names = users.map((s) => s.spec?.annotations?.name ?? s.id).join(', ')

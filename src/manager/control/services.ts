@@ -26,6 +26,7 @@ import { checkSchedule, equal, ingressPortsOf, isNodeLocalNetwork, nextDue } fro
 import { beginRun, newIteration } from '../orchestrator/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { checkVolumeMounts, volumeWarnings } from '../volumes/service-checks.js'
+import { checkBackupLabels } from '../volume-backups/policy.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
 import { requireManagers } from './features.js'
 import { presentIngress } from './networks.js'
@@ -93,6 +94,8 @@ export class ServiceControl {
 
   #check(spec: ServiceSpec): void {
     checkServiceSpec(spec)
+    if (checkBackupLabels(spec, this.clock.now()))
+      requireManagers(this.store.view(), 'backups', 'the label shoal.backup')
     if (spec.schedule?.cron) checkSchedule(spec.schedule, this.clock.now())
   }
 

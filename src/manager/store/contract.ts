@@ -1,5 +1,7 @@
 import type {
   AlertState,
+  BackupJob,
+  BackupTarget,
   Cluster,
   Config,
   Domain,
@@ -29,6 +31,8 @@ export interface Tables {
   readonly secret: Secret
   readonly config: Config
   readonly volume: Volume
+  readonly backupTarget: BackupTarget
+  readonly backupJob: BackupJob
 }
 /** The name of a table. */
 export type Kind = keyof Tables

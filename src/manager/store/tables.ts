@@ -1,5 +1,7 @@
 import {
   AlertState,
+  BackupJob,
+  BackupTarget,
   Cluster,
   type Codec,
   Config,
@@ -41,6 +43,8 @@ export const KINDS: readonly Kind[] = [
   'alertState',
   'stackRevision',
   'domain',
+  'backupTarget',
+  'backupJob',
 ]
 
 /** Makes the secondary keys. */
@@ -122,6 +126,9 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   domain: { codec: Domain, uniqueName: () => null, keys: () => [] },
   secret: { codec: Secret, uniqueName: named, keys: byName },
   config: { codec: Config, uniqueName: named, keys: byName },
+  // Both are found by id, which is made from the name.
+  backupTarget: { codec: BackupTarget, uniqueName: () => null, keys: () => [] },
+  backupJob: { codec: BackupJob, uniqueName: () => null, keys: () => [] },
   // Names that differ only in case are different volumes (`findVolume` in volumes/homes.ts).
   volume: { codec: Volume, uniqueName: () => null, keys: byName },
 }

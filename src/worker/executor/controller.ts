@@ -11,6 +11,7 @@ import {
 import { type Clock, isKind, millisOf, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
+import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, TaskController } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
 import { drainTask } from '../gateway/drain.js'
@@ -45,6 +46,8 @@ export interface ControllerModules {
   readonly images?: Pick<ImageDistribution, 'fetch' | 'isBuilt' | 'credentials'>
   /** Missing if no secret has a driver. */
   readonly fetchSecret?: FetchSecret
+  /** Missing if no backups run on this node. */
+  readonly stoppedForBackup?: StoppedContainers
   /** This node's object, for templates. */
   readonly node: () => Promise<Pick<Node, 'id' | 'description'>>
 }
@@ -89,13 +92,17 @@ export class ContainerController implements TaskController {
 
   async prepare(signal: AbortSignal): Promise<void> {
     if (this.#container()) return
-    for (const a of this.#task.networks) if (a.network) await this.engine.networks.ensureSwarmNetwork(a.network)
+    await this.#ensureNetworks()
     await this.#pull(signal)
     try {
       await this.#create()
     } catch (e) {
       throw rejected(e)
     }
+  }
+
+  async #ensureNetworks(): Promise<void> {
+    for (const a of this.#task.networks) if (a.network) await this.engine.networks.ensureSwarmNetwork(a.network)
   }
 
   async #create(): Promise<void> {
@@ -197,6 +204,8 @@ export class ContainerController implements TaskController {
 
   async #untilExit(id: string, signal: AbortSignal): Promise<{ exitCode: number; message: string }> {
     const { exitCode, error } = await this.engine.containers.wait(id, 'not-running', signal)
+    const start = (): Promise<void> => this.#ensureNetworks().then(() => this.engine.containers.start(id))
+    if (await this.modules.stoppedForBackup?.restart(id, start, signal)) return this.#untilExit(id, signal)
     const oomKilled = this.#container()?.state.oomKilled ?? false
     const oom = oomMessage({ oomKilled, exitCode }, this.#task.spec?.resources?.limits?.memoryBytes ?? 0)
     return { exitCode, message: oom || error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
@@ -217,6 +226,7 @@ export class ContainerController implements TaskController {
   async shutdown(): Promise<void> {
     const c = this.#container()
     if (!c) return
+    await this.modules.stoppedForBackup?.forget(c.id)
     const grace = this.#task.spec?.container?.stopGracePeriod ?? null
     await this.engine.containers
       .stop(c.id, grace !== null ? { timeoutSeconds: Math.ceil(grace / 1e9) } : {})

@@ -11,6 +11,7 @@ import {
 import { FEATURES } from '../../common/features.js'
 import { isKind, type UserMaps } from '../../common/index.js'
 import { type Engine, LOG_DRIVERS } from '../../engine/index.js'
+import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
 import type { GatewaySupervisor } from '../gateway/index.js'
@@ -44,6 +45,7 @@ export interface ExecutorModules extends PrunerModules {
   readonly gateway?: GatewaySupervisor
   readonly images?: ImageDistribution
   readonly fetchSecret?: FetchSecret
+  readonly stoppedForBackup?: StoppedContainers
   /** The root CA and certificate in PEM, and the data path address; null outside a swarm. */
   readonly membership: () => {
     readonly nodeId: string
@@ -108,6 +110,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         preferLocalImages: options.preferLocalImages,
         ...(m.images && { images: m.images }),
         ...(m.fetchSecret && { fetchSecret: m.fetchSecret }),
+        ...(m.stoppedForBackup && { stoppedForBackup: m.stoppedForBackup }),
         // Only what templates may use, since the rest takes long to find out.
         node: async () => ({
           id: m.membership()?.nodeId ?? '',

@@ -1,0 +1,103 @@
+import { type BackupJob, type BackupRun, JobResult, type StartedRun } from '#proto'
+import { type Clock, humanSize, millisOf, timeText, unavailable } from '../common/index.js'
+import { type BackupApi, stateJobId, volumeOfJob } from '../manager/index.js'
+import type { ProgressMessage } from '../runtime/index.js'
+
+/** What following runs needs. */
+export interface RunFollower {
+  readonly backups: Pick<BackupApi, 'status'>
+  readonly clock: Clock
+  readonly onProgress: (message: ProgressMessage) => void
+  readonly signal: AbortSignal
+}
+
+const POLL_INTERVAL_MS = 200
+const STATE_NAME = 'swarm state'
+const ID_CHARS = 8
+
+const nameOf = (jobId: string): string => volumeOfJob(jobId) ?? STATE_NAME
+const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
+
+/**
+ * Reports the progress of runs until they have ended, and then that of saving the swarm's state. The runs go on if the
+ * client leaves. `skips`: runs that are not waited for.
+ *
+ * @throws unavailable `runFailed`, with a line for each that failed
+ */
+export async function followRuns(
+  follower: RunFollower,
+  started: readonly StartedRun[],
+  skips: (run: BackupRun) => boolean = () => false,
+): Promise<void> {
+  const ended = await untilEnded(
+    follower,
+    started.map(({ jobId, run }) => ({ jobId, find: (job) => job?.runs.find((r) => r.id === run?.id) ?? GONE })),
+    skips,
+  )
+  const saved = ended.filter(({ jobId, run }) => volumeOfJob(jobId) !== null && !run.restore && run.error === '')
+  const states = [...new Set(saved.map(({ run }) => run.target))].map((target): Wanted => {
+    const afterMs = Math.max(...saved.map(({ run }) => (run.target === target ? endedMs(run) : 0)))
+    const isLater = ({ started: s }: BackupRun): boolean => s !== null && millisOf(s.seconds, s.nanos) >= afterMs
+    return { jobId: stateJobId(target), find: (job) => (job ? job.runs.find(isLater) : GONE) }
+  })
+  const failures = [...ended, ...(await untilEnded(follower, states, skips))].flatMap(({ jobId, run }) =>
+    run.error === '' ? [] : [`${nameOf(jobId)}${run.hostname && ` on ${run.hostname}`}: ${run.error}`],
+  )
+  if (failures.length > 0) throw unavailable('runFailed', failures.join('\n'))
+}
+
+const GONE = Symbol('gone')
+
+interface Wanted {
+  readonly jobId: string
+  /** Undefined while the run has not begun. */
+  readonly find: (job: BackupJob | undefined) => BackupRun | typeof GONE | undefined
+}
+
+async function untilEnded(
+  { backups, clock, onProgress, signal }: RunFollower,
+  wanted: readonly Wanted[],
+  skips: (run: BackupRun) => boolean,
+): Promise<{ jobId: string; run: BackupRun }[]> {
+  const waiting = new Map(wanted.map((w) => [w, '']))
+  const ended: { jobId: string; run: BackupRun }[] = []
+  while (waiting.size > 0) {
+    const jobs = new Map((await backups.status()).jobs.map((job) => [job.id, job]))
+    for (const [w, shown] of waiting) {
+      const run = w.find(jobs.get(w.jobId))
+      if (run === GONE)
+        throw unavailable('runGone', `the run of ${nameOf(w.jobId)} is no longer listed: see "shoal backup runs"`)
+      if (!run) continue
+      const message = progressOf(run)
+      if (message && JSON.stringify(message) !== shown) onProgress({ id: nameOf(w.jobId), ...message })
+      if (message) waiting.set(w, JSON.stringify(message))
+      if (run.result !== JobResult.RUN_UNDER_WAY) ended.push({ jobId: w.jobId, run })
+      if (run.result !== JobResult.RUN_UNDER_WAY || skips(run)) waiting.delete(w)
+    }
+    if (waiting.size > 0) await clock.sleep(POLL_INTERVAL_MS, signal)
+  }
+  return ended
+}
+
+function progressOf(run: BackupRun): ProgressMessage | null {
+  const { snapshot, progress } = run
+  if (run.result === JobResult.RUN_FAILED) return { status: 'Failed' }
+  if (run.result === JobResult.RUN_UNDER_WAY) {
+    if (run.nodeId === '') return { status: 'Waiting for a node that meets the placement of its services' }
+    if (!progress?.step) return null
+    const { step, doneBytes, totalBytes } = progress
+    return doneBytes > 0
+      ? { status: step, progressDetail: { current: doneBytes, total: totalBytes } }
+      : { status: step }
+  }
+  const id = snapshot?.id.slice(0, ID_CHARS)
+  if (run.restore) return { status: `Restored backup ${id} of ${timeText(snapshot?.timeMs ?? 0)} on ${run.hostname}` }
+  const facts = [
+    humanSize(snapshot?.sizeBytes ?? 0, 3),
+    `${humanSize(run.addedBytes, 3)} new`,
+    ...(run.suspendedMs > 0
+      ? [`${snapshot?.mode === 'stop' ? 'stopped' : 'paused'} for ${(run.suspendedMs / 1000).toFixed(1)}s`]
+      : []),
+  ]
+  return { status: `Saved backup ${id} to ${run.target} (${facts.join(', ')})${run.warning && `; ${run.warning}`}` }
+}

@@ -1,0 +1,184 @@
+import type { FastifyInstance } from 'fastify'
+import { type BackupSnapshot, BackupTarget, StartRestoreRequest } from '#proto'
+import { invalid, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
+import {
+  checkHasCredentials,
+  chooseSnapshot,
+  parseCredentials,
+  parseKey,
+  parseTargetUrl,
+  prepareRebuild,
+  stateRepository,
+  volumeOfJob,
+} from '../../manager/index.js'
+import { followRuns } from '../backup-progress.js'
+import { object, type ShapeOf } from '../body.js'
+import type { ApiModules, BackupBackend } from '../contract.js'
+import { jobJson, runJson, snapshotsJson, targetJson } from '../convert/backup.js'
+import { progress } from '../progress.js'
+import { bool, list, parseTimestamp, type Query, text } from '../query.js'
+
+interface TargetBody {
+  Name?: string
+  Location?: string
+  /** The name of a secret. */
+  Credentials?: string
+  Key?: string
+  ReadOnly?: boolean
+}
+const TARGET: ShapeOf<TargetBody> = {
+  Name: 'string',
+  Location: 'string',
+  Credentials: 'string',
+  Key: 'string',
+  ReadOnly: 'boolean',
+}
+
+interface RebuildBody {
+  Location?: string
+  Key?: string
+  /** Lines of NAME=VALUE. */
+  Credentials?: string
+  At?: string
+  NoVolumes?: boolean
+  ReadOnly?: boolean
+  ListenAddr?: string
+  AdvertiseAddr?: string
+  DataPathAddr?: string
+}
+const REBUILD: ShapeOf<RebuildBody> = {
+  ...{
+    Location: 'string',
+    Key: 'string',
+    Credentials: 'string',
+    At: 'string',
+    NoVolumes: 'boolean',
+    ReadOnly: 'boolean',
+  },
+  ...{ ListenAddr: 'string', AdvertiseAddr: 'string', DataPathAddr: 'string' },
+}
+
+type Named = { Params: { name: string } }
+
+/** Backups of volumes, and restoring volumes or the whole swarm from them (docs/api.md). */
+export function registerBackups(app: FastifyInstance, m: ApiModules, backend: BackupBackend): void {
+  const { clock } = m
+  /** 0 stands for the latest backup, so a time that was given is at least 1. */
+  const atMs = (at: string): number => (at === '' ? 0 : Math.max(1, Math.floor(parseTimestamp(at, clock.now(), 'at'))))
+
+  app.get('/shoal/backups/targets', async () =>
+    (await backend.manager().status()).targets.map((t, i) => targetJson(t, i === 0)),
+  )
+
+  app.post('/shoal/backups/targets', async (request, reply) => {
+    const b = object<TargetBody>(request.body, TARGET, 'backup target')
+    const target = BackupTarget.create({
+      ...{ id: b.Name ?? '', url: b.Location ?? '', key: b.Key ?? '' },
+      ...{ credentialsSecret: b.Credentials ?? '', isReadOnly: b.ReadOnly ?? false },
+    })
+    const { key } = await backend.manager().addTarget(target)
+    return reply.code(201).send(key === '' ? {} : { Key: key })
+  })
+
+  app.delete<Named>('/shoal/backups/targets/:name', async (request, reply) => {
+    await backend.manager().removeTarget({ name: request.params.name })
+    return reply.code(204).send()
+  })
+
+  app.get('/shoal/backups', async (request) => {
+    const q = request.query as Query
+    const { listings } = await backend.manager().list({ volume: text(q, 'volume'), target: text(q, 'target') })
+    return { Backups: listings.flatMap(snapshotsJson), Errors: listings.flatMap((l) => l.error || []) }
+  })
+
+  app.get('/shoal/backups/runs', async (request) => {
+    const volume = text(request.query as Query, 'volume')
+    const { jobs } = await backend.manager().status()
+    return jobs.filter((job) => volume === '' || volumeOfJob(job.id) === volume).map(jobJson)
+  })
+
+  app.post('/shoal/backups/run', async (request, reply) => {
+    const q = request.query as Query
+    const backups = backend.manager()
+    const { runs } = await backups.startBackup({
+      ...{ volumes: list(q, 'volume'), target: text(q, 'target'), node: text(q, 'node') },
+      removeLocks: bool(q, 'removeLocks'),
+    })
+    if (bool(q, 'detach')) return reply.code(202).send()
+    return progress(request, reply, (onProgress, signal) => {
+      if (runs.every(({ jobId }) => volumeOfJob(jobId) === null))
+        onProgress({ status: 'No volume has backup labels or a home: name the volumes to back up' })
+      return followRuns({ backups, clock, onProgress, signal }, runs)
+    })
+  })
+
+  app.post('/shoal/backups/cancel', async (request, reply) => {
+    await backend.manager().cancelRun({ name: text(request.query as Query, 'volume') })
+    return reply.code(204).send()
+  })
+
+  app.post('/shoal/backups/restore', async (request, reply) => {
+    const q = request.query as Query
+    const backups = backend.manager()
+    const wanted = StartRestoreRequest.create({
+      ...{ volume: text(q, 'volume'), target: text(q, 'target'), node: text(q, 'node'), newName: text(q, 'as') },
+      ...{
+        atMs: atMs(text(q, 'at')),
+        snapshot: text(q, 'snapshot'),
+        force: bool(q, 'force'),
+        dryRun: bool(q, 'dryRun'),
+      },
+    })
+    const { runs, downHostname } = await backups.startRestore(wanted)
+    if (wanted.dryRun) return { ...runJson(runs[0]!.run!), DownNode: downHostname }
+    if (bool(q, 'detach')) return reply.code(202).send()
+    return progress(request, reply, (onProgress, signal) => followRuns({ backups, clock, onProgress, signal }, runs))
+  })
+
+  app.post('/shoal/backups/rebuild', async (request, reply) => {
+    const b = object<RebuildBody>(request.body, REBUILD, 'rebuild')
+    if (m.cluster.state().localNodeState !== 'inactive')
+      throw unavailable(
+        'inSwarm',
+        'this node is part of a swarm: rebuild on a new host, or run "shoal swarm leave" first',
+      )
+    const url = parseTargetUrl(b.Location ?? '')
+    if (!b.Key) throw invalid('noKey', "a rebuild needs the target's key")
+    checkHasCredentials(url, Boolean(b.Credentials), '--credentials-file FILE')
+    const credentials = b.Credentials ? parseCredentials(Buffer.from(b.Credentials), 'the credentials file') : {}
+    const access = { url, key: parseKey(b.Key), credentials }
+    const at = atMs(b.At ?? '')
+
+    return progress(request, reply, async (onProgress, signal) => {
+      const choose = (all: readonly BackupSnapshot[] | null): BackupSnapshot => {
+        if (all === null) throw notFound('noRepository', `there are no backups at ${url}: check the location`)
+        return chooseSnapshot(all, { atMs: at }, `a swarm at ${url}`)
+      }
+      const { snapshot, state } = await backend.readState(
+        { ...stateRepository(access, ''), requiredFile: '' },
+        choose,
+        signal,
+      )
+      const plan = await prepareRebuild(state, {
+        ...{ access, atMs: at, restoresVolumes: !b.NoVolumes, isReadOnly: b.ReadOnly ?? false },
+        ...{ nowMs: clock.now(), newId: newObjectId },
+      })
+      const nodeId = await m.cluster.restore({
+        ...{ listenAddress: b.ListenAddr || '0.0.0.0:2377', advertiseAddress: b.AdvertiseAddr ?? '' },
+        ...{ dataPathAddress: b.DataPathAddr ?? '', force: false, unlockKey: '', file: plan.file },
+      })
+      onProgress({
+        status: `Swarm of ${timeText(snapshot.timeMs)} restored: current node (${nodeId}) is now its only manager.`,
+      })
+      for (const id of plan.withoutBackup)
+        onProgress({ id, status: `Has no backup: its tasks wait until "shoal volume abandon ${id}"` })
+      for (const id of plan.unused)
+        onProgress({ id, status: `Not restored, since no service uses it: see "shoal volume restore"` })
+      await followRuns(
+        { backups: backend.manager(), clock, onProgress, signal },
+        plan.restores,
+        (run) => run.nodeId === '',
+      )
+    })
+  })
+}

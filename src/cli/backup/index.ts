@@ -1,0 +1,70 @@
+import { type Cli, type Command, Exit, forEach } from '../command.js'
+import { showProgress } from '../progress.js'
+import { AT_HELP, parseAt, readSecretFile } from './input.js'
+import { registerLists } from './lists.js'
+import { registerTargets } from './targets.js'
+
+interface RebuildFlags {
+  readonly keyFile?: string
+  readonly credentialsFile?: string
+  readonly at?: string
+  readonly volumes: boolean
+  readonly readOnly?: boolean
+  readonly listenAddr: string
+  readonly advertiseAddr: string
+  readonly dataPathAddr: string
+}
+
+export function registerBackups(parent: Command, cli: Cli): void {
+  registerTargets(parent.command('target').description('Manage backup targets'), cli)
+  registerLists(parent, cli)
+  parent
+    .command('run')
+    .description("Back up volumes and the swarm's state now")
+    .argument('[volume...]', 'by default all volumes that have backup labels or a home')
+    .option('-d, --detach', 'do not wait for the backups')
+    .option('--node <node>', 'node whose volume to back up, if several have one of this name')
+    .option('--remove-locks', "first remove restic's locks, even those that are not stale yet")
+    .option('--target <name>', "backup target (default: that in the volume's labels, or the first)")
+    .action(
+      async (volume: string[], f: { detach?: boolean; node?: string; removeLocks?: boolean; target?: string }) => {
+        const stream = await (await cli.api()).stream('POST', '/shoal/backups/run', { query: { ...f, volume } })
+        await showProgress(cli, stream, { quiet: false })
+      },
+    )
+  parent
+    .command('cancel')
+    .description('Cancel the backup or restore of volumes that is in progress')
+    .argument('<volume...>')
+    .action(async (volumes: string[]) => {
+      const api = await cli.api()
+      await forEach(cli, volumes, (volume) => api.post('/shoal/backups/cancel', { query: { volume } }))
+    })
+  parent
+    .command('rebuild')
+    .description('Start a one-manager swarm from a backup target, and restore its volumes')
+    .argument('<location>', "the target's directory or S3 URL")
+    .option('--advertise-addr <address>', 'advertised address or interface', '')
+    .option('--at <time>', AT_HELP)
+    .option('--credentials-file <file>', 'file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
+    .option('--data-path-addr <address>', 'address or interface of container traffic', '')
+    .option('--key-file <file>', 'file with the key of the target ("-" for standard input); required')
+    .option('--listen-addr <address>', 'address to listen on', '0.0.0.0:2377')
+    .option('--no-volumes', "restore only the swarm's state, since the nodes still have their volumes")
+    .option('--read-only', 'write no backups from the new swarm, as for a rehearsal')
+    .action(async (location: string, f: RebuildFlags) => {
+      if (f.keyFile === undefined) throw new Exit(1, 'a rebuild needs the key of the target: use --key-file FILE')
+      if (f.keyFile === '-' && f.credentialsFile === '-') throw new Exit(1, 'only one file can be standard input')
+      const body = {
+        Location: location,
+        Key: await readSecretFile(f.keyFile, '--key-file'),
+        Credentials: f.credentialsFile && (await readSecretFile(f.credentialsFile, '--credentials-file')),
+        ...{ At: await parseAt(f.at), NoVolumes: !f.volumes, ReadOnly: f.readOnly },
+        ...{ ListenAddr: f.listenAddr, AdvertiseAddr: f.advertiseAddr, DataPathAddr: f.dataPathAddr },
+      }
+      await showProgress(cli, await (await cli.api()).stream('POST', '/shoal/backups/rebuild', { body }), {
+        quiet: false,
+      })
+      cli.out('\nAdd hosts with "shoal swarm join-token". The old nodes are shown as down in "shoal node ls".\n')
+    })
+}

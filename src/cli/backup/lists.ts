@@ -1,0 +1,98 @@
+import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
+import { humanSize, rfc3339 } from '../format/units.js'
+import { FORMAT_HELP } from './targets.js'
+
+interface BackupJson {
+  readonly ID: string
+  /** "" for the swarm's state. */
+  readonly Volume: string
+  readonly Target: string
+  readonly CreatedAt: string
+  readonly Size: number
+  readonly Mode: string
+  readonly Node: string
+}
+
+interface JobJson {
+  readonly Volume: string
+  readonly Next?: string
+  readonly Error?: string
+  readonly Runs: readonly Readonly<
+    Partial<Record<'Kind' | 'StartedAt' | 'EndedAt' | 'Node' | 'Result' | 'Error' | 'Warning', string>>
+  >[]
+}
+
+const STATE_NAME = '(swarm state)'
+const ID_CHARS = 8
+const BACKUP_COLUMNS = {
+  ID: 'ID',
+  Volume: 'VOLUME',
+  CreatedAt: 'CREATED AT',
+  Size: 'SIZE',
+  Mode: 'MODE',
+  Node: 'NODE',
+  Target: 'TARGET',
+}
+const RUN_COLUMNS = {
+  Volume: 'VOLUME',
+  Kind: 'KIND',
+  StartedAt: 'STARTED',
+  EndedAt: 'ENDED',
+  Node: 'NODE',
+  Result: 'RESULT',
+  Error: 'ERROR',
+}
+
+const time = (iso: string | undefined): string => (iso ? rfc3339(Date.parse(iso)) : '')
+
+/** `shoal backup ls` and `runs`. */
+export function registerLists(parent: Command, cli: Cli): void {
+  parent
+    .command('ls')
+    .alias('list')
+    .description('List the backups on the targets')
+    .argument('[volume]')
+    .option('--format <format>', FORMAT_HELP, '')
+    .option('-q, --quiet', 'only display IDs')
+    .option('--target <name>', 'only list this target')
+    .action(async (volume: string | undefined, f: ListFlags & { target?: string }) => {
+      const { Backups, Errors } = await (await cli.api()).get<{ Backups: BackupJson[]; Errors: string[] }>(
+        '/shoal/backups',
+        { volume, target: f.target },
+      )
+      const rows = Backups.map((b) => ({
+        ...b,
+        ID: b.ID.slice(0, ID_CHARS),
+        Volume: b.Volume || STATE_NAME,
+        CreatedAt: time(b.CreatedAt),
+        Size: humanSize(b.Size, 3),
+      }))
+      if (rows.length > 0 || Errors.length === 0)
+        printList(cli, rows, { columns: BACKUP_COLUMNS, shown: Object.keys(BACKUP_COLUMNS), id: 'ID' }, f)
+      if (Errors.length > 0) throw new Exit(1, Errors.join('\n'))
+    })
+  parent
+    .command('runs')
+    .description('List recent backups and restores with their results, and the next scheduled backups')
+    .argument('[volume]')
+    .option('--format <format>', FORMAT_HELP, '')
+    .action(async (volume: string | undefined, f: ListFlags) => {
+      const jobs = await (await cli.api()).get<JobJson[]>('/shoal/backups/runs', { volume })
+      const rows = jobs.flatMap((job) => {
+        const planned = job.Error
+          ? { Result: 'blocked', Error: job.Error }
+          : job.Next && { Result: 'next', StartedAt: job.Next }
+        const runs: JobJson['Runs'] = [...job.Runs, ...(planned ? [planned] : [])]
+        return runs.map((run) => ({
+          Volume: job.Volume || STATE_NAME,
+          Kind: run.Kind ?? 'backup',
+          StartedAt: time(run.StartedAt),
+          EndedAt: time(run.EndedAt),
+          Node: run.Node ?? '',
+          Result: run.Result ?? '',
+          Error: run.Error ?? run.Warning ?? '',
+        }))
+      })
+      printList(cli, rows, { columns: RUN_COLUMNS, shown: Object.keys(RUN_COLUMNS), id: 'Volume' }, f)
+    })
+}

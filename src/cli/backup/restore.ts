@@ -1,0 +1,65 @@
+import { type Cli, type Command, Exit, readLine } from '../command.js'
+import { rfc3339 } from '../format/units.js'
+import { showProgress } from '../progress.js'
+import { AT_HELP, parseAt } from './input.js'
+
+interface RestoreFlags {
+  readonly at?: string
+  readonly snapshot?: string
+  readonly node?: string
+  readonly as?: string
+  readonly target?: string
+  readonly force?: boolean
+  readonly detach?: boolean
+}
+
+interface PlanJson {
+  readonly Node: string
+  readonly Target: string
+  readonly Snapshot: { readonly ID: string; readonly CreatedAt: string }
+  /** The node that has the volume now, if it is down. */
+  readonly DownNode: string
+}
+
+const PATH = '/shoal/backups/restore'
+
+/** `shoal volume restore`. */
+export function registerRestore(parent: Command, cli: Cli): void {
+  parent
+    .command('restore')
+    .description('Restore a volume from a backup; its present data is kept as a retired copy')
+    .argument('<volume>')
+    .option('--as <name>', 'restore into a new volume of this name')
+    .option('--at <time>', AT_HELP)
+    .option('-d, --detach', 'do not wait for the restore')
+    .option('-f, --force', "do not prompt for confirmation, even if the volume's node is down")
+    .option('--node <node>', "node to restore on (default: the volume's own)")
+    .option('--snapshot <id>', 'use the backup with this ID')
+    .option('--target <name>', "backup target (default: that of the volume's last backup)")
+    .action(async (volume: string, f: RestoreFlags) => {
+      const api = await cli.api()
+      let query = { ...f, volume, at: await parseAt(f.at) }
+      if (!f.force && !f.as) {
+        const plan = await api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } })
+        if (process.stdin.isTTY || plan.DownNode) await confirmRestore(cli, volume, plan)
+        query = {
+          ...query,
+          at: undefined,
+          snapshot: plan.Snapshot.ID,
+          target: plan.Target,
+          force: plan.DownNode !== '',
+        }
+      }
+      await showProgress(cli, await api.stream('POST', PATH, { query }), { quiet: false })
+    })
+}
+
+/** Unlike a prune, a restore that was declined is a failure: a script must not go on without its data. */
+async function confirmRestore(cli: Cli, volume: string, { Node, Snapshot, DownNode }: PlanJson): Promise<void> {
+  const time = rfc3339(Date.parse(Snapshot.CreatedAt))
+  cli.out(`WARNING! This stops the tasks that use ${volume}, and starts them on ${Node} with the backup of ${time}.\n`)
+  if (DownNode)
+    cli.out(`The volume is on ${DownNode}, which is down. It may have newer data, and may still take writes.\n`)
+  cli.out('Are you sure you want to continue? [y/N] ')
+  if (!/^y(es)?$/i.test((await readLine()).trim())) throw new Exit(1, 'nothing was restored: confirm, or use --force')
+}

@@ -1,0 +1,63 @@
+import { type Cli, type Command, forEach, type ListFlags, printList } from '../command.js'
+import { readSecretFile } from './input.js'
+
+interface TargetJson {
+  readonly Name: string
+  readonly Location: string
+  readonly Credentials: string
+  readonly ReadOnly: boolean
+  readonly Default: boolean
+}
+
+const PATH = '/shoal/backups/targets'
+const COLUMNS = { Name: 'NAME', Location: 'LOCATION', Credentials: 'CREDENTIALS', Access: 'ACCESS', Default: 'DEFAULT' }
+
+export const FORMAT_HELP = "format output: 'table', 'table TEMPLATE', 'json' or a Go template"
+
+/** `shoal backup target`. */
+export function registerTargets(parent: Command, cli: Cli): void {
+  parent
+    .command('add')
+    .description('Add a directory or an S3 bucket as a backup target, and print its key')
+    .argument('<name>')
+    .argument('<location>', 'a directory that all nodes mount, or s3:https://HOST/BUCKET[/PATH]')
+    .option('--credentials <secret>', 'secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
+    .option('--key-file <file>', 'key of a target that has backups already ("-" for standard input)')
+    .option('--read-only', 'only restore from the target')
+    .action(
+      async (name: string, location: string, f: { credentials?: string; keyFile?: string; readOnly?: boolean }) => {
+        const given = f.keyFile === undefined ? undefined : await readSecretFile(f.keyFile, '--key-file')
+        const { Key } = await (await cli.api()).post<{ Key?: string }>(PATH, {
+          body: { Name: name, Location: location, Credentials: f.credentials, Key: given, ReadOnly: f.readOnly },
+        })
+        if (!Key) return cli.out(`${name}\n`)
+        cli.err(
+          `Target ${name} added. Store its key outside the cluster: it is shown only once, and every restore on new hosts needs it.\n`,
+        )
+        cli.out(`${Key}\n`)
+      },
+    )
+  parent
+    .command('ls')
+    .alias('list')
+    .description('List backup targets')
+    .option('--format <format>', FORMAT_HELP, '')
+    .option('-q, --quiet', 'only display names')
+    .action(async (f: ListFlags) => {
+      const rows = (await (await cli.api()).get<TargetJson[]>(PATH)).map(({ ReadOnly, Default, ...target }) => ({
+        ...target,
+        Access: ReadOnly ? 'read-only' : 'read-write',
+        Default: Default ? '*' : '',
+      }))
+      printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Name' }, f)
+    })
+  parent
+    .command('rm')
+    .alias('remove')
+    .description('Remove backup targets from the swarm; their backups are not deleted')
+    .argument('<name...>')
+    .action(async (names: string[]) => {
+      const api = await cli.api()
+      await forEach(cli, names, (name) => api.delete(`${PATH}/${encodeURIComponent(name)}`))
+    })
+}

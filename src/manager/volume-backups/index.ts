@@ -1,0 +1,5 @@
+export { BackupService } from './backup-service.js'
+export type { BackupApi } from './contract.js'
+export { chooseSnapshot, stateJobId, volumeOfJob } from './jobs.js'
+export { prepareRebuild } from './rebuild.js'
+export { checkHasCredentials, parseCredentials, parseKey, parseTargetUrl, stateRepository } from './targets.js'

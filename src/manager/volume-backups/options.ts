@@ -1,0 +1,37 @@
+/** How many targets a cluster can have. */
+export const TARGETS_MAX = 16
+/** How many runs of each volume are kept in the store. */
+export const RUNS_KEPT = 10
+/** How many volumes without a schedule keep their list of runs. Those that ran longest ago lose it. */
+export const UNSCHEDULED_JOBS_MAX = 1_000
+/** How long containers stay paused or stopped by default, in ms. */
+export const SUSPEND_DEFAULT_MS = 60_000
+/** The largest value of shoal.backup.max-pause, in ms. */
+export const SUSPEND_MAX_MS = 3_600_000
+/** After how long a scheduled backup that failed is repeated, in ms. */
+export const RETRY_DELAY_MS = 600_000
+/** How many scheduled runs may fail in a row before the next one waits for the schedule. */
+export const ATTEMPTS_MAX = 3
+/** How long the swarm's state waits for other backups to its target, in ms, so that it is saved once for all. */
+export const STATE_DELAY_MAX_MS = 300_000
+/** How late a backup is before that is a problem, in ms. */
+export const OVERDUE_MS = 900_000
+/** How long a failed run is a problem if no schedule will repeat it, in ms. */
+export const FAILURE_SHOWN_MS = 24 * 3_600_000
+/** The longest sleep between two checks of the schedules, in ms. The wall clock may be set meanwhile. */
+export const SCHEDULE_POLL_MS = 60_000
+/** After how much silence a tunnel to a node is opened again, in ms. Nodes report progress twice a second. */
+export const NODE_SILENCE_MS = 30_000
+/** How long a node may be out of reach before its operation fails, in ms: enough for a restart of its daemon. */
+export const NODE_LOST_MS = 60_000
+/** How long a restore command waits for a task to run in, in ms. The node may have to pull the image first. */
+export const TASK_START_TIMEOUT_MS = 1_800_000
+export const RECONNECT_DELAY_MS = 500
+/** The largest answer of a node, in bytes: a list of snapshots. */
+export const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
+/** The deadline of calls to the leader that only use the store, in ms. */
+export const CALL_MS = 20_000
+/** The deadline of calls to the leader that wait for restic, in ms. */
+export const RESTIC_CALL_MS = 600_000
+/** How many repositories are listed at the same time. restic needs about 100 MB to open one. */
+export const LISTINGS_MAX = 3

@@ -1,0 +1,149 @@
+import { Schedule, type ServiceSpec } from '#proto'
+import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { checkSchedule } from '../objects/index.js'
+import { HOME_LABEL } from '../volumes/contract.js'
+import { sampleTask, volumeUses } from '../volumes/uses.js'
+import { SUSPEND_DEFAULT_MS, SUSPEND_MAX_MS } from './options.js'
+
+export const MODES = ['pause', 'stop', 'live', 'command'] as const
+export type Mode = (typeof MODES)[number]
+
+/** How a volume is backed up: its labels `shoal.backup*` (docs/manual/backups.md). */
+export interface Policy {
+  readonly schedule: Schedule | null
+  /** "" for the default target. */
+  readonly target: string
+  readonly mode: Mode
+  /** How many backups to keep for each of restic's periods; empty keeps all. */
+  readonly keep: Readonly<Record<string, number>>
+  readonly command: readonly string[]
+  readonly restoreCommand: readonly string[]
+  readonly suspendMaxMs: number
+}
+
+type Labels = Readonly<Record<string, string>>
+
+const LABEL = 'shoal.backup'
+const SUFFIXES = ['timezone', 'target', 'mode', 'keep', 'command', 'restore-command', 'max-pause']
+const PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly', 'yearly']
+const KEEP_MAX = 100_000
+const NANOS_PER_MS = 1e6
+
+/** Those of a volume's labels that concern backups. */
+export const backupLabels = (labels: Labels): Labels =>
+  Object.fromEntries(Object.entries(labels).filter(([name]) => name === LABEL || name.startsWith(`${LABEL}.`)))
+
+/** Without labels, the result has the defaults. @throws invalid `badBackupLabel` */
+export function parsePolicy(labels: Labels, nowMs: number): Policy {
+  const get = (suffix: string): string => labels[`${LABEL}.${suffix}`]?.trim() ?? ''
+  const bad = (suffix: string, remedy: string): ShoalError => {
+    const name = suffix ? `${LABEL}.${suffix}` : LABEL
+    return invalid('badBackupLabel', `label ${printable(`${name}=${labels[name] ?? ''}`, 200)}: ${remedy}`)
+  }
+  for (const name of Object.keys(labels)) {
+    const suffix = name.slice(LABEL.length + 1)
+    if (name !== LABEL && !SUFFIXES.includes(suffix))
+      throw bad(suffix, `unknown label; after "${LABEL}." comes one of ${SUFFIXES.join(', ')}`)
+  }
+
+  const cron = labels[LABEL]?.trim() ?? ''
+  const schedule = cron === '' ? null : Schedule.create({ cron, timeZone: get('timezone') })
+  if (!schedule && get('timezone')) throw bad('timezone', `it needs a schedule in the label ${LABEL}`)
+  try {
+    if (schedule) checkSchedule(schedule, nowMs)
+  } catch (e) {
+    throw invalid('badBackupLabel', `label ${LABEL}: ${printable(ShoalError.from(e).message)}`)
+  }
+
+  const [command = [], restoreCommand = []] = ['command', 'restore-command'].map((suffix) => {
+    const parsed = parseCommand(get(suffix))
+    if (!parsed) throw bad(suffix, 'give a shell command, or a JSON array of strings')
+    return parsed
+  })
+  const mode = MODES.find((m) => m === (get('mode').toLowerCase() || (command.length > 0 ? 'command' : 'pause')))
+  if (!mode) throw bad('mode', `use one of ${MODES.join(', ')}`)
+  if (mode === 'command' && command.length === 0) throw bad('mode', `it needs the label ${LABEL}.command`)
+  if (mode !== 'command' && command.length > 0) throw bad('mode', `with ${LABEL}.command the mode is "command"`)
+
+  const suspendMaxMs = get('max-pause')
+    ? (parseNonNegativeDuration(get('max-pause')) ?? 0) / NANOS_PER_MS
+    : SUSPEND_DEFAULT_MS
+  if (suspendMaxMs < 1 || suspendMaxMs > SUSPEND_MAX_MS)
+    throw bad('max-pause', `give a duration such as 90s or 5m, at most ${goDuration(SUSPEND_MAX_MS * NANOS_PER_MS)}`)
+  if (get('max-pause') && mode !== 'pause' && mode !== 'stop') throw bad('max-pause', `the mode ${mode} pauses nothing`)
+
+  const keep = parseKeep(get('keep'))
+  if (!keep) throw bad('keep', `give counts such as daily=7,weekly=4; the periods are ${PERIODS.join(', ')}`)
+  return {
+    schedule,
+    target: get('target'),
+    mode,
+    keep,
+    command,
+    restoreCommand,
+    suspendMaxMs: Math.floor(suspendMaxMs),
+  }
+}
+
+/** As in a Dockerfile: a JSON array is run as it is, anything else by the shell. Null if the array is invalid. */
+function parseCommand(text: string): string[] | null {
+  if (text === '') return []
+  // The shell command `[ "$a" = b ]` also begins with a bracket.
+  if (!/^\[("|\]|\s+"[^"]*"\s*(,|\]$))/.test(text)) return ['/bin/sh', '-c', text]
+  try {
+    const words = JSON.parse(text) as unknown[]
+    return words.length > 0 && words.every((w) => typeof w === 'string') ? words : null
+  } catch {
+    return null
+  }
+}
+
+function parseKeep(text: string): Record<string, number> | null {
+  const keep: Record<string, number> = {}
+  for (const part of text
+    .toLowerCase()
+    .split(/[,\s]+/)
+    .filter(Boolean)) {
+    const [, period = '', count = ''] = /^([a-z]+)=(\d+)$/.exec(part) ?? []
+    if (!PERIODS.includes(period) || period in keep || Number(count) < 1 || Number(count) > KEEP_MAX) return null
+    keep[period] = Number(count)
+  }
+  return keep
+}
+
+/** A retention that keeps whatever one of these keeps. */
+export function widestKeep(all: readonly Policy['keep'][]): Policy['keep'] {
+  if (all.some((keep) => Object.keys(keep).length === 0)) return {}
+  const widest: Record<string, number> = {}
+  for (const [period, count] of all.flatMap((keep) => Object.entries(keep)))
+    widest[period] = Math.max(widest[period] ?? 0, count)
+  return widest
+}
+
+/** Checks the backup labels of a service's volumes. Returns whether it has any. @throws invalid `badBackupLabel` */
+export function checkBackupLabels(spec: ServiceSpec, nowMs: number): boolean {
+  const task = sampleTask({ id: 'service', spec })
+  const container = spec.task?.container
+  const mounts = (container?.mounts ?? []).filter((m) => Object.keys(backupLabels(m.volumeLabels)).length > 0)
+  for (const mount of mounts) {
+    const refuse = (why: string): ShoalError =>
+      invalid('badBackupLabel', `volume ${printable(mount.source || `at ${mount.target}`)}: ${why}`)
+    const [use] = volumeUses({ ...task, spec: { ...spec.task!, container: { ...container!, mounts: [mount] } } })
+    if (!use)
+      throw refuse(
+        `the labels ${LABEL} need a local volume without driver options, whose name depends on neither node nor task ID`,
+      )
+    if (use.labels[HOME_LABEL] === 'none') throw refuse(`${HOME_LABEL}=none marks a cache, which cannot be restored`)
+    if (task.slot === 0 && use.labels[HOME_LABEL] !== 'one')
+      throw refuse(
+        `a global service has one such volume on each node: use a replicated service with {{.Task.Slot}} in the volume's name`,
+      )
+    try {
+      parsePolicy(backupLabels(use.labels), nowMs)
+    } catch (e) {
+      throw refuse(ShoalError.from(e).message)
+    }
+  }
+  return mounts.length > 0
+}

@@ -1,0 +1,182 @@
+import {
+  type BackupSnapshot,
+  type BackupTarget,
+  type Node,
+  NodeState,
+  RestoreSource,
+  type StartBackupRequest,
+  type StartedRun,
+  StartedRuns,
+  type StartRestoreRequest,
+} from '#proto'
+import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { lookUp } from '../control/objects.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
+import { hostnameOf } from '../volumes/volume-index.js'
+import {
+  activeRun,
+  endRun,
+  jobOf,
+  lastBackupOf,
+  saveJob,
+  stateJobId,
+  volumeJobId,
+  volumeOfJob,
+  withRun,
+} from './jobs.js'
+import type { Policy } from './policy.js'
+import { beginBackup, isRestoreSource, newRun, type PlanContext, writableTarget } from './schedules.js'
+import { findTarget } from './targets.js'
+import { requireBackupNode, VolumeCatalog } from './volume-catalog.js'
+
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
+
+/** The name becomes part of a repository's path. */
+export function checkVolumeName(name: string): void {
+  if (!VOLUME_NAME.test(name))
+    throw invalid(
+      'badVolumeName',
+      `invalid volume name "${printable(name, 80)}": use 2 to 255 of a-z, A-Z, 0-9, _, . and -`,
+    )
+}
+
+const inProgress = (volume: string): ShoalError =>
+  conflict(
+    'runInProgress',
+    `a backup or restore of volume ${volume} is in progress: wait for it, or run "shoal backup cancel ${volume}"`,
+  )
+
+/** `backup run`. Without any volume, it saves the swarm's state alone. Pure. */
+export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBackupRequest): StartedRuns {
+  const catalog = new VolumeCatalog(tx)
+  const { removeLocks } = request
+  if (request.node !== '' && request.volumes.length === 0)
+    throw invalid('noVolume', '--node needs the name of a volume')
+  const node = request.node === '' ? null : lookUp(tx, 'node', request.node)
+  const volumes =
+    request.volumes.length > 0
+      ? [...new Set(request.volumes)]
+      : catalog.names().filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
+  const runs: StartedRun[] = volumes.map((volume) => {
+    checkVolumeName(volume)
+    const jobId = volumeJobId(volume)
+    const target = writableTarget(tx, request.target || policyOf(catalog, volume, ctx.nowMs).target)
+    if (!catalog.exists(volume))
+      throw notFound('volumeNotFound', `no node has a volume named ${volume}: see "shoal volume ls --cluster"`)
+    // A backup that is in progress may have begun before the writes that the caller wants saved.
+    if (activeRun(jobOf(tx, jobId)) || isRestoreSource(tx, volume)) throw inProgress(volume)
+    return { jobId, run: beginBackup(tx, catalog, ctx, { volume, node, target: target.id, removeLocks }) }
+  })
+  if (runs.length > 0) return StartedRuns.create({ runs })
+
+  const job = jobOf(tx, stateJobId(writableTarget(tx, request.target).id))
+  if (activeRun(job)) throw conflict('runInProgress', "the swarm's state is being saved: try again in a moment")
+  const run = newRun(ctx, tx.get('node', ctx.selfId), { target: writableTarget(tx, request.target).id, removeLocks })
+  saveJob(tx, withRun({ ...job, next: null }, run))
+  return StartedRuns.create({ runs: [{ jobId: job.id, run }] })
+}
+
+function policyOf(catalog: VolumeCatalog, volume: string, nowMs: number): Policy {
+  try {
+    return catalog.policy(volume, nowMs)
+  } catch (e) {
+    throw invalid('badBackupLabel', `volume ${volume}: ${ShoalError.from(e).message}`)
+  }
+}
+
+/** The target to read a volume's backups from: the one named, or that of its last backup, or the default. */
+export function sourceTarget(view: ReadView, volume: string, name: string): BackupTarget {
+  const last = view.get('backupTarget', lastBackupOf(view, volume)?.target ?? '')
+  return name === '' && last ? last : findTarget(view, name)
+}
+
+/** `volume restore`, once the backup is chosen. With `dryRun` it writes nothing. Pure. */
+export function startRestore(
+  tx: Transaction,
+  ctx: PlanContext,
+  request: StartRestoreRequest,
+  snapshot: BackupSnapshot,
+): StartedRuns {
+  const catalog = new VolumeCatalog(tx)
+  const { volume, newName } = request
+  const name = newName || volume
+  const jobId = volumeJobId(name)
+  if (newName !== '' && catalog.exists(newName))
+    throw conflict('volumeExists', `volume ${newName} exists already: choose another name for --as`)
+  // A restore that waits for a node is replaced by this one.
+  for (const v of new Set([name, volume])) if (activeRun(jobOf(tx, volumeJobId(v)))?.nodeId) throw inProgress(v)
+  const known = findVolume(tx, name)
+  if (known) requireNoMove(tx, known)
+  else requireHomeAllowed(tx, catalog.index, name)
+  if (snapshot.mode === 'command' && newName === '') requireRestoreCommand(catalog, name, ctx.nowMs)
+
+  const current = catalog.dataNodes(name).flatMap((id) => tx.get('node', id) ?? [])
+  if (current.length > 1 && request.node === '')
+    throw conflict(
+      'volumeAmbiguous',
+      `volume ${name} exists on ${listOf(current.map(hostnameOf).sort())}: choose its home with --node, or use --as`,
+    )
+  const down = current.find((n) => n.status?.state === NodeState.NODE_DOWN)
+  if (down && !request.force && !request.dryRun)
+    throw conflict(
+      'homeDown',
+      `volume ${name} is on ${hostnameOf(down)}, which is down and may have newer data: use --force to restore it elsewhere`,
+    )
+  const node = request.node === '' ? defaultNode(tx, catalog, request) : lookUp(tx, 'node', request.node)
+  requireVolumeNode(node)
+  requireBackupNode(node)
+
+  const target = sourceTarget(tx, volume, request.target).id
+  const run = newRun(ctx, node, { target, snapshot, restore: RestoreSource.create({ volume }) })
+  if (!request.dryRun) {
+    const waiting = activeRun(jobOf(tx, jobId))
+    if (waiting) endRun(tx, jobId, waiting.id, { error: 'replaced by another restore' }, ctx.nowMs)
+    saveJob(tx, withRun(jobOf(tx, jobId), run))
+  }
+  return StartedRuns.create({ runs: [{ jobId, run }], downHostname: down ? hostnameOf(down) : '' })
+}
+
+/** The command that loads the output of a backup command. @throws conflict `noRestoreCommand` */
+export function requireRestoreCommand(catalog: VolumeCatalog, volume: string, nowMs: number): readonly string[] {
+  const { restoreCommand } = policyOf(catalog, volume, nowMs)
+  if (restoreCommand.length > 0 && catalog.index.services(volume).length > 0) return restoreCommand
+  throw conflict(
+    'noRestoreCommand',
+    `the backup of ${volume} is the output of a command: give its service the volume label shoal.backup.restore-command, or get the file with "shoal volume restore --as NEW ${volume}"`,
+  )
+}
+
+function defaultNode(view: ReadView, catalog: VolumeCatalog, { volume, newName }: StartRestoreRequest): Node {
+  const name = newName || volume
+  const isNamed = newName !== '' && catalog.index.services(newName).length > 0
+  const own = isNamed ? null : view.get('node', catalog.dataNodes(volume)[0] ?? '')
+  const node = own && own.status?.state !== NodeState.NODE_DOWN ? own : catalog.chooseNode(name, '')
+  if (!node) throw conflict('noSuitableNode', `no node can run the services of volume ${name}: choose one with --node`)
+  return node
+}
+
+/** `backup cancel`. */
+export function cancelRun(tx: Transaction, volume: string, nowMs: number): void {
+  const jobId = volumeJobId(volume)
+  const run = activeRun(jobOf(tx, jobId))
+  if (!run) throw notFound('noRun', `no backup or restore of volume ${printable(volume, 255)} is in progress`)
+  endRun(tx, jobId, run.id, { error: 'cancelled' }, nowMs)
+}
+
+/** `backup target rm`. The backups stay where they are. */
+export function removeTarget(tx: Transaction, name: string): void {
+  if (name === '') throw invalid('noTarget', 'a target name is required')
+  const { id } = findTarget(tx, name)
+  for (const job of tx.list('backupJob')) {
+    if (activeRun(job)?.target !== id) continue
+    const volume = volumeOfJob(job.id)
+    throw volume
+      ? inProgress(volume)
+      : conflict('runInProgress', "the swarm's state is being saved: try again in a moment")
+  }
+  tx.remove('backupTarget', id)
+  if (tx.get('backupJob', stateJobId(id))) tx.remove('backupJob', stateJobId(id))
+  for (const job of tx.list('backupJob')) if (job.lastBackup?.target === id) saveJob(tx, { ...job, lastBackup: null })
+}

@@ -1,0 +1,144 @@
+import { createHash, randomBytes } from 'node:crypto'
+import { posix } from 'node:path'
+import { BackupRepository, type BackupTarget } from '#proto'
+import { fileText, invalid, notFound, type ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { millis } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+
+/** What is needed to open a target's repositories. */
+export interface TargetAccess {
+  readonly url: string
+  readonly key: string
+  /** restic's environment variables. */
+  readonly credentials: Readonly<Record<string, string>>
+}
+
+const KEY_PREFIX = 'SHLKEY-1-'
+const KEY = /SHLKEY-1-[0-9a-f]{64}/i
+const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$/
+const URL_CHARS_MAX = 1024
+const REQUIRED_CREDENTIALS = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']
+/** Any other variable could make restic run a program, or use another repository. */
+const CREDENTIALS = [...REQUIRED_CREDENTIALS, 'AWS_SESSION_TOKEN', 'AWS_DEFAULT_REGION']
+/** The repository of the swarm's state. Its presence marks a location as a target. */
+const STATE_REPOSITORY = 'swarm'
+/** The host name in the snapshots of volumes. It stays the same when a volume moves. */
+const VOLUME_HOST = 'shoal'
+
+export const newKey = (): string => KEY_PREFIX + randomBytes(32).toString('hex')
+
+/** Finds the key in a text, such as the saved output of `backup target add`. @throws invalid `badKey` */
+export function parseKey(text: string): string {
+  const [key] = KEY.exec(text) ?? []
+  if (!key)
+    throw invalid('badKey', `this is not a backup key: one has the form ${KEY_PREFIX} and 64 hexadecimal digits`)
+  return KEY_PREFIX + key.slice(KEY_PREFIX.length).toLowerCase()
+}
+
+export function checkTargetName(name: string): void {
+  if (!NAME.test(name))
+    throw invalid('badName', `invalid target name "${printable(name, 80)}": use up to 64 of a-z, A-Z, 0-9, _, . and -`)
+}
+
+export const isDirectory = (url: string): boolean => url.startsWith('/')
+
+/** A target's location in its normal form: an absolute path, or `s3:https://HOST/BUCKET[/PATH]`. @throws invalid */
+export function parseTargetUrl(given: string): string {
+  const text = given.trim().replace(/^local:/, '')
+  // The messages below repeat the location, so it must not have a password.
+  if (!isDirectory(text) && /[@?]/.test(text))
+    throw invalid('badTarget', 'a target must not have credentials or a query in its URL: use --credentials')
+  const bad = (why: string): ShoalError => invalid('badTarget', `invalid target "${printable(text, 200)}": ${why}`)
+  if (text.length > URL_CHARS_MAX || printable(text) !== text) throw bad('it is too long, or has control characters')
+  if (isDirectory(text)) {
+    const path = posix.normalize(text).replace(/\/+$/, '')
+    if (path === '') throw bad('use a directory of its own')
+    return path
+  }
+  const s3 = /^s3:(?:\/\/|(https?):\/\/)?([^/\s]+)\/+([^\s#]*[^/\s#])\/*$/i.exec(text)
+  if (!s3 || /^https?:$/i.test(s3[2]!) || !URL.canParse(`http://${s3[2]}`))
+    throw bad('give the absolute path of a mounted directory, or s3:https://HOST/BUCKET[/PATH]')
+  return `s3:${s3[1]?.toLowerCase() ?? 'https'}://${s3[2]}/${posix.normalize(s3[3]!)}`
+}
+
+/**
+ * Reads lines of NAME=VALUE, as in an env file or AWS's credentials file. Messages quote nothing, since any part may be
+ * a secret.
+ *
+ * @param source for messages: "secret s3"
+ * @throws invalid `badCredentials`
+ */
+export function parseCredentials(data: Uint8Array, source: string): Record<string, string> {
+  const credentials: Record<string, string> = {}
+  for (const [i, raw] of fileText(data)
+    .split(/\r\n?|\n/)
+    .entries()) {
+    const line = raw.trim()
+    if (line === '' || line.startsWith('#') || line === '[default]') continue
+    const [, given = '', value = ''] = /^(?:export\s+)?(\w+)\s*=\s*([^\0]*)$/.exec(line) ?? []
+    const name = given.toUpperCase().replace(/^(AWS_)?REGION$/, 'AWS_DEFAULT_REGION')
+    if (!CREDENTIALS.includes(name))
+      throw invalid(
+        'badCredentials',
+        `${source}, line ${i + 1}: expected NAME=VALUE with one of ${CREDENTIALS.join(', ')}`,
+      )
+    credentials[name] = value.replace(/^(["'])(.*)\1$/, '$2')
+  }
+  const missing = REQUIRED_CREDENTIALS.filter((name) => !credentials[name])
+  if (missing.length > 0) throw invalid('badCredentials', `${source} has no ${missing.join(' and no ')}`)
+  return credentials
+}
+
+/** @throws invalid unless S3 has credentials and a directory has none. `flag` is the option that gives them. */
+export function checkHasCredentials(url: string, hasCredentials: boolean, flag: string): void {
+  if (isDirectory(url) && hasCredentials) throw invalid('badCredentials', `a directory needs no ${flag}`)
+  if (!isDirectory(url) && !hasCredentials)
+    throw invalid('badCredentials', `an S3 target needs ${flag} with ${REQUIRED_CREDENTIALS.join(' and ')}`)
+}
+
+/** Reads the credentials from their secret, so that a new version of it takes effect with the next run. */
+export function accessOf(view: ReadView, { url, key, credentialsSecret: name }: BackupTarget): TargetAccess {
+  if (name === '') return { url, key, credentials: {} }
+  const spec = view.byName('secret', name)?.spec
+  if (!spec)
+    throw notFound('secretNotFound', `secret ${printable(name)} not found: create it with "shoal secret create"`)
+  if (spec.driver || spec.templating)
+    throw invalid('badCredentials', `secret ${name} has a driver or is a template: a target needs a plain secret`)
+  return { url, key, credentials: parseCredentials(spec.data, `secret ${name}`) }
+}
+
+/** A node gets the password of one repository, from which neither the key nor other passwords follow. */
+function repository({ url, key, credentials }: TargetAccess, path: string, host: string): BackupRepository {
+  return BackupRepository.create({
+    url: `${url}/${path}`,
+    password: createHash('sha256').update(`${path}:${key}`).digest('hex'),
+    credentials: { ...credentials },
+    host,
+    targetUrl: url,
+    requiredFile: isDirectory(url) ? `${url}/${STATE_REPOSITORY}/config` : '',
+  })
+}
+
+export const volumeRepository = (access: TargetAccess, volume: string): BackupRepository =>
+  repository(access, `volumes/${volume}`, VOLUME_HOST)
+
+/** Retention applies to the snapshots of one cluster only. */
+export const stateRepository = (access: TargetAccess, clusterId: string): BackupRepository =>
+  repository(access, STATE_REPOSITORY, clusterId)
+
+/** The targets, in the order in which they were added. */
+export const targetsOf = (view: ReadView): BackupTarget[] =>
+  [...view.list('backupTarget')].sort((a, b) => millis(a.meta?.createdAt ?? null) - millis(b.meta?.createdAt ?? null))
+
+/** The target of this name. For "", the first one that can be written, else the first. @throws notFound */
+export function findTarget(view: ReadView, name: string): BackupTarget {
+  const all = targetsOf(view)
+  const target = name === '' ? (all.find((t) => !t.isReadOnly) ?? all[0]) : all.find((t) => t.id === name)
+  if (target) return target
+  const shown = printable(name, 80)
+  throw notFound(
+    'noBackupTarget',
+    `there is no backup target${name && ` ${shown}`}: add one with "shoal backup target add ${shown || 'NAME'} LOCATION"`,
+  )
+}

@@ -1,0 +1,222 @@
+import { stat } from 'node:fs/promises'
+import { hostname } from 'node:os'
+import { basename, dirname } from 'node:path'
+import { BackupResult, type BackupSnapshot, type BackupVolumeOperation } from '#proto'
+import {
+  type Clock,
+  conflict,
+  goDuration,
+  invalid,
+  isKind,
+  notFound,
+  ShoalError,
+  type Timer,
+  unavailable,
+  unlessAborted,
+} from '../../common/index.js'
+import type { ContainerView, Engine } from '../../engine/index.js'
+import { TASK_LABEL } from '../executor/container-config.js'
+import { MappedFiles } from './mapped-files.js'
+import type { Repository, SavedSnapshot } from './repository.js'
+import type { Suspensions } from './suspensions.js'
+import { runInTask } from './task-command.js'
+
+/** What one operation on a repository works with. */
+export interface OperationContext {
+  readonly engine: Pick<Engine, 'containers' | 'volumes'>
+  readonly clock: Clock
+  readonly suspensions: Suspensions
+  readonly repository: Repository
+  readonly signal: AbortSignal
+  readonly onProgress: (step: string, doneBytes?: number, totalBytes?: number) => void
+}
+
+/** The name of a command's output in a snapshot. */
+export const DUMP_FILE = 'dump'
+
+interface Saved {
+  readonly snapshot: SavedSnapshot
+  /** The first of two passes. */
+  readonly firstPass?: SavedSnapshot
+  readonly suspendedMs?: number
+}
+
+/** Backs up a volume of this node, and applies its retention. However it ends, the volume's containers run again. */
+export async function backUpVolume(ctx: OperationContext, operation: BackupVolumeOperation): Promise<BackupResult> {
+  const { repository } = ctx
+  const dir = await dataDirectory(ctx, operation.volume)
+  ctx.onProgress('Opening the repository')
+  if (operation.removeLocks) await repository.removeLocks()
+  const latest = await repository.prepare()
+  const {
+    snapshot,
+    firstPass,
+    suspendedMs = 0,
+  } = operation.mode === 'command'
+    ? await saveOutput(ctx, operation)
+    : await new FileBackup(ctx, operation, dir).save(latest?.mode === 'command' ? null : latest)
+  const committed = await repository.commit(snapshot, { mode: operation.mode, hostname: hostname(), volumes: [] })
+  return BackupResult.create({
+    snapshots: [committed],
+    addedBytes: snapshot.addedBytes + (firstPass?.addedBytes ?? 0),
+    suspendedMs: Math.round(suspendedMs),
+    warning: await applyRetention(ctx, firstPass ? [firstPass.id] : [], operation.keep),
+  })
+}
+
+/** Returns why it failed, or "". The new backup is valid either way. */
+export async function applyRetention(
+  { repository, onProgress }: Pick<OperationContext, 'repository' | 'onProgress'>,
+  snapshotIds: readonly string[],
+  keep: Readonly<Record<string, number>>,
+): Promise<string> {
+  onProgress('Applying the retention')
+  try {
+    await repository.forget(snapshotIds, keep)
+    return ''
+  } catch (e) {
+    return `old snapshots were not removed: ${ShoalError.from(e).message}`
+  }
+}
+
+async function dataDirectory({ engine }: OperationContext, name: string): Promise<string> {
+  const volume = await engine.volumes.get(name).catch((e: unknown) => {
+    throw isKind(e, 'notFound') ? notFound('noSuchVolume', `this node has no volume ${name}`) : e
+  })
+  if (volume.driver !== 'local' || Object.keys(volume.options ?? {}).length > 0)
+    throw invalid('notLocal', `volume ${name} is on other storage (driver or driver options): back it up there`)
+  return volume.mountpoint
+}
+
+async function saveOutput(ctx: OperationContext, { taskIds, command }: BackupVolumeOperation): Promise<Saved> {
+  const save = (content: AsyncIterable<Uint8Array>): Promise<SavedSnapshot> =>
+    ctx.repository.save({ name: DUMP_FILE, content }, (done) => ctx.onProgress('Saving the output', done))
+  return { snapshot: await runInTask(ctx.engine.containers, { taskIds, command }, save, ctx.signal) }
+}
+
+/** One backup of a volume's files. */
+class FileBackup {
+  readonly #mapped = new MappedFiles()
+
+  constructor(
+    private readonly ctx: OperationContext,
+    private readonly operation: BackupVolumeOperation,
+    private readonly dir: string,
+  ) {}
+
+  async save(latest: BackupSnapshot | null): Promise<Saved> {
+    const { ino } = await stat(this.dir)
+    try {
+      const saved = await this.#saveByMode(latest?.id ?? null)
+      if ((await stat(this.dir).catch(() => null))?.ino !== ino)
+        throw conflict('volumeReplaced', 'the volume was moved or removed during the backup: run it again')
+      // Without this, the next backup would miss further writes to pages that are dirty now.
+      await this.#mapped.touch()
+      return saved
+    } finally {
+      await this.#mapped.close()
+    }
+  }
+
+  async #saveByMode(parent: string | null): Promise<Saved> {
+    await this.#findMappedFiles()
+    await this.#mapped.touch()
+    if (this.operation.mode === 'live') return { snapshot: await this.#pass('Copying', parent) }
+    if (this.#writers().length === 0) {
+      const sinceMs = this.ctx.clock.now()
+      const snapshot = await this.#pass('Copying', parent)
+      return this.#hasWritten(sinceMs) ? this.#secondPass(snapshot) : { snapshot }
+    }
+    return this.#secondPass(await this.#pass('Copying', parent, { isFirst: true }))
+  }
+
+  /** Suspends the writers, and saves what has changed since the first pass. */
+  async #secondPass(firstPass: SavedSnapshot): Promise<Saved> {
+    const { clock, suspensions, signal } = this.ctx
+    const { mode, taskIds, suspendMaxMs, stopTimeoutSeconds } = this.operation
+    await this.#findMappedFiles()
+    const writers = this.#writers()
+    // Only a task's container can be relied on to start again. Others are paused in both modes.
+    const toStop = writers.filter((c) => mode === 'stop' && taskIds.includes(c.config.Labels?.[TASK_LABEL] ?? ''))
+    const toPause = writers.filter((c) => !toStop.includes(c))
+    const step = toStop.length > 0 ? 'Copying changes (stopped)' : 'Copying changes (paused)'
+
+    const beganMs = clock.monotonic()
+    const limit = new AbortController()
+    let pass: Promise<SavedSnapshot> | undefined
+    let timer: Timer | undefined
+    let snapshot: SavedSnapshot
+    let endedMs: number
+    try {
+      this.ctx.onProgress(step)
+      await allSettled(toStop.map((c) => suspensions.stop(c.id, stopTimeoutSeconds)))
+      timer = clock.after(suspendMaxMs, () => limit.abort(tooSlow(suspendMaxMs)))
+      await allSettled(toPause.map((c) => suspensions.pause(c.id)))
+      const sinceMs = clock.now()
+      await this.#findMappedFiles()
+      await this.#mapped.touch()
+      const both = AbortSignal.any([signal, limit.signal])
+      pass = this.#pass(step, firstPass.id, { signal: both })
+      // The containers do not wait for restic to end.
+      snapshot = await unlessAborted(pass, both)
+      if (this.#hasWritten(sinceMs))
+        throw conflict('volumeWritten', 'a container with the volume was started during the backup: run it again')
+    } finally {
+      timer?.cancel()
+      await Promise.all([
+        ...toPause.map((c) => suspensions.unpause(c.id)),
+        ...toStop.map((c) => suspensions.start(c.id)),
+      ])
+      endedMs = clock.monotonic()
+      await pass?.catch(() => {})
+    }
+    return { snapshot, firstPass, suspendedMs: writers.length > 0 ? endedMs - beganMs : 0 }
+  }
+
+  #pass(
+    step: string,
+    parent: string | null,
+    options: { isFirst?: boolean; signal?: AbortSignal } = {},
+  ): Promise<SavedSnapshot> {
+    const source = {
+      parentDir: dirname(this.dir),
+      name: basename(this.dir),
+      parent: this.#mapped.hasOverflowed ? null : parent,
+      // Files come and go while the containers run. The second pass has to be complete.
+      mayMissFiles: options.isFirst ?? false,
+    }
+    return this.ctx.repository.save(source, (done, total) => this.ctx.onProgress(step, done, total), options.signal)
+  }
+
+  #writableMounts(container: ContainerView): string[] {
+    const { volume } = this.operation
+    return container.mounts.filter((m) => m.type === 'volume' && m.name === volume && m.rw).map((m) => m.destination)
+  }
+
+  #users(): ContainerView[] {
+    return this.ctx.engine.containers.list().filter((c) => this.#writableMounts(c).length > 0)
+  }
+
+  #writers(): ContainerView[] {
+    return this.#users().filter((c) => c.state.status === 'running')
+  }
+
+  #hasWritten(sinceMs: number): boolean {
+    return this.#users().some((c) => c.state.status === 'running' || c.state.startedAtMs > sinceMs)
+  }
+
+  async #findMappedFiles(): Promise<void> {
+    for (const c of this.#users()) if (c.state.pid > 0) await this.#mapped.add(c.state.pid, this.#writableMounts(c))
+  }
+}
+
+const tooSlow = (limitMs: number): ShoalError =>
+  unavailable(
+    'suspendTimeout',
+    `copying the changes took more than ${goDuration(limitMs * 1e6)}, so the containers were resumed: raise the label shoal.backup.max-pause, or use shoal.backup.command`,
+  )
+
+/** Like Promise.all, but never returns while one of them is in progress. */
+async function allSettled(promises: readonly Promise<void>[]): Promise<void> {
+  for (const result of await Promise.allSettled(promises)) if (result.status === 'rejected') throw result.reason
+}

@@ -1,0 +1,1 @@
+export { NodeBackups } from './node-backups.js'

@@ -1,0 +1,180 @@
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
+import {
+  BackupOperation,
+  BackupOperationStatus,
+  BackupProgress,
+  type BackupRepository,
+  BackupResult,
+  type BackupSnapshot,
+  type BackupStateOperation,
+} from '#proto'
+import { readMessages, writeMessage } from '../../common/grpc/messages.js'
+import { conflict, Limiter, ShoalError, unavailable, unimplemented } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import type { Engine } from '../../engine/index.js'
+import type { NodeVolumes } from '../volumes/index.js'
+import { applyRetention, backUpVolume, type OperationContext } from './backup-volume.js'
+import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
+import { Repository } from './repository.js'
+import type { ResticHost } from './restic.js'
+import { killRecordedProcesses } from './restic-processes.js'
+import { loadDump, stageVolume } from './restore-volume.js'
+import { Suspensions } from './suspensions.js'
+
+/** Where a node keeps what its backups need. */
+export interface NodeBackupOptions extends Pick<ResticHost, 'cacheDir' | 'env'> {
+  /** In the exec root: the lists of suspended containers and of restic's processes. */
+  readonly stateDir: string
+}
+
+/** What backups need of the daemon. */
+export interface NodeBackupModules extends Pick<ResticHost, 'clock'> {
+  readonly logger: Logger
+  readonly engine: Pick<Engine, 'containers' | 'volumes'>
+  readonly volumes: Pick<NodeVolumes, 'stage'>
+}
+
+interface Operation {
+  readonly abort: AbortController
+  progress: BackupProgress
+  /** Never rejects. */
+  done: Promise<BackupOperationStatus>
+}
+
+/** The name of the swarm's state in its snapshots. */
+const STATE_FILE = 'swarm.backup'
+
+/**
+ * Runs the leader's operations on restic repositories. An operation outlasts its tunnel, so that the next leader can
+ * follow it by its id.
+ */
+export class NodeBackups {
+  readonly suspensions: Suspensions
+  readonly #host: ResticHost
+  readonly #operations = new Map<string, Operation>()
+  /** One at a time: two backups must not pause and unpause the same container. */
+  readonly #volumeBackups = new Limiter(1)
+  readonly #stopping = new AbortController()
+
+  constructor(
+    options: NodeBackupOptions,
+    private readonly modules: NodeBackupModules,
+  ) {
+    this.#host = { ...options, processDir: join(options.stateDir, 'restic'), clock: modules.clock }
+    this.suspensions = new Suspensions(join(options.stateDir, 'containers'), { ...modules, containers: modules.engine.containers })
+  }
+
+  /** Ends what the last daemon has left, and resumes its containers. Call it before the agent starts. */
+  start(): Promise<void> {
+    killRecordedProcesses(this.#host.processDir)
+    return this.suspensions.recover()
+  }
+
+  /** Ends all operations and resumes their containers. Call it before the agent stops. */
+  async stop(): Promise<void> {
+    this.#stopping.abort(unavailable('stopping', 'the daemon is stopping'))
+    await Promise.all([...this.#operations.values()].map((o) => o.done))
+  }
+
+  /** Serves a tunnel from a manager. */
+  accept(connection: Duplex): void {
+    this.#serve(connection).catch((e: unknown) => {
+      this.modules.logger.debug('backup tunnel failed', { error: ShoalError.from(e).message })
+      connection.destroy()
+    })
+  }
+
+  /** Reads the swarm's state, on a host that is in no swarm yet. `choose` picks one of the backups (null: no repository). */
+  async readState(
+    location: BackupRepository,
+    choose: (all: readonly BackupSnapshot[] | null) => BackupSnapshot,
+    signal: AbortSignal,
+  ): Promise<{ readonly snapshot: BackupSnapshot; readonly state: Uint8Array }> {
+    const repository = new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal]))
+    const snapshot = choose(await repository.list())
+    return { snapshot, state: await repository.dump(snapshot.id, STATE_FILE) }
+  }
+
+  async #serve(connection: Duplex): Promise<void> {
+    const input = connection.iterator({ destroyOnReturn: false })
+    let request: BackupOperation | undefined
+    for await (request of readMessages(input, BackupOperation, OUTPUT_BYTES_MAX)) break
+    connection.resume()
+    if (!request || this.#stopping.signal.aborted) return void connection.destroy()
+    const send = (status: BackupOperationStatus): void => writeMessage(connection, BackupOperationStatus, status)
+
+    if (request.cancel) {
+      this.#operations.get(request.id)?.abort.abort(conflict('cancelled', 'the run was cancelled'))
+      send(BackupOperationStatus.create({ result: BackupResult.create() }))
+      return void connection.end()
+    }
+    const operation = this.#operations.get(request.id) ?? this.#begin(request)
+    const report = (): void => send(BackupOperationStatus.create({ progress: operation.progress }))
+    const timer = this.modules.clock.every(PROGRESS_INTERVAL_MS, report)
+    connection.once('close', () => timer.cancel())
+    const status = await operation.done
+    timer.cancel()
+    // Without an answer, the leader sends the operation to the next daemon.
+    if (status.failure && this.#stopping.signal.aborted) return void connection.destroy()
+    send(status)
+    connection.end()
+  }
+
+  #begin(request: BackupOperation): Operation {
+    const { clock, engine } = this.modules
+    const { id } = request
+    const abort = new AbortController()
+    const signal = AbortSignal.any([abort.signal, this.#stopping.signal])
+    const onProgress = (step: string, doneBytes = 0, totalBytes = 0): void => {
+      operation.progress = BackupProgress.create({ step, doneBytes, totalBytes })
+    }
+    const repository = new Repository(this.#host, request.repository!, signal)
+    const ctx = { engine, clock, suspensions: this.suspensions, repository, signal, onProgress }
+    const done = Promise.resolve()
+      .then(() => this.#run(ctx, request))
+      .then(
+        (result) => BackupOperationStatus.create({ result: result ?? BackupResult.create() }),
+        (e: unknown) => {
+          const { kind, code, message } = ShoalError.from(e)
+          return BackupOperationStatus.create({ failure: { kind, code, message } })
+        },
+      )
+      .finally(() => clock.after(RESULT_RETENTION_MS, () => this.#operations.delete(id)))
+    const operation: Operation = { abort, progress: BackupProgress.create(), done }
+    this.#operations.set(id, operation)
+    return operation
+  }
+
+  async #run(ctx: OperationContext, request: BackupOperation): Promise<BackupResult | null> {
+    const { backupVolume } = request
+    if (backupVolume) {
+      ctx.onProgress('Waiting for other backups on the node')
+      return this.#volumeBackups.run(() => backUpVolume(ctx, backupVolume), ctx.signal)
+    }
+    if (request.backupState) return backUpState(ctx, request.backupState)
+    if (request.list) {
+      const snapshots = await ctx.repository.list()
+      return BackupResult.create({ snapshots: snapshots ?? [], isMissing: snapshots === null })
+    }
+    if (request.init) await ctx.repository.init()
+    else if (request.stageVolume) await stageVolume(ctx, this.modules.volumes, request.id, request.stageVolume)
+    else if (request.loadDump?.isResumed)
+      throw unavailable('loadInterrupted', 'the restore command was interrupted: restore the volume again')
+    else if (request.loadDump) await loadDump(ctx, request.loadDump)
+    else throw unimplemented('unknownOperation', 'this version of Shoal does not know the operation: upgrade the node')
+    return null
+  }
+}
+
+async function backUpState(ctx: OperationContext, operation: BackupStateOperation): Promise<BackupResult> {
+  const { repository } = ctx
+  ctx.onProgress('Saving')
+  if (operation.removeLocks) await repository.removeLocks()
+  await repository.prepare()
+  const saved = await repository.save({ name: STATE_FILE, content: [operation.state] }, () => {})
+  const snapshot = await repository.commit(saved, { mode: 'swarm', hostname: hostname(), volumes: operation.volumes })
+  const warning = await applyRetention(ctx, [], operation.keep)
+  return BackupResult.create({ snapshots: [snapshot], addedBytes: saved.addedBytes, warning })
+}

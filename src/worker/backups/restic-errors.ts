@@ -1,0 +1,90 @@
+import { conflict, forbidden, internal, notFound, type ShoalError, unavailable } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+
+/** What is known of a restic process that failed. */
+export interface ResticFailure {
+  readonly command: string
+  /** The exit status; null if it was ended by a signal. */
+  readonly status: number | null
+  readonly stderr: string
+  /** The repository's location. */
+  readonly url: string
+  /** restic's cache and temporary files. */
+  readonly cacheDir: string
+}
+
+const NO_SPACE = /no space left on device|quota ?exceeded|storage ?full|minimum free (drive|disk) threshold/i
+const DENIED =
+  /access denied|access key id|signature we calculated|permission denied|read-only file system|operation not permitted/i
+const NO_REPOSITORY =
+  /config.*(no such file or directory|specified (key|bucket) does not exist)|repository does not exist/i
+const UNREACHABLE = /dial tcp|no such host|connection re(fused|set)|i\/o timeout|x509:|tls:|HTTP response to HTTPS/i
+/** The status of a backup that saved a snapshot without some files. */
+const STATUS_INCOMPLETE = 3
+const DETAIL_CHARS_MAX = 300
+
+/** Whether restic announces with this line that it repeats a request. */
+export const isRetry = (line: string): boolean => line.includes('retrying after')
+
+/** Whether repeating the request cannot help. restic would do so for minutes. */
+export const isPermanent = (line: string): boolean => NO_SPACE.test(line) || DENIED.test(line)
+
+/** Turns restic's output into one line with cause and remedy. restic 0.14 has status 1 for nearly every failure. */
+export function resticError({ command, status, stderr, url, cacheDir }: ResticFailure): ShoalError {
+  const lines = stderr.split('\n').flatMap(messageLines)
+  const find = (pattern: RegExp): string | undefined => lines.find((line) => pattern.test(line))
+
+  const full = find(NO_SPACE)
+  if (full && (command === 'restore' || full.includes(cacheDir)))
+    return unavailable('diskFull', "no space left in this node's data root: free some, or use another node")
+  if (full) return unavailable('targetFull', `no space left in ${url}: free some, or keep fewer backups`)
+  if (find(/no data read/)) return unavailable('noOutput', 'the command wrote nothing to its standard output')
+  if (status === STATUS_INCOMPLETE)
+    return unavailable('filesUnreadable', `some files could not be read: ${detail(lines[0])}`)
+  if (find(/wrong password or no key found/))
+    return forbidden('wrongKey', `the key does not open ${url}: use the key that "shoal backup target add" printed`)
+  const locked = find(/repository is already locked/)
+  if (locked) {
+    const owner = / by (PID \d+ on \S+)/.exec(locked)?.[1] ?? 'another process'
+    return conflict(
+      'repositoryLocked',
+      `${url} is locked by ${detail(owner)}: if no restic runs there, use "shoal backup run --remove-locks"`,
+    )
+  }
+  const unreachable = find(UNREACHABLE)
+  if (unreachable)
+    return unavailable('targetUnreachable', `cannot reach ${url}: ${detail(unreachable.replace(/^.*": /, ''))}`)
+  if (find(NO_REPOSITORY)) return notFound('noRepository', `there is no repository at ${url}`)
+  const denied = command === 'restore' ? undefined : find(DENIED)
+  if (denied)
+    return forbidden('targetDenied', `access to ${url} is denied: ${detail(denied)}; check credentials and permissions`)
+  const last = find(/^Fatal: /) ?? lines.findLast(isRetry) ?? lines.at(-1)
+  return internal('resticFailed', `restic ${command} failed on ${url}: ${detail(last ?? `status ${status}`)}`)
+}
+
+/** With --json, restic writes some messages as objects. */
+function messageLines(line: string): string[] {
+  let text = line
+  if (line.startsWith('{'))
+    try {
+      const { message, error, item } = JSON.parse(line) as {
+        message?: string
+        error?: { message?: string }
+        item?: string
+      }
+      text = message ?? error?.message ?? item ?? line
+    } catch {
+      // The line was cut off, and is used as it is.
+    }
+  return text.split('\n').filter((part) => part.trim() !== '')
+}
+
+const detail = (line = ''): string =>
+  printable(
+    line
+      .replace(/^.*retrying after \S+ /, '')
+      .replace(/^Fatal: (unable to open config file: )?(Stat: )?/, '')
+      .replace(/\.$/, '')
+      .trim(),
+    DETAIL_CHARS_MAX,
+  )

@@ -1,0 +1,80 @@
+import { mkdir, rename, rm, statfs } from 'node:fs/promises'
+import { join } from 'node:path'
+import { PassThrough, type Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import type { BackupSnapshot, LoadDumpOperation, StageVolumeOperation } from '#proto'
+import { humanSize, isOutOfSpace, unavailable } from '../../common/index.js'
+import type { NodeVolumes } from '../volumes/index.js'
+import { DUMP_FILE, type OperationContext } from './backup-volume.js'
+import { runInTask } from './task-command.js'
+
+/** The name of a volume's directory in its snapshots. */
+const DATA_DIR = '_data'
+
+/** Restores a snapshot into a staged copy. The volume itself does not change, and a failure leaves nothing. */
+export async function stageVolume(
+  ctx: OperationContext,
+  volumes: Pick<NodeVolumes, 'stage'>,
+  copyId: string,
+  { volume, snapshot, labels }: StageVolumeOperation,
+): Promise<void> {
+  const copy = await volumes.stage(volume, copyId)
+  try {
+    if (snapshot) await fill(ctx, copy.path, snapshot)
+    ctx.signal.throwIfAborted()
+    const replaced = await ctx.engine.volumes.get(volume).catch(() => null)
+    await copy.complete({ ...replaced?.labels, ...labels })
+  } catch (e) {
+    await copy.discard()
+    throw isOutOfSpace(e)
+      ? unavailable('diskFull', "no space left in this node's data root: free some, or use another node")
+      : e
+  }
+}
+
+async function fill(ctx: OperationContext, path: string, snapshot: BackupSnapshot): Promise<void> {
+  const { bavail, bsize } = await statfs(path)
+  if (bavail * bsize < snapshot.sizeBytes)
+    throw unavailable(
+      'notEnoughSpace',
+      `the backup needs ${humanSize(snapshot.sizeBytes)}, and the data root has ${humanSize(bavail * bsize)} free: free some space, or use another node`,
+    )
+  ctx.onProgress('Restoring')
+  if (snapshot.mode === 'command') return ctx.repository.restore(snapshot.id, path)
+  // The snapshot has the volume's directory itself, with its owner and mode.
+  const parent = `${path}.restore`
+  await mkdir(parent, { mode: 0o700 })
+  await ctx.repository.restore(snapshot.id, parent)
+  await rename(join(parent, DATA_DIR), path)
+  await rm(parent, { recursive: true })
+}
+
+/** Passes a command's saved output to the restore command. That gets the end of its input only if restic succeeded. */
+export async function loadDump(
+  ctx: OperationContext,
+  { snapshotId, taskIds, command }: LoadDumpOperation,
+): Promise<void> {
+  ctx.onProgress('Running the restore command')
+  const stdin = new PassThrough()
+  const failed = new AbortController()
+  const ended = new AbortController()
+  const read = (stdout: Readable): Promise<void> => pipeline(stdout, stdin, { end: false, signal: ended.signal })
+  const dumping = ctx.repository.dump(snapshotId, DUMP_FILE, read).then(
+    () => void stdin.end(),
+    (e: unknown) => failed.abort(e),
+  )
+  const discard = async (stdout: AsyncIterable<Uint8Array>): Promise<void> => {
+    for await (const _ of stdout);
+  }
+  try {
+    await runInTask(
+      ctx.engine.containers,
+      { taskIds, command, stdin },
+      discard,
+      AbortSignal.any([ctx.signal, failed.signal]),
+    )
+  } finally {
+    ended.abort()
+    await dumping
+  }
+}

@@ -1,0 +1,80 @@
+import { pipeline } from 'node:stream/promises'
+import { conflict, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { ContainerService } from '../../engine/index.js'
+import { TASK_LABEL } from '../executor/container-config.js'
+import { STDERR_CHARS_MAX } from './options.js'
+
+/** A command for the container of one of these tasks. */
+export interface TaskCommand {
+  readonly taskIds: readonly string[]
+  readonly command: readonly string[]
+  readonly stdin?: AsyncIterable<Uint8Array>
+}
+
+const MESSAGE_CHARS_MAX = 300
+
+/**
+ * Runs a command in a task, as the task's user, and passes its standard output to `consume`. If that fails or the signal
+ * aborts, the command is killed.
+ *
+ * @throws conflict `noRunningTask`; unavailable `commandFailed` unless it ends with status 0
+ */
+export async function runInTask<T>(
+  containers: ContainerService,
+  { taskIds, command, stdin }: TaskCommand,
+  consume: (stdout: AsyncIterable<Uint8Array>) => Promise<T>,
+  signal: AbortSignal,
+): Promise<T> {
+  const container = containers
+    .list()
+    .find((c) => c.state.status === 'running' && taskIds.includes(c.config.Labels?.[TASK_LABEL] ?? ''))
+  if (!container) throw conflict('noRunningTask', 'the command needs a running task: start the service')
+  const execId = await containers.execCreate(container.id, {
+    ...{ cmd: command, env: [], user: '', workingDir: '', tty: false, privileged: false, detachKeys: '' },
+    ...{ attachStdin: stdin !== undefined, attachStdout: true, attachStderr: true },
+  })
+  const attachment = (await containers.execStart(execId, { tty: false, detachKeys: '' }).catch((e: unknown) => {
+    throw unavailable('commandFailed', `cannot run the command in ${container.name}: ${ShoalError.from(e).message}`)
+  }))!
+
+  let stderr = ''
+  let hasEnded = false
+  async function* stdout(): AsyncIterable<Uint8Array> {
+    for await (const { stream, data } of attachment.output)
+      if (stream === 'stdout') yield data
+      else stderr = (stderr + Buffer.from(data).toString()).slice(-STDERR_CHARS_MAX)
+    hasEnded = true
+  }
+  const checkStatus = (): void => {
+    const { exitCode } = containers.execInspect(execId)
+    if (exitCode === 0) return
+    const last = printable(stderr.trim().split('\n').at(-1) ?? '', MESSAGE_CHARS_MAX)
+    const how = exitCode === null ? 'was interrupted' : `exited with status ${exitCode}`
+    throw unavailable('commandFailed', `the command in ${container.name} ${how}${last && `: ${last}`}`)
+  }
+  // A command that exits without reading all its input is judged by its status.
+  if (stdin && attachment.stdin) pipeline(stdin, attachment.stdin).catch(() => {})
+
+  try {
+    const result = await unlessAborted(consume(stdout()), signal).catch((e: unknown) => {
+      // A command that fails usually has no output, which `consume` may refuse. Its status is the better explanation.
+      if (hasEnded) checkStatus()
+      throw e
+    })
+    checkStatus()
+    return result
+  } finally {
+    attachment.close()
+    kill(containers, execId)
+  }
+}
+
+function kill(containers: ContainerService, execId: string): void {
+  try {
+    const { running, pid } = containers.execInspect(execId)
+    if (running && pid > 0) process.kill(pid, 'SIGKILL')
+  } catch {
+    // The process has ended, or its container is gone.
+  }
+}

@@ -1,0 +1,98 @@
+// A volume is backed up and restored in a cluster without volume homes, and then on a new host from the target alone.
+// Failures are in backups.soak.ts.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { requireProgram } from '../support/skip.js'
+import { daemonLogs, fails, inTask, resticAlone, succeeds } from './backup-kit.js'
+import { type Lab, type LabHost, lab, running, swarm, until, webImage } from './support.js'
+
+let l: Lab
+let dir: string
+let m1: LabHost
+let key: string
+const target = (): string => join(dir, 'target')
+
+test.before(async () => {
+  requireProgram('restic')
+  dir = mkdtempSync('/var/tmp/volume-backups-')
+  l = await lab('ivb', '10.93.20', 2, 1)
+  m1 = l.host('m1')
+})
+test.afterEach.always((t) => {
+  if (!t.passed) t.log(daemonLogs(l).slice(-12_000))
+})
+test.after.always(async () => {
+  await l?.down()
+  if (dir) rmSync(dir, { recursive: true, force: true })
+})
+
+const STATE = 'cat /data/file; stat -c "%u %a" /data; stat -c "%h" /data/link'
+const SAVED = 'saved\n70 750\n2'
+
+test.serial("a volume's labels are checked, and its backup can be read with restic alone", async (t) => {
+  t.timeout(400_000)
+  await swarm({ plan: { hosts: [m1, l.host('w1')] } })
+  const image = await webImage(l, m1)
+  const deploy = (keep: string): string[] => {
+    const volumes = { data: { labels: { 'shoal.backup.keep': keep } } }
+    const db = {
+      image,
+      volumes: ['data:/data'],
+      stop_grace_period: '0s',
+      deploy: { placement: { constraints: ['node.labels.db==1'] } },
+    }
+    writeFileSync(join(dir, 'stack.yaml'), JSON.stringify({ services: { db }, volumes }))
+    return ['stack', 'deploy', '--detach', '--compose-file', join(dir, 'stack.yaml'), 'app']
+  }
+  await succeeds(m1, ['node', 'update', '--label-add', 'db=1', 'w1'])
+  await fails(m1, deploy('7'), /volume app_data: label shoal.backup.keep=7: give counts/)
+  await succeeds(m1, deploy('last=3'))
+  const [before] = await running(m1, 'app_db', 1, 120)
+  await inTask(m1, 'app_db', 'cd /data; echo saved >file; ln -f file link; chown 70 .; chmod 750 .')
+
+  await fails(m1, ['backup', 'run'], /there is no backup target: add one/)
+  key = await succeeds(m1, ['backup', 'target', 'add', 'main', target()])
+  t.regex(
+    await succeeds(m1, ['backup', 'run']),
+    /app_data: Saved backup \w{8} to main \(.*paused for .*swarm state: Saved/s,
+  )
+  t.deepEqual(
+    (await running(m1, 'app_db', 1, 60)).map((task) => task.ID),
+    [before!.ID],
+  )
+  t.is(
+    await succeeds(m1, ['backup', 'ls', '--format', '{{.Volume}} {{.Mode}} {{.Node}}']),
+    'app_data pause w1\n(swarm state) swarm m1',
+  )
+
+  const r = await resticAlone(target(), key, 'volumes/app_data', `restore latest --tag complete --target ${dir}/out`)
+  t.is(r.status, 0, r.stderr)
+  t.is(readFileSync(join(dir, 'out/_data/file'), 'utf8'), 'saved\n')
+})
+
+test.serial('a restore replaces the data, and restarts the task on it', async (t) => {
+  t.timeout(400_000)
+  await inTask(m1, 'app_db', 'cd /data; echo later >file; touch extra')
+  t.regex(
+    await succeeds(m1, ['volume', 'restore', '--force', 'app_data']),
+    /app_data: Restored backup \w{8} of .* on w1/,
+  )
+  t.is(await inTask(m1, 'app_db', `${STATE}; ls /data`), `${SAVED}\nfile\nlink`)
+})
+
+test.serial('target and key bring back swarm and data on a new host', async (t) => {
+  t.timeout(400_000)
+  const m2 = l.host('m2')
+  await l.kill(m1)
+  await l.kill(l.host('w1'))
+  const rebuild = ['backup', 'rebuild', '--advertise-addr', m2.address, '--key-file', '-', target()]
+  await fails(m2, rebuild, /the key does not open/, `SHLKEY-1-${'0'.repeat(64)}`)
+  t.regex(await succeeds(m2, rebuild, key), /app_data: Waiting for a node/)
+  await succeeds(m2, ['node', 'update', '--label-add', 'db=1', 'm2'])
+  await until('the restore has ended', 180, async () =>
+    /restore complete/.test(await succeeds(m2, ['backup', 'runs', '--format', '{{.Kind}} {{.Result}}'])),
+  )
+  t.is(await inTask(m2, 'app_db', STATE), SAVED)
+  t.false(daemonLogs(l).includes(key.slice(-64)))
+})

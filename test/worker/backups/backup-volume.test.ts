@@ -1,0 +1,137 @@
+// What happens to a volume's containers during a backup, with a fake engine and a repository that the test controls.
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { BackupSnapshot, BackupVolumeOperation } from '#proto'
+import { nullLogger, unavailable } from '../../../src/common/index.js'
+import { backUpVolume, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
+import type { SavedSnapshot } from '../../../src/worker/backups/repository.js'
+import { Suspensions } from '../../../src/worker/backups/suspensions.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
+import { until } from '../../support/until.js'
+
+const container = (id: string, rw = true) => ({
+  id,
+  config: { Labels: { 'com.docker.swarm.task.id': `task-${id}` } },
+  state: { status: 'running', pid: 0, startedAtMs: 0 },
+  mounts: [{ type: 'volume', name: 'db', rw, destination: '/d' }],
+})
+
+function setUp(t: ExecutionContext) {
+  const dir = mkdtempSync(join(tmpdir(), 'backup-volume-'))
+  t.teardown(() => rmSync(dir, { recursive: true }))
+  const clock = new FakeClock()
+  const all = [container('writer'), container('other'), container('reader', false)]
+  const set = (id: string, status: string): Promise<void> => {
+    all.find((c) => c.id === id)!.state.status = status
+    return Promise.resolve()
+  }
+  const containers = {
+    list: () => all,
+    pause: (id: string) => set(id, 'paused'),
+    unpause: (id: string) => set(id, 'running'),
+    stop: async (id: string) => {
+      await set(id, 'exited')
+      // The task's controller.
+      void suspensions.restart(id, () => set(id, 'running'), new AbortController().signal)
+    },
+  } as unknown as OperationContext['engine']['containers']
+  const newSuspensions = (): Suspensions => new Suspensions(dir, { containers, clock, logger: nullLogger })
+  const suspensions = newSuspensions()
+  const passes: { resolve: (s: SavedSnapshot) => void; reject: (e: Error) => void }[] = []
+  const calls: string[] = []
+  const repository = {
+    prepare: async () => null,
+    save: () => new Promise((resolve, reject) => passes.push({ resolve, reject })),
+    commit: async ({ id }: SavedSnapshot) => BackupSnapshot.create({ id: `${calls.push(`commit ${id}`)}` }),
+    forget: async (ids: string[]) => void calls.push(`forget ${ids}`),
+  }
+  const volumes = { get: async () => ({ driver: 'local', mountpoint: dir }) }
+  const ctx = { engine: { containers, volumes }, clock, suspensions, repository, onProgress: () => {} }
+  const pass = async (n: number) => {
+    await until(`pass ${n} has begun`, async () => passes.length >= n)
+    return { ...passes[n - 1]!, succeed: () => passes[n - 1]!.resolve({ id: `pass${n}`, sizeBytes: 1, addedBytes: 1 }) }
+  }
+  const begin = (mode: string) =>
+    backUpVolume(
+      { ...ctx, signal: new AbortController().signal } as unknown as OperationContext,
+      BackupVolumeOperation.create({ volume: 'db', mode, taskIds: ['task-writer'], suspendMaxMs: 60_000 }),
+    )
+  const states = (): string => all.map((c) => c.state.status).join(' ')
+  return { dir, clock, all, calls, set, pass, begin, states, suspensions, newSuspensions }
+}
+
+const ALL_RUN = 'running running running'
+
+for (const [mode, suspended] of Object.entries({ pause: 'paused paused running', stop: 'exited paused running' })) {
+  test(`${mode}: only the second pass suspends the writers, and only it is kept`, async (t) => {
+    const { begin, pass, states, calls, dir } = setUp(t)
+    const done = begin(mode)
+    const first = await pass(1)
+    t.is(states(), ALL_RUN)
+    first.succeed()
+    const second = await pass(2)
+    t.is(states(), suspended)
+    second.succeed()
+    await done
+    t.is(states(), ALL_RUN)
+    t.deepEqual(calls, ['commit pass2', 'forget pass1'])
+    t.deepEqual(readdirSync(dir), [])
+  })
+
+  test(`${mode}: if the second pass fails, the containers run again and nothing is committed`, async (t) => {
+    const { begin, pass, states, calls } = setUp(t)
+    const done = begin(mode)
+    ;(await pass(1)).succeed()
+    ;(await pass(2)).reject(unavailable('targetFull', 'full'))
+    await t.throwsAsync(done, { code: 'targetFull' })
+    t.is(states(), ALL_RUN)
+    t.deepEqual(calls, [])
+  })
+
+  test(`${mode}: at the limit the containers run again, although restic hangs`, async (t) => {
+    const { begin, pass, states, clock, calls } = setUp(t)
+    const failed = t.throwsAsync(begin(mode), { code: 'suspendTimeout' })
+    ;(await pass(1)).succeed()
+    const second = await pass(2)
+    await clock.advance(60_000)
+    await until('the containers run', async () => states() === ALL_RUN)
+    second.succeed()
+    await failed
+    t.deepEqual(calls, [])
+  })
+}
+
+test('a container that starts during the second pass makes the backup fail', async (t) => {
+  const { begin, pass, all, calls } = setUp(t)
+  const done = begin('pause')
+  ;(await pass(1)).succeed()
+  const second = await pass(2)
+  all.push(container('new'))
+  second.succeed()
+  await t.throwsAsync(done, { code: 'volumeWritten' })
+  t.deepEqual(calls, [])
+})
+
+test('the next daemon resumes what a backup had suspended, and nothing else', async (t) => {
+  const { suspensions, newSuspensions, set, states, dir } = setUp(t)
+  await suspensions.stop('writer', 10)
+  await suspensions.pause('other')
+  await set('reader', 'paused')
+  const next = newSuspensions()
+  await next.recover()
+  const restart = (id: string) => next.restart(id, () => set(id, 'running'), new AbortController().signal)
+  t.true(await restart('writer'))
+  t.is(states(), 'running running paused')
+  t.false(await restart('writer'), 'a later exit is for the restart policy')
+  t.deepEqual(readdirSync(dir), [])
+})
+
+test('a task that is shut down during the backup does not start again', async (t) => {
+  const { suspensions, states } = setUp(t)
+  await suspensions.stop('writer', 10)
+  await suspensions.forget('writer')
+  await suspensions.start('writer')
+  t.is(states(), 'exited running running')
+})
