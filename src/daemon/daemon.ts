@@ -40,11 +40,11 @@ import {
   ImageDistribution,
   listServiceImages,
   managerSecretFetcher,
+  NodeBackups,
   nodeResources,
   removeVolumeHome,
   type VolumeAgent,
   withVolumes,
-  NodeBackups,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
 import { startBuilders } from './builders.js'

@@ -38,8 +38,8 @@ import type { GatewayApi } from './domains/index.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
-import type { VolumeControl } from './volumes/volume-control.js'
 import type { BackupApi } from './volume-backups/contract.js'
+import type { VolumeControl } from './volumes/volume-control.js'
 
 /**
  * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.

@@ -17,8 +17,8 @@ import {
   Registries,
   Secrets,
   Stacks,
-  VolumeHomes,
   TunnelEndpoint,
+  VolumeHomes,
 } from '#proto'
 import {
   callUnary,
@@ -84,8 +84,8 @@ import { RaftSettings } from './raft-settings.js'
 import { RegistryLogins } from './registries/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
 import { createStore, type ReplicatedStore } from './store/index.js'
-import { requireManagersFor, VolumeControl } from './volumes/index.js'
 import { type BackupApi, BackupService } from './volume-backups/index.js'
+import { requireManagersFor, VolumeControl } from './volumes/index.js'
 
 /** How long a new member may take to find the leader and be accepted, in ms. */
 const JOIN_DEADLINE_MS = 60_000

@@ -57,11 +57,13 @@ export async function findCommand(
   if (!entry) throw new Error(`shoal has no command "${first}"`)
   const parent = noun ? program.command(first) : program
   ;(await entry.load())(parent, silent)
-  const inner = noun ? readFlags(parent, rest).rest : [first, ...rest]
-  if (inner.length === 0) return null
-  const command = parent.commands.find((c) => c.name() === inner[0] || c.aliases().includes(inner[0]!)) as
-    | Command
-    | undefined
-  if (!command) throw new Error(`${parent.path} has no command "${inner[0]}"`)
-  return { command, rest: inner.slice(1) }
+  return subcommand(parent, noun ? readFlags(parent, rest).rest : [first, ...rest])
+}
+
+function subcommand(parent: Command, [name, ...rest]: readonly string[]): Awaited<ReturnType<typeof findCommand>> {
+  if (name === undefined) return null
+  const command = parent.commands.find((c) => c.name() === name || c.aliases().includes(name)) as Command | undefined
+  if (!command) throw new Error(`${parent.path} has no command "${name}"`)
+  const isGroup = command.commands.some((c) => c.name() === rest[0])
+  return isGroup ? subcommand(command, rest) : { command, rest }
 }

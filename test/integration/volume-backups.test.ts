@@ -4,13 +4,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { requireProgram } from '../support/skip.js'
-import { daemonLogs, fails, inTask, resticAlone, succeeds } from './backup-kit.js'
+import { daemonLogs, fails, inTask, resticAlone, shoal, succeeds } from './backup-kit.js'
 import { type Lab, type LabHost, lab, running, swarm, until, webImage } from './support.js'
 
 let l: Lab
 let dir: string
 let m1: LabHost
-let key: string
 const target = (): string => join(dir, 'target')
 
 test.before(async () => {
@@ -30,8 +29,8 @@ test.after.always(async () => {
 const STATE = 'cat /data/file; stat -c "%u %a" /data; stat -c "%h" /data/link'
 const SAVED = 'saved\n70 750\n2'
 
-test.serial("a volume's labels are checked, and its backup can be read with restic alone", async (t) => {
-  t.timeout(400_000)
+test('a backup is restored by restic alone, in place, and with the swarm on a new host', async (t) => {
+  t.timeout(900_000)
   await swarm({ plan: { hosts: [m1, l.host('w1')] } })
   const image = await webImage(l, m1)
   const deploy = (keep: string): string[] => {
@@ -46,13 +45,13 @@ test.serial("a volume's labels are checked, and its backup can be read with rest
     return ['stack', 'deploy', '--detach', '--compose-file', join(dir, 'stack.yaml'), 'app']
   }
   await succeeds(m1, ['node', 'update', '--label-add', 'db=1', 'w1'])
-  await fails(m1, deploy('7'), /volume app_data: label shoal.backup.keep=7: give counts/)
+  t.regex((await shoal(m1, deploy('7'))).stderr, /volume app_data: label shoal.backup.keep=7: give counts/)
   await succeeds(m1, deploy('last=3'))
   const [before] = await running(m1, 'app_db', 1, 120)
   await inTask(m1, 'app_db', 'cd /data; echo saved >file; ln -f file link; chown 70 .; chmod 750 .')
 
   await fails(m1, ['backup', 'run'], /there is no backup target: add one/)
-  key = await succeeds(m1, ['backup', 'target', 'add', 'main', target()])
+  const key = await succeeds(m1, ['backup', 'target', 'add', 'main', target()])
   t.regex(
     await succeeds(m1, ['backup', 'run']),
     /app_data: Saved backup \w{8} to main \(.*paused for .*swarm state: Saved/s,
@@ -66,23 +65,24 @@ test.serial("a volume's labels are checked, and its backup can be read with rest
     'app_data pause w1\n(swarm state) swarm m1',
   )
 
+  t.regex(
+    await succeeds(m1, ['volume', 'ls', '--cluster', '--format', '{{.Name}} {{.LastBackup}}']),
+    /^app_data .* ago$/,
+  )
+
   const r = await resticAlone(target(), key, 'volumes/app_data', `restore latest --tag complete --target ${dir}/out`)
   t.is(r.status, 0, r.stderr)
   t.is(readFileSync(join(dir, 'out/_data/file'), 'utf8'), 'saved\n')
-})
 
-test.serial('a restore replaces the data, and restarts the task on it', async (t) => {
-  t.timeout(400_000)
+  // A restore replaces the data, and restarts the task on it.
   await inTask(m1, 'app_db', 'cd /data; echo later >file; touch extra')
   t.regex(
     await succeeds(m1, ['volume', 'restore', '--force', 'app_data']),
     /app_data: Restored backup \w{8} of .* on w1/,
   )
   t.is(await inTask(m1, 'app_db', `${STATE}; ls /data`), `${SAVED}\nfile\nlink`)
-})
 
-test.serial('target and key bring back swarm and data on a new host', async (t) => {
-  t.timeout(400_000)
+  // Target and key bring back swarm and data on a new host.
   const m2 = l.host('m2')
   await l.kill(m1)
   await l.kill(l.host('w1'))

@@ -164,7 +164,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
 }
 
 function clusterVolumeJson(
-  { name, labels, volume, services, copies, status }: ClusterVolume,
+  { name, labels, volume, services, copies, status, lastBackupMs }: ClusterVolume,
   answers: ReadonlyMap<string, NodeCopiesJson | null>,
   hostname: (id: string) => string,
 ): object {
@@ -176,6 +176,7 @@ function clusterVolumeJson(
     Home: volume?.home ? { NodeID: volume.home, Hostname: volume.homeHostname } : null,
     Generation: volume?.generation ?? 0,
     Services: services,
+    LastBackup: lastBackupMs === null ? null : rfc3339(lastBackupMs),
     Copies: copies.map(({ node, copy }) => ({
       NodeID: node.id,
       Hostname: hostname(node.id),

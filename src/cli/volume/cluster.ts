@@ -1,6 +1,6 @@
 import { printable } from '../../common/printable.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
-import { humanSize } from '../format/units.js'
+import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node/reference.js'
 
 export interface NodeName {
@@ -16,6 +16,7 @@ export interface ClusterVolumeJson {
   readonly Home: NodeName | null
   readonly Generation: number
   readonly Services: readonly string[]
+  readonly LastBackup: string | null
   readonly Copies: readonly (NodeName & { readonly State: 'active' | 'staged' | 'retired'; readonly Size: number })[]
   readonly Move: {
     readonly ID: string
@@ -33,6 +34,7 @@ const COLUMNS = {
   Home: 'HOME',
   Size: 'SIZE',
   Services: 'USED BY',
+  LastBackup: 'LAST BACKUP',
   Status: 'STATUS',
   Generation: 'GENERATION',
   Labels: 'LABELS',
@@ -70,11 +72,17 @@ export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<vo
     Home: printable(v.Home?.Hostname ?? '-'),
     Size: sizeOf(v) < 0 ? 'N/A' : humanSize(sizeOf(v)),
     Services: v.Services.join(', ') || '-',
+    LastBackup: v.LastBackup ? ago(Date.now() - Date.parse(v.LastBackup)) : '-',
     Status: printable(statusOf(v)),
     Generation: String(v.Generation),
     ...labels(v.Labels),
   }))
-  printList(cli, rows, { columns: COLUMNS, shown: ['Name', 'Home', 'Size', 'Services', 'Status'], id: 'Name' }, flags)
+  printList(
+    cli,
+    rows,
+    { columns: COLUMNS, shown: ['Name', 'Home', 'Size', 'Services', 'LastBackup', 'Status'], id: 'Name' },
+    flags,
+  )
 }
 
 function filterOf(key: string, values: readonly string[]): (volume: ClusterVolumeJson) => boolean {

@@ -23,7 +23,6 @@ export async function* watchStore(
       return
     }
     for (const e of commit.events) {
-      if (e.kind === 'backupTarget' || e.kind === 'backupJob') continue
       if (!kinds.has(e.kind)) continue
       const object: AnyObject = wrap(e.kind, e.object)
       const old = e.old && e.action === 'update' ? wrap(e.kind, e.old) : null

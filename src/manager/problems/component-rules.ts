@@ -1,6 +1,6 @@
 import { gatewayProblems } from '../domains/problems.js'
-import { volumeProblems } from '../volumes/problems.js'
 import { backupProblems } from '../volume-backups/problems.js'
+import { volumeProblems } from '../volumes/problems.js'
 import type { ProblemRule } from './contract.js'
 
 /** The rules that components keep beside their own code. */

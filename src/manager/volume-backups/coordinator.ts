@@ -2,7 +2,8 @@ import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { newObjectId, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { millis, WorkLoop } from '../objects/index.js'
-import type { Commit } from '../store/index.js'
+import type { Commit, StoreEvent } from '../store/index.js'
+import { mountsNamedVolume } from '../volumes/uses.js'
 import { activeRun, endRun, type Outcome, volumeOfJob } from './jobs.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
 import { RunExecutor, type RunModules } from './run-executor.js'
@@ -25,6 +26,11 @@ const LEADERSHIP_CODES = new Set(['notLeader', 'noLeader', 'outcomeUnknown', 'st
 /** Failures that another attempt would repeat, at the cost of more downtime. */
 const PERMANENT_CODES = new Set(['suspendTimeout'])
 
+const concernsBackups = (e: StoreEvent): boolean =>
+  e.kind === 'service'
+    ? mountsNamedVolume(e.object.spec) || mountsNamedVolume(e.old?.spec ?? null)
+    : ['node', 'volume', 'backupTarget', 'backupJob'].includes(e.kind)
+
 /** On the leader: begins the backups that are due, and carries out the runs that the store has in progress. */
 export class BackupCoordinator {
   readonly #loop: WorkLoop
@@ -39,7 +45,7 @@ export class BackupCoordinator {
       modules.store,
       () => this.#loop.kick(),
       (commit: Commit) => {
-        if (commit.events.some((e) => e.kind !== 'task' && e.kind !== 'network')) this.#loop.kick()
+        if (commit.events.some(concernsBackups)) this.#loop.kick()
       },
     )
   }

@@ -29,6 +29,10 @@ export function activeRun(job: BackupJob | null): BackupRun | null {
 export const lastBackupOf = (view: Pick<ReadView, 'get'>, volume: string): BackupRun | null =>
   view.get('backupJob', volumeJobId(volume))?.lastBackup ?? null
 
+/** The time of the data in that backup, in ms since 1970; null if there is none. */
+export const lastBackupMs = (view: Pick<ReadView, 'get'>, volume: string): number | null =>
+  lastBackupOf(view, volume)?.snapshot?.timeMs ?? null
+
 /** Whether the volume's last run is a restore that has left it with a part of its data. */
 export function isPartlyLoaded(job: BackupJob): boolean {
   const last = job.runs.at(-1)

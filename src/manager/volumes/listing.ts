@@ -1,5 +1,6 @@
 import { CopyState, MovePhase, type Volume } from '#proto'
 import type { ReadView } from '../store/contract.js'
+import { lastBackupMs } from '../volume-backups/jobs.js'
 import { unavailability } from './availability.js'
 import { findVolume, labelsOf } from './homes.js'
 import { hostnameOf, type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
@@ -15,6 +16,8 @@ export interface ClusterVolume {
   readonly copies: readonly NodeCopy[]
   /** A few words: "ready", "no home", "moving to w3", "on w2, which is down". */
   readonly status: string
+  /** In ms since 1970; null without a backup. */
+  readonly lastBackupMs: number | null
 }
 
 /** All volumes that have a home or that a node reports, except those of plugins and with driver options, by name. */
@@ -29,6 +32,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
       name,
       labels: volume?.spec?.annotations?.labels ?? labelsOf(index, name),
       volume,
+      lastBackupMs: lastBackupMs(view, name),
       services: index
         .services(name)
         .map(({ service }) => service.spec?.annotations?.name ?? service.id)

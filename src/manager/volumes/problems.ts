@@ -1,7 +1,9 @@
 import type { Service } from '#proto'
+import { timeText } from '../../common/index.js'
 import { isWanted } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/contract.js'
+import { lastBackupMs } from '../volume-backups/jobs.js'
 import { unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
 import { HomePolicy } from './policy.js'
@@ -18,8 +20,10 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
     const name = volumeName(volume)
     const unavailable = unavailability(index, volume)
     if (!unavailable?.remedy || index.users(volume).some(isWanted)) continue
+    const backupMs = lastBackupMs(view, name)
+    const cause = unavailable.cause + (backupMs === null ? '' : ` (last backup: ${timeText(backupMs)})`)
     if (index.services(name).some(({ service }) => isToRun(service)))
-      yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable }
+      yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable, cause }
   }
 }
 

@@ -63,7 +63,10 @@ export class NodeBackups {
     private readonly modules: NodeBackupModules,
   ) {
     this.#host = { ...options, processDir: join(options.stateDir, 'restic'), clock: modules.clock }
-    this.suspensions = new Suspensions(join(options.stateDir, 'containers'), { ...modules, containers: modules.engine.containers })
+    this.suspensions = new Suspensions(join(options.stateDir, 'containers'), {
+      ...modules,
+      containers: modules.engine.containers,
+    })
   }
 
   /** Ends what the last daemon has left, and resumes its containers. Call it before the agent starts. */

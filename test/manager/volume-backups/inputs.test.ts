@@ -74,7 +74,9 @@ test('backup labels are refused on a volume whose data is not in one place', (t)
   const nfs = Driver.create({ name: 'local', options: { type: 'nfs' } })
   for (const mount of [{}, { source: 'db-{{.Task.ID}}' }, { source: 'db', volumeDriver: nfs }])
     t.throws(() => check(mount), { message: /need a local volume without driver options/ })
-  t.throws(() => check({ source: 'db', volumeLabels: { 'shoal.backup': '@daily', 'shoal.home': 'none' } }), { message: /marks a cache/ })
+  t.throws(() => check({ source: 'db', volumeLabels: { 'shoal.backup': '@daily', 'shoal.home': 'none' } }), {
+    message: /marks a cache/,
+  })
   t.throws(() => check({ source: 'db' }, { global: {} }), { message: /a global service/ })
 })
 

@@ -19,7 +19,11 @@ test('only files of the volume that are mapped for writing get a new ctime, and 
   const dir = realpathSync(mkdtempSync(join(tmpdir(), 'mapped-files-')))
   t.teardown(() => rmSync(dir, { recursive: true }))
   mkdirSync(join(dir, 'data'))
-  const [mapped, plain, outside] = ['data/mapped', 'data/plain', 'data-other'].map((name) => join(dir, name)) as [string, string, string]
+  const [mapped, plain, outside] = ['data/mapped', 'data/plain', 'data-other'].map((name) => join(dir, name)) as [
+    string,
+    string,
+    string,
+  ]
   for (const path of [mapped, plain, outside]) writeFileSync(path, 'x', { mode: 0o640 })
   const child = spawn(python, ['-c', MAP_ALL, mapped, outside], { stdio: ['pipe', 'pipe', 'inherit'] })
   t.teardown(() => void child.kill())

@@ -7,14 +7,23 @@ import { BackupRepository } from '#proto'
 import { systemClock } from '../../../src/common/index.js'
 import { runRestic } from '../../../src/worker/backups/restic.js'
 
-const REPOSITORY = BackupRepository.create({ url: '/mnt/b', password: 'the-password', credentials: { AWS_SECRET_ACCESS_KEY: 'the-secret' } })
+const REPOSITORY = BackupRepository.create({
+  url: '/mnt/b',
+  password: 'the-password',
+  credentials: { AWS_SECRET_ACCESS_KEY: 'the-secret' },
+})
 
 /** `script`: null for a host without restic. */
 function run(t: ExecutionContext, script: string | null): Promise<Buffer> {
   const dir = mkdtempSync(join(tmpdir(), 'restic-'))
   t.teardown(() => rmSync(dir, { recursive: true }))
   if (script) writeFileSync(join(dir, 'restic'), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
-  const host = { clock: systemClock, cacheDir: dir, processDir: join(dir, 'pids'), env: { PATH: dir, RESTIC_PASSWORD_COMMAND: 'other' } }
+  const host = {
+    clock: systemClock,
+    cacheDir: dir,
+    processDir: join(dir, 'pids'),
+    env: { PATH: dir, RESTIC_PASSWORD_COMMAND: 'other' },
+  }
   return runRestic(host, REPOSITORY, { args: ['snapshots'], signal: new AbortController().signal, timeoutMs: 120_000 })
 }
 
@@ -29,7 +38,8 @@ test.serial('secrets that a server quotes are removed from the error', async (t)
 })
 
 test.serial('a full target ends restic, which would go on retrying', async (t) => {
-  const script = 'echo "Save(<data/1>) returned error, retrying after 1s: no space left on device" >&2; exec /bin/sleep 600'
+  const script =
+    'echo "Save(<data/1>) returned error, retrying after 1s: no space left on device" >&2; exec /bin/sleep 600'
   await t.throwsAsync(run(t, script), { code: 'targetFull' })
 })
 
