@@ -195,7 +195,8 @@ static void receive_file(struct receiver *r, const char *name, bool is_new)
 			memset(&inode->blocks[e.offset / VOLUME_BLOCK], 0xff, sizeof *inode->blocks);
 		r->bytes += e.length;
 		report_progress(r, false);
-		if ((unflushed += e.length) >= WRITEBACK_BYTES) {
+		unflushed += e.length;
+		if (unflushed >= WRITEBACK_BYTES) {
 			unflushed = 0;
 			sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
 		}

@@ -226,7 +226,8 @@ static int open_regular(const struct level *l, const char *name, struct stat *st
 	if (S_ISREG(st->st_mode)) {
 		char proc[32];
 		snprintf(proc, sizeof proc, "/proc/self/fd/%d", path);
-		if ((fd = open(proc, O_RDONLY | O_NOATIME | O_CLOEXEC)) < 0)
+		fd = open(proc, O_RDONLY | O_NOATIME | O_CLOEXEC);
+		if (fd < 0)
 			report_fail(errno, path_of(l, name), "cannot open a file");
 	}
 	close(path);
