@@ -204,6 +204,7 @@ test.serial('an update and a drain fail no request, and WebSockets end with thei
     Object.values(webSockets).map((w) => w.isOpen),
     [false, false, false],
   )
+  t.is(reloads(), 0)
   await g.shoal('node', 'update', '--availability', 'active', NodeID)
 })
 
