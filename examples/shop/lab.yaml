@@ -1,4 +1,4 @@
-# The shop on five simulated hosts, at http://127.0.0.1:8080. docs/manual/lab.md describes it.
+# The shop on five simulated hosts, at https://shop.localhost:8443 and http://127.0.0.1:8080. docs/manual/lab.md describes it.
 name: shop
 
 hosts:
@@ -7,9 +7,12 @@ hosts:
   m3: { role: manager, labels: { shop.db: 'true' } }
   w: { count: 2 }
 
+gateway: true
+
 publish:
+  - '8443:443' # the gateway
   - '8080:8080' # nginx
-  - '8081:80' # Traefik
+  - '8081:8081' # Traefik
 
 # From this machine's engine.
 images:

@@ -39,6 +39,7 @@ services:
       rollback_config: { order: start-first }
       resources: { limits: { memory: 256m } }
       labels:
+        shoal.domain: ${SHOP_DOMAIN:-shop.localhost}:3000
         prometheus.port: '3000'
         traefik.enable: 'true'
         traefik.swarm.network: shop_front
@@ -67,7 +68,7 @@ services:
       - --providers.swarm.refreshSeconds=5
       - --entryPoints.web.address=:80
     networks: [front]
-    ports: ['80:80']
+    ports: ['8081:80']
     volumes: ['${ENGINE_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock']
     deploy:
       placement: { constraints: [node.role==manager, node.labels.shop.admin==true] }

@@ -13,6 +13,7 @@ import { isAlive } from './record.js'
 import { formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
 import {
   checkStacks,
+  configureGateway,
   createSecrets,
   deployStacks,
   imagesToCopy,
@@ -92,6 +93,7 @@ export async function createLab(
         throw e
       }
       try {
+        await configureGateway(plan, null, print)
         await createSecrets(plan, print)
         await deployStacks(lab)
       } finally {
@@ -155,6 +157,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Ses
 
   await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
   if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)
+  await configureGateway(plan, before, print)
   await createSecrets(plan, print)
   await deployStacks(lab)
 }

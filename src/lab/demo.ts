@@ -3,6 +3,7 @@ import { systemClock as clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { call } from './api-client.js'
 import { onPath, SHOALD, shoalCommand } from './binaries.js'
+import { DEMO_DOMAIN, showHttps } from './demo-https.js'
 import { Lab } from './lab.js'
 import { type LabHost, labDir } from './plan.js'
 import { ProbeClient } from './probe-client.js'
@@ -134,6 +135,9 @@ class Demo {
         () => this.#service(),
       )
       await this.steps.run('page: fetched from all five hosts', () => this.#page())
+      await this.steps.run(`https: the managers serve ${DEMO_DOMAIN}, with a certificate of the internal CA`, () =>
+        showHttps(this.lab, this.print),
+      )
       const scaled = await this.steps.run('scale: web to 10', () => this.#scale(first))
       const leader = this.lab.host(await this.#leader(this.#m1))
       const alive = this.#hosts.filter((h) => h !== leader)
@@ -185,6 +189,7 @@ class Demo {
     await call(this.#m1.socket, 'POST', '/services/create', {
       body: {
         Name: 'web',
+        Labels: { 'shoal.domain': DEMO_DOMAIN },
         TaskTemplate: {
           ContainerSpec: { Image: this.#image, StopGracePeriod: 1e9 },
           Networks: [{ Target: 'front' }],
@@ -310,6 +315,7 @@ class Demo {
 The cluster stays up. Go on by hand:
     ${shoal} -H unix://${apiHost.socket} node ls
     ${shoal} -H unix://${apiHost.socket} service ps web
+    ${shoal} -H unix://${apiHost.socket} domain ls
     ${docker} -H unix://${apiHost.socket} service scale web=20
     ${shoal} lab ls --name ${lab}
     ${shoal} lab start ${leader.name} --name ${lab}`)

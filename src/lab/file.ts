@@ -39,6 +39,7 @@ const TOP_KEYS = [
   'name',
   'subnet',
   'internet',
+  'gateway',
   'hosts',
   'links',
   'publish',
@@ -187,6 +188,7 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     ...(top.name && { name: top.name.text() }),
     ...(top.subnet && { subnet: top.subnet.parse(parseSubnet) }),
     internet: top.internet?.boolean() ?? false,
+    ...(top.gateway?.boolean() && { gateway: true }),
     hosts,
     links: (top.links?.list() ?? []).map((value) => readLink(value, hosts)),
     publish,
@@ -284,6 +286,7 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
     name: plan.name,
     subnet: plan.subnet,
     internet: plan.internet || undefined,
+    gateway: plan.gateway,
     ...Object.fromEntries(used),
   }
   const escaped = (_: unknown, value: unknown): unknown =>

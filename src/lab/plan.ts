@@ -58,6 +58,8 @@ export interface LabFeatures {
   /** Whether the lab joins its hosts to a swarm. */
   readonly swarm?: boolean
   readonly internet?: boolean
+  /** Whether the managers are HTTPS gateways. */
+  readonly gateway?: boolean
   readonly publish?: readonly PublishedPort[]
   readonly shared?: readonly SharedDirectory[]
   /** Absolute paths of archives, and names of images on the machine's engine. */

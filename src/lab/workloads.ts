@@ -82,6 +82,14 @@ export async function loadImages(
     await load(names.join(', '), await (await source()).stream('GET', '/images/get', { query: { names } }))
 }
 
+/** Enables the gateway, or disables it if only the earlier plan had it. It gets no ACME account. */
+export async function configureGateway(plan: LabPlan, before: LabPlan | null, print: Print): Promise<void> {
+  if (!plan.gateway && !before?.gateway) return
+  const verb = plan.gateway ? 'enable' : 'disable'
+  await call(labSocket(plan.name), 'POST', `/shoal/gateway/${verb}`, { body: {}, timeoutMs: 120_000 })
+  print(`${verb}d the gateway`)
+}
+
 /** Creates the plan's secrets that the swarm does not have. Existing ones keep their values. */
 export async function createSecrets(plan: LabPlan, print: Print): Promise<void> {
   if (!plan.secrets) return

@@ -62,6 +62,8 @@ try {
   console.log(`lab up took ${seconds(begun)}`)
   await untilServed('with all hosts')
   await until('Traefik serves the shop', 60, () => succeeds('http://127.0.0.1:8081/'))
+  const https = ['--insecure', '--resolve', 'shop.localhost:8443:127.0.0.1', 'https://shop.localhost:8443/']
+  await until('the gateway serves the shop', 60, () => succeeds(...https))
   for (const host of ['w1', 'w2']) {
     const tasks = await command.ok(
       'exec',

@@ -104,7 +104,7 @@ async function stopPgbench(): Promise<number> {
 }
 
 async function underLoad(name: string, event: () => Promise<void>): Promise<void> {
-  const loads = Object.entries({ nginx: 8080, Traefik: 80 }).map(
+  const loads = Object.entries({ nginx: 8080, Traefik: 8081 }).map(
     ([via, port]) => [via, new HttpLoad(l.plan.switchNetns, `http://${shop.admin.address}:${port}`)] as const,
   )
   console.log(name)

@@ -9,7 +9,15 @@ import { AcmeClient, AcmeError } from './acme-client.js'
 import { completeOrder, createOrder, fetchRenewalWindow } from './acme-order.js'
 import { newKey, parseKeyPair, toDomainCertificate } from './certificate.js'
 import { isServing } from './gateway-nodes.js'
-import { ARI_INTERVAL, CHECK_GRACE_MS, CHECK_RETRY_MS, HOUR_MS, ORDERS_MAX, RECHECK_MS } from './options.js'
+import {
+  ARI_INTERVAL,
+  CHECK_GRACE_MS,
+  CHECK_RETRY_MS,
+  HOUR_MS,
+  INTERNAL_ISSUES_MAX,
+  ORDERS_MAX,
+  RECHECK_MS,
+} from './options.js'
 import { healthIdOf, judgeReachability, type Probe, type Verdict } from './reachability.js'
 import {
   earliestRetryMs,
@@ -96,14 +104,14 @@ export class CertificateIssuer {
     // Timers are bounded, and the wall clock may be stepped.
     let wakeMs = clock.now() + HOUR_MS
     // Counted apart, so that a CA that hangs does not delay internal certificates.
-    const running = { remote: 0, local: 0 }
-    for (const job of this.#running.values()) running[job.isRemote ? 'remote' : 'local']++
+    const free = { remote: ORDERS_MAX, local: INTERNAL_ISSUES_MAX }
+    for (const job of this.#running.values()) free[job.isRemote ? 'remote' : 'local']--
     for (const domain of view.list('domain')) {
       const job = this.#running.has(domain.id) ? null : this.#nextJob(domain, gateway)
       if (!job || (job.isRemote && !canValidate)) continue
       const atMs = Math.max(job.atMs, this.#progressOf(domain.id).pausedUntilMs)
       if (atMs > clock.now()) wakeMs = Math.min(wakeMs, atMs)
-      else if (running[job.isRemote ? 'remote' : 'local']++ < ORDERS_MAX) this.#start(domain.id, job)
+      else if (free[job.isRemote ? 'remote' : 'local']-- > 0) this.#start(domain.id, job)
     }
     this.#timer = clock.after(wakeMs - clock.now(), () => this.#loop.kick())
   }

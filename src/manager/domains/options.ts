@@ -22,6 +22,8 @@ export const START_OVERDUE_MS = 3 * MINUTE_MS
 
 /** How many certificates are ordered at a time. */
 export const ORDERS_MAX = 4
+/** How many internal certificates are issued at a time. They share Raft entries, but signing blocks the event loop. */
+export const INTERNAL_ISSUES_MAX = 16
 /** The timeout of one request to the CA, in ms. */
 export const ACME_REQUEST_MS = 30_000
 /** How long one attempt polls an order, in ms. The next attempt continues with it. */

@@ -1,5 +1,5 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { createReadStream } from 'node:fs'
+import { createReadStream, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { SHOAL } from '../../../src/lab/index.js'
 import { netnsPath } from '../../../src/lab/kernel.js'
@@ -27,6 +27,7 @@ export class Shop {
     await this.prepareBaseImages(packages)
     await this.ok(['node', 'update', '--label-add', 'shop.admin=true', 'm1'])
     await this.ok(['node', 'update', '--label-add', 'shop.db=true', 'm3'])
+    await this.ok(['gateway', 'enable'])
     await this.ok(['secret', 'create', 'shop_db_password', '-'], { input: 'only-for-the-lab' })
   }
 
@@ -96,6 +97,12 @@ export class Shop {
   /** Waits until all tasks run, etcd has three healthy members, and Prometheus scrapes exactly the running tasks. */
   async untilHealthy(): Promise<void> {
     await this.allTaskIds()
+    const root = join(this.lab.plan.dir, 'internal-ca.pem')
+    writeFileSync(root, await this.ok(['domain', 'ca']))
+    const https = ['--cacert', root, '--resolve', `shop.localhost:443:${this.admin.address}`, 'https://shop.localhost/']
+    await until('the gateway serves the shop', 120, () =>
+      this.lab.inNetns(this.lab.plan.switchNetns, ['curl', '-fsS', ...https]),
+    )
     await until('etcd is healthy', 120, async () => {
       const r = await this.shoal(['exec', 'shop_etcd.1', 'etcdctl', 'endpoint', 'health', '--cluster'])
       const text = r.stdout + r.stderr
