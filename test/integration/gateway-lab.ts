@@ -66,7 +66,7 @@ export class GatewayLab {
 
   async startDaemon(host: LabHost): Promise<void> {
     const { PATH, HAPROXY3 } = process.env
-    if (HAPROXY3 && host === this.hosts[2]) process.env.PATH = `${HAPROXY3}/bin:${PATH}`
+    if (HAPROXY3 && host.name === this.hosts[2].name) process.env.PATH = `${HAPROXY3}/bin:${PATH}`
     await this.lab.startDaemon(host).finally(() => {
       process.env.PATH = PATH
     })
