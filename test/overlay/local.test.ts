@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { parseWithChecksum, stringifyWithChecksum } from '../../src/common/index.js'
 import { loadNetNative } from '../../src/overlay/native.js'
 import { type Host, labFor, whyNoLab } from './support/lab.js'
 
@@ -412,10 +413,10 @@ run('an endpoint that a crash left unfinished is taken away, and its address is 
   const { ipv4Address, interfaceName } = await h.service.join(a.id, two.id, {})
   await h.kill()
   const file = join(h.runDir, 'sandboxes', `${a.id}.json`)
-  const record = JSON.parse(readFileSync(file, 'utf8')) as { attachments: { isUnfinished?: boolean }[] }
+  const record = parseWithChecksum<{ attachments: { isUnfinished?: boolean }[] }>(readFileSync(file))
   t.false(record.attachments.some((x) => x.isUnfinished))
   record.attachments[1]!.isUnfinished = true
-  writeFileSync(file, JSON.stringify(record))
+  writeFileSync(file, stringifyWithChecksum(record))
   await h.start({}, [a.id])
   t.deepEqual(await h.service.endpoints(two.id), [])
   t.is((await h.service.endpoints(one.id)).length, 1)
