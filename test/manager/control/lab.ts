@@ -54,7 +54,16 @@ export class ControlLab {
       raft: {
         readBarrier: async () => {},
         canRemove: () => this.canRemove,
-        status: () => ({ raftId: 1, leader: 1, leading: true, role: 'leader', term: 1, commit: 1, applied: 1, members: this.members }),
+        status: () => ({
+          raftId: 1,
+          leader: 1,
+          leading: true,
+          role: 'leader',
+          term: 1,
+          commit: 1,
+          applied: 1,
+          members: this.members,
+        }),
       },
       logs: async function* () {},
     })

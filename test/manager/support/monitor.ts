@@ -27,7 +27,16 @@ export class FakeRaft {
     }))
     const { raftId } = this
     const leading = this.#leader === raftId
-    return { raftId, leader: this.#leader, leading, role: leading ? 'leader' : 'follower', term: 1, commit: 1, applied: 1, members }
+    return {
+      raftId,
+      leader: this.#leader,
+      leading,
+      role: leading ? 'leader' : 'follower',
+      term: 1,
+      commit: 1,
+      applied: 1,
+      members,
+    }
   }
 
   onStatus(listener: (status: RaftNodeStatus) => void): () => void {
