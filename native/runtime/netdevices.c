@@ -15,7 +15,8 @@ static const char *name_in_container(const struct json *device) {
 }
 
 static bool is_valid_name(const char *name) {
-  return *name && strlen(name) < IFNAMSIZ && !strpbrk(name, "/: \t\n") && strcmp(name, ".") && strcmp(name, "..");
+  return *name && strlen(name) < IFNAMSIZ && !strpbrk(name, "/: \t\n") && strcmp(name, ".") != 0 &&
+         strcmp(name, "..") != 0;
 }
 
 int netdevices_check(const struct json *config, bool has_netns, struct err *e) {
