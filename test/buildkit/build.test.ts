@@ -169,7 +169,10 @@ test('files of a result can be read', async (t) => {
 
 test('a build with a source policy is refused, and not run without it', async (t) => {
   const client = await caller(t, await engine(t))
-  const policies = [{ sourcePolicy: { rules: [Uint8Array.of(8, 1)] } }, { sourcePolicySession: 'session' }]
+  const policies = [
+    { sourcePolicy: { rules: [Uint8Array.of(8, 1)] } },
+    { frontend: 'dockerfile.v0', sourcePolicySession: 'session' },
+  ]
   for (const [i, policy] of policies.entries())
     await t.throwsAsync(client.ask(Control.Solve, { ref: `b${i}`, ...policy }, never), {
       message: /policies .*are not supported/,

@@ -34,6 +34,8 @@ import { handleSubrequest } from './subrequests.js'
 
 /** What a client asks for when it opens a build. */
 export interface BuildRequest {
+  /** Whether the client offers to decide about each source. */
+  readonly hasPolicySession?: boolean
   readonly ref: string
   /** Whether the history of builds leaves it out. */
   readonly isInternal: boolean

@@ -34,6 +34,7 @@ import { type BuildOutcome, platformId } from '../build/result.js'
 import { goMode } from '../wire/file-mode.js'
 import { MESSAGE_BYTES_MAX } from '../wire/framing.js'
 import { unary } from './handlers.js'
+import { refusePolicySession } from './policies.js'
 import { StatusError } from './status.js'
 
 /** The capabilities that clients look for before they use a feature. Each one listed works. */
@@ -142,6 +143,7 @@ export class Bridge {
     }
     if (r.frontend === '') return respond(null)
     checkFrontend(r.frontend, r.frontendOptions)
+    refusePolicySession(build.request, r.frontendOptions, r.frontendInputs)
     const { outcome, metadata } = await build.plan(r.frontendOptions, r.frontendInputs, r.cacheImports)
     if (r.evaluate) await Promise.all((outcome?.results ?? []).map((result) => result.solve()))
     return respond(outcome, metadata)

@@ -21,6 +21,7 @@ import type { History } from '../history/history.js'
 import { timestamp } from '../wire/timestamp.js'
 import { cacheFilter, pruneFilters } from './cache-filter.js'
 import { serverStream, unary } from './handlers.js'
+import { refusePolicies, refusePolicySession } from './policies.js'
 
 const LABEL = 'org.mobyproject.buildkit.worker'
 
@@ -91,6 +92,7 @@ export class Control {
       hasInlineCache: r.cache?.exports.some((e) => e.type === 'inline') ?? false,
       entitlements: r.entitlements,
       inputs: r.frontendInputs,
+      hasPolicySession: r.sourcePolicySession !== '',
       body: null,
     }
     return this.builds.run(request, async (build, verdict) => {
@@ -98,7 +100,10 @@ export class Control {
       call.once('cancelled', stop)
       if (call.cancelled) stop()
       refusePolicies(r)
-      if (r.frontend !== '') checkFrontend(r.frontend, r.frontendAttributes)
+      if (r.frontend !== '') {
+        checkFrontend(r.frontend, r.frontendAttributes)
+        refusePolicySession(build.request, r.frontendAttributes, r.frontendInputs)
+      }
       const { outcome } = await (r.frontend === '' ? verdict : build.plan(r.frontendAttributes))
       return ControlSolveResponse.create({ exporterResponse: outcome ? { ...(await build.finish(outcome)) } : {} })
     })
@@ -117,20 +122,6 @@ export class Control {
       for (const record of removed) await write(usageRecord(record))
     }
   }
-}
-
-/** A build that ignored its policy would use sources that the user has forbidden. */
-function refusePolicies(r: ControlSolveRequest): void {
-  if (r.sourcePolicy?.rules.length)
-    throw unimplemented(
-      'sourcePolicy',
-      'source policies are not supported: unset EXPERIMENTAL_BUILDKIT_SOURCE_POLICY, and pin sources with --build-context',
-    )
-  if (r.sourcePolicySession !== '' || r.proxyNetwork)
-    throw unimplemented(
-      'sourcePolicy',
-      'build policies (Dockerfile.rego, --policy) are not supported: to build without them, use --policy disabled=true',
-    )
 }
 
 const usageRecord = (r: CacheRecord): UsageRecord =>
