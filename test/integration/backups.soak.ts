@@ -35,7 +35,7 @@ const small = join(dir, 'small')
 mkdirSync(small)
 execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', small])
 
-const l = await lab('sbk', '10.93.21', 3, 1, ['--live-restore'])
+const l = await lab('sbak', '10.93.21', 3, 1, ['--live-restore'])
 const [m1, m2, w1] = ['m1', 'm2', 'w1'].map((name) => l.host(name)) as [LabHost, LabHost, LabHost]
 let image = ''
 let key = ''

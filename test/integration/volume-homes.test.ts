@@ -38,7 +38,7 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   await listed(/data +- .*no home; on w1\n/)
   const writer = new Writer(l)
   await writer.create(m1, image, '--constraint', 'node.role==worker')
-  await listed(/\ndata +w1 +[\d.]+k?B +db +ready\n/)
+  await listed(/\ndata +w1 +[\d.]+k?B +db +- +ready\n/)
 
   const [first] = await running(m1, 'db', 1, 60)
   const updated = await docker(m1, ['service', 'update', '-d', '--force', '--update-order', 'start-first', 'db'])
@@ -66,7 +66,7 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   t.regex(await succeeds('volume', 'move', '--dry-run', 'data', 'w2'), /^would move data from w1 to w2: 3\.\d+MB/)
   t.regex(await succeeds('volume', 'move', 'data', 'w2'), /moved and verified/)
   await writer.writes()
-  await listed(/data +w2 +3\.\d+MB +db +ready; retired copy on w1\n/)
+  await listed(/data +w2 +3\.\d+MB +db +- +ready; retired copy on w1\n/)
   t.deepEqual(writer.violations(w2), [])
   t.is(await ok(w2, 'volume', 'inspect', '-f', '{{.Labels.owner}}', 'data'), 'shop')
   t.is(await ok(w1, 'volume', 'ls', '-q'), '')

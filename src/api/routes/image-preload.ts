@@ -46,7 +46,7 @@ export function registerImagePreload(app: FastifyInstance, m: ApiModules): void 
           const sums = new LayerProgress()
           try {
             const path = `/shoal/node/images?reference=${encodeURIComponent(reference)}&digest=${digest}`
-            const connection = await reach.connect(nodeId)
+            const connection = await reach.connect(nodeId, signal)
             for await (const line of requestJsonLines(connection, 'POST', path, signal)) {
               if (typeof line.error === 'string') throw new ShoalError('unavailable', 'notFetched', line.error)
               const total = sums.note(line)
