@@ -58,8 +58,9 @@ export class SandboxFiles {
     extra.push(...linkEntries(spec.links ?? []))
     // Builds and containers of older versions get here without the checks of `create`.
     const problem = validateEtcFileValues({
-      hostname: spec.hostname,
-      domainname: spec.domainname,
+      // Older versions accepted spaces, which only add an alias. Such containers still start.
+      hostname: spec.hostname.replaceAll(' ', ''),
+      domainname: spec.domainname.replaceAll(' ', ''),
       hostNames: extra.flatMap((e) => e.names).filter((name) => name !== ''),
       dnsServers: spec.dns.servers,
       dnsSearch: spec.dns.search,
