@@ -167,7 +167,9 @@ export class Lab {
   reload(): void {
     const record = readRecord(this.plan.dir)
     if (!record) throw notFound('noSuchLab', `lab "${this.plan.name}" was removed`)
-    this.#record = record
+    // Callers compare hosts by identity, so an unchanged host stays the same object.
+    const hosts = record.plan.hosts.map((host) => this.plan.hosts.find((old) => isSameHost(old, host)) ?? host)
+    this.#record = { ...record, plan: { ...record.plan, hosts } }
   }
 
   /** Runs a change of the whole lab, such as of its hosts. Only one runs at a time. */
@@ -509,3 +511,5 @@ export class Lab {
     renameSync(`${link}.new`, link)
   }
 }
+
+const isSameHost = (a: LabHost, b: LabHost): boolean => JSON.stringify(a) === JSON.stringify(b)
