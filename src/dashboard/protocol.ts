@@ -1,0 +1,173 @@
+// What the dashboard's page and its server exchange. The server listens on 127.0.0.1 and is the only one that talks to
+// the engine. The link is `http://127.0.0.1:PORT/#token=TOKEN`. The page's files need no token; everything below
+// `/api/` does, as `Authorization: Bearer TOKEN`, or for a WebSocket as the subprotocols `shoal` and `token.TOKEN`.
+// A refusal has an HTTP status of 400 or more and the body `{"message": "..."}`. Times are in ms since the epoch.
+//
+//   GET       /api/session                 Session
+//   WebSocket /api/changes                 ChangeMessage, as text
+//   WebSocket /api/logs?service=ID|task=ID LogMessage, as text: the last 200 lines, then new ones
+//   WebSocket /api/terminal?task=ID        binary both ways; TerminalResize as text from the page
+//   POST      /api/actions                 Action, answered by ActionResult
+//   GET       /api/engine/PATH             the engine's own JSON, for the paths of ENGINE_PATHS
+
+/** What the page may read from the Engine API. None of them returns the value of a secret. */
+export const ENGINE_PATHS: readonly RegExp[] = [
+  /^\/shoal\/services\/[^/]+\/explain$/,
+  /^\/shoal\/domains$/,
+  /^\/shoal\/volumes$/,
+  /^\/shoal\/backups(\/runs)?$/,
+  /^\/shoal\/stacks\/[^/]+\/revisions$/,
+  /^\/shoal\/usage$/,
+]
+
+export interface Session {
+  /** The engine's address or the context's name, for display. */
+  readonly engine: string
+  /** No actions and no terminal. */
+  readonly isReadOnly: boolean
+}
+
+export interface NodeView {
+  readonly id: string
+  readonly hostname: string
+  readonly address: string
+  readonly role: 'manager' | 'worker'
+  readonly isLeader: boolean
+  /** As in the Engine API: "ready", "down", "unknown", "disconnected". */
+  readonly state: string
+  readonly availability: 'active' | 'pause' | 'drain'
+  readonly cpus: number
+  readonly memoryBytes: number
+  readonly engineVersion: string
+  readonly labels: Readonly<Record<string, string>>
+}
+
+export interface ServiceView {
+  readonly id: string
+  readonly name: string
+  /** "" outside of a stack. */
+  readonly stack: string
+  /** Without its digest. */
+  readonly image: string
+  readonly mode: 'replicated' | 'global' | 'replicated-job' | 'global-job'
+  /** How many replicas should run, with autoscaling taken into account. Null unless the mode is replicated. */
+  readonly replicas: number | null
+  /** Such as "8080:80/tcp". */
+  readonly ports: readonly string[]
+  readonly labels: Readonly<Record<string, string>>
+  /** The names only. */
+  readonly secrets: readonly string[]
+  readonly canRollBack: boolean
+  /** `state` as in the Engine API: "updating", "paused", "completed", "rollback_started" and so on. */
+  readonly update: { readonly state: string; readonly message: string; readonly startedMs: number } | null
+}
+
+export interface TaskView {
+  readonly id: string
+  readonly serviceId: string
+  /** "" until it is scheduled. */
+  readonly nodeId: string
+  /** 0 in a global service. */
+  readonly slot: number
+  readonly image: string
+  /** As in the Engine API: "pending", "running", "failed" and so on. */
+  readonly state: string
+  readonly desiredState: string
+  /** Why it failed or waits; "" otherwise. */
+  readonly error: string
+  /** When it got its state. */
+  readonly sinceMs: number
+  /** Whether it was created from the service's present specification. */
+  readonly isUpToDate: boolean
+}
+
+/** A problem of `GET /shoal/status`. */
+export interface ProblemView {
+  readonly id: string
+  readonly kind: string
+  readonly subject: { readonly type: string; readonly name: string }
+  readonly cause: string
+  readonly remedy: string
+  readonly sinceMs: number
+  /** The task whose log may show the cause; "" if there is none. */
+  readonly taskId: string
+}
+
+/** An entry of the timeline. */
+export interface EventView {
+  /** Rises by one for each event of a server. */
+  readonly sequence: number
+  readonly timeMs: number
+  readonly severity: 'info' | 'warning' | 'error'
+  readonly subject: { readonly type: string; readonly name: string }
+  /** Follows the subject: "scaled from 2 to 5". */
+  readonly text: string
+  /** The task that it is about; "" if there is none. */
+  readonly taskId: string
+}
+
+export interface LabView {
+  readonly name: string
+  readonly hosts: readonly { readonly name: string; readonly isOn: boolean }[]
+  /** The links that are cut or impaired. */
+  readonly faults: readonly { readonly between: string; readonly effect: string }[]
+}
+
+/** Changes of one kind of object. */
+export interface Delta<T> {
+  readonly upserts: readonly T[]
+  readonly removed: readonly string[]
+}
+
+/** What is absent has not changed. */
+export interface ChangeMessage {
+  /** Discard all nodes, services, tasks, problems and events first. Set in the first message of a connection. */
+  readonly reset?: true
+  /** While it is not connected, the server retries, and the last state stays valid for display. */
+  readonly engine?: { readonly isConnected: boolean; readonly error: string }
+  readonly nodes?: Delta<NodeView>
+  readonly services?: Delta<ServiceView>
+  readonly tasks?: Delta<TaskView>
+  /** All of them. */
+  readonly problems?: readonly ProblemView[]
+  /** New entries, oldest first. */
+  readonly events?: readonly EventView[]
+  /** Present only if the engine is a host of a lab on this machine. */
+  readonly lab?: LabView
+  /** Results of ENGINE_PATHS that the page should read again if it shows them. */
+  readonly stale?: readonly ('domains' | 'volumes' | 'backups' | 'usage')[]
+}
+
+export interface LogLine {
+  readonly timeMs: number
+  readonly taskId: string
+  readonly stream: 'stdout' | 'stderr'
+  /** As the container wrote it, without the line's end. */
+  readonly text: string
+}
+
+export type LogMessage = { readonly lines: readonly LogLine[] } | { readonly error: string }
+
+/** The terminal's socket closes with the reason as its text. */
+export interface TerminalResize {
+  readonly columns: number
+  readonly rows: number
+}
+
+export type Action =
+  | { readonly type: 'scale'; readonly serviceId: string; readonly replicas: number }
+  | { readonly type: 'update-image'; readonly serviceId: string; readonly image: string }
+  | { readonly type: 'rollback' | 'restart'; readonly serviceId: string }
+  | { readonly type: 'availability'; readonly nodeId: string; readonly availability: NodeView['availability'] }
+  | { readonly type: 'rebalance'; readonly isDryRun: boolean }
+  | { readonly type: 'lab-power'; readonly host: string; readonly isOn: boolean }
+  /** Without `to`, the host is cut off from all others. */
+  | { readonly type: 'lab-partition'; readonly from: string; readonly to?: string }
+  | { readonly type: 'lab-heal' }
+
+export interface ActionResult {
+  /** What was done, as one sentence. */
+  readonly message: string
+  /** Warnings of the engine; for a rebalance, its moves and what it leaves alone. */
+  readonly details: readonly string[]
+}
