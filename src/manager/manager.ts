@@ -5,13 +5,12 @@ import {
   Backups,
   CA,
   Control,
-  Empty,
   Gateway,
   Images,
   IssueNodeCertificateRequest,
   type Node,
   Raft,
-  RaftJoinRequest,
+  type RaftJoinRequest,
   type RaftJoinResponse,
   Reach,
   Registries,
@@ -21,8 +20,6 @@ import {
   VolumeHomes,
 } from '#proto'
 import {
-  callUnary,
-  dialGrpc,
   type GrpcServer,
   listenGrpc,
   type Peer,
@@ -30,17 +27,7 @@ import {
   serviceDefinition,
   toServiceError,
 } from '../common/grpc/index.js'
-import {
-  type Clock,
-  Emitter,
-  forbidden,
-  invalid,
-  isKind,
-  newObjectId,
-  rfc3339,
-  ShoalError,
-  unavailable,
-} from '../common/index.js'
+import { type Clock, Emitter, forbidden, invalid, rfc3339, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import {
   createRaftHub,
@@ -80,6 +67,7 @@ import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
 import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
+import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
 import { RegistryLogins } from './registries/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
@@ -87,13 +75,8 @@ import { createStore, type ReplicatedStore } from './store/index.js'
 import { type BackupApi, BackupService } from './volume-backups/index.js'
 import { requireManagersFor, VolumeControl } from './volumes/index.js'
 
-/** How long a new member may take to find the leader and be accepted, in ms. */
-const JOIN_DEADLINE_MS = 60_000
 /** How long a member may take from its start until it may vote and has a leader and the cluster's state, in ms. */
 const SETTLE_DEADLINE_MS = 60_000
-const JOIN_CALL_MS = 15_000
-const JOIN_RETRY_MS = 300
-const ADDRESS_RETRY_MS = 500
 const CATCH_UP_RETRY_MS = 500
 /** How long a manager that stops may take to hand leadership over, in ms. */
 const TRANSFER_MS = 3_000
@@ -101,12 +84,6 @@ const TRANSFER_MS = 3_000
 /** Creates a manager; `start` starts it. */
 export const createManager = (options: ManagerOptions, modules: ManagerModules): Manager =>
   new SwarmManager(options, modules)
-
-/** The leader's address, as the manager that refused a call added it to its refusal; null if it did not. */
-function leaderIn(e: unknown): string | null {
-  const leader = (ShoalError.from(e).cause as Partial<grpc.ServiceError> | undefined)?.metadata?.get('leader')[0]
-  return typeof leader === 'string' ? leader : null
-}
 
 /** The components that exist once this member has its Raft id. */
 interface Components {
@@ -143,6 +120,7 @@ class SwarmManager implements Manager {
   readonly #removed = new Emitter<void>()
   readonly #failed = new Emitter<ShoalError>()
   readonly #settings: RaftSettings
+  readonly #joinClient: RaftJoinClient
   #identity: NodeIdentity
   #server: GrpcServer | null = null
   #components: Components | null = null
@@ -170,6 +148,13 @@ class SwarmManager implements Manager {
     this.#clock = modules.clock
     this.#logger = logger.child({ component: 'manager' })
     this.#settings = new RaftSettings(options.dir, this.#logger)
+    this.#joinClient = new RaftJoinClient({
+      advertiseAddress: options.advertiseAddress,
+      identity: () => this.#identity,
+      clock: modules.clock,
+      logger: this.#logger,
+      signal: this.#shutdown.signal,
+    })
     this.#store = createStore({ clock: modules.clock })
     this.#hub = createRaftHub({
       identity: () => this.#identity,
@@ -192,7 +177,7 @@ class SwarmManager implements Manager {
       this.#raftRuns = true
       this.#hub.attach(raft)
       this.#catchingUp = this.#catchUp(raft)
-      if (bootstrap.kind !== 'join') this.#updatingAddress = this.#updateAddress(raft)
+      if (bootstrap.kind !== 'join') this.#updatingAddress = this.#joinClient.updateAddress(raft)
       await this.#started().monitoring.start()
       await this.#waitUntilReady(raft)
     } catch (e) {
@@ -434,7 +419,7 @@ class SwarmManager implements Manager {
 
   async #createRaftNode(bootstrap: ManagerOptions['bootstrap']): Promise<RaftNode> {
     const settings = await this.#settings.load()
-    const joining = bootstrap.kind === 'join' ? await this.#join(bootstrap.remotes) : null
+    const joining = bootstrap.kind === 'join' ? await this.#joinClient.join(bootstrap.remotes) : null
     const joined = joining?.answer
     const dir = `${this.options.dir}/raft`
     if (joining) {
@@ -476,34 +461,6 @@ class SwarmManager implements Manager {
       },
     )
     return raft
-  }
-
-  /**
-   * Requests membership. A follower returns the leader's address with its rejection; without a leader the request is
-   * retried. The unlock key is fetched before anything is written, so that a locked cluster's data key is never on the
-   * new disk in plaintext.
-   */
-  async #join(
-    remotes: readonly string[],
-  ): Promise<{ readonly answer: RaftJoinResponse; readonly unlockKey: Uint8Array | null }> {
-    const deadlineMs = this.#clock.monotonic() + JOIN_DEADLINE_MS
-    const incarnation = newObjectId()
-    let address = remotes[0]!
-    for (let asked = 1; ; ) {
-      this.#shutdown.signal.throwIfAborted()
-      try {
-        const answer = await this.#requestJoin(address, incarnation)
-        return { answer, unlockKey: await this.#unlockKeyOf(address) }
-      } catch (e) {
-        const error = ShoalError.from(e)
-        const leader = leaderIn(e)
-        const moved = leader !== null && leader !== address
-        if (!isKind(e, 'unavailable') || this.#clock.monotonic() > deadlineMs) throw e
-        address = moved ? leader : remotes[asked++ % remotes.length]!
-        this.#logger.debug('failed to join raft cluster, retrying', { address, error: error.message })
-        if (!moved) await this.#clock.sleep(JOIN_RETRY_MS, this.#shutdown.signal)
-      }
-    }
   }
 
   #assemble(raft: RaftNode): void {
@@ -619,73 +576,6 @@ class SwarmManager implements Manager {
     this.#settings.follow(this.#store)
     this.#components!.autolock.start()
     this.#components!.monitoring.status.followStore()
-  }
-
-  /**
-   * This host's address may have changed since it last ran. The others then cannot reach it, and it learns of no
-   * leader. So it calls each known member, which redirects it to the leader. Its streams announce the new address too,
-   * so that a cluster of two, which has no quorum without this member, elects one.
-   */
-  async #updateAddress(raft: RaftNode): Promise<void> {
-    const { advertiseAddress: address } = this.options
-    while (!this.#shutdown.signal.aborted) {
-      const { members } = raft.membership()
-      const own = members.find((m) => m.raftId === raft.raftId)
-      if (own?.address === address) return
-      const others = members.filter((m) => m !== own).map((m) => m.address)
-      try {
-        // This member's own log does not have it yet. Asking might add it a second time, so it waits for the others to
-        // reach it.
-        if (!own) this.#logger.debug('this member is not in its own raft log yet')
-        else if (raft.status().leading) await raft.updateAddress(address)
-        else await this.#joinThroughAny(others)
-      } catch (e) {
-        this.#logger.debug('failed to update raft member address, retrying', { error: ShoalError.from(e).message })
-      }
-      // An aborted wait ends the loop.
-      await this.#clock.sleep(ADDRESS_RETRY_MS, this.#shutdown.signal).catch(() => {})
-    }
-  }
-
-  async #joinThroughAny(addresses: readonly string[]): Promise<void> {
-    for (const address of addresses) {
-      try {
-        await this.#requestJoin(address)
-        return
-      } catch (e) {
-        const leader = leaderIn(e)
-        if (leader !== null && leader !== address) {
-          await this.#requestJoin(leader)
-          return
-        }
-      }
-    }
-  }
-
-  /**
-   * Asks the leader to make this node a member. Without `incarnation`, the node is a member already and only changes
-   * its address.
-   */
-  async #requestJoin(at: string, incarnation = ''): Promise<RaftJoinResponse> {
-    const { nodeId } = this.#identity
-    const request = RaftJoinRequest.create({ nodeId, address: this.options.advertiseAddress, incarnation })
-    const client = dialGrpc({ address: at, identity: this.#identity })
-    try {
-      return await callUnary(client, Raft.Join, request, { deadlineMs: JOIN_CALL_MS, signal: this.#shutdown.signal })
-    } finally {
-      client.close()
-    }
-  }
-
-  async #unlockKeyOf(at: string): Promise<Uint8Array | null> {
-    const client = dialGrpc({ address: at, identity: this.#identity })
-    try {
-      const { signal } = this.#shutdown
-      const answer = await callUnary(client, CA.GetUnlockKey, Empty.create(), { deadlineMs: JOIN_CALL_MS, signal })
-      return answer.unlockKey.length > 0 ? answer.unlockKey : null
-    } finally {
-      client.close()
-    }
   }
 
   /** Resolves when this member may vote, knows a leader, and has the cluster's state. */
