@@ -1,9 +1,10 @@
-// Builds everything that has changed: proto, native, TypeScript, and the one-file bundle of the shoal command.
+// Builds everything that has changed: proto, native, TypeScript, the bundle of the shoal command, and the dashboard's page.
 import { spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bundleCli } from './bundle.mjs'
+import { bundleDashboard } from './bundle-dashboard.mjs'
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..')
 process.chdir(top)
@@ -26,6 +27,7 @@ try {
   await Promise.all([
     !only || only === 'native' ? run('make', ['-s', '-C', 'native', '-j2', 'all']) : null,
     !only || only === 'ts' ? run(process.execPath, ['node_modules/typescript/bin/tsc', '-b']) : null,
+    !only || only === 'ts' || only === 'dashboard' ? bundleDashboard() : null,
   ])
   if (only === 'cli') await run(process.execPath, ['node_modules/typescript/bin/tsc', '-b', 'src/cli'])
   if (!only || only === 'ts' || only === 'cli') await bundleCli()

@@ -19,7 +19,7 @@ const allowed = new Map(
 )
 
 const wrong = []
-for (const file of all.filter((f) => /\.c?ts$/.test(f))) {
+for (const file of all.filter((f) => /\.(c?ts|tsx)$/.test(f))) {
   const project = projectOf(file)
   for (const [, path] of readFileSync(file, 'utf8').matchAll(/\b(?:from|import)[\s(]*'(\.{1,2}\/[^']+)'/g)) {
     const from = projectOf(join(dirname(file), path))

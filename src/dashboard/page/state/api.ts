@@ -1,0 +1,74 @@
+// Requests to the dashboard's server, with the token of the link.
+
+const TOKEN_KEY = 'shoal.token'
+const TOKEN_IN_LINK = /^#token=(.*)$/
+/** What a header and a WebSocket subprotocol can both carry. */
+const TOKEN_FORMAT = /^[\w.~-]+$/
+
+let token = ''
+
+/** A refusal of the server. */
+export class ApiError extends Error {
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message)
+  }
+}
+
+/** A setting that outlives the tab. Null if it is not set, or if the browser blocks storage. */
+export function readSetting(key: string): string | null {
+  try {
+    return localStorage.getItem(key)
+  } catch {
+    return null
+  }
+}
+
+export function writeSetting(key: string, value: string): void {
+  try {
+    localStorage.setItem(key, value)
+  } catch {
+    // The browser blocks storage: the setting lasts until the page is reloaded.
+  }
+}
+
+export const hasTokenInLink = (): boolean => TOKEN_IN_LINK.test(location.hash)
+
+/**
+ * Moves the token from the address bar to storage, where a reload and other tabs find it.
+ * Returns whether there is a token.
+ */
+export function loadToken(): boolean {
+  const given = TOKEN_IN_LINK.exec(location.hash)?.[1]
+  if (given !== undefined) {
+    writeSetting(TOKEN_KEY, given)
+    history.replaceState(null, '', '#/')
+  }
+  token = given ?? readSetting(TOKEN_KEY) ?? ''
+  return token !== ''
+}
+
+/** GET, or POST if there is a body. */
+export async function request<T>(path: string, options: { body?: object; signal?: AbortSignal } = {}): Promise<T> {
+  if (!TOKEN_FORMAT.test(token)) throw new ApiError(401, 'the token is not valid')
+  const { body, signal } = options
+  const response = await fetch(`/api${path}`, {
+    method: body ? 'POST' : 'GET',
+    headers: { Authorization: `Bearer ${token}`, ...(body && { 'Content-Type': 'application/json' }) },
+    body: body && JSON.stringify(body),
+    signal,
+  }).catch(() => {
+    throw new Error('the dashboard server does not answer: check that "shoal dashboard" is running')
+  })
+  if (response.ok) return (await response.json()) as T
+  const refusal = (await response.json().catch(() => null)) as { message?: string } | null
+  throw new ApiError(response.status, refusal?.message ?? `the server answered with status ${response.status}`)
+}
+
+export function openSocket(path: string): WebSocket {
+  const socket = new WebSocket(`ws://${location.host}/api${path}`, ['shoal', `token.${token}`])
+  socket.binaryType = 'arraybuffer'
+  return socket
+}

@@ -1,0 +1,43 @@
+// Follows the change stream, and reconnects when the server goes away.
+import type { ChangeMessage, Session } from '../../protocol.js'
+import { ApiError, loadToken, openSocket, request } from './api.js'
+import { applyChange, type Cluster, EMPTY_CLUSTER } from './cluster.js'
+import { Store } from './store.js'
+
+const RETRY_MIN_MS = 250
+const RETRY_MAX_MS = 3000
+
+export type ConnectionState = 'connecting' | 'connected' | 'disconnected' | 'no-token' | 'wrong-token'
+
+export const connectionStore = new Store<ConnectionState>('connecting')
+export const sessionStore = new Store<Session>({ engine: '', isReadOnly: true })
+export const clusterStore = new Store<Cluster>(EMPTY_CLUSTER)
+
+/** Runs until the server refuses the token. */
+export async function followChanges(): Promise<void> {
+  if (!loadToken()) return connectionStore.set('no-token')
+  for (let delayMs = RETRY_MIN_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MAX_MS)) {
+    try {
+      // A WebSocket does not tell why it was refused; this request does.
+      sessionStore.set(await request<Session>('/session'))
+      await readChanges()
+    } catch (e) {
+      if (e instanceof ApiError && (e.status === 401 || e.status === 403)) return connectionStore.set('wrong-token')
+    }
+    if (connectionStore.value === 'connected') delayMs = RETRY_MIN_MS
+    connectionStore.set('disconnected')
+    await new Promise((resolve) => setTimeout(resolve, delayMs))
+  }
+}
+
+/** Resolves when the socket closes. */
+function readChanges(): Promise<void> {
+  return new Promise((resolve) => {
+    const socket = openSocket('/changes')
+    socket.onmessage = ({ data }: MessageEvent<string>) => {
+      clusterStore.set(applyChange(clusterStore.value, JSON.parse(data) as ChangeMessage))
+      connectionStore.set('connected')
+    }
+    socket.onclose = () => resolve()
+  })
+}
