@@ -16,7 +16,7 @@ import {
   word,
 } from './fuzz-values.js'
 import { call, clock, type Lab, type LabHost, ok, until, webImage } from './support.js'
-import { difference, traces } from './traces.js'
+import { added, traces } from './traces.js'
 
 interface Parameter {
   readonly in: 'path' | 'query' | 'header' | 'body'
@@ -141,7 +141,7 @@ export async function fuzzApi(
     let left: string[] = []
     await until('as before', 60, async () => {
       // The network for published ports may be removed, and then stays away until it is wanted.
-      left = difference(before, traces(h)).filter((x) => x.startsWith('left: '))
+      left = added(before, traces(h))
       return left.length === 0
     }).catch(() => {
       for (const x of left.slice(0, 5)) fault(`after ${sent} requests: ${x}`)

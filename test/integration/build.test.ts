@@ -16,7 +16,7 @@ import { gzipSync } from 'node:zlib'
 import test, { type ExecutionContext } from 'ava'
 import { type Header, pack } from 'tar-stream'
 import { call, clock, DOCKERS, docker, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
-import { difference, traces } from './traces.js'
+import { added, traces } from './traces.js'
 
 let l: Lab
 let h: LabHost
@@ -111,12 +111,10 @@ async function leavesNothing(t: ExecutionContext, fn: () => Promise<void>): Prom
   await fn()
   let left: string[] = []
   await until('the host is as it was', 60, async () => {
-    // What an earlier test removed may have been swept meanwhile.
-    left = difference(before, traces(h)).filter((line) => !line.startsWith('gone: '))
+    left = [...added(before, traces(h)), ...readdirSync(join(h.dataRoot, 'tmp'))]
     return left.length === 0
   }).catch(() => {})
   t.deepEqual(left, [])
-  t.deepEqual(readdirSync(join(h.dataRoot, 'tmp')), [])
 }
 
 test.serial('a context that leads out of itself stays inside, and nothing of it is left', async (t) => {
@@ -392,7 +390,7 @@ test.serial(
     await l.startDaemon(h)
     t.deepEqual(readdirSync(join(h.dataRoot, 'tmp')), [])
     await ok(h, 'rm', '-f', await ok(h, 'ps', '-aq'))
-    await until('the host is as it was', 60, async () => difference(before, traces(h)).length === 0)
+    await until('the host is as it was', 60, async () => added(before, traces(h)).length === 0)
     t.is(
       (await build(await tarOf(dockerfile('RUN echo done > /done', 'COPY Dockerfile /d2')))).said.match(/Using cache/g)
         ?.length,

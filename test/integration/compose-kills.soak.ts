@@ -3,7 +3,7 @@ import { seededRng } from '../../src/common/index.js'
 import { killAt, left, prepare, VERBS } from './compose-kills.js'
 import { ComposeFolder } from './compose-kit.js'
 import { type LabHost, lab, ok, until, webImage } from './support.js'
-import { difference } from './traces.js'
+import { added } from './traces.js'
 
 /** As many lines as the longest of them tells. */
 const LINES = 24
@@ -37,7 +37,7 @@ try {
     await killAt(l, folder, { verb, lines, laterMs })
   }
   await until('nothing is left in the kernel and on disk', 60, async () => {
-    const more = difference(before, await clean())
+    const more = added(before, await clean())
     if (more.length > 0) throw new Error(more.join('\n'))
     return true
   })

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { cgroupRoots, netnsPath } from '../../src/lab/kernel.js'
-import { type LabHost, until } from './support.js'
+import { handlesSignal, type LabHost, until } from './support.js'
 import { OLDEST, Walk } from './walk-kit.js'
 
 const walk = new Walk()
@@ -573,7 +573,8 @@ walk.step('the other flags that are ranked must', async (t, c, w) => {
     '-c',
     'trap "echo one; exit 0" USR1; while :; do sleep 0.05; done',
   )
-  const bySignal = async (...args: string[]): Promise<unknown> => (c.isNew ? c.ok(...args) : null)
+  const bySignal = async (...args: string[]): Promise<unknown> =>
+    c.isNew && (await handlesSignal(m1, 'signals', 'SIGUSR1')) && c.ok(...args)
   await bySignal('restart', '-s', 'USR1', '-t', '20', 'signals')
   await bySignal('stop', '-s', 'USR1', '-t', '20', 'signals')
   if (c.isNew) t.is((await c.ok('logs', 'signals')).split('\n').length, 2)

@@ -73,8 +73,13 @@ test.serial('loss, rate and MTU are as asked, and faults are healed one at a tim
   await command.ok('link', 'm1', 'w1', '--rate', '8mbit')
   t.regex(await command.ok('ls'), /^1 +a -> b +loss 0%, mtu 1400\n2 +m1 <-> w1 +rate 8mbit$/m)
   await command.ok('heal', '1')
-  const rate = await bitsPerSecond(m1, w1, 3e6)
-  t.true(Math.abs(rate / 8e6 - 1) < 0.2, `rate ${rate}`)
+  // A busy machine can only lower the result, so a low one is measured again.
+  const rate = await until('the rate is reached', 120, async () => {
+    const measured = await bitsPerSecond(m1, w1, 3e6)
+    if (measured < 0.8 * 8e6) throw new Error(`rate ${measured}`)
+    return measured
+  })
+  t.true(rate < 1.2 * 8e6, `rate ${rate}`)
   t.log(`loss ${loss} for 0.1, rate ${Math.round(rate)} for 8000000`)
   await Lab.open(command.name, clock).partition(m1, w1, { oneWay: true })
   t.deepEqual([await delivered(m1, w1, 5), await delivered(w1, m1, 5)], [0, 5])

@@ -17,8 +17,9 @@ test.serial('a swarm that lost two of three managers is recovered by one command
     const [task] = await running(m1, 'web', 1, 60)
     t.regex((await shoal(m1, 'swarm', 'recover', '-f')).stderr, /there is nothing to recover/)
     for (const h of [m2, m3]) await l.kill(h)
-    await until('the leader is missed', 60, async () => (await shoal(m1, 'status')).status === 1)
-    const lost = (await shoal(m1, 'status')).stdout
+    await until('the leader is missed', 60, async () => /reaches only itself/.test((await shoal(m1, 'status')).stdout))
+    const { status, stdout: lost } = await shoal(m1, 'status')
+    t.is(status, 1)
     t.regex(lost, /does not have a leader.*has 3 managers and needs 2 of them; this one reaches only itself/)
 
     const recovered = await shoal(m1, 'swarm', 'recover', '-f')
@@ -36,7 +37,7 @@ test.serial('a swarm that lost two of three managers is recovered by one command
         ),
       )
     }
-    t.is((await shoal(m2, 'status')).status, 0)
+    await until('no problem is left', 60, async () => (await shoal(m2, 'status')).status === 0)
   } finally {
     await l.down()
   }

@@ -7,7 +7,7 @@ import { killAt, left, prepare } from './compose-kills.js'
 import { ComposeFolder } from './compose-kit.js'
 import { loseHost } from './stack-hosts.js'
 import { call, docker, type LabHost, lab, ok, swarm, until, webImage } from './support.js'
-import { difference } from './traces.js'
+import { added } from './traces.js'
 
 const stack = (image: string, page: string): string => `version: "3.9"
 services:
@@ -97,7 +97,7 @@ test.serial(
         await killAt(l, folder, moment)
       await shoal('stack', 'rm', 'ks')
       await until('nothing is left in the kernel and on disk', 60, async () => {
-        const more = difference(clean, left(m1))
+        const more = added(clean, left(m1))
         if (more.length > 0) throw new Error(more.join('\n'))
         return true
       })

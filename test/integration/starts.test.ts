@@ -3,7 +3,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
 import { killAmongStarts, summary } from './starts.js'
-import { docker, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
+import { docker, handlesSignal, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
 
 let l: Lab
 let h: LabHost
@@ -87,6 +87,7 @@ test.serial(
       ok(h, 'run', '-d', '--name', name, '--restart', policy, image, 'sh', '-c', script)
     await run('killed', 'on-failure:2', 'trap "exit 9" TERM; while :; do sleep 0.1; done')
     await run('content', 'on-failure', 'trap "exit 0" TERM; while :; do sleep 0.1; done')
+    await handlesSignal(h, 'content', 'SIGTERM')
     for (let i = 0; i < 3; i++) {
       process.kill(l.daemonPid(h), 'SIGTERM')
       await until('the daemon ends', 60, async () => !l.isUp(h))
@@ -102,6 +103,7 @@ test.serial('a container that was to be restarted when the daemon was killed is 
   const script = 'trap "echo ending; sleep 1; exit 0" TERM; while :; do sleep 0.1; done'
   await ok(h, 'run', '-d', '--rm', '--name', 'again', image, 'sh', '-c', script)
   const before = await ok(h, 'inspect', '-f', '{{.State.Pid}}', 'again')
+  await handlesSignal(h, 'again', 'SIGTERM')
   const restarting = docker(h, ['restart', 'again'])
   await until('it receives its stop signal', 60, async () => (await ok(h, 'logs', 'again')) === 'ending')
   await l.killDaemon(h)

@@ -1,4 +1,5 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { constants } from 'node:os'
 import { join } from 'node:path'
 import { systemClock } from '../../src/common/index.js'
 import { call, Lab, type LabHost, labDir, WEB_CHANGES, webRootfs } from '../../src/lab/index.js'
@@ -94,6 +95,15 @@ export async function until<T>(
     await clock.sleep(pauseMs)
     pauseMs = Math.min(pauseMs * 1.3, 250)
   }
+}
+
+/** Waits until a container's first process has a handler for the signal. Before that, the kernel discards the signal. */
+export function handlesSignal(host: LabHost, container: string, signal: NodeJS.Signals): Promise<boolean> {
+  return until(`${container} handles ${signal}`, 60, async () => {
+    const { State } = await call<{ State: { Pid: number } }>(host.socket, 'GET', `/containers/${container}/json`)
+    const caught = /^SigCgt:\s+(\w+)$/m.exec(readFileSync(`/proc/${State.Pid}/status`, 'utf8'))![1]
+    return ((BigInt(`0x${caught}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
+  })
 }
 
 export async function swarm(l: { readonly plan: { readonly hosts: readonly LabHost[] } }): Promise<void> {

@@ -69,8 +69,15 @@ function commandOf(pid: number): string {
   }
 }
 
+/**
+ * What has been added. For a first list that was taken soon after a removal: the daemon deletes the files of containers
+ * and unused overlay networks in the background.
+ */
+export const added = (before: readonly string[], after: readonly string[]): string[] =>
+  after.filter((l) => !before.includes(l)).map((l) => `left: ${l}`)
+
 /** What one list has and the other lacks, for a message. */
 export const difference = (before: readonly string[], after: readonly string[]): string[] => [
-  ...after.filter((l) => !before.includes(l)).map((l) => `left: ${l}`),
+  ...added(before, after),
   ...before.filter((l) => !after.includes(l)).map((l) => `gone: ${l}`),
 ]
