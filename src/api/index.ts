@@ -1,6 +1,6 @@
 export type { Authorizer } from './authorization.js'
 export * from './contract.js'
-export { cpuTimes, memoryUsed } from './convert/resource-usage.js'
+export { cpuTimes } from './convert/resource-usage.js'
 export { availabilities, NODE_STATES, REACHABILITIES, roles, UPDATE_STATES } from './convert/state-names.js'
 export { stateName } from './convert/task.js'
 export { namedOrigins, type WebAccess } from './cross-origin.js'

@@ -46,6 +46,7 @@ import { registerStatus } from './routes/status.js'
 import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
+import { registerUsage } from './routes/usage.js'
 import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
@@ -205,6 +206,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerRaftStatus(app, modules)
   registerClusterStats(app, modules)
   registerStatus(app, modules)
+  registerUsage(app, modules)
   registerAlerts(app, modules)
   registerStacks(app, modules)
   registerStackVolumes(app, modules)

@@ -1,98 +1,52 @@
 import { readFile } from 'node:fs/promises'
 import { cpus, freemem, networkInterfaces, totalmem } from 'node:os'
 import { Counter, Gauge, type Registry } from 'prom-client'
-import { cpuTimes, memoryUsed } from '../api/index.js'
-import { Limiter, Mutex } from '../common/index.js'
-import type { ContainerView, StatsSample } from '../engine/index.js'
+import { cpuTimes } from '../api/index.js'
+import { type ContainerSource, type Counters, TaskCounters, ZERO_COUNTERS } from '../worker/index.js'
 
-const SERVICE_LABEL = 'com.docker.swarm.service.name'
-/** How many containers are sampled at a time. */
-const CONCURRENCY = 8
+export type { ContainerSource }
 
-/** The counters of a service, with their help texts. */
-const COUNTERS = {
-  cpu_seconds_total: 'CPU time of the tasks of a service on this node',
-  network_receive_bytes_total: 'Bytes received by the tasks of a service on this node',
-  network_transmit_bytes_total: 'Bytes sent by the tasks of a service on this node',
-} as const
-type Counters = Record<keyof typeof COUNTERS, number>
-const COUNTER_NAMES = Object.keys(COUNTERS) as (keyof Counters)[]
-const ZERO: Readonly<Counters> = {
-  cpu_seconds_total: 0,
-  network_receive_bytes_total: 0,
-  network_transmit_bytes_total: 0,
-}
-
-/** The containers of this host. */
-export interface ContainerSource {
-  list(): readonly Pick<ContainerView, 'id' | 'config' | 'state'>[]
-  stats(id: string): Promise<StatsSample>
-}
+/** The counters of a service: the metric's name, its field and its help text. */
+const COUNTERS = [
+  ['cpu_seconds_total', 'cpuSeconds', 'CPU time of the tasks of a service on this node'],
+  ['network_receive_bytes_total', 'receivedBytes', 'Bytes received by the tasks of a service on this node'],
+  ['network_transmit_bytes_total', 'sentBytes', 'Bytes sent by the tasks of a service on this node'],
+] as const
 
 /**
  * Sums what the tasks on this node use by service, so that the number of series does not grow as tasks are replaced.
  * A service's counters add up its containers' increases, and so do not fall when a task ends.
  */
 export class ServiceUsage {
-  /** By container id. Null for one that ran before this daemon: its first sample is no increase. */
-  #last: Map<string, Counters | null>
+  readonly #counters: TaskCounters
   #totals = new Map<string, Counters>()
-  readonly #scrapes = new Mutex()
-  readonly #limiter = new Limiter(CONCURRENCY)
 
-  constructor(private readonly containers: ContainerSource) {
-    this.#last = new Map(containers.list().map((c) => [c.id, null]))
+  constructor(containers: ContainerSource) {
+    this.#counters = new TaskCounters(containers)
   }
 
   /** Adds the metrics to the registry of one scrape. */
-  collect(node: string, registry: Registry): Promise<void> {
-    return this.#scrapes.run(async () => {
-      const memory = await this.#sample()
-      const options = { labelNames: ['service', 'node'], registers: [registry] }
-      for (const name of COUNTER_NAMES) {
-        const counter = new Counter({ name: `shoal_service_${name}`, help: COUNTERS[name], ...options })
-        for (const [service, totals] of this.#totals) counter.inc({ service, node }, totals[name])
-      }
-      const help = 'Memory of the tasks of a service on this node, without inactive page cache'
-      const gauge = new Gauge({ name: 'shoal_service_memory_usage_bytes', help, ...options })
-      for (const [service, bytes] of memory) gauge.set({ service, node }, bytes)
-    })
-  }
-
-  /** Updates the counters, and returns the memory by service. */
-  async #sample(): Promise<Map<string, number>> {
-    const tasks = this.containers.list().filter((c) => c.config.Labels?.[SERVICE_LABEL])
-    const samples = await Promise.all(tasks.map((c) => (c.state.pid > 0 ? this.#stats(c.id) : null)))
-    const last = new Map<string, Counters | null>()
+  async collect(node: string, registry: Registry): Promise<void> {
+    const containers = await this.#counters.read()
     const totals = new Map<string, Counters>()
     const memory = new Map<string, number>()
-    for (const [i, { id, config }] of tasks.entries()) {
-      const service = config.Labels![SERVICE_LABEL]!
-      const total = totals.get(service) ?? { ...(this.#totals.get(service) ?? ZERO) }
-      const sample = samples[i]
-      const before = this.#last.has(id) ? this.#last.get(id)! : ZERO
-      const now = sample ? countersOf(sample) : before
-      if (before && now) for (const name of COUNTER_NAMES) total[name] += Math.max(0, now[name] - before[name])
-      last.set(id, now)
+    for (const { service, increase, memoryBytes } of containers) {
+      const total = { ...(totals.get(service) ?? this.#totals.get(service) ?? ZERO_COUNTERS) }
+      for (const [, field] of COUNTERS) total[field] += increase?.[field] ?? 0
       totals.set(service, total)
-      memory.set(service, (memory.get(service) ?? 0) + (sample ? memoryUsed(sample) : 0))
+      memory.set(service, (memory.get(service) ?? 0) + memoryBytes)
     }
-    this.#last = last
     this.#totals = totals
-    return memory
-  }
-
-  /** Null if the container has ended since the list was made. No error of one container may fail the scrape. */
-  #stats(id: string): Promise<StatsSample | null> {
-    return this.#limiter.run(() => this.containers.stats(id)).catch(() => null)
+    const options = { labelNames: ['service', 'node'], registers: [registry] }
+    for (const [name, field, help] of COUNTERS) {
+      const counter = new Counter({ name: `shoal_service_${name}`, help, ...options })
+      for (const [service, total] of totals) counter.inc({ service, node }, total[field])
+    }
+    const help = 'Memory of the tasks of a service on this node, without inactive page cache'
+    const gauge = new Gauge({ name: 'shoal_service_memory_usage_bytes', help, ...options })
+    for (const [service, bytes] of memory) gauge.set({ service, node }, bytes)
   }
 }
-
-const countersOf = ({ cpuTotalNs, networks }: StatsSample): Counters => ({
-  cpu_seconds_total: cpuTotalNs / 1e9,
-  network_receive_bytes_total: networks.reduce((sum, n) => sum + n.rxBytes, 0),
-  network_transmit_bytes_total: networks.reduce((sum, n) => sum + n.txBytes, 0),
-})
 
 /** Adds what the whole host uses. `address` is the node's address in its swarm; "" if it has none. */
 export async function collectNodeUsage(

@@ -21,6 +21,7 @@ import type {
   LogQuery,
   PathStat,
   StatsSample,
+  StatsScope,
   WaitCondition,
 } from './contract.js'
 import { checkRunning, Execs } from './exec/exec.js'
@@ -281,8 +282,8 @@ export class Containers implements ContainerService {
     return processTable(container.live!.cgroup, psArgs)
   }
 
-  async stats(reference: string): Promise<StatsSample> {
-    return readStats(this.ctx, this.#find(reference))
+  async stats(reference: string, scope: StatsScope = 'all'): Promise<StatsSample> {
+    return readStats(this.ctx, this.#find(reference), scope)
   }
 
   async changes(reference: string) {

@@ -182,6 +182,9 @@ export interface StatsSample {
   readonly networks: readonly import('../overlay/index.js').InterfaceStats[]
 }
 
+/** With `usage`, only CPU time, memory in use and traffic are read, which takes a quarter of the files. */
+export type StatsScope = 'all' | 'usage'
+
 /** What a client waits for: the container is not running, exits next, or is removed. */
 export type WaitCondition = 'not-running' | 'next-exit' | 'removed'
 
@@ -270,7 +273,7 @@ export interface ContainerService {
     reference: string,
     psArgs: string,
   ): Promise<{ readonly titles: readonly string[]; readonly processes: readonly (readonly string[])[] }>
-  stats(reference: string): Promise<StatsSample>
+  stats(reference: string, scope?: StatsScope): Promise<StatsSample>
   changes(reference: string): Promise<readonly { readonly path: string; readonly kind: 0 | 1 | 2 }[]>
   export(reference: string): Promise<Readable>
   statPath(reference: string, path: string): Promise<PathStat>

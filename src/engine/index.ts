@@ -29,6 +29,7 @@ export { formatLinks, linkNames } from './network/links.js'
 export type { PluginPrivilege } from './plugins/config.js'
 export { PluginService, type PluginView } from './plugins/plugins.js'
 export { containersOnDisk, reconcileContainerRecords } from './repair.js'
+export { memoryUsed } from './stats/index.js'
 
 /** Increment when the same profile compiles to another filter, or the files of the on-disk cache change their format. */
 const FILTER_COMPILER = 3

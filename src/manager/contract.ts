@@ -5,6 +5,7 @@ import type {
   AlertReceiverStatus,
   AttachNetworkRequest,
   AttachNetworkResponse,
+  AutoscaleDecision,
   CreateRequest,
   CreateResponse,
   FindImageResponse,
@@ -25,6 +26,8 @@ import type {
   StackRevision,
   UpdateRequest,
   UpdateResponse,
+  UsageHistory,
+  UsageHistoryRequest,
   WatchEvent,
   WatchRequest,
 } from '#proto'
@@ -188,6 +191,7 @@ export interface Monitoring {
   readonly status: StatusSource
   readonly alerts: AlertApi
   readonly stacks: StackApi
+  readonly usage: UsageApi
   /** The metrics of this manager's Raft member. */
   readonly metrics: Registry
 }
@@ -201,6 +205,14 @@ export interface AlertApi {
   list(): Promise<readonly AlertReceiverStatus[]>
   /** Sends a test message and a heartbeat from the leader. @throws conflict `testFailed` with the reason */
   test(name: string): Promise<void>
+}
+
+/** What the leader knows of the tasks' resource usage. A follower forwards each call. @throws conflict `managersTooOld` */
+export interface UsageApi {
+  /** The last hour of a service or node, as far as this leader has seen it. @throws notFound; invalid `badParameter` */
+  history(request: UsageHistoryRequest): Promise<UsageHistory>
+  /** The autoscaler's latest evaluation of the service; null if there is none yet. */
+  lastEvaluation(serviceId: string): Promise<AutoscaleDecision | null>
 }
 
 /** The history of stacks. @throws conflict `managersTooOld` */

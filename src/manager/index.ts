@@ -13,6 +13,7 @@ export type { DomainExplanation, DomainSummary, GatewayApi, GatewaySummary } fro
 export { formatUnlockKey, openNodeKey, parseUnlockKey, sealNodeKey } from './keys/index.js'
 export { createManager } from './manager.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'
+export { autoscalePolicy, desiredReplicas } from './objects/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export type { FilterVerdict, NodeVerdict, ServiceVerdict, TaskVerdict } from './scheduler/explain.js'
 export * from './store/index.js'

@@ -17,6 +17,8 @@ import {
   Secrets,
   Stacks,
   TunnelEndpoint,
+  Usage,
+  type UsageReport,
   VolumeHomes,
 } from '#proto'
 import {
@@ -360,6 +362,7 @@ class SwarmManager implements Manager {
     late(serviceDefinition(Control), (p) => p.services.control)
     late(serviceDefinition(Alerts), (p) => p.monitoring.alerts.handlers())
     late(serviceDefinition(Stacks), (p) => p.monitoring.stacks.handlers())
+    late(serviceDefinition(Usage), (p) => p.monitoring.usage.handlers())
     late(serviceDefinition(Gateway), (p) => p.services.gateway)
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)
@@ -489,7 +492,18 @@ class SwarmManager implements Manager {
       address: this.options.advertiseAddress.replace(/:\d+$/, '').replace(/^\[|\]$/g, ''),
     }
     const catchUp = (signal: AbortSignal): Promise<void> => raft.readBarrier(signal)
-    const dispatcher = new Dispatcher({ store, clock, logger, reporter, authorise: check, self, tracker, catchUp })
+    const onUsage = (nodeId: string, report: UsageReport): void => monitoring.usage.report(nodeId, report)
+    const dispatcher = new Dispatcher({
+      store,
+      clock,
+      logger,
+      reporter,
+      onUsage,
+      authorise: check,
+      self,
+      tracker,
+      catchUp,
+    })
     const managerOf = (nodeId: string): string | null => leadership.tracker?.managerOf(nodeId) ?? null
     const shared = { store, clock, logger, dispatcher, link, managerOf, identity, authorise: check }
     const reach = new TunnelBroker(shared)

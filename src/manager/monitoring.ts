@@ -10,6 +10,7 @@ import { nodeName, StatusMonitor } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
 import { StackHistory } from './stacks/index.js'
 import type { Store } from './store/index.js'
+import { UsageService } from './usage/index.js'
 
 export interface MonitoringModules {
   readonly store: Store
@@ -28,6 +29,7 @@ export class MonitoringComponents implements Monitoring {
   readonly status: StatusMonitor
   readonly alerts: AlertReceivers
   readonly stacks: StackHistory
+  readonly usage: UsageService
   readonly raftMetrics: RaftMetrics
   readonly #sender: Sender
   readonly #notifier: AlertNotifier
@@ -49,6 +51,7 @@ export class MonitoringComponents implements Monitoring {
     const alerting = { ...modules, logger, origin, sender: this.#sender }
     this.status = new StatusMonitor({ ...modules, catchUp })
     this.stacks = new StackHistory({ ...modules, catchUp })
+    this.usage = new UsageService(modules)
     this.raftMetrics = new RaftMetrics(raft, clock)
     this.alerts = new AlertReceivers(alerting)
     this.#quorumAlert = new QuorumAlert(alerting)
@@ -69,9 +72,11 @@ export class MonitoringComponents implements Monitoring {
     const { link } = this.modules
     this.status.start()
     this.stacks.setLeading(link.leading)
+    this.usage.setLeading(link.leading)
     this.#stops.push(
       this.raftMetrics.start(),
       link.onChange(() => this.stacks.setLeading(link.leading)),
+      link.onChange(() => this.usage.setLeading(link.leading)),
       this.status.onEvaluated((status) => {
         this.#notifier.observe(status)
         this.#quorumAlert.observe(status)
@@ -85,6 +90,7 @@ export class MonitoringComponents implements Monitoring {
     for (const stop of this.#stops.splice(0)) stop()
     this.status.stop()
     this.stacks.setLeading(false)
+    this.usage.stop()
     await this.#sender.stop()
   }
 }

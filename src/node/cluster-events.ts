@@ -13,7 +13,7 @@ import { availabilities, NODE_STATES, REACHABILITIES, roles, UPDATE_STATES } fro
 import { type Clock, isKind } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { EngineEvent } from '../engine/index.js'
-import type { ControlApi } from '../manager/index.js'
+import { type ControlApi, desiredReplicas } from '../manager/index.js'
 
 /** An event about the cluster, as `docker events` on a manager shows it. */
 export type ClusterEvent = Omit<EngineEvent, 'timeMs'>
@@ -115,7 +115,7 @@ function nodeChanges(a: Node, b: Node): Record<string, string> {
 
 function serviceChanges(a: Service, b: Service): Record<string, string> {
   const update = (s: Service): string => UPDATE_STATES[s.updateStatus?.state ?? UpdateState.UPDATE_NONE]
-  const replicas = (s: Service): string => String(s.spec?.mode?.replicated?.replicas ?? '')
+  const replicas = (s: Service): string => String(desiredReplicas(s))
   const image = (s: Service): string => s.spec?.task?.container?.image ?? ''
   return {
     ...changed('image', image(a), image(b)),

@@ -19,6 +19,7 @@ import type {
   SessionInfo,
   Task,
   TunnelEndpoint,
+  UsageReport,
 } from '#proto'
 import type { TlsIdentity } from '../common/grpc/index.js'
 import type { Clock, Rng } from '../common/index.js'
@@ -72,6 +73,8 @@ export interface Executor {
     leave(): Promise<void>
   }
   describe(): Promise<NodeDescription>
+  /** What the tasks have used since the previous call; null if that is not known. */
+  sampleUsage?(): Promise<UsageReport | null>
   controller(task: Task, dependencies: Dependencies): TaskController
   /** The ids of all tasks that have a container on this host, including those that are no longer assigned to it. */
   knownTasks(): Promise<readonly string[]>

@@ -5,4 +5,5 @@ export { expandContainerSpec, managerSecretFetcher, payloadFor, taskName } from 
 export * from './executor/index.js'
 export { createGateway, type GatewaySupervisor, type RouteStats } from './gateway/index.js'
 export { ImageDistribution, listServiceImages, type SwarmContext } from './images/index.js'
+export { type ContainerSource, type Counters, TaskCounters, ZERO_COUNTERS } from './usage/index.js'
 export * from './volumes/index.js'

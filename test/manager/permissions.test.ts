@@ -24,6 +24,7 @@ import {
   Secrets,
   Stacks,
   TunnelEndpoint,
+  Usage,
   VolumeHomes,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
@@ -35,6 +36,7 @@ import { ManagerLab, node, setRole } from './lab.js'
 const SERVICES: Readonly<Record<string, object>> = {
   Alerts,
   Stacks,
+  Usage,
   Backups,
   CA,
   Control,

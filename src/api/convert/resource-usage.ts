@@ -1,16 +1,7 @@
 import { cpus, freemem, totalmem } from 'node:os'
-import type { ContainerView, StatsSample } from '../../engine/index.js'
+import { type ContainerView, memoryUsed, type StatsSample } from '../../engine/index.js'
 
 const round = (n: number): number => Math.round(n * 100) / 100
-
-/**
- * The memory in use without the page cache that the kernel would free at once: total_inactive_file on cgroup v1,
- * inactive_file on v2.
- */
-export function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
-  const cache = memoryStats.total_inactive_file ?? memoryStats.inactive_file ?? 0
-  return cache < memoryUsageBytes ? memoryUsageBytes - cache : memoryUsageBytes
-}
 
 /** What a task has used between two samples of its container. As in docker stats, 100 percent is one CPU. */
 export function taskUsage(c: ContainerView, now: StatsSample, before: StatsSample): object {

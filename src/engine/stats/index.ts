@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { type CgroupMount, cgroupMounts } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import type { EngineContext } from '../context.js'
-import type { StatsSample } from '../contract.js'
+import type { StatsSample, StatsScope } from '../contract.js'
 import { parseBlkio, parseFlat, parseIoStat, parseProcStat, ticksToNs } from './parse.js'
 
 /** A file's text; "" if the controller or the container does not exist (any more). */
@@ -23,19 +23,34 @@ const limit = (value: string): number => {
   return Number.isFinite(n) && n < 2 ** 60 ? n : 0
 }
 
+/** The files of both cgroup versions that the scope `usage` needs. */
+const USAGE_FILES = {
+  1: new Set(['cpuacct.usage', 'memory.usage_in_bytes', 'memory.stat']),
+  2: new Set(['cpu.stat', 'memory.current', 'memory.stat']),
+} as const
+
 type CgroupStats = Omit<StatsSample, 'readMs' | 'systemCpuNs' | 'onlineCpus' | 'networks'>
 
 /** Reads a container's counters once. If it does not run, all of them are zero, as with docker. */
-export async function readStats(ctx: EngineContext, container: Container): Promise<StatsSample> {
+export async function readStats(ctx: EngineContext, container: Container, scope: StatsScope): Promise<StatsSample> {
   const readMs = ctx.clock.now()
-  const host = parseProcStat(await text('/proc/stat'))
+  const host = scope === 'all' ? parseProcStat(await text('/proc/stat')) : { systemNs: 0, onlineCpus: 0 }
   const { live } = container
   if (!live) return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks: [], ...ZERO_STATS }
   const [stats, networks] = await Promise.all([
-    readCgroupStats(live.cgroup),
+    readCgroupStats(live.cgroup, scope),
     container.record.networkMode === 'host' ? [] : ctx.networks.stats(container.id),
   ])
   return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks, ...stats }
+}
+
+/**
+ * The memory in use without the page cache that the kernel would free at once: total_inactive_file on cgroup v1,
+ * inactive_file on v2.
+ */
+export function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
+  const cache = memoryStats.total_inactive_file ?? memoryStats.inactive_file ?? 0
+  return cache < memoryUsageBytes ? memoryUsageBytes - cache : memoryUsageBytes
 }
 
 const ZERO_STATS: CgroupStats = {
@@ -53,18 +68,19 @@ const ZERO_STATS: CgroupStats = {
   blkio: [],
 }
 
-export async function readCgroupStats(cgroup: string): Promise<CgroupStats> {
+export async function readCgroupStats(cgroup: string, scope: StatsScope = 'all'): Promise<CgroupStats> {
   const mounts = await cgroupMounts()
   const v1 = mounts.filter((m) => m.version === 1)
-  if (v1.some((m) => m.controllers.includes('memory') || m.controllers.includes('cpuacct'))) return version1(v1, cgroup)
+  if (v1.some((m) => m.controllers.includes('memory') || m.controllers.includes('cpuacct')))
+    return version1(v1, cgroup, scope)
   const unified = mounts.find((m) => m.version === 2)
-  return unified ? version2(join(unified.path, cgroup)) : ZERO_STATS
+  return unified ? version2(join(unified.path, cgroup), scope) : ZERO_STATS
 }
 
-async function version1(mounts: readonly CgroupMount[], cgroup: string): Promise<CgroupStats> {
+async function version1(mounts: readonly CgroupMount[], cgroup: string, scope: StatsScope): Promise<CgroupStats> {
   const read = async (controller: string, file: string): Promise<string> => {
     const mount = mounts.find((m) => m.controllers.includes(controller))
-    return mount ? text(join(mount.path, cgroup, file)) : ''
+    return mount && (scope === 'all' || USAGE_FILES[1].has(file)) ? text(join(mount.path, cgroup, file)) : ''
   }
   const [usage, perCore, acct, cpuStat, memUsage, memMax, memLimit, memStat, pids, pidsMax, bytes, ops] =
     await Promise.all([
@@ -103,7 +119,7 @@ async function version1(mounts: readonly CgroupMount[], cgroup: string): Promise
   }
 }
 
-async function version2(dir: string): Promise<CgroupStats> {
+async function version2(dir: string, scope: StatsScope): Promise<CgroupStats> {
   const [cpuStat, current, peak, max, memStat, pids, pidsMax, io] = await Promise.all(
     [
       'cpu.stat',
@@ -114,7 +130,7 @@ async function version2(dir: string): Promise<CgroupStats> {
       'pids.current',
       'pids.max',
       'io.stat',
-    ].map((file) => text(join(dir, file))),
+    ].map(async (file) => (scope === 'all' || USAGE_FILES[2].has(file) ? text(join(dir, file)) : '')),
   )
   const cpu = parseFlat(cpuStat!)
   return {

@@ -1,4 +1,5 @@
 import { type Service, ServiceStatus, TaskState } from '#proto'
+import { desiredReplicas } from '../objects/index.js'
 import { activeRun } from '../orchestrator/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -23,7 +24,7 @@ export function serviceStatus(view: Pick<ReadView, 'tasksOfService'>, service: S
   const desired = isIdle
     ? 0
     : mode?.replicated
-      ? mode.replicated.replicas
+      ? desiredReplicas(service)
       : mode?.replicatedJob
         ? Math.min(
             mode.replicatedJob.maxConcurrent || mode.replicatedJob.totalCompletions,

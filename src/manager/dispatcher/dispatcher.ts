@@ -13,6 +13,7 @@ import {
   type ReachCall,
   type ReportAck,
   type ReportBatch,
+  type UsageReport,
 } from '#proto'
 import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../common/grpc/index.js'
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
@@ -45,6 +46,7 @@ export interface DispatcherModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly reporter: Reporter
+  readonly onUsage: (nodeId: string, report: UsageReport) => void
   /** @throws unless the caller is a node (or a manager) of this cluster */
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
   /** This manager's own node. Its agent dials the loopback, but other nodes reach it at its advertised address. */
@@ -273,6 +275,7 @@ export class Dispatcher {
 
   #handleMessage(session: Session, message: AgentMessage): void {
     if (message.log) session.handleLogChunk(message.log)
+    if (message.usage) this.modules.onUsage(session.nodeId, message.usage)
     if (message.image) session.handleImageAnswer(message.image)
     const batch = message.statuses
     if (!batch) return

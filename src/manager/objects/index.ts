@@ -1,6 +1,7 @@
 export * from './equal.js'
 export * from './gateway.js'
 export * from './planned-writes.js'
+export * from './replicas.js'
 export * from './schedule.js'
 export * from './task.js'
 export * from './time.js'

@@ -1,6 +1,6 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
-import { isWanted, stateOf } from '../objects/index.js'
+import { desiredReplicas, isWanted, stateOf } from '../objects/index.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { restartsExhausted } from './restart.js'
 import { currentTasks, type ServiceDraft } from './service-draft.js'
@@ -16,7 +16,7 @@ interface Slot {
  * Returns the slots that stay, in order of their number.
  */
 export function planReplicas(draft: ServiceDraft): readonly string[] {
-  const replicas = draft.service.spec?.mode?.replicated?.replicas ?? 0
+  const replicas = desiredReplicas(draft.service)
   const isUsedUp = restartsExhausted(draft)
   const occupiedSlots: Slot[] = []
   const dead: string[] = []

@@ -3,6 +3,7 @@ import { RestartCondition, TaskState, Task as TaskType } from '#proto'
 import { rfc3339 } from '../../common/index.js'
 import {
   byCreation,
+  desiredReplicas,
   isGlobal,
   isHalted,
   isJob,
@@ -309,7 +310,7 @@ function remarksOf(service: Service): string[] {
   const { spec } = service
   return [
     ...(service.halt?.all ? ['stopped by hand, until it is started again'] : []),
-    ...(spec?.mode?.replicated?.replicas === 0 ? ['0 replicas are asked for'] : []),
+    ...(spec?.mode?.replicated && desiredReplicas(service) === 0 ? ['0 replicas are asked for'] : []),
     ...(spec?.schedule && service.jobStatus?.next
       ? [
           `runs by its schedule "${spec.schedule.cron}", next at ${rfc3339(millis(service.jobStatus.next)).slice(0, 19)}Z`,

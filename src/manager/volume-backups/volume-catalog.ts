@@ -2,7 +2,7 @@ import { type Node, NodeAvailability, NodeState, type Task, TaskState, VolumeOri
 import { conflict, notFound, STACK_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { hasFeature } from '../control/features.js'
-import { isJob, isWanted, stateOf } from '../objects/index.js'
+import { desiredReplicas, isJob, isWanted, stateOf } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/constraints.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume, labelsOf, listOf, mountLabels } from '../volumes/homes.js'
@@ -135,7 +135,7 @@ export class VolumeCatalog {
     const { constraints = [], maxReplicas = 0 } = task.spec?.placement ?? {}
     if (!matchesConstraints(constraints, node)) return false
     if (maxReplicas === 0 || !use.isPerSlot) return true
-    const slots = Array.from({ length: service.spec?.mode?.replicated?.replicas ?? 0 }, (_, i) => i + 1)
+    const slots = Array.from({ length: desiredReplicas(service) }, (_, i) => i + 1)
     const isHere = (slot: number): boolean =>
       volumeUses(sampleTask(service, slot)).some((u) => u.isPerSlot && this.#placeOf(u.name) === node.id)
     return slots.filter((slot) => slot !== task.slot && isHere(slot)).length < maxReplicas

@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import { timeText } from '../../common/index.js'
-import { isWanted } from '../objects/index.js'
+import { desiredReplicas, isWanted } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/contract.js'
 import { lastBackupMs } from '../volume-backups/jobs.js'
@@ -27,7 +27,8 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
   }
 }
 
-const isToRun = ({ spec, halt }: Service): boolean => !halt?.all && spec?.mode?.replicated?.replicas !== 0
+const isToRun = (service: Service): boolean =>
+  !service.halt?.all && (!service.spec?.mode?.replicated || desiredReplicas(service) > 0)
 
 function* dataLeftBehind(view: ReadView, index: VolumeIndex): Iterable<Problem> {
   const policy = new HomePolicy(view, index)

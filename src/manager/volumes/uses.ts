@@ -1,7 +1,7 @@
 import { type Mount, MountType, NodeDescription, type Service, type ServiceSpec, Task } from '#proto'
 import { expandTemplate } from '../../common/swarm-template.js'
 import { templateValues } from '../../common/task-template.js'
-import { isGlobal } from '../objects/index.js'
+import { isGlobal, maxReplicas } from '../objects/index.js'
 import type { VolumeUse } from './contract.js'
 
 const NONE: readonly VolumeUse[] = []
@@ -48,7 +48,9 @@ export const mountsNamedVolume = (spec: ServiceSpec | null): boolean =>
 export function isSoleUser(service: Service | null, use: VolumeUse): boolean {
   if (service === null || isGlobal(service)) return false
   const { replicated, replicatedJob } = service.spec?.mode ?? {}
-  const concurrent = replicated?.replicas ?? (replicatedJob?.maxConcurrent || replicatedJob?.totalCompletions) ?? 0
+  const concurrent = replicated
+    ? maxReplicas(service)
+    : ((replicatedJob?.maxConcurrent || replicatedJob?.totalCompletions) ?? 0)
   return use.isPerSlot || concurrent <= 1
 }
 

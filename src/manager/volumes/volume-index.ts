@@ -1,6 +1,6 @@
 import { CopyState, type Node, type Service, type Task, type Volume, type VolumeCopy } from '#proto'
 import { hasFeature } from '../control/features.js'
-import { holdsNode, isGlobal, isWanted } from '../objects/index.js'
+import { desiredReplicas, holdsNode, isGlobal, isWanted } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
@@ -74,7 +74,7 @@ export class VolumeIndex {
         const { replicated, replicatedJob } = service.spec?.mode ?? {}
         const isPerSlot = volumeUses(sampleTask(service)).some((use) => use.isPerSlot)
         // The slots of a job count from 0.
-        const slots = replicated?.replicas ?? (replicatedJob?.totalCompletions ?? 1) - 1
+        const slots = replicated ? desiredReplicas(service) : (replicatedJob?.totalCompletions ?? 1) - 1
         for (let slot = 1; slot <= (isPerSlot ? Math.min(SLOTS_MAX, Math.max(1, slots)) : 1); slot++) {
           const task = sampleTask(service, slot)
           for (const use of volumeUses(task))

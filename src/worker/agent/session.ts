@@ -13,6 +13,7 @@ import {
 import type { Clock, Timer } from '../../common/index.js'
 import { unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { Executor, NodeEndpoints } from '../contract.js'
 import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
@@ -87,7 +88,9 @@ export class Session {
             this.#fail(unavailable('registerTimeout', `the manager did not answer within ${REGISTER_TIMEOUT_MS} ms`))
         }),
         clock.every(DESCRIBE_INTERVAL_MS, () => void this.#register(false)),
+        clock.every(USAGE_INTERVAL_MS, () => void this.#reportUsage()),
       )
+      void this.#reportUsage()
       this.#setHeartbeat(HEARTBEAT_INTERVAL_MS)
       for await (const message of this.stream.messages) {
         if (this.#end !== null) break
@@ -129,6 +132,11 @@ export class Session {
       if (always) throw error
       logger.warn('failed to get node description', { error: String(error) })
     }
+  }
+
+  async #reportUsage(): Promise<void> {
+    const usage = await this.modules.executor.sampleUsage?.()
+    if (usage) this.stream.send(AgentMessage.create({ usage }))
   }
 
   #setHeartbeat(ms: number): void {

@@ -16,6 +16,7 @@ import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
 import type { GatewaySupervisor } from '../gateway/index.js'
 import type { ImageDistribution } from '../images/index.js'
+import { UsageSampler } from '../usage/index.js'
 import { TASK_LABEL } from './container-config.js'
 import { ContainerController } from './controller.js'
 import { machineResources, type NodeResources } from './node-resources.js'
@@ -59,6 +60,7 @@ export interface ExecutorModules extends PrunerModules {
 export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Executor {
   const files = new TaskFiles(options.filesDir, m.mounts, options.users)
   const cleaner = new Pruner(m)
+  const usage = new UsageSampler(m.engine.containers, m.clock)
   const platform = {
     architecture: { x64: 'x86_64', arm64: 'aarch64' }[process.arch as string] ?? process.arch,
     os: 'linux',
@@ -100,6 +102,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   }
   return {
     describe,
+    sampleUsage: () => usage.sample(),
     controller(task: Task, dependencies: Dependencies): TaskController {
       return new ContainerController(task, {
         clock: m.clock,

@@ -49,6 +49,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         jobStatus: null,
         pendingDelete: false,
         halt: null,
+        autoscale: null,
       })
     })
   await put('abc111', 'one')

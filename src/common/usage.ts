@@ -1,0 +1,5 @@
+/** How often a node reports what its tasks use, in ms. */
+export const USAGE_INTERVAL_MS = 15_000
+
+/** The most tasks in a node's report, which then has about 250 kB. */
+export const USAGE_REPORT_TASKS_MAX = 5_000
