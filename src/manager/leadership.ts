@@ -4,7 +4,7 @@ import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
 import { newNode, RootRotator, timestamp } from './ca/index.js'
 import type { ClusterInit, NodeIdentity } from './contract.js'
-import { firstSubnet, ingressNetwork, newCluster } from './control/index.js'
+import { ingressNetwork, ingressSubnet, newCluster } from './control/index.js'
 import { NodeLivenessTracker } from './dispatcher/index.js'
 import { startDomains } from './domains/index.js'
 import type { LeaderConnection } from './leader-connection.js'
@@ -144,6 +144,6 @@ export class Leadership {
     const cluster = newCluster(self.clusterId, init, root)
     tx.create('cluster', cluster)
     tx.create('node', newNode(self.nodeId, NodeRole.MANAGER, init.availability, self.cert, 1))
-    tx.create('network', ingressNetwork(newObjectId(), firstSubnet(cluster, init.hostRoutes ?? [])))
+    tx.create('network', ingressNetwork(newObjectId(), ingressSubnet(cluster, init.hostRoutes ?? [])))
   }
 }

@@ -171,7 +171,10 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .command('resize')
     .description("Expand a network's subnet without stopping its containers")
     .argument('<network>')
-    .argument('<subnet>', 'a subnet that contains the current one, such as 10.0.0.0/20')
+    .argument(
+      '<subnet>',
+      'a subnet that contains the current one, such as 10.0.0.0/20; for the ingress network also any free one',
+    )
     .action(async (network: string, subnet: string) => {
       await (await cli.api()).post(`/shoal/networks/${encodeURIComponent(network)}/resize`, { query: { subnet } })
       cli.out(`${network}\n`)

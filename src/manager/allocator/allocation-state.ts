@@ -6,7 +6,7 @@ import { parseRoutes, routesOf } from './host-routes.js'
 import { SubnetPool } from './subnet-pool.js'
 
 /** The VXLAN ids of overlay networks: from Swarm's lowest to the highest that 24 bits hold. */
-const VNI_MIN = 4096
+export const VNI_MIN = 4096
 const VNI_MAX = 2 ** 24 - 1
 /** The range of published ports that the allocator chooses from. */
 export const PORT_MIN = 30_000
@@ -31,6 +31,7 @@ const success = <T>(value: T): Outcome<T> => ({ ok: true, value })
 
 interface AllocatedNetwork {
   readonly name: string
+  readonly isIngress: boolean
   readonly pools: readonly AddressPool[]
   readonly subnets: readonly string[]
   readonly vnis: readonly number[]
@@ -92,6 +93,7 @@ export class AllocationState {
     }
     this.#networks.set(network.id, {
       name: nameOf(network),
+      isIngress: network.spec?.ingress ?? false,
       pools: configs.map((c) => new AddressPool(c)),
       subnets: configs.map((c) => c.subnet),
       vnis: network.vnis,
@@ -202,7 +204,7 @@ export class AllocationState {
     for (const config of requested) {
       let subnet: string | null = config.subnet
       if (subnet === '' || subnet === ANY_V6) {
-        subnet = subnet === '' ? this.#allocateSubnet() : this.#subnets.allocateUniqueLocal(this.#clusterId)
+        subnet = subnet === '' ? this.#allocateSubnet(network) : this.#subnets.allocateUniqueLocal(this.#clusterId)
         if (subnet === null)
           return undo(`no free subnet for network ${nameOf(network)}: the default address pools are exhausted`)
       } else {
@@ -358,8 +360,11 @@ export class AllocationState {
     if (held?.size === 0) this.#addresses.delete(owner)
   }
 
-  #allocateSubnet(): string | null {
-    return this.#subnets.allocate(parseRoutes(new Set([...this.#routes.values()].flat())))
+  #allocateSubnet(network: Network): string | null {
+    const routes = parseRoutes(new Set([...this.#routes.values()].flat()))
+    if (network.spec?.ingress) return this.#subnets.allocateIngress(routes)
+    // Swarm gives the first subnet to the ingress network, so scripts expect 10.0.1.0/24 for their first network.
+    return this.#subnets.allocate(routes, { skipFirst: [...this.#networks.values()].some((n) => n.isIngress) })
   }
 
   #allocateVni(requested: number | undefined): number | null {

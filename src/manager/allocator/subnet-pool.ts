@@ -1,6 +1,13 @@
 import { createHash } from 'node:crypto'
 import { type Cidr, covers, formatCidr, overlaps, parseCidr, sizeOf } from './cidr.js'
 
+/** The shortest prefix of an automatic ingress subnet. */
+const INGRESS_PREFIX_MIN = 16
+/** It takes at most a 16th of its pool. */
+const INGRESS_SHARE_BITS = 4
+/** How many times it is halved if no block of that size is free. */
+const INGRESS_HALVINGS = 4
+
 /** Allocates subnets of one size from the cluster's default address pools. */
 export class SubnetPool {
   #pools: readonly Cidr[] = []
@@ -20,11 +27,46 @@ export class SubnetPool {
 
   /**
    * Takes the lowest subnet that overlaps nothing in use, and if possible none of the hosts' `routes`. A route to a whole
-   * pool is the first to be ignored. Null if all pools are used up.
+   * pool is the first to be ignored. Null if all pools are used up. `skipFirst`: the first subnet of the first pool is taken
+   * last.
    */
-  allocate(routes: readonly Cidr[] = []): string | null {
-    const partial = routes.filter((r) => !this.#pools.some((pool) => covers(r, pool)))
-    return this.#allocateAvoiding(routes) ?? this.#allocateAvoiding(partial) ?? this.#allocateAvoiding([])
+  allocate(routes: readonly Cidr[] = [], { skipFirst = false } = {}): string | null {
+    const first = skipFirst ? this.#pools.slice(0, 1).map((pool) => ({ ...pool, prefix: this.#bits })) : []
+    for (const avoided of this.#fallbacks(routes)) {
+      const subnet = this.#allocateAvoiding([...avoided, ...first]) ?? this.#allocateAvoiding(avoided)
+      if (subnet !== null) return subnet
+    }
+    return null
+  }
+
+  /**
+   * Takes a large subnet from the end of a pool, since every task with a published port needs an address in it. A pool
+   * that is too small for that gives one of the usual size.
+   */
+  allocateIngress(routes: readonly Cidr[] = []): string | null {
+    for (const avoided of this.#fallbacks(routes)) {
+      const subnet = this.#allocateLarge(avoided) ?? this.#allocateAvoiding(avoided)
+      if (subnet !== null) return subnet
+    }
+    return null
+  }
+
+  /** The routes to avoid in each attempt. */
+  #fallbacks(routes: readonly Cidr[]): (readonly Cidr[])[] {
+    return [routes, routes.filter((r) => !this.#pools.some((pool) => covers(r, pool))), []]
+  }
+
+  #allocateLarge(routes: readonly Cidr[]): string | null {
+    const avoided = [...this.#used.values(), ...routes]
+    for (let halvings = 0; halvings <= INGRESS_HALVINGS; halvings++)
+      for (const pool of this.#pools) {
+        const prefix = Math.max(INGRESS_PREFIX_MIN, pool.prefix + INGRESS_SHARE_BITS) + halvings
+        const block = pool.bits === 32 && prefix < this.#bits ? lastFreeBlock(pool, prefix, avoided) : null
+        if (block === null) continue
+        this.use(formatCidr(block))
+        return formatCidr(block)
+      }
+    return null
   }
 
   #allocateAvoiding(routes: readonly Cidr[]): string | null {
@@ -91,4 +133,16 @@ export class SubnetPool {
     if (count > 0) this.#usedBlocks.set(first, count)
     else this.#usedBlocks.delete(first)
   }
+}
+
+/** The highest block of the pool with this prefix length that overlaps none of `avoided`. */
+function lastFreeBlock(pool: Cidr, prefix: number, avoided: readonly Cidr[]): Cidr | null {
+  const size = 1n << BigInt(pool.bits - prefix)
+  for (let base = pool.base + sizeOf(pool) - size; base >= pool.base; base -= size) {
+    const block: Cidr = { bits: pool.bits, base, prefix }
+    const blocking = avoided.find((c) => overlaps(c, block))
+    if (blocking === undefined) return block
+    if (blocking.base < base) base = blocking.base
+  }
+  return null
 }

@@ -1,9 +1,9 @@
-import type { Network } from '#proto'
-import { keepsAddresses } from '../objects/index.js'
+import type { Network, Service } from '#proto'
+import { gatewayNetwork, keepsAddresses, networksOf, usesGateway, usesIngress } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { AddressPool } from './address-pool.js'
 import { formatCidr, parseCidr } from './cidr.js'
-import { addressesOfVip } from './plan.js'
+import { addressesOfVip, ingressNetwork, isOverlay, resolveNetwork } from './plan.js'
 
 /** How many addresses of one subnet services and tasks can have, and how many they do. */
 export interface SubnetUsage {
@@ -26,4 +26,47 @@ export function networkUsage(
   for (const t of view.tasksUsingNetwork(network.id))
     if (keepsAddresses(t)) for (const n of t.networks) if (n.network?.id === network.id) claim(t.id, n.addresses)
   return pools.map((p) => ({ subnet: formatCidr(p.subnet), ...p.usage }))
+}
+
+/** What counting addresses reads of the store. */
+export type UsageView = Pick<ReadView, 'get' | 'list' | 'byName' | 'servicesUsingNetwork' | 'tasksUsingNetwork'>
+
+/** Objects of the store never change. */
+const capacities = new WeakMap<Network, number>()
+
+/** How many tasks and services the network has addresses for. Infinity unless the cluster allocates them. */
+export function capacityOf(network: Network): number {
+  let capacity = capacities.get(network)
+  if (capacity === undefined) {
+    const byFamily = new Map<number, number>()
+    for (const config of isOverlay(network) ? (network.ipam?.configs ?? []) : []) {
+      if (!parseCidr(config.subnet)) continue
+      const { subnet, usage } = new AddressPool(config)
+      byFamily.set(subnet.bits, (byFamily.get(subnet.bits) ?? 0) + usage.total)
+    }
+    capacity = Math.min(...byFamily.values())
+    capacities.set(network, capacity)
+  }
+  return capacity
+}
+
+/** How many tasks and services have an address on the network, if that is more than `threshold`; otherwise null. */
+export function usedAbove(network: Network, view: UsageView, threshold: number): number | null {
+  const { id } = network
+  const [services, tasks] = [view.servicesUsingNetwork(id), view.tasksUsingNetwork(id)]
+  if (services.length + tasks.length <= threshold) return null
+  const used =
+    services.filter((s) => s.endpoint?.virtualIps.some((v) => v.networkId === id)).length +
+    tasks.filter((t) => keepsAddresses(t) && t.networks.some((n) => n.network?.id === id)).length
+  return used > threshold ? used : null
+}
+
+/** Whether each network of the service has addresses for `count` more tasks, and for the service itself. */
+export function hasAddressesFor(service: Service, view: UsageView, count: number): boolean {
+  const networks = [
+    ...networksOf(service.spec).map(({ target }) => resolveNetwork(target, view)),
+    usesIngress(service) ? ingressNetwork(view) : null,
+    usesGateway(service) ? gatewayNetwork(view) : null,
+  ]
+  return networks.every((n) => n === null || usedAbove(n, view, capacityOf(n) - count - 1) === null)
 }

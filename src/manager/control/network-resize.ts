@@ -1,5 +1,5 @@
 import type { IPAMConfig, Network } from '#proto'
-import { covers, formatCidr, parseCidr } from '../allocator/cidr.js'
+import { type Cidr, covers, formatCidr, parseCidr } from '../allocator/cidr.js'
 import { badSpec } from './errors.js'
 
 /**
@@ -11,11 +11,8 @@ export function resizeSubnets(network: Network, wanted: readonly IPAMConfig[]): 
   const left = wanted.filter((w) => !configs.some((c) => c.subnet === w.subnet))
   if (left.length === 0) return null
   const name = network.spec?.annotations?.name ?? network.id
-  if (network.spec?.ingress)
-    throw badSpec(`the ingress network ${name} cannot be resized: remove it and make a larger one`)
   const blocks = left.map((w) => {
-    const block = w.subnet.includes('/') ? parseCidr(w.subnet) : null
-    if (!block) throw badSpec(`invalid network config: invalid subnet ${w.subnet}: invalid CIDR block notation`)
+    const block = parseSubnet(w.subnet)
     if (configs.some((c) => covers(block, parseCidr(c.subnet)!))) return block
     const has = configs.map((c) => c.subnet).join(', ')
     throw badSpec(
@@ -27,4 +24,11 @@ export function resizeSubnets(network: Network, wanted: readonly IPAMConfig[]): 
     // A range that left room in the old subnet would leave the new one unused.
     return wider ? { ...c, subnet: formatCidr(wider), range: '' } : c
   })
+}
+
+/** @throws invalid `badSpec` */
+export function parseSubnet(subnet: string): Cidr {
+  const block = subnet.includes('/') ? parseCidr(subnet) : null
+  if (!block) throw badSpec(`invalid network config: invalid subnet ${subnet}: invalid CIDR block notation`)
+  return block
 }

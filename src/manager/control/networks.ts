@@ -18,19 +18,20 @@ import { SubnetPool } from '../allocator/subnet-pool.js'
 import { usesGateway } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { badSpec, objectNotFound, refused } from './errors.js'
-import { resizeSubnets } from './network-resize.js'
+import { resizeIngress, suggestion } from './ingress-resize.js'
+import { parseSubnet, resizeSubnets } from './network-resize.js'
 import { checkName } from './validate-common.js'
 
 const PREDEFINED_LABEL = 'com.docker.swarm.predefined'
 
 /**
- * The first subnet of a new cluster's pools that avoids its host's routes. The allocator cannot choose it, because it
+ * The subnet of a new cluster's ingress network, which avoids its host's routes. The allocator cannot choose it, because it
  * runs before the node has reported them.
  */
-export function firstSubnet(cluster: Cluster, hostRoutes: readonly string[]): string | null {
+export function ingressSubnet(cluster: Cluster, hostRoutes: readonly string[]): string | null {
   const pool = new SubnetPool()
   pool.configure(cluster.defaultAddressPool, cluster.subnetSize)
-  return pool.allocate(parseRoutes(hostRoutes))
+  return pool.allocateIngress(parseRoutes(hostRoutes))
 }
 
 /** The routing mesh's own network, which is made with the cluster. Without a subnet the allocator chooses one. */
@@ -66,7 +67,7 @@ export class NetworkControl {
       if (ingress)
         throw conflict('ingressExists', `ingress network (${ingress.id}) is already present`, { id: ingress.id })
       checkOverlap(tx, spec)
-      if (spec.ingress) checkNodeAddresses(tx, spec)
+      if (spec.ingress) checkNodeAddresses(tx, spec.ipam?.configs ?? [], ': choose another, or leave out --subnet')
       tx.create('network', Network.create({ id, spec }))
     })
     const view = this.store.view()
@@ -83,15 +84,10 @@ export class NetworkControl {
       if (!network?.spec) throw objectNotFound('network', request.id)
       if (spec.annotations?.name !== network.spec.annotations?.name)
         throw badSpec('a network cannot be renamed: only its labels can change')
-      const configs = resizeSubnets(network, spec.ipam?.configs ?? [])
-      if (configs && network.spec.gateway) throw badSpec('the gateway network cannot be resized: create it again')
-      const ipam = configs && network.ipam ? { ...network.ipam, configs } : network.ipam
-      if (configs) checkOverlap(tx, { ...network.spec, ipam }, network.id)
       tx.update('network', {
-        ...network,
+        ...resized(tx, network, spec.ipam?.configs ?? []),
         meta: { createdAt: null, updatedAt: null, version: request.version },
         spec: { ...network.spec, annotations: spec.annotations },
-        ipam,
       })
     })
   }
@@ -119,16 +115,37 @@ export class NetworkControl {
   }
 }
 
+/** The network with the wanted subnets. */
+function resized(view: ReadView, network: Network, wanted: readonly IPAMConfig[]): Network {
+  const spec = network.spec!
+  if (spec.ingress) {
+    const grown = resizeIngress(view, network, wanted)
+    if (!grown) return network
+    const remedy = suggestion(view, network)
+    checkOverlap(view, { ...spec, ipam: grown.ipam }, network.id, remedy)
+    // The current subnets are not checked, since a node in one of them may have joined later.
+    const configs = grown.ipam!.configs.filter((c) => !network.ipam!.configs.includes(c))
+    checkNodeAddresses(view, configs, remedy)
+    return grown
+  }
+  const configs = resizeSubnets(network, wanted)
+  if (!configs) return network
+  if (spec.gateway) throw badSpec('the gateway network cannot be resized: create it again')
+  const ipam = network.ipam && { ...network.ipam, configs }
+  checkOverlap(view, { ...spec, ipam }, network.id)
+  return { ...network, ipam }
+}
+
 /** Refuses an ingress subnet with a node's address in it: no task with a published port could connect to that node. */
-function checkNodeAddresses(view: ReadView, spec: NetworkSpec): void {
-  for (const { subnet } of spec.ipam?.configs ?? []) {
+function checkNodeAddresses(view: ReadView, configs: readonly IPAMConfig[], remedy: string): void {
+  for (const { subnet } of configs) {
     const block = parseCidr(subnet)
     for (const { id, description } of block ? view.list('node') : []) {
       const address = parseCidr(description?.dataPathAddress ?? '')
       if (address && overlaps(address, block!))
         throw forbidden(
           'subnetOverlap',
-          `subnet ${subnet} of the ingress network contains the address ${description!.dataPathAddress} of node ${description!.hostname || id}: choose another, or leave out --subnet`,
+          `subnet ${subnet} of the ingress network contains the address ${description!.dataPathAddress} of node ${description!.hostname || id}${remedy}`,
           { subnet, node: id },
         )
     }
@@ -209,15 +226,14 @@ function checkNetworkSpec(spec: NetworkSpec): void {
 function checkIpam(c: IPAMConfig): void {
   if (c.subnet === '' && (c.range !== '' || c.gateway !== '' || Object.keys(c.reserved).length > 0))
     throw badSpec('an IPAM range, gateway or reserved address needs a subnet')
-  if (c.subnet !== '' && !(c.subnet.includes('/') && parseCidr(c.subnet)))
-    throw badSpec(`invalid network config: invalid subnet ${c.subnet}: invalid CIDR block notation`)
+  if (c.subnet !== '') parseSubnet(c.subnet)
 }
 
 /**
  * Rejects, with Docker's message, a subnet that overlaps another network's. A network that is being removed keeps its
  * subnet a little longer, and the new one waits for that.
  */
-function checkOverlap(view: ReadView, spec: NetworkSpec, id = ''): void {
+function checkOverlap(view: ReadView, spec: NetworkSpec, id = '', remedy = ': choose another'): void {
   const subnetsOf = (configs: readonly IPAMConfig[], of: string) =>
     configs.flatMap(({ subnet }) => {
       const block = subnet === '' ? null : parseCidr(subnet)
@@ -235,7 +251,7 @@ function checkOverlap(view: ReadView, spec: NetworkSpec, id = ''): void {
     if (hit)
       throw forbidden(
         'subnetOverlap',
-        `Pool overlaps with other one on this address space: subnet ${mine.subnet} of network ${name} overlaps ${hit.subnet} of network ${hit.of}: choose another`,
+        `Pool overlaps with other one on this address space: subnet ${mine.subnet} of network ${name} overlaps ${hit.subnet} of network ${hit.of}${remedy}`,
         { subnet: mine.subnet, network: hit.of },
       )
   })

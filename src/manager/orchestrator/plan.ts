@@ -1,5 +1,6 @@
 import type { Cluster, Service } from '#proto'
 import { TaskState } from '#proto'
+import type { UsageView } from '../allocator/usage.js'
 import { isLostNode, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { planGlobal } from './global.js'
@@ -19,7 +20,7 @@ import { planUpdate, type UpdateProgress } from './updater.js'
 export function planService(input: {
   readonly service: Service
   readonly cluster: Cluster | null
-  readonly view: Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>
+  readonly view: UsageView & Pick<ReadView, 'tasksOfService'>
   readonly nowMs: number
   readonly newId: () => string
   readonly memory: UpdateProgress

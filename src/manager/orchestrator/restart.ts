@@ -1,5 +1,5 @@
 import type { Task, TaskSpec } from '#proto'
-import { RestartCondition, TaskState, UpdateOrder } from '#proto'
+import { RestartCondition, TaskState, UpdateOrder, UpdateState } from '#proto'
 import {
   createdMs,
   isInvalidNode,
@@ -131,6 +131,7 @@ export function planPromotions(draft: ServiceDraft): void {
         draft.wakeAt(startAfterMs)
         continue
       }
+      if (awaitsUpdate(draft, task, slot)) continue
       const stopping = draft.stopping(key)
       // A second writer is worse than a slot that waits.
       if (stopping.some((t) => draft.writesAtHome(t))) continue
@@ -139,6 +140,14 @@ export function planPromotions(draft: ServiceDraft): void {
       else draft.setDesired(task, wantedState)
     }
   }
+}
+
+/** Whether a stop-first update keeps the slot's old task running, because this one had no addresses yet. */
+function awaitsUpdate(draft: ServiceDraft, task: Task, slot: readonly Task[]): boolean {
+  const isKept = (t: Task): boolean =>
+    t !== task && isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING && draft.evictionOrder(t) === null
+  const isRollback = draft.service.updateStatus?.state === UpdateState.ROLLBACK_STARTED
+  return slot.some(isKept) && draft.updateRules(isRollback).order === UpdateOrder.STOP_FIRST
 }
 
 const graceMs = (task: Task): number => {

@@ -1,5 +1,6 @@
 import type { Cluster, Node, Service, Task, TaskState, UpdateState } from '#proto'
 import { TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
+import { hasAddressesFor, type UsageView } from '../allocator/usage.js'
 import {
   byCreation,
   holdsNode,
@@ -45,7 +46,7 @@ export class ServiceDraft {
     readonly service: Service,
     readonly cluster: Cluster | null,
     readonly nowMs: number,
-    private readonly view: Pick<ReadView, 'get' | 'list' | 'byName' | 'tasksOfService'>,
+    private readonly view: UsageView & Pick<ReadView, 'tasksOfService'>,
     private readonly newId: () => string,
   ) {
     const global = isGlobal(service)
@@ -101,6 +102,11 @@ export class ServiceDraft {
     if (rules.order === UpdateOrder.STOP_FIRST) return rules
     this.#hasWriterAtHome ??= [...this.#stored.values()].some((task) => this.writesAtHome(task))
     return this.#hasWriterAtHome ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+  }
+
+  /** Whether the service's networks have free addresses for so many new tasks. */
+  hasAddressesFor(count: number): boolean {
+    return hasAddressesFor(this.service, this.view, count)
   }
 
   /** Gives an empty slot of a service a task. With stop-first, it waits for an earlier one that is still stopping. */

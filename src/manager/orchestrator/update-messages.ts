@@ -21,12 +21,14 @@ export function rollbackCompleted(message: string): string {
 }
 
 /** Why a new task has no address or no node, and the remedy. `keepsOld`: the old task of its slot still runs. */
-export const pendingReason = (task: Task, keepsOld: boolean): string =>
-  `a new task cannot start: ${task.status?.err}; ${
-    keepsOld
-      ? 'the old task keeps running: make room, set the update order to stop-first, or roll back'
-      : 'make room, change the service, or roll back'
-  }`
+export function pendingReason(task: Task, keepsOld: boolean): string {
+  const remedy = !keepsOld
+    ? 'make room, change the service, or roll back'
+    : stateOf(task) === TaskState.TASK_NEW
+      ? 'the old task keeps running: resize the network, change the service, or roll back'
+      : 'the old task keeps running: make room, set the update order to stop-first, or roll back'
+  return `a new task cannot start: ${task.status?.err}; ${remedy}`
+}
 
 /** The reason for a slot whose new tasks keep failing beside the old one. */
 export const failingReason = (error: string): string =>

@@ -109,9 +109,15 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
       (isOverlapping.has(slot) || isBusy(draft, slot, memory, rules, todo.length > 0))
     )
       busy++
-  for (const slot of todo.slice(0, Math.max(0, rules.parallelism - busy))) {
+  const batch = todo.slice(0, Math.max(0, rules.parallelism - busy))
+  const lacksAddresses =
+    batch.length > 0 && rules.order === UpdateOrder.STOP_FIRST && !draft.hasAddressesFor(batch.length)
+  for (const slot of batch) {
     memory.updated.add(slot.key)
-    replace(draft, slot, rules)
+    // The old task's address could go to another task that waits for one, and leave the slot empty.
+    if (lacksAddresses && slot.stale.some(isServing))
+      draft.create({ key: slot.key, desiredState: TaskState.TASK_READY })
+    else replace(draft, slot, rules)
   }
   if (!isActive) return
   if (todo.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
@@ -150,6 +156,8 @@ function keepOldTask(draft: ServiceDraft, key: string): void {
 }
 
 const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING
+
+const isServing = (task: Task): boolean => isWanted(task) && isRunning(task)
 
 /** Stops a task beside which another one serves. If it gets requests, load balancers first have time to drop it. */
 function retire(draft: ServiceDraft, task: Task): void {
@@ -276,10 +284,11 @@ function applyFailureAction(
 
 /**
  * Stops the old task of a slot that has a new one: with start-first when the new one has run for the monitor period,
- * otherwise at once. Returns false if the old task stays for now.
+ * otherwise as soon as the new one has its addresses. Returns false if the old task stays for now.
  */
 function finishSlot(draft: ServiceDraft, slot: SlotView, memory: UpdateProgress, rules: UpdateRules): boolean {
   if (rules.order === UpdateOrder.STOP_FIRST) {
+    if (slot.clean.every((t) => stateOf(t) === TaskState.TASK_NEW) && slot.stale.some(isServing)) return false
     for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
     // The order was changed while a successor waited for room. It would start while the old task is stopping.
     const isEager = (t: Task): boolean => t.desiredState === TaskState.TASK_RUNNING && !holdsNode(t)

@@ -1,3 +1,4 @@
+import { networkProblems } from '../allocator/problems.js'
 import { gatewayProblems } from '../domains/problems.js'
 import { backupProblems } from '../volume-backups/problems.js'
 import { volumeProblems } from '../volumes/problems.js'
@@ -9,4 +10,5 @@ export const COMPONENT_RULES: readonly ProblemRule[] = [
   gatewayProblems,
   volumeProblems,
   backupProblems,
+  networkProblems,
 ]

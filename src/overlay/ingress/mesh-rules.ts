@@ -130,7 +130,8 @@ export function sandboxTables(
         'mark-in': [
           'type filter hook prerouting priority mangle; policy accept;',
           'iifname "br0" ct direction original ct mark set ether saddr map @node-id',
-          'iifname "br0" ct direction reply ct mark != 0 meta mark set ct mark',
+          // Each subnet has a bridge of its own for tasks. Other nodes are always behind the first.
+          'iifname != "up0" ct direction reply ct mark != 0 meta mark set ct mark',
         ],
         // This chain is empty but needed: with it, conntrack resolves a clash of two flows by another source port.
         post: ['type nat hook postrouting priority srcnat; policy accept;'],

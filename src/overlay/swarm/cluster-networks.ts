@@ -370,7 +370,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   async #reconcile(e: Entry, change: NetworkChange): Promise<void> {
     if (isNodeLocal(e.record)) return
     const only = e.sandbox ? change.touched?.addresses : undefined
-    if (!e.sandbox) await this.#provisioner.ensure(e)
+    if (!e.sandbox || this.#provisioner.isResized(e)) await this.#provisioner.ensure(e)
     const { died, revived } = change
     const between = async (): Promise<void> => {
       if (e.record.ingress) await this.mesh.syncPorts(meshPorts(e.state, this.#membership.self!.nodeId), died, revived)

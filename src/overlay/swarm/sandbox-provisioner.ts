@@ -9,7 +9,7 @@ import type { Membership } from './membership.js'
 import type { Entry } from './network-entry.js'
 import { isEncrypted, isNodeLocal } from './network-state.js'
 import { OverlaySandbox } from './overlay-sandbox.js'
-import { segmentsOf } from './segments.js'
+import { type Segment, segmentsOf } from './segments.js'
 import { sameVxlanConfig, underlayMtu, vxlanConfigOf } from './underlay.js'
 
 export interface SandboxProvisionerModules {
@@ -51,7 +51,7 @@ export class SandboxProvisioner {
     if (isEncrypted(e.state.network)) await this.syncEncryption()
     const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay)
     const made = e.sandbox?.layout
-    if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac) {
+    if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac || this.isResized(e)) {
       const fresh = e.wire !== null && !sameVxlanConfig(e.wire, wire)
       const sandbox = new OverlaySandbox(this.ctx, this.path(id), name, {
         segments: segmentsOf(e.state.network),
@@ -68,6 +68,13 @@ export class SandboxProvisioner {
       await this.deps.save(e)
     }
     if (ingress) await mesh.updateNodes(e.sandbox, membership.members, nodeId, this.gateways)
+  }
+
+  /** Whether the ingress network has subnets that its sandbox does not route yet. */
+  isResized({ record, sandbox, state }: Entry): boolean {
+    if (!record.ingress || !sandbox) return false
+    const subnets = (segments: readonly Segment[]): string => segments.map((s) => s.subnet).join()
+    return subnets(sandbox.layout.segments) !== subnets(segmentsOf(state.network))
   }
 
   get hasEncryptedNetworks(): boolean {

@@ -1,19 +1,22 @@
 import test from 'ava'
 import { Cluster, Driver, IPAMConfig, IPAMOptions, NetworkSpec } from '#proto'
 import { defaultPoolFor } from '../../../src/manager/allocator/host-routes.js'
-import { firstSubnet } from '../../../src/manager/control/index.js'
+import { ingressSubnet } from '../../../src/manager/control/index.js'
 import { ControlLab, named } from '../control/lab.js'
 import { startCluster } from '../support/cluster.js'
 
 test("a new cluster's ingress subnet avoids its host's routes", (t) => {
   const ingressFor = (routes: string[], pool = defaultPoolFor(routes)) =>
-    firstSubnet(Cluster.create({ defaultAddressPool: [pool], subnetSize: 24 }), routes)
-  t.is(ingressFor(['192.168.1.0/24']), '10.0.0.0/24')
-  t.is(ingressFor(['10.0.0.0/24', '10.0.1.7/32']), '10.0.2.0/24')
-  t.is(ingressFor(['10.0.0.0/16', 'nonsense']), '10.1.0.0/24')
-  t.is(ingressFor(['10.0.0.0/8']), '172.24.0.0/24')
-  t.is(ingressFor(['10.0.0.0/8', '172.16.0.0/12']), '100.64.0.0/24')
-  t.is(ingressFor(['10.0.0.0/8', '10.9.0.0/24'], '10.9.0.0/16'), '10.9.1.0/24', 'a given pool inside a route')
+    ingressSubnet(Cluster.create({ defaultAddressPool: [pool], subnetSize: 24 }), routes)
+  t.is(ingressFor(['192.168.1.0/24']), '10.255.0.0/16')
+  t.is(ingressFor(['10.255.0.0/24', '10.254.1.7/32']), '10.253.0.0/16')
+  t.is(ingressFor(['10.128.0.0/9', 'nonsense']), '10.127.0.0/16')
+  t.is(ingressFor(['10.0.0.0/8']), '172.31.128.0/17')
+  t.is(ingressFor(['10.0.0.0/8', '172.16.0.0/12']), '100.127.0.0/16')
+  t.is(ingressFor(['10.0.0.0/8', '10.9.0.0/24'], '10.9.0.0/16'), '10.9.240.0/20', 'a given pool inside a route')
+  t.is(ingressFor([], '10.9.0.0/20'), '10.9.0.0/24', 'a small pool')
+  const everyBlock = Array.from({ length: 16 }, (_, i) => `10.9.${i * 16 + 15}.1/32`)
+  t.is(ingressFor(everyBlock, '10.9.0.0/16'), '10.9.240.0/21', 'a smaller one between routes')
   t.is(ingressFor(['10.9.0.0/24', '10.9.1.0/24'], '10.9.0.0/23'), '10.9.0.0/24', 'nothing else is left')
 })
 
