@@ -28,7 +28,7 @@ const lean = {
       loader: 'js',
     }))
     // From where start.cjs is, which loads the bundle.
-    for (const path of ['lab/index.js', 'common/outbound.js'])
+    for (const path of ['lab/index.js', 'dashboard/server/index.js', 'common/outbound.js'])
       build.onResolve({ filter: new RegExp(`^\\.\\./\\.\\./${path}$`) }, () => ({ path: `../${path}`, external: true }))
   },
 }

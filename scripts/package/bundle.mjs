@@ -1,7 +1,7 @@
 // Bundles the daemon and the lab, with V8 code caches: this halves the CPU time of a start.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { build } from 'esbuild'
 
 /** What stands in for modules whose package brings far more than is used, or finds its files by looking around. */
@@ -75,7 +75,7 @@ export async function bundle(module, tree, place = module) {
   const name = basename(place, '.js')
   writeFileSync(
     join(tree, place),
-    `const { compile, run } = require('../cli/start.cjs')
+    `const { compile, run } = require('${relative(dirname(place), 'build/src/cli/start.cjs')}')
 const file = require.resolve('./${name}.cjs')
 module.exports = run(compile(file), file)
 `,

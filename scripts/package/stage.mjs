@@ -75,8 +75,9 @@ export async function stageProgram({ arch, lib, node }) {
   copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
   const files = await bundleCli()
   copy('build/cli/shoal.cjs', join(lib, 'build/cli/shoal.cjs'))
-  for (const module of ['build/src/daemon/start.js', 'build/src/lab/index.js'])
+  for (const module of ['build/src/daemon/start.js', 'build/src/lab/index.js', 'build/src/dashboard/server/index.js'])
     files.push(...(await bundle(module, lib)))
+  if (existsSync('build/dashboard')) copy('build/dashboard', join(lib, 'build/dashboard'))
   files.push(...(await bundleScript('certs/make.mjs', lib)))
 
   const native = arch === process.arch ? 'build/native' : `build/native-${DEBIAN_ARCHITECTURES[arch]}`

@@ -18,6 +18,7 @@ import { registerAlerts } from './routes/alerts.js'
 import { registerBackups } from './routes/backups.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
+import { registerChanges } from './routes/changes.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
 import { registerClusterVolumes } from './routes/cluster-volumes.js'
 import { registerComposeState } from './routes/compose-state.js'
@@ -206,6 +207,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerRaftStatus(app, modules)
   registerClusterStats(app, modules)
   registerStatus(app, modules)
+  registerChanges(app, modules)
   registerUsage(app, modules)
   registerAlerts(app, modules)
   registerStacks(app, modules)

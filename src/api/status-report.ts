@@ -85,7 +85,7 @@ function concerns({ subject: { type, name } }: Problem, services: readonly Servi
   })
 }
 
-const problemJson = ({ kind, subject, sinceMs = 0, cause, remedy, taskId }: Problem): object => ({
+export const problemJson = ({ kind, subject, sinceMs = 0, cause, remedy, taskId }: Problem): object => ({
   Kind: kind,
   Subject: { Type: subject.type, Name: subject.name, ...(subject.id && { ID: subject.id }) },
   Since: rfc3339(sinceMs),

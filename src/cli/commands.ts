@@ -132,6 +132,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
   },
   cp: { text: 'Copy files/folders between a container and the local filesystem', load: files },
   create: { text: 'Create a new container', load: run },
+  dashboard: {
+    text: 'Serve a web dashboard of the swarm on this machine',
+    load: async () => (await import('./dashboard/index.js')).registerDashboard,
+  },
   diff: { text: "Inspect changes to files or directories on a container's filesystem", load: files },
   events: {
     text: 'Get real time events from the server',

@@ -1,6 +1,7 @@
 export { call } from './api-client.js'
 export { SHOAL, SHOALD } from './binaries.js'
 export * as commands from './commands.js'
+export { LabControl } from './control.js'
 export { demo } from './demo.js'
 export { Lab } from './lab.js'
 export { type LabHost, type LabOptions, type LabPlan, labDir, labSocket, planLab } from './plan.js'

@@ -209,6 +209,16 @@ export class Lab {
     return processesIn(host.cgroup).length > 0
   }
 
+  /** The responsive managers that reach most others. */
+  bestManagers(): LabHost[] {
+    const { plan, faults } = this.#record
+    const managers = plan.hosts.filter((h) => h.role === 'manager' && this.isResponsive(h))
+    const cuts = directions(faults, managers).filter((d) => d.isPartitioned || d.lossPercent === 100)
+    const unreachable = ({ name }: LabHost): number => cuts.filter((d) => d.from === name || d.to === name).length
+    const fewest = Math.min(...managers.map(unreachable))
+    return managers.filter((h) => unreachable(h) === fewest)
+  }
+
   daemonPid(host: LabHost): number {
     return this.#record.pids[host.name]?.pid ?? 0
   }
@@ -494,18 +504,13 @@ export class Lab {
     removeCommonCgroup()
   }
 
-  /** Points the lab's socket at the responsive manager that reaches most others. It only moves for a better one. */
+  /** Points the lab's socket at one of the best managers. It only moves for a better one. */
   #linkSocket(): void {
-    const { plan, faults } = this.#record
-    const managers = plan.hosts.filter((h) => h.role === 'manager' && this.isResponsive(h))
-    const cuts = directions(faults, managers).filter((d) => d.isPartitioned || d.lossPercent === 100)
-    const unreachable = ({ name }: LabHost): number => cuts.filter((d) => d.from === name || d.to === name).length
-    const link = labSocket(plan.name)
+    const managers = this.bestManagers()
+    const link = labSocket(this.plan.name)
     const current = existsSync(link) ? readlinkSync(link) : ''
-    const [best] = managers.sort(
-      (a, b) => unreachable(a) - unreachable(b) || Number(b.socket === current) - Number(a.socket === current),
-    )
-    if (!best || best.socket === current) return
+    const [best] = managers
+    if (!best || managers.some((h) => h.socket === current)) return
     rmSync(`${link}.new`, { force: true })
     symlinkSync(best.socket, `${link}.new`)
     renameSync(`${link}.new`, link)

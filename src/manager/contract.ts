@@ -37,6 +37,7 @@ import type { Logger } from '../common/log.js'
 import type { RaftNodeStatus } from '../raft/index.js'
 import type { SubnetUsage } from './allocator/usage.js'
 import type { ManagerTime } from './ca/clock-skew.js'
+import type { ChangeTracker } from './change-tracker.js'
 import type { GatewayApi } from './domains/index.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
@@ -191,6 +192,8 @@ export interface Monitoring {
   readonly status: StatusSource
   readonly alerts: AlertApi
   readonly stacks: StackApi
+  /** Lists nodes, services and tasks, then their changes. The caller stops the tracker. */
+  trackChanges(onChange: () => void): ChangeTracker
   readonly usage: UsageApi
   /** The metrics of this manager's Raft member. */
   readonly metrics: Registry

@@ -7,6 +7,7 @@ export {
   parseJoinToken,
   readIdentity,
 } from './ca/index.js'
+export type { ChangeBatch, Changes } from './change-tracker.js'
 export * from './contract.js'
 export { CLUSTER_DEFAULTS, localAttachments, NO_LEADER, remoteAttachments } from './control/index.js'
 export type { DomainExplanation, DomainSummary, GatewayApi, GatewaySummary } from './domains/index.js'

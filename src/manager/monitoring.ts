@@ -3,6 +3,7 @@ import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
 import { AlertNotifier, AlertReceivers, QuorumAlert, Sender } from './alerts/index.js'
+import { ChangeTracker } from './change-tracker.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
 import type { LeaderCallModules } from './leader-calls.js'
 import type { LeaderConnection } from './leader-connection.js'
@@ -64,6 +65,10 @@ export class MonitoringComponents implements Monitoring {
 
   get metrics(): Registry {
     return this.raftMetrics.registry
+  }
+
+  trackChanges(onChange: () => void): ChangeTracker {
+    return new ChangeTracker(this.modules.store, onChange)
   }
 
   /** Call it when Raft runs. */

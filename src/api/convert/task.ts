@@ -77,3 +77,19 @@ export function taskJson(t: Task): object {
     ...(t.jobIteration ? { JobIteration: versionJson(t.jobIteration) } : {}),
   }
 }
+
+/** A task in `GET /shoal/changes`: without its specification and networks, which are most of its size. */
+export const taskSummaryJson = (t: Task, isUpToDate: boolean): object => ({
+  ID: t.id,
+  ServiceID: t.serviceId,
+  ...(t.slot ? { Slot: t.slot } : {}),
+  ...(t.nodeId ? { NodeID: t.nodeId } : {}),
+  Image: t.spec?.container?.image ?? '',
+  Status: {
+    Timestamp: timeJson(t.status?.timestamp ?? null),
+    State: stateName(t.status?.state ?? TaskState.TASK_NEW),
+    ...(t.status?.err ? { Err: t.status.err } : {}),
+  },
+  DesiredState: stateName(t.desiredState),
+  UpToDate: isUpToDate,
+})

@@ -1,7 +1,7 @@
+import { logLines } from '../../common/log-lines.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { timestamp } from '../container/session.js'
-import { logLines } from '../service/log-lines.js'
 import { getGateway } from './summary.js'
 
 interface LogFlags {

@@ -1,3 +1,4 @@
+import { scaleSpec } from '../../common/service-updates.js'
 import {
   type Command,
   collect,
@@ -546,9 +547,3 @@ export function updateSpec(old: Json, f: Json): Json {
  *
  * @throws Exit for a global service
  */
-export function scaleSpec(spec: Json, replicas: number): void {
-  const m = spec.Mode as { Replicated?: { Replicas?: number }; ReplicatedJob?: { TotalCompletions?: number } }
-  if (m.Replicated) spec.Mode = { Replicated: { Replicas: replicas } }
-  else if (m.ReplicatedJob) spec.Mode = { ReplicatedJob: { ...m.ReplicatedJob, TotalCompletions: replicas } }
-  else throw new Exit(1, 'scale can only be used with replicated or replicated-job mode')
-}

@@ -1,3 +1,4 @@
+import { pinImage, scaleSpec, tagged } from '../../common/service-updates.js'
 import type { Api } from '../api.js'
 import { registerServiceStats } from '../cluster-stats.js'
 import {
@@ -16,7 +17,7 @@ import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
 import { waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
-import { createFlags, createSpec, scaleSpec, sharesGpus, updateFlags, updateSpec } from './flags.js'
+import { createFlags, createSpec, sharesGpus, updateFlags, updateSpec } from './flags.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
 import { prettyService } from './pretty.js'
@@ -71,28 +72,11 @@ function replicasOf(s: ServiceJson): string {
   return `${st.RunningTasks}/${st.DesiredTasks}${job ? ` (${st.CompletedTasks}/${job.TotalCompletions} completed)` : ''}`
 }
 
-const tagged = (image: string): string =>
-  image.includes('@') || image.lastIndexOf(':') > image.lastIndexOf('/') ? image : `${image}:latest`
-
-/** Pins the image to its digest, so that all nodes run the same one. Falls back to the tag. */
+/** Pins the image to its digest, and prints the warning if that fails. */
 async function pinned(api: Api, cli: Cli, image: string): Promise<{ image: string; platforms: object[] }> {
-  if (image.includes('@')) return { image, platforms: [] }
-  const name = tagged(image)
-  try {
-    const d = await api.get<{
-      Descriptor: { digest: string }
-      Platforms: { architecture: string; os: string }[] | null
-    }>(`/distribution/${name}/json`)
-    return {
-      image: `${name}@${d.Descriptor.digest}`,
-      platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
-    }
-  } catch {
-    cli.err(
-      `image ${name} could not be accessed on a registry to record\nits digest. Each node will access ${name} independently,\npossibly leading to different nodes running different\nversions of the image.\n\n`,
-    )
-    return { image: name, platforms: [] }
-  }
+  const { warning, ...resolved } = await pinImage(api, image)
+  if (warning) cli.err(`${warning}\n\n`)
+  return resolved
 }
 
 export function registerService(parent: Command, cli: Cli): void {

@@ -1,12 +1,12 @@
 import { pipeline } from 'node:stream/promises'
 import { demux } from '../../common/engine-client.js'
+import { logLines } from '../../common/log-lines.js'
 import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
 import type { Cli, Command } from '../command.js'
 import { timestamp } from '../container/session.js'
 import type { TaskJson } from '../task-rows.js'
 import type { ServiceJson } from './index.js'
-import { logLines } from './log-lines.js'
 
 const TASK = 'com.docker.swarm.task.id'
 const NODE = 'com.docker.swarm.node.id'

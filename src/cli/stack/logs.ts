@@ -1,9 +1,9 @@
+import { logLines } from '../../common/log-lines.js'
 import { printable } from '../../common/printable.js'
 import type { Service, Task } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { timestamp } from '../container/session.js'
-import { logLines } from '../service/log-lines.js'
 import { stackNotFound, stackPath } from './history.js'
 import { stackFilter } from './watch.js'
 

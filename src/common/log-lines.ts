@@ -1,15 +1,16 @@
 import type { Readable } from 'node:stream'
-import { Exit } from '../command.js'
+import { Exit } from './exit.js'
 
 const HEADER_BYTES = 8
 
 /**
  * The lines of a service's log without their line ends, those of standard output and standard error in one sequence.
- * Each frame holds one line. The stream of a service with a terminal has no frames.
+ * Each frame holds one line. The stream of a service with a terminal has no frames. Lines are cut at `lengthMax`.
  */
 export async function* logLines(
   stream: Readable,
   isTty: boolean,
+  lengthMax = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<{ readonly isStderr: boolean; readonly line: string }> {
   if (isTty) {
     // Only a line feed ends a line. A carriage return is text, as in progress bars.
@@ -17,8 +18,8 @@ export async function* logLines(
     for await (const chunk of stream.setEncoding('utf8') as AsyncIterable<string>) {
       const lines = chunk.split('\n')
       lines[0] = partial + lines[0]
-      partial = lines.pop()!
-      for (const line of lines) yield { isStderr: false, line: line.replace(/\r$/, '') }
+      partial = lines.pop()!.slice(0, lengthMax)
+      for (const line of lines) yield { isStderr: false, line: line.slice(0, lengthMax).replace(/\r$/, '') }
     }
     if (partial !== '') yield { isStderr: false, line: partial }
     return
@@ -30,7 +31,8 @@ export async function* logLines(
       if (rest[0]! > 3) throw new Exit(1, `Unrecognized input header: ${rest[0]}`)
       const end = HEADER_BYTES + rest.readUInt32BE(4)
       if (rest.length < end) break
-      yield { isStderr: rest[0]! >= 2, line: rest.toString('utf8', HEADER_BYTES, end).replace(/\r?\n$/, '') }
+      const line = rest.toString('utf8', HEADER_BYTES, end).replace(/\r?\n$/, '')
+      yield { isStderr: rest[0]! >= 2, line: line.slice(0, lengthMax) }
       rest = rest.subarray(end)
     }
   }

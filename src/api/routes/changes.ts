@@ -1,0 +1,99 @@
+import type { Writable } from 'node:stream'
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import type { FastifyInstance } from 'fastify'
+import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { serviceJson } from '../convert/service.js'
+import { nodeJson } from '../convert/swarm.js'
+import { taskSummaryJson } from '../convert/task.js'
+import { monitoringOf } from '../monitoring.js'
+import { problemJson } from '../status-report.js'
+import { clientGone, startStream } from '../streams.js'
+
+/** How many objects a line has at most. Converting them takes a few milliseconds. */
+const BATCH_MAX = 250
+/** How long changes are collected after a line, in ms. */
+const COALESCE_MS = 25
+/** After this time without a change an empty line is sent, by which clients detect a dead connection. In ms. */
+const KEEP_ALIVE_MS = 5000
+
+/** The lists whose content depends on other kinds of objects. */
+const LISTS: Partial<Record<Kind, string>> = {
+  domain: 'domains',
+  volume: 'volumes',
+  backupTarget: 'backups',
+  backupJob: 'backups',
+}
+
+/** The nodes, services, tasks and problems of the cluster, and then their changes (docs/api.md). */
+export function registerChanges(app: FastifyInstance, m: ApiModules): void {
+  app.get('/shoal/changes', async (request, reply) => {
+    const monitoring = monitoringOf(m)
+    // This also waits until the replica has caught up.
+    const { problems } = await monitoring.status.read()
+    const out = startStream(request, reply, 'application/json')
+    await sendChanges(m, monitoring, { problems, out, gone: clientGone(request) })
+    out.end()
+    return reply
+  })
+}
+
+/** Resolves when the client is gone, or this manager has stopped. */
+async function sendChanges(
+  { clock, cluster }: ApiModules,
+  monitoring: Monitoring,
+  stream: { readonly problems: readonly Problem[]; readonly out: Writable; readonly gone: AbortSignal },
+): Promise<void> {
+  const { out, gone } = stream
+  let wake = (): void => {}
+  let problems = stream.problems.map(problemJson)
+  let hasNewProblems = true
+  let isKeepAliveDue = false
+  const tracker = monitoring.trackChanges(() => wake())
+  const unsubscribe = monitoring.status.onEvaluated((status) => {
+    const latest = status.problems.map(problemJson)
+    if (JSON.stringify(latest) === JSON.stringify(problems)) return
+    problems = latest
+    hasNewProblems = true
+    wake()
+  })
+  const keepAlive = clock.every(KEEP_ALIVE_MS, () => {
+    isKeepAliveDue = true
+    wake()
+  })
+  gone.addEventListener('abort', () => wake())
+  out.on('drain', () => wake())
+  try {
+    while (!gone.aborted && cluster.monitoring() === monitoring) {
+      if (out.writableNeedDrain || !(tracker.hasChanges || hasNewProblems || isKeepAliveDue)) {
+        await new Promise<void>((resolve) => {
+          wake = resolve
+        })
+        continue
+      }
+      const line = { ...batchJson(tracker.take(BATCH_MAX)), ...(hasNewProblems && { Problems: problems }) }
+      hasNewProblems = isKeepAliveDue = false
+      out.write(`${JSON.stringify(line)}\n`)
+      await (tracker.hasChanges ? nextIteration() : clock.sleep(COALESCE_MS))
+    }
+  } finally {
+    tracker.stop()
+    unsubscribe()
+    keepAlive.cancel()
+  }
+}
+
+function batchJson(batch: ChangeBatch): object {
+  const stale = new Set(batch.otherKinds.flatMap((kind) => LISTS[kind] ?? []))
+  return {
+    ...(batch.beginsList && { Reset: true }),
+    Nodes: changesJson(batch.node, nodeJson),
+    Services: changesJson(batch.service, (service) => serviceJson(service)),
+    Tasks: changesJson(batch.task, ({ task, isUpToDate }) => taskSummaryJson(task, isUpToDate)),
+    ...(batch.endsList && { Synced: true }),
+    ...(stale.size > 0 && { Stale: [...stale] }),
+  }
+}
+
+const changesJson = <T>({ updated, removed }: Changes<T>, json: (object: T) => object): object | undefined =>
+  updated.length + removed.length > 0 ? { Updated: updated.map(json), Removed: removed } : undefined

@@ -1,0 +1,173 @@
+// The page's actions. Each makes the calls of the command with the same name.
+import { isDeepStrictEqual } from 'node:util'
+import type { CallOptions, EngineClient } from '../../common/engine-client.js'
+import { pinImage, scaleSpec } from '../../common/service-updates.js'
+import type { Action, ActionResult } from '../protocol.js'
+import type { LabControl } from './contract.js'
+import { HttpError, messageOf, statusOf } from './engine-calls.js'
+import type { NodeJson, ServiceJson, ServiceSpecJson } from './engine-json.js'
+
+/** How often an object is read and written while others update it too. */
+const ATTEMPTS = 5
+
+type ActionOf<T extends Action['type']> = Extract<Action, { type: T }>
+
+const result = (message: string, details: readonly string[] = []): ActionResult => ({ message, details })
+
+export async function runAction(action: Action, engine: EngineClient, lab?: LabControl): Promise<ActionResult> {
+  switch (action.type) {
+    case 'scale':
+      return scale(engine, action)
+    case 'update-image':
+      return updateImage(engine, action)
+    case 'rollback':
+      return rollBack(engine, action.serviceId)
+    case 'restart': {
+      const { ID, Spec } = await engine.get<ServiceJson>(`/services/${action.serviceId}`)
+      await engine.post(`/shoal/services/${ID}/restart`)
+      return result(`Restarting ${Spec.Name}.`)
+    }
+    case 'availability':
+      return setAvailability(engine, action)
+    case 'rebalance':
+      return rebalance(engine, action.isDryRun)
+    default:
+      if (!lab) throw new HttpError(409, 'the engine is not a host of a lab on this machine')
+      return changeLab(lab, action)
+  }
+}
+
+/** Docker has no status for a version conflict, only this text. */
+async function retryOnConflict<T>(update: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await update()
+    } catch (e) {
+      if (attempt === ATTEMPTS || !messageOf(e).includes('update out of sequence')) throw e
+    }
+  }
+}
+
+function updateService(
+  engine: EngineClient,
+  id: string,
+  change: (spec: ServiceSpecJson) => object,
+  query: CallOptions['query'] = {},
+): Promise<{ readonly name: string; readonly warnings: readonly string[] }> {
+  return retryOnConflict(async () => {
+    const { ID, Version, Spec } = await engine.get<ServiceJson>(`/services/${id}`)
+    const { Warnings } = await engine.post<{ Warnings: string[] | null }>(`/services/${ID}/update`, {
+      query: { version: Version.Index, ...query },
+      body: change(Spec),
+    })
+    return { name: Spec.Name, warnings: Warnings ?? [] }
+  })
+}
+
+async function scale(engine: EngineClient, { serviceId, replicas }: ActionOf<'scale'>): Promise<ActionResult> {
+  const { name, warnings } = await updateService(engine, serviceId, (spec) => {
+    const scaled = { ...spec }
+    scaleSpec(scaled, replicas)
+    return scaled
+  })
+  return result(`Scaled ${name} to ${replicas}.`, warnings)
+}
+
+async function updateImage(engine: EngineClient, action: ActionOf<'update-image'>): Promise<ActionResult> {
+  const { image, warning } = await pinImage(engine, action.image)
+  const { name, warnings } = await updateService(
+    engine,
+    action.serviceId,
+    (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image: image } },
+    }),
+    { registryAuthFrom: 'spec' },
+  )
+  return result(
+    `Updating ${name} to ${action.image}.`,
+    warning ? [warning.replaceAll('\n', ' '), ...warnings] : warnings,
+  )
+}
+
+async function rollBack(engine: EngineClient, id: string): Promise<ActionResult> {
+  let first: ServiceSpecJson | undefined
+  const unchanged = (spec: ServiceSpecJson): object => {
+    first ??= spec
+    // A second attempt must not undo the update that the first one conflicted with.
+    if (!isDeepStrictEqual(spec, first))
+      throw new HttpError(409, `service ${spec.Name} was updated meanwhile: check it, then roll back again`)
+    return spec
+  }
+  const { name, warnings } = await updateService(engine, id, unchanged, { rollback: 'previous' })
+  return result(`Rolling back ${name}.`, warnings)
+}
+
+async function setAvailability(engine: EngineClient, action: ActionOf<'availability'>): Promise<ActionResult> {
+  const node = await retryOnConflict(async () => {
+    const found = await engine.get<NodeJson>(`/nodes/${action.nodeId}`)
+    await engine.post(`/nodes/${found.ID}/update`, {
+      query: { version: found.Version.Index },
+      body: { ...found.Spec, Availability: action.availability },
+    })
+    return found
+  })
+  const name = node.Spec.Name || node.Description.Hostname
+  if (action.availability !== 'drain')
+    return result(`${name} is ${action.availability === 'pause' ? 'paused' : 'active'}.`)
+  const notes = await volumeNotes(engine, node).catch((e: unknown) => [`failed to list its volumes: ${messageOf(e)}`])
+  return result(`Draining ${name}.`, notes)
+}
+
+interface VolumeJson {
+  readonly Name: string
+  readonly Home?: { readonly NodeID: string } | null
+  readonly Services: readonly string[]
+}
+
+/** The volumes that keep tasks from leaving a drained node. */
+async function volumeNotes(engine: EngineClient, node: NodeJson): Promise<string[]> {
+  const { Volumes } = await engine.get<{ Volumes: readonly VolumeJson[] }>('/shoal/volumes')
+  const effect = node.Spec.DrainOrder === 'start-first' ? 'keeps running' : 'is stopped until the node is active again'
+  return Volumes.filter((v) => v.Home?.NodeID === node.ID && v.Services.length > 0).map(
+    ({ Name, Services }) =>
+      `volume ${Name} is on this node: service ${Services.join(', ')} ${effect}; move it with: shoal volume move ${Name} NODE`,
+  )
+}
+
+interface RebalanceJson {
+  readonly Moves: readonly { Service: string; Slot: number; From: string; To: string }[]
+  readonly Skipped: readonly { Service: string; Reason: string }[]
+}
+
+async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<ActionResult> {
+  const { Moves, Skipped } = await engine
+    .post<RebalanceJson>('/shoal/rebalance', { body: { DryRun: isDryRun } })
+    .catch((e: unknown) => {
+      throw statusOf(e) === 404 ? new HttpError(501, 'this daemon cannot rebalance: upgrade and restart it') : e
+    })
+  const tasks = `${Moves.length} task${Moves.length === 1 ? '' : 's'}`
+  return result(
+    Moves.length === 0 ? 'No task needs to move.' : isDryRun ? `${tasks} would move.` : `Moving ${tasks}.`,
+    [
+      ...Moves.map((move) => `${move.Service}.${move.Slot}: ${move.From} to ${move.To}`),
+      ...Skipped.map(({ Service, Reason }) => `${Service} is skipped: ${Reason}`),
+    ],
+  )
+}
+
+async function changeLab(
+  lab: LabControl,
+  action: ActionOf<'lab-power' | 'lab-partition' | 'lab-heal'>,
+): Promise<ActionResult> {
+  if (action.type === 'lab-power') {
+    await lab.setPower(action.host, action.isOn)
+    return result(`${action.host} is powered ${action.isOn ? 'on' : 'off'}.`)
+  }
+  if (action.type === 'lab-partition') {
+    await lab.partition(action.from, action.to)
+    return result(`${action.from} is partitioned from ${action.to ?? 'all other hosts'}.`)
+  }
+  await lab.heal()
+  return result('All hosts reach each other.')
+}

@@ -1,0 +1,90 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { WebSocket } from 'ws'
+import type { Clock, Timer } from '../../common/clock.js'
+import type { ChangeMessage, LabView } from '../protocol.js'
+import { ClusterState } from './cluster-state.js'
+import type { DashboardModules } from './contract.js'
+import { EngineConnection } from './engine-connection.js'
+import type { ChangeLine } from './engine-json.js'
+import { LIMITS } from './options.js'
+import { Subscriber } from './subscriber.js'
+
+type List = NonNullable<ChangeMessage['stale']>[number]
+
+/** Keeps the state of cluster and lab, and sends it and its changes to the open pages. */
+export class ChangeFeed {
+  readonly state = new ClusterState()
+  readonly connection: EngineConnection
+  readonly #subscribers = new Set<Subscriber>()
+  readonly #stale = new Set<List>()
+  readonly #stops: (() => void)[] = []
+  #staleTimer: Timer | null = null
+  #lab: LabView | undefined
+
+  constructor(private readonly modules: DashboardModules & { readonly clock: Clock }) {
+    this.connection = new EngineConnection(modules, {
+      onLine: (line) => this.#apply(line),
+      onStatus: (engine) => this.#broadcast({ engine }),
+    })
+  }
+
+  /** @throws if the engine cannot be followed */
+  async start(): Promise<void> {
+    await this.connection.start()
+    const { clock, lab } = this.modules
+    const usage = clock.every(LIMITS.usageIntervalMs, () => this.#markStale(['usage']))
+    this.#stops.push(() => usage.cancel())
+    if (lab) this.#stops.push(lab.control.watch(() => this.checkLab()))
+    this.checkLab()
+  }
+
+  stop(): void {
+    for (const stop of this.#stops.splice(0)) stop()
+    this.#staleTimer?.cancel()
+    this.connection.stop()
+  }
+
+  subscribe(socket: WebSocket): void {
+    const subscriber = new Subscriber(socket, () =>
+      JSON.stringify({ ...this.state.snapshot(), engine: this.connection.status, lab: this.#lab }),
+    )
+    this.#subscribers.add(subscriber)
+    socket.once('close', () => this.#subscribers.delete(subscriber))
+  }
+
+  /** Sends the lab's hosts and faults if they have changed. */
+  checkLab(): void {
+    const lab = this.modules.lab?.control.view()
+    if (isDeepStrictEqual(lab, this.#lab)) return
+    const isFirst = this.#lab === undefined
+    this.#lab = lab
+    this.#broadcast({ lab })
+    if (!isFirst) this.connection.checkManager()
+  }
+
+  #apply(line: ChangeLine): void {
+    const message = this.state.apply(line, this.modules.clock.now())
+    if (Object.values(message).some((field) => field !== undefined)) this.#broadcast(message)
+    // Domains count ready tasks, and nodes report their volumes.
+    if (line.Services || line.Tasks) this.#markStale(['domains'])
+    if (line.Services || line.Nodes) this.#markStale(['volumes'])
+    this.#markStale(line.Reset ? ['backups'] : (line.Stale ?? []))
+  }
+
+  #markStale(lists: readonly List[]): void {
+    for (const list of lists) this.#stale.add(list)
+    if (this.#staleTimer || this.#stale.size === 0) return
+    this.#broadcast({ stale: [...this.#stale] })
+    this.#stale.clear()
+    this.#staleTimer = this.modules.clock.after(LIMITS.staleIntervalMs, () => {
+      this.#staleTimer = null
+      this.#markStale([])
+    })
+  }
+
+  #broadcast(message: ChangeMessage): void {
+    if (this.#subscribers.size === 0) return
+    const text = JSON.stringify(message)
+    for (const subscriber of this.#subscribers) subscriber.send(text)
+  }
+}

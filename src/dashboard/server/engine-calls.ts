@@ -1,0 +1,44 @@
+import type { Clock } from '../../common/clock.js'
+import { redactSecrets } from '../../common/redact.js'
+
+/** A refusal with its HTTP status. */
+export class HttpError extends Error {
+  override readonly name = 'HttpError'
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message)
+  }
+}
+
+const KIND_STATUS: Readonly<Record<string, number>> = { invalid: 400, forbidden: 403, notFound: 404, conflict: 409 }
+
+/**
+ * The HTTP status for a refusal of this server, the engine or the lab. The last two are in other bundles, so their
+ * errors are recognized by fields and not by classes.
+ */
+export function statusOf(caught: unknown): number {
+  const { status, kind = '' } = caught as { readonly status?: number; readonly kind?: string }
+  if (status === undefined) return KIND_STATUS[kind] ?? 500
+  // 0: the engine did not answer. Its 401 is not about the page's token.
+  return status === 0 ? 502 : status === 401 ? 403 : status < 400 ? 400 : status
+}
+
+/** The message of an error, as the page shows it. */
+export const messageOf = (caught: unknown): string =>
+  redactSecrets(caught instanceof Error ? caught.message : String(caught)).replace(/^Error response from daemon: /, '')
+
+/** Waits for the engine's answer. `discard` gets one that comes too late. @throws HttpError 504 */
+export function withDeadline<T>(
+  answer: Promise<T>,
+  { clock, timeoutMs, discard }: { clock: Clock; timeoutMs: number; discard?: (late: T) => void },
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(timeoutMs, () => {
+      reject(new HttpError(504, `the engine did not answer within ${timeoutMs / 1000} s`))
+      answer.then(discard, () => {}) // nobody waits for it any more
+    })
+    answer.finally(() => timer.cancel()).then(resolve, reject)
+  })
+}

@@ -1,0 +1,98 @@
+// The lines of `GET /shoal/changes`, as far as the server reads them (docs/api.md).
+
+type Labels = Readonly<Record<string, string>>
+
+export interface NodeJson {
+  readonly ID: string
+  readonly CreatedAt: string
+  readonly Version: { readonly Index: number }
+  readonly Spec: {
+    readonly Name?: string
+    readonly Labels?: Labels
+    readonly Role: 'manager' | 'worker'
+    readonly Availability: 'active' | 'pause' | 'drain'
+    readonly DrainOrder?: string
+  }
+  readonly Description: {
+    readonly Hostname: string
+    readonly Resources?: { readonly NanoCPUs?: number; readonly MemoryBytes?: number }
+    readonly Engine?: { readonly EngineVersion?: string }
+  }
+  readonly Status: { readonly State: string; readonly Addr?: string }
+  readonly ManagerStatus?: { readonly Leader?: boolean }
+}
+
+export interface ServiceSpecJson {
+  readonly Name: string
+  readonly Labels?: Labels
+  readonly TaskTemplate?: {
+    readonly ContainerSpec?: {
+      readonly Image?: string
+      readonly TTY?: boolean
+      readonly Secrets?: readonly { readonly SecretName: string }[]
+    }
+  }
+  readonly Mode?: {
+    readonly Replicated?: { readonly Replicas?: number }
+    readonly Global?: object
+    readonly ReplicatedJob?: object
+    readonly GlobalJob?: object
+  }
+}
+
+export interface ServiceJson {
+  readonly ID: string
+  readonly CreatedAt: string
+  readonly Version: { readonly Index: number }
+  readonly Spec: ServiceSpecJson
+  readonly PreviousSpec?: object
+  readonly Endpoint?: {
+    readonly Ports?: readonly {
+      readonly Protocol: string
+      readonly TargetPort: number
+      readonly PublishedPort?: number
+    }[]
+  }
+  readonly UpdateStatus?: {
+    readonly State: string
+    readonly Message?: string
+    readonly StartedAt?: string
+    readonly CompletedAt?: string
+  }
+  readonly Autoscale?: { readonly Replicas?: number }
+}
+
+export interface TaskJson {
+  readonly ID: string
+  readonly ServiceID: string
+  readonly Slot?: number
+  readonly NodeID?: string
+  readonly Image: string
+  readonly Status: { readonly Timestamp: string; readonly State: string; readonly Err?: string }
+  readonly DesiredState: string
+  readonly UpToDate: boolean
+}
+
+export interface ProblemJson {
+  readonly Kind: string
+  readonly Subject: { readonly Type: string; readonly Name: string; readonly ID?: string }
+  readonly Since: string
+  readonly Cause: string
+  readonly Remedy: string
+  readonly TaskID?: string
+}
+
+export interface ChangesJson<T> {
+  readonly Updated: readonly T[]
+  readonly Removed: readonly string[]
+}
+
+export interface ChangeLine {
+  readonly Reset?: true
+  readonly Synced?: true
+  readonly Nodes?: ChangesJson<NodeJson>
+  readonly Services?: ChangesJson<ServiceJson>
+  readonly Tasks?: ChangesJson<TaskJson>
+  readonly Problems?: readonly ProblemJson[]
+  readonly Stale?: readonly ('domains' | 'volumes' | 'backups')[]
+}

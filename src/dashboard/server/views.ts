@@ -1,0 +1,84 @@
+// What the page gets of each object. Fields are copied one by one, so a new field of the API never reaches the page.
+import { redactSecrets } from '../../common/redact.js'
+import { STACK_LABEL } from '../../common/stack-label.js'
+import type { NodeView, ProblemView, ServiceView, TaskView } from '../protocol.js'
+import type { NodeJson, ProblemJson, ServiceJson, TaskJson } from './engine-json.js'
+
+/** In ms since the epoch; 0 if the time is absent or Go's zero time. */
+export const timeMs = (time: string | undefined): number => Math.max(0, Date.parse(time ?? '') || 0)
+
+/** An image that is only named by its digest keeps the first digits of it. */
+function withoutDigest(image: string): string {
+  const [name = '', digest] = image.split('@')
+  const hasTag = name.lastIndexOf(':') > name.lastIndexOf('/')
+  return hasTag || digest === undefined ? name : `${name}@${digest.slice(0, 'sha256:'.length + 12)}`
+}
+
+const redactedLabels = (labels: Readonly<Record<string, string>> = {}): Record<string, string> =>
+  Object.fromEntries(Object.entries(labels).map(([key, value]) => [key, redactSecrets(value)]))
+
+export const nodeView = (n: NodeJson): NodeView => ({
+  id: n.ID,
+  hostname: n.Spec.Name || n.Description.Hostname || n.ID,
+  address: n.Status.Addr ?? '',
+  role: n.Spec.Role,
+  isLeader: n.ManagerStatus?.Leader === true,
+  state: n.Status.State,
+  availability: n.Spec.Availability,
+  cpus: (n.Description.Resources?.NanoCPUs ?? 0) / 1e9,
+  memoryBytes: n.Description.Resources?.MemoryBytes ?? 0,
+  engineVersion: n.Description.Engine?.EngineVersion ?? '',
+  labels: redactedLabels(n.Spec.Labels),
+})
+
+export function serviceView(s: ServiceJson): ServiceView {
+  const { Mode = {}, Labels, TaskTemplate } = s.Spec
+  const mode = Mode.Global
+    ? 'global'
+    : Mode.GlobalJob
+      ? 'global-job'
+      : Mode.ReplicatedJob
+        ? 'replicated-job'
+        : 'replicated'
+  const update = s.UpdateStatus
+  return {
+    id: s.ID,
+    name: s.Spec.Name,
+    stack: Labels?.[STACK_LABEL] ?? '',
+    image: withoutDigest(TaskTemplate?.ContainerSpec?.Image ?? ''),
+    mode,
+    replicas: mode === 'replicated' ? (s.Autoscale?.Replicas ?? Mode.Replicated?.Replicas ?? 0) : null,
+    ports: (s.Endpoint?.Ports ?? []).map(
+      (p) => `${p.PublishedPort ? `${p.PublishedPort}:` : ''}${p.TargetPort}/${p.Protocol}`,
+    ),
+    labels: redactedLabels(Labels),
+    secrets: (TaskTemplate?.ContainerSpec?.Secrets ?? []).map((secret) => secret.SecretName),
+    canRollBack: s.PreviousSpec !== undefined,
+    update: update
+      ? { state: update.State, message: redactSecrets(update.Message ?? ''), startedMs: timeMs(update.StartedAt) }
+      : null,
+  }
+}
+
+export const taskView = (t: TaskJson): TaskView => ({
+  id: t.ID,
+  serviceId: t.ServiceID,
+  nodeId: t.NodeID ?? '',
+  slot: t.Slot ?? 0,
+  image: withoutDigest(t.Image),
+  state: t.Status.State,
+  desiredState: t.DesiredState,
+  error: t.Status.Err ? redactSecrets(t.Status.Err) : '',
+  sinceMs: timeMs(t.Status.Timestamp),
+  isUpToDate: t.UpToDate,
+})
+
+export const problemView = (p: ProblemJson): ProblemView => ({
+  id: `${p.Kind}/${p.Subject.Type}/${p.Subject.ID ?? p.Subject.Name}`,
+  kind: p.Kind,
+  subject: { type: p.Subject.Type, name: p.Subject.Name },
+  cause: redactSecrets(p.Cause),
+  remedy: redactSecrets(p.Remedy),
+  sinceMs: timeMs(p.Since),
+  taskId: p.TaskID ?? '',
+})
