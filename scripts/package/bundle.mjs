@@ -1,4 +1,4 @@
-// Bundles the daemon and the lab, with V8 code caches: this halves the CPU time of a start.
+// Bundles the daemon, the lab and the dashboard's server, with V8 code caches: this halves the CPU time of a start.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'

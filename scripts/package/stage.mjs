@@ -13,6 +13,7 @@ import {
 } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import { bundleCli, keepCliCode } from '../bundle.mjs'
+import { bundleDashboard } from '../bundle-dashboard.mjs'
 import { bundle, bundleScript, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
@@ -77,7 +78,8 @@ export async function stageProgram({ arch, lib, node }) {
   copy('build/cli/shoal.cjs', join(lib, 'build/cli/shoal.cjs'))
   for (const module of ['build/src/daemon/start.js', 'build/src/lab/index.js', 'build/src/dashboard/server/index.js'])
     files.push(...(await bundle(module, lib)))
-  if (existsSync('build/dashboard')) copy('build/dashboard', join(lib, 'build/dashboard'))
+  files.push(...(await bundleDashboard()))
+  copy('build/dashboard', join(lib, 'build/dashboard'))
   files.push(...(await bundleScript('certs/make.mjs', lib)))
 
   const native = arch === process.arch ? 'build/native' : `build/native-${DEBIAN_ARCHITECTURES[arch]}`

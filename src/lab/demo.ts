@@ -20,6 +20,8 @@ export interface DemoOptions {
   readonly subnet: string
   /** Whether the lab is removed after the last step. Otherwise the cluster runs until SIGINT or SIGTERM. */
   readonly once: boolean
+  /** Starts a dashboard for the engine with that socket, which runs until the process ends. Resolves with its link. */
+  readonly serveDashboard: (socket: string) => Promise<string>
 }
 
 type Print = (line: string) => void
@@ -62,7 +64,7 @@ export async function demo(options: DemoOptions, print: Print): Promise<boolean>
       (l) => print(`    ${l}`),
     ),
   )
-  const job = lab.then((l) => new Demo(l, steps, print).run(!options.once))
+  const job = lab.then((l) => new Demo(l, steps, print).run(options))
   const takeDown = async (): Promise<void> => {
     print('\ntaking the lab down')
     // A lab that is still being created fails when its parts are removed, and then removes itself.
@@ -124,12 +126,14 @@ class Demo {
     this.#client = new ProbeClient(lab.plan.switchNetns)
   }
 
-  async run(staysUp: boolean): Promise<void> {
+  async run({ once, serveDashboard }: DemoOptions): Promise<void> {
     try {
       await this.steps.run(`image: a web page and its server, imported on m1 and pushed as ${this.#image}`, () =>
         this.#push(),
       )
       await this.steps.run('swarm: m1 makes it, m2 m3 join as managers, w1 w2 as workers', () => this.#swarm())
+      const link = once ? null : await serveDashboard(this.#m1.socket)
+      if (link) this.print(`\nWatch the next steps in the dashboard: ${link}`)
       const first = await this.steps.run(
         `service: web, 4 tasks on the overlay network "front", published on port ${PORT}`,
         () => this.#service(),
@@ -152,7 +156,7 @@ class Demo {
       const worker = this.lab.host('w2')
       await this.steps.run(`worker: ${worker.name} is switched off`, () => this.#killWorker(worker, apiHost))
       await this.steps.run('the cluster now', () => this.#showNodes(apiHost))
-      if (staysUp) this.#printNextSteps(leader, apiHost)
+      if (link) this.#printNextSteps(leader, apiHost, link)
     } finally {
       await this.#client.stop()
     }
@@ -307,7 +311,7 @@ class Demo {
       this.print(`    ${node.padEnd(4)} ${slots.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).join(' ')}`)
   }
 
-  #printNextSteps(leader: LabHost, apiHost: LabHost): void {
+  #printNextSteps(leader: LabHost, apiHost: LabHost, link: string): void {
     const shoal = shoalCommand()
     const docker = onPath('docker') ? 'docker' : shoal
     const lab = this.lab.plan.name
@@ -318,7 +322,9 @@ The cluster stays up. Go on by hand:
     ${shoal} -H unix://${apiHost.socket} domain ls
     ${docker} -H unix://${apiHost.socket} service scale web=20
     ${shoal} lab ls --name ${lab}
-    ${shoal} lab start ${leader.name} --name ${lab}`)
+    ${shoal} lab start ${leader.name} --name ${lab}
+
+Or open the dashboard: ${link}`)
   }
 }
 

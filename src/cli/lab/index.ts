@@ -57,12 +57,18 @@ async function sourceEngine(cli: Cli): Promise<EngineClient> {
   return new Api(defaultTarget({}))
 }
 
+async function serveDashboard(socket: string): Promise<string> {
+  const [{ Api }, dashboard] = await Promise.all([import('../api.js'), import('../dashboard/index.js')])
+  const api = new Api({ host: `unix://${socket}`, tls: null })
+  return (await dashboard.serveDashboard(api, { port: 0, isReadOnly: false })).url
+}
+
 function registerLifecycle(parent: Command, { named, print, terminal }: Scope): void {
   named('demo', 'Run a web service on five hosts through the failure of a manager and a worker', 'start')
     .option('--once', 'exit after the last step, with status 1 if one failed')
     .option(...SUBNET, '10.88.0')
     .action(async (o: Named & { subnet: string; once?: boolean }) => {
-      if (!(await (await lab()).demo({ ...o, once: o.once ?? false }, print))) throw new Exit(1)
+      if (!(await (await lab()).demo({ ...o, once: o.once ?? false, serveDashboard }, print))) throw new Exit(1)
     })
 
   parent

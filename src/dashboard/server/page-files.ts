@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -22,7 +22,7 @@ export interface PageFile {
 /** The page's files by their URL paths. They are read once, so no request names a path on the disk. */
 export function readPageFiles(dir: string): ReadonlyMap<string, PageFile> {
   const files = new Map<string, PageFile>()
-  for (const name of existsSync(dir) ? readdirSync(dir, { recursive: true, encoding: 'utf8' }) : []) {
+  for (const name of readdirSync(dir, { recursive: true, encoding: 'utf8' })) {
     const type = TYPES[extname(name)]
     if (type) files.set(name === 'index.html' ? '/' : `/${name}`, { type, content: readFileSync(join(dir, name)) })
   }
