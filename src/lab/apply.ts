@@ -10,6 +10,7 @@ import { checkKernelSupport } from './links.js'
 import { diffHosts, type LabHost, type LabPlan, labSocket } from './plan.js'
 import { checkMachine, checkSubnet } from './preflight.js'
 import { isAlive } from './record.js'
+import { applySimulated, startSimulated } from './simulated.js'
 import { formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
 import {
   checkStacks,
@@ -85,6 +86,7 @@ export async function createLab(
     await lab.exclusive(async () => {
       try {
         if (plan.swarm) await formSwarm(lab, plan, print)
+        await applySimulated(lab, print)
         if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)
         await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
         onFormed()
@@ -134,6 +136,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Ses
   const hosts = [...plan.hosts.map((h) => (restarting.includes(h) ? lab.host(h.name) : h)), ...removed]
   await lab.replan({ ...plan, hosts, stacks: { ...before.stacks, ...plan.stacks } })
   await lab.resume(plan.hosts)
+  await startSimulated(before, lab.clock)
   for (const host of added) print(`added ${host.name}`)
   // The swarm may need them for its quorum.
   await lab.resume(removed.filter((h) => h.role === 'manager')).catch((e: Error) => session.warn(e.message))
@@ -154,6 +157,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Ses
   for (const host of [...left, ...removed]) await leaveSwarm(lab, host, members)
   await lab.replan(plan)
   for (const host of removed) print(`removed ${host.name}`)
+  await applySimulated(lab, print)
 
   await lab.changeFaults((faults) => declareLinks(faults, links, plan.hosts))
   if (plan.images?.length) await loadImages(currentManager(lab), plan.images, session.sourceEngine, print)

@@ -3,12 +3,18 @@ import { delimiter, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { invalid } from '../common/errors.js'
 
-const bin = (name: string): string => join(fileURLToPath(import.meta.url), '../../../../bin', name)
+const top = join(fileURLToPath(import.meta.url), '../../../..')
+const bin = (name: string): string => join(top, 'bin', name)
 
 /** The daemon from this build. */
 export const SHOALD = bin('shoald')
 /** The command from this build. */
 export const SHOAL = bin('shoal')
+/** The command line of a process of simulated workers. An installed copy has a Node.js of its own. */
+export const SIMULATOR: readonly string[] = [
+  existsSync(join(top, 'runtime/node')) ? join(top, 'runtime/node') : process.execPath,
+  ...['--no-warnings', '--v8-pool-size=1', join(top, 'build/src/simulator/main.js')],
+]
 
 /** The program's path, found with PATH; null if there is none. */
 export function onPath(program: string): string | null {

@@ -11,13 +11,21 @@ import { addFault, checkEndpoints, type FaultSpec, healBetween } from './faults.
 import type { LabFile } from './file.js'
 import { Lab, requireRoot } from './lab.js'
 import { checkKernelSupport } from './links.js'
-import { type HostSpec, type LabHost, labSocket, numberedHosts, parseSubnet, planSpec } from './plan.js'
+import { type HostSpec, type LabHost, labSocket, numberedHosts, parseSubnet, planSpec, SIMULATED } from './plan.js'
 import { checkMachine, checkSubnet, DEFAULT_SUBNET, freeSubnet } from './preflight.js'
 import { ENTER, hostSteps } from './processes.js'
 import { serveRegistry } from './registry.js'
+import {
+  applySimulated,
+  killSimulated,
+  simulatedLog,
+  simulatorPids,
+  startSimulated,
+  waitForSimulated,
+} from './simulated.js'
 import { checkNotRestoring, deleteSnapshot, readSnapshot, restoreSnapshot, saveSnapshot } from './snapshots.js'
 import { effectText, endpointsText, listLines, raftLines } from './status.js'
-import { formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
+import { canRecover, formSwarm, leaveSwarm, waitForSwarm } from './swarm.js'
 import {
   defaultRole,
   LINK_KEYS,
@@ -48,6 +56,9 @@ const WATCH_INTERVAL_MS = 250
 
 const open = (name: string): Lab => Lab.open(name, systemClock)
 
+/** Whether a command's argument means the lab's simulated workers instead of a host. */
+const isSimulated = (lab: Lab, host: string): boolean => host === SIMULATED && Boolean(lab.plan.simulated)
+
 function openRunning(name: string): Lab {
   const lab = open(name)
   lab.requireRunning()
@@ -70,6 +81,7 @@ export interface UpFlags extends LimitFlags {
   readonly file?: string
   readonly managers?: number
   readonly workers?: number
+  readonly simulated?: number
   readonly subnet?: string
   readonly engine?: string
   readonly swarm?: boolean
@@ -84,6 +96,8 @@ async function describe(f: UpFlags, warn: Print): Promise<LabFile> {
       'conflictingFlags',
       'a lab file lists its hosts and forms a swarm: leave out --managers, --workers and --swarm',
     )
+  if (f.simulated && f.swarm === false)
+    throw invalid('conflictingFlags', 'simulated workers need a swarm: leave out --swarm=false')
   const base: LabFile =
     f.file === undefined
       ? { hosts: numberedHosts({ managers: f.managers ?? 3, workers: f.workers ?? 2 }), links: [] }
@@ -94,7 +108,8 @@ async function describe(f: UpFlags, warn: Print): Promise<LabFile> {
     name: f.name ?? base.name,
     subnet: f.subnet ?? base.subnet,
     isolated: true,
-    swarm: f.file !== undefined || (f.swarm ?? false),
+    swarm: f.file !== undefined || (f.swarm ?? Boolean(f.simulated)),
+    simulated: f.simulated ?? base.simulated,
     internet: f.internet ?? base.internet ?? false,
     publish: [...(base.publish ?? []), ...(f.publish ?? []).map(parsePublish)],
     hosts: base.hosts.map((host) => ({ ...limitsOf(f), ...engine, ...host })),
@@ -152,6 +167,10 @@ function printNextSteps({ plan }: Lab, context: string | undefined, print: Print
   const first = plan.hosts.find((h) => h.role === 'manager')!
   print('')
   if (!plan.internet) print('These hosts reach nothing but each other: bring images to them with "shoal lab load".')
+  if (plan.simulated)
+    print(
+      'Simulated workers run no containers: keep a service off them with --constraint engine.labels.shoal.simulated!=true.',
+    )
   if (!plan.swarm) print(`${shoal} -H unix://${first.socket} swarm init --advertise-addr ${first.address}`)
   else print(`${shoal} ${context ? `--context ${context}` : `-H unix://${labSocket(plan.name)}`} node ls`)
 }
@@ -216,7 +235,9 @@ export function logs(
   if (!/^(all|\d+)$/.test(tail))
     throw invalid('badValue', `invalid --tail ${JSON.stringify(tail)}: use a number, or all`)
   const flags = ['-n', tail === 'all' ? '+1' : tail, ...(follow ? ['-F', `--pid=${process.pid}`] : [])]
-  return exitStatus(spawn('tail', [...flags, open(name).host(host).log], { stdio: ['ignore', 'inherit', 'inherit'] }))
+  const lab = open(name)
+  const log = isSimulated(lab, host) ? simulatedLog(lab.plan) : lab.host(host).log
+  return exitStatus(spawn('tail', [...flags, log], { stdio: ['ignore', 'inherit', 'inherit'] }))
 }
 
 /** Copies images of the machine's engine, or archives, to a manager or to the given host. */
@@ -299,6 +320,10 @@ export async function rm(
 /** Switches a host off, as a power failure would. */
 export async function kill(name: string, host: string, print: Print): Promise<void> {
   const lab = open(name)
+  if (isSimulated(lab, host)) {
+    await lab.exclusive(() => killSimulated(lab.plan, lab.clock))
+    return print('the simulated workers are off')
+  }
   await lab.kill(lab.host(host))
   print(`${host} is off`)
 }
@@ -314,6 +339,11 @@ export async function killDaemon(name: string, host: string, print: Print): Prom
 export async function start(name: string, host: string, print: Print): Promise<void> {
   const lab = open(name)
   checkNotRestoring(lab.plan)
+  if (isSimulated(lab, host)) {
+    lab.requireRunning()
+    await lab.exclusive(() => applySimulated(lab, print))
+    return print('the simulated workers are ready')
+  }
   if (!lab.isRunning && lab.plan.internet) await checkSubnet(lab.plan)
   await lab.start(lab.host(host))
   print(`${host} answers`)
@@ -322,6 +352,13 @@ export async function start(name: string, host: string, print: Print): Promise<v
 /** A swarm that does not recover is no failure of the lab: it may be what an exercise is about. */
 const awaitSwarm = (lab: Lab, hosts: readonly LabHost[], terminal: Terminal): Promise<void> =>
   waitForSwarm(lab, hosts).catch((e: Error) => terminal.warn(e.message))
+
+/** The same for all hosts, and for the simulated workers if they are on. */
+async function awaitLab(lab: Lab, terminal: Terminal): Promise<void> {
+  await awaitSwarm(lab, lab.plan.hosts, terminal)
+  if (simulatorPids(lab.plan).length > 0 && canRecover(lab))
+    await waitForSimulated(lab.plan, lab.clock).catch((e: Error) => terminal.warn(e.message))
+}
 
 /** Starts all hosts that are not up, also after a reboot of the machine. */
 export async function startAll(name: string, terminal: Terminal): Promise<void> {
@@ -336,7 +373,8 @@ export async function startAll(name: string, terminal: Terminal): Promise<void> 
       { ...terminal, before: plan },
     )
     await lab.resume(plan.hosts)
-    await awaitSwarm(lab, plan.hosts, terminal)
+    await startSimulated(plan, lab.clock)
+    await awaitLab(lab, terminal)
   })
   terminal.print(`lab "${name}" is up`)
 }
@@ -463,7 +501,7 @@ export async function save(name: string, snapshot: string, replace: boolean, ter
   const lab = open(name)
   await lab.exclusive(async () => {
     await saveSnapshot(lab, snapshot, { replace })
-    await awaitSwarm(lab, lab.plan.hosts, terminal)
+    await awaitLab(lab, terminal)
   })
   terminal.print(`saved snapshot "${snapshot}"`)
 }
@@ -479,7 +517,7 @@ export async function restore(name: string, snapshot: string, terminal: Terminal
       { ...terminal, before: lab.plan },
     )
     await restoreSnapshot(lab, snapshot)
-    await awaitSwarm(lab, plan.hosts, terminal)
+    await awaitLab(lab, terminal)
   })
   terminal.print(`restored snapshot "${snapshot}"`)
 }

@@ -41,6 +41,7 @@ const TOP_KEYS = [
   'internet',
   'gateway',
   'hosts',
+  'simulated',
   'links',
   'publish',
   'shared',
@@ -157,7 +158,7 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     return file
   }
   // The rules about the whole lab are those of planSpec. Each is reported at the value that breaks it.
-  const checkPlan = (value: Value, spec: Pick<LabSpec, 'hosts' | 'publish'>): unknown =>
+  const checkPlan = (value: Value, spec: Pick<LabSpec, 'hosts' | 'publish' | 'simulated'>): unknown =>
     value.check(() => planSpec({ name: 'lab', subnet: DEFAULT_SUBNET, ...spec }))
   const hosts: HostSpec[] = []
   for (const [key, value] of top.hosts!.entries())
@@ -167,6 +168,11 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     }
   if (!hosts.some((h) => h.role === 'manager')) top.hosts!.at.fail('a lab needs a host with "role: manager"')
   checkPlan(top.hosts!, { hosts })
+  const simulated = top.simulated?.parse((text) => {
+    if (/^\d+$/.test(text)) return Number(text)
+    throw new Error(`invalid number of simulated workers ${JSON.stringify(text)}: use a whole number`)
+  })
+  if (top.simulated) checkPlan(top.simulated, { hosts, simulated })
   const ports = top.publish?.list() ?? []
   const publish = ports.map((value) => value.parse(parsePublish))
   for (const [i, value] of ports.entries()) checkPlan(value, { hosts, publish: publish.slice(0, i + 1) })
@@ -190,6 +196,7 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     internet: top.internet?.boolean() ?? false,
     ...(top.gateway?.boolean() && { gateway: true }),
     hosts,
+    ...(simulated && { simulated }),
     links: (top.links?.list() ?? []).map((value) => readLink(value, hosts)),
     publish,
     shared: (top.shared?.list() ?? []).map((value) => value.parse((text) => parseShared(text, dir))),
@@ -287,6 +294,7 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
     subnet: plan.subnet,
     internet: plan.internet || undefined,
     gateway: plan.gateway,
+    simulated: plan.simulated || undefined,
     ...Object.fromEntries(used),
   }
   const escaped = (_: unknown, value: unknown): unknown =>

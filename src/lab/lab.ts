@@ -2,7 +2,7 @@ import { existsSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Clock } from '../common/clock.js'
-import { conflict, forbidden, notFound } from '../common/errors.js'
+import { conflict, forbidden, invalid, notFound } from '../common/errors.js'
 import { Mutex } from '../common/mutex.js'
 import { shoalCommand } from './binaries.js'
 import { addFault, directions, type Fault, pruneFaults } from './faults.js'
@@ -43,6 +43,8 @@ import {
   labDir,
   labSocket,
   planLab,
+  planSpec,
+  SIMULATED,
 } from './plan.js'
 import { spawnDaemon, startRegistry, waitForDaemon } from './processes.js'
 import { publishPort, setRelayTargets, unpublishPort } from './publish.js'
@@ -56,6 +58,9 @@ import {
   withFileLock,
   writeRecord,
 } from './record.js'
+import { applySimulated } from './simulated.js'
+import { workerNumber } from './simulator-files.js'
+import { formSwarm } from './swarm.js'
 import { publishText } from './values.js'
 import { settleAll, until } from './wait.js'
 
@@ -105,7 +110,15 @@ export class Lab {
   /** Creates the network, the registry and the daemons. If anything fails, everything is removed again. */
   static async up(options: LabOptions, clock: Clock, progress: (line: string) => void): Promise<Lab> {
     const engine = { path: options.engine, flags: options.engineFlags }
-    return Lab.create({ plan: planLab(options), engine }, clock, progress)
+    const lab = await Lab.create({ plan: planLab(options), engine }, clock, progress)
+    try {
+      if (lab.plan.swarm) await formSwarm(lab, lab.plan, progress)
+      await applySimulated(lab, progress)
+      return lab
+    } catch (e) {
+      await lab.down().catch(() => {}) // the first error is the one to report
+      throw e
+    }
   }
 
   /** The same for any plan. */
@@ -182,6 +195,11 @@ export class Lab {
 
   host(name: string): LabHost {
     const h = this.plan.hosts.find((x) => x.name === name)
+    if (!h && this.plan.simulated && (name === SIMULATED || workerNumber(name) !== null))
+      throw invalid(
+        'simulatedWorker',
+        `"${name}" is not a host: simulated workers only support "lab kill ${SIMULATED}", "lab start ${SIMULATED}" and "lab logs ${SIMULATED}"`,
+      )
     if (!h)
       throw notFound(
         'noSuchHost',
@@ -352,6 +370,12 @@ export class Lab {
     if (Boolean(before.internet) !== Boolean(plan.internet)) for (const h of plan.hosts) await setDefaultRoute(plan, h)
     if (plan.isolated) for (const host of plan.hosts) await mountHost(plan, host, this.#engineOf(host))
     await this.#startNetwork()
+  }
+
+  /** Changes the number of simulated workers in the swarm that the hosts are in, and waits until they are ready. */
+  async simulate(count: number): Promise<void> {
+    await this.update(({ plan }) => ({ plan: planSpec({ ...plan, simulated: count }, plan.hosts) }))
+    await applySimulated(this, () => {})
   }
 
   /** Records another specification of a host. It takes effect when the daemon starts, and limits when the host boots. */

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { invalid } from '../common/errors.js'
+import { workerNumber } from './simulator-files.js'
 
 /** The roles of hosts. One with `none` has a daemon, and is not part of the swarm. */
 export const ROLES = ['manager', 'worker', 'none'] as const
@@ -57,6 +58,8 @@ export interface LabFeatures {
   readonly isolated?: boolean
   /** Whether the lab joins its hosts to a swarm. */
   readonly swarm?: boolean
+  /** The number of simulated workers in the swarm. */
+  readonly simulated?: number
   readonly internet?: boolean
   /** Whether the managers are HTTPS gateways. */
   readonly gateway?: boolean
@@ -92,6 +95,8 @@ export interface LabOptions {
   readonly name: string
   readonly managers: number
   readonly workers: number
+  /** With simulated workers, the hosts form a swarm. */
+  readonly simulated?: number
   readonly subnet: string
   /** The path of an engine that takes dockerd's flags. */
   readonly engine: string
@@ -101,6 +106,9 @@ export interface LabOptions {
 /** The directory with all labs. */
 export const LABS_DIR = '/var/lib/shoal-lab'
 export const HOSTS_MAX = 200
+export const SIMULATED_MAX = 10_000
+/** The name of all simulated workers together, in commands that take a host, and that of their directory. */
+export const SIMULATED = 'simulated'
 /** The last byte of the first host's address. */
 export const FIRST_HOST = 11
 
@@ -158,7 +166,13 @@ export function numberedHosts({ managers, workers }: Pick<LabOptions, 'managers'
 }
 
 /** Computes every name and address of a lab of numbered hosts; pure. */
-export const planLab = (o: LabOptions): LabPlan => planSpec({ name: o.name, subnet: o.subnet, hosts: numberedHosts(o) })
+export const planLab = (o: LabOptions): LabPlan =>
+  planSpec({
+    name: o.name,
+    subnet: o.subnet,
+    hosts: numberedHosts(o),
+    ...(o.simulated && { swarm: true, simulated: o.simulated }),
+  })
 
 /**
  * Computes every name and address of a lab; pure. Hosts that are among `existing` keep their addresses, and new ones
@@ -167,6 +181,7 @@ export const planLab = (o: LabOptions): LabPlan => planSpec({ name: o.name, subn
 export function planSpec(spec: LabSpec, existing: readonly LabHost[] = []): LabPlan {
   checkLabName(spec.name)
   checkHosts(spec)
+  checkSimulated(spec)
   const subnet = parseSubnet(spec.subnet)
   const dir = labDir(spec.name)
   const free = Array.from({ length: HOSTS_MAX }, (_, i) => `${subnet}.${FIRST_HOST + i}`).filter(
@@ -206,6 +221,14 @@ function checkHosts({ hosts, publish = [] }: LabSpec): void {
     if (publish.findIndex((p) => p.port === port && p.address === address) !== i)
       throw invalid('duplicatePort', `port ${port} is published twice: remove one`)
   }
+}
+
+function checkSimulated({ hosts, simulated = 0 }: LabSpec): void {
+  if (!Number.isInteger(simulated) || simulated < 0 || simulated > SIMULATED_MAX)
+    throw invalid('badLabSize', `a lab has up to ${SIMULATED_MAX} simulated workers; asked for ${simulated}`)
+  const taken = hosts.find((h) => h.name === SIMULATED || workerNumber(h.name) !== null)
+  if (taken && simulated > 0)
+    throw invalid('badName', `host name "${taken.name}" is reserved in a lab with simulated workers: choose another`)
 }
 
 /** The node labels of a host, with that of its site. */

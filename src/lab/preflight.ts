@@ -14,6 +14,8 @@ import { isPublished, listenOnMachine } from './publish.js'
 
 /** The memory of an idle daemon. */
 const HOST_BYTES = 100 * 2 ** 20
+/** The memory of a simulated worker, with its share of a process and of the managers. */
+const SIMULATED_BYTES = 2 ** 20
 export const DEFAULT_SUBNET = '10.88.0'
 /** Tried in this order if the user names none. */
 const SUBNETS = [...Array.from({ length: 10 }, (_, i) => `10.88.${i}`), '172.31.88', '192.168.88']
@@ -71,6 +73,12 @@ export async function checkMachine(
 ): Promise<void> {
   const availableKb = Number(/^MemAvailable: +(\d+)/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1])
   checkCapacity(starting, { availableBytes: availableKb * 1024, cpus: cpus().length })
+  const simulated = (plan.simulated ?? 0) - (before?.simulated ?? 0)
+  if (simulated * SIMULATED_BYTES > availableKb * 1024)
+    throw conflict(
+      'notEnoughMemory',
+      `not enough memory: ${simulated} simulated workers need ${binarySize(simulated * SIMULATED_BYTES)}, and ${binarySize(availableKb * 1024)} is available; use fewer`,
+    )
   for (const host of starting) checkControllers(host)
   const own = (before?.publish ?? []).filter((p) => isPublished(plan, p))
   for (const port of plan.publish ?? [])

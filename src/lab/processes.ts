@@ -109,7 +109,8 @@ export async function startRegistry(plan: LabPlan, clock: Clock): Promise<void> 
   })
 }
 
-function lastLines(file: string): string {
+/** The end of a log, for an error message. */
+export function lastLines(file: string): string {
   try {
     return readFileSync(file, 'utf8').trim().split('\n').slice(-3).join(' | ').slice(-1500)
   } catch {

@@ -6,15 +6,21 @@ import { conflict, invalid, notFound } from '../common/errors.js'
 import { copyTree } from '../runtime/copy-tree.js'
 import { run } from './kernel.js'
 import type { Lab } from './lab.js'
-import type { LabPlan } from './plan.js'
+import { type LabPlan, SIMULATED } from './plan.js'
 import { type LabRecord, readRecord, writeRecord } from './record.js'
+import { simulatorPids, startSimulated } from './simulated.js'
 import { settleAll } from './wait.js'
 
 /** Exists while a restore replaces the lab's directories, during which they are of two states. */
 const RESTORING = '.restoring'
 
 const snapshotsDir = (plan: LabPlan): string => join(plan.dir, 'snapshots')
-const diskNames = (plan: LabPlan): string[] => [...plan.hosts.map((h) => h.name), 'registry', 'shared']
+const diskNames = (plan: LabPlan): string[] => [
+  ...plan.hosts.map((h) => h.name),
+  'registry',
+  'shared',
+  ...(plan.simulated ? [SIMULATED] : []),
+]
 
 export const listSnapshots = (plan: LabPlan): string[] =>
   existsSync(snapshotsDir(plan)) ? readdirSync(snapshotsDir(plan)).filter((name) => !name.startsWith('.')) : []
@@ -61,6 +67,7 @@ async function copyDisks(lab: Lab, plan: LabPlan, { from, to }: { from: string; 
 /** Starts the hosts whose daemons ran in `state`, and freezes those that were frozen. */
 async function resume(lab: Lab, state: LabRecord): Promise<void> {
   await lab.resume(lab.plan.hosts.filter((h) => h.name in state.pids))
+  if (SIMULATED in state.pids) await startSimulated(lab.plan, lab.clock)
   for (const name of state.frozen) if (name in state.pids) await lab.freeze(lab.host(name))
 }
 
@@ -75,8 +82,9 @@ export async function saveSnapshot(lab: Lab, name: string, { replace }: { readon
       `snapshot "${name}" exists already: choose another name, or replace it with --force`,
     )
   // The snapshot of a stopped lab starts all hosts.
-  const started = plan.hosts.filter((h) => !isRunning || lab.isUp(h))
-  const state = { ...lab.record, pids: Object.fromEntries(started.map((h) => [h.name, { pid: 0, startTicks: 0 }])) }
+  const started = plan.hosts.filter((h) => !isRunning || lab.isUp(h)).map((h) => h.name)
+  if (plan.simulated && (!isRunning || simulatorPids(plan).length > 0)) started.push(SIMULATED)
+  const state = { ...lab.record, pids: Object.fromEntries(started.map((name) => [name, { pid: 0, startTicks: 0 }])) }
   const [partial, old] = [join(snapshotsDir(plan), '.partial'), join(snapshotsDir(plan), '.old')]
   await lab.stop()
   try {

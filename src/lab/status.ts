@@ -4,6 +4,7 @@ import { call } from './api-client.js'
 import type { Fault } from './faults.js'
 import type { Lab } from './lab.js'
 import type { LabHost } from './plan.js'
+import { simulatedStatus } from './simulated.js'
 import { listSnapshots } from './snapshots.js'
 import { impairmentTexts, listenText } from './values.js'
 
@@ -67,7 +68,13 @@ function faultLines(lab: Lab): string[] {
   return rows.length > 0 ? ['', ...table([['FAULT', 'HOSTS', 'EFFECT'], ...rows])] : []
 }
 
-/** The hosts, then whatever the lab has of faults, ports and snapshots. Scripts read the first six columns. */
+function simulatedLines({ plan }: Lab): string[] {
+  if (!plan.simulated) return []
+  const { workers, ready, tasks } = simulatedStatus(plan)
+  return ['', ...table([['SIMULATED', 'UP', 'READY', 'TASKS'], [plan.simulated, workers, ready, tasks].map(String)])]
+}
+
+/** The hosts, then whatever the lab has of simulated workers, faults, ports and snapshots. Scripts read the first six columns. */
 export async function listLines(lab: Lab): Promise<string[]> {
   const { hosts, publish = [] } = lab.plan
   const raft = await Promise.all(hosts.map((h) => raftStatus(lab, h)))
@@ -86,6 +93,7 @@ export async function listLines(lab: Lab): Promise<string[]> {
   const snapshots = listSnapshots(lab.plan)
   return [
     ...table(rows),
+    ...simulatedLines(lab),
     ...faultLines(lab),
     ...(ports.length > 0 ? ['', ...table([['PUBLISHED', 'TARGET'], ...ports])] : []),
     ...(snapshots.length > 0 ? ['', 'SNAPSHOT', ...snapshots] : []),

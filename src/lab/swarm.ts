@@ -7,7 +7,7 @@ import { settleAll, until } from './wait.js'
 
 type Print = (line: string) => void
 
-const SWARM_PORT = 2377
+export const SWARM_PORT = 2377
 /** Five years instead of 90 days, so that a stopped lab or an old snapshot starts without `swarm recover`. */
 const CERT_EXPIRY_NS = 5 * 365 * 24 * 3600e9
 const QUERY = { timeoutMs: 15_000 }
@@ -42,7 +42,7 @@ async function swarmInfos(lab: Lab, hosts: readonly LabHost[]): Promise<Map<stri
 }
 
 /** Waits for one of these hosts to be a manager with a quorum. Null if none of them is a manager. */
-async function findManager(lab: Lab, hosts: readonly LabHost[]): Promise<LabHost | null> {
+export async function findManager(lab: Lab, hosts: readonly LabHost[]): Promise<LabHost | null> {
   const found = await until(
     'a manager has a quorum',
     lab.clock,
@@ -175,14 +175,19 @@ async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]):
   })
 }
 
+/** Whether most managers are up, and the network has no partition. */
+export function canRecover(lab: Lab): boolean {
+  const managers = lab.plan.hosts.filter((h) => h.role === 'manager')
+  const hasQuorum = managers.filter((h) => lab.isResponsive(h)).length > managers.length / 2
+  return hasQuorum && !lab.record.faults.some((f) => f.impairment === null || f.impairment.lossPercent === 100)
+}
+
 /**
  * Waits until the swarm, if there is one, has a leader and these hosts are ready in it. Returns at once if the lab has
  * faults that may prevent that.
  */
 export async function waitForSwarm(lab: Lab, hosts: readonly LabHost[]): Promise<void> {
-  const managers = lab.plan.hosts.filter((h) => h.role === 'manager')
-  const hasQuorum = managers.filter((h) => lab.isResponsive(h)).length > managers.length / 2
-  if (!hasQuorum || lab.record.faults.some((f) => f.impairment === null || f.impairment.lossPercent === 100)) return
+  if (!canRecover(lab)) return
   const manager = await findManager(lab, lab.plan.hosts)
   if (!manager) return
   const known = (await listNodes(manager)).map((n) => n.ID)

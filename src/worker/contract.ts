@@ -104,6 +104,16 @@ export interface NodeEndpoints {
   image(query: ImageQuery): Promise<ImageAnswer>
 }
 
+/** The records from which tasks continue after a restart of the daemon (tasks/task-store.ts). */
+export interface TaskRecords {
+  open(): Promise<readonly Task[]>
+  add(task: Task): Promise<void>
+  update(task: Task): Promise<void>
+  delete(taskId: string): Promise<void>
+  close(): Promise<void>
+  remove(): Promise<void>
+}
+
 /** Where the agent stores its tasks. */
 export interface AgentOptions {
   /** <data-root>/swarm/worker has the accepted tasks and their last status. */
@@ -119,6 +129,8 @@ export interface AgentModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly executor: Executor
+  /** Replaces the database in `AgentOptions.dir`. */
+  readonly records?: TaskRecords
   /** This node's identity. It is read again for each connection. */
   readonly identity: () => TlsIdentity
   /** Managers to try, the best first. The agent adds those that it learns from sessions. */

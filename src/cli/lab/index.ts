@@ -82,6 +82,11 @@ function registerLifecycle(parent: Command, { named, print, terminal }: Scope): 
     .option('--internet', "give the hosts access to this machine's networks")
     .option('--managers <n>', 'number of managers m1, m2, ... (default 3)', unsigned)
     .option('--workers <n>', 'number of workers w1, w2, ... (default 2)', unsigned)
+    .option(
+      '--simulated <n>',
+      'number of simulated workers sim1, sim2, ..., which run no containers; implies --swarm',
+      unsigned,
+    )
     .option(...CPUS)
     .option(...MEMORY)
     .option(SUBNET[0], `${SUBNET[1]} (default "10.88.0")`)

@@ -57,6 +57,7 @@ class SessionAgent implements Agent {
       clock: modules.clock,
       logger: modules.logger,
       executor: modules.executor,
+      records: modules.records,
       onStatus: (taskId, status) => this.#reporter.enqueue(taskId, status),
     })
   }

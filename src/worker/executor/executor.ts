@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto'
 import { hostname } from 'node:os'
 import {
   type ClusterMembers,
@@ -19,6 +18,7 @@ import type { ImageDistribution } from '../images/index.js'
 import { UsageSampler } from '../usage/index.js'
 import { TASK_LABEL } from './container-config.js'
 import { ContainerController } from './controller.js'
+import { issuerOf, nodePlatform } from './node-description.js'
 import { machineResources, type NodeResources } from './node-resources.js'
 import { Pruner, type PrunerModules } from './pruner.js'
 import { gpusOf } from './task-devices.js'
@@ -61,10 +61,6 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   const files = new TaskFiles(options.filesDir, m.mounts, options.users)
   const cleaner = new Pruner(m)
   const usage = new UsageSampler(m.engine.containers, m.clock)
-  const platform = {
-    architecture: { x64: 'x86_64', arm64: 'aarch64' }[process.arch as string] ?? process.arch,
-    os: 'linux',
-  }
   const taskIds = (): string[] => m.engine.containers.list().flatMap((c) => c.config.Labels?.[TASK_LABEL] ?? [])
   const describe = async (): Promise<NodeDescription> => {
     const membership = m.membership()
@@ -72,7 +68,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
     const cdi = await m.engine.devices()
     return {
       hostname: hostname(),
-      platform,
+      platform: nodePlatform(),
       resources: {
         ...(options.resources ?? machineResources()),
         pids: 0,
@@ -117,7 +113,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         // Only what templates may use, since the rest takes long to find out.
         node: async () => ({
           id: m.membership()?.nodeId ?? '',
-          description: NodeDescription.create({ hostname: hostname(), platform }),
+          description: NodeDescription.create({ hostname: hostname(), platform: nodePlatform() }),
         }),
       })
     },
@@ -154,7 +150,3 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
  * The subject and public key of the root that signs this swarm's nodes. The subject is readable text, because Node does
  * not give its DER form.
  */
-function issuerOf(ca: string): { subject: Uint8Array; publicKey: Uint8Array } {
-  const x = new X509Certificate(ca)
-  return { subject: Buffer.from(x.subject), publicKey: x.publicKey.export({ type: 'spki', format: 'der' }) }
-}

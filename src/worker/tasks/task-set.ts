@@ -2,7 +2,7 @@ import type { Assignments, Task, TaskStatus } from '#proto'
 import { TaskState } from '#proto'
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { Executor, TaskController } from '../contract.js'
+import type { Executor, TaskController, TaskRecords } from '../contract.js'
 import { DependencyStore } from '../dependencies/index.js'
 import { TaskRunner } from './task-runner.js'
 import { TaskStore, type TaskStoreOptions } from './task-store.js'
@@ -15,7 +15,7 @@ export class TaskSet {
   readonly #runners = new Map<string, TaskRunner>()
   /** Removed tasks whose containers still exist. */
   readonly #leaving = new Map<string, TaskRunner>()
-  readonly #records: TaskStore
+  readonly #records: TaskRecords
   readonly dependencies = new DependencyStore()
 
   constructor(
@@ -24,10 +24,11 @@ export class TaskSet {
       readonly clock: Clock
       readonly logger: Logger
       readonly executor: Executor
+      readonly records?: TaskRecords | undefined
       readonly onStatus: (taskId: string, status: TaskStatus) => void
     },
   ) {
-    this.#records = new TaskStore(records)
+    this.#records = modules.records ?? new TaskStore(records)
   }
 
   /** Continues the tasks of an earlier daemon, and removes containers of tasks that have no record. */
