@@ -24,12 +24,21 @@ export const BACKOFF_MIN_MS = 100
  * (manager/dispatcher/options.ts) or more, however long there was none.
  */
 export const BACKOFF_MAX_MS = 2_000
+/**
+ * After the loss of a session, the longest wait before the first attempt, in ms for each node of the cluster. It
+ * spreads the agents of a failed manager over up to BACKOFF_MAX_MS.
+ */
+export const RECONNECT_SPREAD_MS = 2
 /** After a session of this length, in ms, the next attempt begins with the shortest wait again. */
 export const STABLE_SESSION_MS = 10_000
 /** How many managers are remembered from sessions, beside those that the owner names. */
 export const MANAGERS_MAX = 64
-/** How many task statuses one message has. This keeps it well below gRPC's limit. */
+/** How many task statuses one message has. */
 export const STATUSES_MAX = 1_000
+/** How many bytes of statuses one message has. This keeps it well below gRPC's limit. */
+export const STATUS_BYTES_MAX = 1024 * 1024
+/** How many characters of a status's message and error are reported. */
+export const STATUS_TEXT_MAX = 64 * 1024
 /**
  * How long a status may wait for those of other tasks that are about to start, in ms. Each batch is one write for the
  * managers.

@@ -1,2 +1,3 @@
+export * from './parts.js'
 export * from './rpc.js'
 export * from './tunnel.js'

@@ -1,5 +1,6 @@
 import { Assignment, Assignments, Task, TaskState } from '#proto'
 import type { ReadView } from '../store/index.js'
+import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscriptions.js'
 import { VolumeAssignments } from './volume-assignments.js'
 
 /** Whether the task is assigned, so that its node gets it. Network attachment tasks stay on the managers. */
@@ -64,12 +65,17 @@ export class AssignmentSet {
 
   readonly volumes: VolumeAssignments
 
-  constructor(private readonly nodeId: string) {
-    this.volumes = new VolumeAssignments(nodeId)
+  constructor(
+    private readonly nodeId: string,
+    private readonly subscriptions: Subscriptions = NO_SUBSCRIPTIONS,
+  ) {
+    this.volumes = new VolumeAssignments(nodeId, subscriptions)
   }
 
   /** Everything, as it is now. Forgets the changes noted before. */
   full(view: ReadView): Assignments {
+    for (const id of this.#secrets.keys()) this.subscriptions.delete(subscriptionKey('secret', id))
+    for (const id of this.#configs.keys()) this.subscriptions.delete(subscriptionKey('config', id))
     for (const map of [this.#tasks, this.#secrets, this.#configs]) map.clear()
     for (const changeSet of [this.#taskChanges, this.#secretChanges, this.#configChanges]) changeSet.known.clear()
     for (const task of view.tasksOfNode(this.nodeId)) this.updateTask(null, task)
@@ -140,17 +146,20 @@ export class AssignmentSet {
   }
 
   #countReferences(references: References, by: 1 | -1): void {
-    count(this.#secrets, this.#secretChanges.changed, references.secrets, by)
-    count(this.#configs, this.#configChanges.changed, references.configs, by)
+    for (const id of references.secrets) this.#count('secret', id, by)
+    for (const id of references.configs) this.#count('config', id, by)
   }
-}
 
-/** Counts users. Only the first and the last user are a change for the node. */
-function count(users: Map<string, number>, changed: Set<string>, ids: readonly string[], by: 1 | -1): void {
-  for (const id of ids) {
+  /** Counts users. Only the first and the last user are a change for the node. */
+  #count(kind: 'secret' | 'config', id: string, by: 1 | -1): void {
+    const users = kind === 'secret' ? this.#secrets : this.#configs
     const n = (users.get(id) ?? 0) + by
     if (n <= 0) users.delete(id)
     else users.set(id, n)
-    if (n <= 0 || (n === 1 && by === 1)) changed.add(id)
+    if (n > 0 && !(n === 1 && by === 1)) return
+    const changes = kind === 'secret' ? this.#secretChanges : this.#configChanges
+    changes.changed.add(id)
+    if (n > 0) this.subscriptions.add(subscriptionKey(kind, id))
+    else this.subscriptions.delete(subscriptionKey(kind, id))
   }
 }

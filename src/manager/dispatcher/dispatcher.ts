@@ -8,9 +8,9 @@ import {
   type LogChunk,
   type LogRequest,
   ManagerMessage,
-  Node,
-  NodeState,
+  type Node,
   type ReachCall,
+  type Register,
   type ReportAck,
   type ReportBatch,
   type UsageReport,
@@ -18,26 +18,23 @@ import {
 import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../common/grpc/index.js'
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { isRemoved, signer } from '../ca/index.js'
-import type { Commit, Store, StoreEvent } from '../store/index.js'
-import { GatewayFeed } from './gateway-feed.js'
-import { clusterMembers, managerPeers, memberKey } from './members.js'
-import { NetworkState } from './network-state.js'
+import { isRemoved } from '../ca/index.js'
+import type { Store } from '../store/index.js'
+import { encodeOnce } from './encoding.js'
 import {
   CATCH_UP_MS,
-  FLUSH_MS,
   HANDOVER_MANAGERS_MIN,
-  MEMBERS_MS,
   NODE_WAIT_MS,
   nodeDownMs,
   REGISTRATIONS_MAX,
   REGISTRATIONS_WINDOW_MS,
-  RENEW_BATCH,
-  RENEW_PAUSE_MS,
   SWEEP_MS,
 } from './options.js'
+import { serveReports } from './report-stream.js'
 import type { Reporter, ReportReceiver } from './reporter.js'
-import { type AgentClusterInfo, Session } from './session.js'
+import { Session } from './session.js'
+import { StartQueue } from './start-queue.js'
+import { StateFeed } from './state-feed.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
 
@@ -62,29 +59,19 @@ export interface DispatcherModules {
  * once the replica has caught up: otherwise a manager that has just started would send agents stale assignments.
  */
 export class Dispatcher {
-  readonly #sessions = new Map<string, Session>()
-  readonly #networks = new NetworkState()
-  readonly #gateways = new GatewayFeed()
+  readonly #feed: StateFeed
+  readonly #sessions: ReadonlyMap<string, Session>
+  readonly #starts: StartQueue
   readonly #registrations = new Map<string, number[]>()
-  #clusterInfo: AgentClusterInfo
-  #flushTimer: Timer | null = null
-  /** When changes were last sent to agents, in ms of the monotonic clock. */
-  #flushedMs = Number.NEGATIVE_INFINITY
-  #membersTimer: Timer | null = null
-  #renewTimer: Timer | null = null
-  #membersDirty = false
-  #membersSentAt = Number.NEGATIVE_INFINITY
   readonly #sweep: Timer
-  readonly #stopWatch: () => void
   readonly #offStalled: () => void
   #stopped = false
 
   constructor(private readonly modules: DispatcherModules) {
-    const { store, clock } = modules
-    const { view, stop } = store.viewAndWatch((commit) => this.#commit(commit))
-    this.#stopWatch = stop
-    this.#networks.reset(view, store.version)
-    this.#clusterInfo = this.#readClusterInfo()
+    const { clock } = modules
+    this.#feed = new StateFeed(modules)
+    this.#sessions = this.#feed.sessions
+    this.#starts = new StartQueue(clock)
     this.#sweep = clock.every(SWEEP_MS, () => this.#expireSessions())
     this.#offStalled = modules.reporter.onStalled(() => this.#shedSessions())
   }
@@ -95,23 +82,14 @@ export class Dispatcher {
       'Session' | 'Report',
       grpc.MethodDefinition<unknown, unknown>
     >
-    const encoded = new WeakMap<ManagerMessage, Buffer>()
-    const serialize = (message: ManagerMessage): Buffer => {
-      let bytes = encoded.get(message)
-      if (!bytes) {
-        bytes = Buffer.from(ManagerMessage.encode(message))
-        encoded.set(message, bytes)
-      }
-      return bytes
-    }
-    const session = { ...definition.Session, responseSerialize: serialize as (value: unknown) => Buffer }
+    const session = { ...definition.Session, responseSerialize: encodeOnce as (value: unknown) => Buffer }
     return { ...definition, Session: session }
   }
 
   handlers(): grpc.UntypedServiceImplementation {
     return {
       Session: (call: Call) => this.#open(call),
-      Report: (call: grpc.ServerDuplexStream<ReportBatch, ReportAck>) => this.#report(call),
+      Report: (call: grpc.ServerDuplexStream<ReportBatch, ReportAck>) => serveReports(call, this.modules),
       Check: (call: grpc.ServerUnaryCall<Empty, Empty>, answer: grpc.sendUnaryData<Empty>) => {
         this.#check(peerOf(call)).then(
           () => answer(null, Empty.create()),
@@ -165,19 +143,17 @@ export class Dispatcher {
 
   stop(): void {
     this.#stopped = true
-    this.#stopWatch()
+    this.#feed.stop()
+    this.#starts.stop()
     this.#offStalled()
     this.#sweep.cancel()
-    this.#flushTimer?.cancel()
-    this.#membersTimer?.cancel()
-    this.#renewTimer?.cancel()
-    for (const s of [...this.#sessions.values()]) this.#end(s, unavailable('stopping', 'this manager is shutting down'))
+    for (const s of [...this.#sessions.values()]) s.end(unavailable('stopping', 'this manager is shutting down'))
   }
 
   // ---------------------------------------------------------------- sessions
 
   #isPartitioned(): boolean {
-    return this.modules.reporter.isStalled && this.#clusterInfo.managers.length >= HANDOVER_MANAGERS_MIN
+    return this.modules.reporter.isStalled && this.#feed.clusterInfo.managers.length >= HANDOVER_MANAGERS_MIN
   }
 
   /** Closes all sessions, so that the agents move to a manager that can forward their heartbeats. */
@@ -186,7 +162,7 @@ export class Dispatcher {
     this.modules.logger.warn('leader is unreachable: closing agent sessions so that they move to other managers', {
       agents: this.#sessions.size,
     })
-    for (const s of [...this.#sessions.values()]) this.#end(s, cannotReport())
+    for (const s of [...this.#sessions.values()]) s.end(cannotReport())
   }
 
   async #check(peer: Peer | null): Promise<void> {
@@ -198,7 +174,7 @@ export class Dispatcher {
   #open(call: Call): void {
     let session: Session | null = null
     const refuse = (e: unknown): void => {
-      if (session) this.#end(session, ShoalError.from(e))
+      if (session) session.end(ShoalError.from(e))
       else call.emit('error', toServiceError(e))
     }
     let peer: Peer
@@ -214,8 +190,7 @@ export class Dispatcher {
     let queue: Promise<void> = Promise.resolve()
     call.on('data', (message: AgentMessage) => {
       if (session) {
-        session.lastHeartbeatMs = this.modules.clock.monotonic()
-        session.hasHeartbeat = true
+        session.silentSweeps = 0
         this.modules.reporter.heard(session.nodeId, session.id)
       }
       queue = queue
@@ -227,7 +202,7 @@ export class Dispatcher {
         .catch(refuse)
     })
     const closed = (): void => {
-      if (session) this.#end(session, null)
+      if (session) session.end(null)
     }
     call.on('end', closed)
     call.on('cancelled', closed)
@@ -239,38 +214,42 @@ export class Dispatcher {
     return peer.nodeId === self.nodeId ? self.address : peer.address
   }
 
-  async #register(
-    call: Call,
-    peer: Peer,
-    present: Session | null,
-    register: NonNullable<AgentMessage['register']>,
-  ): Promise<Session> {
-    const { clock, reporter, store } = this.modules
+  async #register(call: Call, peer: Peer, present: Session | null, register: Register): Promise<Session> {
     if (!register.description) throw invalid('noDescription', 'a node registers with its description')
     if (present) {
-      reporter.register(peer.nodeId, present.id, register.description, this.#addressOf(peer))
+      this.#report(present, register)
       return present
     }
     this.#rateLimit(peer.nodeId)
     await this.#caughtUp()
-    const node = await this.#waitForNode(peer.nodeId)
+    await this.#waitForNode(peer.nodeId)
+    const onWaiting = (): void => {
+      if (call.cancelled) return
+      if (register.acceptsParts) call.write(QUEUED)
+      if (!register.awaitsAssignments) this.modules.reporter.queued(peer.nodeId)
+    }
+    return this.#starts.run(() => this.#start(call, peer, register), onWaiting)
+  }
+
+  #start(call: Call, peer: Peer, register: Register): Session {
     if (call.cancelled || this.#stopped) throw unavailable('stopping', 'the session was closed during registration')
     if (this.#isPartitioned()) throw cannotReport()
-    const old = this.#sessions.get(peer.nodeId)
-    const session = new Session(call, peer, clock.monotonic(), this.#clusterInfo.rootEpoch)
-    session.isReachable = register.isReachable
-    session.assignments.volumes.addCopies(register.description)
-    this.#sessions.set(peer.nodeId, session)
-    old?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
-    reporter.register(peer.nodeId, session.id, register.description, this.#addressOf(peer))
-    session.sendSessionInfo(node, this.#clusterInfo, false)
-    if (session.hasOldRole(node)) session.sendSessionInfo(node, this.#clusterInfo, true)
-    session.send(clusterMembers(store.view()))
-    this.#flush()
-    session.sendFullState(store.view(), this.#networks)
-    this.#gateways.sendFull(store.view(), session)
+    const node = this.#findNode(peer.nodeId)
+    if (!node) throw unavailable('stateReplaced', "this manager's state was replaced; register again")
+    const { index, clusterInfo } = this.#feed
+    this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
+    const onEnd = (session: Session, error: ShoalError | null): void => this.#onEnd(session, error)
+    const session = new Session({ call, peer, register, rootEpoch: clusterInfo.rootEpoch, index, onEnd })
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
+    this.#feed.add(session, node, register.membersDigest)
+    this.#report(session, register)
     return session
+  }
+
+  /** Registers the node with the leader, which makes it Ready. So that must wait until it can get its tasks. */
+  #report(session: Session, { description, awaitsAssignments }: Register): void {
+    if (session.ended || awaitsAssignments) return
+    this.modules.reporter.register(session.nodeId, session.id, description!, this.#addressOf(session.peer))
   }
 
   #handleMessage(session: Session, message: AgentMessage): void {
@@ -281,16 +260,17 @@ export class Dispatcher {
     if (!batch) return
     this.modules.reporter.statuses(session.nodeId, session.id, batch.updates).then(
       () => session.acknowledge(batch.sequence),
-      (e: unknown) => this.#end(session, ShoalError.from(e)),
+      (e: unknown) => session.end(ShoalError.from(e)),
     )
   }
 
-  #end(session: Session, error: ShoalError | null): void {
-    session.end(error)
-    if (this.#sessions.get(session.nodeId) !== session) return
-    this.#sessions.delete(session.nodeId)
-    this.modules.reporter.sessionClosed(session.nodeId, session.id)
-    this.modules.logger.debug('session ended', { nodeId: session.nodeId, error: error?.message })
+  #onEnd(session: Session, error: ShoalError | null): void {
+    const { logger, reporter } = this.modules
+    this.#feed.remove(session)
+    reporter.sessionClosed(session.nodeId, session.id)
+    const fields = { nodeId: session.nodeId, error: error?.message }
+    if (error?.code === 'stateTooLarge') logger.warn('failed to send a node its state', fields)
+    else logger.debug('session ended', fields)
   }
 
   async #caughtUp(): Promise<void> {
@@ -314,15 +294,17 @@ export class Dispatcher {
     this.#registrations.set(nodeId, [...recent, now])
   }
 
-  /** The node's object. A node that joined a moment ago may not be in this copy of the store yet, and is waited for. */
-  #waitForNode(nodeId: string): Promise<Node> {
+  #findNode(nodeId: string): Node | null {
+    const view = this.modules.store.view()
+    const cluster = view.cluster()
+    if (cluster && isRemoved(cluster, nodeId))
+      throw forbidden('nodeRemoved', `node ${nodeId} was removed from the cluster`)
+    return view.get('node', nodeId)
+  }
+
+  /** A node that joined a moment ago may not be in this copy of the store yet. */
+  #waitForNode(nodeId: string): Promise<void> {
     const { clock, store } = this.modules
-    const findNode = (): Node | null => {
-      const cluster = store.view().cluster()
-      if (cluster && isRemoved(cluster, nodeId))
-        throw forbidden('nodeRemoved', `node ${nodeId} was removed from the cluster`)
-      return store.view().get('node', nodeId)
-    }
     return new Promise((resolve, reject) => {
       let stop = (): void => {}
       const timer = clock.after(NODE_WAIT_MS, () => {
@@ -336,9 +318,8 @@ export class Dispatcher {
       })
       const attempt = (): void => {
         try {
-          const node = findNode()
-          if (!node) return
-          resolve(node)
+          if (!this.#findNode(nodeId)) return
+          resolve()
         } catch (e) {
           reject(e)
         }
@@ -356,241 +337,11 @@ export class Dispatcher {
     for (const [id, times] of this.#registrations)
       if (now - times.at(-1)! > REGISTRATIONS_WINDOW_MS) this.#registrations.delete(id)
     for (const s of [...this.#sessions.values()])
-      if (now - s.lastHeartbeatMs > downMs)
-        this.#end(s, unavailable('silent', `no heartbeat from node ${s.nodeId} for ${downMs} ms`))
-  }
-
-  // ---------------------------------------------------------------- store events
-
-  #commit(commit: Commit): void {
-    if (commit.reset) {
-      this.#reset()
-      return
-    }
-    let dirty = false
-    for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
-    for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
-    if (dirty) this.#flushSoon()
-  }
-
-  #reset(): void {
-    const { store } = this.modules
-    this.#networks.reset(store.view(), store.version)
-    this.#clusterInfo = this.#readClusterInfo()
-    for (const session of [...this.#sessions.values()]) {
-      const node = store.view().get('node', session.nodeId)
-      // Perhaps the snapshot is older than the node. It registers again until it appears.
-      if (!node) {
-        this.#end(session, unavailable('stateReplaced', "this manager's state was replaced; register again"))
-        continue
-      }
-      session.sendSessionInfo(node, this.#clusterInfo, session.hasOldRole(node))
-      session.sendFullState(store.view(), this.#networks)
-      this.#gateways.sendFull(store.view(), session)
-    }
-    this.#renewNextBatch()
-    this.#membersChanged()
-  }
-
-  /** Returns whether the event has to be sent to agents. */
-  #handleEvent(event: StoreEvent): boolean {
-    const removed = event.action === 'remove'
-    const network = this.#networks.handleEvent(event)
-    switch (event.kind) {
-      case 'task': {
-        const now = removed ? null : event.object
-        let isHere = false
-        for (const id of new Set([event.old?.nodeId, now?.nodeId])) {
-          const session = id ? this.#sessions.get(id) : undefined
-          session?.updateTask(event.old, now)
-          isHere ||= session !== undefined
-        }
-        return network || isHere
-      }
-      case 'secret':
-      case 'config':
-        for (const s of this.#sessions.values()) s.assignments.updateDependency(event.kind, event.object.id)
-        return event.action === 'update'
-      case 'volume':
-        return [...this.#sessions.values()].filter((s) => s.assignments.volumes.update(event.object)).length > 0
-      case 'network':
-        if (event.object.spec?.ingress && event.action !== 'update')
-          for (const s of this.#sessions.values()) s.followIngress(event.object.id, removed ? -1 : 1)
-        return true
-      case 'node':
-        this.#nodeChanged(event)
-        return network
-      case 'cluster':
-        this.#clusterInfoChanged()
-        return network
-      default:
-        return network
-    }
-  }
-
-  #nodeChanged(event: StoreEvent & { kind: 'node' }): void {
-    const { old, object: node } = event
-    if (memberKey(old) !== memberKey(event.action === 'remove' ? null : node)) this.#membersChanged()
-    if ((old?.managerStatus?.address ?? '') !== (node.managerStatus?.address ?? '') || event.action === 'remove')
-      this.#clusterInfoChanged()
-    const session = this.#sessions.get(node.id)
-    if (!session) return
-    if (event.action === 'remove') {
-      this.#end(session, forbidden('nodeRemoved', `node ${node.id} was removed from the cluster`))
-      return
-    }
-    const roleChanged = old?.role !== node.role
-    // The agent itself reported its status and description, and learns only once that the cluster has them.
-    const hasNewCleanUp = node.cleanUp !== null && old?.cleanUp?.id !== node.cleanUp.id
-    if (roleChanged || hasNewCleanUp || !sameSpec(old, node) || (isReady(node) && !isReady(old)))
-      session.sendSessionInfo(node, this.#clusterInfo, roleChanged)
-  }
-
-  #clusterInfoChanged(): void {
-    const before = this.#clusterInfo
-    this.#clusterInfo = this.#readClusterInfo()
-    if (before.rootEpoch !== this.#clusterInfo.rootEpoch) this.#renewNextBatch()
-    const same =
-      Buffer.compare(before.trust, this.#clusterInfo.trust) === 0 &&
-      before.managers.map((m) => m.nodeId + m.address).join() ===
-        this.#clusterInfo.managers.map((m) => m.nodeId + m.address).join()
-    if (same) return
-    const view = this.modules.store.view()
-    for (const s of [...this.#sessions.values()]) {
-      const node = view.get('node', s.nodeId)
-      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
-    }
-  }
-
-  /**
-   * A changed root asks every node for a new certificate. Only a few are asked at a time, because the leader signs them
-   * all.
-   */
-  #renewNextBatch(): void {
-    if (this.#renewTimer) return
-    const { clock, store } = this.modules
-    let left = RENEW_BATCH
-    for (const s of [...this.#sessions.values()]) {
-      if (s.rootEpoch === this.#clusterInfo.rootEpoch) continue
-      if (left-- === 0) {
-        this.#renewTimer = clock.after(RENEW_PAUSE_MS, () => {
-          this.#renewTimer = null
-          this.#renewNextBatch()
-        })
-        return
-      }
-      s.rootEpoch = this.#clusterInfo.rootEpoch
-      const node = store.view().get('node', s.nodeId)
-      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
-    }
-  }
-
-  #readClusterInfo(): AgentClusterInfo {
-    const view = this.modules.store.view()
-    const cluster = view.cluster()
-    const root = cluster?.rootCa
-    return {
-      managers: managerPeers(view),
-      trust: cluster && root ? Buffer.from(signer(cluster).trust) : new Uint8Array(),
-      // A rotation raises this twice: first for certificates of the new root, then to stop trusting the old one.
-      rootEpoch: root ? root.epoch * 2 + (root.rotation ? 1 : 0) : 0,
-    }
-  }
-
-  // ---------------------------------------------------------------- sending to agents
-
-  #flushSoon(): void {
-    if (this.#sessions.size === 0) {
-      // There are no sessions. A later one begins with the full state, which contains the changes.
-      this.#networks.flush(this.modules.store.version)
-      this.#gateways.flush(this.modules.store.view(), [])
-      return
-    }
-    const { clock } = this.modules
-    this.#flushTimer ??= clock.after(Math.max(0, this.#flushedMs + FLUSH_MS - clock.monotonic()), () => this.#flush())
-  }
-
-  #flush(): void {
-    this.#flushTimer?.cancel()
-    this.#flushTimer = null
-    const { store, clock } = this.modules
-    const updates = new Map<string, ManagerMessage>()
-    for (const [id, network] of this.#networks.flush(store.version)) updates.set(id, ManagerMessage.create({ network }))
-    let hasChanges = updates.size > 0
-    for (const s of [...this.#sessions.values()])
-      if (s.assignmentsSent) hasChanges = s.flush(store.view(), this.#networks, updates) || hasChanges
-    this.#gateways.flush(
-      store.view(),
-      [...this.#sessions.values()].filter((s) => s.assignmentsSent),
-    )
-    if (hasChanges) this.#flushedMs = clock.monotonic()
-  }
-
-  #membersChanged(): void {
-    this.#membersDirty = true
-    if (this.#membersTimer || this.#sessions.size === 0) return
-    const { clock } = this.modules
-    const wait = Math.max(FLUSH_MS, this.#membersSentAt + MEMBERS_MS - clock.monotonic())
-    this.#membersTimer = clock.after(wait, () => {
-      this.#membersTimer = null
-      if (!this.#membersDirty) return
-      this.#membersDirty = false
-      this.#membersSentAt = clock.monotonic()
-      const message = clusterMembers(this.modules.store.view())
-      for (const s of [...this.#sessions.values()]) s.send(message)
-    })
-  }
-
-  // ---------------------------------------------------------------- other managers' reports
-
-  #report(call: grpc.ServerDuplexStream<ReportBatch, ReportAck>): void {
-    const fail = (e: unknown): void => {
-      call.emit('error', toServiceError(e))
-    }
-    let manager: Peer
-    try {
-      manager = this.modules.authorise(peerOf(call), 'manager')
-    } catch (e) {
-      fail(e)
-      return
-    }
-    let failed = false
-    call.on('data', (batch: ReportBatch) => {
-      const tracker = this.modules.tracker()
-      const taken = tracker
-        ? tracker.accept(manager.nodeId, batch)
-        : Promise.reject(unavailable('notLeader', 'this manager is not the leader'))
-      taken.then(
-        () => {
-          if (!failed && !call.cancelled) call.write({ sequence: batch.sequence })
-        },
-        (e: unknown) => {
-          if (failed) return
-          failed = true
-          fail(e)
-        },
-      )
-    })
-    call.on('end', () => {
-      if (!failed) call.end()
-    })
-    // The sender notices the error itself, and starts again.
-    call.on('error', () => {
-      failed = true
-    })
+      if (s.silentSweeps++ * SWEEP_MS >= downMs)
+        s.end(unavailable('silent', `no heartbeat from node ${s.nodeId} for ${downMs} ms`))
   }
 }
 
-const EMPTY = new Uint8Array()
+const QUEUED = ManagerMessage.create({ queued: Empty.create() })
 
 const cannotReport = (): ShoalError => unavailable('noLeader', 'this manager cannot reach the leader')
-
-const isReady = (n: Node | null): boolean => n?.status?.state === NodeState.NODE_READY
-
-function sameSpec(a: Node | null, b: Node): boolean {
-  if (!a) return false
-  if (a.spec === b.spec && a.ingressIndex === b.ingressIndex) return true
-  const encode = (n: Node): Uint8Array =>
-    Node.encode({ ...n, meta: null, status: null, description: null, managerStatus: null, certificate: EMPTY })
-  return Buffer.compare(encode(a), encode(b)) === 0
-}

@@ -14,6 +14,8 @@ type Recipient = Pick<Session, 'nodeId' | 'send'>
 export class GatewayFeed {
   /** The assignment that each session got last; null if it was told that the node is no gateway. */
   readonly #sent = new WeakMap<Recipient, GatewayAssignment | null>()
+  /** The nodes whose last assignment made them gateways. */
+  readonly #gatewayNodes = new Set<string>()
   readonly #changedDomains = new Set<string>()
   readonly #changedNodes = new Set<string>()
   #haveSettingsChanged = false
@@ -36,6 +38,13 @@ export class GatewayFeed {
       this.#send(view, session, true)
   }
 
+  /** The sessions that the next `flush` may send something to. `sessions`: all of them, by node id. */
+  affected<S extends Recipient>(sessions: ReadonlyMap<string, S>): S[] {
+    if (this.#haveSettingsChanged) return [...sessions.values()]
+    const nodeIds = new Set([...this.#changedNodes, ...(this.#changedDomains.size > 0 ? this.#gatewayNodes : [])])
+    return [...nodeIds].flatMap((id) => sessions.get(id) ?? [])
+  }
+
   /** Sends the changes since the last call. */
   flush(view: ReadView, sessions: readonly Recipient[]): void {
     for (const session of sessions) {
@@ -52,6 +61,8 @@ export class GatewayFeed {
     const before = this.#sent.get(session)
     const assignment = mayBeReassigned ? assignmentOf(view, session.nodeId) : (before ?? null)
     this.#sent.set(session, assignment)
+    if (assignment) this.#gatewayNodes.add(session.nodeId)
+    else this.#gatewayNodes.delete(session.nodeId)
     const full = !before
     const names = !assignment ? [] : full ? view.list('domain').map((d) => d.id) : [...this.#changedDomains]
     if (names.length === 0 && equal(before, assignment)) return

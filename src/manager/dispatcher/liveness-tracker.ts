@@ -19,9 +19,12 @@ import {
   ELECTION_SHARE,
   FAILOVER_MS,
   MANAGER_SILENT_MS,
+  MISSED_HEARTBEAT_MS,
   nodeDownMs,
   ORPHAN_MS,
   ORPHAN_SWEEP_MS,
+  reconnectGraceMs,
+  STALL_MS,
   SWEEP_MS,
   unresponsiveMs,
 } from './options.js'
@@ -32,8 +35,23 @@ interface Liveness {
   /** The id of the manager that holds the node's session. */
   manager: string
   lastHeartbeatMs: number
+  /** The time since then that does not count, in ms: this process was stalled, or the node waited for a manager. */
+  ignoredMs: number
+  /** The highest `reconnectGraceMs` since then. It stays while the other nodes return. */
+  graceMs: number
   health: Health
 }
+
+const unregistered = (lastHeartbeatMs: number, health: Health): Liveness => ({
+  sessionId: '',
+  manager: '',
+  lastHeartbeatMs,
+  ignoredMs: 0,
+  graceMs: 0,
+  health,
+})
+
+const silenceMs = (p: Liveness, now: number): number => now - p.lastHeartbeatMs - p.ignoredMs
 
 /** What the age of a node's last heartbeat means. */
 type Health = 'responsive' | 'unresponsive' | 'down'
@@ -44,7 +62,7 @@ const NEW_LEADER = 'Node moved to "unknown" state due to leadership change in cl
 /**
  * Tracks node heartbeats on the leader. After a leader change, a node that was Ready is Unknown until it reports,
  * within one grace period. A node without a heartbeat for `unresponsiveMs` is marked unresponsive, and after
- * `nodeDownMs` it is Down. This is also the only writer of the task statuses that agents report.
+ * `nodeDownMs` it is Down; later if many nodes are silent at once. This is also the only writer of the task statuses that agents report.
  */
 export class NodeLivenessTracker implements ReportReceiver {
   readonly #nodes = new Map<string, Liveness>()
@@ -83,7 +101,12 @@ export class NodeLivenessTracker implements ReportReceiver {
   async accept(fromManager: string, batch: ReportBatch): Promise<void> {
     if (this.#stopped) throw unavailable('notLeader', 'this manager is no longer the leader')
     const writes: ((tx: Transaction) => void)[] = []
-    this.#reportedMs.set(fromManager, this.clock.monotonic())
+    const now = this.clock.monotonic()
+    this.#reportedMs.set(fromManager, now)
+    for (const id of batch.queuedNodes) {
+      const p = this.#nodes.get(id)
+      if (p) p.ignoredMs = now - p.lastHeartbeatMs
+    }
     for (const report of batch.reports) this.#handleReport(fromManager, report, writes)
     if (writes.length === 0) return
     for (const e of await this.store.batch(writes)) {
@@ -120,7 +143,10 @@ export class NodeLivenessTracker implements ReportReceiver {
     const toleranceMs = description ? BEAT_MS : 0
     if (isRegistered && old.sessionId !== sessionId && heartbeatMs + toleranceMs <= old.lastHeartbeatMs) return
     const lastHeartbeatMs = Math.max(old?.lastHeartbeatMs ?? heartbeatMs, heartbeatMs)
-    const p: Liveness = { sessionId, manager, lastHeartbeatMs, health: old?.health ?? 'down' }
+    const p: Liveness = { ...unregistered(lastHeartbeatMs, old?.health ?? 'down'), sessionId, manager }
+    // A delayed report does not shorten the node's time.
+    if (old) p.ignoredMs = Math.max(0, old.lastHeartbeatMs + old.ignoredMs - lastHeartbeatMs)
+    if (old && silentMs >= MISSED_HEARTBEAT_MS) p.graceMs = old.graceMs
     this.#nodes.set(nodeId, p)
     const cluster = this.store.view().cluster()
     // Only the sweep makes a node's health worse.
@@ -177,7 +203,7 @@ export class NodeLivenessTracker implements ReportReceiver {
       const state = node.status?.state ?? NodeState.NODE_UNKNOWN
       if (state === NodeState.NODE_DOWN) continue
       const health = node.status?.unresponsive ? 'unresponsive' : 'responsive'
-      const p: Liveness = { sessionId: '', manager: '', lastHeartbeatMs: now, health }
+      const p = unregistered(now, health)
       if (node.managerStatus?.leader && node.id !== this.selfId) {
         // If the previous leader has failed, that was before the election.
         p.manager = node.id
@@ -193,8 +219,13 @@ export class NodeLivenessTracker implements ReportReceiver {
     const now = this.clock.monotonic()
     // This process was not running for a while (SIGSTOP, a stalled host). What the nodes sent meanwhile is still to be
     // read.
-    const slept = now - this.#nextSweep
-    if (slept > SWEEP_MS) for (const p of this.#nodes.values()) p.lastHeartbeatMs += slept
+    const lateMs = now - this.#nextSweep
+    if (lateMs > STALL_MS)
+      for (const p of this.#nodes.values()) p.ignoredMs += Math.max(0, Math.min(lateMs, silenceMs(p, now)))
+    const silent = [...this.#nodes.values()].filter(
+      (p) => p.health !== 'down' && silenceMs(p, now) >= MISSED_HEARTBEAT_MS,
+    )
+    for (const p of silent) p.graceMs = Math.max(p.graceMs, reconnectGraceMs(silent.length))
     const writes: ((tx: Transaction) => void)[] = []
     const view = this.store.view()
     const downMs = nodeDownMs(view.cluster())
@@ -202,9 +233,10 @@ export class NodeLivenessTracker implements ReportReceiver {
     let waitMs = SWEEP_MS
     for (const [id, p] of this.#nodes) {
       if (p.health === 'down') continue
-      const graceMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS : 0
-      const limitMs = p.health === 'responsive' ? Math.min(downMs, avoidMs + graceMs) : downMs
-      const silentMs = now - p.lastHeartbeatMs
+      const downAtMs = downMs + p.graceMs
+      const failoverMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS + p.graceMs : 0
+      const limitMs = p.health === 'responsive' ? Math.min(downAtMs, avoidMs + failoverMs) : downAtMs
+      const silentMs = silenceMs(p, now)
       if (silentMs < limitMs) {
         waitMs = Math.min(waitMs, limitMs - silentMs)
         continue
@@ -213,7 +245,7 @@ export class NodeLivenessTracker implements ReportReceiver {
         this.#nodes.delete(id)
         continue
       }
-      p.health = silentMs < downMs ? 'unresponsive' : 'down'
+      p.health = silentMs < downAtMs ? 'unresponsive' : 'down'
       this.logger.info(p.health === 'down' ? 'node is down' : 'node is unresponsive', { nodeId: id })
       writes.push((tx) => this.#writeHealth(tx, id))
     }
@@ -235,12 +267,7 @@ export class NodeLivenessTracker implements ReportReceiver {
       this.#nodes.delete(node.id)
       this.#reportedMs.delete(node.id)
     } else if (!this.#nodes.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
-      this.#nodes.set(node.id, {
-        sessionId: '',
-        manager: '',
-        lastHeartbeatMs: this.clock.monotonic(),
-        health: 'responsive',
-      })
+      this.#nodes.set(node.id, unregistered(this.clock.monotonic(), 'responsive'))
   }
 
   /** Orphans the tasks of nodes that have been down for a day, which releases their addresses and names. */

@@ -18,21 +18,18 @@ const keysOf = (node: Node): string[] => {
   return keys.length === 2 && keys.every((k) => /^[A-Za-z0-9+/]{43}=$/.test(k)) ? keys : []
 }
 
-/** What other nodes need to know of this one, as a key. The member list is sent only if it changes. */
-export const memberKey = (node: Node | null): string =>
-  node && dataPathOf(node) !== ''
-    ? `${dataPathOf(node)} ${node.ingressIndex} ${node.description!.hostname} ${keysOf(node).join(' ')}`
-    : ''
+/** The node's place in the data plane. A node that never registered has none. */
+export function memberOf(node: Node | null): ClusterMember | null {
+  const dataPathAddress = node ? dataPathOf(node) : ''
+  if (!node || dataPathAddress === '') return null
+  const { id: nodeId, ingressIndex } = node
+  const { hostname } = node.description!
+  return ClusterMember.create({ nodeId, hostname, dataPathAddress, ingressIndex, dataPathKeys: keysOf(node) })
+}
 
-/** Every node's place in the data plane. A node that never registered has none. */
+/** Every node's place in the data plane. */
 export function clusterMembers(view: ReadView): ManagerMessage {
-  const members = view.list('node').flatMap((node) => {
-    const dataPathAddress = dataPathOf(node)
-    if (dataPathAddress === '') return []
-    const { id: nodeId, ingressIndex } = node
-    const { hostname } = node.description!
-    return [ClusterMember.create({ nodeId, hostname, dataPathAddress, ingressIndex, dataPathKeys: keysOf(node) })]
-  })
+  const members = view.list('node').flatMap((node) => memberOf(node) ?? [])
   const dataPathPort = view.cluster()?.dataPathPort ?? 0
   return ManagerMessage.create({ members: ClusterMembers.create({ members, dataPathPort }) })
 }

@@ -1,5 +1,6 @@
 import {
   EndpointMode,
+  ManagerMessage,
   type Network,
   NetworkEndpoint,
   NetworkServiceEntry,
@@ -137,6 +138,8 @@ class NetworkRecord {
   readonly services = new Entries<NetworkServiceEntry>()
   networkChanged = false
   version = 0
+  /** The complete network at `version`, once a session has needed it. */
+  fullMessage: ManagerMessage | null = null
 
   constructor(public network: Network) {}
 }
@@ -224,7 +227,17 @@ export class NetworkState {
     })
   }
 
+  /** `full` as a message. All sessions get the same one until the network changes, so it is encoded once. */
+  fullMessage(networkId: string): ManagerMessage | null {
+    const record = this.#networks.get(networkId)
+    if (!record || record.fullMessage) return record?.fullMessage ?? null
+    const network = this.full(networkId)
+    record.fullMessage = network && ManagerMessage.create({ network })
+    return record.fullMessage
+  }
+
   #clearChanges(record: NetworkRecord): void {
+    record.fullMessage = null
     record.endpoints.changed.clear()
     record.services.changed.clear()
     record.networkChanged = false

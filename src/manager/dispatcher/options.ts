@@ -24,6 +24,15 @@ export const unresponsiveMs = (cluster: Cluster | null): number =>
 export const FAILOVER_MS = 3_000
 /** The leader assumes such a failure after this long without a report from the manager, in ms. */
 export const MANAGER_SILENT_MS = 1_250
+/** A node has missed a heartbeat after this long without one, in ms: the interval, and the delay of the report. */
+export const MISSED_HEARTBEAT_MS = 2_000
+/**
+ * The extra time before nodes are down if `silentNodes` miss heartbeats at once, in ms. The cause is then more likely a
+ * manager or the network, and each of the nodes needs a new connection and session.
+ */
+export const reconnectGraceMs = (silentNodes: number): number => Math.min(60_000, Math.max(0, silentNodes - 20) * 30)
+/** If a check for missed heartbeats is later than this, in ms, the delay does not count against the nodes. */
+export const STALL_MS = 100
 /** The share of the heartbeat timeout that a new leader counts as used up for the previous leader: one election. */
 export const ELECTION_SHARE = 0.2
 /** After this many unacknowledged heartbeat reports (4 s, longer than an election), a manager closes its sessions. */
@@ -47,16 +56,29 @@ export const HEARTBEAT_REPORT_MS = 500
 export const REPORT_MS = 20
 /** How many statuses one batch to the leader may have. */
 export const REPORT_MAX = 2_000
+/** How many bytes of statuses and node descriptions one batch may have. A single larger one goes alone. */
+export const REPORT_BYTES_MAX = 1024 * 1024
 /** How many statuses of one session may wait for the leader. A session with more is ended. */
 export const SESSION_STATUS_MAX = 20_000
 /** The minimum interval between updates to agents, in ms. After an idle period the first goes at once. */
 export const FLUSH_MS = 10
-/** The least time between two lists of members, in ms, since they go to every node. */
+/** The least time between two updates of the members, in ms, since they go to every node. */
 export const MEMBERS_MS = 250
 /** How many closed sessions are queued while there is no leader to report them to. */
 export const CLOSED_SESSIONS_MAX = 1_000
-/** How many messages may wait in one session's stream. A slower agent has to start a new session. */
-export const SESSION_BACKLOG = 4_096
+/**
+ * How many messages may wait in one session's stream; twice the parts of the largest message. A slower agent has to
+ * start a new session.
+ */
+export const SESSION_BACKLOG = 8_192
+/** How many sessions start before the event loop continues, so that Raft's heartbeats are not delayed. */
+export const STARTS_MAX = 16
+/** No further session of such a batch starts after this time, in ms. */
+export const STARTS_MS = 10
+/** The pause between two batches of session starts, in ms. */
+export const STARTS_PAUSE_MS = 5
+/** How often the agents that wait for their start, and the leader, are notified of that, in ms. */
+export const QUEUED_NOTICE_MS = 500
 /**
  * How long a registration waits until this manager has caught up with the leader, in ms. It is less than what an agent
  * waits for (`REGISTER_TIMEOUT_MS` in worker/options.ts).

@@ -1,12 +1,5 @@
 import type * as grpc from '@grpc/grpc-js'
-import {
-  Dispatcher,
-  type NodeDescription,
-  NodeReport,
-  type ReportAck,
-  ReportBatch,
-  type TaskStatusUpdate,
-} from '#proto'
+import { Dispatcher, NodeDescription, NodeReport, type ReportAck, ReportBatch, TaskStatusUpdate } from '#proto'
 import { openBidi } from '../../common/grpc/index.js'
 import { type Clock, Emitter, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -14,6 +7,7 @@ import type { LeaderConnection } from '../leader-connection.js'
 import {
   CLOSED_SESSIONS_MAX,
   HEARTBEAT_REPORT_MS,
+  REPORT_BYTES_MAX,
   REPORT_MAX,
   REPORT_MS,
   SESSION_STATUS_MAX,
@@ -32,6 +26,7 @@ export interface ReportReceiver {
 
 interface PendingStatus {
   readonly update: TaskStatusUpdate
+  readonly bytes: number
   readonly done: (error: ShoalError | null) => void
 }
 
@@ -60,6 +55,7 @@ export class Reporter {
   readonly #nodes = new Map<string, LiveNode>()
   readonly #closedSessions: NodeReport[] = []
   readonly #dirty = new Set<string>()
+  readonly #queued = new Set<string>()
   #timer: Timer | null = null
   #busy = false
   #stopped = false
@@ -126,6 +122,11 @@ export class Reporter {
     node.heartbeatMs = this.clock.monotonic()
   }
 
+  /** Notes that a node is connected and waits for its session to start. */
+  queued(nodeId: string): void {
+    this.#queued.add(nodeId)
+  }
+
   /** Resolves when the store has all of them. */
   async statuses(nodeId: string, sessionId: string, updates: readonly TaskStatusUpdate[]): Promise<void> {
     const node = this.#nodes.get(nodeId)
@@ -135,7 +136,11 @@ export class Reporter {
     const waits = updates.map(
       (update) =>
         new Promise<void>((resolve, reject) =>
-          node.statuses.push({ update, done: (e) => (e ? reject(e) : resolve()) }),
+          node.statuses.push({
+            update,
+            bytes: TaskStatusUpdate.encode(update).length,
+            done: (e) => (e ? reject(e) : resolve()),
+          }),
         ),
     )
     this.#mark(nodeId)
@@ -183,17 +188,21 @@ export class Reporter {
   }
 
   #sendHeartbeats(): void {
+    const queuedNodes = [...this.#queued]
+    this.#queued.clear()
     const destination = this.#destination()
     if (destination === null) return
     this.#registerAt(destination)
     this.#schedule(0)
     const reports: NodeReport[] = []
     for (const [nodeId, node] of this.#nodes) {
-      if (!node.heard || node.unregistered) continue
+      if (!node.heard) continue
       node.heard = false
-      reports.push(NodeReport.create({ nodeId, sessionId: node.sessionId, silentMs: this.#silentMs(node) }))
+      // Its registration may wait behind other batches, and those for the leader's disk.
+      if (node.unregistered) queuedNodes.push(nodeId)
+      else reports.push(NodeReport.create({ nodeId, sessionId: node.sessionId, silentMs: this.#silentMs(node) }))
     }
-    const batch = ReportBatch.create({ sequence: ++this.#sequence, reports })
+    const batch = ReportBatch.create({ sequence: ++this.#sequence, reports, queuedNodes })
     if (this.#stream) this.#stream.call.write(batch)
     else {
       this.#unacknowledged = 0
@@ -292,13 +301,22 @@ export class Reporter {
     const gone = reports.length
     const members: { id: string; node: LiveNode; registered: boolean; statuses: PendingStatus[] }[] = []
     let statuses = 0
+    let bytes = 0
+    let isFull = false
+    /** Adds to the batch's size if there is room. The first item always fits. */
+    const fits = (size: number): boolean => {
+      isFull ||= statuses >= REPORT_MAX || (bytes > 0 && bytes + size > REPORT_BYTES_MAX)
+      if (!isFull) bytes += size
+      return !isFull
+    }
     for (const id of this.#dirty) {
-      if (statuses >= REPORT_MAX) break
       const node = this.#nodes.get(id)
+      if (!fits(node?.unregistered ? NodeDescription.encode(node.description).length : 0)) break
       this.#dirty.delete(id)
       if (!node) continue
-      const taken = node.statuses.splice(0, REPORT_MAX - statuses)
-      statuses += taken.length
+      let count = 0
+      for (; count < node.statuses.length && fits(node.statuses[count]!.bytes); count++) statuses++
+      const taken = node.statuses.splice(0, count)
       if (node.statuses.length > 0) this.#dirty.add(id)
       const registered = node.unregistered
       node.unregistered = false

@@ -9,17 +9,20 @@ import {
   NetworkUpdate,
   type Node,
   NodeRole,
+  type Register,
   SessionInfo,
   StatusAck,
   type Task,
   type WeightedPeer,
 } from '#proto'
-import { type Peer, toServiceError } from '../../common/grpc/index.js'
+import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, type Peer, toServiceError } from '../../common/grpc/index.js'
 import { BoundedQueue, newObjectId, type ShoalError, unavailable } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 import { AssignmentSet } from './assignments.js'
+import { encodeOnce, partsOf } from './encoding.js'
 import { type NetworkState, networksOf } from './network-state.js'
 import { BEAT_MS, LOG_BACKLOG, SESSION_BACKLOG } from './options.js'
+import { type SubscriptionIndex, type Subscriptions, subscriptionKey } from './subscriptions.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
 
@@ -31,10 +34,23 @@ export interface AgentClusterInfo {
   readonly rootEpoch: number
 }
 
+export interface SessionOptions {
+  readonly call: Call
+  readonly peer: Peer
+  /** The first message of the stream. */
+  readonly register: Register
+  /** The current epoch of the root (see AgentClusterInfo). */
+  readonly rootEpoch: number
+  readonly index: SubscriptionIndex<Session>
+  /** Called once, whoever ends the session. */
+  readonly onEnd: (session: Session, error: ShoalError | null) => void
+}
+
 /** One agent's stream: what was sent to it, and its subscriptions. */
 export class Session {
   readonly id = newObjectId()
   readonly nodeId: string
+  readonly peer: Peer
   readonly assignments: AssignmentSet
   /** How many tasks on the node need each network. */
   readonly #networks = new Map<string, number>()
@@ -44,38 +60,57 @@ export class Session {
   #subscription = 0
   #renewals = 0
   #ended = false
-  /** When the agent's last message came, in ms of the monotonic clock. */
-  lastHeartbeatMs: number
-  /** A message has arrived since the last heartbeat report. */
-  hasHeartbeat = true
-  assignmentsSent = false
+  /** Checks for missed heartbeats since the last message. A count, so that a stall of this process is not included. */
+  silentSweeps = 0
+  /** The epoch (see AgentClusterInfo) of the root for which this agent was last asked to renew its certificate. */
+  rootEpoch: number
   /** The agent opens streams when asked, and says which images it has. */
-  isReachable = false
+  readonly isReachable: boolean
+  readonly acceptsMemberChanges: boolean
+  readonly #acceptsParts: boolean
   readonly #images = new Map<number, (answer: ImageAnswer | null) => void>()
+  readonly #call: Call
+  readonly #subscriptions: Subscriptions
+  readonly #onEnd: SessionOptions['onEnd']
 
-  constructor(
-    private readonly call: Call,
-    readonly peer: Peer,
-    now: number,
-    /** The epoch (see AgentClusterInfo) of the root for which this agent was last asked to renew its certificate. */
-    public rootEpoch: number,
-  ) {
+  constructor({ call, peer, register, rootEpoch, index, onEnd }: SessionOptions) {
+    this.#call = call
+    this.#onEnd = onEnd
+    this.peer = peer
     this.nodeId = peer.nodeId
-    this.assignments = new AssignmentSet(peer.nodeId)
-    this.lastHeartbeatMs = now
+    this.rootEpoch = rootEpoch
+    this.isReachable = register.isReachable
+    this.acceptsMemberChanges = register.acceptsMemberChanges
+    this.#acceptsParts = register.acceptsParts
+    this.#subscriptions = index.add(this)
+    this.assignments = new AssignmentSet(peer.nodeId, this.#subscriptions)
+    if (register.description) this.assignments.volumes.addCopies(register.description)
   }
 
   get ended(): boolean {
     return this.#ended
   }
 
+  /** Sends a large message in parts. Ends the session if the agent cannot receive it. */
   send(message: ManagerMessage): void {
     if (this.#ended) return
-    this.call.write(message)
-    if (this.call.writableLength > SESSION_BACKLOG)
+    const bytes = encodeOnce(message).length
+    if (bytes > (this.#acceptsParts ? JOINED_BYTES_MAX : MESSAGE_BYTES_MAX)) {
+      this.end(this.#tooLarge(bytes))
+      return
+    }
+    for (const part of this.#acceptsParts ? partsOf(message) : [message]) this.#call.write(part)
+    if (this.#call.writableLength > SESSION_BACKLOG)
       this.end(
         unavailable('slowAgent', `node ${this.nodeId} is not reading its session stream; it may start a new session`),
       )
+  }
+
+  #tooLarge(bytes: number): ShoalError {
+    const limit = this.#acceptsParts
+      ? `the limit is ${JOINED_BYTES_MAX}: give it fewer tasks, secrets and configs`
+      : `its version of Shoal accepts ${MESSAGE_BYTES_MAX}: upgrade it`
+    return unavailable('stateTooLarge', `node ${this.nodeId} needs a message of ${bytes} bytes, and ${limit}`)
   }
 
   /** `error`: null if the manager stops, and the agent is to look for another one. */
@@ -86,8 +121,9 @@ export class Session {
       queue.fail(unavailable('sessionLost', `the session of node ${this.nodeId} ended`))
     this.#logs.clear()
     for (const answered of [...this.#images.values()]) answered(null)
-    if (error) this.call.emit('error', toServiceError(error))
-    else this.call.end()
+    if (error) this.#call.emit('error', toServiceError(error))
+    else this.#call.end()
+    this.#onEnd(this, error)
   }
 
   // ---------------------------------------------------------------- node, managers, certificate
@@ -123,6 +159,7 @@ export class Session {
   /** Sends the full state: at the start, and after a snapshot has replaced the store's state. */
   sendFullState(view: ReadView, state: NetworkState): void {
     const before = [...this.#known]
+    for (const id of this.#networks.keys()) this.#subscriptions.delete(subscriptionKey('network', id))
     this.#networks.clear()
     this.#known.clear()
     this.#changedNetworks.clear()
@@ -131,7 +168,6 @@ export class Session {
     this.#sendNetworks(state, new Map())
     for (const id of before) if (!this.#known.has(id)) this.#withdraw(id)
     this.send(ManagerMessage.create({ assignments: this.assignments.full(view) }))
-    this.assignmentsSent = true
   }
 
   updateTask(old: Task | null, now: Task | null): void {
@@ -147,8 +183,8 @@ export class Session {
   }
 
   /**
-   * Sends changes, networks first, since a task may start as soon as it arrives. `shared`: one message for each
-   * network, for all sessions. Returns whether there were assignments.
+   * Sends changes, networks first, since a task may start as soon as it arrives. `shared`: the updates of this
+   * node's networks, which are the same messages for all sessions. Returns whether there were assignments.
    */
   flush(view: ReadView, state: NetworkState, shared: ReadonlyMap<string, ManagerMessage>): boolean {
     this.#sendNetworks(state, shared)
@@ -157,24 +193,20 @@ export class Session {
     return assignments !== null
   }
 
-  follows(): Iterable<string> {
-    return this.#networks.keys()
-  }
-
   #sendNetworks(state: NetworkState, shared: ReadonlyMap<string, ManagerMessage>): void {
     for (const [id, message] of shared)
       if (this.#known.has(id) && this.#networks.has(id) && !this.#changedNetworks.has(id)) this.send(message)
     const unknown: string[] = []
     for (const id of this.#changedNetworks) {
       if (this.#networks.has(id)) {
-        const full = state.full(id)
-        // This network is not allocated (yet); the next flush retries.
+        const full = state.fullMessage(id)
+        // This network is not allocated (yet); the flush of its allocation retries.
         if (!full) {
           unknown.push(id)
           continue
         }
         this.#known.add(id)
-        this.send(ManagerMessage.create({ network: full }))
+        this.send(full)
       } else if (this.#known.delete(id)) this.#withdraw(id)
     }
     this.#changedNetworks.clear()
@@ -190,6 +222,8 @@ export class Session {
       const n = (this.#networks.get(id) ?? 0) + by
       if (n <= 0) this.#networks.delete(id)
       else this.#networks.set(id, n)
+      if (n <= 0) this.#subscriptions.delete(subscriptionKey('network', id))
+      else if (n === 1) this.#subscriptions.add(subscriptionKey('network', id))
       // The network was needed again before anything was sent, so the node still knows it.
       if (n > 0 === this.#known.has(id)) this.#changedNetworks.delete(id)
       else this.#changedNetworks.add(id)

@@ -1,5 +1,6 @@
 import { Assignment, type Assignments, type NodeDescription, type Volume } from '#proto'
 import type { ReadView } from '../store/index.js'
+import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscriptions.js'
 
 /**
  * The Volume objects that one node gets: those of which it is the home or a move's target, and those of which it had a
@@ -9,11 +10,14 @@ export class VolumeAssignments {
   readonly #ids = new Set<string>()
   readonly #changed = new Set<string>()
 
-  constructor(private readonly nodeId: string) {}
+  constructor(
+    private readonly nodeId: string,
+    private readonly subscriptions: Subscriptions = NO_SUBSCRIPTIONS,
+  ) {}
 
   /** The description is that of the registration, which the store may not have yet. */
   addCopies(description: NodeDescription): void {
-    for (const { volumeId } of description.volumes) if (volumeId !== '') this.#ids.add(volumeId)
+    for (const { volumeId } of description.volumes) if (volumeId !== '') this.#add(volumeId)
   }
 
   get hasChanges(): boolean {
@@ -22,7 +26,7 @@ export class VolumeAssignments {
 
   /** Notes a volume that was created, changed or removed. Returns whether it concerns the node. */
   update({ id, home, move }: Volume): boolean {
-    if (home === this.nodeId || move?.target === this.nodeId) this.#ids.add(id)
+    if (home === this.nodeId || move?.target === this.nodeId) this.#add(id)
     if (!this.#ids.has(id)) return false
     this.#changed.add(id)
     return true
@@ -38,8 +42,16 @@ export class VolumeAssignments {
     for (const id of this.#changed) {
       const volume = view.get('volume', id)
       if (volume) message.upserts.push(Assignment.create({ volume }))
-      else if (this.#ids.delete(id)) message.removedVolumes.push(id)
+      else if (this.#ids.delete(id)) {
+        message.removedVolumes.push(id)
+        this.subscriptions.delete(subscriptionKey('volume', id))
+      }
     }
     this.#changed.clear()
+  }
+
+  #add(id: string): void {
+    this.#ids.add(id)
+    this.subscriptions.add(subscriptionKey('volume', id))
   }
 }

@@ -1,9 +1,10 @@
 import type { SessionInfo } from '#proto'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
-import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, REBALANCE_MS, STABLE_SESSION_MS } from '../options.js'
+import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, REBALANCE_MS, RECONNECT_SPREAD_MS, STABLE_SESSION_MS } from '../options.js'
 import { TaskSet } from '../tasks/index.js'
 import { ManagerSelector } from './manager-selector.js'
+import { MemberList } from './member-list.js'
 import { Session, type SessionState } from './session.js'
 import { StatusReporter } from './status-reporter.js'
 import { type Check, checkDispatcher, type Dial, dialDispatcher } from './stream.js'
@@ -29,7 +30,13 @@ export function createAgent(options: AgentOptions, modules: AgentModules & Trans
 class SessionAgent implements Agent {
   readonly #tasks: TaskSet
   readonly #reporter: StatusReporter
-  readonly #memory: SessionState = { sessionId: '', node: null, resyncMs: Number.NEGATIVE_INFINITY }
+  readonly #memory: SessionState = {
+    sessionId: '',
+    node: null,
+    resyncMs: Number.NEGATIVE_INFINITY,
+    members: new MemberList(),
+    awaitsAssignments: false,
+  }
   readonly #dial: Dial
   readonly #selector: ManagerSelector
   /** The manager of the current session. */
@@ -134,8 +141,11 @@ class SessionAgent implements Agent {
       }
       if (this.#target !== null) backoffMs = BACKOFF_MIN_MS
       else if (address !== null) this.#selector.noteFailure(address)
+      // The other agents of a manager have probably lost their sessions at the same moment.
+      const isLost = this.#wasRegistered && this.#target === null
+      const spreadMs = isLost ? Math.min(BACKOFF_MAX_MS, this.#memory.members.size * RECONNECT_SPREAD_MS) : 0
       // The backoff counts from the start of the attempt, so that a timeout is not followed by a long wait.
-      await this.#backOff(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs))
+      await this.#backOff(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs), spreadMs)
       backoffMs = Math.min(BACKOFF_MAX_MS, backoffMs * 2)
     }
   }
@@ -205,12 +215,12 @@ class SessionAgent implements Agent {
     this.modules.onSession(info)
   }
 
-  /** Waits for 50-100% of `ms`. The jitter avoids a thundering herd when a manager with many nodes fails. */
-  async #backOff(ms: number): Promise<void> {
+  /** Waits from half of `ms` up to `ms` or `spreadMs`, whichever is longer. The jitter avoids a thundering herd. */
+  async #backOff(ms: number, spreadMs: number): Promise<void> {
     const { clock, rng } = this.modules
     this.#wait = new AbortController()
     // `reconnect` or `stop` abort the wait; then this continues at once.
-    await clock.sleep(ms * (0.5 + rng.random() / 2), this.#wait.signal).catch(() => {})
+    await clock.sleep(ms / 2 + rng.random() * (Math.max(ms, spreadMs) - ms / 2), this.#wait.signal).catch(() => {})
     this.#wait = null
   }
 }

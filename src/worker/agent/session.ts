@@ -1,6 +1,7 @@
 import {
   AgentMessage,
   type Assignments,
+  type ClusterMembers,
   ImageAnswer,
   type ImageQuery,
   type ManagerMessage,
@@ -8,6 +9,7 @@ import {
   type Node,
   NodeDescription,
   type ReachCall,
+  Register,
   type SessionInfo,
 } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
@@ -17,7 +19,9 @@ import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { Executor, NodeEndpoints } from '../contract.js'
 import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
+import { joinParts } from './join-parts.js'
 import { LogServer } from './log-server.js'
+import type { MemberList } from './member-list.js'
 import type { StatusReporter } from './status-reporter.js'
 import type { AgentStream } from './stream.js'
 
@@ -27,6 +31,9 @@ export interface SessionState {
   node: Node | null
   /** When the complete network state was last requested again, in ms of the monotonic clock. */
   resyncMs: number
+  readonly members: MemberList
+  /** A session has failed before its full assignments arrived, and none has got them since. */
+  awaitsAssignments: boolean
 }
 
 /** What a session needs from the agent. */
@@ -52,6 +59,8 @@ export class Session {
   #lastDescription: Uint8Array | null = null
   #heartbeatTimer: Timer | null = null
   #heartbeatMs = 0
+  #registerTimer: Timer | null = null
+  #hasAssignments = false
   readonly #timers: Timer[] = []
   readonly #logs: LogServer
   #isRegistered = false
@@ -82,22 +91,23 @@ export class Session {
     const unsubscribe = executor.volumes?.onReportChange(() => void this.#register(false))
     try {
       await this.#register(true)
+      this.#restartRegisterTimer()
       this.#timers.push(
-        clock.after(REGISTER_TIMEOUT_MS, () => {
-          if (!this.#isRegistered)
-            this.#fail(unavailable('registerTimeout', `the manager did not answer within ${REGISTER_TIMEOUT_MS} ms`))
-        }),
         clock.every(DESCRIBE_INTERVAL_MS, () => void this.#register(false)),
         clock.every(USAGE_INTERVAL_MS, () => void this.#reportUsage()),
       )
       void this.#reportUsage()
       this.#setHeartbeat(HEARTBEAT_INTERVAL_MS)
-      for await (const message of this.stream.messages) {
+      for await (const message of joinParts(this.stream.messages)) {
         if (this.#end !== null) break
         await this.#handle(message)
       }
       if (this.#end !== null) throw this.#end
+    } catch (error) {
+      if (this.#isRegistered && !this.#hasAssignments) this.modules.memory.awaitsAssignments = true
+      throw error
     } finally {
+      this.#registerTimer?.cancel()
       unsubscribe?.()
       this.#heartbeatTimer?.cancel()
       for (const timer of this.#timers) timer.cancel()
@@ -117,6 +127,14 @@ export class Session {
     this.stream.close()
   }
 
+  #restartRegisterTimer(): void {
+    this.#registerTimer?.cancel()
+    this.#registerTimer = this.modules.clock.after(REGISTER_TIMEOUT_MS, () => {
+      if (!this.#isRegistered)
+        this.#fail(unavailable('registerTimeout', `the manager did not answer within ${REGISTER_TIMEOUT_MS} ms`))
+    })
+  }
+
   /** Sends this node's description. Unless `always` is set, it does so only if the description has changed. */
   async #register(always: boolean): Promise<void> {
     const { executor, memory, logger } = this.modules
@@ -126,7 +144,15 @@ export class Session {
       if (!always && this.#lastDescription !== null && Buffer.compare(bytes, this.#lastDescription) === 0) return
       this.#lastDescription = bytes
       const isReachable = this.modules.endpoints !== undefined && this.stream.answer !== undefined
-      const register = { description, sessionId: memory.sessionId, isReachable }
+      const register = Register.create({
+        description,
+        sessionId: memory.sessionId,
+        isReachable,
+        acceptsParts: true,
+        acceptsMemberChanges: true,
+        membersDigest: memory.members.digest,
+        awaitsAssignments: memory.awaitsAssignments,
+      })
       this.stream.send(AgentMessage.create({ register }))
     } catch (error) {
       if (always) throw error
@@ -147,18 +173,22 @@ export class Session {
   }
 
   async #handle(message: ManagerMessage): Promise<void> {
-    const { executor, reporter } = this.modules
+    const { executor, memory, reporter } = this.modules
     if (message.session) await this.#onInfo(message.session)
     else if (message.assignments) await this.#onAssignments(message.assignments)
-    else if (message.members) {
-      const members = message.members
-      await this.#applyState('cluster members', () => executor.applyMembers(members))
-    } else if (message.network) await this.#onNetwork(message.network)
+    else if (message.members) await this.#onMembers(memory.members.replace(message.members))
+    else if (message.memberChanges) await this.#onMembers(memory.members.apply(message.memberChanges))
+    else if (message.queued) this.#restartRegisterTimer()
+    else if (message.network) await this.#onNetwork(message.network)
     else if (message.gateway) executor.applyGatewayUpdate?.(message.gateway, () => void this.#register(false))
     else if (message.ack) reporter.acknowledge(message.ack.sequence)
     else if (message.log) this.#logs.handle(message.log)
     else if (message.reach) this.#acceptTunnel(message.reach)
     else if (message.image) void this.#handleImageQuery(message.image)
+  }
+
+  #onMembers(members: ClusterMembers): Promise<void> {
+    return this.#applyState('cluster members', () => this.modules.executor.applyMembers(members))
   }
 
   #acceptTunnel({ callId, endpoint, callerId }: ReachCall): void {
@@ -184,7 +214,7 @@ export class Session {
     this.#setHeartbeat(Math.max(100, Math.min(HEARTBEAT_INTERVAL_MS, wanted)))
     if (!this.#isRegistered) {
       this.#isRegistered = true
-      reporter.attach((m) => this.stream.send(m))
+      if (!memory.awaitsAssignments) reporter.attach((m) => this.stream.send(m))
     }
     onInfo(info)
     const node = info.node
@@ -200,12 +230,23 @@ export class Session {
         'assignmentGap',
         `assignments for version ${assignments.appliesTo} received at version ${this.#assignmentVersion}: resyncing in a new session`,
       )
+    await this.#confirmAssignments()
     // Managers send all of a node's networks before its full assignments. Any others were removed while it was offline.
     if (assignments.full)
       await this.#applyState('networks', () => this.modules.executor.keepNetworks([...this.#networkVersions.keys()]))
     this.modules.executor.volumes?.apply(assignments)
     await this.modules.tasks.apply(assignments)
     this.#assignmentVersion = assignments.resultsIn
+  }
+
+  /** After a session that failed early, the manager takes neither heartbeats nor statuses until this is sent. */
+  async #confirmAssignments(): Promise<void> {
+    const { memory, reporter } = this.modules
+    this.#hasAssignments = true
+    if (!memory.awaitsAssignments) return
+    memory.awaitsAssignments = false
+    await this.#register(true)
+    reporter.attach((m) => this.stream.send(m))
   }
 
   async #onNetwork(update: NetworkUpdate): Promise<void> {

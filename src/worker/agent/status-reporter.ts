@@ -1,6 +1,6 @@
-import { AgentMessage, type TaskStatus, TaskStatusBatch } from '#proto'
+import { AgentMessage, TaskStatus, TaskStatusBatch } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
-import { STATUS_BATCH_DELAY_MS, STATUSES_MAX } from '../options.js'
+import { STATUS_BATCH_DELAY_MS, STATUS_BYTES_MAX, STATUS_TEXT_MAX, STATUSES_MAX } from '../options.js'
 
 /**
  * Queues task statuses until a manager acknowledges them, only the latest for each task. One batch is in flight at a
@@ -21,7 +21,7 @@ export class StatusReporter {
   ) {}
 
   enqueue(taskId: string, status: TaskStatus): void {
-    this.#unacknowledged.set(taskId, status)
+    this.#unacknowledged.set(taskId, { ...status, message: truncate(status.message), err: truncate(status.err) })
     this.#scheduleFlush()
   }
 
@@ -64,11 +64,16 @@ export class StatusReporter {
     this.#timer = null
     if (this.#send === null || this.#inFlight !== null || this.#unacknowledged.size === 0) return
     this.#inFlight = new Map()
+    let bytes = 0
     for (const [taskId, status] of this.#unacknowledged) {
-      if (this.#inFlight.size >= STATUSES_MAX) break
+      if (this.#inFlight.size >= STATUSES_MAX || bytes >= STATUS_BYTES_MAX) break
+      bytes += TaskStatus.encode(status).length
       this.#inFlight.set(taskId, status)
     }
     const updates = [...this.#inFlight].map(([taskId, status]) => ({ taskId, status }))
     this.#send(AgentMessage.create({ statuses: TaskStatusBatch.create({ sequence: ++this.#sequence, updates }) }))
   }
 }
+
+const truncate = (text: string): string =>
+  text.length > STATUS_TEXT_MAX ? `${text.slice(0, STATUS_TEXT_MAX)}... (truncated)` : text

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { Node, NodeDescription } from '#proto'
-import { clusterMembers, memberKey } from '../../../src/manager/dispatcher/members.js'
+import { clusterMembers, memberOf } from '../../../src/manager/dispatcher/members.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 
 test('only a node whose data address can be used is announced to the others', (t) => {
@@ -13,7 +13,7 @@ test('only a node whose data address can be used is announced to the others', (t
     ['n0'],
   )
   t.deepEqual(
-    nodes.filter((n) => memberKey(n) !== '').map((n) => n.id),
+    nodes.filter((n) => memberOf(n) !== null).map((n) => n.id),
     ['n0'],
   )
 })

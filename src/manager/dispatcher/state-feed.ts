@@ -1,0 +1,283 @@
+import { ManagerMessage, Node, NodeState } from '#proto'
+import { type Clock, forbidden, type Timer, unavailable } from '../../common/index.js'
+import { signer } from '../ca/index.js'
+import type { Commit, Store, StoreEvent } from '../store/index.js'
+import { GatewayFeed } from './gateway-feed.js'
+import { MemberFeed } from './member-feed.js'
+import { managerPeers } from './members.js'
+import { NetworkState } from './network-state.js'
+import { FLUSH_MS, MEMBERS_MS, RENEW_BATCH, RENEW_PAUSE_MS } from './options.js'
+import type { AgentClusterInfo, Session } from './session.js'
+import { SubscriptionIndex, subscriptionKey } from './subscriptions.js'
+
+/**
+ * Sends agents their state from this manager's replica of the store: all of it when a session starts, then the changes.
+ * A commit costs only the sessions that it concerns.
+ */
+export class StateFeed {
+  readonly index = new SubscriptionIndex<Session>()
+  readonly #sessions = new Map<string, Session>()
+  /** The sessions whose assignments may have changed since the last flush. */
+  readonly #changed = new Set<Session>()
+  readonly #networks = new NetworkState()
+  readonly #gateways = new GatewayFeed()
+  readonly #members = new MemberFeed()
+  #clusterInfo: AgentClusterInfo
+  #flushTimer: Timer | null = null
+  /** When changes were last sent to agents, in ms of the monotonic clock. */
+  #flushedMs = Number.NEGATIVE_INFINITY
+  #membersTimer: Timer | null = null
+  #membersSentMs = Number.NEGATIVE_INFINITY
+  #renewTimer: Timer | null = null
+  readonly #stopWatch: () => void
+
+  constructor(private readonly modules: { readonly store: Store; readonly clock: Clock }) {
+    const { store } = modules
+    const { view, stop } = store.viewAndWatch((commit) => this.#commit(commit))
+    this.#stopWatch = stop
+    this.#networks.reset(view, store.version)
+    this.#members.reset(view)
+    this.#clusterInfo = this.#readClusterInfo()
+  }
+
+  /** By node id. */
+  get sessions(): ReadonlyMap<string, Session> {
+    return this.#sessions
+  }
+
+  get clusterInfo(): AgentClusterInfo {
+    return this.#clusterInfo
+  }
+
+  /** Sends the full state to a new session. The node must have no other one. */
+  add(session: Session, node: Node, membersDigest: Uint8Array): void {
+    const view = this.modules.store.view()
+    this.#flush()
+    this.#sessions.set(session.nodeId, session)
+    session.sendSessionInfo(node, this.#clusterInfo, false)
+    if (session.hasOldRole(node)) session.sendSessionInfo(node, this.#clusterInfo, true)
+    this.#members.sendFull(view, session, membersDigest)
+    session.sendFullState(view, this.#networks)
+    this.#gateways.sendFull(view, session)
+  }
+
+  remove(session: Session): void {
+    this.index.remove(session)
+    this.#changed.delete(session)
+    if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId)
+  }
+
+  stop(): void {
+    this.#stopWatch()
+    this.#flushTimer?.cancel()
+    this.#membersTimer?.cancel()
+    this.#renewTimer?.cancel()
+  }
+
+  // ---------------------------------------------------------------- store events
+
+  #commit(commit: Commit): void {
+    if (commit.reset) {
+      this.#reset()
+      return
+    }
+    let dirty = false
+    for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
+    for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
+    if (dirty || this.#changed.size > 0) this.#flushSoon()
+  }
+
+  #reset(): void {
+    const { store } = this.modules
+    this.#networks.reset(store.view(), store.version)
+    this.#members.reset(store.view())
+    this.#clusterInfo = this.#readClusterInfo()
+    for (const session of [...this.#sessions.values()]) {
+      const node = store.view().get('node', session.nodeId)
+      // Perhaps the snapshot is older than the node. It registers again until it appears.
+      if (!node) {
+        session.end(unavailable('stateReplaced', "this manager's state was replaced; register again"))
+        continue
+      }
+      session.sendSessionInfo(node, this.#clusterInfo, session.hasOldRole(node))
+      this.#members.sendFull(store.view(), session)
+      session.sendFullState(store.view(), this.#networks)
+      this.#gateways.sendFull(store.view(), session)
+    }
+    this.#renewNextBatch()
+  }
+
+  /** Notes the sessions that the event concerns. Returns whether a network has changed. */
+  #handleEvent(event: StoreEvent): boolean {
+    const removed = event.action === 'remove'
+    const network = this.#networks.handleEvent(event)
+    switch (event.kind) {
+      case 'task': {
+        const now = removed ? null : event.object
+        for (const id of new Set([event.old?.nodeId, now?.nodeId])) {
+          const session = id ? this.#sessions.get(id) : undefined
+          if (!session) continue
+          session.updateTask(event.old, now)
+          this.#changed.add(session)
+        }
+        return network
+      }
+      case 'secret':
+      case 'config':
+        for (const s of this.index.subscribersOf(subscriptionKey(event.kind, event.object.id))) {
+          s.assignments.updateDependency(event.kind, event.object.id)
+          this.#changed.add(s)
+        }
+        return network
+      case 'volume': {
+        const { id, home, move } = event.object
+        const named = [home, move?.target ?? ''].flatMap((nodeId) => this.#sessions.get(nodeId) ?? [])
+        for (const s of [...named, ...this.index.subscribersOf(subscriptionKey('volume', id))])
+          if (s.assignments.volumes.update(event.object)) this.#changed.add(s)
+        return network
+      }
+      case 'network':
+        if (event.object.spec?.ingress && event.action !== 'update')
+          for (const s of this.#sessions.values()) {
+            s.followIngress(event.object.id, removed ? -1 : 1)
+            this.#changed.add(s)
+          }
+        return network
+      case 'node':
+        this.#nodeChanged(event)
+        return network
+      case 'cluster':
+        this.#clusterInfoChanged()
+        return network
+      default:
+        return network
+    }
+  }
+
+  #nodeChanged(event: StoreEvent & { kind: 'node' }): void {
+    const { old, object: node } = event
+    const now = event.action === 'remove' ? null : node
+    if (this.#members.updateNode(old, now)) this.#membersChanged()
+    if ((old?.managerStatus?.address ?? '') !== (now?.managerStatus?.address ?? '')) this.#clusterInfoChanged()
+    const session = this.#sessions.get(node.id)
+    if (!session) return
+    if (event.action === 'remove') {
+      session.end(forbidden('nodeRemoved', `node ${node.id} was removed from the cluster`))
+      return
+    }
+    const roleChanged = old?.role !== node.role
+    // The agent itself reported its status and description, and learns only once that the cluster has them.
+    const hasNewCleanUp = node.cleanUp !== null && old?.cleanUp?.id !== node.cleanUp.id
+    if (roleChanged || hasNewCleanUp || !sameSpec(old, node) || (isReady(node) && !isReady(old)))
+      session.sendSessionInfo(node, this.#clusterInfo, roleChanged)
+  }
+
+  #clusterInfoChanged(): void {
+    const before = this.#clusterInfo
+    this.#clusterInfo = this.#readClusterInfo()
+    if (before.rootEpoch !== this.#clusterInfo.rootEpoch) this.#renewNextBatch()
+    const same =
+      Buffer.compare(before.trust, this.#clusterInfo.trust) === 0 &&
+      before.managers.map((m) => m.nodeId + m.address).join() ===
+        this.#clusterInfo.managers.map((m) => m.nodeId + m.address).join()
+    if (same) return
+    const view = this.modules.store.view()
+    for (const s of [...this.#sessions.values()]) {
+      const node = view.get('node', s.nodeId)
+      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
+    }
+  }
+
+  /**
+   * A changed root asks every node for a new certificate. Only a few are asked at a time, because the leader signs them
+   * all.
+   */
+  #renewNextBatch(): void {
+    if (this.#renewTimer) return
+    const { clock, store } = this.modules
+    let left = RENEW_BATCH
+    for (const s of [...this.#sessions.values()]) {
+      if (s.rootEpoch === this.#clusterInfo.rootEpoch) continue
+      if (left-- === 0) {
+        this.#renewTimer = clock.after(RENEW_PAUSE_MS, () => {
+          this.#renewTimer = null
+          this.#renewNextBatch()
+        })
+        return
+      }
+      s.rootEpoch = this.#clusterInfo.rootEpoch
+      const node = store.view().get('node', s.nodeId)
+      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
+    }
+  }
+
+  #readClusterInfo(): AgentClusterInfo {
+    const view = this.modules.store.view()
+    const cluster = view.cluster()
+    const root = cluster?.rootCa
+    return {
+      managers: managerPeers(view),
+      trust: cluster && root ? Buffer.from(signer(cluster).trust) : new Uint8Array(),
+      // A rotation raises this twice: first for certificates of the new root, then to stop trusting the old one.
+      rootEpoch: root ? root.epoch * 2 + (root.rotation ? 1 : 0) : 0,
+    }
+  }
+
+  // ---------------------------------------------------------------- sending to agents
+
+  #flushSoon(): void {
+    // Without sessions there is nothing to batch. A later one begins with the full state, which contains the changes.
+    if (this.#sessions.size === 0) {
+      this.#flush()
+      return
+    }
+    const { clock } = this.modules
+    this.#flushTimer ??= clock.after(Math.max(0, this.#flushedMs + FLUSH_MS - clock.monotonic()), () => this.#flush())
+  }
+
+  #flush(): void {
+    this.#flushTimer?.cancel()
+    this.#flushTimer = null
+    const { store, clock } = this.modules
+    const view = store.view()
+    /** The sessions to flush, each with the updates of its networks. */
+    const affected = new Map([...this.#changed].map((s) => [s, new Map<string, ManagerMessage>()]))
+    this.#changed.clear()
+    let hasChanges = false
+    for (const [id, network] of this.#networks.flush(store.version)) {
+      const message = ManagerMessage.create({ network })
+      for (const s of this.index.subscribersOf(subscriptionKey('network', id))) {
+        affected.set(s, (affected.get(s) ?? new Map<string, ManagerMessage>()).set(id, message))
+        hasChanges = true
+      }
+    }
+    for (const [s, updates] of affected) hasChanges = s.flush(view, this.#networks, updates) || hasChanges
+    this.#gateways.flush(view, this.#gateways.affected(this.#sessions))
+    if (hasChanges) this.#flushedMs = clock.monotonic()
+  }
+
+  #membersChanged(): void {
+    const { clock, store } = this.modules
+    if (this.#sessions.size === 0) {
+      this.#members.flush(store.view(), [])
+      return
+    }
+    this.#membersTimer ??= clock.after(Math.max(FLUSH_MS, this.#membersSentMs + MEMBERS_MS - clock.monotonic()), () => {
+      this.#membersTimer = null
+      this.#membersSentMs = clock.monotonic()
+      this.#members.flush(store.view(), this.#sessions.values())
+    })
+  }
+}
+
+const EMPTY = new Uint8Array()
+
+const isReady = (n: Node | null): boolean => n?.status?.state === NodeState.NODE_READY
+
+function sameSpec(a: Node | null, b: Node): boolean {
+  if (!a) return false
+  if (a.spec === b.spec && a.ingressIndex === b.ingressIndex) return true
+  const encode = (n: Node): Uint8Array =>
+    Node.encode({ ...n, meta: null, status: null, description: null, managerStatus: null, certificate: EMPTY })
+  return Buffer.compare(encode(a), encode(b)) === 0
+}

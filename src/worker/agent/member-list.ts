@@ -1,0 +1,31 @@
+import { type ClusterMember, ClusterMembers, type MemberChanges } from '#proto'
+
+/** The members of the data plane. The list outlives sessions, so that a manager need not send it again. */
+export class MemberList {
+  readonly #members = new Map<string, ClusterMember>()
+  #digest: Uint8Array = new Uint8Array()
+
+  get size(): number {
+    return this.#members.size
+  }
+
+  /** As the last manager sent it; empty if that one sent none. */
+  get digest(): Uint8Array {
+    return this.#digest
+  }
+
+  /** Returns the resulting list. */
+  apply({ full, updated, removed, dataPathPort, digest }: MemberChanges): ClusterMembers {
+    if (full) this.#members.clear()
+    for (const member of updated) this.#members.set(member.nodeId, member)
+    for (const nodeId of removed) this.#members.delete(nodeId)
+    // A copy, which does not keep the message's buffer in memory.
+    this.#digest = Uint8Array.from(digest)
+    return ClusterMembers.create({ members: [...this.#members.values()], dataPathPort })
+  }
+
+  /** Takes the whole list, as older managers send it. */
+  replace({ members, dataPathPort }: ClusterMembers): ClusterMembers {
+    return this.apply({ full: true, updated: members, removed: [], dataPathPort, digest: new Uint8Array() })
+  }
+}
