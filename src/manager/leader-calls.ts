@@ -8,7 +8,7 @@ import type { LeaderConnection } from './leader-connection.js'
 const DEADLINE_MS = 30_000
 
 export interface LeaderCallModules {
-  readonly link: Pick<LeaderConnection, 'call' | 'leading'>
+  readonly link: Pick<LeaderConnection, 'call' | 'read' | 'leading'>
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
 
@@ -27,12 +27,26 @@ export class LeaderCalls<Service extends object> {
   ) {}
 
   /** Runs the method here if this manager leads, and otherwise on the leader. */
-  async call<K extends keyof Service>(name: K, request: RequestOf<Service[K]>): Promise<ResponseOf<Service[K]>> {
+  call<K extends keyof Service>(name: K, request: RequestOf<Service[K]>): Promise<ResponseOf<Service[K]>> {
+    return this.#forward('call', name, request)
+  }
+
+  /** The same for a method that changes nothing. */
+  read<K extends keyof Service>(name: K, request: RequestOf<Service[K]>): Promise<ResponseOf<Service[K]>> {
+    return this.#forward('read', name, request)
+  }
+
+  async #forward<K extends keyof Service>(
+    mode: 'call' | 'read',
+    name: K,
+    request: RequestOf<Service[K]>,
+  ): Promise<ResponseOf<Service[K]>> {
     const method = this.service[name] as Method<RequestOf<Service[K]>, ResponseOf<Service[K]>>
     try {
-      return await this.modules.link.call(
+      return await this.modules.link[mode](
         () => this.implementation[name](request),
-        (client) => callUnary(client, method, request, { deadlineMs: DEADLINE_MS }),
+        (client: grpc.Client, signal?: AbortSignal) =>
+          callUnary(client, method, request, { deadlineMs: DEADLINE_MS, ...(signal && { signal }) }),
       )
     } catch (e) {
       if (!isKind(e, 'unimplemented')) throw e

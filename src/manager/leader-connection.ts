@@ -1,6 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
-import { connected, dialGrpc, type TlsIdentity } from '../common/grpc/index.js'
-import { type Clock, Emitter, isKind, type ShoalError, unavailable } from '../common/index.js'
+import { connected, dialGrpc, isAboveMessageLimit, type TlsIdentity, writeError } from '../common/grpc/index.js'
+import { type Clock, Emitter, isKind, ShoalError, unavailable } from '../common/index.js'
 import type { RaftNode } from '../raft/index.js'
 import { noLeader } from './control/errors.js'
 
@@ -33,6 +33,8 @@ export class LeaderConnection {
     private readonly raft: Pick<RaftNode, 'leaderAddress' | 'onStatus' | 'status'>,
     private readonly identity: () => TlsIdentity,
     private readonly clock: Clock,
+    /** A node's host name, for error messages. */
+    private readonly hostnameOf: (nodeId: string) => string | undefined = () => undefined,
   ) {
     this.#leaderSeenAt = clock.monotonic()
     this.#stops = [
@@ -80,7 +82,7 @@ export class LeaderConnection {
    * repeated at the next leader. Otherwise a host that was switched off would hold it until the connection notices.
    */
   read<T>(local: () => Promise<T>, remote: (client: grpc.Client, signal: AbortSignal) => Promise<T>): Promise<T> {
-    return this.call(local, async (client) => {
+    return this.#route(local, async (client) => {
       const gone = new AbortController()
       const off = this.#changed.on(() => {
         if (this.#movedFrom(client)) gone.abort()
@@ -89,14 +91,47 @@ export class LeaderConnection {
         return await remote(client, gone.signal)
       } catch (e) {
         if (gone.signal.aborted && !this.#closed) throw unavailable('notLeader', 'the leader has changed')
-        throw e
+        if (!isAboveMessageLimit(e)) throw e
+        throw unavailable(
+          'replyTooLarge',
+          `${this.#leaderName()} runs a version of Shoal that cannot send so long a reply: upgrade it, or run the command there`,
+          {},
+          { cause: e },
+        )
       } finally {
         off()
       }
     })
   }
 
-  async call<T>(local: () => Promise<T>, remote: (client: grpc.Client) => Promise<T>): Promise<T> {
+  /** For calls that may change something. @throws unavailable `outcomeUnknown`, naming the leader, if they may have */
+  call<T>(local: () => Promise<T>, remote: (client: grpc.Client) => Promise<T>): Promise<T> {
+    const write = async (run: () => Promise<T>): Promise<T> => {
+      // By the time of an error, another manager may lead.
+      const leader = this.#leaderName()
+      try {
+        return await run()
+      } catch (e) {
+        if (e instanceof ShoalError && e.code === 'outcomeUnknown')
+          throw unavailable(e.code, `${leader}: ${e.message}`, e.fields, { cause: e })
+        throw writeError(e, leader)
+      }
+    }
+    return this.#route(
+      () => write(local),
+      (client) => write(() => remote(client)),
+    )
+  }
+
+  #leaderName(): string {
+    const address = this.raft.leaderAddress()
+    if (address === null) return 'the leader'
+    const member = this.raft.status().members.find((m) => m.address === address)
+    const hostname = member && this.hostnameOf(member.nodeId)
+    return hostname ? `the leader ${hostname} (${address})` : `the leader ${address}`
+  }
+
+  async #route<T>(local: () => Promise<T>, remote: (client: grpc.Client) => Promise<T>): Promise<T> {
     const deadlineMs = this.clock.monotonic() + NO_LEADER_MS
     for (;;) {
       const now = this.clock.monotonic()

@@ -471,7 +471,12 @@ class SwarmManager implements Manager {
     const clock = this.#clock
     const identity = (): NodeIdentity => this.#identity
     const { bootstrap } = this.options
-    const link = new LeaderConnection(raft, identity, clock)
+    const link = new LeaderConnection(
+      raft,
+      identity,
+      clock,
+      (id) => store.view().get('node', id)?.description?.hostname,
+    )
     const leadership = new Leadership({
       store,
       raft,

@@ -4,7 +4,14 @@ import { type Clock, type Rng, type ShoalError, unavailable } from '../common/in
 import type { Logger } from '../common/log.js'
 import { openNodeKey } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import type { Agent, AgentModules, AgentOptions, Executor, NodeEndpoints } from '../worker/index.js'
+import {
+  type Agent,
+  type AgentModules,
+  type AgentOptions,
+  type Executor,
+  type NodeEndpoints,
+  rankManagers,
+} from '../worker/index.js'
 import type { CertificateRenewer } from './certificate-renewer.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
@@ -125,7 +132,9 @@ export class NodeRunner {
     const { node, logger, certificate, role } = this.deps
     certificate.onAccepted()
     node.isReady = info.node?.status?.state === WrittenState.NODE_READY
-    const remoteManagers = info.managers.map((x) => ({ nodeId: x.nodeId, address: x.address }))
+    // Each worker saves its own order, so that they spread over the managers when all of them restart at once.
+    const managers = node.identity?.role === 'worker' ? rankManagers(info) : info.managers
+    const remoteManagers = managers.map((x) => ({ nodeId: x.nodeId, address: x.address }))
     const { state } = node
     if (state && remoteManagers.length > 0 && JSON.stringify(remoteManagers) !== JSON.stringify(state.remoteManagers))
       void node

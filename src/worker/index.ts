@@ -1,4 +1,4 @@
-export { type AgentStream, createAgent, type Dial } from './agent/index.js'
+export { type AgentStream, createAgent, type Dial, rankManagers } from './agent/index.js'
 export { NodeBackups } from './backups/index.js'
 export * from './contract.js'
 export { expandContainerSpec, managerSecretFetcher, payloadFor, taskName } from './dependencies/index.js'

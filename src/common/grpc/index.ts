@@ -1,3 +1,5 @@
 export * from './parts.js'
 export * from './rpc.js'
+export * from './service-error.js'
 export * from './tunnel.js'
+export { IncrementalReply } from './unary-parts.js'

@@ -2,49 +2,12 @@ import type { Socket } from 'node:net'
 import { createSecureContext, createServer, type Server as TlsServer } from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
 import type { Codec, Method } from '#proto'
-import { CLOCK_REMEDY, timeText } from '../clock.js'
-import { type ErrorKind, ShoalError, unavailable } from '../errors.js'
-import { kindOfStatus, STATUS_OF } from './status.js'
+import { systemClock } from '../clock.js'
+import { ShoalError } from '../errors.js'
+import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, PartBuffer } from './parts.js'
+import { fromServiceError, toServiceError } from './service-error.js'
+import { ACCEPTS_PARTS, PartsServer } from './unary-parts.js'
 import { UnauthenticatedConnectionLimiter, type UnauthenticatedLimits } from './unauthenticated-limiter.js'
-
-/**
- * Turns an error into gRPC's form. Its kind and code travel in the metadata, from which the other side restores the
- * same error.
- */
-export function toServiceError(caught: unknown): Partial<grpc.ServiceError> {
-  const e = ShoalError.from(caught)
-  const metadata = new grpc.Metadata()
-  metadata.set('shoal-kind', e.kind)
-  metadata.set('shoal-code', e.code)
-  return { code: STATUS_OF[e.kind], details: e.message, metadata }
-}
-
-/** OpenSSL's reasons (x509_txt.c) for refusing a server's certificate. grpc-js only passes on the text. */
-const VALIDITY_ERROR = /certificate is not yet valid|certificate has expired/
-
-/** Restores a ShoalError from gRPC's form. */
-export function fromServiceError(caught: unknown): ShoalError {
-  const e = caught as grpc.ServiceError
-  if (caught instanceof ShoalError || typeof e?.code !== 'number') return ShoalError.from(caught)
-  const validityError = e.code === grpc.status.UNAVAILABLE && VALIDITY_ERROR.exec(e.details)?.[0]
-  if (validityError)
-    return unavailable(
-      'certificateTime',
-      `the other host's ${validityError} by this host's clock, which says ${timeText(Date.now())}; where that is wrong, ${CLOCK_REMEDY}`,
-      {},
-      { cause: caught },
-    )
-  const sent = e.metadata?.get('shoal-kind')[0]
-  const kind = (typeof sent === 'string' && sent in STATUS_OF ? sent : kindOfStatus(e.code)) as ErrorKind
-  const code = e.metadata?.get('shoal-code')[0]
-  return new ShoalError(
-    kind,
-    typeof code === 'string' ? code : `grpc${e.code}`,
-    e.details || e.message,
-    {},
-    { cause: caught },
-  )
-}
 
 /** A key, its certificate chain and the trusted roots, all in PEM. */
 export interface TlsIdentity {
@@ -173,8 +136,8 @@ export async function listenGrpc(options: {
    */
   readonly onCertificateOutsideValidity?: (address: string) => void
 }): Promise<GrpcServer> {
-  const max = options.maxMessageBytes ?? 8 * 1024 * 1024
-  const server = new grpc.Server({
+  const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX
+  const server = new PartsServer({
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
     'grpc.keepalive_permit_without_calls': 1,
@@ -231,11 +194,11 @@ export async function listenGrpc(options: {
       server.forceShutdown()
       // Connections whose client disappeared during the handshake belong to no call, and would keep the listener open
       // for ever.
-      const rest = setTimeout(() => {
+      const rest = systemClock.after(graceMs, () => {
         for (const s of sockets) s.destroy()
-      }, graceMs)
+      })
       await closed
-      clearTimeout(rest)
+      rest.cancel()
     },
   }
 }
@@ -256,9 +219,12 @@ export interface ClientOptions {
   readonly keepalive?: { readonly intervalMs: number; readonly timeoutMs: number }
 }
 
+/** Clients whose server was not verified. It must not be able to fill this process's memory with parts. */
+const unverified = new WeakSet<grpc.Client>()
+
 /** Connects to one manager. Its certificate must be a manager's from our root; host names are not compared. */
 export function dialGrpc(options: ClientOptions): grpc.Client {
-  const max = options.maxMessageBytes ?? 8 * 1024 * 1024
+  const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX
   const id = options.identity
   const context = createSecureContext({
     ...(id ? { key: id.key, cert: id.cert, ca: id.ca } : options.ca ? { ca: options.ca } : {}),
@@ -272,7 +238,7 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
         : undefined,
     rejectUnauthorized: trusted,
   })
-  return new grpc.Client(options.address, credentials, {
+  const client = new grpc.Client(options.address, credentials, {
     // Proxies are only for connections to the outside, but grpc-js would use http_proxy from the environment for
     // managers too.
     'grpc.enable_http_proxy': 0,
@@ -290,31 +256,58 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
     // one.
     'grpc.ssl_target_name_override': 'swarm-manager',
   })
+  if (!trusted) unverified.add(client)
+  return client
 }
+
+/** gRPC compares deadlines with the host's clock, so no other Clock can be used. */
+const deadlineIn = (ms: number): number => systemClock.now() + ms
 
 /** Resolves to true once there is a connection, or to false after `ms`. */
 export const connected = (client: grpc.Client, ms: number): Promise<boolean> =>
-  new Promise((resolve) => client.waitForReady(Date.now() + ms, (e) => resolve(!e)))
+  new Promise((resolve) => client.waitForReady(deadlineIn(ms), (e) => resolve(!e)))
 
-/** Makes a unary call. Rejects with a ShoalError. */
+/** Makes a unary call, whose reply may come in parts (unary-parts.ts). Rejects with a ShoalError. */
 export function callUnary<Q, S>(
   client: grpc.Client,
   m: Method<Q, S>,
   request: Q,
   options: { readonly deadlineMs: number; readonly metadata?: grpc.Metadata; readonly signal?: AbortSignal },
 ): Promise<S> {
-  const d = definition(m)
+  const metadata = options.metadata?.clone() ?? new grpc.Metadata()
+  metadata.set(ACCEPTS_PARTS, '1')
+  const parts = new PartBuffer(unverified.has(client) ? MESSAGE_BYTES_MAX : JOINED_BYTES_MAX)
   return new Promise((resolve, reject) => {
-    const call = client.makeUnaryRequest(
-      d.path,
-      d.requestSerialize,
-      d.responseDeserialize,
-      request,
-      options.metadata ?? new grpc.Metadata(),
-      { deadline: Date.now() + options.deadlineMs },
-      (error, value) => (error ? reject(fromServiceError(error)) : resolve(value as S)),
-    )
-    options.signal?.addEventListener('abort', () => call.cancel(), { once: true })
+    const deadline = deadlineIn(options.deadlineMs)
+    const { requestSerialize } = definition(m)
+    const call = client.makeServerStreamRequest(m.path, requestSerialize, (b) => b, request, metadata, { deadline })
+    const cancel = (): void => call.cancel()
+    let hasFailed = false
+    const fail = (error: ShoalError): void => {
+      hasFailed = true
+      reject(error)
+      cancel()
+    }
+    options.signal?.addEventListener('abort', cancel, { once: true })
+    call.on('status', () => options.signal?.removeEventListener('abort', cancel))
+    call.on('error', (error) => fail(fromServiceError(error)))
+    call.on('data', (part: Buffer) => {
+      try {
+        parts.add(part)
+      } catch (e) {
+        fail(ShoalError.from(e))
+      }
+    })
+    // After an error status, the stream ends too.
+    call.on('end', () => {
+      if (hasFailed) return
+      try {
+        if (parts.isEmpty) throw new Error(`${m.path} ended without a reply`)
+        resolve(m.response.decode(parts.take()))
+      } catch (e) {
+        reject(ShoalError.from(e))
+      }
+    })
   })
 }
 

@@ -2,7 +2,8 @@ import { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import { type Method, Reach, ReachFrame } from '#proto'
 import { ShoalError } from '../errors.js'
-import { fromServiceError, openBidi, toServiceError } from './rpc.js'
+import { openBidi } from './rpc.js'
+import { fromServiceError, toServiceError } from './service-error.js'
 
 /** One end of a stream of frames (proto/reach.proto). */
 export type TunnelCall = (

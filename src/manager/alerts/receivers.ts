@@ -54,7 +54,7 @@ export class AlertReceivers implements AlertApi {
   }
 
   async list(): Promise<readonly AlertReceiverStatus[]> {
-    return (await this.#calls.call('List', Empty.create())).receivers
+    return (await this.#calls.read('List', Empty.create())).receivers
   }
 
   async test(name: string): Promise<void> {

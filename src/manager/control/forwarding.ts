@@ -67,7 +67,7 @@ export class ForwardingControl implements ControlApi {
 
   /** Only the leader knows which manager holds which node's session. */
   async *logs(request: ServiceLogsRequest, signal: AbortSignal): AsyncGenerator<ServiceLogsResponse> {
-    const source = await this.link.call(
+    const source = await this.link.read(
       async () => this.local.logs(request, signal),
       async (client) => readStream(openServerStream(client, Control.Logs, request), signal),
     )

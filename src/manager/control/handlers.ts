@@ -6,6 +6,7 @@ import {
   Empty,
   type GetRequest,
   type ListRequest,
+  ListResponse,
   type OperateRequest,
   type RemoveRequest,
   type ServiceLogsRequest,
@@ -13,7 +14,7 @@ import {
   type UpdateRequest,
   type WatchRequest,
 } from '#proto'
-import { type Peer, peerOf, toServiceError, unary } from '../../common/grpc/index.js'
+import { IncrementalReply, type Peer, peerOf, toServiceError, unary } from '../../common/grpc/index.js'
 import { ShoalError, unavailable } from '../../common/index.js'
 import type { ControlApi } from '../contract.js'
 import { NodeAccess } from './node-access.js'
@@ -61,7 +62,7 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
       return fn(request)
     })
   return {
-    List: managerCall((q: ListRequest) => control.list(q)),
+    List: managerCall(async (q: ListRequest) => new IncrementalReply(encodeEach(await control.list(q)))),
     Get: nodeCall(
       (q: GetRequest) => control.get(q),
       (q, peer) => access.get(q, peer),
@@ -96,6 +97,11 @@ export function controlHandlers(options: ControlHandlers): grpc.UntypedServiceIm
       return control.logs(q, signal)
     }),
   } as grpc.UntypedServiceImplementation
+}
+
+/** The store's objects never change, so the list stays consistent while it is sent. */
+function* encodeEach({ objects }: ListResponse): Generator<Uint8Array> {
+  for (const object of objects) yield ListResponse.encode({ objects: [object] })
 }
 
 /** Sends an async iterable as a server stream, with backpressure. */

@@ -53,11 +53,11 @@ export class UsageService implements UsageApi {
   }
 
   history(request: UsageHistoryRequest): Promise<UsageHistory> {
-    return this.#calls.call('History', request)
+    return this.#calls.read('History', request)
   }
 
   async lastEvaluation(serviceId: string): Promise<AutoscaleDecision | null> {
-    return (await this.#calls.call('LastEvaluation', { serviceId })).decision
+    return (await this.#calls.read('LastEvaluation', { serviceId })).decision
   }
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -83,7 +83,14 @@ export class BackupService implements BackupApi {
   startRestore = (r: StartRestoreRequest) =>
     this.#forward(Backups.StartRestore, r, () => this.#startRestore(r), RESTIC_CALL_MS)
   cancelRun = (r: BackupNameRequest) => this.#forward(Backups.CancelRun, r, () => this.#cancelRun(r))
-  list = (r: ListBackupsRequest) => this.#forward(Backups.ListBackups, r, () => this.#list(r), RESTIC_CALL_MS)
+
+  list(request: ListBackupsRequest): Promise<ListBackupsResponse> {
+    return this.modules.link.read(
+      () => this.#list(request),
+      (client, signal) =>
+        callUnary(client, Backups.ListBackups, request, { deadlineMs: RESTIC_CALL_MS, signal }).catch(explainOld),
+    )
+  }
 
   status(): Promise<BackupStatus> {
     return this.modules.link.read(

@@ -4,6 +4,7 @@ import { conflict } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { isIpv4 } from '../ipam/ip.js'
 import { RecordStore } from '../record-store.js'
+import { MemberStore, NO_MEMBERS } from './member-store.js'
 
 /** The port that IANA assigned to VXLAN. It is used until the managers name another. */
 const DEFAULT_DATA_PATH_PORT = 4789
@@ -21,25 +22,26 @@ export interface Underlay {
   readonly members: readonly string[]
 }
 
-const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0 }
-
 /**
  * This node's place in its cluster, and the members, as the managers said last. It is on disk, since it applies while no
  * manager answers.
  */
 export class Membership {
   readonly #store: RecordStore<unknown>
+  readonly #members: MemberStore
   #self: Self | null = null
   #cluster = NO_MEMBERS
 
   constructor(ctx: OverlayContext) {
-    this.#store = new RecordStore(join(ctx.options.root, 'cluster', 'node'), 'power', ctx.log)
+    const dir = join(ctx.options.root, 'cluster', 'node')
+    this.#store = new RecordStore(dir, 'power', ctx.log)
+    this.#members = new MemberStore(dir, ctx.log)
   }
 
   async load(): Promise<void> {
     const records = await this.#store.load()
     this.#self = (records.get('self') as Self | undefined) ?? null
-    this.#cluster = (records.get('members') as ClusterMembers | undefined) ?? NO_MEMBERS
+    this.#cluster = this.#members.restore(records)
   }
 
   async join({ nodeId, dataPathAddress }: Self): Promise<void> {
@@ -49,7 +51,7 @@ export class Membership {
 
   async setMembers(members: ClusterMembers): Promise<void> {
     this.#cluster = members
-    await this.#store.put('members', members)
+    await this.#members.save(members)
   }
 
   /** What is on disk is the caller's to remove. */

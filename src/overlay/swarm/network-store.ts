@@ -7,7 +7,10 @@ import { type Logger, parseWithChecksum, stringifyWithChecksum } from '../../com
 import { RecordStore } from '../record-store.js'
 import { advance, type NetworkState } from './network-state.js'
 
-/** How many journal entries a record may have before it is compacted. */
+/**
+ * How many journal entries a record may have before it is compacted. A larger network may have one for each endpoint,
+ * so that the bytes written for a change do not grow with the network.
+ */
 const MAX_JOURNAL_ENTRIES = 500
 
 interface Saved {
@@ -17,6 +20,7 @@ interface Saved {
 /** The journal of a record. */
 interface Journal {
   count: number
+  readonly countMax: number
   /** Opened with the first entry and kept open, which saves two thread pool round trips for each. */
   fd: number | null
 }
@@ -60,13 +64,14 @@ export class NetworkStore<T extends Saved> {
     await this.#store.put(id, record)
     // The changes are older than the new record. If the file stays, they do not fit to it and are skipped.
     await this.#drop(id)
-    this.#journals.set(id, { count: 0, fd: null })
+    const countMax = Math.max(MAX_JOURNAL_ENTRIES, Object.keys(record.state.endpoints).length)
+    this.#journals.set(id, { count: 0, countMax, fd: null })
   }
 
   /** `record`: the network after the update, which is an incremental one. */
   async change(id: string, u: NetworkUpdate, record: T): Promise<void> {
     const journal = this.#journals.get(id)
-    if (!journal || journal.count >= MAX_JOURNAL_ENTRIES) return this.put(id, record)
+    if (!journal || journal.count >= journal.countMax) return this.put(id, record)
     journal.count++
     journal.fd ??= openSync(this.#file(id), 'a', 0o600)
     await append(journal.fd, `${stringifyWithChecksum(u)}\n`)

@@ -1,4 +1,4 @@
-import type { SessionInfo } from '#proto'
+import type { SessionInfo, WeightedPeer } from '#proto'
 import { MANAGERS_MAX } from '../options.js'
 
 /**
@@ -21,11 +21,9 @@ export class ManagerSelector {
 
   update({ managers, node }: Pick<SessionInfo, 'managers' | 'node'>): void {
     this.#isManager = managers.some((m) => m.nodeId === this.nodeId)
-    const addresses = [...managers].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)).map((m) => m.address)
-    const index = node?.ingressIndex ?? 0
-    const [first, ...others] = rotate(addresses, index)
-    this.#ranked =
-      first === undefined ? [] : [first, ...rotate(others, Math.floor(index / addresses.length))].slice(0, MANAGERS_MAX)
+    this.#ranked = rankManagers({ managers, node })
+      .map((m) => m.address)
+      .slice(0, MANAGERS_MAX)
   }
 
   /** The manager that this node belongs to while all managers are available. */
@@ -55,6 +53,14 @@ export class ManagerSelector {
     const own = this.#isManager ? known.slice(0, 1) : []
     return [...new Set([...own, ...this.#ranked, ...known])].filter((a) => a !== '')
   }
+}
+
+/** The managers in the order in which a worker tries them. */
+export function rankManagers({ managers, node }: Pick<SessionInfo, 'managers' | 'node'>): WeightedPeer[] {
+  const sorted = [...managers].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+  const index = node?.ingressIndex ?? 0
+  const [first, ...others] = rotate(sorted, index)
+  return first === undefined ? [] : [first, ...rotate(others, Math.floor(index / sorted.length))]
 }
 
 const rotate = <T>(list: readonly T[], by: number): T[] => list.map((_, i) => list[(i + by) % list.length]!)

@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import { TunnelEndpoint } from '#proto'
 import { connected, dialGrpc, openTunnel, type TlsIdentity } from '../../common/grpc/index.js'
-import { isKind, unavailable } from '../../common/index.js'
+import { isKind, ShoalError, unavailable } from '../../common/index.js'
 
 /** This node's current state in its swarm. */
 export interface SwarmContext {
@@ -37,7 +37,8 @@ export async function callManagers<T>(
         return answer
       } catch (caught) {
         client.close()
-        failure = caught
+        // That a write may have happened matters more than why the next manager is unavailable.
+        if (ShoalError.from(failure).code !== 'outcomeUnknown') failure = caught
         if (!isKind(caught, 'unavailable')) throw caught
       }
     }

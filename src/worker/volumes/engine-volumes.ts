@@ -1,5 +1,5 @@
 import { VolumeHomes, VolumeRequest } from '#proto'
-import { callUnary } from '../../common/grpc/index.js'
+import { callUnary, writeError } from '../../common/grpc/index.js'
 import { type Clock, isKind, ShoalError, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
@@ -45,12 +45,14 @@ export async function removeVolumeHome(swarm: SwarmContext | null, name: string)
     if (swarm === null) throw unavailable('noManager', 'no manager is known to this node')
     const request = VolumeRequest.create({ name, nodeId: swarm.nodeId })
     await callManagers(swarm, (client) =>
-      callUnary(client, VolumeHomes.Remove, request, { deadlineMs: REMOVE_TIMEOUT_MS }),
+      callUnary(client, VolumeHomes.Remove, request, { deadlineMs: REMOVE_TIMEOUT_MS }).catch((e: unknown) => {
+        throw writeError(e, 'a manager')
+      }),
     )
   } catch (caught) {
     // Another node is the home, so this copy is an outdated one.
     if (isKind(caught, 'forbidden') && ShoalError.from(caught).code === 'notManager') return
-    if (!isKind(caught, 'unavailable')) throw caught
+    if (!isKind(caught, 'unavailable') || ShoalError.from(caught).code === 'outcomeUnknown') throw caught
     throw unavailable(
       'noManager',
       `remove ${name}: the volume has a home in the swarm, and the managers cannot be asked whether a service needs it: ${ShoalError.from(caught).message}`,
