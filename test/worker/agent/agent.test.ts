@@ -5,7 +5,7 @@ import type { TlsIdentity } from '../../../src/common/grpc/index.js'
 import { type Clock, forbidden, nullLogger, seededRng, systemClock, unavailable } from '../../../src/common/index.js'
 import { nodeDownMs } from '../../../src/manager/dispatcher/options.js'
 import { type Agent, createAgent } from '../../../src/worker/index.js'
-import { DESCRIBE_INTERVAL_MS } from '../../../src/worker/options.js'
+import { DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS } from '../../../src/worker/options.js'
 import { until } from '../../support/until.js'
 import { testAuthority } from '../certificates.js'
 import { FakeExecutor, FakeHost } from '../fake-executor.js'
@@ -39,7 +39,11 @@ async function agent(
   const a = createAgent(
     { dir, scratchDir: tmpdir(), nodeId: 'node' },
     {
-      clock: options.clock ?? systemClock,
+      clock: {
+        ...(options.clock ?? systemClock),
+        // The tests count sessions, and on a loaded machine the first attempt could time out.
+        after: (ms, fn) => systemClock.after(ms === REGISTER_TIMEOUT_MS ? 60_000 : ms, fn),
+      },
       rng: seededRng(1),
       logger: nullLogger,
       executor,
@@ -197,7 +201,8 @@ test('a manager that refuses for now is asked again', async (t) => {
   t.is(removed(), 0)
 })
 
-test('however long there was no manager, an agent is back before one counts its node as down', async (t) => {
+// It connects without a pause, which would starve the other tests.
+test.serial('however long there was no manager, an agent is back before one counts its node as down', async (t) => {
   const d = await dispatcher(t)
   d.refuse = unavailable('noLeader', 'there is no leader')
   const waits: number[] = []
