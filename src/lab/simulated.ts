@@ -110,13 +110,18 @@ export async function applySimulated(lab: Lab, print: (line: string) => void): P
 
 async function settingsFor(plan: LabPlan, { socket }: LabHost): Promise<SimulatorSettings> {
   const { JoinTokens } = await call<{ JoinTokens: { Worker: string } }>(socket, 'GET', '/swarm')
-  const { ServerVersion } = await call<{ ServerVersion: string }>(socket, 'GET', '/info')
+  const { Swarm } = await call<{ Swarm: { NodeID: string } }>(socket, 'GET', '/info')
+  const node = await call<{ Description: { Engine: { EngineVersion: string } } }>(
+    socket,
+    'GET',
+    `/nodes/${Swarm.NodeID}`,
+  )
   return {
     count: plan.simulated ?? 0,
     token: JoinTokens.Worker,
     managers: plan.hosts.filter((h) => h.role === 'manager').map((h) => `${h.address}:${SWARM_PORT}`),
     address: switchAddress(plan),
-    engineVersion: ServerVersion,
+    engineVersion: node.Description.Engine.EngineVersion,
   }
 }
 

@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto'
-import { LogLine, NodeDescription, type Task } from '#proto'
+import { LogLine, NodeDescription, type Task, TaskUsage, UsageReport } from '#proto'
 import { FEATURES } from '../common/features.js'
 import { type Clock, unimplemented } from '../common/index.js'
+import { USAGE_INTERVAL_MS, USAGE_REPORT_TASKS_MAX } from '../common/usage.js'
 import type { Executor, TaskController } from '../worker/contract.js'
 import { issuerOf, nodePlatform } from '../worker/executor/node-description.js'
 import { timestampOf } from '../worker/tasks/index.js'
@@ -55,7 +56,7 @@ export class SimulatedExecutor implements Executor {
     return value
   }
 
-  controller({ id, jobIteration }: Task): TaskController {
+  controller({ id, nodeId, serviceId, jobIteration }: Task): TaskController {
     const { running, clock, node } = this
     const containerId = createHash('sha256').update(id).digest('hex')
     const stop = async (): Promise<void> => void running.delete(id)
@@ -75,11 +76,24 @@ export class SimulatedExecutor implements Executor {
       remove: stop,
       update: async () => {},
       status: async () => ({ container: { containerId, pid: 0, exitCode: 0 }, ports: [] }),
-      async *logs() {
+      async *logs({ stderr }) {
+        if (!stderr) return
+        // The docker command rejects a line without them.
+        const attributes = {
+          'com.docker.swarm.node.id': nodeId,
+          'com.docker.swarm.service.id': serviceId,
+          'com.docker.swarm.task.id': id,
+        }
         const data = Buffer.from(`${noContainers(node.hostname)}\n`)
-        yield LogLine.create({ taskId: id, timestamp: timestampOf(clock.now()), stream: STDERR, data })
+        yield LogLine.create({ taskId: id, timestamp: timestampOf(clock.now()), stream: STDERR, data, attributes })
       },
     }
+  }
+
+  /** Tasks use nothing, but the managers have the same work with their reports. */
+  async sampleUsage(): Promise<UsageReport> {
+    const tasks = [...this.running].slice(0, USAGE_REPORT_TASKS_MAX).map((taskId) => TaskUsage.create({ taskId }))
+    return UsageReport.create({ intervalMs: USAGE_INTERVAL_MS, tasks })
   }
 
   async knownTasks(): Promise<readonly string[]> {
