@@ -11,4 +11,5 @@ export const FEATURES: readonly string[] = [
   'alerts',
   'stack-history',
   'backups',
+  'autoscale',
 ]

@@ -1,4 +1,5 @@
 export { defaultPoolFor } from './allocator/host-routes.js'
+export { decisionText } from './autoscale/index.js'
 export { type Backup, type RestoredManager, readBackup, restoreManager } from './backup/index.js'
 export {
   createCaClient,

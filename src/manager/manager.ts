@@ -39,6 +39,7 @@ import {
   type RaftNode,
   type RaftNodeStatus,
 } from '../raft/index.js'
+import { requireManagersForAutoscale } from './autoscale/index.js'
 import { writeBackup } from './backup/index.js'
 import {
   authorise,
@@ -644,6 +645,7 @@ class SwarmManager implements Manager {
     const at = (): ControlApi => this.#started().control
     const checked = <R extends { readonly spec: AnySpec | null }>(request: R): R => {
       if (this.#isCurrent) requireManagersFor(this.#store.view(), request.spec)
+      if (this.#isCurrent) requireManagersForAutoscale(this.#store.view(), request.spec)
       return request
     }
     return {

@@ -13,6 +13,7 @@ import {
 import { invalid } from '../../common/index.js'
 import { enumNames } from './enum-names.js'
 import { annotationsFrom, annotationsJson, metaJson, timeJson } from './proto.js'
+import { autoscaleJson } from './service-autoscale.js'
 import { runsJson, scheduleFrom, scheduleJson } from './service-extensions.js'
 import type { ServiceSpecJson, UpdateConfigJson } from './service-json.js'
 import { UPDATE_STATES } from './state-names.js'
@@ -156,10 +157,12 @@ export function serviceJson(
 ): { readonly Spec: ServiceSpecJson; readonly [field: string]: unknown } {
   const e = s.endpoint
   const u = s.updateStatus
+  const spec = s.spec ? serviceSpecJson(s.spec) : {}
   return {
     ID: s.id,
     ...metaJson(s.meta),
-    Spec: s.spec ? serviceSpecJson(s.spec) : {},
+    Spec: spec,
+    ...autoscaleJson(s, spec),
     ...(s.previousSpec ? { PreviousSpec: serviceSpecJson(s.previousSpec) } : {}),
     Endpoint: {
       Spec: e?.spec ? endpointSpecJson(e.spec) : {},

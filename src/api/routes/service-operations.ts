@@ -1,8 +1,9 @@
 import type { FastifyInstance } from 'fastify'
 import { ObjectKind, ServiceAction } from '#proto'
-import type { ServiceVerdict } from '../../manager/index.js'
+import { decisionText, type ServiceVerdict } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { stateName } from '../convert/task.js'
+import { monitoringOf } from '../monitoring.js'
 import { list, type Query, text } from '../query.js'
 
 type P = { Params: { id: string } }
@@ -20,7 +21,9 @@ const ACTIONS = {
 export function registerServiceOperations(app: FastifyInstance, m: ApiModules): void {
   app.get<P>('/shoal/services/:id/explain', async (request) => {
     const task = text(request.query as Query, 'task')
-    return verdictJson(await m.cluster.control().explain(request.params.id, task === '' ? null : task))
+    const verdict = await m.cluster.control().explain(request.params.id, task === '' ? null : task)
+    const evaluation = verdict.isAutoscaled ? [await lastEvaluation(m, verdict.serviceId)] : []
+    return verdictJson({ ...verdict, remarks: [...verdict.remarks, ...evaluation] })
   })
 
   for (const [verb, action] of Object.entries(ACTIONS))
@@ -31,6 +34,16 @@ export function registerServiceOperations(app: FastifyInstance, m: ApiModules): 
       await control.operate({ serviceId: object!.service!.id, action, places })
       return reply.code(204).send()
     })
+}
+
+/** The autoscaler's latest evaluation, which only the leader has. The rest of the explanation does not depend on it. */
+async function lastEvaluation(m: ApiModules, serviceId: string): Promise<string> {
+  try {
+    const decision = await monitoringOf(m).usage.lastEvaluation(serviceId)
+    return `last evaluation: ${decision ? decisionText(decision) : 'none yet'}`
+  } catch (e) {
+    return `last evaluation: unknown: ${(e as Error).message}`
+  }
 }
 
 const verdictJson = (v: ServiceVerdict): object => ({

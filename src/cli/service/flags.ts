@@ -17,6 +17,7 @@ import {
 import { device, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
 import { gpuRequest } from '../container/gpus.js'
 import { envFile } from '../key-value-file.js'
+import { withAutoscale } from './autoscale-flag.js'
 import { withDomains } from './domain-flags.js'
 
 type Json = Record<string, unknown>
@@ -42,6 +43,7 @@ function commonFlags(c: Command): Command {
     .option('--oom-score-adj <n>', 'tune the OOM score adjustment (-1000 to 1000)', whole)
     .option('--read-only', 'mount the root filesystem as read-only')
     .option('--replicas <n>', 'number of tasks', unsigned)
+    .option('--autoscale <policy>', "scale by CPU usage, in percent of --reserve-cpu: min=2,max=20,cpu=60, or 'none'")
     .option('--max-concurrent <n>', 'number of job tasks to run concurrently', unsigned)
     .option('--replicas-max-per-node <n>', 'maximum number of tasks per node', unsigned)
     .option('--restart-condition <when>', 'restart when condition is met: none, on-failure or any')
@@ -475,6 +477,7 @@ export function createSpec(image: string, args: readonly string[], f: Json): Jso
     const given = f[camel(m.flag)] as string[] | undefined
     if (given) put(spec, m.path, pairs(given))
   }
+  if (typeof f.autoscale === 'string') spec.Labels = withAutoscale(spec.Labels as object | undefined, f.autoscale)
   if (f.domain) spec.Labels = withDomains(spec.Labels as Record<string, string>, f.domain as string[], [])
   return spec
 }
@@ -537,6 +540,7 @@ export function updateSpec(old: Json, f: Json): Json {
     for (const r of rm ?? []) delete value[r]
     parent[name] = value
   }
+  if (typeof f.autoscale === 'string') spec.Labels = withAutoscale(spec.Labels as object | undefined, f.autoscale)
   const { domainAdd, domainRm } = f as { domainAdd?: string[]; domainRm?: string[] }
   if (domainAdd || domainRm) spec.Labels = withDomains({ ...(spec.Labels as object) }, domainAdd ?? [], domainRm ?? [])
   return spec

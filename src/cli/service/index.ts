@@ -15,6 +15,7 @@ import {
 import { registryAuthHeader } from '../registry-auth.js'
 import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
+import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
 import { createFlags, createSpec, sharesGpus, updateFlags, updateSpec } from './flags.js'
@@ -50,8 +51,13 @@ export interface ServiceJson {
 const COLUMNS = { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Image: 'IMAGE', Ports: 'PORTS' }
 
 /** Brings back the specification before the last update. */
-const rollBack = (api: Api, s: ServiceJson): Promise<unknown> =>
-  api.post(`/services/${s.ID}/update`, { query: { version: s.Version.Index, rollback: 'previous' }, body: s.Spec })
+async function rollBack(api: Api, cli: Cli, s: ServiceJson): Promise<void> {
+  const done = await api.post<{ Warnings: string[] | null }>(`/services/${s.ID}/update`, {
+    query: { version: s.Version.Index, rollback: 'previous' },
+    body: s.Spec,
+  })
+  for (const w of done.Warnings ?? []) cli.err(`${w}\n`)
+}
 
 /** Gets a service by its name or id. */
 export const getService = (api: Api, name: string): Promise<ServiceJson> =>
@@ -108,6 +114,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const auth = f.withRegistryAuth ? registryAuthHeader(image) : {}
       const spec = createSpec(tagged(image), args, f)
       await checkGpus(api, f)
+      await checkAutoscaleSupport(api, f)
       await resolveReferences(api, spec, f)
       const resolved =
         f.resolveImage === false ? { image: tagged(image), platforms: [] } : await pinned(api, cli, image)
@@ -130,8 +137,9 @@ export function registerService(parent: Command, cli: Cli): void {
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
       await checkGpus(api, f)
+      await checkAutoscaleSupport(api, f)
       const s = await getService(api, name)
-      if (f.rollback) await rollBack(api, s)
+      if (f.rollback) await rollBack(api, cli, s)
       else {
         const image =
           typeof f.image === 'string' && f.resolveImage !== false ? (await pinned(api, cli, f.image)).image : f.image
@@ -158,7 +166,7 @@ export function registerService(parent: Command, cli: Cli): void {
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
       const s = await getService(api, name)
-      await rollBack(api, s)
+      await rollBack(api, cli, s)
       cli.out(`${name}\n`)
       if (!detached(f)) await waitForConvergence(api, cli, s.ID, f.quiet === true)
     })

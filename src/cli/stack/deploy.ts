@@ -1,6 +1,7 @@
 import { createNetwork } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import {
+  deployedSpec,
   type Existing,
   hasSchedule,
   networkName,
@@ -239,7 +240,7 @@ async function perform(d: DeployContext, s: ServiceStep): Promise<void> {
         body: replacing(s.old!.Spec, s.spec),
         headers,
       })
-      undos.push({ what: resource, spec: replacing(s.spec, s.old!.Spec), id: s.old!.ID })
+      undos.push({ what: resource, spec: replacing(s.spec, deployedSpec(s.old!)), id: s.old!.ID })
       for (const w of Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
       return
     }

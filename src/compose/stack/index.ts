@@ -4,5 +4,14 @@ export { type Existing, planStack, type ServiceStep, type StackPlan, serviceText
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
 export { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 export { type State, stateOf } from './state.js'
-export { hasSchedule, isJob, type Service, type ServiceSpec, STACK, type StoredFile, type Task } from './types.js'
+export {
+  deployedSpec,
+  hasSchedule,
+  isJob,
+  type Service,
+  type ServiceSpec,
+  STACK,
+  type StoredFile,
+  type Task,
+} from './types.js'
 export { checkForSwarm } from './unsupported.js'

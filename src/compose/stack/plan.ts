@@ -3,7 +3,7 @@ import type { Project } from '../project.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 import { differences } from './spec-diff.js'
 import { stateOf } from './state.js'
-import { modeName, type Service, type ServiceSpec, type Task } from './types.js'
+import { deployedSpec, modeName, type Service, type ServiceSpec, type Task } from './types.js'
 
 /** What the swarm has already. `services` are those of the stack, `networks` all that exist. */
 export interface Existing {
@@ -50,7 +50,7 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     // A forced update would run a scheduled job at once. Its next run uses the new image anyway.
     const isRebuilt = !old.Spec.Schedule && (spec.TaskTemplate.ForceUpdate ?? 0) > 0
     const kept = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: force } }
-    const changes = differences(old.Spec, spec, names)
+    const changes = differences(deployedSpec(old), spec, names)
     if (isRebuilt) changes.push('Image rebuilt')
     if (changes.length > 0) return { service, do: 'update', spec: isRebuilt ? forceUpdate(kept) : kept, old, changes }
     const { is, why } = stateOf(

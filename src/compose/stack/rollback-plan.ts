@@ -1,6 +1,6 @@
 import type { ServiceStep } from './plan.js'
 import { differences } from './spec-diff.js'
-import { isJob, modeName, type Service, type ServiceSpec } from './types.js'
+import { deployedSpec, isJob, modeName, type Service, type ServiceSpec } from './types.js'
 
 /** What a rollback does with a stack. */
 export interface RollbackPlan {
@@ -33,7 +33,7 @@ function stepTo(spec: ServiceSpec, old: Service | null): ServiceStep {
   if (!old) return { service, do: 'create', spec, old, changes: [] }
   const modes = [modeName(old.Spec.Mode), modeName(spec.Mode)]
   if (modes[0] !== modes[1]) return { service, do: 'replace', spec, old, changes: [`Mode ${modes.join(' -> ')}`] }
-  const changes = specChanges(old.Spec, spec)
+  const changes = specChanges(deployedSpec(old), spec)
   // Another counter would replace all tasks, whatever the changes are.
   const TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: old.Spec.TaskTemplate.ForceUpdate ?? 0 }
   return { service, do: changes.length > 0 ? 'update' : 'keep', spec: { ...spec, TaskTemplate }, old, changes }

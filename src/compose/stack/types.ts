@@ -1,3 +1,5 @@
+import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+
 /** The labels in which `docker stack` records a service's stack and requested image. */
 export const STACK = { namespace: 'com.docker.stack.namespace', image: 'com.docker.stack.image' } as const
 
@@ -37,6 +39,8 @@ export interface Service {
   readonly Version: { readonly Index: number }
   readonly Spec: ServiceSpec
   readonly PreviousSpec?: ServiceSpec
+  /** Only of autoscaled services, whose `Spec` shows the autoscaler's count. */
+  readonly Autoscale?: { readonly SpecReplicas: number }
   readonly UpdateStatus?: { readonly State?: string; readonly Message?: string }
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number } }
 }
@@ -57,6 +61,13 @@ export interface Task {
 export interface StoredFile {
   readonly id: string
   readonly name: string
+}
+
+/** The spec as it was deployed, without the count of the autoscaler. */
+export function deployedSpec({ Spec, Autoscale }: Service): ServiceSpec {
+  if (!Autoscale) return Spec
+  const { [SHOWN_REPLICAS_LABEL]: _, ...Labels } = Spec.Labels
+  return { ...Spec, Labels, Mode: { Replicated: { Replicas: Autoscale.SpecReplicas } } }
 }
 
 /** The key of the mode that is set, such as "Replicated"; "" if there is none. */

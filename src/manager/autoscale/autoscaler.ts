@@ -97,8 +97,7 @@ export class Autoscaler {
       state.atMaximumMs ??= clock.monotonic()
       const forMs = clock.monotonic() - state.atMaximumMs
       if (forMs >= AT_MAXIMUM_MS) atMaximumSince ??= timestamp(clock.now() - forMs)
-      // Missing figures, as after a leader change, do not show that the load has fallen.
-    } else if (m.missing === 0 || current < policy.max || recommended < current) {
+    } else if (current < policy.max || !mayBeAboveTarget(decision)) {
       state.atMaximumMs = null
       atMaximumSince = null
     }
@@ -109,6 +108,10 @@ export class Autoscaler {
     return { replicas, atMaximumSince, decisions: [...status.decisions, decision].slice(-DECISIONS_MAX) }
   }
 }
+
+/** Missing figures, as after a leader change, do not show that the load has fallen. */
+const mayBeAboveTarget = ({ missingTasks, cpuPercent, targetPercent }: AutoscaleDecision): boolean =>
+  missingTasks > 0 && (cpuPercent === null || cpuPercent > targetPercent)
 
 /** Keeps the count of a stopped service. During an update it does not fall, since tasks that restart serve nothing. */
 function restricted(service: Service, recommendation: Recommendation): Recommendation {

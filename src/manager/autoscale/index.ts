@@ -1,1 +1,3 @@
 export { Autoscaler } from './autoscaler.js'
+export { decisionText } from './explain.js'
+export { requireManagersForAutoscale } from './validate.js'

@@ -20,6 +20,7 @@ import {
   Version,
 } from '#proto'
 import { type Clock, newObjectId, unimplemented } from '../../common/index.js'
+import { admitAutoscale } from '../autoscale/admission.js'
 import { timestamp } from '../ca/index.js'
 import { admitDomains, domainWarnings } from '../domains/validate.js'
 import { checkSchedule, equal, ingressPortsOf, isNodeLocalNetwork, nextDue } from '../objects/index.js'
@@ -47,40 +48,47 @@ export class ServiceControl {
   async create(given: ServiceSpec): Promise<{ id: string; warnings: CreateResponse['warnings'] }> {
     this.#check(given)
     const id = newObjectId()
-    await this.store.update((tx) => {
+    const autoscaleWarnings = await this.store.update((tx) => {
       const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
       checkAgainstCluster(tx, spec, id)
       admitDomains(tx, { id, spec }, this.clock.now())
-      tx.create(
-        'service',
-        Service.create({
-          id,
-          spec,
-          specVersion: Version.create(),
-          jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now()) : null,
-        }),
-      )
+      const next = Service.create({
+        id,
+        spec,
+        specVersion: Version.create(),
+        jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now()) : null,
+      })
+      const admitted = admitAutoscale(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
+      tx.create('service', admitted.service)
+      return admitted.warnings
     })
     return {
       id,
-      warnings: [...warningsFor(given, null), ...domainWarnings(this.store.view(), id), ...this.#volumeWarnings(id)],
+      warnings: [
+        ...warningsFor(given, null),
+        ...autoscaleWarnings,
+        ...domainWarnings(this.store.view(), id),
+        ...this.#volumeWarnings(id),
+      ],
     }
   }
 
   async update(request: UpdateRequest): Promise<{ warnings: string[] }> {
     const given = request.spec?.service ?? null
     if (!request.rollback && given) this.#check(given)
-    await this.store.update((tx) => {
+    const autoscaleWarnings = await this.store.update((tx) => {
       const service = tx.get('service', request.id)
       if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
       const next = request.rollback
         ? rolledBack(tx, service, this.clock.now())
         : this.#updated(tx, service, given, request)
       admitDomains(tx, { id: next.id, spec: next.spec! }, this.clock.now())
-      tx.updateAsRead('service', next, request.version)
+      const admitted = admitAutoscale(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
+      tx.updateAsRead('service', admitted.service, request.version)
+      return admitted.warnings
     })
     const stored = this.store.view().get('service', request.id)
-    const warnings = warningsFor(request.rollback ? null : given, stored)
+    const warnings = [...warningsFor(request.rollback ? null : given, stored), ...autoscaleWarnings]
     return {
       warnings: [...warnings, ...domainWarnings(this.store.view(), request.id), ...this.#volumeWarnings(request.id)],
     }

@@ -1,4 +1,5 @@
 import { networkProblems } from '../allocator/problems.js'
+import { autoscaleProblems } from '../autoscale/problems.js'
 import { gatewayProblems } from '../domains/problems.js'
 import { backupProblems } from '../volume-backups/problems.js'
 import { volumeProblems } from '../volumes/problems.js'
@@ -11,4 +12,5 @@ export const COMPONENT_RULES: readonly ProblemRule[] = [
   volumeProblems,
   backupProblems,
   networkProblems,
+  autoscaleProblems,
 ]

@@ -1,7 +1,9 @@
 import type { Node, Service, Task } from '#proto'
 import { RestartCondition, TaskState, Task as TaskType } from '#proto'
 import { rfc3339 } from '../../common/index.js'
+import { autoscaleRemarks } from '../autoscale/explain.js'
 import {
+  autoscalePolicy,
   byCreation,
   desiredReplicas,
   isGlobal,
@@ -62,6 +64,7 @@ export interface ServiceVerdict {
   readonly serviceId: string
   readonly name: string
   readonly remarks: readonly string[]
+  readonly isAutoscaled: boolean
   readonly tasks: readonly TaskVerdict[]
 }
 
@@ -186,7 +189,13 @@ export function explainService(view: View, service: Service, place: string | nul
     }
   }
   if (without) verdicts.push(...verdictsWithout(without, service, name, place, nowMs))
-  return { serviceId: service.id, name, remarks: remarksOf(service), tasks: verdicts }
+  return {
+    serviceId: service.id,
+    name,
+    isAutoscaled: autoscalePolicy(service) !== null,
+    remarks: remarksOf(service),
+    tasks: verdicts,
+  }
 }
 
 function explainTask(
@@ -318,5 +327,6 @@ function remarksOf(service: Service): string[] {
       : []),
     ...(update?.message && !/completed$/.test(update.message) ? [update.message] : []),
     ...(usesIngress(service) && service.endpoint === null ? ['its published ports are not allocated yet'] : []),
+    ...autoscaleRemarks(service),
   ]
 }

@@ -1,0 +1,88 @@
+import { type AnySpec, NodeState, type ServiceSpec } from '#proto'
+import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import { conflict } from '../../common/index.js'
+import { badSpec } from '../control/errors.js'
+import { hasFeature, requireManagers } from '../control/features.js'
+import { reservedCpus } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { HOME_LABEL } from '../volumes/contract.js'
+import { findVolume } from '../volumes/homes.js'
+import { sampleTask, volumeUses } from '../volumes/uses.js'
+import { hostnameOf } from '../volumes/volume-index.js'
+import { TOLERANCE } from './options.js'
+
+const FEATURE = 'autoscale'
+/** How many nodes a message names. */
+const NAMES_MAX = 10
+
+/** @throws invalid `badSpec` | `badAutoscale` if the spec asks for autoscaling that cannot work */
+export function checkAutoscale(view: ReadView, spec: ServiceSpec): void {
+  const labels = spec.annotations?.labels ?? {}
+  const unknown = Object.keys(labels).find((k) => k.startsWith(`${AUTOSCALE_LABEL}.`) && k !== SHOWN_REPLICAS_LABEL)
+  if (unknown) throw badSpec(`unknown label ${JSON.stringify(unknown)}: use ${AUTOSCALE_LABEL}=min=2,max=20,cpu=60`)
+  const label = labels[AUTOSCALE_LABEL]
+  if (label === undefined) {
+    if (spec.task?.container?.labels[AUTOSCALE_LABEL] === undefined) return
+    throw badSpec(
+      `${AUTOSCALE_LABEL} is a label of the service, not of its containers: use --autoscale, or deploy.labels in a stack file`,
+    )
+  }
+  const policy = parseAutoscale(label)
+  if (!spec.mode?.replicated)
+    throw badSpec(
+      `${spec.mode?.global ? 'a global service' : 'a job'} cannot be autoscaled: use the mode replicated, or remove ${AUTOSCALE_LABEL}`,
+    )
+  if (reservedCpus(spec) === 0)
+    throw badSpec(
+      `autoscaling needs a CPU reservation, of which cpu=${policy.cpuPercent} is a percentage: add --reserve-cpu, or deploy.resources.reservations.cpus in a stack file`,
+    )
+  for (const use of policy.max > 1 ? volumeUses(sampleTask({ id: '', spec })) : [])
+    if (use.isWritable && !use.isPerSlot && (use.labels[HOME_LABEL] === 'one' || findVolume(view, use.name)))
+      throw badSpec(
+        `volume ${use.name} has a home, and autoscaled replicas would all write to it at once: mount it read-only, put {{.Task.Slot}} in its name for a volume for each replica, or remove ${AUTOSCALE_LABEL}`,
+      )
+}
+
+/**
+ * An older manager would accept the label and ignore it. A follower checks that too, since the leader may be the older
+ * one.
+ *
+ * @throws conflict `managersTooOld`
+ */
+export function requireManagersForAutoscale(view: ReadView, spec: Pick<AnySpec, 'service'> | null): void {
+  if (spec?.service?.annotations?.labels[AUTOSCALE_LABEL] !== undefined) requireManagers(view, FEATURE, 'autoscaling')
+}
+
+/** Checks that all nodes that are up report usage. @throws conflict `managersTooOld` | `nodesTooOld` */
+export function requireNodesForAutoscale(view: ReadView): void {
+  requireManagers(view, FEATURE, 'autoscaling')
+  const old = view
+    .list('node')
+    .filter((n) => n.status?.state === NodeState.NODE_READY && n.description !== null && !hasFeature(n, FEATURE))
+    .map(hostnameOf)
+  if (old.length === 0) return
+  const more = old.length > NAMES_MAX ? ` and ${old.length - NAMES_MAX} more` : ''
+  throw conflict(
+    'nodesTooOld',
+    `autoscaling needs a newer Shoal on all nodes, since they report the usage: upgrade ${old.slice(0, NAMES_MAX).join(', ')}${more}`,
+  )
+}
+
+/** What a user may not expect of autoscaling with this spec. */
+export function policyWarnings(spec: ServiceSpec, { cpuPercent, min, max }: AutoscalePolicy): string[] {
+  const limitPercent = (100 * (spec.task?.resources?.limits?.nanoCpus ?? 0)) / 1e9 / reservedCpus(spec)
+  const isUnreachable = limitPercent > 0 && limitPercent <= cpuPercent * (1 + TOLERANCE)
+  const perSlot = volumeUses(sampleTask({ id: '', spec })).find((use) => use.isWritable && use.isPerSlot)
+  return [
+    ...(isUnreachable
+      ? [
+          `the CPU limit is ${Math.round(limitPercent)}% of the reservation, so the service never scales up at cpu=${cpuPercent}: lower the target or raise the limit`,
+        ]
+      : []),
+    ...(perSlot && min < max
+      ? [
+          `each replica has its own volume, such as ${perSlot.name}: after a scale-down no task serves the data of the removed replicas; use a fixed number of replicas for a database`,
+        ]
+      : []),
+  ]
+}

@@ -1,0 +1,148 @@
+import test from 'ava'
+import { TaskUsage, UsageBatch, type UsageReport } from '#proto'
+import { nullLogger, unavailable } from '../../../src/common/index.js'
+import type { StatsSample } from '../../../src/engine/index.js'
+import { UsageCollector } from '../../../src/manager/usage/collector.js'
+import { UsageForwarder } from '../../../src/manager/usage/forwarder.js'
+import { type ContainerSource, UsageSampler } from '../../../src/worker/usage/index.js'
+import { startCluster } from '../support/cluster.js'
+import { FakeClock } from '../support/fake-clock.js'
+
+const usage = (taskId: string, figures: Partial<TaskUsage> = {}): TaskUsage =>
+  TaskUsage.create({
+    taskId,
+    cpus: 0.5,
+    memoryBytes: 1024,
+    receivedBytesPerSecond: 8,
+    sentBytesPerSecond: 2,
+    ...figures,
+  })
+const report = (nodeId: string, tasks: TaskUsage[]): UsageReport => ({ nodeId, intervalMs: 15_000, tasks })
+
+/** Two nodes of eight CPUs, each with two tasks of one service. */
+async function start() {
+  const c = await startCluster(2)
+  const service = await c.createService('web', { replicas: 4 })
+  await c.clock.advance(1000)
+  const collector = new UsageCollector({ store: c.store, clock: c.clock, logger: nullLogger })
+  const tasksOn = (nodeId: string) => c.running(service).filter((task) => task.nodeId === nodeId)
+  const reportOf = (nodeId: string, figures: Partial<TaskUsage> = {}): UsageReport =>
+    report(
+      nodeId,
+      tasksOn(nodeId).map((task) => usage(task.id, figures)),
+    )
+  return { c, service, collector, tasksOn, reportOf }
+}
+
+test('a node reports rates since its previous sample, and none after a long pause', async (t) => {
+  const clock = new FakeClock()
+  const seconds = new Map([['old', 1000]])
+  const labels = (id: string) => ({ 'com.docker.swarm.service.name': 'web', 'com.docker.swarm.task.id': id })
+  const containers = {
+    list: () => [...seconds.keys()].map((id) => ({ id, config: { Labels: labels(id) }, state: { pid: 1 } })),
+    stats: async (id: string) =>
+      ({
+        cpuTotalNs: seconds.get(id)! * 1e9,
+        memoryUsageBytes: 100,
+        memoryStats: { inactive_file: 30 },
+        networks: [{ rxBytes: seconds.get(id)! * 100, txBytes: 0 }],
+      }) as unknown as StatsSample,
+  } as unknown as ContainerSource
+  const sampler = new UsageSampler(containers, clock)
+  t.is(await sampler.sample(), null)
+  seconds.set('old', 1030).set('new', 3)
+  await clock.advance(1000)
+  t.is(await sampler.sample(), null)
+  await clock.advance(14_000)
+  t.deepEqual((await sampler.sample())?.tasks, [
+    { taskId: 'old', cpus: 2, memoryBytes: 70, receivedBytesPerSecond: 200, sentBytesPerSecond: 0 },
+    { taskId: 'new', cpus: 0.2, memoryBytes: 70, receivedBytesPerSecond: 20, sentBytesPerSecond: 0 },
+  ])
+  await clock.advance(600_000)
+  t.is(await sampler.sample(), null)
+})
+
+test('reports reach the leader in bounded batches, with one for each node however many it sends', async (t) => {
+  const clock = new FakeClock()
+  const sent: UsageBatch[] = []
+  let hasLeader = false
+  const send = async (batch: UsageBatch): Promise<void> => {
+    if (!hasLeader) throw unavailable('noLeader', 'no leader')
+    sent.push(batch)
+  }
+  const forwarder = new UsageForwarder({ clock, logger: nullLogger, send })
+  const tasks = (n: number): TaskUsage[] => Array.from({ length: n }, (_, i) => usage(String(i).padStart(25, 't')))
+  forwarder.add('lost', report('', []))
+  await clock.advance(2000)
+  hasLeader = true
+  for (let i = 0; i < 1000; i++) forwarder.add(`n${i}`, report('another node', tasks(20)))
+  for (let i = 0; i < 10_000; i++) forwarder.add('n0', report('', [usage('last', { cpus: i })]))
+  forwarder.add('too many tasks', report('', tasks(5001)))
+  forwarder.add('long id', report('', [usage('x'.repeat(1000))]))
+  await clock.advance(60_000)
+  const reports = sent.flatMap((batch) => batch.reports)
+  t.deepEqual(
+    reports.map((r) => r.nodeId),
+    Array.from({ length: 1000 }, (_, i) => `n${i}`),
+  )
+  t.is(reports[0]!.tasks[0]!.cpus, 9999)
+  t.is(sent.length, 3)
+  for (const batch of sent) t.true(UsageBatch.encode(batch).length < 600_000)
+})
+
+test('the leader keeps one hour of sums, with gaps where a node was silent, and writes nothing', async (t) => {
+  const { c, service, collector, reportOf } = await start()
+  const { entries } = c.log
+  for (let i = 1; i <= 300; i++) {
+    const n2 = i <= 200 || i > 290 ? [reportOf('n2')] : []
+    collector.accept({ reports: [reportOf('n1', { memoryBytes: i }), ...n2] })
+    await c.clock.advance(15_000)
+  }
+  const samples = collector.samples('service', service)
+  t.is(samples.length, 240)
+  t.is(samples.at(-1)!.time!.seconds - samples[0]!.time!.seconds, 3600 - 15)
+  t.like(samples[0], { cpus: 2, memoryBytes: 2048 + 2 * 61, receivedBytesPerSecond: 32, sentBytesPerSecond: 8 })
+  t.like(samples.at(-20), { cpus: 1, memoryBytes: 2 * 281 })
+  t.is(collector.samples('node', 'n1').length, 240)
+  // A report counts for two samples.
+  t.is(collector.samples('node', 'n2').length, 240 - 89)
+  t.is(c.log.entries, entries)
+
+  await c.store.update((tx) => tx.remove('node', 'n2'))
+  await c.clock.advance(15_000)
+  t.deepEqual(collector.samples('node', 'n2'), [])
+})
+
+test('a report with an impossible figure is discarded', async (t) => {
+  const { collector, tasksOn, reportOf } = await start()
+  const task = tasksOn('n1')[0]!
+  const impossible: readonly Partial<TaskUsage>[] = [
+    { cpus: Number.NaN },
+    { cpus: -0.1 },
+    { cpus: 11 },
+    // Each of both tasks could use that, but not both together.
+    { cpus: 7 },
+    { memoryBytes: 2 ** 40 },
+    { receivedBytesPerSecond: Number.POSITIVE_INFINITY },
+    { sentBytesPerSecond: -1 },
+  ]
+  for (const figures of impossible) {
+    collector.accept({ reports: [reportOf('n1')] })
+    t.is(collector.cpuOf(task)?.cpus, 0.5)
+    collector.accept({ reports: [reportOf('n1', figures)] })
+    t.is(collector.cpuOf(task), null, String(Object.entries(figures)))
+  }
+})
+
+test("figures for another node's task, an unknown task or the same task twice do not count", async (t) => {
+  const { c, service, collector, tasksOn } = await start()
+  const [own, foreign] = [tasksOn('n1')[0]!, tasksOn('n2')[0]!]
+  const reports = [
+    report('n1', [usage(own.id), usage(own.id), usage(foreign.id), usage('unknown')]),
+    report('unknown', [usage(foreign.id)]),
+  ]
+  collector.accept({ reports })
+  await c.clock.advance(30_000)
+  t.is(collector.cpuOf(foreign), null)
+  t.like(collector.samples('service', service), [{ cpus: 0.5 }])
+})
