@@ -106,8 +106,8 @@ export async function withLab(options, fn) {
 }
 
 /** Both engines at once, or ours alone where there is no dockerd. fn gets [{name, lab}...]. */
-export async function withEngines(size, fn, { lab = 'b', net = '10.89' } = {}) {
-  const engines = [{ name: 'shoal', engine: SHOALD, lab: `${lab}s`, subnet: `${net}.1` }]
+export async function withEngines(size, fn, { lab = 'b', net = '10.89', shoald = SHOALD } = {}) {
+  const engines = [{ name: 'shoal', engine: shoald, lab: `${lab}s`, subnet: `${net}.1` }]
   if (DOCKERD) engines.push({ name: 'dockerd', engine: DOCKERD, lab: `${lab}d`, subnet: `${net}.2` })
   const up = []
   try {

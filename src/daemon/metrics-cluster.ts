@@ -16,6 +16,7 @@ const PROBLEM_KINDS = [
   'update_paused',
   'update_blocked',
   'job_failed',
+  'network_nearly_full',
 ]
 
 /** Turns a manager's status into metrics. */

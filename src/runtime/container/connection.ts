@@ -41,6 +41,7 @@ export interface ShimEvent {
 }
 
 interface Pending {
+  readonly op: string
   resolve(response: Record<string, unknown>): void
   reject(error: ShoalError): void
 }
@@ -138,6 +139,7 @@ export class ShimConnection {
         )
       })
       this.#pending.set(id, {
+        op,
         resolve: (response) => {
           timer.cancel()
           resolve(response)
@@ -147,11 +149,9 @@ export class ShimConnection {
           reject(error)
         },
       })
-      this.#ops.set(id, op)
       this.socket.write(encodeJson({ id, op, ...args }))
     })
   }
-  readonly #ops = new Map<number, string>()
 
   /**
    * Sends input to the process. Calls back when the socket has taken it, so that the caller does not send faster than
@@ -212,19 +212,16 @@ export class ShimConnection {
     }
     const id = Number(message.id)
     const pending = this.#pending.get(id)
-    const op = this.#ops.get(id) ?? '?'
     this.#pending.delete(id)
-    this.#ops.delete(id)
     if (!pending) return // its deadline has passed
     if (message.error)
-      pending.reject(nativeError(`container ${this.containerId}: ${op}`, message.error as NativeFailure))
+      pending.reject(nativeError(`container ${this.containerId}: ${pending.op}`, message.error as NativeFailure))
     else pending.resolve(message)
   }
 
   #failPending(): void {
-    for (const [id, pending] of this.#pending) pending.reject(this.#gone(this.#ops.get(id) ?? '?'))
+    for (const pending of this.#pending.values()) pending.reject(this.#gone(pending.op))
     this.#pending.clear()
-    this.#ops.clear()
   }
 
   #gone(op: string): ShoalError {
