@@ -70,7 +70,7 @@ const note = (measure, { name }, value) => {
 const dir = mkdtempSync(join(tmpdir(), 'shoal-bench-'))
 try {
   if (!process.env.SHOALD) await stageProgram({ arch: process.arch, lib: join(dir, 'lib'), node: [process.execPath] })
-  const options = { lab: 'bn', net: '10.87', shoald: process.env.SHOALD ?? join(dir, 'lib/bin/shoald') }
+  const options = { lab: 'bn', net: '10.83', shoald: process.env.SHOALD ?? join(dir, 'lib/bin/shoald') }
   for (let round = 1; round <= rounds; round++)
     await withEngines(
       { managers: 3, workers: 2 },

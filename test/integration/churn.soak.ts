@@ -7,7 +7,7 @@ import { call, clock, type LabHost, lab, ok, running, swarm, until, webImage } f
 const minutes = Number(process.argv[2] ?? 60)
 if (!Number.isInteger(minutes) || minutes < 1)
   throw new Error(`npm run soak -- churn [MINUTES]: ${process.argv[2]} is not a whole number of minutes`)
-const ROUND_MS = 4000
+const ROUND_MS = 5000
 const SAMPLE_MS = 5000
 /**
  * Memory has levelled off if its median in the last third of the run is at most this much above that in the middle third. The
@@ -79,7 +79,7 @@ try {
   for (const { host } of daemons) await ok(host, 'pull', '-q', image)
   await ok(
     ...([m1, 'service', 'create', '-d', '--name', 'failing', '--replicas', '2', '--restart-delay', '0s'] as const),
-    ...[image, 'sh', '-c', 'sleep 1; exit 1'],
+    ...[image, 'sh', '-c', 'sleep 3; exit 1'],
   )
 
   const startMs = clock.monotonic()

@@ -141,6 +141,7 @@ export async function listenGrpc(options: {
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
     'grpc.keepalive_permit_without_calls': 1,
+    'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': STREAMS_MAX,
   })
   options.register(server)
@@ -242,6 +243,8 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
     // Proxies are only for connections to the outside, but grpc-js would use http_proxy from the environment for
     // managers too.
     'grpc.enable_http_proxy': 0,
+    // Nothing reads these statistics, and they cost every message.
+    'grpc.enable_channelz': 0,
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
     // A host that lost its power sends no reset. By default this finds it within 4 s.

@@ -101,7 +101,12 @@ export function fromWire(m: RaftMessage): Message | null {
     term: m.term,
     logTerm: m.logTerm,
     index: m.index,
-    entries: m.entries.map((e) => ({ term: e.term, index: e.index, type: ENTRY_TYPES[e.type]!, data: e.data })),
+    entries: m.entries.map((e) => ({
+      term: e.term,
+      index: e.index,
+      type: ENTRY_TYPES[e.type]!,
+      data: detached(e.data),
+    })),
     commit: m.commit,
     vote: m.vote,
     snapshot: null,
@@ -110,6 +115,17 @@ export function fromWire(m: RaftMessage): Message | null {
     context: m.context,
     responses: NO_MESSAGES,
   }
+}
+
+/**
+ * An entry stays in memory until the next snapshot. A small one is copied, since it would keep the whole buffer that it
+ * arrived in alive.
+ */
+function detached(data: Uint8Array): Uint8Array {
+  if (data.buffer.byteLength <= 2 * data.length) return data
+  const copy = Buffer.allocUnsafeSlow(data.length)
+  copy.set(data)
+  return copy
 }
 
 export const fromWireMeta = (m: RaftSnapshotMeta): Snapshot => ({

@@ -182,7 +182,7 @@ class LocalImages implements LocalImageService {
   async login(host: string, options: Parameters<ImageService['login']>[1]): Promise<string> {
     const transport = openTransport(this.store, host === 'index.docker.io' ? 'docker.io' : host, options.auth)
     try {
-      return await transport.login(this.store.withStopSignal(options.signal))
+      return await this.store.withStopSignal(options.signal, (signal) => transport.login(signal))
     } finally {
       await transport.close()
     }

@@ -96,8 +96,15 @@ export async function chooseManifest(
 }
 
 /** Pulls an image from a mirror or its registry. With `allTags`, it resolves with the last of them. */
-export async function pullImage(store: ImageStore, reference: string, options: PullOptions): Promise<Image> {
-  const o = { ...options, signal: store.withStopSignal(options.signal) }
+export function pullImage(store: ImageStore, reference: string, options: PullOptions): Promise<Image> {
+  return store.withStopSignal(options.signal, (signal) => pullTags(store, reference, { ...options, signal }))
+}
+
+async function pullTags(
+  store: ImageStore,
+  reference: string,
+  o: PullOptions & { readonly signal: AbortSignal },
+): Promise<Image> {
   const named = parseReference(reference)
   const emit: OnProgress = o.onProgress ?? (() => {})
   if (o.allTags && named.digest) throw invalid('badReference', 'tag can not be used with --all-tags/-a')
@@ -132,8 +139,10 @@ export async function pullFrom(
   reference: string,
   o: PullOptions,
 ): Promise<Image> {
-  const signal = store.withStopSignal(o.signal)
-  return pullOne(store, source, withDefaultTag(parseReference(reference)), { ...o, signal }, o.onProgress ?? (() => {}))
+  const ref = withDefaultTag(parseReference(reference))
+  return store.withStopSignal(o.signal, (signal) =>
+    pullOne(store, source, ref, { ...o, signal }, o.onProgress ?? (() => {})),
+  )
 }
 
 async function pullOne(
@@ -318,8 +327,9 @@ async function queryRegistry<T>(
   read: (repository: Repository, ref: Reference, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const ref = withDefaultTag(parseReference(reference))
-  const signal = store.withStopSignal(o.signal)
-  return onEndpoints(store, ref, o.auth, (repository) => read(repository, ref, signal), signal)
+  return store.withStopSignal(o.signal, (signal) =>
+    onEndpoints(store, ref, o.auth, (repository) => read(repository, ref, signal), signal),
+  )
 }
 
 /** Describes the image that a pull would fetch. */

@@ -85,12 +85,13 @@ export async function pushArtifact(
   const transport = openTransport(store, ref.domain, o.auth)
   try {
     const repository = new Repository(transport, ref.path, retryPolicy(store))
-    const signal = store.withStopSignal(o.signal)
-    await pushManifestGraph(store, repository, ref, top, {
-      emit: o.onProgress ?? (() => {}),
-      signal,
-      ...(o.fetch && { fetch: o.fetch }),
-    })
+    await store.withStopSignal(o.signal, (signal) =>
+      pushManifestGraph(store, repository, ref, top, {
+        emit: o.onProgress ?? (() => {}),
+        signal,
+        ...(o.fetch && { fetch: o.fetch }),
+      }),
+    )
   } catch (e) {
     throw pushError(e, ref)
   } finally {

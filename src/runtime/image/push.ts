@@ -20,8 +20,15 @@ import { type ImageStore, type Lease, noSuchImage } from './store.js'
  * Pushes an image. Without a tag, all tags of the repository are pushed. Several layers are sent at once, except those
  * that the registry already has.
  */
-export async function pushImage(store: ImageStore, reference: string, options: PushOptions): Promise<void> {
-  const o = { ...options, signal: store.withStopSignal(options.signal) }
+export function pushImage(store: ImageStore, reference: string, options: PushOptions): Promise<void> {
+  return store.withStopSignal(options.signal, (signal) => pushTags(store, reference, { ...options, signal }))
+}
+
+async function pushTags(
+  store: ImageStore,
+  reference: string,
+  o: PushOptions & { readonly signal: AbortSignal },
+): Promise<void> {
   const ref = parseReference(reference)
   if (ref.digest) throw invalid('badReference', 'cannot push a digest reference')
   const names: ReferenceRecord[] = []

@@ -12,8 +12,9 @@ type Options = Pick<PullOptions, 'auth' | 'signal'>
 /** Fetches the manifest under a name or digest: an image, an index or a build cache. */
 export async function fetchRemoteManifest(store: ImageStore, reference: string, o: Options): Promise<FetchedManifest> {
   const ref = withDefaultTag(parseReference(reference))
-  const signal = store.withStopSignal(o.signal)
-  return onEndpoints(store, ref, o.auth, (r) => r.manifest(ref.digest ?? ref.tag!, signal), signal)
+  return store.withStopSignal(o.signal, (signal) =>
+    onEndpoints(store, ref, o.auth, (r) => r.manifest(ref.digest ?? ref.tag!, signal), signal),
+  )
 }
 
 /**
@@ -34,16 +35,17 @@ export async function fetchRemoteBlob(
   o: Options,
 ): Promise<Uint8Array | UnpackedLayer> {
   const ref = withDefaultTag(parseReference(reference))
-  const signal = store.withStopSignal(o.signal)
   const progress = new LayerProgress(part.digest.slice(7, 19), store.modules.clock, () => {})
-  return onEndpoints<Uint8Array | UnpackedLayer>(
-    store,
-    ref,
-    o.auth,
-    (r) =>
-      kind === 'data'
-        ? r.smallBlob(part, signal)
-        : fetchLayer(store, r, part, { progress, retry: retryPolicy(store), signal }),
-    signal,
+  return store.withStopSignal(o.signal, (signal) =>
+    onEndpoints<Uint8Array | UnpackedLayer>(
+      store,
+      ref,
+      o.auth,
+      (r) =>
+        kind === 'data'
+          ? r.smallBlob(part, signal)
+          : fetchLayer(store, r, part, { progress, retry: retryPolicy(store), signal }),
+      signal,
+    ),
   )
 }

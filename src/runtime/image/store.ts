@@ -1,7 +1,17 @@
 import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Emitter, invalid, isOutOfSpace, KeyedMutex, Limiter, Mutex, notFound, ShoalError } from '../../common/index.js'
+import {
+  Emitter,
+  invalid,
+  isOutOfSpace,
+  KeyedMutex,
+  Limiter,
+  Mutex,
+  notFound,
+  ShoalError,
+  withAnySignal,
+} from '../../common/index.js'
 import { BlobStore } from '../content/blob-store.js'
 import { type Change, ImageDatabase, type ImageRecord, type ReferenceRecord } from '../content/database.js'
 import type { Descriptor, Digest, Image, ImageConfig, ImageService } from '../contract.js'
@@ -126,12 +136,15 @@ export class ImageStore {
     await this.exclusive(() => this.db.close())
   }
 
-  /** A signal that aborts with the caller's or when the service stops. */
-  withStopSignal(signal: AbortSignal | undefined): AbortSignal {
-    const both = AbortSignal.any(signal ? [signal, this.#stopping.signal] : [this.#stopping.signal])
+  /** Runs `work` with a signal that aborts with the caller's or when the service stops. */
+  withStopSignal<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const sources = signal ? [signal, this.#stopping.signal] : [this.#stopping.signal]
     // Each request adds a listener, and there are several for every layer, so Node's warning about that is turned off.
-    setMaxListeners(0, both)
-    return both
+    setMaxListeners(0, ...sources)
+    return withAnySignal(sources, (both) => {
+      setMaxListeners(0, both)
+      return work(both)
+    })
   }
 
   exclusive<T>(fn: () => Promise<T>): Promise<T> {
