@@ -345,16 +345,17 @@ export class Member implements RaftNode {
   }
 
   /**
-   * Missed ticks are replayed, but never enough for an election: a paused process must first get the leader's messages.
+   * Of the ticks missed in a stall of this process, only enough for a heartbeat are replayed. The others' messages of
+   * that time are still unread, so it must count neither against the leader nor against the leader's quorum.
    */
   #onTimer(): void {
-    const { tickMs, electionTick } = this.options
+    const { tickMs, electionTick, heartbeatTick } = this.options
     const now = this.modules.clock.monotonic()
     const due = Math.floor((now - this.#lastTickAt + tickMs / 4) / tickMs)
     if (due <= 0) return
     if (due >= electionTick) this.#lastTickAt = now
     else this.#lastTickAt += due * tickMs
-    this.#ticks = Math.min(this.#ticks + due, electionTick - 1)
+    this.#ticks = Math.min(this.#ticks + due, heartbeatTick + 1, electionTick - 1)
     this.#wake()
   }
 

@@ -237,3 +237,20 @@ test('a leader that is stopped before it was announced hands over too', async (t
     t.true((await c.untilWritten([first, third])) < 50, `seed ${seed}`)
   }
 })
+
+test('a stall of all members at once causes no election, since none counts it against the others', async (t) => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const c = await Cluster.of(3, seed)
+    const [leader, ...followers] = c.places as [Place, Place, Place]
+    let votes = 0
+    c.network.onSend = (m) => {
+      if (m.type === 'MsgPreVote' || m.type === 'MsgVote') votes++
+    }
+    // The followers continue first, and hear nothing of the leader for half an election timeout.
+    for (const p of followers) p.pausedUntil = c.time.now + 5 * ELECTION_MS
+    leader.pausedUntil = c.time.now + 5.5 * ELECTION_MS
+    await c.pass(10 * ELECTION_MS)
+    t.is(votes, 0, `seed ${seed}`)
+    t.true(leader.member.leading)
+  }
+})

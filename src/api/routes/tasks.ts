@@ -4,6 +4,7 @@ import { toListFilters } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
 import { taskJson } from '../convert/task.js'
+import { jsonList } from '../json-list.js'
 import { decorated, logQuery } from '../log-lines.js'
 import { bool, Filters, type Query } from '../query.js'
 import { clientGone, frame, startStream, streamType, writeChunk } from '../streams.js'
@@ -16,7 +17,7 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
   const task = async (reference: string): Promise<Task> =>
     (await control().get({ kind: ObjectKind.KIND_TASK, reference })).object!.task!
 
-  app.get('/tasks', async (request) => {
+  app.get('/tasks', async (request, reply) => {
     const filters = Filters.parse(request.query as Query, [
       '_up-to-date',
       'desired-state',
@@ -30,7 +31,7 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
     // If there is no such service, the response is an error, and not an empty list.
     for (const reference of filters.values('service')) await control().get({ kind: ObjectKind.KIND_SERVICE, reference })
     const { objects } = await control().list({ kind: ObjectKind.KIND_TASK, filters: toListFilters(filters) })
-    return objects.flatMap((o) => (o.task ? [taskJson(o.task)] : []))
+    return jsonList(reply, m.clock, objects, (o) => taskJson(o.task!))
   })
 
   app.get<P>('/tasks/:id', async (request) => taskJson(await task(request.params.id)))

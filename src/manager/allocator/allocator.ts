@@ -1,5 +1,6 @@
 import { Endpoint, type Network, type Node, type Service, type Task, TaskState } from '#proto'
-import type { Clock } from '../../common/index.js'
+import type { Clock, Steps } from '../../common/index.js'
+import { forEachInSteps } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
   equal,
@@ -9,6 +10,8 @@ import {
   PENDING_STATUS,
   type PlannedWrite,
   stateOf,
+  type TaskBatch,
+  TaskQueue,
   timestamp,
   WorkLoop,
   writePendingReason,
@@ -17,9 +20,6 @@ import {
 import type { Commit, Kind, ReadView, Store, StoreEvent, Tables } from '../store/contract.js'
 import { AllocationState, addressesOf } from './allocation-state.js'
 import { addressesOfVip, isOverlay, planAttachments, planEndpoint } from './plan.js'
-
-/** Tasks given addresses in one pass. */
-const TASKS_PER_PASS = 10_000
 
 export interface AllocatorModules {
   readonly store: Store
@@ -44,9 +44,8 @@ export class Allocator {
   readonly #nodes = new Set<string>()
   readonly #networks = new Set<string>()
   readonly #services = new Set<string>()
-  readonly #tasks = new Set<string>()
-  /** Tasks and services that wait for a resource to be released or created, with the reason. */
-  readonly #waitingTasks = new Set<string>()
+  #tasks = new TaskQueue(groupOf)
+  /** Services and networks that wait for a resource to be released or created, with the reason. */
   readonly #waitingServices = new Map<string, string>()
   readonly #waitingNetworks = new Map<string, string>()
   readonly #deletingNetworks = new Set<string>()
@@ -72,11 +71,11 @@ export class Allocator {
   }
 
   /** Restores all allocations from the store, before anything new is allocated. */
-  #rebuild(view: ReadView): void {
+  *#rebuild(view: ReadView): Steps {
     const allocations = new AllocationState()
     this.#allocations = allocations
-    for (const set of [this.#nodes, this.#networks, this.#services, this.#tasks, this.#waitingTasks, this.#inFlight])
-      set.clear()
+    for (const set of [this.#nodes, this.#networks, this.#services, this.#inFlight]) set.clear()
+    this.#tasks = new TaskQueue(groupOf)
     this.#revoked.clear()
     this.#waitingServices.clear()
     this.#waitingNetworks.clear()
@@ -85,13 +84,13 @@ export class Allocator {
     if (cluster) allocations.restoreCluster(cluster)
     for (const node of view.list('node')) this.#observeNode(node)
     for (const network of view.list('network')) this.#observeNetwork(network)
-    for (const service of view.list('service')) this.#observeService(service)
-    for (const task of view.list('task')) this.#observeTask(task)
+    yield* forEachInSteps(view.iterate('service'), (service) => this.#observeService(service))
+    yield* forEachInSteps(view.iterate('task'), (task) => this.#observeTask(task))
     this.#kick()
   }
 
   #kick(): void {
-    if (this.#nodes.size + this.#networks.size + this.#services.size + this.#tasks.size > 0) this.#loop.kick()
+    if (this.#nodes.size + this.#networks.size + this.#services.size > 0 || this.#tasks.isDue) this.#loop.kick()
   }
 
   #onCommit(commit: Commit): void {
@@ -131,7 +130,7 @@ export class Allocator {
         }
         break
       case 'task':
-        if (event.action === 'remove') this.#release(event.object.id)
+        if (event.action === 'remove') this.#release(event.object)
         else this.#observeTask(event.object)
         break
     }
@@ -161,17 +160,14 @@ export class Allocator {
 
   #observeTask(task: Task): void {
     if (!keepsAddresses(task)) {
-      this.#release(task.id)
+      this.#release(task)
       return
     }
     if (task.networks.length > 0 && !this.#inFlight.has(task.id))
       this.#revoke(task.id, this.#allocations.setAddresses(task.id, addressesOf(task)))
     if (stateOf(task) === TaskState.TASK_NEW && isWanted(task)) {
-      if (!this.#waitingTasks.has(task.id) && !this.#inFlight.has(task.id)) this.#tasks.add(task.id)
-    } else {
-      this.#tasks.delete(task.id)
-      this.#waitingTasks.delete(task.id)
-    }
+      if (!this.#inFlight.has(task.id)) this.#tasks.set(task)
+    } else this.#tasks.delete(task)
   }
 
   /**
@@ -185,17 +181,15 @@ export class Allocator {
     }
   }
 
-  #release(taskId: string): void {
-    this.#tasks.delete(taskId)
-    this.#waitingTasks.delete(taskId)
-    if (this.#allocations.releaseAddresses(taskId)) this.#retryWaiting()
+  #release(task: Task): void {
+    this.#tasks.delete(task)
+    if (this.#allocations.releaseAddresses(task.id)) this.#retryWaiting()
   }
 
   #retryWaiting(): void {
-    for (const id of this.#waitingTasks) this.#tasks.add(id)
+    this.#tasks.retry()
     for (const id of this.#waitingServices.keys()) this.#services.add(id)
     for (const id of this.#waitingNetworks.keys()) this.#networks.add(id)
-    this.#waitingTasks.clear()
   }
 
   async #pass(): Promise<void> {
@@ -230,8 +224,10 @@ export class Allocator {
         undo: () => {},
       })
     }
-    this.#kick()
-    if (writes.length === 0) return
+    if (writes.length === 0) {
+      if (this.#tasks.isDue) this.#loop.continueLater()
+      return
+    }
     const refused = await writePlanned(store, writes)
     this.#inFlight.clear()
     this.#revoked.clear()
@@ -310,15 +306,13 @@ export class Allocator {
       const service = view.get('service', id)
       if (service === null || service.pendingDelete) continue
       const result = planEndpoint(service, reads, this.#allocations)
-      const wasWaiting = this.#waitingServices.has(id)
+      // The service's tasks show the reason why it waits, and continue when it has none any more.
+      if (this.#waitingServices.get(id) !== (result.ok ? undefined : result.reason)) this.#tasks.retry()
       if (!result.ok) {
         this.#waitingServices.set(id, result.reason)
-        // The service's tasks show the reason.
-        for (const task of view.tasksOfService(id)) if (stateOf(task) === TaskState.TASK_NEW) this.#tasks.add(task.id)
         continue
       }
       this.#waitingServices.delete(id)
-      if (wasWaiting) for (const task of view.tasksOfService(id)) this.#observeTask(task)
       // If nothing is allocated for a service, it is not written, so that it stays as its client read it.
       if (equal(service.endpoint ?? Endpoint.create(), result.value)) continue
       planned.set(id, result.value)
@@ -349,20 +343,19 @@ export class Allocator {
     writes: Write[],
     nowMs: number,
   ): void {
-    let count = 0
-    for (const id of this.#tasks) {
-      if (count++ >= TASKS_PER_PASS) break
-      this.#tasks.delete(id)
-      const task = view.get('task', id)
-      if (task === null || stateOf(task) !== TaskState.TASK_NEW || !isWanted(task)) continue
+    for (const { task, batch } of tasksOf(this.#tasks.batches())) {
+      const { id } = task
       const service = task.serviceId === '' ? null : view.get('service', task.serviceId)
-      if (service === null && task.serviceId !== '') continue
+      if (service === null && task.serviceId !== '') {
+        this.#tasks.delete(task)
+        continue
+      }
       const blocked = service === null ? undefined : this.#waitingServices.get(service.id)
       const result = blocked
         ? ({ ok: false, reason: blocked } as const)
         : planAttachments(task, service, reads, this.#allocations)
       if (!result.ok) {
-        this.#waitingTasks.add(id)
+        batch.endRetry()
         if (task.status?.err !== result.reason)
           writes.push({
             write: writePendingReason({ taskId: id, state: TaskState.TASK_NEW, reason: result.reason, nowMs }),
@@ -371,6 +364,7 @@ export class Allocator {
         continue
       }
       const endpoint = service === null ? null : (endpoints.get(service.id) ?? service.endpoint)
+      this.#tasks.delete(task)
       this.#inFlight.add(id)
       const write = change('task', id, {
         to: (present) => {
@@ -397,6 +391,14 @@ export class Allocator {
       writes.push(write)
     }
   }
+}
+
+/** Tasks of one service and version need addresses in the same networks. */
+const groupOf = (task: Task): string =>
+  task.serviceId === '' ? task.id : `${task.serviceId}/${task.specVersion?.index ?? task.id}`
+
+function* tasksOf(batches: Iterable<TaskBatch>): Generator<{ readonly task: Task; readonly batch: TaskBatch }> {
+  for (const batch of batches) for (const task of batch.tasks) yield { task, batch }
 }
 
 /**

@@ -29,7 +29,7 @@ export function networkUsage(
 }
 
 /** What counting addresses reads of the store. */
-export type UsageView = Pick<ReadView, 'get' | 'list' | 'byName' | 'servicesUsingNetwork' | 'tasksUsingNetwork'>
+export type UsageView = Pick<ReadView, 'get' | 'list' | 'byName' | 'servicesUsingNetwork' | 'countTasksWithAddresses'>
 
 /** Objects of the store never change. */
 const capacities = new WeakMap<Network, number>()
@@ -53,11 +53,8 @@ export function capacityOf(network: Network): number {
 /** How many tasks and services have an address on the network, if that is more than `threshold`; otherwise null. */
 export function usedAbove(network: Network, view: UsageView, threshold: number): number | null {
   const { id } = network
-  const [services, tasks] = [view.servicesUsingNetwork(id), view.tasksUsingNetwork(id)]
-  if (services.length + tasks.length <= threshold) return null
-  const used =
-    services.filter((s) => s.endpoint?.virtualIps.some((v) => v.networkId === id)).length +
-    tasks.filter((t) => keepsAddresses(t) && t.networks.some((n) => n.network?.id === id)).length
+  const services = view.servicesUsingNetwork(id).filter((s) => s.endpoint?.virtualIps.some((v) => v.networkId === id))
+  const used = services.length + view.countTasksWithAddresses(id)
   return used > threshold ? used : null
 }
 

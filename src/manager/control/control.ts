@@ -19,7 +19,7 @@ import {
   type WatchEvent,
   type WatchRequest,
 } from '#proto'
-import { type Clock, invalid, notFound } from '../../common/index.js'
+import { type Clock, invalid, mapInSteps, notFound, runInSlices } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
 import { networkUsage, type SubnetUsage } from '../allocator/usage.js'
 import type { ExternalCaClient } from '../ca/index.js'
@@ -35,7 +35,7 @@ import { NodeControl } from './nodes.js'
 import { isHidden, kindOf, lookUp, specOf, wrap } from './objects.js'
 import type { ServiceUpdater } from './secret-config-versions.js'
 import { PayloadControl } from './secrets-configs.js'
-import { serviceStatus } from './service-status.js'
+import { serviceStatuses } from './service-status.js'
 import { ServiceControl } from './services.js'
 import { watchStore } from './watch.js'
 
@@ -73,8 +73,14 @@ export class LeaderControl implements ControlApi {
   async list(request: ListRequest): Promise<ListResponse> {
     const kind = kindOf(request.kind)
     await this.modules.raft.readBarrier()
-    const objects = listObjects(this.modules.store.view(), kind, request.filters)
-    return ListResponse.create({ objects: objects.map((o) => wrap(kind, o)) })
+    const { store, clock } = this.modules
+    const found = await runInSlices(listObjects(store.view(), kind, request.filters), { clock })
+    return ListResponse.create({
+      objects: await runInSlices(
+        mapInSteps(found, (o) => wrap(kind, o)),
+        { clock },
+      ),
+    })
   }
 
   async get(request: GetRequest): Promise<GetResponse> {
@@ -152,11 +158,12 @@ export class LeaderControl implements ControlApi {
   async serviceStatuses(request: ServiceStatusRequest): Promise<ServiceStatusResponse> {
     await this.modules.raft.readBarrier()
     const view = this.modules.store.view()
-    const statuses = request.serviceIds.map((id) => {
+    const services = request.serviceIds.map((id) => {
       const service = view.get('service', id)
       if (!service || isHidden('service', service)) throw objectNotFound('service', id)
-      return serviceStatus(view, service)
+      return service
     })
+    const statuses = await runInSlices(serviceStatuses(view, services), { clock: this.modules.clock })
     return ServiceStatusResponse.create({ statuses })
   }
 

@@ -1,5 +1,5 @@
 import { type ListFilter, NodeAvailability, NodeRole, NodeState, type Task, TaskState } from '#proto'
-import { invalid } from '../../common/index.js'
+import { filterInSteps, invalid, type Steps } from '../../common/index.js'
 import { isDirty } from '../orchestrator/index.js'
 import type { Kind, ReadView, Tables } from '../store/index.js'
 import { isHidden, lookUp, taskName } from './objects.js'
@@ -140,7 +140,11 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
 }
 
 /** The objects that pass every filter, in order of creation. */
-export function listObjects<K extends Kind>(view: ReadView, kind: K, filters: readonly ListFilter[]): Tables[K][] {
+export function listObjects<K extends Kind>(
+  view: ReadView,
+  kind: K,
+  filters: readonly ListFilter[],
+): Steps<Tables[K][]> {
   const tests = filters
     .filter((f) => f.values.length > 0)
     .map((f) => {
@@ -151,19 +155,19 @@ export function listObjects<K extends Kind>(view: ReadView, kind: K, filters: re
   // Earlier versions of secrets and configs are listed only on request.
   const isAsked = filters.some((f) => f.key === 'replaced')
   const isShown = (o: Tables[K]): boolean => !isHidden(kind, o) && (isAsked || !('replaced' in o) || o.replaced === '')
-  return candidates(view, kind, filters).filter((o) => isShown(o) && tests.every((t) => t(o)))
+  return filterInSteps(candidates(view, kind, filters), (o) => isShown(o) && tests.every((t) => t(o)))
 }
 
 /** Tasks of one service or node are found without walking through all tasks. */
-function candidates<K extends Kind>(view: ReadView, kind: K, filters: readonly ListFilter[]): readonly Tables[K][] {
+function candidates<K extends Kind>(view: ReadView, kind: K, filters: readonly ListFilter[]): Iterable<Tables[K]> {
   if (kind === 'task') {
     const service = filters.find((f) => f.key === 'service' && f.values.length === 1)?.values[0]
     if (service !== undefined) {
       const id = view.get('service', service)?.id ?? view.byName('service', service)?.id
-      if (id !== undefined) return view.tasksOfService(id) as readonly Tables[K][]
+      if (id !== undefined) return view.iterateTasksOfService(id) as Iterable<Tables[K]>
     }
     const node = filters.find((f) => f.key === 'node' && f.values.length === 1)?.values[0]
     if (node !== undefined && view.get('node', node)) return view.tasksOfNode(node) as readonly Tables[K][]
   }
-  return view.list(kind)
+  return view.iterate(kind)
 }

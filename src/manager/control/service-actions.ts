@@ -1,8 +1,8 @@
 import { Halt, type OperateRequest, type Service, ServiceAction, type Task, UpdateOrder } from '#proto'
-import { notFound } from '../../common/index.js'
-import { byCreation, isGlobal, isHalted, isWanted } from '../objects/index.js'
+import { type Clock, notFound, runInSlices, type Steps } from '../../common/index.js'
+import { BATCH_TASKS, byCreation, isGlobal, isHalted, isWanted } from '../objects/index.js'
 import { replacementOrder } from '../orchestrator/index.js'
-import type { Store, Transaction } from '../store/index.js'
+import type { ReadView, Store, Transaction } from '../store/index.js'
 import { objectNotFound, refused } from './errors.js'
 import { lookUp } from './objects.js'
 
@@ -11,14 +11,19 @@ import { lookUp } from './objects.js'
  * the orchestrator stops and creates tasks. `restarted`: returns the service as after a forced update.
  */
 export async function applyServiceAction(
-  store: Store,
+  { store, clock }: { readonly store: Store; readonly clock: Clock },
   request: OperateRequest,
   restarted: (tx: Transaction, service: Service) => Service,
 ): Promise<void> {
+  let isLarge = false
   await store.update((tx) => {
     const service = tx.get('service', request.serviceId)
     if (!service || service.pendingDelete) throw objectNotFound('service', request.serviceId)
-    const tasks = tasksBySlot(tx, service)
+    isLarge = tx.countTasksOfService(service.id, BATCH_TASKS + 1) > BATCH_TASKS
+    const tasks = tasksBySlot(
+      service,
+      isLarge ? namedTasks(tx, service, request.places) : tx.tasksOfService(service.id),
+    )
     const places = new Set(request.places.map((p) => slotKeyOf(tx, service, tasks, p)))
     const name = service.spec?.annotations?.name ?? service.id
     if (places.size > 0 && service.halt?.all)
@@ -48,15 +53,52 @@ export async function applyServiceAction(
         }
     }
   })
+  if (!isLarge || request.places.length > 0 || request.action === ServiceAction.SERVICE_STOP) return
+  // The slots of a large service do not fit into one transaction.
+  const ended = await runInSlices(endedSlots(store.view(), request.serviceId), { clock })
+  for (let from = 0; from < ended.length; from += BATCH_TASKS) {
+    await clock.sleep(0)
+    const results = await store.batch(
+      ended.slice(from, from + BATCH_TASKS).map(({ id }) => (tx: Transaction) => {
+        const task = tx.get('task', id)
+        if (task?.replace === null) tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })
+      }),
+    )
+    for (const error of results) if (error !== null) throw error
+  }
 }
 
-function tasksBySlot(tx: Transaction, service: Service): Map<string, Task[]> {
+const slotOf = (service: Service, task: Task): string => (isGlobal(service) ? task.nodeId : String(task.slot))
+
+function tasksBySlot(service: Service, tasks: readonly Task[]): Map<string, Task[]> {
   const places = new Map<string, Task[]>()
-  for (const task of tx.tasksOfService(service.id)) {
-    const place = isGlobal(service) ? task.nodeId : String(task.slot)
-    places.set(place, [...(places.get(place) ?? []), task])
-  }
+  for (const task of tasks) places.set(slotOf(service, task), [...(places.get(slotOf(service, task)) ?? []), task])
   return places
+}
+
+/** The tasks in the slots, or on the nodes, that a request names. */
+const namedTasks = (view: ReadView, service: Service, references: readonly string[]): Task[] => [
+  ...new Set(
+    references.flatMap((reference) =>
+      isGlobal(service)
+        ? view.tasksOfNode(lookUp(view, 'node', reference).id).filter((t) => t.serviceId === service.id)
+        : view.tasksOfSlot(service.id, Number(reference)),
+    ),
+  ),
+]
+
+/** The newest task of each slot in which no task is to run. */
+function* endedSlots(view: ReadView, serviceId: string): Steps<Task[]> {
+  const service = view.get('service', serviceId)
+  if (service === null) return []
+  const latest = new Map<string, Task>()
+  for (const task of view.iterateTasksOfService(serviceId)) {
+    const other = latest.get(slotOf(service, task))
+    if (other === undefined || (!isWanted(other) && (isWanted(task) || byCreation(other, task) < 0)))
+      latest.set(slotOf(service, task), task)
+    yield
+  }
+  return [...latest.values()].filter((task) => !isWanted(task))
 }
 
 /** The orchestrator's key for the task's slot. */
@@ -65,7 +107,9 @@ function slotKeyOf(tx: Transaction, service: Service, tasks: ReadonlyMap<string,
   if (tasks.has(place) || service.halt?.places.includes(place)) return place
   const name = service.spec?.annotations?.name ?? service.id
   const known = [...tasks.keys()].sort((a, b) => Number(a) - Number(b))
-  const has = isGlobal(service) ? 'none on that node' : known.length > 0 ? known.slice(0, 20).join(', ') : 'none'
+  const count = tx.countTasksOfService(service.id, BATCH_TASKS + 1)
+  const slots = count > BATCH_TASKS ? 'none in that slot' : known.slice(0, 20).join(', ') || 'none'
+  const has = isGlobal(service) ? 'none on that node' : slots
   throw notFound('taskNotFound', `service ${name} has no task ${reference}; it has ${has}`, { service: service.id })
 }
 

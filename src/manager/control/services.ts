@@ -4,6 +4,7 @@ import {
   HostOptions,
   JobStatus,
   type OperateRequest,
+  type PortConfig,
   PortProtocol,
   PublishMode,
   type PullOptions,
@@ -33,6 +34,7 @@ import { requireManagers } from './features.js'
 import { presentIngress } from './networks.js'
 import { lookUp } from './objects.js'
 import { applyServiceAction } from './service-actions.js'
+import { checkServiceLimits } from './service-limits.js'
 import { checkServiceSpec } from './validate-service.js'
 
 /**
@@ -50,6 +52,7 @@ export class ServiceControl {
     const id = newObjectId()
     const autoscaleWarnings = await this.store.update((tx) => {
       const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
+      checkServiceLimits(tx, spec, null)
       checkAgainstCluster(tx, spec, id)
       admitDomains(tx, { id, spec }, this.clock.now())
       const next = Service.create({
@@ -82,6 +85,7 @@ export class ServiceControl {
       const next = request.rollback
         ? rolledBack(tx, service, this.clock.now())
         : this.#updated(tx, service, given, request)
+      checkServiceLimits(tx, next.spec!, service.spec)
       admitDomains(tx, { id: next.id, spec: next.spec! }, this.clock.now())
       const admitted = admitAutoscale(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
       tx.updateAsRead('service', admitted.service, request.version)
@@ -138,7 +142,7 @@ export class ServiceControl {
   }
 
   operate(request: OperateRequest): Promise<void> {
-    return applyServiceAction(this.store, request, (tx, service) => {
+    return applyServiceAction({ store: this.store, clock: this.clock }, request, (tx, service) => {
       const task = service.spec?.task
       const spec = { ...service.spec!, task: task ? { ...task, forceUpdate: task.forceUpdate + 1 } : null }
       return this.replaced(tx, service, spec)
@@ -269,14 +273,17 @@ function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): 
 
 /** An ingress port listens on every node, so no other service can publish it, in either mode. */
 function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): void {
+  const keyOf = (p: PortConfig): string => `${p.protocol}/${p.publishedPort}`
+  const ingressPorts = new Map<string, ReadonlySet<string>>()
   for (const port of spec.endpoint?.ports ?? []) {
     if (port.publishedPort === 0) continue
     for (const other of view.servicesPublishing(port.protocol, port.publishedPort)) {
       if (other.id === ownId || other.pendingDelete) continue
-      const theirs = [...(other.spec?.endpoint?.ports ?? []), ...(other.endpoint?.ports ?? [])].filter(
-        (p) => p.protocol === port.protocol && p.publishedPort === port.publishedPort,
-      )
-      const ingress = theirs.some((p) => p.publishMode === PublishMode.INGRESS)
+      if (!ingressPorts.has(other.id)) {
+        const theirs = [...ingressPortsOf(other.spec?.endpoint?.ports), ...ingressPortsOf(other.endpoint?.ports)]
+        ingressPorts.set(other.id, new Set(theirs.map(keyOf)))
+      }
+      const ingress = ingressPorts.get(other.id)!.has(keyOf(port))
       if (!ingress && port.publishMode === PublishMode.HOST) continue
       throw badSpec(
         `port '${port.publishedPort}' is already in use by service '${other.spec?.annotations?.name ?? ''}' (${other.id}) as ` +
@@ -293,14 +300,10 @@ function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): v
  */
 function withoutRemovedPorts(endpoint: Endpoint | null, spec: ServiceSpec): Endpoint | null {
   if (!endpoint) return null
-  const ports = endpoint.ports.filter((had) =>
-    spec.endpoint?.ports.some(
-      (p) =>
-        p.protocol === had.protocol &&
-        p.publishMode === had.publishMode &&
-        (p.publishedPort === 0 ? p.targetPort === had.targetPort : p.publishedPort === had.publishedPort),
-    ),
-  )
+  const keyOf = (p: PortConfig, published: number): string =>
+    `${p.protocol}/${p.publishMode}/${published === 0 ? `to ${p.targetPort}` : published}`
+  const wanted = new Set(spec.endpoint?.ports.map((p) => keyOf(p, p.publishedPort)))
+  const ports = endpoint.ports.filter((had) => wanted.has(keyOf(had, had.publishedPort)) || wanted.has(keyOf(had, 0)))
   return ports.length === endpoint.ports.length ? endpoint : { ...endpoint, ports }
 }
 

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../common/index.js'
-import { InvariantError, ShoalError } from '../../common/index.js'
+import type { Clock, Steps, Timer } from '../../common/index.js'
+import { InvariantError, runInSlices, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 
 /** The longest wait after a pass that failed, in ms, for example because there was no quorum for its writes. */
@@ -20,6 +20,8 @@ export class WorkLoop {
   #failures = 0
   #stopWatch: (() => void) | null = null
   #resync: () => void = () => {}
+  /** Set while the store is being read in slices. */
+  #reading: AbortController | null = null
 
   constructor(
     private readonly pass: () => Promise<void>,
@@ -29,7 +31,7 @@ export class WorkLoop {
   /** Starts a pass in a microtask, after all listeners of the present commit have run. */
   kick(): void {
     this.#kicked = true
-    if (this.#stopped || this.#running !== null || this.#retry !== null) return
+    if (this.#stopped || this.#running !== null || this.#retry !== null || this.#reading !== null) return
     this.#running = Promise.resolve().then(() => this.#run())
   }
 
@@ -42,34 +44,73 @@ export class WorkLoop {
     if (!this.#stopped) this.#later(REQUEUE_DELAY_MS)
   }
 
+  /** For a pass that has left work and has no write to wait for: queues the next one behind timers and I/O. */
+  continueLater(): void {
+    this.#kicked = true
+    if (!this.#stopped) this.#later(0)
+  }
+
   /**
    * Reads the whole store, then watches commits until the loop stops. The store is read again after a snapshot restore,
-   * and before a failed pass is retried, since that pass's writes may be missing.
+   * and before a failed pass is retried, since that pass's writes may be missing. If `read` returns steps, they run in
+   * slices, and commits and passes wait for the last of them.
    */
-  follow<View, Commit extends { readonly reset: boolean }>(
+  follow<View, Commit extends { readonly reset: boolean; readonly events: readonly unknown[] }>(
     store: {
       view(): View
       viewAndWatch(listener: (commit: Commit) => void): { readonly view: View; readonly stop: () => void }
     },
-    read: (view: View) => void,
+    // biome-ignore lint/suspicious/noConfusingVoidType: most callers return nothing
+    read: (view: View) => Steps | void,
     onCommit: (commit: Commit) => void,
   ): void {
-    this.#resync = () => read(store.view())
-    const { view, stop } = store.viewAndWatch((commit) => (commit.reset ? this.#resync() : onCommit(commit)))
+    let backlog: Commit[] = []
+    const resume = (): void => {
+      backlog = []
+      this.#reading = null
+      if (this.#kicked) this.kick()
+    }
+    function* catchUp(steps: Steps): Steps {
+      yield* steps
+      for (const commit of backlog) {
+        onCommit(commit)
+        for (const _ of commit.events) yield
+      }
+      resume()
+    }
+    const readAll = (view: View): void => {
+      this.#reading?.abort()
+      backlog = []
+      const steps = read(view)
+      if (!steps) return
+      this.#reading = new AbortController()
+      const { signal } = this.#reading
+      runInSlices(catchUp(steps), { clock: this.modules.clock, signal }).catch((caught: unknown) => {
+        // Reading changes nothing but memory, so an error is a defect that another attempt would repeat.
+        if (!signal.aborted) throw caught
+      })
+    }
+    this.#resync = () => readAll(store.view())
+    const { view, stop } = store.viewAndWatch((commit) => {
+      if (commit.reset) this.#resync()
+      else if (this.#reading !== null) backlog.push(commit)
+      else onCommit(commit)
+    })
     this.#stopWatch = stop
-    read(view)
+    readAll(view)
   }
 
   /** Starts no further pass, and resolves when the present one is over. */
   async stop(): Promise<void> {
     this.#stopWatch?.()
     this.#stopped = true
+    this.#reading?.abort()
     this.#retry?.cancel()
     await this.#running
   }
 
   async #run(): Promise<void> {
-    while (this.#kicked && !this.#stopped && this.#retry === null) {
+    while (this.#kicked && !this.#stopped && this.#retry === null && this.#reading === null) {
       this.#kicked = false
       try {
         await this.pass()

@@ -65,10 +65,10 @@ const terminate =
 export const reject = (taskId: string, nowMs: number): Unit =>
   terminate(taskId, nowMs, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
 
-/** Orphans a task whose node was removed, or has been down so long that its addresses are reclaimed. */
+/** Orphans a task whose node was removed. The dispatcher orphans those of a node that stays down. */
 export const orphan = (taskId: string, nowMs: number): Unit =>
   terminate(taskId, nowMs, {
     state: TaskState.TASK_ORPHANED,
     message: 'task orphaned',
-    err: 'its node was removed or has been down for a day',
+    err: 'its node was removed',
   })

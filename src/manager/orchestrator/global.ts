@@ -1,5 +1,6 @@
 import type { Node } from '#proto'
 import { NodeAvailability, TaskState } from '#proto'
+import { filterInSteps, type Steps } from '../../common/index.js'
 import { isInvalidNode, isTerminal, isWanted, stateOf } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
 import { planRestarts, restartsExhausted } from './restart.js'
@@ -14,14 +15,15 @@ export const isEligible = (node: Node, draft: ServiceDraft): boolean =>
  * task but gets no new one. Returns the nodes whose tasks take part in updates: a node that is down is skipped, not
  * waited for.
  */
-export function planGlobal(draft: ServiceDraft, nodes: readonly Node[]): readonly string[] {
-  const eligible = new Map(nodes.filter((n) => isEligible(n, draft)).map((n) => [n.id, n]))
+export function* planGlobal(draft: ServiceDraft, nodes: readonly Node[]): Steps<readonly string[]> {
+  const eligible = new Map((yield* filterInSteps(nodes, (n) => isEligible(n, draft))).map((n) => [n.id, n]))
   for (const [nodeId, slot] of [...draft.slots])
     if (!eligible.has(nodeId))
       for (const task of slot) if (isWanted(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
-  planRestarts(draft)
+  yield* planRestarts(draft)
   const isUsedUp = restartsExhausted(draft)
   for (const node of eligible.values()) {
+    yield
     if (node.spec?.availability !== NodeAvailability.ACTIVE || draft.isHalted(node.id)) continue
     const current = currentTasks(
       draft.slot(node.id),

@@ -1,17 +1,21 @@
 import type { Node, Task } from '#proto'
 import { NodeAvailability, TaskState } from '#proto'
-import { isTerminal, isWanted, millis, stateOf } from '../objects/index.js'
+import { filterInSteps, forEachInSteps, type Steps } from '../../common/index.js'
+import { isTerminal, isWanted, millis, REPLICAS_MAX, stateOf } from '../objects/index.js'
 import { isEligible } from './global.js'
 import { planRestarts, restartsExhausted } from './restart.js'
 import type { Outcome } from './scheduled-jobs.js'
-import type { ServiceDraft } from './service-draft.js'
+import { NEW_SLOTS_PER_PLAN, type ServiceDraft } from './service-draft.js'
 
 const iterationOf = (draft: ServiceDraft): number => draft.service.jobStatus?.jobIteration ?? 0
 const isCurrent = (draft: ServiceDraft, task: Task): boolean => (task.jobIteration?.index ?? 0) === iterationOf(draft)
 
 /** Removes the tasks of earlier iterations: an update reruns the job, and their results no longer count. */
-function planOldIterations(draft: ServiceDraft): void {
-  for (const task of [...draft.tasks()]) if (!isCurrent(draft, task)) draft.setDesired(task, TaskState.TASK_REMOVE)
+function* planOldIterations(draft: ServiceDraft): Steps {
+  for (const task of draft.tasks()) {
+    if (!isCurrent(draft, task)) draft.setDesired(task, TaskState.TASK_REMOVE)
+    yield
+  }
 }
 
 type Progress = 'open' | 'active' | 'complete' | 'exhausted'
@@ -43,27 +47,32 @@ function progressOf(
  * whose task failed for good is not tried again; the others continue. Slots count from 0, as in Swarm, since Docker's
  * progress looks for them there.
  */
-export function planReplicatedJob(draft: ServiceDraft): Outcome {
+export function* planReplicatedJob(draft: ServiceDraft): Steps<Outcome> {
   const job = draft.service.spec?.mode?.replicatedJob
   const total = job?.totalCompletions ?? 0
   const concurrent = job?.maxConcurrent || total
-  planOldIterations(draft)
-  planRestarts(draft)
+  yield* planOldIterations(draft)
+  yield* planRestarts(draft)
   const isUsedUp = restartsExhausted(draft)
   const open: string[] = []
   const slots: Progress[] = []
-  for (let number = 0; number < total; number++) {
+  for (let number = 0; number < Math.min(total, REPLICAS_MAX); number++) {
+    yield
     const key = String(number)
     const isHalted = draft.isHalted(key)
     const progress = isHalted ? 'open' : progressOf(draft, draft.slot(key), isUsedUp)
     slots.push(progress)
     if (progress === 'open' && !isHalted) open.push(key)
   }
+  // Earlier versions accepted jobs above the limit. Their further slots are not run.
+  if (total > REPLICAS_MAX) slots.push('open')
   const active = slots.filter((p) => p === 'active').length
-  for (const [key, slot] of [...draft.slots])
+  for (const [key, slot] of draft.slots) {
     if (Number(key) >= total) for (const task of [...slot]) draft.setDesired(task, TaskState.TASK_REMOVE)
-  for (const key of open.slice(0, Math.max(0, concurrent - active)))
-    draft.create({ key, desiredState: TaskState.TASK_COMPLETE })
+    yield
+  }
+  const starting = open.slice(0, Math.min(NEW_SLOTS_PER_PLAN, Math.max(0, concurrent - active)))
+  yield* forEachInSteps(starting, (key) => draft.create({ key, desiredState: TaskState.TASK_COMPLETE }))
   return total === 0 ? 'complete' : outcomeOfAll(slots)
 }
 
@@ -71,19 +80,20 @@ export function planReplicatedJob(draft: ServiceDraft): Outcome {
  * Plans a job that runs once on each node that was in the cluster and fitted when the iteration began, and is still
  * eligible.
  */
-export function planGlobalJob(draft: ServiceDraft, nodes: readonly Node[]): Outcome {
-  planOldIterations(draft)
-  const eligible = new Map(nodes.filter((n) => isEligible(n, draft)).map((n) => [n.id, n]))
+export function* planGlobalJob(draft: ServiceDraft, nodes: readonly Node[]): Steps<Outcome> {
+  yield* planOldIterations(draft)
+  const eligible = new Map((yield* filterInSteps(nodes, (n) => isEligible(n, draft))).map((n) => [n.id, n]))
   for (const [nodeId, slot] of [...draft.slots])
     if (!eligible.has(nodeId))
       for (const task of slot) if (isWanted(task) && !isTerminal(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
-  planRestarts(draft)
+  yield* planRestarts(draft)
   const isUsedUp = restartsExhausted(draft)
   const begunMs = millis(draft.service.jobStatus?.lastExecution ?? draft.service.meta?.createdAt ?? null)
   const chosen = draft.service.jobStatus?.nodes
   const chosenIds = chosen ? new Set(chosen.ids) : null
   const slots: Progress[] = []
   for (const node of eligible.values()) {
+    yield
     if (node.spec?.availability !== NodeAvailability.ACTIVE || draft.isHalted(node.id)) continue
     if (chosenIds ? !chosenIds.has(node.id) : millis(node.meta?.createdAt ?? null) > begunMs) continue
     const progress = progressOf(draft, draft.slot(node.id), isUsedUp)

@@ -1,24 +1,36 @@
 import type { Node, Task } from '#proto'
-import { NodeState, TaskState } from '#proto'
-import type { Clock, Rng, Timer } from '../../common/index.js'
-import { isKind } from '../../common/index.js'
+import { TaskState } from '#proto'
+import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
+import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { equal, holdsNode, isGlobal, isLostNode, stateOf, throwUnavailable, WorkLoop } from '../objects/index.js'
+import {
+  desiredReplicas,
+  equal,
+  holdsNode,
+  isGlobal,
+  isLostNode,
+  stateOf,
+  throwUnavailable,
+  WorkLoop,
+} from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/contract.js'
+import { BackgroundPlans, type ServicePlan } from './background-plans.js'
 import { orphan, reject, unfitTasks } from './constraint-enforcer.js'
 import { objectIdFrom } from './new-task.js'
 import { planService } from './plan.js'
 import { isDeletable, type Unit } from './service-draft.js'
 import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
-/** After this time, in ms, the addresses of tasks on a node that is down are taken back: 24 h, as in Swarm. */
-export const ORPHAN_AFTER_MS = 24 * 3600 * 1000
 /** Longest pause between two passes, in ms. */
 const THROTTLE_MAX_MS = 50
 /** The longest timer, in ms. The wall clock may be set while a timer runs, and timers overflow after 24 days. */
 const TIMER_MAX_MS = 3_600_000
 /** How many services are planned in one pass. Their writes have to stay small beside the limits of a Raft entry. */
 const SERVICES_PER_PASS = 256
+/** How many tasks a pass reads, of nodes and of services each. Services that exceed it are planned in the background. */
+export const TASKS_PER_PASS = 1000
+/** A service with at most this many tasks is planned in its pass even then. */
+const SMALL_SERVICE_TASKS = 10
 
 export interface OrchestratorModules {
   readonly store: Store
@@ -41,7 +53,8 @@ export class Orchestrator {
   readonly #dirtyAttachments = new Set<string>()
   readonly #updateProgress = new Map<string, UpdateProgress>()
   readonly #timers = new Map<string, Timer>()
-  readonly #orphanTimers = new Map<string, Timer>()
+  readonly #background: BackgroundPlans
+  readonly #abort = new AbortController()
   #throttle: Timer | null = null
   /** Until when planning pauses, in ms of the monotonic clock. */
   #throttledUntilMs = 0
@@ -50,6 +63,14 @@ export class Orchestrator {
   constructor(modules: OrchestratorModules) {
     this.#modules = modules
     this.#loop = new WorkLoop(() => this.#pass(), modules)
+    this.#background = new BackgroundPlans({
+      ...modules,
+      plan: (view, id) => this.#planService(view, id),
+      markDirty: (id) => {
+        this.#dirtyServices.add(id)
+        this.#loop.kick()
+      },
+    })
   }
 
   start(): void {
@@ -61,18 +82,30 @@ export class Orchestrator {
 
   async stop(): Promise<void> {
     this.#unsubscribe?.()
-    for (const timer of [...this.#timers.values(), ...this.#orphanTimers.values()]) timer.cancel()
+    this.#abort.abort()
+    for (const timer of this.#timers.values()) timer.cancel()
     this.#timers.clear()
-    this.#orphanTimers.clear()
     this.#throttle?.cancel()
     this.#throttle = null
-    await this.#loop.stop()
+    await Promise.all([this.#loop.stop(), this.#background.stop()])
   }
 
   #markAllDirty(view: ReadView): void {
     for (const service of view.list('service')) this.#dirtyServices.add(service.id)
-    for (const node of view.list('node')) this.#noteNode(node)
-    for (const task of view.list('task')) {
+    for (const node of view.list('node')) this.#dirtyNodes.add(node.id)
+    const { signal } = this.#abort
+    runInSlices(this.#findUnowned(view), { clock: this.#modules.clock, signal }).then(
+      () => this.#loop.kick(),
+      (error: unknown) => {
+        if (!signal.aborted) throw error
+      },
+    )
+  }
+
+  /** Marks the tasks that no service or node leads to. */
+  *#findUnowned(view: ReadView): Steps {
+    for (const task of view.iterate('task')) {
+      yield
       if (task.serviceId === '') this.#dirtyAttachments.add(task.id)
       else if (view.get('service', task.serviceId) === null) this.#dirtyServices.add(task.serviceId)
       if (task.nodeId !== '' && view.get('node', task.nodeId) === null) this.#dirtyNodes.add(task.nodeId)
@@ -86,7 +119,7 @@ export class Orchestrator {
   }
 
   /**
-   * Starts a pass at once. If planning takes long (services of many thousand tasks), it pauses, so that no more than
+   * Starts a pass at once. If planning takes long (many services at a time), it pauses, so that no more than
    * half of the time goes into it.
    */
   #schedulePass(): void {
@@ -118,8 +151,6 @@ export class Orchestrator {
       case 'node':
         if (event.action === 'update' && !concernsPlacement(event.old, event.object)) break
         this.#dirtyNodes.add(event.object.id)
-        if (event.action === 'remove') this.#cancelDown(event.object.id)
-        else this.#noteNode(event.object)
         break
       case 'volume':
         // A drain and an update treat the tasks at a volume's home differently.
@@ -132,55 +163,23 @@ export class Orchestrator {
     }
   }
 
-  #noteNode(node: Node): void {
-    this.#dirtyNodes.add(node.id)
-    if (node.status?.state !== NodeState.NODE_DOWN) this.#cancelDown(node.id)
-    else if (!this.#orphanTimers.has(node.id))
-      this.#orphanTimers.set(
-        node.id,
-        this.#modules.clock.after(ORPHAN_AFTER_MS, () => {
-          this.#orphanTimers.delete(node.id)
-          void this.#orphanTasksOf(node.id)
-        }),
-      )
-  }
-
-  #cancelDown(nodeId: string): void {
-    this.#orphanTimers.get(nodeId)?.cancel()
-    this.#orphanTimers.delete(nodeId)
-  }
-
-  async #orphanTasksOf(nodeId: string): Promise<void> {
-    const { store, clock, logger } = this.#modules
-    const now = Math.floor(clock.now())
-    try {
-      await store.batch(
-        store
-          .view()
-          .tasksOfNode(nodeId)
-          .filter(holdsNode)
-          .map((t) => orphan(t.id, now)),
-      )
-    } catch (error) {
-      // This happens only when leadership is lost. The next leader restarts the timeout.
-      logger.warn('failed to orphan the tasks of a down node', { nodeId, error: String(error) })
-    }
-  }
-
   async #pass(): Promise<void> {
-    const { store, clock, rng, logger } = this.#modules
+    const { store, clock, logger } = this.#modules
     const view = store.view()
     const nowMs = Math.floor(clock.now())
     const begunMs = clock.monotonic()
     const units: { readonly unit: Unit; readonly again: () => void }[] = []
 
-    const nodes = [...this.#dirtyNodes]
-    this.#dirtyNodes.clear()
-    if (nodes.length > 0)
+    if (this.#dirtyNodes.size > 0)
       for (const service of view.list('service')) if (isGlobal(service)) this.#dirtyServices.add(service.id)
-    for (const id of nodes) {
+    let nodeBudget = TASKS_PER_PASS
+    for (const id of this.#dirtyNodes) {
+      if (nodeBudget <= 0) break
+      this.#dirtyNodes.delete(id)
+      const tasks = view.tasksOfNode(id)
+      nodeBudget -= tasks.length
       const again = (): void => void this.#dirtyNodes.add(id)
-      for (const unit of this.#planNode(view, id, nowMs)) units.push({ unit, again })
+      for (const unit of this.#planNode(view, id, tasks, nowMs)) units.push({ unit, again })
     }
 
     const attachments = [...this.#dirtyAttachments]
@@ -190,31 +189,22 @@ export class Orchestrator {
       if (unit !== null) units.push({ unit, again: () => void this.#dirtyAttachments.add(id) })
     }
 
-    const services = [...this.#dirtyServices].slice(0, SERVICES_PER_PASS)
-    for (const id of services) {
+    let budget = TASKS_PER_PASS
+    for (const id of [...this.#dirtyServices].slice(0, SERVICES_PER_PASS)) {
       this.#dirtyServices.delete(id)
-      this.#timers.get(id)?.cancel()
-      this.#timers.delete(id)
-      const again = (): void => void this.#dirtyServices.add(id)
-      const service = view.get('service', id)
-      if (service === null) {
-        for (const unit of planWithoutService(view.tasksOfService(id))) units.push({ unit, again })
+      const limit = Math.max(budget, SMALL_SERVICE_TASKS)
+      const size = this.#background.has(id) ? Number.POSITIVE_INFINITY : sizeOf(view, id, limit + 1)
+      if (size > limit) {
+        this.#background.request(id)
         continue
       }
-      const draft = planService({
-        service,
-        cluster: view.cluster(),
-        view,
-        nowMs,
-        newId: () => objectIdFrom(rng),
-        memory: this.#progressOf(id),
-      })
-      for (const unit of draft.units()) units.push({ unit, again })
-      if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - nowMs)
+      budget -= size
+      const again = (): void => void this.#dirtyServices.add(id)
+      for (const unit of runAtOnce(this.#planService(view, id)).units) units.push({ unit, again })
     }
     const plannedMs = clock.monotonic()
     this.#throttledUntilMs = plannedMs + Math.min(THROTTLE_MAX_MS, plannedMs - begunMs)
-    if (this.#dirtyServices.size > 0) this.#loop.kick()
+    if (this.#dirtyServices.size + this.#dirtyNodes.size > 0) this.#loop.continueLater()
     if (units.length === 0) return
     const results = await store.batch(units.map((u) => u.unit))
     let isRefused = false
@@ -229,9 +219,31 @@ export class Orchestrator {
     if (isRefused) this.#loop.requeue()
   }
 
-  *#planNode(view: ReadView, id: string, nowMs: number): Iterable<Unit> {
+  *#planService(view: ReadView, id: string): Steps<ServicePlan> {
+    const { clock, rng } = this.#modules
+    this.#timers.get(id)?.cancel()
+    this.#timers.delete(id)
+    const service = view.get('service', id)
+    if (service === null) {
+      this.#updateProgress.delete(id)
+      const units = yield* mapInSteps(view.iterateTasksOfService(id), planWithoutService)
+      return { units, size: units.length }
+    }
+    const draft = yield* planService({
+      service,
+      cluster: view.cluster(),
+      view,
+      nowMs: Math.floor(clock.now()),
+      newId: () => objectIdFrom(rng),
+      memory: this.#progressOf(id),
+    })
+    const units = yield* draft.units()
+    if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - Math.floor(clock.now()))
+    return { units, size: draft.storedCount }
+  }
+
+  *#planNode(view: ReadView, id: string, tasks: readonly Task[], nowMs: number): Iterable<Unit> {
     const node = view.get('node', id)
-    const tasks = view.tasksOfNode(id)
     for (const task of tasks) {
       if (task.serviceId === '') this.#dirtyAttachments.add(task.id)
       else this.#dirtyServices.add(task.serviceId)
@@ -265,6 +277,15 @@ export class Orchestrator {
   }
 }
 
+/** How many tasks the service has or is to have. The tasks that it has are counted up to `limit`. */
+function sizeOf(view: ReadView, serviceId: string, limit: number): number {
+  const service = view.get('service', serviceId)
+  if (service === null) return view.countTasksOfService(serviceId, limit)
+  const completions = service.spec?.mode?.replicatedJob?.totalCompletions
+  const wanted = isGlobal(service) ? view.list('node').length : (completions ?? desiredReplicas(service))
+  return wanted >= limit ? wanted : Math.max(wanted, view.countTasksOfService(serviceId, limit))
+}
+
 /** Whether a changed task can change a plan. The states between "assigned" and "running" cannot. */
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
@@ -289,15 +310,14 @@ function concernsPlacement(old: Node, node: Node): boolean {
  * The service was deleted while some of its tasks were on lost nodes. They are deleted when these nodes come back and
  * report.
  */
-function* planWithoutService(tasks: readonly Task[]): Iterable<Unit> {
-  for (const { id } of tasks)
-    yield (tx) => {
-      const task = tx.get('task', id)
-      if (task === null || tx.get('service', task.serviceId) !== null) return
-      if (isDeletable(task)) tx.remove('task', id)
-      else if (task.desiredState < TaskState.TASK_REMOVE)
-        tx.update('task', { ...task, desiredState: TaskState.TASK_REMOVE })
-    }
+function planWithoutService({ id }: Task): Unit {
+  return (tx) => {
+    const task = tx.get('task', id)
+    if (task === null || tx.get('service', task.serviceId) !== null) return
+    if (isDeletable(task)) tx.remove('task', id)
+    else if (task.desiredState < TaskState.TASK_REMOVE)
+      tx.update('task', { ...task, desiredState: TaskState.TASK_REMOVE })
+  }
 }
 
 /** Network attachments of standalone containers are never restarted. They are deleted after shutdown. */

@@ -1,5 +1,6 @@
 import type { Task, TaskSpec } from '#proto'
 import { RestartCondition, TaskState, UpdateOrder, UpdateState } from '#proto'
+import type { Steps } from '../../common/index.js'
 import {
   createdMs,
   isInvalidNode,
@@ -63,10 +64,11 @@ export const restartsExhausted = (draft: ServiceDraft) => {
  * that its image is there when the delay is over. If the node was lost or drained, there is no delay, since the task
  * did nothing wrong.
  */
-export function planRestarts(draft: ServiceDraft): void {
+export function* planRestarts(draft: ServiceDraft): Steps {
   const job = isJob(draft.service)
   const wantedState = job ? TaskState.TASK_COMPLETE : TaskState.TASK_RUNNING
-  for (const [key, slot] of [...draft.slots]) {
+  for (const [key, slot] of draft.slots) {
+    yield
     for (const [position, task] of [...slot].entries()) {
       if (!isWanted(task)) continue
       if (job && stateOf(task) === TaskState.TASK_COMPLETE) continue
@@ -121,9 +123,10 @@ function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly 
 }
 
 /** Lets tasks run whose delay is over, and whose predecessors in the slot have stopped or take too long to. */
-export function planPromotions(draft: ServiceDraft): void {
+export function* planPromotions(draft: ServiceDraft): Steps {
   const wantedState = isJob(draft.service) ? TaskState.TASK_COMPLETE : TaskState.TASK_RUNNING
-  for (const [key, slot] of [...draft.slots]) {
+  for (const [key, slot] of draft.slots) {
+    yield
     for (const task of slot) {
       if (task.desiredState !== TaskState.TASK_READY || isTerminal(task)) continue
       const startAfterMs = millis(task.startAfter)

@@ -1,4 +1,5 @@
 import { JobResult, JobRun, JobStatus, type Node, NodeAvailability, NodeState, Overlap, type ServiceSpec } from '#proto'
+import type { Steps } from '../../common/index.js'
 import { lastDue, millis, NANOS_PER_MS, nextDue, timestamp } from '../objects/index.js'
 import { matchesConstraints } from '../scheduler/index.js'
 import type { ServiceDraft } from './service-draft.js'
@@ -68,7 +69,7 @@ const ended = (status: JobStatus, result: JobResult, nowMs: number): JobStatus =
  * Plans a job that runs by a schedule. Between two runs it has no tasks. `plan` continues the run that is in progress,
  * and says what became of it. Due times that passed without a manager count as one.
  */
-export function planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: () => Outcome): void {
+export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: () => Steps<Outcome>): Steps {
   const { service, nowMs } = draft
   const spec = service.spec!
   const schedule = spec.schedule!
@@ -78,7 +79,7 @@ export function planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: 
   const isDue = status.next !== null && nextMs <= nowMs
   const isReplaced = isDue && schedule.overlap === Overlap.OVERLAP_REPLACE
   if (activeRun(status) !== null && !isReplaced) {
-    const outcome = plan()
+    const outcome = yield* plan()
     if (outcome !== 'open')
       status = ended(status, outcome === 'complete' ? JobResult.RUN_COMPLETE : JobResult.RUN_FAILED, nowMs)
   }

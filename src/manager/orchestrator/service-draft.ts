@@ -1,5 +1,6 @@
 import type { Cluster, Node, Service, Task, TaskState, UpdateState } from '#proto'
 import { TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
+import type { Steps } from '../../common/index.js'
 import { hasAddressesFor, type UsageView } from '../allocator/usage.js'
 import {
   byCreation,
@@ -20,6 +21,12 @@ import { isDirty, newTask } from './new-task.js'
 import { restartHistory } from './restart-history.js'
 import { rulesFor, type UpdateRules } from './update-config.js'
 
+/** What a plan reads. */
+export type PlanView = UsageView & Pick<ReadView, 'tasksOfService' | 'iterateTasksOfService' | 'countTasksOfService'>
+
+/** The most empty slots that one plan fills. Its writes cause the next plan, so the others follow. */
+export const NEW_SLOTS_PER_PLAN = 10_000
+
 /** Writes that belong together, as one transaction. */
 export type Unit = (tx: Transaction) => void
 
@@ -30,7 +37,6 @@ export type Unit = (tx: Transaction) => void
  */
 export class ServiceDraft {
   readonly #slots = new Map<string, Task[]>()
-  readonly #stored = new Map<string, Task>()
   readonly #desired = new Map<string, TaskState>()
   /** Tasks that are stopped because their successors run. */
   readonly #handingOver = new Set<string>()
@@ -38,7 +44,9 @@ export class ServiceDraft {
   readonly #removed = new Set<string>()
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
-  #hasWriterAtHome: boolean | null = null
+  #hasWriterAtHome = false
+  /** How many tasks the store has. */
+  storedCount = 0
   /** The earliest wall-clock time (ms) at which the plan could change; Infinity if never. */
   wakeAtMs = Number.POSITIVE_INFINITY
 
@@ -46,15 +54,26 @@ export class ServiceDraft {
     readonly service: Service,
     readonly cluster: Cluster | null,
     readonly nowMs: number,
-    private readonly view: UsageView & Pick<ReadView, 'tasksOfService'>,
+    private readonly view: PlanView,
     private readonly newId: () => string,
-  ) {
-    const global = isGlobal(service)
-    for (const task of view.tasksOfService(service.id)) {
-      this.#stored.set(task.id, task)
-      this.#add(global ? task.nodeId : String(task.slot), task)
+  ) {}
+
+  /** Reads the service's tasks. It has to come before everything else. */
+  *load(): Steps {
+    const { service } = this
+    const mayOverlap = [false, true].some(
+      (isRollback) => rulesFor(service, isRollback).order !== UpdateOrder.STOP_FIRST,
+    )
+    for (const task of this.view.iterateTasksOfService(service.id)) {
+      this.storedCount++
+      this.#add(this.#keyOf(task), task)
+      if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
+      yield
     }
-    for (const slot of this.#slots.values()) if (slot.length > 1) slot.sort(byCreation)
+    for (const slot of this.#slots.values()) {
+      if (slot.length > 1) slot.sort(byCreation)
+      yield
+    }
   }
 
   node(id: string): Node | null {
@@ -99,8 +118,6 @@ export class ServiceDraft {
   /** The rules of the service's update or rollback. The writers of a volume with a home are stopped first. */
   updateRules(isRollback: boolean): UpdateRules {
     const rules = rulesFor(this.service, isRollback)
-    if (rules.order === UpdateOrder.STOP_FIRST) return rules
-    this.#hasWriterAtHome ??= [...this.#stored.values()].some((task) => this.writesAtHome(task))
     return this.#hasWriterAtHome ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
   }
 
@@ -207,7 +224,7 @@ export class ServiceDraft {
    * One transaction for each slot, so that the end of a task and its replacement are written together; then the
    * service's own.
    */
-  units(): Unit[] {
+  *units(): Steps<Unit[]> {
     const units: Unit[] = []
     const { service } = this
     const planned = service.specVersion?.index
@@ -219,6 +236,7 @@ export class ServiceDraft {
       )
     }
     for (const slot of this.#slots.values()) {
+      yield
       const created = slot.filter((t) => this.#created.has(t.id))
       const changed = slot.filter((t) => !this.#created.has(t.id) && this.#desired.has(t.id))
       if (created.length + changed.length === 0) continue
@@ -234,6 +252,7 @@ export class ServiceDraft {
       })
     }
     for (const id of this.#removed) {
+      yield
       if (this.#created.has(id)) continue
       units.push((tx) => {
         const task = tx.get('task', id)
@@ -301,8 +320,9 @@ export function currentTasks(
  * Stops all but one of several up-to-date tasks in a slot. There can be two if a write with an unknown outcome was
  * applied as well as its retry.
  */
-export function planDuplicates(draft: ServiceDraft): void {
-  for (const slot of [...draft.slots.values()]) {
+export function* planDuplicates(draft: ServiceDraft): Steps {
+  for (const slot of draft.slots.values()) {
+    yield
     if (slot.length < 2) continue
     const duplicates = slot.filter(
       (t) => isWanted(t) && !isTerminal(t) && !draft.isDirty(t) && draft.evictionOrder(t) === null,

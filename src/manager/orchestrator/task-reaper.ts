@@ -1,5 +1,6 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
+import { type Steps, someInSteps } from '../../common/index.js'
 import { isTerminal, stateOf } from '../objects/index.js'
 import { restartsExhausted } from './restart.js'
 import { isDeletable, type ServiceDraft } from './service-draft.js'
@@ -14,10 +15,11 @@ export const DEFAULT_HISTORY = 5
 /**
  * Deletes terminal tasks with desired state REMOVE, and in each slot the oldest terminal tasks above the history limit.
  */
-export function planReaping(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount = 0): void {
-  const isLingering = shouldLinger(draft, memory, stackTaskCount)
+export function* planReaping(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount = 0): Steps {
+  const isLingering = yield* shouldLinger(draft, memory, stackTaskCount)
   const limit = draft.cluster?.spec ? draft.cluster.spec.taskHistoryRetentionLimit : DEFAULT_HISTORY
-  for (const slot of [...draft.slots.values()]) {
+  for (const slot of draft.slots.values()) {
+    yield
     let length = slot.length
     const keep = Math.max(limit, neededForRestarts(draft, slot))
     for (const task of slot) {
@@ -39,10 +41,12 @@ export function planReaping(draft: ServiceDraft, memory: UpdateProgress, stackTa
 const LINGER_MIN_MS = 250
 const LINGER_PER_TASK_MS = 100
 const LINGER_MAX_MS = 5000
+/** With more tasks than this, the delay does not grow any more. */
+export const LINGER_TASKS_MAX = LINGER_MAX_MS / LINGER_PER_TASK_MS
 
-function shouldLinger(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount: number): boolean {
+function* shouldLinger(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount: number): Steps<boolean> {
   const { nowMs } = draft
-  const isLeaving = [...draft.tasks()].some((t) => t.desiredState === TaskState.TASK_REMOVE && isTerminal(t))
+  const isLeaving = yield* someInSteps(draft.tasks(), (t) => t.desiredState === TaskState.TASK_REMOVE && isTerminal(t))
   const isSetBack = memory.lingerUntilMs > nowMs + LINGER_MAX_MS
   if (isLeaving && (memory.lingerUntilMs === 0 || isSetBack))
     memory.lingerUntilMs = nowMs + Math.min(LINGER_MAX_MS, Math.max(LINGER_MIN_MS, stackTaskCount * LINGER_PER_TASK_MS))

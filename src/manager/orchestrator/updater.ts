@@ -1,5 +1,6 @@
 import type { Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
+import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
 import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
 import type { ServiceDraft } from './service-draft.js'
 import type { UpdateRules } from './update-config.js'
@@ -68,17 +69,17 @@ interface SlotView {
  *                                  ├─ pause ────> PAUSED            (until a new spec comes)
  *                                  └─ rollback ─> ROLLBACK_STARTED ─> ROLLBACK_COMPLETED | ROLLBACK_PAUSED
  */
-export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory: UpdateProgress): void {
+export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory: UpdateProgress): Steps {
   const { service } = draft
   const status = service.updateStatus
   if (status?.state === UpdateState.UPDATE_PAUSED || status?.state === UpdateState.ROLLBACK_PAUSED) {
-    for (const key of keys) keepOldTask(draft, key)
+    yield* forEachInSteps(keys, (key) => keepOldTask(draft, key))
     return
   }
-  for (const key of keys) keepOneStale(draft, key)
-  const slots = keys.map((key) => viewSlot(draft, key))
-  const dirty = slots.filter((s) => s.clean.length === 0 && s.stale.length > 0)
-  const mixed = slots.filter((s) => s.clean.length > 0 && s.stale.some(isWanted))
+  yield* forEachInSteps(keys, (key) => keepOneStale(draft, key))
+  const slots = yield* mapInSteps(keys, (key) => viewSlot(draft, key))
+  const dirty = yield* filterInSteps(slots, (s) => s.clean.length === 0 && s.stale.length > 0)
+  const mixed = yield* filterInSteps(slots, (s) => s.clean.length > 0 && s.stale.some(isWanted))
   const isActive = status?.state === UpdateState.UPDATE_UPDATING || status?.state === UpdateState.ROLLBACK_STARTED
   if (!isActive) {
     if (dirty.length + mixed.length === 0) return
@@ -87,28 +88,30 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
   const isRollback = status?.state === UpdateState.ROLLBACK_STARTED
   const rules = draft.updateRules(isRollback)
   const startedMs = isActive ? millis(status?.startedAt ?? null) : draft.nowMs
-  syncProgress(draft, slots, memory, startedMs)
+  yield* syncProgress(draft, slots, memory, startedMs)
 
-  for (const { key } of mixed) memory.updated.add(key)
-  const failure = isActive ? recordFailures(draft, memory, rules, startedMs) : null
-  const total = new Set([...memory.updated, ...dirty.map((s) => s.key)]).size
+  yield* forEachInSteps(mixed, ({ key }) => memory.updated.add(key))
+  const failure = isActive ? yield* recordFailures(draft, memory, rules, startedMs) : null
+  const total = memory.updated.size + (yield* filterInSteps(dirty, (s) => !memory.updated.has(s.key))).length
   if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
     if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
       applyFailureAction(draft, rules.onFailure, isRollback, failure)
       return
     }
 
-  const overlapping = mixed.filter((slot) => !finishSlot(draft, slot, memory, rules))
+  const overlapping = yield* filterInSteps(mixed, (slot) => !finishSlot(draft, slot, memory, rules))
   // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
-  const todo = dirty.filter((s) => !memory.failed.has(s.key))
+  const todo = yield* filterInSteps(dirty, (s) => !memory.failed.has(s.key))
   const isOverlapping = new Set(overlapping)
   let busy = 0
-  for (const slot of slots)
+  for (const slot of slots) {
+    yield
     if (
       !memory.failed.has(slot.key) &&
       (isOverlapping.has(slot) || isBusy(draft, slot, memory, rules, todo.length > 0))
     )
       busy++
+  }
   const batch = todo.slice(0, Math.max(0, rules.parallelism - busy))
   const lacksAddresses =
     batch.length > 0 && rules.order === UpdateOrder.STOP_FIRST && !draft.hasAddressesFor(batch.length)
@@ -118,6 +121,7 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
     if (lacksAddresses && slot.stale.some(isServing))
       draft.create({ key: slot.key, desiredState: TaskState.TASK_READY })
     else replace(draft, slot, rules)
+    yield
   }
   if (!isActive) return
   if (todo.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
@@ -125,17 +129,19 @@ export function planUpdate(draft: ServiceDraft, keys: readonly string[], memory:
     return
   }
   // A task that is stopping may be about to free what a pending one needs.
-  if (!keys.some((key) => draft.isStopping(key))) reportBlocked(draft, blockedReason(slots, overlapping, memory))
-  if (dirty.length + mixed.length + busy === 0) complete(draft, slots, memory, rules, isRollback)
+  if (!(yield* someInSteps(keys, (key) => draft.isStopping(key))))
+    reportBlocked(draft, yield* blockedReason(slots, overlapping, memory))
+  if (dirty.length + mixed.length + busy === 0) yield* complete(draft, slots, memory, rules, isRollback)
 }
 
 /** Why the update cannot proceed: a new task has no address or node, or keeps failing beside the old one. */
-function blockedReason(
+function* blockedReason(
   slots: readonly SlotView[],
   overlapping: readonly SlotView[],
   memory: UpdateProgress,
-): string | null {
+): Steps<string | null> {
   for (const slot of slots) {
+    yield
     if (!memory.updated.has(slot.key)) continue
     const pending = slot.clean.find((t) => isWanted(t) && stateOf(t) < TaskState.TASK_ASSIGNED && t.status?.err)
     if (pending) return pendingReason(pending, overlapping.includes(slot))
@@ -193,12 +199,12 @@ function viewSlot(draft: ServiceDraft, key: string): SlotView {
  * Brings the memory up to date with the store. Slots that have an older task beside an up-to-date one made since the
  * start were updated.
  */
-function syncProgress(
+function* syncProgress(
   draft: ServiceDraft,
   slots: readonly SlotView[],
   memory: UpdateProgress,
   startedMs: number,
-): void {
+): Steps {
   const update = `${startedMs}/${draft.service.specVersion?.index ?? ''}`
   if (memory.update !== update) {
     memory.update = update
@@ -207,12 +213,15 @@ function syncProgress(
     memory.runningSince.clear()
     memory.settled.clear()
     for (const { key } of slots) {
+      yield
       const isNew = draft.slot(key).some((t) => createdMs(t) >= startedMs && !draft.isDirty(t))
       if (isNew && draft.slot(key).some((t) => createdMs(t) < startedMs)) memory.updated.add(key)
     }
   }
-  const present = new Set(slots.map((s) => s.key))
+  const present = new Set<string>()
+  yield* forEachInSteps(slots, (s) => present.add(s.key))
   for (const key of memory.updated) {
+    yield
     if (!present.has(key)) {
       memory.updated.delete(key)
       memory.failed.delete(key)
@@ -232,14 +241,15 @@ const settle = (memory: UpdateProgress, key: string, task: Task): void => {
 }
 
 /** Records this update's tasks that failed before or within the monitor period. Returns the latest. */
-function recordFailures(
+function* recordFailures(
   draft: ServiceDraft,
   memory: UpdateProgress,
   rules: UpdateRules,
   startedMs: number,
-): Failure | null {
+): Steps<Failure | null> {
   let latest: Failure | null = null
   for (const key of memory.updated) {
+    yield
     for (const task of draft.slot(key)) {
       if (createdMs(task) < startedMs || !isTerminal(task)) continue
       const known = memory.failed.get(key)
@@ -344,16 +354,19 @@ function replace(draft: ServiceDraft, slot: SlotView, rules: UpdateRules): void 
  * Ends the update when all slots are new and the last one has been watched for `monitor`, or a little longer than the
  * delay.
  */
-function complete(
+function* complete(
   draft: ServiceDraft,
   slots: readonly SlotView[],
   memory: UpdateProgress,
   rules: UpdateRules,
   isRollback: boolean,
-): void {
+): Steps {
   const watchMs = rules.monitorMs < rules.delayMs ? rules.delayMs + 1_000 : rules.monitorMs
   let lastMs = 0
-  for (const { key } of slots) lastMs = Math.max(lastMs, memory.settled.get(key) ?? 0)
+  for (const { key } of slots) {
+    lastMs = Math.max(lastMs, memory.settled.get(key) ?? 0)
+    yield
+  }
   if (lastMs + watchMs > draft.nowMs) draft.wakeAt(lastMs + watchMs)
   else if (isRollback) {
     const message = rollbackCompleted(draft.service.updateStatus?.message ?? '')

@@ -1,8 +1,8 @@
-import { type Clock, Emitter, isKind, type Timer } from '../../common/index.js'
+import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader-connection.js'
-import type { ReadView, Store } from '../store/index.js'
+import type { Commit, ReadView, Store } from '../store/index.js'
 import { COMPONENT_RULES } from './component-rules.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { nodeProblems } from './node-rules.js'
@@ -39,6 +39,9 @@ export class StatusMonitor implements StatusSource {
   /** When the leader was lost, by both clocks; null while there is one. */
   #leaderLost: { readonly wallMs: number; readonly monotonicMs: number } | null = null
   #isFollowing = false
+  /** Set while the store is being read in slices, with the commits that have come since. */
+  #backlog: { readonly commit: Commit; readonly view: ReadView }[] | null = null
+  #loaded: Promise<void> = Promise.resolve()
   #isStopped = false
   #pending: Timer | null = null
   #durationMs = 0
@@ -62,10 +65,11 @@ export class StatusMonitor implements StatusSource {
     if (this.#isFollowing || this.#isStopped) return
     this.#isFollowing = true
     const { store } = this.modules
-    this.#services.load(store.view())
+    this.#load()
     this.#stops.push(
       store.onCommit((commit) => {
-        if (commit.reset) this.#services.load(store.view())
+        if (commit.reset) this.#load()
+        else if (this.#backlog !== null) this.#backlog.push({ commit, view: store.view() })
         else this.#services.apply(commit, store.view())
         this.#schedule()
       }),
@@ -83,7 +87,8 @@ export class StatusMonitor implements StatusSource {
     const lost = this.#leaderLost
     // An election is no loss of the quorum.
     if (lost && this.modules.clock.monotonic() - lost.monotonicMs >= NO_LEADER_MS) return this.#withoutQuorum()
-    if (!this.#isFollowing) return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: [] }
+    if (!this.#isFollowing || this.#backlog !== null)
+      return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: [] }
     const view = this.modules.store.view()
     const nowMs = this.modules.clock.now()
     const nodes = view.list('node')
@@ -107,11 +112,33 @@ export class StatusMonitor implements StatusSource {
       return this.#withoutQuorum()
     }
     this.followStore()
+    while (this.#backlog !== null) await this.#loaded
     return this.current()
   }
 
   onEvaluated(listener: (status: ClusterStatus) => void): () => void {
     return this.#evaluated.on(listener)
+  }
+
+  #load(): void {
+    this.#loaded = runInSlices(this.#readStore(), { clock: this.modules.clock })
+  }
+
+  *#readStore(): Steps {
+    const backlog: { readonly commit: Commit; readonly view: ReadView }[] = []
+    this.#backlog = backlog
+    // After another snapshot, the next reading takes over.
+    const isReplaced = (): boolean => this.#backlog !== backlog
+    for (const _ of this.#services.load(this.modules.store.view())) {
+      yield
+      if (isReplaced()) return
+    }
+    for (const { commit, view } of backlog) {
+      this.#services.apply(commit, view)
+      for (const _ of commit.events) yield
+      if (isReplaced()) return
+    }
+    this.#backlog = null
   }
 
   #withoutQuorum(): ClusterStatus {

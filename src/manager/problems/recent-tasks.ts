@@ -1,52 +1,87 @@
-import type { Task } from '#proto'
-import { byCreation, isWanted } from '../objects/index.js'
+import { type Task, TaskState } from '#proto'
+import { byCreation, isWanted, stateOf, TaskCounts } from '../objects/index.js'
 
 /** How many replaced tasks of a slot are indexed. A crash loop needs three. */
 const REPLACED_MAX = 10
+/** The rules read at most this many slots of a service. */
+export const SAMPLE_SLOTS = 500
 
 /** A slot number or, for global services, a node id. */
-const slotOf = (task: Task): number | string => task.slot || task.nodeId
+type SlotKey = number | string
+const slotOf = (task: Task): SlotKey => task.slot || task.nodeId
+
+const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING
+const isHealthy = (task: Task): boolean =>
+  isRunning(task) || (task.jobIteration !== null && stateOf(task) === TaskState.TASK_COMPLETE)
 
 /**
- * An index of the tasks that should run, and of the last ones before them in each slot. Its size, and so the cost of
- * the rules, does not depend on the task history limit.
+ * An index of one service's tasks that should run, and of the last ones before them in each slot. The cost of the rules
+ * depends neither on the task history limit nor on the number of replicas.
  */
 export class RecentTasks {
-  readonly #services = new Map<string, Map<number | string, Task[]>>()
+  /** Of all tasks, whether indexed or not. */
+  readonly counts = new TaskCounts()
+  readonly runningByNode = new Map<string, number>()
+  readonly #slots = new Map<SlotKey, Task[]>()
+  /** The slots whose newest task does not run. */
+  readonly #unhealthy = new Set<SlotKey>()
+  /** The slots that changed last, of those that are unhealthy or have an earlier task. */
+  readonly #changed = new Set<SlotKey>()
 
-  /** The slots of a service, each with its oldest task first. */
-  slots(serviceId: string): (readonly Task[])[] {
-    return [...(this.#services.get(serviceId)?.values() ?? [])]
+  /** The slots, each with its oldest task first. Of a large service, a sample of those that may have a problem. */
+  slots(): (readonly Task[])[] {
+    if (this.#slots.size <= SAMPLE_SLOTS) return [...this.#slots.values()]
+    const sample = new Set<SlotKey>()
+    // Half of the sample is kept for slots that do not run, however many others change.
+    for (const key of this.#unhealthy) {
+      if (sample.size >= SAMPLE_SLOTS / 2) break
+      sample.add(key)
+    }
+    return [...new Set([...this.#changed, ...sample])].map((key) => this.#slots.get(key)!)
   }
 
   /** The newest indexed task in the slot of `task`. */
   newestInSlot(task: Task): Task | undefined {
-    return this.#services.get(task.serviceId)?.get(slotOf(task))?.at(-1)
+    return this.#slots.get(slotOf(task))?.at(-1)
   }
 
   add(task: Task): void {
-    if (task.serviceId === '') return
-    const slots = this.#services.get(task.serviceId) ?? new Map<number | string, Task[]>()
-    const slot = slots.get(slotOf(task)) ?? []
-    slot.splice(slot.findLastIndex((t) => byCreation(t, task) < 0) + 1, 0, task)
-    if (slot.length > REPLACED_MAX) {
-      const replaced = slot.filter((t) => !isWanted(t))
+    this.#count(task, 1)
+    const slot = this.#slots.get(slotOf(task))
+    if (slot === undefined) this.#slots.set(slotOf(task), [task])
+    else {
+      slot.splice(slot.findLastIndex((t) => byCreation(t, task) < 0) + 1, 0, task)
+      const replaced = slot.length > REPLACED_MAX ? slot.filter((t) => !isWanted(t)) : []
       if (replaced.length > REPLACED_MAX) slot.splice(slot.indexOf(replaced[0]!), 1)
     }
-    this.#services.set(task.serviceId, slots.set(slotOf(task), slot))
+    this.#classify(slotOf(task))
   }
 
   remove(task: Task): void {
-    const slots = this.#services.get(task.serviceId)
-    const slot = slots?.get(slotOf(task))
+    this.#count(task, -1)
+    const slot = this.#slots.get(slotOf(task))
     const index = slot?.findIndex((t) => t.id === task.id) ?? -1
-    if (!slots || !slot || index < 0) return
+    if (!slot || index < 0) return
     slot.splice(index, 1)
-    if (slot.length === 0) slots.delete(slotOf(task))
-    if (slots.size === 0) this.#services.delete(task.serviceId)
+    if (slot.length === 0) this.#slots.delete(slotOf(task))
+    this.#classify(slotOf(task))
   }
 
-  clear(): void {
-    this.#services.clear()
+  #count(task: Task, by: 1 | -1): void {
+    this.counts.add(task, by)
+    if (!isWanted(task) || !isRunning(task)) return
+    const count = (this.runningByNode.get(task.nodeId) ?? 0) + by
+    if (count > 0) this.runningByNode.set(task.nodeId, count)
+    else this.runningByNode.delete(task.nodeId)
+  }
+
+  #classify(key: SlotKey): void {
+    const slot = this.#slots.get(key) ?? []
+    const isUnhealthy = slot.length > 0 && !isHealthy(slot.at(-1)!)
+    if (isUnhealthy) this.#unhealthy.add(key)
+    else this.#unhealthy.delete(key)
+    this.#changed.delete(key)
+    if (isUnhealthy || slot.length > 1) this.#changed.add(key)
+    if (this.#changed.size > SAMPLE_SLOTS / 2) this.#changed.delete(this.#changed.values().next().value!)
   }
 }

@@ -1,4 +1,5 @@
-import { type Service, type Task, TaskState } from '#proto'
+import type { Service, Task, TaskState } from '#proto'
+import { forEachInSteps, type Steps } from '../../common/index.js'
 import { serviceStatus } from '../control/service-status.js'
 import { isWanted, stateOf } from '../objects/index.js'
 import { attemptOf } from '../scheduler/crash-loop.js'
@@ -16,29 +17,33 @@ export interface EvaluatedService {
 
 /** Caches the counts and problems of each service until a commit changes the service or one of its tasks. */
 export class ServiceCache {
-  readonly #tasks = new RecentTasks()
+  readonly #tasks = new Map<string, RecentTasks>()
   readonly #results = new Map<string, EvaluatedService>()
   readonly #restarts = new Map<string, number>()
 
-  /** Starts over from this state. */
-  load(view: ReadView): void {
+  /** Starts over from this state. The steps have to end before the next call of any method. */
+  load(view: ReadView): Steps {
     this.#tasks.clear()
     this.#results.clear()
     for (const id of this.#restarts.keys()) if (!view.get('service', id)) this.#restarts.delete(id)
-    for (const task of view.list('task')) this.#tasks.add(task)
+    return forEachInSteps(view.iterate('task'), (task) => this.#tasksOf(task.serviceId, view)?.add(task))
   }
 
   /** Follows a commit. `view` includes it. */
   apply(commit: Commit, view: ReadView): void {
     for (const event of commit.events) {
       if (event.kind === 'task') {
-        if (event.old) this.#tasks.remove(event.old)
-        else this.#countRestart(event.object, view)
-        if (event.action !== 'remove') this.#tasks.add(event.object)
+        const tasks = this.#tasksOf(event.object.serviceId, view)
+        if (tasks === null) continue
+        if (event.old) tasks.remove(event.old)
+        else this.#countRestart(event.object, tasks)
+        if (event.action !== 'remove') tasks.add(event.object)
         this.#results.delete(event.object.serviceId)
       } else if (event.kind === 'service') {
         this.#results.delete(event.object.id)
-        if (event.action === 'remove') this.#restarts.delete(event.object.id)
+        if (event.action !== 'remove') continue
+        this.#restarts.delete(event.object.id)
+        this.#tasks.delete(event.object.id)
       } else if (event.kind === 'node' && event.old && nodeName(event.old) !== nodeName(event.object))
         this.#results.clear()
     }
@@ -58,11 +63,12 @@ export class ServiceCache {
   }
 
   #evaluate(service: Service, view: ReadView, nowMs: number): EvaluatedService {
-    const slots = this.#tasks.slots(service.id)
-    const tasks = slots.flat()
-    const status = serviceStatus({ tasksOfService: () => tasks }, service)
-    const wanted = tasks.filter(isWanted)
-    const running = wanted.filter((t) => stateOf(t) === TaskState.TASK_RUNNING)
+    const tasks = this.#tasksOf(service.id, view)!
+    const slots = tasks.slots()
+    const status = serviceStatus(tasks.counts, service)
+    const tasksByState = new Map<TaskState, number>()
+    for (const { task, count } of tasks.counts)
+      if (isWanted(task)) tasksByState.set(stateOf(task), (tasksByState.get(stateOf(task)) ?? 0) + count)
     const nameOfNode = (id: string): string | undefined => {
       const node = view.get('node', id)
       return node ? nodeName(node) : undefined
@@ -71,24 +77,23 @@ export class ServiceCache {
       summary: {
         service,
         status,
-        tasksByState: countBy(wanted, stateOf),
-        tasksByNode: countBy(running, (t) => t.nodeId),
+        tasksByState,
+        tasksByNode: new Map(tasks.runningByNode),
         restarts: this.#restarts.get(service.id) ?? 0,
       },
       problems: serviceProblems({ service, status, slots }, { nowMs, nodeName: nameOfNode }),
     }
   }
 
-  #countRestart(task: Task, view: ReadView): void {
-    const previous = this.#tasks.newestInSlot(task)
-    if (!previous || attemptOf(previous, task.jobIteration !== null).state !== 'exited') return
-    if (view.get('service', task.serviceId))
-      this.#restarts.set(task.serviceId, (this.#restarts.get(task.serviceId) ?? 0) + 1)
+  /** Null if there is no such service. */
+  #tasksOf(serviceId: string, view: ReadView): RecentTasks | null {
+    if (!this.#tasks.has(serviceId) && view.get('service', serviceId)) this.#tasks.set(serviceId, new RecentTasks())
+    return this.#tasks.get(serviceId) ?? null
   }
-}
 
-function countBy<K>(tasks: readonly Task[], keyOf: (task: Task) => K): Map<K, number> {
-  const counts = new Map<K, number>()
-  for (const task of tasks) counts.set(keyOf(task), (counts.get(keyOf(task)) ?? 0) + 1)
-  return counts
+  #countRestart(task: Task, tasks: RecentTasks): void {
+    const previous = tasks.newestInSlot(task)
+    if (!previous || attemptOf(previous, task.jobIteration !== null).state !== 'exited') return
+    this.#restarts.set(task.serviceId, (this.#restarts.get(task.serviceId) ?? 0) + 1)
+  }
 }

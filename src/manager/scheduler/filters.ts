@@ -1,5 +1,6 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
+import { NODE_TASKS_MAX } from '../objects/index.js'
 import { constraintValue, matchesConstraints, normalArch, parseConstraint } from './constraints.js'
 import { hasDevice, requestedDevices } from './devices.js'
 import { hostPortsOf, type NodeInfo } from './node-info.js'
@@ -235,6 +236,15 @@ const maxReplicas: Filter = {
   },
 }
 
+const maxTasks: Filter = {
+  name: 'maxTasks',
+  fits: (task, node) => task.nodeId !== '' || node.totalTasks < NODE_TASKS_MAX,
+  explain: on(`limit of ${NODE_TASKS_MAX} tasks per node reached`),
+  requested: () => '',
+  compare: (_task, node) =>
+    node.totalTasks < NODE_TASKS_MAX ? '' : `${node.totalTasks} of at most ${NODE_TASKS_MAX} tasks`,
+}
+
 /**
  * The filters in the order in which they are asked. The first one that refuses a node is the reason that is counted for
  * it.
@@ -248,6 +258,7 @@ export const FILTERS: readonly Filter[] = [
   platform,
   hostPort,
   maxReplicas,
+  maxTasks,
 ]
 
 /** Counts the rejected nodes by filter, and formats the message. */

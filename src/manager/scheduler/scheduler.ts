@@ -1,12 +1,13 @@
 import type { Node, Task } from '#proto'
 import { TaskState } from '#proto'
-import { type Clock, newObjectId, type Timer } from '../../common/index.js'
+import { type Clock, newObjectId, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
   equal,
   isWanted,
   type PlannedWrite,
   stateOf,
+  TaskQueue,
   timestamp,
   WorkLoop,
   writePendingReason,
@@ -22,11 +23,6 @@ import { claimGeneric, fits, reservationsOf } from './resources.js'
 import { chooseNode } from './volume-constraints.js'
 
 /**
- * How many tasks are placed in one pass. More follow in the next one, while the first are already on their way to their
- * nodes.
- */
-const TASKS_PER_PASS = 20_000
-/**
  * A burst of new tasks is gathered until none came for the first of these times, and at most for the second, both in
  * ms. A single task is placed at once.
  */
@@ -34,6 +30,8 @@ const BURST_QUIET_MS = 5
 const BURST_MAX_MS = 50
 /** How long freed resources are gathered, in ms, before tasks that found no node are tried again. */
 const RETRY_DEBOUNCE_MS = 50
+/** After this time, in ms, a pass takes no further small group. Each one costs time for every node. */
+const PASS_MS = 20
 
 export interface SchedulerModules {
   readonly store: Store
@@ -46,18 +44,14 @@ export interface SchedulerModules {
 /**
  * Gives pending tasks a node. Tasks of one service and version are placed together. The first ones are placed at once,
  * and those that come while their write is in flight are the next batch. Groups that found no node wait until nodes or
- * tasks change.
+ * tasks change. A pass places a limited number of tasks, as `TaskQueue` selects them.
  */
 export class Scheduler {
   readonly #modules: SchedulerModules
   readonly #loop: WorkLoop
   readonly #nodes = new Map<string, NodeInfo>()
   #counts = new ServiceCounts()
-  /** From a group to its tasks without a node. */
-  readonly #groups = new Map<string, Map<string, Task>>()
-  readonly #dirty = new Set<string>()
-  /** Groups with tasks for which the last attempt found no node. */
-  readonly #unschedulable = new Set<string>()
+  #pending = new TaskQueue(groupOf)
   /** Tasks whose assignment is being written. */
   readonly #inFlight = new Set<string>()
   #retry: Timer | null = null
@@ -88,24 +82,23 @@ export class Scheduler {
     await this.#loop.stop()
   }
 
-  #rebuild(view: ReadView): void {
+  *#rebuild(view: ReadView): Steps {
     this.#nodes.clear()
     this.#counts = new ServiceCounts()
-    this.#groups.clear()
-    this.#dirty.clear()
-    this.#unschedulable.clear()
+    this.#pending = new TaskQueue(groupOf)
     this.#inFlight.clear()
     for (const node of view.list('node')) this.#nodes.set(node.id, new NodeInfo(node, this.#counts))
-    for (const task of view.list('task')) {
+    for (const task of view.iterate('task')) {
+      yield
       this.#noteTask(task)
       if (hasFailed(task)) this.#nodes.get(task.nodeId)?.recordFailure(task)
     }
-    if (this.#dirty.size > 0) this.#loop.kick()
+    if (this.#pending.isDue) this.#loop.kick()
   }
 
   #onCommit(commit: Commit): void {
     for (const event of commit.events) this.#onEvent(event)
-    if (this.#dirty.size > 0) this.#schedulePass()
+    if (this.#pending.isDue) this.#schedulePass()
   }
 
   #schedulePass(): void {
@@ -126,7 +119,7 @@ export class Scheduler {
   #onEvent(event: StoreEvent): void {
     if (event.kind === 'task') {
       if (event.action === 'remove') {
-        this.#forgetPending(event.object)
+        this.#pending.delete(event.object)
         if (this.#nodes.get(event.object.nodeId)?.forget(event.object.id)) this.#retryUnschedulable()
         return
       }
@@ -171,37 +164,17 @@ export class Scheduler {
     if (this.#inFlight.has(task.id)) return
     // The container of an attachment is on its node already. All that it waits for is its address.
     if (stateOf(task) !== TaskState.TASK_PENDING || !isWanted(task) || task.spec?.attachment != null) {
-      this.#forgetPending(task)
+      this.#pending.delete(task)
       return
     }
-    const key = groupOf(task)
-    let group = this.#groups.get(key)
-    if (group === undefined) {
-      group = new Map()
-      this.#groups.set(key, group)
-    }
-    const isNew = !group.has(task.id)
-    group.set(task.id, task)
-    if (!isNew) return
-    this.#arrived++
-    this.#dirty.add(key)
-  }
-
-  #forgetPending(task: Task): void {
-    if (this.#groups.size === 0) return
-    const key = groupOf(task)
-    const group = this.#groups.get(key)
-    if (!group?.delete(task.id) || group.size > 0) return
-    this.#groups.delete(key)
-    this.#dirty.delete(key)
-    this.#unschedulable.delete(key)
+    if (this.#pending.set(task)) this.#arrived++
   }
 
   #retryUnschedulable(): void {
-    if (this.#unschedulable.size === 0 || this.#retry !== null) return
+    if (!this.#pending.hasWaiting || this.#retry !== null) return
     this.#retry = this.#modules.clock.after(RETRY_DEBOUNCE_MS, () => {
       this.#retry = null
-      for (const key of this.#unschedulable) this.#dirty.add(key)
+      this.#pending.retry()
       this.#loop.kick()
     })
   }
@@ -209,34 +182,28 @@ export class Scheduler {
   async #pass(): Promise<void> {
     const nowMs = Math.floor(this.#modules.clock.now())
     this.#arrived = 0
-    const writes: (PlannedWrite & { readonly task: Task })[] = []
-    let placedCount = 0
+    const writes: (PlannedWrite & { readonly task: Task; readonly nodeId: string })[] = []
     const state = { view: this.#modules.store.view(), nodes: this.#nodes, counts: this.#counts, nowMs }
     const volumes = new VolumePlacement(state.view)
     const place = (task: Task, node: NodeInfo): void => {
       const assigned = assign(task, node, nowMs)
       const volumeAssignment = volumes.assign(task, node.node, this.#modules.newId ?? newObjectId)
       node.updateTask(assigned)
-      this.#forgetPending(task)
+      this.#pending.delete(task)
       this.#inFlight.add(task.id)
-      writes.push({ task, write: writeAssignment(assigned, volumeAssignment) })
-      placedCount++
+      writes.push({ task, nodeId: assigned.nodeId, write: writeAssignment(assigned, volumeAssignment) })
     }
-    for (const key of [...this.#dirty]) {
-      if (placedCount >= TASKS_PER_PASS) break
-      this.#dirty.delete(key)
-      this.#unschedulable.delete(key)
-      const group = this.#groups.get(key)
-      if (group === undefined) continue
-      const leavePending = (task: Task, reason: string): void => {
-        this.#unschedulable.add(key)
-        if (task.status?.err === reason) return
-        const write = writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs })
-        writes.push({ task, write })
-      }
+    const leavePending = (task: Task, reason: string): void => {
+      if (task.status?.err === reason) return
+      const write = writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs })
+      writes.push({ task, nodeId: task.nodeId, write })
+    }
+    const { clock } = this.#modules
+    const endMs = clock.monotonic() + PASS_MS
+    for (const batch of this.#pending.batches(() => clock.monotonic() >= endMs)) {
       // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them.
       const tasks: Task[] = []
-      for (const task of [...group.values()]) {
+      for (const task of batch.tasks) {
         const constraint = volumes.constraintOf(task)
         const choice = constraint.kind === 'none' ? null : chooseNode(task, constraint, state)
         if (choice === null) tasks.push(task)
@@ -247,9 +214,13 @@ export class Scheduler {
         ? this.#placePreassigned(tasks, place)
         : placeGroup({ tasks, nodes: this.#nodes.values(), counts: this.#counts, nowMs, place })
       for (const task of unplaced) leavePending(task, reason)
+      // A task with a volume may fit at its home, or wait for it, whatever becomes of the others.
+      if (unplaced.length > 0 && tasks.length === batch.tasks.length) batch.endRetry()
     }
-    if (this.#dirty.size > 0) this.#loop.kick()
-    if (writes.length === 0) return
+    if (writes.length === 0) {
+      if (this.#pending.isDue) this.#loop.continueLater()
+      return
+    }
     const refused = await writePlanned(this.#modules.store, writes)
     this.#inFlight.clear()
     const view = this.#modules.store.view()
@@ -261,12 +232,13 @@ export class Scheduler {
           taskId: task.id,
           error: error.message,
         })
-      for (const node of this.#nodes.values()) node.forget(task.id)
+      this.#nodes.get(planned.nodeId)?.forget(task.id)
       const present = view.get('task', task.id)
+      this.#pending.delete(task)
       if (present !== null) this.#noteTask(present)
     }
     if (refused.length > 0) this.#loop.requeue()
-    else if (this.#dirty.size > 0) this.#loop.kick()
+    else if (this.#pending.isDue) this.#loop.kick()
   }
 
   /** Places tasks that were made for one node, which are those of global services. */

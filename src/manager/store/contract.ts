@@ -41,6 +41,8 @@ export type Kind = keyof Tables
 export interface ReadView {
   get<K extends Kind>(kind: K, id: string): Tables[K] | null
   list<K extends Kind>(kind: K): readonly Tables[K][]
+  /** As `list`, but looked up a few at a time, for work that runs in slices. */
+  iterate<K extends Kind>(kind: K): Iterable<Tables[K]>
   /**
    * Finds an object by its name, without regard to case. Tasks have no names. A node's name is its host name; of
    * several nodes with the same one, the oldest is returned. Removed services that still have tasks are not found.
@@ -49,6 +51,12 @@ export interface ReadView {
   /** At most `limit` objects whose ids begin with the prefix. */
   byIdPrefix<K extends Kind>(kind: K, prefix: string, limit: number): readonly Tables[K][]
   tasksOfService(serviceId: string): readonly Task[]
+  /** As `tasksOfService`, but looked up a few at a time. */
+  iterateTasksOfService(serviceId: string): Iterable<Task>
+  /** How many tasks the service has, or `limit` if that is less. The cost grows with the result. */
+  countTasksOfService(serviceId: string, limit: number): number
+  /** The replicas and completions of all services that are not removed. It costs nothing. */
+  requestedTasks(): number
   tasksOfNode(nodeId: string): readonly Task[]
   tasksOfSlot(serviceId: string, slot: number): readonly Task[]
   /** The services that refer to the network. */
@@ -56,6 +64,8 @@ export interface ReadView {
   servicesUsingSecret(secretId: string): readonly Service[]
   servicesUsingConfig(configId: string): readonly Service[]
   tasksUsingNetwork(networkId: string): readonly Task[]
+  /** How many tasks keep addresses in the network. It does not read the tasks, nor visit those that wait for one. */
+  countTasksWithAddresses(networkId: string): number
   /** Services that publish this port in either mode, as their specification wants it or as it was allocated. */
   servicesPublishing(protocol: PortProtocol, publishedPort: number): readonly Service[]
   /** The one cluster object; null until the first manager has written it. */

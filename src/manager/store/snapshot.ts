@@ -1,6 +1,7 @@
-import { StoreChain, StoreSnapshot } from '#proto'
+import { StoreChain, StoreSnapshot, type Task } from '#proto'
 import { invalid } from '../../common/index.js'
 import type { Kind, Tables } from './contract.js'
+import { withSharedParts } from './shared-parts.js'
 import { State } from './state.js'
 import { freeze, KINDS } from './tables.js'
 
@@ -35,7 +36,7 @@ export function* encodeState(state: State): Generator<Uint8Array> {
 function* messages(state: State): Generator<Uint8Array> {
   yield StoreSnapshot.encode(StoreSnapshot.create({ chain: StoreChain.create({ sequence: state.chain }) }))
   for (const kind of KINDS)
-    for (const object of state.inOrder(kind))
+    for (const object of state.iterate(kind))
       yield StoreSnapshot.encode(StoreSnapshot.create({ [`${kind}s`]: [object] }))
 }
 
@@ -44,11 +45,15 @@ export async function decodeState(index: number, pieces: AsyncIterable<Uint8Arra
   const edit = {}
   let state = State.empty()
   let chain = 0
+  let lastTask: Task | null = null
   for await (const fields of wholeFields(pieces)) {
     const part = StoreSnapshot.decode(fields)
     chain = part.chain?.sequence ?? chain
     for (const kind of KINDS)
-      for (const object of part[`${kind}s`] as Tables[Kind][]) state = state.put(kind, freeze(object), edit)
+      for (const object of part[`${kind}s`] as Tables[Kind][]) {
+        if (kind === 'task') lastTask = withSharedParts(object as Task, lastTask, state)
+        state = state.put(kind, freeze(kind === 'task' ? lastTask! : object), edit)
+      }
   }
   return state.at(index, chain)
 }

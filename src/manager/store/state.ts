@@ -1,4 +1,5 @@
 import type { Cluster, PortProtocol, Service, Task } from '#proto'
+import { REPLICAS_MAX, requestedTasks } from '../objects/limits.js'
 import { type Edit, Tree } from './btree.js'
 import type { Kind, ReadView, Tables } from './contract.js'
 import { KINDS, key, TABLES } from './tables.js'
@@ -13,6 +14,13 @@ interface Row<T> {
 const entryKey = (k: string, sequence: number): string => `${k}\0${sequence.toString(36).padStart(10, '0')}`
 
 const WALK_STEP = 64
+
+/** A task has a few keys, but a service with a range of ports has thousands. */
+function without(keys: readonly string[], others: readonly string[]): string[] {
+  if (others.length <= 16) return keys.filter((k) => !others.includes(k))
+  const excluded = new Set(others)
+  return keys.filter((k) => !excluded.has(k))
+}
 
 /** The objects of one kind at one moment. It never changes; `put` and `drop` return another one. */
 class TableState<K extends Kind> {
@@ -71,6 +79,30 @@ class TableState<K extends Kind> {
     return found
   }
 
+  /** As `find`, but looked up a few at a time. */
+  *findInOrder(k: string): Generator<Tables[K]> {
+    const start = `${k}\0`
+    for (let from = start; ; ) {
+      const some: Tables[K][] = []
+      this.index.scan(from, (entry, id) => {
+        if (!entry.startsWith(start)) return false
+        some.push(this.rows.get(id)!.object)
+        if (some.length < WALK_STEP) return true
+        from = `${entry}\0`
+        return false
+      })
+      yield* some
+      if (some.length < WALK_STEP) return
+    }
+  }
+
+  count(k: string, limit: number): number {
+    let count = 0
+    const start = `${k}\0`
+    this.index.scan(start, (entry) => entry.startsWith(start) && ++count < limit)
+    return Math.min(count, limit)
+  }
+
   byIdPrefix(prefix: string, limit: number): Tables[K][] {
     const found: Tables[K][] = []
     this.rows.scan(prefix, (id, row) => {
@@ -88,8 +120,8 @@ class TableState<K extends Kind> {
     const now = keysOf(object)
     const before = old ? keysOf(old.object) : []
     let index = this.index
-    for (const k of before) if (!now.includes(k)) index = index.delete(entryKey(k, sequence), edit)
-    for (const k of now) if (!before.includes(k)) index = index.set(entryKey(k, sequence), object.id, edit)
+    for (const k of without(before, now)) index = index.delete(entryKey(k, sequence), edit)
+    for (const k of without(now, before)) index = index.set(entryKey(k, sequence), object.id, edit)
     return new TableState(
       this.kind,
       this.rows.set(object.id, { object, sequence }, edit),
@@ -115,6 +147,10 @@ class TableState<K extends Kind> {
   }
 }
 
+/** Earlier versions accepted any number. It is capped, so that the sum stays exact. */
+const requestedBy = (service: Service | null): number =>
+  service === null || service.pendingDelete ? 0 : Math.min(requestedTasks(service.spec), REPLICAS_MAX)
+
 type AllTables = { readonly [K in Kind]: TableState<K> }
 
 /** All tables at one moment, and the version (Raft index) that made it. */
@@ -124,23 +160,30 @@ export class State implements ReadView {
     readonly version: number,
     /** The sequence of the last proposal that was applied; see StoreChain. */
     readonly chain: number,
+    private readonly requested: number,
   ) {}
 
   static empty(): State {
-    return new State(Object.fromEntries(KINDS.map((k) => [k, TableState.empty(k)])) as unknown as AllTables, 0, 0)
+    return new State(Object.fromEntries(KINDS.map((k) => [k, TableState.empty(k)])) as unknown as AllTables, 0, 0, 0)
   }
 
   at(version: number, chain: number): State {
-    return new State(this.tables, version, chain)
+    return new State(this.tables, version, chain, this.requested)
   }
 
   put<K extends Kind>(kind: K, object: Tables[K], edit: Edit): State {
+    const requested = kind === 'service' ? this.#requestedWith(object.id, object as Service) : this.requested
     const table = (this.tables[kind] as unknown as TableState<K>).put(object, edit)
-    return new State({ ...this.tables, [kind]: table }, this.version, this.chain)
+    return new State({ ...this.tables, [kind]: table }, this.version, this.chain, requested)
   }
 
   drop(kind: Kind, id: string, edit: Edit): State {
-    return new State({ ...this.tables, [kind]: this.tables[kind].drop(id, edit) }, this.version, this.chain)
+    const requested = kind === 'service' ? this.#requestedWith(id, null) : this.requested
+    return new State({ ...this.tables, [kind]: this.tables[kind].drop(id, edit) }, this.version, this.chain, requested)
+  }
+
+  #requestedWith(serviceId: string, service: Service | null): number {
+    return this.requested - requestedBy(this.get('service', serviceId)) + requestedBy(service)
   }
 
   get<K extends Kind>(kind: K, id: string): Tables[K] | null {
@@ -151,7 +194,7 @@ export class State implements ReadView {
     return this.#table(kind).list()
   }
 
-  inOrder<K extends Kind>(kind: K): Iterable<Tables[K]> {
+  iterate<K extends Kind>(kind: K): Iterable<Tables[K]> {
     return this.#table(kind).inOrder()
   }
 
@@ -165,6 +208,18 @@ export class State implements ReadView {
 
   tasksOfService(serviceId: string): readonly Task[] {
     return this.tables.task.find(key.service(serviceId))
+  }
+
+  iterateTasksOfService(serviceId: string): Iterable<Task> {
+    return this.tables.task.findInOrder(key.service(serviceId))
+  }
+
+  countTasksOfService(serviceId: string, limit: number): number {
+    return this.tables.task.count(key.service(serviceId), limit)
+  }
+
+  requestedTasks(): number {
+    return this.requested
   }
 
   tasksOfNode(nodeId: string): readonly Task[] {
@@ -189,6 +244,10 @@ export class State implements ReadView {
 
   tasksUsingNetwork(networkId: string): readonly Task[] {
     return this.tables.task.find(key.network(networkId))
+  }
+
+  countTasksWithAddresses(networkId: string): number {
+    return this.tables.task.count(key.addressIn(networkId), Number.POSITIVE_INFINITY)
   }
 
   servicesPublishing(protocol: PortProtocol, publishedPort: number): readonly Service[] {

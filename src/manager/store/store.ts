@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto'
-import { Meta, StoreAction, StoreChain, Timestamp, Version } from '#proto'
+import { Meta, StoreAction, StoreChain, type Task, Timestamp, Version } from '#proto'
 import { type Clock, conflict, Emitter, invalid, type ShoalError, unavailable } from '../../common/index.js'
 import type { AppliedProposal, ProposalOutcome, StateMachine } from '../../raft/index.js'
 import type { Edit } from './btree.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Tables, Transaction } from './contract.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
+import { withSharedParts } from './shared-parts.js'
 import { decodeState, encodeState } from './snapshot.js'
 import { State } from './state.js'
 import { type Change, freeze, fromAction, toAction } from './tables.js'
@@ -355,7 +356,10 @@ function applyChange(state: State, change: Change, index: number, edit: Edit, ev
   }
   if (change.action === 'update' && !old) return state
   const meta = Meta.create({ ...object.meta, version: Version.create({ index }) })
-  const stored = freeze({ ...object, meta }) as Tables[Kind]
+  const previous = events.at(-1)
+  const similar = (old ?? (previous?.kind === 'task' ? previous.object : null)) as Task | null
+  const compact = kind === 'task' ? withSharedParts(object as Task, similar, state) : object
+  const stored = freeze({ ...compact, meta }) as Tables[Kind]
   events.push({ action: old ? 'update' : 'create', kind, object: stored, old } as StoreEvent)
   return state.put(kind, stored, edit)
 }

@@ -19,6 +19,7 @@ import {
   type TaskSpec,
   Volume,
 } from '#proto'
+import { keepsAddresses } from '../objects/task.js'
 import type { Kind, Tables } from './contract.js'
 
 /** The schema of one kind: its codec, unique name and index keys. */
@@ -54,6 +55,7 @@ export const key = {
   node: (id: string) => `node:${id}`,
   slot: (serviceId: string, slot: number) => `slot:${serviceId}:${slot}`,
   network: (id: string) => `network:${id}`,
+  addressIn: (networkId: string) => `address:${networkId}`,
   secret: (id: string) => `secret:${id}`,
   config: (id: string) => `config:${id}`,
   port: (protocol: PortProtocol, port: number) => `port:${protocol}:${port}`,
@@ -95,7 +97,11 @@ function serviceKeys(service: Service): readonly string[] {
 
 function taskKeys(task: Task): readonly string[] {
   const keys = new Set(references(task.spec))
-  for (const n of task.networks) if (n.network) keys.add(key.network(n.network.id))
+  for (const { network } of task.networks) {
+    if (network === null) continue
+    keys.add(key.network(network.id))
+    if (keepsAddresses(task)) keys.add(key.addressIn(network.id))
+  }
   if (task.serviceId !== '') {
     keys.add(key.service(task.serviceId))
     keys.add(key.slot(task.serviceId, task.slot))

@@ -436,16 +436,3 @@ test('a global job does not run on nodes that fit only after it began, until it 
   t.deepEqual(places(), ['n1', 'n2', 'n3'])
   await c.stop()
 })
-
-test('a node that is down for a day loses its tasks to orphaned', async (t) => {
-  const c = await cluster(2)
-  const web = await c.createService('web', { replicas: 2 })
-  await c.clock.advance(1_000)
-  await c.lose('n1')
-  await c.clock.advance(23 * 3600_000)
-  t.is(c.tasks(web).filter((x) => stateOf(x) === TaskState.TASK_ORPHANED).length, 0)
-  await c.clock.advance(2 * 3600_000)
-  t.is(c.tasks(web).filter((x) => stateOf(x) === TaskState.TASK_ORPHANED).length, 1)
-  t.true(millis(c.tasks(web)[0]!.meta!.createdAt) > 0)
-  await c.stop()
-})

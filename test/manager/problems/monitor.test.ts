@@ -8,7 +8,8 @@ import {
   TaskState,
   UpdateState,
 } from '#proto'
-import { serviceStatus } from '../../../src/manager/control/service-status.js'
+import { runAtOnce } from '../../../src/common/index.js'
+import { serviceStatuses } from '../../../src/manager/control/service-status.js'
 import type { ProblemRule, StatusSource } from '../../../src/manager/problems/index.js'
 import { RecentTasks } from '../../../src/manager/problems/recent-tasks.js'
 import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'
@@ -59,7 +60,7 @@ test('lost nodes and managers, missing tasks and paused updates are problems; st
   t.is(lines(monitor).length, expected.length, lines(monitor).join('\n'))
   for (const [i, pattern] of expected.entries()) t.regex(lines(monitor)[i]!, pattern)
   for (const { service, status } of monitor.current().services)
-    t.deepEqual(status, serviceStatus(c.store.view(), service))
+    t.deepEqual([status], runAtOnce(serviceStatuses(c.store.view(), [service])))
 })
 
 test('a crash loop is one problem with one start, also while a task runs, until a task outlives the others', async (t) => {
@@ -107,7 +108,7 @@ test('with an unlimited task history the rules read a bounded number of tasks, a
   t.true(c.tasks(id).length > 40)
   const index = new RecentTasks()
   for (const task of c.tasks(id)) index.add(task)
-  t.deepEqual(index.slots(id), [c.tasks(id).slice(-11)])
+  t.deepEqual(index.slots(), [c.tasks(id).slice(-11)])
   t.regex(lines(monitor)[0]!, /crash loop: exited 1[01] times/)
   const unchanged = monitor.current().services[0]
   await c.clock.advance(10_000)
