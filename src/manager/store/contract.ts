@@ -121,7 +121,7 @@ export interface Store {
   update<T>(fn: (tx: Transaction) => T): Promise<T>
   /**
    * Makes many small writes. Each `fn` is a transaction of its own, but they are packed into few entries. If one
-   * throws, only that one fails.
+   * throws, only that one fails. One that writes nothing succeeds or fails with the writes in flight, which it has read.
    */
   batch(fns: readonly ((tx: Transaction) => void)[]): Promise<readonly (Error | null)[]>
   /** The listener is called within apply, when the commit is visible in view(). */

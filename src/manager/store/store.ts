@@ -113,7 +113,7 @@ class RaftStore implements ReplicatedStore {
         break
       }
       const pack = this.#pack(fns, from, results)
-      if (pack.done !== null) packs.push(pack.done)
+      packs.push(pack.done)
       from = pack.next
       if (packs.length >= this.options.maxPacksInFlight) await packs.shift()
     }
@@ -126,7 +126,7 @@ class RaftStore implements ReplicatedStore {
     fns: readonly ((tx: Transaction) => void)[],
     from: number,
     results: (Error | null)[],
-  ): { readonly next: number; readonly done: Promise<void> | null } {
+  ): { readonly next: number; readonly done: Promise<void> } {
     const { maxBatchChanges, maxProposalBytes } = this.options
     const pack: StagedTransaction[] = []
     const members: number[] = []
@@ -157,8 +157,7 @@ class RaftStore implements ReplicatedStore {
       bytes += size
     }
     const all = pack.flatMap((tx) => tx.changes)
-    if (all.length === 0) return { next, done: null }
-    const done = this.#send(all, staged).catch((e: Error) => {
+    const done = (all.length === 0 ? this.#tail() : this.#send(all, staged)).catch((e: Error) => {
       for (const i of members) results[i] = e
     })
     return { next, done }

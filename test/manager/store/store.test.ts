@@ -19,6 +19,7 @@ import {
   systemClock,
 } from '../../../src/common/index.js'
 import { type Commit, createStore, type ReadView, type ReplicatedStore } from '../../../src/manager/index.js'
+import type { Transaction } from '../../../src/manager/store/contract.js'
 import { MemoryLog } from '../memory-log.js'
 
 const service = (name: string, fields: Partial<Service> = {}): Service =>
@@ -113,6 +114,19 @@ test('what was applied can be updated with its version while others are in fligh
   log.release()
   await Promise.all([rest, third])
   t.true(store.view().get('service', a.id)?.pendingDelete)
+})
+
+test('a batch that finds its change in flight, and so writes nothing, fails if that change is lost', async (t) => {
+  const { store, log, web } = await withServiceHeld()
+  const markOnce = (tx: Transaction): void => {
+    const now = tx.get('service', web.id)!
+    if (!now.pendingDelete) tx.update('service', { ...now, pendingDelete: true })
+  }
+  log.fateOfNext('refuse')
+  const [[first], [repeated]] = await Promise.all([store.batch([markOnce]), store.batch([markOnce])])
+  t.false(store.view().get('service', web.id)!.pendingDelete)
+  t.truthy(first)
+  t.is(repeated?.message, first?.message)
 })
 
 test('a refused write takes those built on it with it, and leaves no trace on any member', async (t) => {
