@@ -5,12 +5,15 @@
 //
 //   GET       /api/session                 Session
 //   WebSocket /api/changes                 ChangeMessage, as text
-//   WebSocket /api/logs?service=ID|task=ID LogMessage, as text: the last 200 lines, then new ones
+//   WebSocket /api/logs?service=ID|task=ID LogMessage, as text: the last 200 lines of each task, then new ones
 //   WebSocket /api/terminal?task=ID        binary both ways; TerminalResize as text from the page
 //   POST      /api/actions                 Action, answered by ActionResult
 //   GET       /api/engine/PATH             the engine's own JSON, for the paths of ENGINE_PATHS
 
-/** What the page may read from the Engine API. None of them returns the value of a secret. */
+/**
+ * What the page may read from the Engine API. None of them returns the value of a secret. Of a revision's services it
+ * gets only name, mode and image.
+ */
 export const ENGINE_PATHS: readonly RegExp[] = [
   /^\/shoal\/services\/[^/]+\/explain$/,
   /^\/shoal\/domains$/,

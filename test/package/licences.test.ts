@@ -4,6 +4,9 @@ import test from 'ava'
 
 const PERMISSIVE = /^(MIT|ISC|Apache-2\.0|0BSD|BSD-[23]-Clause|Unlicense)$/
 
+/** They are development dependencies, but bundled into the dashboard's page. */
+const IN_THE_PAGE = /^node_modules\/(preact|uplot|@xterm\/.*)$/
+
 interface Locked {
   readonly dev?: boolean
   readonly license?: string
@@ -11,7 +14,7 @@ interface Locked {
 
 test('every npm package of the product has a permissive licence', (t) => {
   const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8')) as { packages: Record<string, Locked> }
-  const shipped = Object.entries(packages).filter(([dir, p]) => dir !== '' && !p.dev)
+  const shipped = Object.entries(packages).filter(([dir, p]) => dir !== '' && (!p.dev || IN_THE_PAGE.test(dir)))
   t.true(shipped.length > 0)
   const others = shipped.filter(([, { license }]) => !license?.split(/[()]| OR /).some((l) => PERMISSIVE.test(l)))
   t.deepEqual(others, [])

@@ -46,6 +46,8 @@ test('a package has what hosts run, and nothing that serves development', (t) =>
     'bin/shoald',
     'certs/make.mjs',
     'build/.built',
+    'build/dashboard/index.html',
+    'build/src/dashboard/server/index.cjs',
     'build/native/shoal-shim',
     'build/native/shoal.node',
   ])

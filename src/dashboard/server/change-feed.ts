@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { WebSocket } from 'ws'
 import type { Clock, Timer } from '../../common/clock.js'
+import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { ChangeMessage, LabView } from '../protocol.js'
 import { ClusterState } from './cluster-state.js'
 import type { DashboardModules } from './contract.js'
@@ -24,7 +25,11 @@ export class ChangeFeed {
   constructor(private readonly modules: DashboardModules & { readonly clock: Clock }) {
     this.connection = new EngineConnection(modules, {
       onLine: (line) => this.#apply(line),
-      onStatus: (engine) => this.#broadcast({ engine }),
+      onStatus: (engine) => {
+        this.#broadcast({ engine })
+        // A daemon that crashes does not change the lab's record.
+        this.checkLab()
+      },
     })
   }
 
@@ -32,10 +37,9 @@ export class ChangeFeed {
   async start(): Promise<void> {
     await this.connection.start()
     const { clock, lab } = this.modules
-    const usage = clock.every(LIMITS.usageIntervalMs, () => this.#markStale(['usage']))
+    const usage = clock.every(USAGE_INTERVAL_MS, () => this.#markStale(['usage']))
     this.#stops.push(() => usage.cancel())
     if (lab) this.#stops.push(lab.control.watch(() => this.checkLab()))
-    this.checkLab()
   }
 
   stop(): void {

@@ -97,7 +97,7 @@ export class EngineConnection {
     ])
     const lost = `lost the connection to ${this.#engine.host}`
     let hasReceived = true
-    const watchdog = clock.every(LIMITS.silenceMs / 2, () => {
+    const watchdog = clock.every(LIMITS.silenceMs, () => {
       if (!hasReceived) attempt.abort(new Error(`${lost}: it does not answer`))
       hasReceived = false
     })

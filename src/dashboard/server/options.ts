@@ -21,13 +21,13 @@ export const LIMITS = {
   callTimeoutMs: 60_000,
   /** How long it may take to open the stream of changes, in ms. Includes the login of ssh and the wait for a leader. */
   connectTimeoutMs: 45_000,
-  /** The stream of changes has a line every 5 s. After this silence the connection counts as lost, in ms. */
-  silenceMs: 15_000,
+  /** The stream of changes has a line every 5 s. An interval of this length without one ends the connection. */
+  silenceMs: 10_000,
   /** The first and the longest wait before the next attempt to connect, in ms. */
   reconnectMinMs: 250,
   reconnectMaxMs: 4000,
   /** The shortest time between two notices that a list is stale, in ms. */
   staleIntervalMs: 2000,
-  /** How often the charts are stale, in ms. */
-  usageIntervalMs: 15_000,
+  /** How often a terminal's socket is checked, in ms. While it is paused, only a write shows that it was closed. */
+  pingIntervalMs: 15_000,
 } as const

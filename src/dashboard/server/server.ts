@@ -102,10 +102,10 @@ class DashboardServer {
       ...SECURITY_HEADERS,
       'Content-Type': answer.type,
       'Content-Length': answer.content.length,
-      // The rest of a refused body is not read.
-      ...(status >= 400 && request.method === 'POST' && { Connection: 'close' }),
     })
     response.end(answer.content)
+    // Discards the rest of a body that was refused.
+    request.resume()
   }
 
   async #route(request: IncomingMessage, { pathname, searchParams }: URL): Promise<PageFile> {

@@ -3,14 +3,13 @@ import type { WebSocket } from 'ws'
 import type { Clock } from '../../common/clock.js'
 import type { EngineClient } from '../../common/engine-client.js'
 import type { TerminalResize } from '../protocol.js'
-import { HttpError, messageOf, withDeadline } from './engine-calls.js'
+import { HttpError, messageOf, statusOf, withDeadline } from './engine-calls.js'
 import { LIMITS } from './options.js'
 
 /** The shell prints its pid first. An exec outlives its connection, so the server has to send SIGHUP itself. */
 const SHELL = ['/bin/sh', '-c', 'echo "pid $$"; command -v bash >/dev/null && exec bash; exec /bin/sh']
 const PID_LINE = /^pid (\d+)\r?\n/
-/** What the output may be while that line is incomplete. */
-const PID_LINE_START = /^(?:p|pi|pid|pid \d{0,10}\r?)$/
+const PID_LINE_BYTES = 32
 /** The limit of a close frame (RFC 6455, section 5.5). */
 const REASON_BYTES = 123
 const SIZE_MAX = 10_000
@@ -19,6 +18,10 @@ interface Shell {
   readonly containerId: string
   readonly execId: string
   readonly connection: Duplex
+  /** Null if the shell has failed to start. */
+  readonly pid: number | null
+  /** What was read together with the pid. */
+  readonly firstOutput: Buffer
 }
 
 /** Joins the page's socket with a shell in a task's container. Resolves when both have ended. */
@@ -30,15 +33,17 @@ export async function runTerminal(
   const deadline = { clock, timeoutMs: LIMITS.callTimeoutMs }
   const starting = withDeadline(startShell(engine, taskId), { ...deadline, discard: (s) => s.connection.destroy() })
   forwardInput(socket, starting, engine)
+  const pings = clock.every(LIMITS.pingIntervalMs, () => socket.ping())
   try {
-    const { containerId, execId, connection } = await starting
-    const pid = await forwardOutput(connection, socket)
-    const inspect = engine.get<{ Running: boolean; ExitCode: number | null }>(`/exec/${execId}/json`)
-    const { Running, ExitCode } = await withDeadline(inspect, deadline)
+    const shell = await starting
+    await forwardOutput(shell, socket)
+    const { Running, ExitCode } = await withDeadline(inspect(engine, shell), deadline)
     close(socket, 1000, Running ? 'detached from the shell' : `the shell exited with status ${ExitCode}`)
-    if (Running && pid !== null) await withDeadline(hangUp(engine, containerId, pid), deadline)
+    if (Running && shell.pid !== null) await withDeadline(hangUp(engine, shell), deadline)
   } catch (e) {
     close(socket, 1011, messageOf(e))
+  } finally {
+    pings.cancel()
   }
 }
 
@@ -54,8 +59,25 @@ async function startShell(engine: EngineClient, taskId: string): Promise<Shell> 
     body: { ...streams, Env: ['TERM=xterm-256color'], Cmd: SHELL },
   })
   const connection = await engine.hijack(`/exec/${execId}/start`, { body: { Detach: false, Tty: true }, stdin: true })
-  return { containerId, execId, connection }
+  connection.on('error', () => {}) // reported by the next read
+  return { containerId, execId, connection, ...(await readPid(connection)) }
 }
+
+/** No input may be sent before, since the terminal would echo it. */
+async function readPid(connection: Duplex): Promise<Pick<Shell, 'pid' | 'firstOutput'>> {
+  let output = Buffer.alloc(0)
+  for await (const chunk of connection.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    output = Buffer.concat([output, chunk])
+    if (output.includes('\n') || output.length > PID_LINE_BYTES) break
+  }
+  const [line = '', digits] = PID_LINE.exec(output.toString('latin1')) ?? []
+  return { pid: digits === undefined ? null : Number(digits), firstOutput: output.subarray(line.length) }
+}
+
+const inspect = (engine: EngineClient, { execId }: Shell): Promise<{ Running: boolean; ExitCode: number | null }> =>
+  engine.get<{ Running: boolean; ExitCode: number | null }>(`/exec/${execId}/json`).catch((e: unknown) => {
+    throw statusOf(e) === 404 ? new HttpError(404, 'the task has stopped') : e
+  })
 
 /** Passes on keys and sizes in their order. The socket is paused until the engine has taken each. */
 function forwardInput(socket: WebSocket, starting: Promise<Shell>, engine: EngineClient): void {
@@ -87,36 +109,22 @@ function parseResize(text: string): TerminalResize | null {
   }
 }
 
-/** Sends the output no faster than the page reads it, until either side ends. Resolves with the shell's pid. */
-async function forwardOutput(connection: Duplex, socket: WebSocket): Promise<number | null> {
-  let pid: number | null = null
-  /** The output so far, while it may be the start of the line with the pid. */
-  let head: Buffer | null = Buffer.alloc(0)
+/** Sends the output no faster than the page reads it, until either side ends. */
+async function forwardOutput({ connection, firstOutput }: Shell, socket: WebSocket): Promise<void> {
   const isOpen = (): boolean => socket.readyState === socket.OPEN
-  // A page that leaves at once must not prevent that the pid is read.
-  socket.once('close', () => head === null && connection.destroy())
+  if (!isOpen()) return void connection.destroy()
+  socket.once('close', () => connection.destroy())
+  if (firstOutput.length > 0) socket.send(firstOutput)
   try {
-    for await (let chunk of connection as AsyncIterable<Buffer>) {
-      if (head) {
-        head = Buffer.concat([head, chunk])
-        const text = head.toString('latin1')
-        if (PID_LINE_START.test(text)) continue
-        const [line = '', digits] = PID_LINE.exec(text) ?? []
-        pid = digits === undefined ? null : Number(digits)
-        chunk = head.subarray(line.length)
-        head = null
-      }
-      if (chunk.length > 0) await new Promise((resolve) => socket.send(chunk, resolve))
-      if (!isOpen()) break
-    }
+    for await (const chunk of connection as AsyncIterable<Buffer>)
+      await new Promise((resolve) => socket.send(chunk, resolve))
   } catch (e) {
     if (isOpen()) throw new Error('lost the connection to the engine', { cause: e })
   }
-  return pid
 }
 
 /** Does what the kernel does when a terminal is closed. */
-async function hangUp(engine: EngineClient, containerId: string, pid: number): Promise<void> {
+async function hangUp(engine: EngineClient, { containerId, pid }: Shell): Promise<void> {
   const body = { Cmd: ['/bin/sh', '-c', `kill -HUP ${pid}`] }
   const { Id } = await engine.post<{ Id: string }>(`/containers/${containerId}/exec`, { body })
   await engine.post(`/exec/${Id}/start`, { body: { Detach: true } })
