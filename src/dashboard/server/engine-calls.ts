@@ -19,6 +19,7 @@ const KIND_STATUS: Readonly<Record<string, number>> = { invalid: 400, forbidden:
  * errors are recognized by fields and not by classes.
  */
 export function statusOf(caught: unknown): number {
+  if (caught instanceof HttpError) return caught.status
   const { status, kind = '' } = caught as { readonly status?: number; readonly kind?: string }
   if (status === undefined) return KIND_STATUS[kind] ?? 500
   // 0: the engine did not answer. Its 401 is not about the page's token.
