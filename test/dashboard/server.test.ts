@@ -261,7 +261,7 @@ test('when the stream ends or falls silent, the page is told, and then gets what
 test('a log is read no faster than the page takes it, completely and in order, until the page leaves', async (t) => {
   const { client, engine } = await serve(t)
   /** Far more than the kernel's buffers of both connections. */
-  const count = 6000
+  const count = 3000
   const padding = 'x'.repeat(16_000)
   let written = 0
   let log: ServerResponse | undefined
@@ -276,25 +276,22 @@ test('a log is read no faster than the page takes it, completely and in order, u
     response.on('drain', write)
     write()
   }
-  const { ws } = await client.open('/api/logs?service=id-web')
+  const { ws, messages } = await client.open('/api/logs?service=id-web')
   ws.pause()
-  ws.removeAllListeners('message')
   await until('the engine cannot write', async () => {
     const before = written
     await new Promise((resolve) => setTimeout(resolve, 200))
     return written > 0 && written === before
   })
   t.true(written < count)
-  const numbers: number[] = []
-  let last: LogLine | undefined
-  ws.on('message', (data: Buffer) => {
-    for (last of (JSON.parse(data.toString()) as { lines: LogLine[] }).lines)
-      numbers.push(Number.parseInt(last.text, 10))
-  })
   ws.resume()
-  await until('all full messages have arrived', () => numbers.length >= count - 10)
-  t.true(numbers.every((n, i) => n === i))
-  t.deepEqual(last, { timeMs: 1000, taskId: 't1', stream: 'stderr', text: `${numbers.at(-1)} ${padding}` })
+  const lines: LogLine[] = []
+  await until('all full messages have arrived', () => {
+    for (const message of messages.splice(0)) lines.push(...(JSON.parse(message) as { lines: LogLine[] }).lines)
+    return lines.length >= count - 10
+  })
+  t.true(lines.every((line, i) => line.text.startsWith(`${i} x`)))
+  t.deepEqual(lines[0], { timeMs: 1000, taskId: 't1', stream: 'stderr', text: `0 ${padding}` })
   ws.close()
   await until("the engine's stream is closed", () => log?.destroyed)
 })

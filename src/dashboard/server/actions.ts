@@ -138,10 +138,11 @@ async function volumeNotes(engine: EngineClient, node: NodeJson): Promise<string
 interface RebalanceJson {
   readonly Moves: readonly { Service: string; Slot: number; From: string; To: string }[]
   readonly Skipped: readonly { Service: string; Reason: string }[]
+  readonly Remaining?: number
 }
 
 async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<ActionResult> {
-  const { Moves, Skipped } = await engine
+  const { Moves, Skipped, Remaining } = await engine
     .post<RebalanceJson>('/shoal/rebalance', { body: { DryRun: isDryRun } })
     .catch((e: unknown) => {
       throw statusOf(e) === 404 ? new HttpError(501, 'this daemon cannot rebalance: upgrade and restart it') : e
@@ -152,6 +153,7 @@ async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<Actio
     [
       ...Moves.map((move) => `${move.Service}.${move.Slot}: ${move.From} to ${move.To}`),
       ...Skipped.map(({ Service, Reason }) => `${Service} is skipped: ${Reason}`),
+      ...(Remaining ? [`${Remaining} more moves need another rebalance`] : []),
     ],
   )
 }

@@ -20,8 +20,8 @@ import { runTerminal } from './terminal.js'
 
 const ADDRESS = '127.0.0.1'
 const ENGINE_PREFIX = '/api/engine'
-/** How long a stop waits for the shells of terminals to end, in ms. */
-const CLOSE_TIMEOUT_MS = 3000
+/** How long a stop waits for the shells of terminals to end, in ms. It may take a login by ssh. */
+const CLOSE_TIMEOUT_MS = 30_000
 
 /** Connects to the engine, then listens. @throws if the engine is no manager or too old, or the port is in use */
 export async function startDashboard(options: DashboardOptions, modules: DashboardModules): Promise<Dashboard> {
