@@ -142,7 +142,7 @@ function* listIds(view: ReadView): Generator<readonly [TrackedKind, string]> {
   const services = view.list('service')
   for (const service of services) yield ['service', service.id]
   // By service, since a list of all tasks would be sorted in one step.
-  for (const service of services) for (const task of view.tasksOfService(service.id)) yield ['task', task.id]
+  for (const service of services) for (const task of view.iterateTasksOfService(service.id)) yield ['task', task.id]
 }
 
 /** A removed service stays in the store until its tasks have stopped. */
