@@ -1,10 +1,10 @@
 import test from 'ava'
 import { Annotations, ResourceRequirements, Resources, ServiceAction, type Task, UpdateConfig } from '#proto'
-import { nullLogger } from '../../../src/common/index.js'
+import { nullLogger, runAtOnce } from '../../../src/common/index.js'
 import { Autoscaler, decisionText } from '../../../src/manager/autoscale/index.js'
 import { autoscaleProblems } from '../../../src/manager/autoscale/problems.js'
 import { type Measurement, recommend } from '../../../src/manager/autoscale/recommendation.js'
-import { serviceStatus } from '../../../src/manager/control/service-status.js'
+import { serviceStatuses } from '../../../src/manager/control/service-status.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
 import { desiredReplicas } from '../../../src/manager/objects/index.js'
 import { explainService } from '../../../src/manager/scheduler/index.js'
@@ -159,7 +159,7 @@ test('a service scales up by at most four replicas or twice their number, and th
   t.deepEqual(s.counts, [2, 6, 12, 24, 30])
   const after = s.c.service(s.id)
   t.deepEqual([after.spec, after.previousSpec, after.specVersion], [before.spec, null, before.specVersion])
-  t.like(serviceStatus(s.c.store.view(), after), { runningTasks: 30, desiredTasks: 30 })
+  t.like(runAtOnce(serviceStatuses(s.c.store.view(), [after]))[0], { runningTasks: 30, desiredTasks: 30 })
   const { remarks } = explainService(s.c.store.view(), after, null, s.c.clock.now())
   t.is(remarks[0], 'autoscaled between 2 and 30 replicas, now 30; the target is 50% of 0.1 reserved CPUs')
   t.regex(
