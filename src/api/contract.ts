@@ -85,6 +85,8 @@ export interface ClusterBackend {
   control(): ControlApi
   /** This manager's own view of Raft. @throws as `control` does */
   raftStatus(): ReturnType<Manager['status']>
+  /** Moves of running tasks. @throws as `control` does */
+  rebalance(): Manager['rebalance']
   /** The proxy to other nodes; null if this node is not a manager. */
   reach(): NodeProxy | null
   /** The cluster's problems and alerts; null if this node is not a manager. */

@@ -36,6 +36,7 @@ import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodes } from './routes/nodes.js'
 import { registerPlugins } from './routes/plugins.js'
 import { registerRaftStatus } from './routes/raft-status.js'
+import { registerRebalance } from './routes/rebalance.js'
 import { registerRegistries } from './routes/registries.js'
 import { registerSecretConfigVersions } from './routes/secret-config-versions.js'
 import { registerSecrets } from './routes/secrets.js'
@@ -211,6 +212,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerUsage(app, modules)
   registerAlerts(app, modules)
   registerStacks(app, modules)
+  registerRebalance(app, modules)
   registerStackVolumes(app, modules)
   registerClusterVolumes(app, modules)
   registerVolumeCopies(app, modules)

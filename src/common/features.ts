@@ -12,4 +12,5 @@ export const FEATURES: readonly string[] = [
   'stack-history',
   'backups',
   'autoscale',
+  'placement',
 ]

@@ -41,6 +41,7 @@ import type { ChangeTracker } from './change-tracker.js'
 import type { GatewayApi } from './domains/index.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
+import type { RebalanceApi } from './rebalance/contract.js'
 import type { ServiceVerdict } from './scheduler/explain.js'
 import type { BackupApi } from './volume-backups/contract.js'
 import type { VolumeControl } from './volumes/volume-control.js'
@@ -231,6 +232,7 @@ export interface Manager {
   readonly control: ControlApi
   readonly nodeProxy: NodeProxy
   readonly backups: BackupApi
+  readonly rebalance: RebalanceApi
   readonly monitoring: Monitoring
   /** Starts to listen, and joins or creates the cluster. Resolves when this member may vote and a leader is known. */
   start(): Promise<void>

@@ -13,6 +13,7 @@ import {
   type RaftJoinRequest,
   type RaftJoinResponse,
   Reach,
+  Rebalance,
   Registries,
   Secrets,
   Stacks,
@@ -72,7 +73,9 @@ import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
 import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
+import { type RebalanceApi, RebalanceControl } from './rebalance/index.js'
 import { RegistryLogins } from './registries/index.js'
+import { requirePlacementManagers } from './scheduler/index.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
 import { createStore, type ReplicatedStore } from './store/index.js'
 import { type BackupApi, BackupService } from './volume-backups/index.js'
@@ -100,6 +103,7 @@ interface Components {
   readonly control: ControlApi
   readonly reach: NodeProxy
   readonly backups: BackupService
+  readonly rebalance: RebalanceControl
   readonly monitoring: MonitoringComponents
   readonly services: Readonly<
     Record<
@@ -290,6 +294,10 @@ class SwarmManager implements Manager {
     return this.#started().monitoring
   }
 
+  get rebalance(): RebalanceApi {
+    return this.#started().rebalance
+  }
+
   get backups(): BackupApi {
     return this.#started().backups
   }
@@ -368,6 +376,7 @@ class SwarmManager implements Manager {
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)
     late(serviceDefinition(Backups), (p) => p.backups.handlers())
+    late(serviceDefinition(Rebalance), (p) => p.rebalance.handlers())
     late(serviceDefinition(Reach), (p) => p.services.reach)
     late(serviceDefinition(Images), (p) => p.services.images)
     late(serviceDefinition(Registries), (p) => p.services.registries)
@@ -548,6 +557,7 @@ class SwarmManager implements Manager {
       ),
       authority,
       backups,
+      rebalance: new RebalanceControl({ ...shared, readBarrier: () => raft.readBarrier() }),
       control: forwarding,
       reach: createNodeProxy({ store, gateway, reach, images, volumes, registries }, () => this.#identity.nodeId),
       services: {
@@ -646,6 +656,7 @@ class SwarmManager implements Manager {
     const checked = <R extends { readonly spec: AnySpec | null }>(request: R): R => {
       if (this.#isCurrent) requireManagersFor(this.#store.view(), request.spec)
       if (this.#isCurrent) requireManagersForAutoscale(this.#store.view(), request.spec)
+      if (this.#isCurrent) requirePlacementManagers(this.#store.view(), request.spec)
       return request
     }
     return {

@@ -240,6 +240,10 @@ export class ClusterNode implements ClusterBackend {
     return this.#requireManager().status()
   }
 
+  rebalance(): Manager['rebalance'] {
+    return this.#requireManager().rebalance
+  }
+
   backups(): BackupApi {
     return this.#requireManager().backups
   }

@@ -60,6 +60,8 @@ interface ClusterSpecJson {
   EncryptionConfig?: { AutoLockManagers?: boolean } | null
   /** Shoal's own. Absent in an update: as before. */
   VolumeHomes?: boolean | null
+  /** The same. */
+  AutoRebalance?: boolean | null
 }
 
 /** The types of a cluster's specification. */
@@ -85,6 +87,7 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   TaskDefaults: { LogDriver: DRIVER },
   EncryptionConfig: { AutoLockManagers: 'boolean' },
   VolumeHomes: 'boolean',
+  AutoRebalance: 'boolean',
 }
 
 const pem = (v: string | undefined): Uint8Array => Buffer.from(v ?? '', 'utf8')
@@ -122,6 +125,7 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     taskDefaultsLogDriver: driverFrom(s.TaskDefaults?.LogDriver),
     autoLockManagers: s.EncryptionConfig?.AutoLockManagers ?? false,
     volumeHomes: s.VolumeHomes ?? null,
+    autoRebalance: s.AutoRebalance ?? null,
   }
 }
 
@@ -156,6 +160,7 @@ function clusterSpecJson(s: ClusterSpec): object {
     TaskDefaults: s.taskDefaultsLogDriver ? { LogDriver: driverJson(s.taskDefaultsLogDriver) } : {},
     EncryptionConfig: { AutoLockManagers: s.autoLockManagers },
     ...(s.volumeHomes ? { VolumeHomes: true } : {}),
+    ...(s.autoRebalance ? { AutoRebalance: true } : {}),
   }
 }
 

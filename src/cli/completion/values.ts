@@ -215,6 +215,7 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'service stop': [withTasks(SERVICES), '...'],
   'service update': [SERVICES],
   'swarm join-token': [['worker', 'manager']],
+  'swarm rebalance': [SERVICES, '...'],
   'volume abandon': [CLUSTER_VOLUMES],
   'volume adopt': [CLUSTER_VOLUMES, NODES],
   'volume inspect': [VOLUMES, '...'],

@@ -3,6 +3,7 @@ import { helpText } from '../flags.js'
 import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
+import { registerRebalance } from './rebalance.js'
 import { registerRecover } from './recover.js'
 import { registerRegistries } from './registries.js'
 
@@ -27,6 +28,7 @@ const LISTEN = '0.0.0.0:2377'
 
 function specFlags(c: Command): Command {
   return c
+    .option('--auto-rebalance', 'rebalance tasks when the nodes have been stable for five minutes after a change')
     .option('--autolock', 'require an unlock key to start a stopped manager')
     .option('--cert-expiry <duration>', 'validity period for node certificates', duration)
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration)
@@ -38,6 +40,7 @@ function specFlags(c: Command): Command {
 }
 
 interface SpecFlags {
+  autoRebalance?: boolean
   autolock?: boolean
   certExpiry?: number
   dispatcherHeartbeat?: number
@@ -72,6 +75,7 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
       ...(ca.length > 0 ? { ExternalCAs: ca } : {}),
     },
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
+    ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),
     ...(f.volumeHomes !== undefined ? { VolumeHomes: f.volumeHomes } : {}),
   }
 }
@@ -192,6 +196,8 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     await api.post('/swarm/update', { query: { version: s.Version.Index }, body: mergeSpec(s.Spec, f) })
     if (f.volumeHomes && !(await api.get<SwarmJson>('/swarm')).Spec.VolumeHomes)
       throw new Exit(1, '--volume-homes needs a newer Shoal on all managers: upgrade them')
+    if (f.autoRebalance && !(await api.get<SwarmJson>('/swarm')).Spec.AutoRebalance)
+      throw new Exit(1, '--auto-rebalance needs a newer Shoal on all managers: upgrade them')
     cli.out('Swarm updated.\n')
     if (f.autolock === true) await showKey(cli)
   })
@@ -230,6 +236,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     })
   registerBackup(parent, cli)
   registerCa(parent, cli)
+  registerRebalance(parent, cli)
   registerRecover(parent, cli)
   registerRegistries(parent, cli)
 }

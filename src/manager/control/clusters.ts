@@ -10,6 +10,7 @@ import {
 } from '../ca/index.js'
 import type { ClusterInit } from '../contract.js'
 import { newUnlockKey } from '../keys/index.js'
+import { requirePlacementManagers } from '../scheduler/placement-checks.js'
 import type { Store } from '../store/index.js'
 import { requireManagersFor } from '../volumes/service-checks.js'
 import { badSpec, objectNotFound } from './errors.js'
@@ -114,13 +115,20 @@ export class ClusterControl {
       const cluster = tx.get('cluster', request.id)
       if (!cluster?.rootCa) throw objectNotFound('cluster', request.id)
       const volumeHomes = spec.volumeHomes ?? cluster.spec?.volumeHomes ?? null
+      const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
       requireManagersFor(tx, request.spec)
+      requirePlacementManagers(tx, request.spec)
       const root = cluster.rootCa
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {
         ...cluster,
         // The new root's key is kept once, with the root.
-        spec: { ...spec, volumeHomes, ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY } },
+        spec: {
+          ...spec,
+          volumeHomes,
+          autoRebalance,
+          ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY },
+        },
         rootCa: {
           ...root,
           workerToken: request.rotateWorkerToken ? token() : root.workerToken,

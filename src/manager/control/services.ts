@@ -26,6 +26,7 @@ import { timestamp } from '../ca/index.js'
 import { admitDomains, domainWarnings } from '../domains/validate.js'
 import { checkSchedule, equal, ingressPortsOf, isNodeLocalNetwork, nextDue } from '../objects/index.js'
 import { beginRun, newIteration } from '../orchestrator/index.js'
+import { checkPlacement, placementWarnings } from '../scheduler/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { checkBackupLabels } from '../volume-backups/policy.js'
 import { checkVolumeMounts, volumeWarnings } from '../volumes/service-checks.js'
@@ -71,7 +72,7 @@ export class ServiceControl {
         ...warningsFor(given, null),
         ...autoscaleWarnings,
         ...domainWarnings(this.store.view(), id),
-        ...this.#volumeWarnings(id),
+        ...this.#schedulingWarnings(id),
       ],
     }
   }
@@ -94,14 +95,18 @@ export class ServiceControl {
     const stored = this.store.view().get('service', request.id)
     const warnings = [...warningsFor(request.rollback ? null : given, stored), ...autoscaleWarnings]
     return {
-      warnings: [...warnings, ...domainWarnings(this.store.view(), request.id), ...this.#volumeWarnings(request.id)],
+      warnings: [
+        ...warnings,
+        ...domainWarnings(this.store.view(), request.id),
+        ...this.#schedulingWarnings(request.id),
+      ],
     }
   }
 
-  #volumeWarnings(id: string): string[] {
+  #schedulingWarnings(id: string): string[] {
     const view = this.store.view()
     const service = view.get('service', id)
-    return service ? volumeWarnings(view, service) : []
+    return service ? [...volumeWarnings(view, service), ...placementWarnings(view, service)] : []
   }
 
   #check(spec: ServiceSpec): void {
@@ -256,6 +261,7 @@ function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): 
   if (spec.task?.container?.host?.deviceRequests.length)
     requireManagers(view, 'device-requests', 'a request for all or named GPUs')
   checkVolumeMounts(view, spec)
+  checkPlacement(view, { id: ownId, spec })
   if (ingressPortsOf(spec.endpoint?.ports).length > 0 && !presentIngress(view))
     throw refused('noIngress', 'service needs ingress network, but no ingress network is present')
   const container = spec.task?.container

@@ -1,5 +1,5 @@
 import type { NetworkAttachmentConfig, Node, PortConfig, Service, ServiceSpec, Task } from '#proto'
-import { NodeAvailability, NodeState, PublishMode, TaskState } from '#proto'
+import { NodeAvailability, NodeState, PublishMode, TaskMoveState, TaskState } from '#proto'
 import { millis } from './time.js'
 
 /** Whether the task has ended. The observed state says how. */
@@ -14,6 +14,13 @@ export const stateOf = (task: Task): TaskState => task.status?.state ?? TaskStat
 /** Whether the task occupies its node: it was assigned, and is not known to have ended. */
 export const holdsNode = (task: Task): boolean =>
   task.nodeId !== '' && stateOf(task) >= TaskState.TASK_ASSIGNED && !isTerminal(task)
+
+/** Whether the task is to be moved to another node, or is being moved (`rebalance/`). */
+export const hasUnfinishedMove = (task: Task): boolean =>
+  task.move !== null && task.move.state <= TaskMoveState.TASK_MOVE_STARTED
+
+/** Whether the task runs beside the successor that a move has created. The move decides which of them stays. */
+export const isMoving = (task: Task): boolean => task.move?.state === TaskMoveState.TASK_MOVE_STARTED && isWanted(task)
 
 /** When the last status was applied, in ms, by the manager's clock if known: nodes' may be wrong. */
 export const statusMs = (task: Task): number => millis(task.status?.appliedAt ?? task.status?.timestamp ?? null)

@@ -1,6 +1,8 @@
 import type { Clock, Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { Allocator } from '../allocator/index.js'
+import { AutoRebalancer } from '../rebalance/auto-rebalancer.js'
+import { MoveExecutor } from '../rebalance/move-executor.js'
 import { Scheduler } from '../scheduler/index.js'
 import type { Store } from '../store/contract.js'
 import { VolumeReconciler } from '../volumes/reconciler.js'
@@ -15,8 +17,9 @@ export { replacementOrder } from './update-config.js'
 export { newUpdateProgress } from './updater.js'
 
 /**
- * Starts the leader's orchestrator, allocator, scheduler and volume reconciler, which communicate only through the store. Start it when
- * this manager has become leader and has applied all earlier commits; stop it when it loses leadership.
+ * Starts the leader's orchestrator, allocator, scheduler, volume reconciler and rebalancing, which communicate only
+ * through the store. Start it when this manager has become leader and has applied all earlier commits; stop it when it
+ * loses leadership.
  */
 export function startOrchestration(modules: {
   readonly store: Store
@@ -31,6 +34,8 @@ export function startOrchestration(modules: {
     new Scheduler({ ...depsFor('scheduler'), newId }),
     new VolumeReconciler({ ...depsFor('volumes'), newId }),
     new Orchestrator(depsFor('orchestrator')),
+    new MoveExecutor({ ...depsFor('rebalance'), newId }),
+    new AutoRebalancer({ ...depsFor('rebalance'), newId }),
   ]
   for (const p of components) p.start()
   return {

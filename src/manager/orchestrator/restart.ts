@@ -5,6 +5,7 @@ import {
   createdMs,
   isInvalidNode,
   isJob,
+  isMoving,
   isTerminal,
   isWanted,
   millis,
@@ -91,7 +92,7 @@ export function* planRestarts(draft: ServiceDraft): Steps {
       }
       draft.setDesired(task, TaskState.TASK_SHUTDOWN)
       const hasSuccessor = slot.slice(position + 1).some(isWanted)
-      if (hasSuccessor || !isReplaced) continue
+      if (hasSuccessor || !isReplaced || draft.slot(key).some(isMoving)) continue
       const delayMs = ended && !isInvalidNode(node) ? rules.delayMs : 0
       const mustWait = draft.isStopping(key)
       draft.create({

@@ -9,6 +9,7 @@ import {
   isGlobal,
   isHalted,
   isLostNode,
+  isMoving,
   isTerminal,
   isWanted,
   stateOf,
@@ -325,7 +326,7 @@ export function* planDuplicates(draft: ServiceDraft): Steps {
     yield
     if (slot.length < 2) continue
     const duplicates = slot.filter(
-      (t) => isWanted(t) && !isTerminal(t) && !draft.isDirty(t) && draft.evictionOrder(t) === null,
+      (t) => isWanted(t) && !isTerminal(t) && !isMoving(t) && !draft.isDirty(t) && draft.evictionOrder(t) === null,
     )
     if (duplicates.length < 2) continue
     const best = duplicates.reduce((a, b) => (stateOf(b) > stateOf(a) ? b : a))

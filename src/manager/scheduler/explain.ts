@@ -18,8 +18,10 @@ import {
 import type { ReadView } from '../store/contract.js'
 import { type VolumeConstraint, VolumePlacement } from '../volumes/placement.js'
 import { earlierExits } from './crash-loop.js'
-import { Explanation, FILTERS } from './filters.js'
+import { PlacementExplainer } from './explain-placement.js'
+import { Explanation, filtersFor } from './filters.js'
 import { NodeInfo, ServiceCounts } from './node-info.js'
+import { PlacementPolicies } from './placement-policies.js'
 import { hasFailed } from './scheduler.js'
 import { chooseNode } from './volume-constraints.js'
 
@@ -72,13 +74,14 @@ type View = ReadView
 
 /** The nodes as the scheduler sees them, without the task that is being placed. */
 class NodeSet {
-  readonly counts = new ServiceCounts()
+  readonly counts: ServiceCounts
   readonly nodes = new Map<string, NodeInfo>()
 
   constructor(
     private readonly view: View,
     without: Task | null,
   ) {
+    this.counts = new ServiceCounts(new PlacementPolicies(() => view))
     for (const node of view.list('node')) this.nodes.set(node.id, new NodeInfo(node, this.counts))
     for (const task of view.list('task')) {
       const node = this.nodes.get(task.nodeId)
@@ -91,11 +94,12 @@ class NodeSet {
   verdicts(task: Task, nowMs: number, nodes: Iterable<NodeInfo> = this.nodes.values()): NodeVerdict[] {
     const constraint = new VolumePlacement(this.view).constraintOf(successorOf(task, this.view))
     return [...nodes].map((mirror) => {
-      const filters = FILTERS.map((f) => ({
-        filter: f.name,
-        fits: f.fits(task, mirror),
-        numbers: f.compare(task, mirror),
-      }))
+      const filters = filtersFor(task, mirror)
+        .map((f) => ({
+          filter: f.name,
+          fits: f.fits(task, mirror),
+          numbers: f.compare(task, mirror),
+        }))
         .concat(volumeVerdict(constraint, mirror.node))
         .filter((v) => v.numbers !== '' || !v.fits)
       return {
@@ -162,6 +166,7 @@ export function explainService(view: View, service: Service, place: string | nul
   // For a global service: nodes without a task that is to run, and what keeps them from having one.
   const without = global ? nodesWithout(view, service, places) : null
   const verdicts: TaskVerdict[] = []
+  const placement = new PlacementExplainer(view, service, (id) => nameOf(view.get('node', id)))
   let isDetailed = false
   for (const [key, tasks] of [...places].sort(([a], [b]) => Number(a) - Number(b) || (a < b ? -1 : 1))) {
     if (without?.refused.has(key)) continue
@@ -182,7 +187,7 @@ export function explainService(view: View, service: Service, place: string | nul
         taskId: task.id,
         name: `${name}.${global ? nameOf(node) || key : key}`,
         state: stateOf(task),
-        why: earlier ? `${why}; ${earlier.summary}${endingOf(view, earlier.last)}` : why,
+        why: `${why}${placement.suffix(task)}${earlier ? `; ${earlier.summary}${endingOf(view, earlier.last)}` : ''}`,
         exitedTaskId: exited?.status?.container?.containerId ? exited.id : '',
         nodes,
       })
@@ -193,7 +198,7 @@ export function explainService(view: View, service: Service, place: string | nul
     serviceId: service.id,
     name,
     isAutoscaled: autoscalePolicy(service) !== null,
-    remarks: remarksOf(service),
+    remarks: [...remarksOf(service), ...placement.remarks()],
     tasks: verdicts,
   }
 }
@@ -219,7 +224,7 @@ function explainTask(
         : `there would be ${reason} for it now`
       : node.id === task.nodeId
         ? 'it would be placed there again'
-        : `a new one would go to ${nameOf(node)} now; tasks that run are not moved`
+        : `a new one would go to ${nameOf(node)} now`
   return { why: `${why}; ${now}`, nodes }
 }
 

@@ -17,7 +17,8 @@ export interface Filter {
   compare(task: Task, node: NodeInfo): string
 }
 
-const on = (reason: string) => (nodes: number) => `${reason} on ${nodes} node${nodes === 1 ? '' : 's'}`
+/** Makes the `explain` of a filter. */
+export const on = (reason: string) => (nodes: number) => `${reason} on ${nodes} node${nodes === 1 ? '' : 's'}`
 
 const STATE_TEXT: Readonly<Record<NodeState, string>> = {
   [NodeState.NODE_UNKNOWN]: 'no heartbeat since the leader changed',
@@ -261,6 +262,12 @@ export const FILTERS: readonly Filter[] = [
   maxTasks,
 ]
 
+/** `FILTERS`, and after them those for the affinity labels of the task's service. */
+export function filtersFor(task: Task, node: NodeInfo): readonly Filter[] {
+  const policy = node.policyOf(task)
+  return policy === null ? FILTERS : [...FILTERS, ...policy.filters]
+}
+
 /** Counts the rejected nodes by filter, and formats the message. */
 export class Explanation {
   readonly #counts = new Map<Filter, number>()
@@ -268,7 +275,7 @@ export class Explanation {
   constructor(private readonly task: Task) {}
 
   /** Returns the first filter that refuses the node, and counts it; null if the node fits. */
-  check(task: Task, node: NodeInfo, filters: readonly Filter[] = FILTERS): Filter | null {
+  check(task: Task, node: NodeInfo, filters = filtersFor(task, node)): Filter | null {
     for (const filter of filters) {
       if (filter.fits(task, node)) continue
       this.count(filter)

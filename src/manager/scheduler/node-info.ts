@@ -1,6 +1,7 @@
 import type { Node, Task } from '#proto'
 import { NodeAvailability, NodeState, PublishMode } from '#proto'
 import { holdsNode, isWanted, statusMs } from '../objects/index.js'
+import type { PlacementPolicies, PlacementPolicy } from './placement-policies.js'
 import {
   addResources,
   type Reservation,
@@ -29,6 +30,9 @@ interface TaskUsage {
  */
 export class ServiceCounts {
   readonly #byService = new Map<string, Map<NodeInfo, number>>()
+
+  /** @param policies the rules that refer to these counts; null if no labels apply */
+  constructor(readonly policies: PlacementPolicies | null = null) {}
 
   of(serviceId: string): ReadonlyMap<NodeInfo, number> {
     return this.#byService.get(serviceId) ?? NO_COUNTS
@@ -95,6 +99,10 @@ export class NodeInfo {
 
   tasksOfService(serviceId: string): number {
     return this.services.of(serviceId).get(this) ?? 0
+  }
+
+  policyOf(task: Task): PlacementPolicy | null {
+    return this.services.policies?.of(task.serviceId) ?? null
   }
 
   usesPort(port: string): boolean {

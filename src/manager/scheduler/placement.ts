@@ -1,6 +1,7 @@
 import type { Task } from '#proto'
-import { Explanation, FILTERS } from './filters.js'
+import { Explanation, FILTERS, type Filter } from './filters.js'
 import type { NodeInfo, ServiceCounts } from './node-info.js'
+import { policyRank } from './policy-rank.js'
 
 const [READY, ...OTHERS] = FILTERS
 
@@ -18,6 +19,10 @@ interface Candidates {
   readonly nodes: readonly NodeInfo[]
   readonly ranks: Float64Array
   readonly ofService: Int32Array
+  /** Those that are asked for a node that is ready. */
+  readonly filters: readonly Filter[]
+  /** For a service with a placement policy: a node's rank when it has got `placed` more tasks. */
+  readonly rank: ((node: NodeInfo, placed: number) => number) | null
 }
 
 /** A binary heap of positions among the candidates, with the best node first. */
@@ -95,10 +100,14 @@ export function placeGroup(options: {
     if (node.isReady) nodes.push(node)
     else explanation.count(READY!)
   }
+  const policy = options.counts.policies?.of(sample.serviceId) ?? null
+  const rank: Candidates['rank'] = policy && ((node, placed) => policyRank(policy, sample, node, { placed, nowMs }))
   const candidates: Candidates = {
     nodes,
     ranks: new Float64Array(nodes.length),
     ofService: new Int32Array(nodes.length),
+    filters: policy === null ? OTHERS : [...OTHERS, ...policy.filters],
+    rank,
   }
   for (let i = 0; i < nodes.length; i++) {
     const node = nodes[i]!
@@ -110,6 +119,7 @@ export function placeGroup(options: {
     candidates.ofService[node.position] = count
     candidates.ranks[node.position] = candidates.ranks[node.position]! + count * OF_SERVICE
   }
+  if (rank !== null) for (const [i, node] of nodes.entries()) candidates.ranks[i] = rank(node, 0)
   const preferences = (sample.spec?.placement?.preferences ?? []).map((p) => p.spreadOver)
   const root = buildTree(candidates, Int32Array.from(nodes.keys()), preferences)
   for (let i = 0; i < tasks.length; i++) {
@@ -129,7 +139,7 @@ function buildTree(candidates: Candidates, positions: Int32Array, preferences: r
     return { tasks, children: null, ranking: new NodeHeap(candidates.ranks, positions), isExhausted: false }
   const byValue = new Map<string, number[]>()
   for (const i of positions) {
-    const value = labelOf(candidates.nodes[i]!, first)
+    const value = preferenceValue(candidates.nodes[i]!, first)
     const list = byValue.get(value)
     if (list) list.push(i)
     else byValue.set(value, [i])
@@ -140,8 +150,8 @@ function buildTree(candidates: Candidates, positions: Int32Array, preferences: r
   return { tasks, children, ranking: null, isExhausted: false }
 }
 
-/** Nodes without the label are one more branch. */
-function labelOf({ node }: NodeInfo, descriptor: string): string {
+/** The node's value for a spread preference. Nodes without the label are one more branch. */
+export function preferenceValue({ node }: NodeInfo, descriptor: string): string {
   const word = descriptor.toLowerCase()
   if (word.startsWith('node.labels.')) return node.spec?.annotations?.labels[descriptor.slice(12)] ?? ''
   if (word.startsWith('engine.labels.')) return node.description?.engineLabels[descriptor.slice(14)] ?? ''
@@ -155,8 +165,8 @@ function pick(branch: Branch, task: Task, candidates: Candidates, explanation: E
   if (ranking !== null) {
     for (let best = ranking.best; best >= 0; best = ranking.best) {
       const node = candidates.nodes[best]!
-      if (explanation.check(task, node, OTHERS) === null) {
-        candidates.ranks[best] = candidates.ranks[best]! + PLACED
+      if (explanation.check(task, node, candidates.filters) === null) {
+        candidates.ranks[best] = candidates.rank?.(node, 1) ?? candidates.ranks[best]! + PLACED
         ranking.lowerBest()
         branch.tasks++
         return node

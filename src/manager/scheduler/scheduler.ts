@@ -19,6 +19,7 @@ import { mountsNamedVolume } from '../volumes/uses.js'
 import { Explanation } from './filters.js'
 import { NodeInfo, ServiceCounts } from './node-info.js'
 import { placeGroup } from './placement.js'
+import { PlacementPolicies } from './placement-policies.js'
 import { claimGeneric, fits, reservationsOf } from './resources.js'
 import { chooseNode } from './volume-constraints.js'
 
@@ -84,7 +85,7 @@ export class Scheduler {
 
   *#rebuild(view: ReadView): Steps {
     this.#nodes.clear()
-    this.#counts = new ServiceCounts()
+    this.#counts = new ServiceCounts(new PlacementPolicies(() => this.#modules.store.view()))
     this.#pending = new TaskQueue(groupOf)
     this.#inFlight.clear()
     for (const node of view.list('node')) this.#nodes.set(node.id, new NodeInfo(node, this.#counts))
@@ -117,6 +118,7 @@ export class Scheduler {
   }
 
   #onEvent(event: StoreEvent): void {
+    if (this.#counts.policies?.observe(event)) this.#retryUnschedulable()
     if (event.kind === 'task') {
       if (event.action === 'remove') {
         this.#pending.delete(event.object)
@@ -241,7 +243,7 @@ export class Scheduler {
     else if (this.#pending.isDue) this.#loop.kick()
   }
 
-  /** Places tasks that were made for one node, which are those of global services. */
+  /** Places tasks that were made for one node, which are those of global services and of moves. */
   #placePreassigned(
     tasks: readonly Task[],
     place: (task: Task, node: NodeInfo) => void,

@@ -65,7 +65,7 @@ test('a task that runs: where it would go now; one that ended: why it is not sta
   t.regex(why(explain(c, web, String(crowded.slot)))[0]!, /^web\.\d: runs on n\d; /)
   await c.addNode('new')
   const moved = explain(c, web, String(crowded.slot))
-  t.regex(why(moved)[0]!, /; a new one would go to new now; tasks that run are not moved$/)
+  t.regex(why(moved)[0]!, /; a new one would go to new now$/)
   t.is(moved.tasks[0]!.nodes.length, 3)
   const request = OperateRequest.create({ serviceId: web, action: ServiceAction.SERVICE_STOP, places: ['1'] })
   await new ServiceControl(c.store, c.clock).operate(request)

@@ -1,0 +1,112 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ApiError } from '../../common/engine-client.js'
+import { printable } from '../../common/printable.js'
+import type { Api } from '../api.js'
+import { type Cli, type Command, Exit, unsigned } from '../command.js'
+import { align } from '../format/table.js'
+
+const POLL_MS = 500
+/** How many polls in a row may find no leader. The moves continue on the next one. */
+const UNAVAILABLE_POLLS_MAX = 10
+
+interface Move {
+  Service: string
+  TaskID: string
+  Slot: number
+  From: string
+  To: string
+}
+
+interface MoveStatus extends Move {
+  State: 'queued' | 'started' | 'completed' | 'failed' | 'cancelled'
+  Error: string
+}
+
+interface Plan {
+  ID: string
+  Moves: Move[]
+  Skipped: { Service: string; Reason: string }[]
+  Remaining: number
+}
+
+interface RebalanceFlags {
+  cancel?: boolean
+  detach?: boolean
+  dryRun?: boolean
+  maxMoves?: number
+}
+
+const count = (n: number, noun: string): string => `${n} ${noun}${n === 1 ? '' : 's'}`
+
+export function registerRebalance(parent: Command, cli: Cli): void {
+  parent
+    .command('rebalance')
+    .description('Move running tasks to even the load of the nodes')
+    .argument('[service...]')
+    .option('--cancel', 'cancel all moves that have not finished')
+    .option('-d, --detach', 'do not wait until the tasks have moved')
+    .option('--dry-run', 'only show the moves')
+    .option('--max-moves <n>', 'move at most this many tasks', unsigned)
+    .action(async (services: string[], f: RebalanceFlags) => {
+      if (f.cancel && (services.length > 0 || f.dryRun || f.detach || f.maxMoves !== undefined))
+        throw new Exit(1, '--cancel cancels all moves: use it without services and other options')
+      const api = await cli.api()
+      if (f.cancel) {
+        const { Cancelled } = await api.delete<{ Cancelled: number }>('/shoal/rebalance')
+        return cli.out(`Cancelled ${count(Cancelled, 'move')}.\n`)
+      }
+      const body = { Services: services, DryRun: f.dryRun ?? false, MaxMoves: f.maxMoves }
+      const plan = await api.post<Plan>('/shoal/rebalance', { body })
+      showPlan(cli, plan)
+      const tasks = count(plan.Moves.length, 'task')
+      if (plan.Moves.length === 0) cli.out('No tasks to move.\n')
+      else if (f.dryRun) cli.out(`Would move ${tasks}.\n`)
+      else if (f.detach) cli.out(`Moving ${tasks}.\n`)
+      else await waitForMoves(api, cli, plan)
+    })
+}
+
+function showPlan(cli: Cli, { Moves, Skipped, Remaining }: Plan): void {
+  for (const s of Skipped) cli.out(`${printable(`Skipped: ${s.Service} ${s.Reason}`)}\n`)
+  const rows = Moves.map((m) => [`${m.Service}.${m.Slot}`, m.From, m.To].map((cell) => printable(cell)).join('\t'))
+  if (rows.length > 0) cli.out(align(['TASK\tFROM\tTO', ...rows]))
+  if (Remaining > 0) cli.out(`Left for another rebalance: ${count(Remaining, 'move')}.\n`)
+}
+
+/** Prints each change of a move's state. @throws Exit unless all moves were completed */
+async function waitForMoves(api: Api, cli: Cli, plan: Plan): Promise<void> {
+  const unfinished = new Map(plan.Moves.map((move) => [move.TaskID, move]))
+  const started = new Set<string>()
+  let completed = 0
+  for (;;) {
+    const statuses = new Map((await fetchMoves(api, plan.ID)).map((status) => [status.TaskID, status]))
+    for (const [id, move] of unfinished) {
+      const { State, Error: error } = statuses.get(id) ?? { State: 'cancelled', Error: 'the task was removed' }
+      const show = (text: string): void => cli.out(`${printable(`${move.Service}.${move.Slot}: ${text}`)}\n`)
+      if (State === 'queued' || (State === 'started' && started.has(id))) continue
+      if (State === 'started') {
+        started.add(id)
+        show(`starting on ${move.To}`)
+        continue
+      }
+      unfinished.delete(id)
+      if (State === 'completed') show(`moved to ${move.To} (${++completed}/${plan.Moves.length})`)
+      else show(`move to ${move.To} ${State}: ${error}`)
+    }
+    if (unfinished.size === 0) break
+    await sleep(POLL_MS)
+  }
+  if (completed < plan.Moves.length) throw new Exit(1, `moved ${completed} of ${count(plan.Moves.length, 'task')}`)
+  cli.out(`Moved ${count(completed, 'task')}.\n`)
+}
+
+async function fetchMoves(api: Api, id: string): Promise<MoveStatus[]> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return (await api.get<{ Moves: MoveStatus[] }>('/shoal/rebalance', { id })).Moves
+    } catch (e) {
+      if (!(e instanceof ApiError && e.status === 503) || attempt >= UNAVAILABLE_POLLS_MAX) throw e
+      await sleep(POLL_MS)
+    }
+  }
+}

@@ -1,0 +1,2 @@
+export type { RebalanceApi } from './contract.js'
+export { RebalanceControl } from './rebalance-control.js'

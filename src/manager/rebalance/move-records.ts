@@ -1,0 +1,95 @@
+import { type MoveTarget, type Task, TaskMove, TaskMoveState, TaskState, UpdateOrder } from '#proto'
+import type { Steps } from '../../common/index.js'
+import { hasUnfinishedMove, isWanted, stateOf, throwUnavailable, timestamp } from '../objects/index.js'
+import type { ReadView, Store, Transaction } from '../store/contract.js'
+import { describeMove, specIndex } from './candidates.js'
+import type { MoveStatus } from './contract.js'
+
+export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
+
+/**
+ * Records moves in their tasks. Left out are tasks that have stopped since the plan was made, and services that have got
+ * other moves. Returns the ids of the queued tasks.
+ */
+export async function queueMoves(store: Store, id: string, targets: readonly MoveTarget[]): Promise<string[]> {
+  const view = store.view()
+  const serviceIds = new Set(targets.map(({ taskId }) => view.get('task', taskId)?.serviceId ?? ''))
+  const busy = new Set<string>()
+  serviceIds.delete('')
+  for (const serviceId of serviceIds)
+    for (const task of view.iterateTasksOfService(serviceId)) if (hasUnfinishedMove(task)) busy.add(serviceId)
+  const isQueued: boolean[] = []
+  const results = await store.batch(
+    targets.map(({ taskId, toNodeId }, i) => (tx) => {
+      const task = tx.get('task', taskId)
+      const service = task && tx.get('service', task.serviceId)
+      if (!task || !service || !isRunning(task) || hasUnfinishedMove(task) || busy.has(service.id)) return
+      const move = TaskMove.create({ id, taskId, fromNodeId: task.nodeId, toNodeId, specVersion: specIndex(service) })
+      tx.update('task', { ...task, move })
+      isQueued[i] = true
+    }),
+  )
+  throwUnavailable(results)
+  return targets.filter((_, i) => isQueued[i] && results[i] === null).map(({ taskId }) => taskId)
+}
+
+/** The task that the task's latest move has created; null if there is none. */
+export const successorOf = (view: ReadView, task: Task): Task | null =>
+  view
+    .tasksOfSlot(task.serviceId, task.slot)
+    .find((t) => t.createdByMove?.taskId === task.id && t.createdByMove.id === task.move?.id) ?? null
+
+/** How a move ends. */
+export interface Ending {
+  readonly state: TaskMoveState
+  readonly error: string
+  /** Which of the two tasks is stopped. With `neither`, the orchestrator decides. */
+  readonly stop: 'old' | 'new' | 'neither'
+}
+
+/** Ends the task's move, if it is still unfinished. A running task is only stopped while the other one runs. */
+export const endMove =
+  (taskId: string, { state, error, stop }: Ending, nowMs: number) =>
+  (tx: Transaction): void => {
+    const task = tx.get('task', taskId)
+    if (!task?.move || !hasUnfinishedMove(task)) return
+    const successor = successorOf(tx, task)
+    const ended = { ...task, move: { ...task.move, state, error, endedAt: timestamp(nowMs) } }
+    if (stop === 'old') {
+      if (successor !== null && isRunning(successor)) tx.update('task', shutDown(ended, nowMs))
+      return
+    }
+    tx.update('task', ended)
+    if (successor === null || !isWanted(successor)) return
+    // An unassigned successor is bound to the target node, so it must not be what remains of the slot.
+    if (stateOf(successor) < TaskState.TASK_ASSIGNED) tx.remove('task', successor.id)
+    else if (stop === 'new' && isRunning(task)) tx.update('task', shutDown(successor, nowMs))
+  }
+
+/** With `replace`, the node of a running task delays the stop until load balancers have dropped it. */
+function shutDown(task: Task, nowMs: number): Task {
+  if (!isWanted(task)) return task
+  return {
+    ...task,
+    desiredState: TaskState.TASK_SHUTDOWN,
+    replace: isRunning(task) ? UpdateOrder.START_FIRST : task.replace,
+    meta: task.meta && { ...task.meta, updatedAt: timestamp(nowMs) },
+  }
+}
+
+/** The moves of a rebalance or, with "", all unfinished ones. */
+export function* listMoves(view: ReadView, id: string): Steps<MoveStatus[]> {
+  const moves: MoveStatus[] = []
+  for (const task of view.iterate('task')) {
+    yield
+    const { move, createdByMove: origin } = task
+    if (move !== null && (id === '' ? hasUnfinishedMove(task) : move.id === id))
+      moves.push({ ...describeMove(view, task, move.toNodeId), state: move.state, error: move.error })
+    // The task history limit may have removed the old task already.
+    if (origin?.id === id && isWanted(task) && view.get('task', origin.taskId) === null) {
+      const old = { ...task, id: origin.taskId, nodeId: origin.fromNodeId }
+      moves.push({ ...describeMove(view, old, origin.toNodeId), state: TaskMoveState.TASK_MOVE_COMPLETED, error: '' })
+    }
+  }
+  return moves
+}
