@@ -18,7 +18,7 @@ export async function bundleDashboard() {
     // The terminal and the charts are loaded when they are first shown.
     splitting: true,
     format: 'esm',
-    target: ['chrome120', 'firefox121', 'safari17.5'],
+    target: ['chrome123', 'firefox121', 'safari17.5'],
     minify: true,
     legalComments: 'none',
     metafile: true,

@@ -1,21 +1,9 @@
 // Domains as a table row and as an explanation. Pure.
 import { timeText } from '../../common/clock.js'
+import { type DomainJson, domainStatus } from '../../common/domain-status.js'
 import type { Row } from '../format/table.js'
 
-/** An element of GET /shoal/domains. */
-export interface DomainJson {
-  readonly Name: string
-  readonly TLS: string
-  readonly Services: readonly string[]
-  readonly Routes: readonly { Path: string; Service: string; Port: number; ReadyTasks: number }[]
-  readonly RedirectTo: string
-  readonly Certificate: { Issuer: string; Serial: string; NotAfter: string } | null
-  readonly NextAttempt: string | null
-  readonly Error: string
-  readonly FailedAttempts: number
-  readonly ServedBy: readonly string[]
-  readonly Gateways: number
-}
+export type { DomainJson }
 
 export interface ExplanationJson extends DomainJson {
   readonly DNSError: string
@@ -25,17 +13,8 @@ export interface ExplanationJson extends DomainJson {
 const day = (time: string | null | undefined): string => time?.slice(0, 10) ?? ''
 const exact = (time: string): string => timeText(Date.parse(time))
 
-function statusOf(d: DomainJson, nowMs: number): string {
-  if (d.Gateways === 0) return 'no gateway'
-  if (d.Certificate && Date.parse(d.Certificate.NotAfter) <= nowMs) return 'expired'
-  if (d.Error) return d.Certificate ? 'renewal failed' : 'failed'
-  if (!d.Certificate && d.TLS !== 'none') return 'pending'
-  if (d.ServedBy.length === 0) return 'not served'
-  return d.Routes.some((r) => r.ReadyTasks === 0) ? 'no ready task' : 'ready'
-}
-
 /** Whether `domain explain` exits with status 1. DNS does not count: it may look different from a manager. */
-export const hasProblem = (d: DomainJson, nowMs: number): boolean => statusOf(d, nowMs) !== 'ready'
+export const hasProblem = (d: DomainJson, nowMs: number): boolean => domainStatus(d, nowMs) !== 'ready'
 
 export const domainRow = (d: DomainJson, nowMs: number): Row => ({
   Name: d.Name,
@@ -46,7 +25,7 @@ export const domainRow = (d: DomainJson, nowMs: number): Row => ({
   Expires: day(d.Certificate?.NotAfter),
   Renewal: day(d.NextAttempt),
   Gateways: `${d.ServedBy.length}/${d.Gateways}`,
-  Status: statusOf(d, nowMs),
+  Status: domainStatus(d, nowMs),
   Error: d.Error,
 })
 
@@ -57,7 +36,7 @@ export function explanationText(d: ExplanationJson, nowMs: number): string {
   const needsDnsFix = d.TLS === 'acme' && (d.DNSError !== '' || d.Addresses.some((a) => a.Error))
   const sections: readonly (readonly [string, readonly string[]])[] = [
     ['Domain', [d.Name]],
-    ['Status', [statusOf(d, nowMs)]],
+    ['Status', [domainStatus(d, nowMs)]],
     ['Routes', d.RedirectTo ? [`redirect to ${d.RedirectTo}`] : routes],
     [
       'Gateways',

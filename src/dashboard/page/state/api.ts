@@ -1,4 +1,5 @@
 // Requests to the dashboard's server, with the token of the link.
+import { printableJson } from '../../../common/printable.js'
 
 const TOKEN_KEY = 'shoal.token'
 const TOKEN_IN_LINK = /^#token=(.*)$/
@@ -50,7 +51,7 @@ export function loadToken(): boolean {
   return token !== ''
 }
 
-/** GET, or POST if there is a body. */
+/** GET, or POST if there is a body. Control characters in the answer's texts become escapes. */
 export async function request<T>(path: string, options: { body?: object; signal?: AbortSignal } = {}): Promise<T> {
   if (!TOKEN_FORMAT.test(token)) throw new ApiError(401, 'the token is not valid')
   const { body, signal } = options
@@ -62,8 +63,8 @@ export async function request<T>(path: string, options: { body?: object; signal?
   }).catch(() => {
     throw new Error('the dashboard server does not answer: check that "shoal dashboard" is running')
   })
-  if (response.ok) return (await response.json()) as T
-  const refusal = (await response.json().catch(() => null)) as { message?: string } | null
+  if (response.ok) return printableJson((await response.json()) as T)
+  const refusal = printableJson((await response.json().catch(() => null)) as { message?: string } | null)
   throw new ApiError(response.status, refusal?.message ?? `the server answered with status ${response.status}`)
 }
 

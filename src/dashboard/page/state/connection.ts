@@ -1,8 +1,9 @@
 // Follows the change stream, and reconnects when the server goes away.
+import { printableJson } from '../../../common/printable.js'
 import type { ChangeMessage, Session } from '../../protocol.js'
 import { ApiError, loadToken, openSocket, request } from './api.js'
 import { applyChange, type Cluster, EMPTY_CLUSTER } from './cluster.js'
-import { Store } from './store.js'
+import { Store, useStore } from './store.js'
 
 const RETRY_MIN_MS = 250
 const RETRY_MAX_MS = 3000
@@ -12,6 +13,14 @@ export type ConnectionState = 'connecting' | 'connected' | 'disconnected' | 'no-
 export const connectionStore = new Store<ConnectionState>('connecting')
 export const sessionStore = new Store<Session>({ engine: '', isReadOnly: true })
 export const clusterStore = new Store<Cluster>(EMPTY_CLUSTER)
+
+export const useIsServerConnected = (): boolean => useStore(connectionStore) === 'connected'
+
+/** Whether both the server and the engine answer. */
+export function useIsLive(): boolean {
+  const { engine } = useStore(clusterStore)
+  return useIsServerConnected() && engine.isConnected
+}
 
 /** Runs until the server refuses the token. */
 export async function followChanges(): Promise<void> {
@@ -35,7 +44,7 @@ function readChanges(): Promise<void> {
   return new Promise((resolve) => {
     const socket = openSocket('/changes')
     socket.onmessage = ({ data }: MessageEvent<string>) => {
-      clusterStore.set(applyChange(clusterStore.value, JSON.parse(data) as ChangeMessage))
+      clusterStore.set(applyChange(clusterStore.value, printableJson(JSON.parse(data) as ChangeMessage)))
       connectionStore.set('connected')
     }
     socket.onclose = () => resolve()

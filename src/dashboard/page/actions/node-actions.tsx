@@ -1,0 +1,70 @@
+import type { VNode } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { ActionResult, NodeView } from '../../protocol.js'
+import { Loading, Notice } from '../components/layout.js'
+import { capitalized } from '../format.js'
+import { ActionButton, ActionDialog, sendAction } from './action-dialog.js'
+
+export function NodeActions({ node }: { node: NodeView }): VNode {
+  const change = { type: 'availability', nodeId: node.id } as const
+  const drain = (
+    <ActionDialog
+      title={`Drain ${node.hostname}?`}
+      verb="Drain"
+      isDestructive
+      action={{ ...change, availability: 'drain' }}
+    >
+      <p class="muted">
+        Its tasks are replaced on other nodes, and it gets no new ones until you activate it. A task that needs a volume
+        of this node waits for it.
+      </p>
+    </ActionDialog>
+  )
+  return (
+    <>
+      {node.availability === 'active' ? (
+        <ActionButton icon="pause" does={{ ...change, availability: 'pause' }}>
+          Pause
+        </ActionButton>
+      ) : (
+        <ActionButton icon="play" does={{ ...change, availability: 'active' }}>
+          Activate
+        </ActionButton>
+      )}
+      {node.availability !== 'drain' && (
+        <ActionButton icon="drain" does={drain}>
+          Drain
+        </ActionButton>
+      )}
+    </>
+  )
+}
+
+export const RebalanceButton = (): VNode => (
+  <ActionButton icon="rebalance" does={<RebalanceDialog />}>
+    Rebalance
+  </ActionButton>
+)
+
+/** Shows the result of a dry run first. */
+function RebalanceDialog(): VNode {
+  const [plan, setPlan] = useState<ActionResult | null>(null)
+  const [error, setError] = useState('')
+  useEffect(() => {
+    sendAction({ type: 'rebalance', isDryRun: true }).then(setPlan, (e: Error) => setError(e.message))
+  }, [])
+  return (
+    <ActionDialog title="Rebalance tasks?" verb="Rebalance" action={plan && { type: 'rebalance', isDryRun: false }}>
+      {error ? <Notice tone="error">{capitalized(error)}</Notice> : !plan && <Loading />}
+      {plan && <p>{capitalized(plan.message)}</p>}
+      {plan && plan.details.length > 0 && (
+        <ul class="card plan">
+          {plan.details.map((detail) => (
+            <li key={detail}>{detail}</li>
+          ))}
+        </ul>
+      )}
+      {plan && <p class="muted">This was a dry run. To move a task, Shoal replaces it with one on the other node.</p>}
+    </ActionDialog>
+  )
+}

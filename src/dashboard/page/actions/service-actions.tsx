@@ -1,0 +1,102 @@
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ServiceView } from '../../protocol.js'
+import { Notice } from '../components/layout.js'
+import { counted } from '../format.js'
+import { ActionButton, ActionDialog } from './action-dialog.js'
+
+interface Props {
+  readonly service: ServiceView
+}
+
+export const ServiceActions = ({ service }: Props): VNode => (
+  <>
+    {service.replicas !== null && (
+      <ActionButton icon="scale" does={<ScaleDialog service={service} />}>
+        Scale
+      </ActionButton>
+    )}
+    <ActionButton icon="upload" does={<ImageDialog service={service} />}>
+      Update image
+    </ActionButton>
+    {service.canRollBack && (
+      <ActionButton icon="undo" does={<RollbackDialog service={service} />}>
+        Roll back
+      </ActionButton>
+    )}
+    <ActionButton icon="restart" does={<RestartDialog service={service} />}>
+      Restart
+    </ActionButton>
+  </>
+)
+
+function ScaleDialog({ service }: Props): VNode {
+  const before = service.replicas ?? 0
+  const [text, setText] = useState(String(before))
+  const replicas = text === '' ? before : Number(text)
+  return (
+    <ActionDialog
+      title={`Scale ${service.name}`}
+      verb="Scale"
+      isDestructive={replicas === 0 && before > 0}
+      action={{ type: 'scale', serviceId: service.id, replicas }}
+    >
+      <label class="field">
+        Replicas
+        <input type="number" min={0} step={1} required value={text} onInput={(e) => setText(e.currentTarget.value)} />
+      </label>
+      {replicas === 0 && before > 0 ? (
+        <Notice tone="warning">This stops all tasks of the service.</Notice>
+      ) : (
+        <p class="muted">The service has {counted(before, 'replica')} now.</p>
+      )}
+    </ActionDialog>
+  )
+}
+
+function ImageDialog({ service }: Props): VNode {
+  const [image, setImage] = useState(service.image)
+  return (
+    <ActionDialog
+      title={`Update the image of ${service.name}`}
+      verb="Update"
+      action={{ type: 'update-image', serviceId: service.id, image: image.trim() }}
+    >
+      <label class="field">
+        Image
+        <input
+          type="text"
+          class="mono"
+          required
+          spellcheck={false}
+          autocapitalize="off"
+          value={image}
+          onInput={(e) => setImage(e.currentTarget.value)}
+        />
+      </label>
+      <p class="muted">Tasks are replaced as the service's update configuration says.</p>
+    </ActionDialog>
+  )
+}
+
+const RollbackDialog = ({ service }: Props): VNode => (
+  <ActionDialog
+    title={`Roll back ${service.name}?`}
+    verb="Roll back"
+    isDestructive
+    action={{ type: 'rollback', serviceId: service.id }}
+  >
+    <p class="muted">The service returns to its previous specification. Tasks that differ from it are replaced.</p>
+  </ActionDialog>
+)
+
+const RestartDialog = ({ service }: Props): VNode => (
+  <ActionDialog
+    title={`Restart ${service.name}?`}
+    verb="Restart"
+    isDestructive
+    action={{ type: 'restart', serviceId: service.id }}
+  >
+    <p class="muted">Every task is replaced by a new one. What a task wrote outside of a volume is lost.</p>
+  </ActionDialog>
+)

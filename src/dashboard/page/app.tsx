@@ -1,0 +1,124 @@
+import type { ComponentChildren, VNode } from 'preact'
+import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks'
+import { DialogOutlet } from './actions/action-dialog.js'
+import { Button } from './components/controls.js'
+import { Loading, NotFound, Notice, Page } from './components/layout.js'
+import { Toasts } from './components/toasts.js'
+import { capitalized } from './format.js'
+import { Sidebar } from './sidebar.js'
+import type { Cluster } from './state/cluster.js'
+import { clusterStore, connectionStore } from './state/connection.js'
+import { routeStore } from './state/route.js'
+import { useStore } from './state/store.js'
+import { AccessPage } from './views/access.js'
+import { BackupsPage } from './views/backups.js'
+import { DomainsPage } from './views/domains.js'
+import { EventsPage } from './views/events.js'
+import { LabPage } from './views/lab.js'
+import { NodePage, NodesPage } from './views/nodes.js'
+import { OverviewPage } from './views/overview.js'
+import { ServicePage } from './views/service.js'
+import { ServicesPage } from './views/services.js'
+import { StackPage } from './views/stack.js'
+import { TaskPage } from './views/task.js'
+import { VolumesPage } from './views/volumes.js'
+
+export function App(): VNode {
+  const connection = useStore(connectionStore)
+  const cluster = useStore(clusterStore)
+  const route = useStore(routeStore)
+  const main = useRef<HTMLElement>(null)
+  // The tabs of an object are one view.
+  const view = route.slice(0, 2).join('/')
+  const firstView = useRef<string | null>(view)
+  useLayoutEffect(() => {
+    if (firstView.current === view) return
+    firstView.current = null
+    main.current?.focus({ preventScroll: true })
+    scrollTo(0, 0)
+  }, [view])
+
+  if (connection === 'no-token' || connection === 'wrong-token') return <AccessPage reason={connection} />
+  const isServerLost = connection === 'disconnected'
+  return (
+    <div class="shell">
+      <Sidebar cluster={cluster} section={route[0] ?? ''} onSkip={() => main.current?.focus()} />
+      <main ref={main} tabIndex={-1}>
+        {(isServerLost || !cluster.engine.isConnected) && <Outage cluster={cluster} isServerLost={isServerLost} />}
+        <ErrorBoundary key={view}>
+          <View cluster={cluster} route={route} />
+        </ErrorBoundary>
+        <Toasts />
+      </main>
+      <DialogOutlet />
+    </div>
+  )
+}
+
+function View({ cluster, route }: { cluster: Cluster; route: readonly string[] }): VNode {
+  const [section = '', name, tab = ''] = route
+  // Hosts can be switched on while no engine answers.
+  if (section === 'lab' && cluster.lab) return <LabPage cluster={cluster} lab={cluster.lab} />
+  if (!cluster.isLoaded)
+    return (
+      <Page title="Connecting">
+        <Loading />
+      </Page>
+    )
+  switch (name === undefined ? section : `${section}/NAME`) {
+    case '':
+      return <OverviewPage cluster={cluster} />
+    case 'services':
+      return <ServicesPage cluster={cluster} />
+    case 'services/NAME':
+      return <ServicePage cluster={cluster} reference={name!} tab={tab} />
+    case 'stacks/NAME':
+      return <StackPage cluster={cluster} name={name!} />
+    case 'tasks/NAME':
+      return <TaskPage cluster={cluster} id={name!} tab={tab} />
+    case 'nodes':
+      return <NodesPage cluster={cluster} />
+    case 'nodes/NAME':
+      return <NodePage cluster={cluster} reference={name!} />
+    case 'domains':
+      return <DomainsPage cluster={cluster} />
+    case 'volumes':
+      return <VolumesPage cluster={cluster} />
+    case 'backups':
+      return <BackupsPage cluster={cluster} />
+    case 'events':
+      return <EventsPage cluster={cluster} />
+    default:
+      return <NotFound what="page" />
+  }
+}
+
+const Outage = ({ cluster, isServerLost }: { cluster: Cluster; isServerLost: boolean }): VNode => (
+  <div class="outage">
+    <Notice tone="error">
+      <strong>{isServerLost ? 'The dashboard server does not answer.' : 'The engine does not answer.'}</strong>{' '}
+      Reconnecting.{cluster.isLoaded && ' This is the last known state.'}
+      <span class="detail">
+        {isServerLost ? (
+          <>
+            Check that <code>shoal dashboard</code> is still running.
+          </>
+        ) : (
+          capitalized(cluster.engine.error)
+        )}
+      </span>
+    </Notice>
+  </div>
+)
+
+function ErrorBoundary({ children }: { children: ComponentChildren }): VNode {
+  const [error, reset] = useErrorBoundary(reportError) as [Error | undefined, () => void]
+  if (!error) return <>{children}</>
+  return (
+    <Page title="This view failed">
+      <Notice tone="error" action={<Button onClick={reset}>Try again</Button>}>
+        {error.message}
+      </Notice>
+    </Page>
+  )
+}

@@ -1,0 +1,84 @@
+// Small values: states, times, names and labels.
+import type { VNode } from 'preact'
+import { capitalized, relativeTime } from '../format.js'
+import type { Cluster } from '../state/cluster.js'
+import { href } from '../state/route.js'
+import type { Status } from '../state/status.js'
+import { Store, useStore } from '../state/store.js'
+
+const TICK_MS = 20_000
+const tickStore = new Store(0)
+setInterval(() => tickStore.set(tickStore.value + 1), TICK_MS)
+
+export const Badge = ({ status }: { status: Status }): VNode => (
+  <span class={`badge ${status.tone}`}>{capitalized(status.label)}</span>
+)
+
+export const None = (): VNode => <span class="muted">–</span>
+
+/** A time relative to now. @param props.at ms since the epoch, or RFC 3339 */
+export function Time({ at }: { at: number | string | null | undefined }): VNode {
+  useStore(tickStore)
+  const date = new Date(at || Number.NaN)
+  if (Number.isNaN(date.getTime())) return <None />
+  return (
+    <time dateTime={date.toISOString()} title={date.toString()}>
+      {relativeTime(date.getTime(), Date.now())}
+    </time>
+  )
+}
+
+export const Link = ({ to, children }: { to: readonly string[]; children: string }): VNode => (
+  <a class="name" href={href(...to)}>
+    <bdi>{children}</bdi>
+  </a>
+)
+
+export function NodeLink({ cluster, id }: { cluster: Cluster; id: string }): VNode {
+  const node = cluster.nodes.get(id)
+  return node ? <Link to={['nodes', id]}>{node.hostname}</Link> : <None />
+}
+
+export const ServiceLinks = ({ names }: { names: readonly string[] }): VNode => (
+  <span class="inline-list">
+    {names.length === 0 && <None />}
+    {names.map((name) => (
+      <Link key={name} to={['services', name]}>
+        {name}
+      </Link>
+    ))}
+  </span>
+)
+
+/** What a problem or an event is about, with a link if it has a view. */
+export function Subject({ type, name }: { type: string; name: string }): VNode {
+  if (name === '') return <strong>The {type}</strong>
+  if (type === 'service' || type === 'node' || type === 'stack') return <Link to={[`${type}s`, name]}>{name}</Link>
+  if (type === 'volume' || type === 'domain') return <Link to={[`${type}s`]}>{name}</Link>
+  return (
+    <strong>
+      <bdi>{name}</bdi>
+    </strong>
+  )
+}
+
+export const Tags = ({ tags }: { tags: readonly string[] }): VNode => (
+  <span class="inline-list">
+    {tags.length === 0 && <None />}
+    {tags.map((tag) => (
+      <code key={tag} class="tag">
+        {tag}
+      </code>
+    ))}
+  </span>
+)
+
+export const labelTags = (labels: Readonly<Record<string, string>>): string[] =>
+  Object.entries(labels).map(([key, value]) => (value === '' ? key : `${key}=${value}`))
+
+/** A bar that repeats numbers which stand beside it. */
+export const Meter = ({ value, max, tone }: { value: number; max: number; tone: Status['tone'] }): VNode => (
+  <span class={`meter ${tone}`} aria-hidden="true">
+    <span style={{ width: `${max === 0 ? 0 : Math.min(100, (100 * value) / max)}%` }} />
+  </span>
+)

@@ -1,0 +1,82 @@
+import type { VNode } from 'preact'
+import { Button } from './components/controls.js'
+import { Icon, type IconName } from './components/icon.js'
+import { Badge } from './components/values.js'
+import { capitalized, counted } from './format.js'
+import type { Cluster } from './state/cluster.js'
+import { connectionStore, sessionStore, useIsLive } from './state/connection.js'
+import { href } from './state/route.js'
+import type { Status } from './state/status.js'
+import { useStore } from './state/store.js'
+import { chooseTheme, themeStore } from './state/theme.js'
+
+const SECTIONS: readonly (readonly [path: string, icon: IconName])[] = [
+  ['', 'overview'],
+  ['services', 'service'],
+  ['nodes', 'node'],
+  ['domains', 'domain'],
+  ['volumes', 'volume'],
+  ['backups', 'backup'],
+  ['events', 'events'],
+  ['lab', 'lab'],
+]
+
+export function Sidebar({
+  cluster,
+  section,
+  onSkip,
+}: {
+  cluster: Cluster
+  section: string
+  onSkip: () => void
+}): VNode {
+  const session = useStore(sessionStore)
+  const otherTheme = useStore(themeStore) === 'dark' ? 'light' : 'dark'
+  const current = section === 'stacks' || section === 'tasks' ? 'services' : section
+  const problems = cluster.problems.length
+  return (
+    <header class="sidebar">
+      <button type="button" class="button skip" onClick={onSkip}>
+        Skip to content
+      </button>
+      <a class="brand" href="#/">
+        <img src="icon.svg" alt="" width={26} height={26} />
+        Shoal
+      </a>
+      <nav aria-label="Main">
+        {SECTIONS.filter(([path]) => path !== 'lab' || cluster.lab).map(([path, icon]) => (
+          <a key={path} href={href(path)} aria-current={path === current ? 'page' : undefined}>
+            <Icon name={icon} />
+            {capitalized(path || 'overview')}
+            {path === '' && problems > 0 && (
+              <span class="count" title={counted(problems, 'problem')}>
+                {problems}
+              </span>
+            )}
+          </a>
+        ))}
+      </nav>
+      <div class="session">
+        <div class="toolbar">
+          <Badge status={useConnectionStatus()} />
+          {session.isReadOnly && session.engine !== '' && <span class="tag">Read-only</span>}
+          <Button
+            variant="quiet"
+            icon={otherTheme === 'dark' ? 'moon' : 'sun'}
+            label={`Use the ${otherTheme} theme`}
+            onClick={() => chooseTheme(otherTheme)}
+          />
+        </div>
+        <p class="muted small" title={session.engine}>
+          {session.engine}
+        </p>
+      </div>
+    </header>
+  )
+}
+
+function useConnectionStatus(): Status {
+  const isLive = useIsLive()
+  if (useStore(connectionStore) === 'connecting') return { tone: 'neutral', label: 'connecting' }
+  return isLive ? { tone: 'ok', label: 'live' } : { tone: 'error', label: 'offline' }
+}

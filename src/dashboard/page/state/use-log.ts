@@ -1,0 +1,66 @@
+import { useEffect, useState } from 'preact/hooks'
+import { printable } from '../../../common/printable.js'
+import type { LogLine, LogMessage } from '../../protocol.js'
+import { openSocket } from './api.js'
+import { useIsLive } from './connection.js'
+
+export const LOG_LINES_MAX = 5000
+const LINE_LENGTH_MAX = 4000
+/** Lines that arrive within this time are rendered together. */
+const BATCH_MS = 50
+
+export interface NumberedLine extends LogLine {
+  readonly number: number
+}
+
+export interface Log {
+  readonly lines: readonly NumberedLine[]
+  readonly state: 'connecting' | 'following' | 'ended'
+  readonly error: string
+}
+
+/** Follows the log of `query`, "service=ID" or "task=ID". It starts again when the engine is back, or `attempt` changes. */
+export function useLog(query: string, attempt: number): Log {
+  const [log, setLog] = useState<Log>({ lines: [], state: 'connecting', error: '' })
+  const isLive = useIsLive()
+
+  useEffect(() => {
+    if (!isLive) {
+      setLog((last) => ({ ...last, state: 'ended' }))
+      return undefined
+    }
+    let next: Log = { lines: [], state: 'connecting', error: '' }
+    let count = 0
+    let timer: number | undefined
+    const update = (change: Partial<Log>): void => {
+      next = { ...next, ...change }
+      timer ??= setTimeout(() => {
+        timer = undefined
+        setLog(next)
+      }, BATCH_MS)
+    }
+    const socket = openSocket(`/logs?${query}`)
+    socket.onopen = () => update({ state: 'following' })
+    socket.onclose = () => update({ state: 'ended' })
+    socket.onmessage = ({ data }: MessageEvent<string>) => {
+      const message = JSON.parse(data) as LogMessage
+      if ('error' in message) return update({ error: printable(message.error) })
+      const added = message.lines.map((line) => ({ ...line, text: displayed(line.text), number: count++ }))
+      // The earlier lines of several tasks arrive task by task.
+      update({ lines: [...next.lines, ...added].sort((a, b) => a.timeMs - b.timeMs).slice(-LOG_LINES_MAX) })
+    }
+    return () => {
+      clearTimeout(timer)
+      socket.onclose = null
+      socket.close()
+    }
+  }, [query, attempt, isLive])
+
+  return log
+}
+
+/** Control characters as escapes, except tabs and the carriage return that a terminal adds to each line. */
+const displayed = (text: string): string =>
+  (text.length > LINE_LENGTH_MAX ? `${text.slice(0, LINE_LENGTH_MAX)}…` : text)
+    .replace(/\r$/, '')
+    .replace(/[^\t]+/g, (part) => printable(part))

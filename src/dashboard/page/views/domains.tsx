@@ -1,0 +1,69 @@
+import type { VNode } from 'preact'
+import { type DomainJson, domainStatus } from '../../../common/domain-status.js'
+import { Empty, Page, Result } from '../components/layout.js'
+import { Table } from '../components/table.js'
+import { Badge, Link, Time } from '../components/values.js'
+import type { Cluster } from '../state/cluster.js'
+import { useEngine } from '../state/use-engine.js'
+
+export function DomainsPage({ cluster }: { cluster: Cluster }): VNode {
+  const domains = useEngine<DomainJson[]>('/shoal/domains', cluster.versions.domains)
+  return (
+    <Page title="Domains" summary="What the gateway serves, and with which certificate">
+      <Result of={domains}>
+        {(rows) =>
+          rows.length === 0 ? (
+            <Empty icon="domain" title="No domains yet">
+              Run <code>shoal gateway enable</code>, then give a service the label <code>shoal.domain</code>.
+            </Empty>
+          ) : (
+            <Table
+              label="Domains"
+              rows={rows}
+              keyOf={(domain) => domain.Name}
+              columns={{
+                Domain: (domain) => <strong>{domain.Name}</strong>,
+                Status: statusCell,
+                Routes: routesCell,
+                Certificate: certificateCell,
+                Gateways: (domain) => `${domain.ServedBy.length}/${domain.Gateways}`,
+              }}
+            />
+          )
+        }
+      </Result>
+    </Page>
+  )
+}
+
+function statusCell(domain: DomainJson): VNode {
+  const label = domainStatus(domain, Date.now())
+  return (
+    <>
+      <Badge status={{ tone: label === 'ready' ? 'ok' : label === 'pending' ? 'progress' : 'error', label }} />
+      {domain.Error && <span class="detail muted">{domain.Error}</span>}
+    </>
+  )
+}
+
+const routesCell = ({ RedirectTo, Routes }: DomainJson): string | VNode[] =>
+  RedirectTo
+    ? `Redirects to ${RedirectTo}`
+    : Routes.map((route) => (
+        <p key={route.Path}>
+          <span class="mono">{route.Path}</span> <span class="muted">→</span>{' '}
+          <Link to={['services', route.Service]}>{`${route.Service}:${route.Port}`}</Link>
+        </p>
+      ))
+
+const certificateCell = ({ Certificate, TLS }: DomainJson): VNode =>
+  Certificate ? (
+    <>
+      {Certificate.Issuer}
+      <span class="detail muted">
+        {Date.parse(Certificate.NotAfter) > Date.now() ? 'Expires' : 'Expired'} <Time at={Certificate.NotAfter} />
+      </span>
+    </>
+  ) : (
+    <span class="muted">{TLS === 'none' ? 'HTTP only' : 'None yet'}</span>
+  )

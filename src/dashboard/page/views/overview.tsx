@@ -1,0 +1,30 @@
+import type { VNode } from 'preact'
+import { RebalanceButton } from '../actions/node-actions.js'
+import { Notice, Page } from '../components/layout.js'
+import { counted } from '../format.js'
+import type { Cluster } from '../state/cluster.js'
+import { useIsLive } from '../state/connection.js'
+import { isRunning } from '../state/status.js'
+import { NodeColumns } from './node-columns.js'
+import { Problems } from './problems.js'
+
+export function OverviewPage({ cluster }: { cluster: Cluster }): VNode {
+  const isLive = useIsLive()
+  const ready = [...cluster.nodes.values()].filter((node) => node.state === 'ready').length
+  const summary = [
+    `${ready} of ${counted(cluster.nodes.size, 'node')} ready`,
+    counted(cluster.services.size, 'service'),
+    `${counted([...cluster.tasks.values()].filter(isRunning).length, 'task')} running`,
+  ]
+  return (
+    <Page title="Overview" summary={summary.join(' · ')} actions={<RebalanceButton />}>
+      <Problems problems={cluster.problems} />
+      {cluster.problems.length === 0 && isLive && (
+        <Notice tone="ok">
+          <strong>No problems.</strong> Nothing in the cluster needs your attention.
+        </Notice>
+      )}
+      <NodeColumns cluster={cluster} />
+    </Page>
+  )
+}

@@ -1,0 +1,65 @@
+import type { VNode } from 'preact'
+import { useRef } from 'preact/hooks'
+import type { TaskView } from '../../protocol.js'
+import { Tabs } from '../components/controls.js'
+import { Empty, NotFound, Notice, Page } from '../components/layout.js'
+import { lazy } from '../components/lazy.js'
+import { Badge, NodeLink, Time } from '../components/values.js'
+import { capitalized } from '../format.js'
+import type { Cluster } from '../state/cluster.js'
+import { sessionStore } from '../state/connection.js'
+import { href } from '../state/route.js'
+import { hasFailed, taskName, taskStatus } from '../state/status.js'
+import { useStore } from '../state/store.js'
+import { LogViewer } from './log-viewer.js'
+import { serviceParents } from './service.js'
+
+const TaskTerminal = lazy(async () => (await import('./terminal.js')).TaskTerminal)
+
+export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; tab: string }): VNode {
+  const { isReadOnly } = useStore(sessionStore)
+  // A task of a crash loop soon leaves the task history. Its log stays on the screen.
+  const lastKnown = useRef<TaskView | null>(null)
+  const task = cluster.tasks.get(id) ?? lastKnown.current
+  lastKnown.current = task
+  if (!task) return <NotFound what="task" />
+  const service = cluster.services.get(task.serviceId)
+  const current = tab === 'terminal' && !isReadOnly ? 'Terminal' : 'Log'
+  return (
+    <Page
+      title={taskName(cluster, task)}
+      parents={service && [...serviceParents(service), [service.name, href('services', service.id)]]}
+      badge={<Badge status={cluster.tasks.has(id) ? taskStatus(task) : { tone: 'neutral', label: 'removed' }} />}
+      summary={
+        <>
+          {task.nodeId ? (
+            <>
+              Task on <NodeLink cluster={cluster} id={task.nodeId} />
+            </>
+          ) : (
+            'Unscheduled task'
+          )}{' '}
+          · <Time at={task.sinceMs} /> · <span class="mono">{task.image}</span> · <span class="mono">{task.id}</span>
+        </>
+      }
+    >
+      {task.error && <Notice tone={hasFailed(task) ? 'error' : 'warning'}>{capitalized(task.error)}</Notice>}
+      <Tabs
+        current={current}
+        tabs={[
+          ['Log', href('tasks', id)],
+          ...(isReadOnly ? [] : [['Terminal', href('tasks', id, 'terminal')] as const]),
+        ]}
+      />
+      {task.nodeId === '' ? (
+        <Empty icon="clock" title="This task has no node yet">
+          <a href={href('services', task.serviceId, 'explain')}>See why</a>
+        </Empty>
+      ) : current === 'Log' ? (
+        <LogViewer cluster={cluster} of="task" id={id} />
+      ) : (
+        <TaskTerminal taskId={id} />
+      )}
+    </Page>
+  )
+}

@@ -1,0 +1,201 @@
+// Clusters for the mock server. The ID of a node or a service is its name, and that of a task is its name with a prefix.
+import type { ChangeMessage, Delta, LogLine, NodeView, ServiceView, TaskView } from '../../src/dashboard/protocol.js'
+import type { Script } from './mock-server.js'
+
+const MINUTE_MS = 60_000
+const minutesAgo = (minutes: number): number => Date.now() - minutes * MINUTE_MS
+const timestamp = (minutes: number): string => new Date(minutesAgo(minutes)).toISOString()
+
+export const upserts = <T>(...objects: T[]): Delta<T> => ({ upserts: objects, removed: [] })
+
+export const node = (name: string, fields: Partial<NodeView> = {}): NodeView => ({
+  id: name,
+  hostname: name,
+  address: '192.0.2.1',
+  role: name.startsWith('m') ? 'manager' : 'worker',
+  isLeader: name === 'm1',
+  state: 'ready',
+  availability: 'active',
+  cpus: 4,
+  memoryBytes: 8 * 2 ** 30,
+  engineVersion: '0.1.0',
+  labels: {},
+  ...fields,
+})
+
+export const service = (name: string, fields: Partial<ServiceView> = {}): ServiceView => ({
+  id: name,
+  name,
+  stack: name.includes('_') ? name.split('_')[0]! : '',
+  image: `registry.example.com/${name}:2`,
+  mode: 'replicated',
+  replicas: 1,
+  ports: [],
+  labels: {},
+  secrets: [],
+  canRollBack: true,
+  update: null,
+  ...fields,
+})
+
+export const task = (serviceId: string, slot: number, nodeId: string, fields: Partial<TaskView> = {}): TaskView => ({
+  id: `task-${serviceId}.${slot}`,
+  serviceId,
+  nodeId,
+  slot,
+  image: `registry.example.com/${serviceId}:2`,
+  state: 'running',
+  desiredState: 'running',
+  error: '',
+  sinceMs: minutesAgo(90),
+  isUpToDate: true,
+  ...fields,
+})
+
+export const logLine = (text: string, stream: LogLine['stream'] = 'stdout'): LogLine => ({
+  timeMs: Date.now(),
+  taskId: 'task-shop_web.1',
+  stream,
+  text,
+})
+
+const HOSTS = ['m1', 'm2', 'm3', 'w1', 'w2']
+const EXIT = 'task: non-zero exit (1)'
+const NO_NODE = 'no suitable node (insufficient resources on 4 nodes)'
+
+/** A cluster in which every view has something to show: a node is down, a service fails and another is updating. */
+export const shop = (): Script => ({
+  state: shopState(),
+  log: [logLine('GET /cart 200'), logLine('GET /orders 200'), logLine('connection refused: db:5432', 'stderr')],
+  engine: shopEngine(),
+})
+
+const shopState = (): ChangeMessage => ({
+  nodes: upserts(...HOSTS.map((name) => node(name, { state: name === 'w2' ? 'down' : 'ready' }))),
+  services: upserts(
+    service('shop_web', {
+      replicas: 6,
+      ports: ['8080:80/tcp'],
+      labels: { 'shoal.domain': 'shop.example.com' },
+      secrets: ['session_key'],
+      update: { state: 'updating', message: 'update in progress', startedMs: minutesAgo(2) },
+    }),
+    service('shop_db'),
+    service('shop_mailer'),
+    service('search'),
+    service('exporter', { mode: 'global', replicas: null }),
+  ),
+  tasks: upserts(
+    ...[1, 2, 3, 4, 5].map((slot) => task('shop_web', slot, HOSTS[slot % 4]!, { isUpToDate: slot < 4 })),
+    task('shop_web', 6, 'm3', { state: 'starting' }),
+    task('shop_db', 1, 'w1'),
+    task('shop_mailer', 1, 'm1', { state: 'failed', desiredState: 'shutdown', error: EXIT }),
+    task('search', 1, '', { state: 'pending', error: NO_NODE }),
+    ...HOSTS.slice(0, 4).map((host) => task('exporter', 0, host, { id: `task-exporter.${host}` })),
+  ),
+  problems: [
+    {
+      id: 'w2',
+      kind: 'node_down',
+      subject: { type: 'node', name: 'w2' },
+      cause: 'is down: heartbeat failure',
+      remedy: 'check the host, its network and shoald; if it is gone for good: shoal node rm w2',
+      sinceMs: minutesAgo(12),
+      taskId: '',
+    },
+    {
+      id: 'mailer',
+      kind: 'crash_loop',
+      subject: { type: 'service', name: 'shop_mailer' },
+      cause: `keeps failing: ${EXIT}`,
+      remedy: 'see shoal service logs shop_mailer; to undo an update: shoal service rollback shop_mailer',
+      sinceMs: minutesAgo(3),
+      taskId: 'task-shop_mailer.1',
+    },
+  ],
+  events: (
+    [
+      ['warning', 'node', 'w2', 'is down', ''],
+      ['info', 'service', 'shop_web', 'scaled from 2 to 6', ''],
+      ['error', 'task', 'shop_mailer.1', `failed on m1: ${EXIT}`, 'task-shop_mailer.1'],
+    ] as const
+  ).map(([severity, type, name, text, taskId], sequence) => ({
+    ...{ sequence, timeMs: minutesAgo(3 - sequence) },
+    ...{ severity, subject: { type, name }, text, taskId },
+  })),
+  lab: {
+    name: 'demo',
+    hosts: HOSTS.map((name) => ({ name, isOn: name !== 'w2' })),
+    faults: [{ between: 'm2 and w1', effect: 'partitioned' }],
+  },
+})
+
+const shopEngine = (): Record<string, unknown> => ({
+  '/shoal/usage': {
+    IntervalSeconds: 60,
+    Samples: Array.from({ length: 60 }, (_, i) => ({
+      Time: timestamp(60 - i),
+      CPUs: 1 + Math.sin(i / 5) / 2,
+      MemoryBytes: (300 + i) * 2 ** 20,
+      ReceivedBytesPerSecond: 40_000 + (i % 7) * 3000,
+      SentBytesPerSecond: 200_000 + (i % 11) * 9000,
+    })),
+  },
+  '/shoal/services/search/explain': {
+    Remarks: [],
+    Tasks: [
+      {
+        Name: 'search.1',
+        State: 'pending',
+        Why: NO_NODE,
+        Nodes: HOSTS.map((name) => ({
+          ...{ NodeID: name, Hostname: name, Fits: false, TasksOfService: 0, Tasks: 3, IsFailing: false },
+          Filters: [
+            { Filter: 'availability', Fits: true, Numbers: 'active' },
+            { Filter: 'memory', Fits: false, Numbers: 'needs 16 GiB, has 8 GiB' },
+          ],
+        })),
+      },
+    ],
+  },
+  '/shoal/stacks/shop/revisions': [{ Revision: 1, CreatedAt: timestamp(3000), Description: 'deploy', Services: [{}] }],
+  '/shoal/domains': [
+    {
+      ...{ Name: 'shop.example.com', TLS: 'acme', RedirectTo: '', Error: '', ServedBy: ['m1', 'm2'], Gateways: 2 },
+      Routes: [{ Path: '/', Service: 'shop_web', Port: 80, ReadyTasks: 5 }],
+      Certificate: { Issuer: 'Example CA', NotAfter: timestamp(-90_000) },
+    },
+  ],
+  '/shoal/volumes': {
+    Volumes: [
+      {
+        ...{ Name: 'shop_data', Status: 'ready', Services: ['shop_db'], LastBackup: timestamp(300) },
+        ...{ Home: { NodeID: 'w1', Hostname: 'w1' }, Copies: [], Move: null, LastMove: null },
+      },
+    ],
+  },
+  '/shoal/backups/runs': [
+    {
+      ...{ Volume: 'shop_data', Schedule: { Cron: '0 3 * * *', TimeZone: 'UTC' }, Next: timestamp(-1100) },
+      Runs: [{ Kind: 'backup', StartedAt: timestamp(300), Result: 'complete' }],
+    },
+  ],
+  '/shoal/backups': {
+    Backups: [
+      { ID: '4f2a9c1e77', Volume: 'shop_data', Target: 'main', CreatedAt: timestamp(300), Size: 7e8, Node: 'w1' },
+    ],
+    Errors: [],
+  },
+})
+
+/** 100 nodes with 1,000 tasks of 50 services. */
+export function largeCluster(): Script {
+  const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
+  return {
+    state: {
+      nodes: upserts(...range(100).map((i) => node(`w${i}`))),
+      services: upserts(...range(50).map((i) => service(`app${i}`, { replicas: 20 }))),
+      tasks: upserts(...range(1000).map((i) => task(`app${Math.floor(i / 20)}`, (i % 20) + 1, `w${i % 100}`))),
+    },
+  }
+}

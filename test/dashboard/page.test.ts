@@ -1,0 +1,333 @@
+// The page in Chromium, fed by a scripted server. page-lab.test.ts has it with a real cluster.
+import { readdirSync, statSync } from 'node:fs'
+import test, { type ExecutionContext } from 'ava'
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
+import type { Action } from '../../src/dashboard/protocol.js'
+import { until } from '../support/until.js'
+import { BrowserTab, NARROW, WIDE } from './browser-tab.js'
+import { launchChromium } from './chromium.js'
+import { largeCluster, logLine, node, service, shop, task, upserts } from './fixtures.js'
+import { MockServer, type Script } from './mock-server.js'
+
+/** Each view, with something that only it shows. */
+const VIEWS = {
+  services: 'h1 :text-is("Services")',
+  'stacks/shop': '[aria-label="Revisions"]',
+  'services/shop_web': '.plot canvas',
+  'services/shop_web/logs': '.line .source',
+  'services/search/explain': '.check',
+  'tasks/task-shop_mailer.1': '.line',
+  'tasks/task-shop_web.1/terminal': '.xterm-rows :text("#")',
+  nodes: 'table[aria-label="Nodes"]',
+  'nodes/w1': '.plot canvas',
+  domains: '[aria-label="Domains"]',
+  volumes: '[aria-label="Volumes"]',
+  backups: '[aria-label="Stored backups"]',
+  events: '.timeline',
+  lab: '[aria-label="Hosts"]',
+  'services/unknown': '.empty',
+  '': '.columns',
+}
+
+let browser: Browser
+test.before(async () => {
+  browser = await launchChromium()
+})
+test.after.always(() => browser?.close())
+
+interface Setup {
+  readonly server: MockServer
+  readonly tab: BrowserTab
+  readonly page: Page
+}
+
+function pageTest(
+  title: string,
+  script: () => Script,
+  body: (t: ExecutionContext, setup: Setup) => Promise<void>,
+  options: BrowserContextOptions = {},
+): void {
+  test.serial(title, async (t) => {
+    const server = await MockServer.start(script())
+    t.teardown(() => server.stop())
+    const tab = await BrowserTab.open(browser, server.link, options)
+    t.teardown(() => tab.page.close())
+    await tab.page.locator('.column').first().waitFor()
+    await body(t, { server, tab, page: tab.page })
+    tab.assertClean(t)
+  })
+}
+
+const focused = (page: Page): Promise<string> =>
+  page.evaluate('document.activeElement.getAttribute("aria-label") ?? document.activeElement.textContent')
+
+test('the page is smaller than 1 MB', (t) => {
+  const sizes = readdirSync('build/dashboard').map((name) => statSync(`build/dashboard/${name}`).size)
+  t.true(sizes.length > 3 && sizes.reduce((a, b) => a + b) < 1e6)
+})
+
+pageTest(
+  'the first view has the problems and the tasks, and a failed task is one click from its log',
+  shop,
+  async (t, { server, tab, page }) => {
+    t.regex(await page.locator('[data-problem-kind="node_down"]').innerText(), /w2 is down.*shoal node rm w2/s)
+    t.deepEqual(await page.locator('[data-node="w1"] .task bdi').allInnerTexts(), [
+      'exporter',
+      'shop_db.1',
+      'shop_web.3',
+    ])
+    t.is(await page.locator('.unscheduled .task').getAttribute('data-state'), 'pending')
+    t.false(page.url().includes('token'))
+    t.deepEqual(
+      tab.urls.filter((url) => /terminal|charts/.test(url)),
+      [],
+    )
+
+    await page.locator('[data-state="failed"]').click()
+    await page.getByText('connection refused').waitFor()
+    await page.getByLabel('Filter lines').fill('get /')
+    server.sendLog([logLine('POST /cart 201'), logLine('GET /new 200')])
+    await page.getByText('GET /new').waitFor()
+    t.deepEqual(await page.locator('.line .text').allInnerTexts(), ['GET /cart 200', 'GET /orders 200', 'GET /new 200'])
+    t.deepEqual(server.requests, ['/session'])
+  },
+)
+
+for (const [reducedMotion, expected] of [
+  ['no-preference', 1],
+  ['reduce', 0],
+] as const)
+  pageTest(
+    `a replaced task moves to its new node, with ${expected} animations if reduced motion is "${reducedMotion}"`,
+    shop,
+    async (t, { server, page }) => {
+      await page.evaluate(`{
+      const { animate } = Element.prototype
+      globalThis.moves = 0
+      Element.prototype.animate = function (frames, options) {
+        if (frames.transform) moves++
+        return animate.call(this, frames, options)
+      }
+    }`)
+      const stopped = task('shop_db', 1, 'w1', { state: 'shutdown', desiredState: 'shutdown' })
+      server.sendChange({ tasks: upserts(stopped, task('shop_db', 1, 'm2', { id: 'new' })) })
+      await page.locator('[data-node="m2"] [data-task-id="new"]').waitFor()
+      t.is(await page.locator('[data-task-id="task-shop_db.1"]').count(), 0)
+      t.is(await page.evaluate('moves'), expected)
+    },
+    { reducedMotion },
+  )
+
+pageTest(
+  'each action is sent as the protocol has it, and a destructive one only after it was confirmed',
+  shop,
+  async (t, { server, tab, page }) => {
+    const sent = async (...expected: Action[]): Promise<void> => {
+      await until('the action arrives', () => server.actions.length >= expected.length)
+      t.deepEqual(server.actions.splice(0), expected)
+    }
+    const press = async (button: string, verb = button): Promise<void> => {
+      await tab.button(button).click()
+      await page.getByRole('dialog').waitFor()
+      t.deepEqual(server.actions, [])
+      await tab.confirm(verb)
+    }
+    server.script.onAction = () => ({ message: 'Done.', details: [] })
+    await press('Switch off w1', 'Cancel')
+    await press('Switch off w1', 'Switch off')
+    await sent({ type: 'lab-power', host: 'w1', isOn: false })
+    await tab.button('Switch on w2').click()
+    await sent({ type: 'lab-power', host: 'w2', isOn: true })
+
+    await tab.show('services/shop_web', '.rollout')
+    t.regex(await page.locator('.rollout').innerText(), /3 of 6 tasks up to date/)
+    await press('Restart')
+    await sent({ type: 'restart', serviceId: 'shop_web' })
+    await press('Roll back')
+    await sent({ type: 'rollback', serviceId: 'shop_web' })
+    await tab.button('Update image').click()
+    await page.getByRole('textbox', { name: 'Image' }).fill('registry.example.com/web:3')
+    await tab.confirm('Update')
+    await sent({ type: 'update-image', serviceId: 'shop_web', image: 'registry.example.com/web:3' })
+
+    await tab.show('nodes/w1', 'h1 :text-is("w1")')
+    await press('Drain')
+    await sent({ type: 'availability', nodeId: 'w1', availability: 'drain' })
+    await tab.show('lab', VIEWS.lab)
+    await tab.button('Cut link of m1').click()
+    await page.getByLabel('Link to').selectOption('m3')
+    await tab.confirm('Cut link')
+    await sent({ type: 'lab-partition', from: 'm1', to: 'm3' })
+    await tab.button('Heal all links').click()
+    await sent({ type: 'lab-heal' })
+
+    server.script.onAction = () => ({ message: 'One task would move.', details: ['shop_web.1: m2 to w1'] })
+    await tab.show('', VIEWS[''])
+    await tab.button('Rebalance').click()
+    await page.getByRole('dialog').getByText('shop_web.1: m2 to w1').waitFor()
+    await sent({ type: 'rebalance', isDryRun: true })
+    await tab.confirm('Rebalance')
+    await sent({ type: 'rebalance', isDryRun: false })
+  },
+  { viewport: { ...WIDE, height: 1200 } },
+)
+
+pageTest(
+  'the keyboard is enough to open a task, to leave its terminal, and to scale after a refusal',
+  shop,
+  async (t, { server, tab, page }) => {
+    await page.locator('[data-node="w1"] .task').first().focus()
+    await page.keyboard.press('ArrowDown')
+    t.is(await focused(page), 'shop_db.1 running')
+    await page.keyboard.press('Enter')
+    await page.getByRole('link', { name: 'Terminal' }).press('Enter')
+    await page.locator('.xterm textarea:focus').waitFor({ state: 'attached' })
+    await page.keyboard.type('uptime')
+    await page.locator('.xterm-rows', { hasText: 'uptime' }).waitFor()
+    await page.keyboard.press('Shift+Tab')
+    t.is(await focused(page), 'Terminal')
+
+    await tab.show('services/shop_db', '.plot')
+    server.script.onAction = () => {
+      throw new Error('too many replicas')
+    }
+    await tab.button('Scale').press('Enter')
+    await page.getByRole('dialog').waitFor()
+    await page.keyboard.type('70000\n')
+    await page.getByRole('dialog').getByText('Too many replicas').waitFor()
+    t.deepEqual(server.actions, [{ type: 'scale', serviceId: 'shop_db', replicas: 70000 }])
+    await page.keyboard.press('Escape')
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
+    t.is(await focused(page), 'Scale')
+  },
+)
+
+pageTest(
+  'a read-only session has no actions and no terminal',
+  () => ({ ...shop(), isReadOnly: true }),
+  async (t, { tab, page }) => {
+    await page.getByText('Read-only').waitFor()
+    for (const path of ['', 'services/shop_web', 'nodes', 'nodes/w1', 'lab'] as const) {
+      await tab.show(path, VIEWS[path])
+      t.is(await page.locator('main button.button, a[href$="/terminal"]').count(), 0, path)
+    }
+    await tab.show('tasks/task-shop_web.1/terminal', '.line')
+    t.is(await page.locator('.xterm, a[href$="/terminal"]').count(), 0)
+  },
+)
+
+pageTest('HTML, escapes and right-to-left marks stay text', shop, async (t, { server, tab, page }) => {
+  const text = '<b id="injected">x</b>\x1b[2J\u202egnp.exe'
+  const shown = '<b id="injected">x</b>\\x1b[2J\\u202egnp.exe'
+  const subject = { type: 'service', name: text }
+  server.script.log = [logLine(text)]
+  server.script.engine!['/shoal/services/odd/explain'] = { Remarks: [text], Tasks: [] }
+  server.sendChange({
+    nodes: upserts(node('odd', { hostname: text, labels: { [text]: text } })),
+    services: upserts(service('odd', { name: text, stack: text, image: text, labels: { [text]: text } })),
+    tasks: upserts(task('odd', 1, 'odd', { error: text })),
+    problems: [{ id: 'odd', kind: 'odd', subject, cause: text, remedy: text, sinceMs: 1, taskId: '' }],
+    events: [{ sequence: 9, timeMs: Date.now(), severity: 'info', subject, text, taskId: '' }],
+  })
+  await page.setViewportSize(NARROW)
+  for (const [path, part] of Object.entries({
+    '': '.remedy',
+    services: 'h2',
+    'services/odd': '.facts',
+    'services/odd/logs': '.line .text',
+    'services/odd/explain': '.notice',
+    'nodes/odd': '.facts',
+    events: '.timeline',
+  })) {
+    await tab.show(path, `${part}:has-text("gnp.exe")`)
+    t.true((await page.locator(part, { hasText: 'gnp.exe' }).first().innerText()).includes(shown), path)
+    t.is(await page.locator('#injected').count(), 0, path)
+    t.notRegex(await page.content(), /\u202e/, path)
+    t.true(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), path)
+  }
+})
+
+pageTest(
+  'when the engine or the server goes away, the page says so, keeps the last state and recovers',
+  shop,
+  async (t, { server, tab, page }) => {
+    const outage = page.locator('.outage')
+    server.sendChange({ engine: { isConnected: false, error: 'connection refused' } })
+    t.regex(await outage.innerText(), /The engine does not answer.*Connection refused/s)
+    t.is(await page.locator('.column').count(), 6)
+    const { engine } = server.script
+    server.script.engine = {}
+    await tab.show('volumes', ':text("The swarm has no leader")')
+    server.script.engine = engine
+    server.sendChange({ engine: { isConnected: true, error: '' } })
+    await page.getByText('shop_data').waitFor()
+    t.is(await outage.count(), 0)
+
+    await tab.show('services/shop_web/logs', '.line')
+    server.setDown(true)
+    t.regex(await outage.innerText(), /The dashboard server does not answer/)
+    t.is(await page.locator('.line').count(), 3)
+    server.script.log = [logLine('written during the outage')]
+    server.script.state = { nodes: upserts(node('m9')), services: upserts(service('shop_web')) }
+    server.setDown(false)
+    await page.getByText('written during the outage').waitFor()
+    await tab.show('', ':text("No problems")')
+    t.deepEqual(await page.locator('.column h3').allInnerTexts(), ['m9'])
+  },
+)
+
+test.serial('without a valid token the page says what to open, and then takes the right link', async (t) => {
+  const server = await MockServer.start(shop())
+  t.teardown(() => server.stop())
+  const tab = await BrowserTab.open(browser, server.origin)
+  t.teardown(() => tab.page.close())
+  await tab.page.getByText('This link has no token').waitFor()
+  t.deepEqual(await tab.accessibilityViolations(), [])
+  await tab.page.evaluate('location.hash = "token=wrong"')
+  await tab.page.getByText('This token is not valid').waitFor()
+  await tab.page.evaluate(`location.href = "${server.link}"`)
+  await tab.page.locator('.columns').waitFor()
+  await tab.page.reload()
+  await tab.page.locator('.columns').waitFor()
+  tab.assertClean(t)
+})
+
+pageTest(
+  'with 100 nodes all 1,000 tasks are shown without names, and the filter brings the names back',
+  largeCluster,
+  async (t, { server, page }) => {
+    t.is(await page.locator('.compact [data-state="running"]').count(), 1000)
+    server.sendChange({ tasks: upserts(task('app7', 3, 'w42', { state: 'failed', desiredState: 'shutdown' })) })
+    await page.locator('[data-node="w42"] [data-state="failed"]').waitFor()
+    await page.getByLabel('Filter tasks and nodes').fill('failed')
+    t.regex(await page.locator('.columns.names .task').innerText(), /app7\.3\s+failed/)
+  },
+)
+
+pageTest(
+  'axe-core finds nothing in any view or dialog, light or dark, wide or narrow',
+  shop,
+  async (t, { server, tab, page }) => {
+    const check = async (name: string): Promise<void> => {
+      for (const colorScheme of ['light', 'dark'] as const) {
+        await page.emulateMedia({ colorScheme })
+        await page.locator(`html[data-theme="${colorScheme}"]`).waitFor()
+        for (const viewport of [NARROW, WIDE]) {
+          await page.setViewportSize(viewport)
+          t.deepEqual(await tab.accessibilityViolations(), [], `${name}, ${colorScheme}, ${viewport.width} px`)
+        }
+      }
+    }
+    for (const [path, selector] of Object.entries(VIEWS)) {
+      await tab.show(path, selector)
+      await check(path || 'overview')
+    }
+    await tab.button('Compact').click()
+    server.sendChange({ engine: { isConnected: false, error: 'connection refused' } })
+    await page.locator('.outage').waitFor()
+    await check('compact overview without the engine')
+    await tab.button('Switch off w1').click()
+    await page.getByRole('dialog').waitFor()
+    await check('dialog')
+  },
+)

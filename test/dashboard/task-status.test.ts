@@ -1,0 +1,47 @@
+import test from 'ava'
+import { applyChange, EMPTY_CLUSTER, EVENTS_MAX } from '../../src/dashboard/page/state/cluster.js'
+import { currentTasks, serviceStatus } from '../../src/dashboard/page/state/status.js'
+import type { TaskView } from '../../src/dashboard/protocol.js'
+import { node, service, task, upserts } from './fixtures.js'
+
+const FAILED = { state: 'failed', desiredState: 'shutdown' }
+
+/** The IDs of the current tasks among those of one slot, which are given oldest first. */
+function current(tasks: Record<string, Partial<TaskView>>): string[] {
+  const slot = Object.entries(tasks).map(([id, fields], sinceMs) => task('web', 1, 'up', { id, sinceMs, ...fields }))
+  const nodes = upserts(node('up'), node('down', { state: 'down' }))
+  return currentTasks(applyChange(EMPTY_CLUSTER, { nodes, tasks: upserts(...slot) })).map(({ id }) => id)
+}
+
+test('the last failure of a slot is shown until a replacement runs', (t) => {
+  t.deepEqual(current({ a: FAILED, b: FAILED, c: { state: 'ready', desiredState: 'ready' } }), ['b'])
+  t.deepEqual(current({ a: FAILED, b: { state: 'starting' } }), ['a', 'b'])
+  t.deepEqual(current({ a: FAILED, b: {} }), ['b'])
+  t.deepEqual(current({ a: FAILED, b: { state: 'complete', desiredState: 'complete' } }), [])
+})
+
+test('a task that has to stop is shown while it runs, but not on a node that is down', (t) => {
+  t.deepEqual(current({ a: { desiredState: 'shutdown' }, b: {} }), ['a', 'b'])
+  t.deepEqual(current({ a: { desiredState: 'shutdown', nodeId: 'down' }, b: {} }), ['b'])
+})
+
+test('the status of a service follows its tasks, its mode and its update', (t) => {
+  const [running, failed] = [task('web', 1, 'up'), task('web', 2, 'up', FAILED)]
+  const label = (fields: Parameters<typeof service>[1], ...tasks: TaskView[]): string =>
+    serviceStatus(service('web', fields), tasks).label
+  t.is(label({}, running, failed), 'running')
+  t.is(label({ replicas: 2 }, running, failed), 'degraded')
+  t.is(label({}, failed), 'not running')
+  t.is(label({ replicas: 0 }), 'stopped')
+  t.is(label({ mode: 'global', replicas: null }, running), 'running')
+  t.is(label({ mode: 'replicated-job', replicas: null }, failed), 'failed')
+  t.is(label({ update: { state: 'paused', message: '', startedMs: 0 } }, running), 'update paused')
+})
+
+test('the page keeps a bounded number of events', (t) => {
+  const event = { timeMs: 0, severity: 'info', subject: { type: 'node', name: 'm1' }, text: '', taskId: '' } as const
+  const events = Array.from({ length: EVENTS_MAX }, (_, sequence) => ({ ...event, sequence }))
+  const cluster = applyChange(applyChange(EMPTY_CLUSTER, { events }), { events: [{ ...event, sequence: EVENTS_MAX }] })
+  t.is(cluster.events.length, EVENTS_MAX)
+  t.is(cluster.events[0]!.sequence, 1)
+})
