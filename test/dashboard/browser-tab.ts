@@ -40,7 +40,7 @@ export class BrowserTab {
   async show(path: string, selector: string): Promise<void> {
     await this.page.evaluate(`location.hash = ${JSON.stringify(`#/${path}`)}`)
     await this.page.locator(selector).first().waitFor()
-    await this.page.waitForFunction(() => !(globalThis as unknown as PageGlobals).document.querySelector('.loading'))
+    await this.page.locator('.loading').first().waitFor({ state: 'detached' })
   }
 
   button(name: string): Locator {
@@ -68,9 +68,4 @@ export class BrowserTab {
     t.deepEqual(this.#errors, [])
     t.deepEqual([...new Set(this.#urls.map((url) => new URL(url).hostname))], ['127.0.0.1'])
   }
-}
-
-/** The tests are compiled without the types of the DOM. */
-interface PageGlobals {
-  readonly document: { querySelector(selector: string): unknown }
 }

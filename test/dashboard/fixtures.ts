@@ -117,7 +117,7 @@ const shopState = (): ChangeMessage => ({
     [
       ['warning', 'node', 'w2', 'is down', ''],
       ['info', 'service', 'shop_web', 'scaled from 2 to 6', ''],
-      ['error', 'task', 'shop_mailer.1', `failed on m1: ${EXIT}`, 'task-shop_mailer.1'],
+      ['error', 'service', 'shop_mailer', `task 1 failed on m1: ${EXIT}`, 'task-shop_mailer.1'],
     ] as const
   ).map(([severity, type, name, text, taskId], sequence) => ({
     ...{ sequence, timeMs: minutesAgo(3 - sequence) },

@@ -7,6 +7,7 @@ import { basename, extname, join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { type WebSocket, WebSocketServer } from 'ws'
 import type { Action, ActionResult, ChangeMessage, LogLine } from '../../src/dashboard/protocol.js'
+import { SECURITY_HEADERS } from '../../src/dashboard/server/access.js'
 
 const TOKEN = 'test-token'
 const TYPES: Readonly<Record<string, string>> = {
@@ -38,7 +39,9 @@ export class MockServer {
     void this.#answer(request)
       .catch((e: Error) => [400, '.json', JSON.stringify({ message: e.message })] as const)
       .then(([status, extension, body]) =>
-        response.writeHead(status, { 'Content-Type': TYPES[extension] ?? 'application/json' }).end(body),
+        response
+          .writeHead(status, { ...SECURITY_HEADERS, 'Content-Type': TYPES[extension] ?? 'application/json' })
+          .end(body),
       )
   })
 

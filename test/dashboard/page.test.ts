@@ -1,4 +1,4 @@
-// The page in Chromium, fed by a scripted server. page-lab.test.ts has it with a real cluster.
+// The page in Chromium, fed by a scripted server. test/integration/dashboard-page.test.ts has it with a real cluster.
 import { readdirSync, statSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
@@ -254,7 +254,7 @@ pageTest(
     const outage = page.locator('.outage')
     server.sendChange({ engine: { isConnected: false, error: 'connection refused' } })
     t.regex(await outage.innerText(), /The engine does not answer.*Connection refused/s)
-    t.is(await page.locator('.column').count(), 6)
+    t.is(await page.locator('.column').count(), 5)
     const { engine } = server.script
     server.script.engine = {}
     await tab.show('volumes', ':text("The swarm has no leader")')
@@ -300,7 +300,7 @@ pageTest(
     server.sendChange({ tasks: upserts(task('app7', 3, 'w42', { state: 'failed', desiredState: 'shutdown' })) })
     await page.locator('[data-node="w42"] [data-state="failed"]').waitFor()
     await page.getByLabel('Filter tasks and nodes').fill('failed')
-    t.regex(await page.locator('.columns.names .task').innerText(), /app7\.3\s+failed/)
+    t.regex(await page.locator('.names .task').innerText(), /app7\.3\s+failed/)
   },
 )
 

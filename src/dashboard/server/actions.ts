@@ -148,7 +148,7 @@ async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<Actio
       throw statusOf(e) === 404 ? new HttpError(501, 'this daemon cannot rebalance: upgrade and restart it') : e
     })
   const tasks = `${Moves.length} task${Moves.length === 1 ? '' : 's'}`
-  return result(
+  const summary = result(
     Moves.length === 0 ? 'No task needs to move.' : isDryRun ? `${tasks} would move.` : `Moving ${tasks}.`,
     [
       ...Moves.map((move) => `${move.Service}.${move.Slot}: ${move.From} to ${move.To}`),
@@ -156,6 +156,7 @@ async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<Actio
       ...(Remaining ? [`${Remaining} more moves need another rebalance`] : []),
     ],
   )
+  return { ...summary, moves: Moves.length }
 }
 
 async function changeLab(

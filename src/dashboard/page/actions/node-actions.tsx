@@ -54,7 +54,11 @@ function RebalanceDialog(): VNode {
     sendAction({ type: 'rebalance', isDryRun: true }).then(setPlan, (e: Error) => setError(e.message))
   }, [])
   return (
-    <ActionDialog title="Rebalance tasks?" verb="Rebalance" action={plan && { type: 'rebalance', isDryRun: false }}>
+    <ActionDialog
+      title="Rebalance tasks?"
+      verb="Rebalance"
+      action={plan && plan.moves !== 0 ? { type: 'rebalance', isDryRun: false } : null}
+    >
       {error ? <Notice tone="error">{capitalized(error)}</Notice> : !plan && <Loading />}
       {plan && <p>{capitalized(plan.message)}</p>}
       {plan && plan.details.length > 0 && (

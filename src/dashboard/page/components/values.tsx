@@ -1,5 +1,6 @@
 // Small values: states, times, names and labels.
 import type { VNode } from 'preact'
+import type { ProblemView } from '../../protocol.js'
 import { capitalized, relativeTime } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { href } from '../state/route.js'
@@ -50,10 +51,23 @@ export const ServiceLinks = ({ names }: { names: readonly string[] }): VNode => 
   </span>
 )
 
-/** What a problem or an event is about, with a link if it has a view. */
-export function Subject({ type, name }: { type: string; name: string }): VNode {
-  if (name === '') return <strong>The {type}</strong>
-  if (type === 'service' || type === 'node' || type === 'stack') return <Link to={[`${type}s`, name]}>{name}</Link>
+/** Texts that continue the sentence which their subject begins. Others follow a colon. */
+const PREDICATE = /^(?:is|was|became|joined|scaled) /
+
+/** A problem or an event: "Node w2 is down". */
+export const Statement = ({ subject, text }: { subject: ProblemView['subject']; text: string }): VNode => (
+  <>
+    {capitalized(subject.type)}
+    {subject.name && ' '}
+    <SubjectName {...subject} />
+    {PREDICATE.test(text) ? ' ' : ': '}
+    <bdi>{text}</bdi>
+  </>
+)
+
+/** With a link if the subject has a view. */
+function SubjectName({ type, name }: ProblemView['subject']): VNode {
+  if (type === 'service' || type === 'node') return <Link to={[`${type}s`, name]}>{name}</Link>
   if (type === 'volume' || type === 'domain') return <Link to={[`${type}s`]}>{name}</Link>
   return (
     <strong>

@@ -5,7 +5,7 @@ import { Filter, ToggleGroup } from '../components/controls.js'
 import { Icon } from '../components/icon.js'
 import { Empty, Page, Section } from '../components/layout.js'
 import { ShowMore } from '../components/table.js'
-import { Subject } from '../components/values.js'
+import { Statement } from '../components/values.js'
 import { clockTime, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { href } from '../state/route.js'
@@ -30,7 +30,7 @@ export function EventsPage({ cluster }: { cluster: Cluster }): VNode {
     </>
   )
   return (
-    <Page title="Events" summary="What has changed since the dashboard started, newest first" actions={tools}>
+    <Page title="Events" summary="Recent changes of nodes, services and tasks, newest first" actions={tools}>
       {cluster.events.length === 0 ? (
         <Empty icon="events" title="No events yet">
           Changes of nodes, services and tasks appear here as they happen.
@@ -60,7 +60,7 @@ const Entry = ({ event, hasLog }: { event: EventView; hasLog: boolean }): VNode 
     <span class="marker">{event.severity !== 'info' && <Icon name="alert" />}</span>
     <p>
       {event.severity !== 'info' && <span class="visually-hidden">{event.severity}: </span>}
-      <Subject {...event.subject} /> <bdi>{event.text}</bdi>
+      <Statement subject={event.subject} text={event.text} />
     </p>
     {hasLog && (
       <a class="small" href={href('tasks', event.taskId)}>

@@ -87,7 +87,7 @@ export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service'
           <Line key={line.number} line={line} source={sourceOf(line)} needle={needle} />
         ))}
         {rendered.length === 0 && log.state !== 'connecting' && (
-          <p class="placeholder">{lines.length > 0 ? 'No line matches the filter.' : 'No output.'}</p>
+          <p class="placeholder">{lines.length > 0 ? 'No line matches the filter.' : 'No output so far.'}</p>
         )}
       </div>
     </div>

@@ -48,27 +48,27 @@ export function NodeColumns({ cluster }: { cluster: Cluster }): VNode {
   return (
     <Section title="Nodes" tools={tools}>
       {nodes.length === 0 && !unscheduled && <Empty icon="search" title="No task or node matches the filter" />}
-      <div ref={columns} class={`columns ${density.toLowerCase()}`}>
+      <div ref={columns} class={`section ${density.toLowerCase()}`}>
+        <div class="columns">
+          {nodes.map((node) => (
+            <NodeColumn
+              key={node.id}
+              node={node}
+              host={cluster.lab?.hosts.find((host) => host.name === node.hostname)}
+              tasks={byNode.get(node.id) ?? []}
+            />
+          ))}
+        </div>
         {unscheduled && (
-          <div class="card column unscheduled">
-            <div class="column-header">
-              <h3>
-                <Icon name="clock" />
-                Unscheduled
-              </h3>
+          <div class="card unscheduled">
+            <h3>
+              <Icon name="clock" />
+              Unscheduled
               <span class="muted small">{counted(unscheduled.length, 'task')} without a node</span>
-            </div>
+            </h3>
             <TaskList tasks={unscheduled} />
           </div>
         )}
-        {nodes.map((node) => (
-          <NodeColumn
-            key={node.id}
-            node={node}
-            host={cluster.lab?.hosts.find((host) => host.name === node.hostname)}
-            tasks={byNode.get(node.id) ?? []}
-          />
-        ))}
       </div>
     </Section>
   )
@@ -98,11 +98,10 @@ class NodeColumn extends Component<NodeColumnProps> {
             <Icon name="node" />
             <Link to={['nodes', node.id]}>{node.hostname}</Link>
           </h3>
-          <Badge status={status} />
-          <span class="muted small role">
-            {node.isLeader ? 'Leader' : capitalized(node.role)}
-            <span class="task-count"> · {counted(tasks.length, 'task')}</span>
-          </span>
+          <p class="muted small">
+            <Badge status={status} />
+            <span class="role">{node.isLeader ? 'Leader' : capitalized(node.role)}</span>
+          </p>
           {host && <PowerButton host={host} isIconOnly />}
         </div>
         {tasks.length > 0 ? <TaskList tasks={tasks} /> : <p class="muted small no-tasks">No tasks</p>}

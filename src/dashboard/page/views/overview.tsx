@@ -4,7 +4,7 @@ import { Notice, Page } from '../components/layout.js'
 import { counted } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { useIsLive } from '../state/connection.js'
-import { isRunning } from '../state/status.js'
+import { isActive, isRunning } from '../state/status.js'
 import { NodeColumns } from './node-columns.js'
 import { Problems } from './problems.js'
 
@@ -16,6 +16,8 @@ export function OverviewPage({ cluster }: { cluster: Cluster }): VNode {
     counted(cluster.services.size, 'service'),
     `${counted([...cluster.tasks.values()].filter(isRunning).length, 'task')} running`,
   ]
+  const unscheduled = [...cluster.tasks.values()].filter((task) => isActive(task) && task.nodeId === '').length
+  if (unscheduled > 0) summary.push(`${unscheduled.toLocaleString('en')} unscheduled`)
   return (
     <Page title="Overview" summary={summary.join(' · ')} actions={<RebalanceButton />}>
       <Problems problems={cluster.problems} />

@@ -4,7 +4,7 @@ import type { ProblemView } from '../../protocol.js'
 import { Icon } from '../components/icon.js'
 import { Section } from '../components/layout.js'
 import { ShowMore } from '../components/table.js'
-import { Subject, Time } from '../components/values.js'
+import { Statement, Time } from '../components/values.js'
 import { capitalized } from '../format.js'
 import { href } from '../state/route.js'
 
@@ -42,7 +42,7 @@ const Problem = ({ problem }: { problem: ProblemView }): VNode => (
     <Icon name="alert" />
     <div>
       <p>
-        <Subject {...problem.subject} /> <bdi>{problem.cause}</bdi>
+        <Statement subject={problem.subject} text={problem.cause} />
       </p>
       <p class="muted remedy">
         {problem.remedy

@@ -64,7 +64,7 @@ export const ServiceTable = ({ rows }: { rows: readonly ServiceRow[] }): VNode =
     label="Services"
     rows={rows}
     keyOf={({ service }) => service.id}
-    widths={['22%', '16%', '20%', '27%', '15%']}
+    widths={['20%', '15%', '19%', '32%', '14%']}
     columns={{
       Name: ({ service }) => <Link to={['services', service.id]}>{service.name}</Link>,
       Status: ({ status }) => <Badge status={status} />,

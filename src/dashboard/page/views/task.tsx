@@ -9,7 +9,7 @@ import { capitalized } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { sessionStore } from '../state/connection.js'
 import { href } from '../state/route.js'
-import { hasFailed, taskName, taskStatus } from '../state/status.js'
+import { hasEnded, hasFailed, taskName, taskStatus } from '../state/status.js'
 import { useStore } from '../state/store.js'
 import { LogViewer } from './log-viewer.js'
 import { serviceParents } from './service.js'
@@ -56,7 +56,8 @@ export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; t
           <a href={href('services', task.serviceId, 'explain')}>See why</a>
         </Empty>
       ) : current === 'Log' ? (
-        <LogViewer cluster={cluster} of="task" id={id} />
+        // A task has no log before it has a container, so the log is opened again then.
+        <LogViewer key={hasEnded(task) || task.state === 'running'} cluster={cluster} of="task" id={id} />
       ) : (
         <TaskTerminal taskId={id} />
       )}

@@ -21,7 +21,7 @@ export interface UsageJson {
 export function Usage({ cluster, of, id }: { cluster: Cluster; of: 'service' | 'node'; id: string }): VNode {
   const usage = useEngine<UsageJson>(`/shoal/usage?${of}=${encodeURIComponent(id)}`, cluster.versions.usage)
   return (
-    <Section title="Usage" tools={<span class="muted small">Up to the last hour</span>}>
+    <Section title="Usage" tools={<span class="muted small">Last hour</span>}>
       <Result of={usage}>
         {(value) =>
           value.Samples.length < 2 ? (

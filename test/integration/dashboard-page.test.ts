@@ -1,0 +1,92 @@
+// The dashboard's page in Chromium, with `shoal dashboard` and a lab of five hosts.
+import test from 'ava'
+import { BrowserTab } from '../dashboard/browser-tab.js'
+import { launchChromium } from '../dashboard/chromium.js'
+import { spawnDashboard } from '../dashboard/dashboard-process.js'
+import { lab, nodes, ok, running, swarm, until, webImage } from './support.js'
+
+const WAIT_SECONDS = 180
+
+test('an operator sees tasks, scales, reads a log, types into a terminal, and sees tasks leave a host that is off', async (t) => {
+  const browser = await launchChromium()
+  t.teardown(() => browser.close())
+  // One manager, so that no election on a loaded machine can refuse an action.
+  const cluster = await lab('dashpage', '10.93.135', 1, 4)
+  t.teardown(() => cluster.down())
+  const m1 = cluster.host('m1')
+  const image = await webImage(cluster, m1)
+  await swarm(cluster)
+  const create = (name: string, flags: readonly string[], script: string): Promise<string> =>
+    ok(m1, 'service', 'create', '--detach', '--name', name, ...flags, image, 'sh', '-c', script)
+  const follow = 'echo "<b>started</b>" >/tmp/log; exec tail -f /tmp/log'
+  await create('web', ['--replicas', '5', '--stop-grace-period', '1s', '--restart-delay', '1s'], follow)
+
+  const dashboard = await spawnDashboard(m1)
+  t.teardown(() => dashboard.stop())
+  const tab = await BrowserTab.open(browser, dashboard.link)
+  const { page } = tab
+  const hostnames = new Map((await nodes(m1)).map((node) => [node.ID, node.Description.Hostname]))
+
+  /** Waits until the columns have the running tasks of web that the engine has, and returns them as "HOST ID". */
+  const shownTasks = (count: number, without = ''): Promise<string[]> =>
+    until(`the page shows ${count} tasks of web where they run`, WAIT_SECONDS, async () => {
+      const expected = (await running(m1, 'web', count, WAIT_SECONDS)).map((k) => `${hostnames.get(k.NodeID)} ${k.ID}`)
+      const shown = await page.evaluate<string[]>(`[...document.querySelectorAll('[data-node] [data-state="running"]')]
+        .map((task) => task.closest('[data-node]').dataset.node + ' ' + task.dataset.taskId)`)
+      const isSame = shown.sort().join() === expected.sort().join()
+      return isSame && !shown.some((entry) => entry.startsWith(`${without} `)) && shown
+    })
+  await shownTasks(5)
+  t.deepEqual(await page.locator('.column h3').allInnerTexts(), ['m1', 'w1', 'w2', 'w3', 'w4'])
+
+  await page.getByRole('link', { name: 'Services' }).click()
+  await page.getByRole('link', { name: 'web', exact: true }).click()
+  await tab.button('Scale').click()
+  await page.getByLabel('Replicas').fill('7')
+  await tab.confirm('Scale')
+  await page.getByText('7 of 7 tasks running').waitFor()
+  await tab.show('', '.columns')
+  const [host, taskId] = (await shownTasks(7)).at(-1)!.split(' ') as [string, string]
+
+  // The task is on a worker, so its terminal and its log go through the manager.
+  await page.locator(`[data-task-id="${taskId}"]`).click()
+  await page.locator('.line', { hasText: '<b>started</b>' }).waitFor()
+  await page.getByRole('link', { name: 'Terminal' }).click()
+  await page.locator('.xterm-rows', { hasText: '#' }).waitFor()
+  await page.keyboard.type('echo answer $((6*7)) | tee -a /tmp/log\n')
+  await page.locator('.xterm-rows', { hasText: 'answer 42' }).waitFor()
+  await page.getByRole('link', { name: 'Log', exact: true }).click()
+  await page.getByLabel('Filter lines').fill('answer')
+  await page.locator('.line', { hasText: 'answer 42' }).waitFor()
+  t.deepEqual(await page.locator('.line .text').allInnerTexts(), ['answer 42'])
+
+  await create(
+    'broken',
+    ['--restart-condition', 'none', '--constraint', 'node.role==manager'],
+    'echo no config >&2; exit 3',
+  )
+  await tab.show('', '.columns')
+  await page.locator('[data-state="failed"]', { hasText: 'broken.1' }).click()
+  await page.locator('.line.stderr', { hasText: 'no config' }).waitFor()
+
+  await tab.show('', '.columns')
+  await tab.button(`Switch off ${host}`).click()
+  await tab.confirm('Switch off')
+  await page.locator('[data-problem-kind="node_down"]', { hasText: host }).waitFor()
+  t.false((await shownTasks(7, host)).some((entry) => entry.endsWith(taskId)))
+  t.deepEqual(await tab.accessibilityViolations(), [])
+
+  // These views read the engine's own JSON, which test/dashboard/page.test.ts only imitates.
+  for (const [path, selector] of Object.entries({
+    'services/web': '.plot canvas, :text("No samples yet")',
+    'services/web/explain': '.explained .check',
+    domains: ':text("No domains yet")',
+    volumes: ':text("No volumes yet")',
+    backups: ':text("No backups are scheduled")',
+    events: ':text("scaled from 5 to 7")',
+  })) {
+    await tab.show(path, selector)
+    t.deepEqual(await tab.accessibilityViolations(), [], path)
+  }
+  tab.assertClean(t)
+})
