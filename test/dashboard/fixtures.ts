@@ -145,6 +145,7 @@ const shopEngine = (): Record<string, unknown> => ({
     Remarks: [],
     Tasks: [
       {
+        TaskID: 'task-search.1',
         Name: 'search.1',
         State: 'pending',
         Why: NO_NODE,

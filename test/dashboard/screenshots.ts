@@ -18,7 +18,7 @@ const WAIT_SECONDS = 300
 const shell = (script: string): string[] => ['sh', '-c', script.replaceAll('$', '$$$$')]
 
 /** A shop in outline: every service is busybox. The client's requests give the charts and logs their content. */
-function stackFile(registry: string, backups: boolean): object {
+function stackFile(registry: string): object {
   const service = (name: string, deploy: object, fields: object = {}): object => ({
     image: `${registry}/shop/${name}:1.4`,
     command: ['httpd', '-f', '-vv', '-p', '80', '-h', '/var/www'],
@@ -45,7 +45,7 @@ function stackFile(registry: string, backups: boolean): object {
         { command: shell('echo "reading settings"; echo "fatal: SMTP_HOST is not set" >&2; exit 1') },
       ),
     },
-    volumes: { data: backups ? { labels: { 'shoal.backup': '0 3 * * *' } } : {} },
+    volumes: { data: { labels: { 'shoal.backup': '0 3 * * *' } } },
   }
 }
 
@@ -62,14 +62,14 @@ async function deploy(cluster: Lab, m1: LabHost): Promise<void> {
     await ok(m1, 'push', `${registry}/shop/${name}`)
   }
   await swarm(cluster)
-  if (allViewsDir) {
-    mkdirSync(join(dir, 'backups'))
-    await shoal(m1, ['backup', 'target', 'add', 'main', join(dir, 'backups')])
-  }
-  const file = JSON.stringify(stackFile(registry, allViewsDir !== undefined))
+  mkdirSync(join(dir, 'backups'))
+  await shoal(m1, ['backup', 'target', 'add', 'main', join(dir, 'backups')])
+  await shoal(m1, ['gateway', 'enable'])
+  const file = JSON.stringify(stackFile(registry))
   await shoal(m1, ['stack', 'deploy', '--detach', '-c', '-', 'shop'], file)
   await running(m1, 'shop_web', 5, WAIT_SECONDS)
-  if (allViewsDir) await shoal(m1, ['backup', 'run', 'shop_data'])
+  await running(m1, 'shop_db', 1, WAIT_SECONDS)
+  await shoal(m1, ['backup', 'run', 'shop_data'])
 }
 
 async function capture(cluster: Lab, m1: LabHost, tab: BrowserTab): Promise<void> {
@@ -105,6 +105,10 @@ async function capture(cluster: Lab, m1: LabHost, tab: BrowserTab): Promise<void
   const others = ['services', 'stacks/shop', 'services/shop_web/explain', 'nodes', 'nodes/m1', 'domains', 'volumes']
   for (const path of [...others, 'backups', 'events', 'lab']) {
     await tab.show(path, 'h1')
+    if (path.endsWith('explain')) {
+      await tab.button('Compare nodes').first().click()
+      await page.locator('.explained table').waitFor()
+    }
     await save(path.replaceAll('/', '-'))
   }
   await page.setViewportSize(NARROW)

@@ -79,7 +79,6 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   // These views read the engine's own JSON, which test/dashboard/page.test.ts only imitates.
   for (const [path, selector] of Object.entries({
     'services/web': '.plot canvas, :text("No samples yet")',
-    'services/web/explain': '.explained .check',
     domains: ':text("No domains yet")',
     volumes: ':text("No volumes yet")',
     backups: ':text("No backups are scheduled")',
@@ -88,5 +87,8 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
     await tab.show(path, selector)
     t.deepEqual(await tab.accessibilityViolations(), [], path)
   }
+  await tab.show('services/web/explain', '.explained')
+  await tab.button('Compare nodes').first().click()
+  await page.locator('.explained tr', { hasText: host }).getByText('Does not fit').waitFor()
   tab.assertClean(t)
 })

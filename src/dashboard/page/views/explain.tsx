@@ -17,10 +17,13 @@ interface Explanation {
 }
 
 interface TaskExplanation {
+  readonly TaskID: string
+  /** The service's name, a dot, and the slot or node. */
   readonly Name: string
   readonly State: string
   readonly Why: string
   readonly ExitedTaskID?: string
+  /** Only for the first pending task, or if one task was asked for. */
   readonly Nodes: readonly {
     readonly NodeID: string
     readonly Hostname: string
@@ -35,7 +38,8 @@ interface TaskExplanation {
 /** What `shoal service explain` prints: why each task is where it is, or does not run. */
 export function Explain({ serviceId, tasks }: { serviceId: string; tasks: readonly TaskView[] }): VNode {
   const version = tasks.map((task) => task.id + task.state + task.error).join()
-  const explanation = useEngine<Explanation>(`/shoal/services/${encodeURIComponent(serviceId)}/explain`, version)
+  const path = `/shoal/services/${encodeURIComponent(serviceId)}/explain`
+  const explanation = useEngine<Explanation>(path, version)
   const [limit, setLimit] = useState(PAGE_TASKS)
   return (
     <Result of={explanation}>
@@ -49,8 +53,8 @@ export function Explain({ serviceId, tasks }: { serviceId: string; tasks: readon
           {Tasks.length === 0 && <Empty icon="service" title="The service has no tasks" />}
           {Tasks.toSorted((a, b) => Number(a.State === 'running') - Number(b.State === 'running'))
             .slice(0, limit)
-            .map((task, i) => (
-              <ExplainedTask key={task.Name} task={task} isFirst={i === 0} />
+            .map((task) => (
+              <ExplainedTask key={task.Name + task.TaskID} task={task} path={path} version={version} />
             ))}
           <ShowMore hidden={Tasks.length - limit} onClick={() => setLimit(limit + PAGE_TASKS)} />
         </div>
@@ -59,8 +63,14 @@ export function Explain({ serviceId, tasks }: { serviceId: string; tasks: readon
   )
 }
 
-function ExplainedTask({ task, isFirst }: { task: TaskExplanation; isFirst: boolean }): VNode {
-  const [isOpen, setIsOpen] = useState(isFirst)
+interface TaskProps {
+  readonly task: TaskExplanation
+  readonly path: string
+  readonly version: string
+}
+
+function ExplainedTask({ task, path, version }: TaskProps): VNode {
+  const [isOpen, setIsOpen] = useState(task.Nodes.length > 0)
   return (
     <div class="card explained">
       <div class="section-header">
@@ -78,45 +88,53 @@ function ExplainedTask({ task, isFirst }: { task: TaskExplanation; isFirst: bool
               View log
             </a>
           )}
-          {task.Nodes.length > 0 && (
-            <button type="button" class="button quiet" aria-expanded={isOpen} onClick={() => setIsOpen(!isOpen)}>
-              <Icon name="chevron" />
-              {task.Nodes.filter((node) => node.Fits).length} of {task.Nodes.length} nodes fit
-            </button>
-          )}
+          <button type="button" class="button quiet" aria-expanded={isOpen} onClick={() => setIsOpen(!isOpen)}>
+            <Icon name="chevron" />
+            Compare nodes
+          </button>
         </div>
       </div>
-      {isOpen && task.Nodes.length > 0 && (
-        <Table
-          label={`Nodes for ${task.Name}`}
-          rows={task.Nodes}
-          keyOf={(node) => node.NodeID}
-          columns={{
-            Node: (node) => <Link to={['nodes', node.NodeID]}>{node.Hostname}</Link>,
-            Result: (node) => (
-              <>
-                <Badge status={node.Fits ? { tone: 'ok', label: 'fits' } : { tone: 'error', label: 'does not fit' }} />
-                {node.IsFailing && <span class="detail muted">Lowest priority: the service keeps failing here</span>}
-              </>
-            ),
-            Tasks: (node) => `${node.TasksOfService} of this service, ${node.Tasks} in total`,
-            Filters: (node) =>
-              node.Filters.length === 0 ? (
-                <None />
-              ) : (
-                node.Filters.map((filter) => (
-                  <p key={filter.Filter} class={`check ${filter.Fits ? 'ok' : 'error'}`}>
-                    <Icon name={filter.Fits ? 'check' : 'close'} />
-                    <span>
-                      <span class="visually-hidden">{filter.Fits ? 'Passes' : 'Fails'} </span>
-                      {filter.Filter} <span class="muted">{filter.Numbers}</span>
-                    </span>
-                  </p>
-                ))
-              ),
-          }}
-        />
-      )}
+      {isOpen && <NodeComparison task={task} path={path} version={version} />}
     </div>
   )
 }
+
+function NodeComparison({ task, path, version }: TaskProps): VNode {
+  const slot = task.Name.slice(task.Name.indexOf('.') + 1)
+  const explanation = useEngine<Explanation>(`${path}?task=${encodeURIComponent(slot)}`, version)
+  const nodesOf = ({ Tasks }: Explanation): TaskExplanation['Nodes'] =>
+    (Tasks.find((t) => t.TaskID === task.TaskID) ?? Tasks[0])?.Nodes ?? []
+  return <Result of={explanation}>{(value) => <NodeTable name={task.Name} nodes={nodesOf(value)} />}</Result>
+}
+
+const NodeTable = ({ name, nodes }: { name: string; nodes: TaskExplanation['Nodes'] }): VNode => (
+  <Table
+    label={`Nodes for ${name}`}
+    rows={nodes}
+    keyOf={(node) => node.NodeID}
+    columns={{
+      Node: (node) => <Link to={['nodes', node.NodeID]}>{node.Hostname}</Link>,
+      Result: (node) => (
+        <>
+          <Badge status={node.Fits ? { tone: 'ok', label: 'fits' } : { tone: 'error', label: 'does not fit' }} />
+          {node.IsFailing && <span class="detail muted">Lowest priority: the service keeps failing here</span>}
+        </>
+      ),
+      Tasks: (node) => `${node.TasksOfService} of this service, ${node.Tasks} in total`,
+      Filters: (node) =>
+        node.Filters.length === 0 ? (
+          <None />
+        ) : (
+          node.Filters.map((filter) => (
+            <p key={filter.Filter} class={`check ${filter.Fits ? 'ok' : 'error'}`}>
+              <Icon name={filter.Fits ? 'check' : 'close'} />
+              <span>
+                <span class="visually-hidden">{filter.Fits ? 'Passes' : 'Fails'} </span>
+                {filter.Filter} <span class="muted">{filter.Numbers}</span>
+              </span>
+            </p>
+          ))
+        ),
+    }}
+  />
+)
