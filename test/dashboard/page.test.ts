@@ -276,6 +276,22 @@ pageTest(
   },
 )
 
+pageTest('missing tasks become a problem only after 5 s, and a failure at once', shop, async (t, { server, page }) => {
+  const sinceMs = Date.now() + 3_600_000
+  await page.clock.install()
+  await page.clock.pauseAt(sinceMs)
+  const missing = { kind: 'tasks_missing', subject: { type: 'service', name: 'search' }, remedy: '', sinceMs }
+  const problems = [
+    { ...missing, id: 'a', cause: 'is starting', taskId: '' },
+    { ...missing, id: 'b', cause: 'has failed', taskId: 'task-search.1' },
+  ]
+  server.sendChange({ problems })
+  await page.getByText('has failed').waitFor()
+  t.is(await page.getByText('is starting').count(), 0)
+  await page.clock.runFor(10_000)
+  await page.getByText('is starting').waitFor()
+})
+
 test.serial('without a valid token the page says what to open, and then takes the right link', async (t) => {
   const server = await MockServer.start(shop())
   t.teardown(() => server.stop())

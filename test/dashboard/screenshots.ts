@@ -96,24 +96,24 @@ async function capture(cluster: Lab, m1: LabHost, tab: BrowserTab): Promise<void
   await save('service')
 
   await page.emulateMedia({ colorScheme: 'light' })
-  await tab.show('services/shop_web/logs', '.line')
-  await page.getByLabel('Filter lines').fill('cgi-bin')
-  await page.locator('mark').first().waitFor()
-  await save('logs')
-  if (!allViewsDir) return
+  if (allViewsDir) await saveOthers(tab, save)
+  await page.setViewportSize(NARROW)
+  await tab.show('', '.columns')
+  await save('phone')
+}
 
+async function saveOthers(tab: BrowserTab, save: (name: string) => Promise<void>): Promise<void> {
+  await tab.show('services/shop_web/logs', '.line')
+  await save('logs')
   const others = ['services', 'stacks/shop', 'services/shop_web/explain', 'nodes', 'nodes/m1', 'domains', 'volumes']
   for (const path of [...others, 'backups', 'events', 'lab']) {
     await tab.show(path, 'h1')
     if (path.endsWith('explain')) {
       await tab.button('Compare nodes').first().click()
-      await page.locator('.explained table').waitFor()
+      await tab.page.locator('.explained table').waitFor()
     }
     await save(path.replaceAll('/', '-'))
   }
-  await page.setViewportSize(NARROW)
-  await tab.show('', '.columns')
-  await save('phone')
 }
 
 mkdirSync(DIR, { recursive: true })

@@ -40,7 +40,7 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   t.deepEqual(await page.locator('.column h3').allInnerTexts(), ['m1', 'w1', 'w2', 'w3', 'w4'])
 
   await page.getByRole('link', { name: 'Services' }).click()
-  await page.getByRole('link', { name: 'web', exact: true }).click()
+  await page.getByRole('table').getByRole('link', { name: 'web', exact: true }).click()
   await tab.button('Scale').click()
   await page.getByLabel('Replicas').fill('7')
   await tab.confirm('Scale')
@@ -72,9 +72,17 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   await tab.show('', '.columns')
   await tab.button(`Switch off ${host}`).click()
   await tab.confirm('Switch off')
-  await page.locator('[data-problem-kind="node_down"]', { hasText: host }).waitFor()
+  await page.locator('[data-problem-kind="node_down"]', { hasText: `${host} is down` }).waitFor()
   t.false((await shownTasks(7, host)).some((entry) => entry.endsWith(taskId)))
-  t.deepEqual(await tab.accessibilityViolations(), [])
+
+  // A view may change while axe-core reads it, so only a finding that stays counts.
+  const assertAccessible = (view: string): Promise<boolean> =>
+    until(`axe-core finds nothing in ${view}`, WAIT_SECONDS, async () => {
+      const violations = await tab.accessibilityViolations()
+      if (violations.length > 0) throw new Error(violations.join('\n'))
+      return true
+    })
+  await assertAccessible('the overview')
 
   // These views read the engine's own JSON, which test/dashboard/page.test.ts only imitates.
   for (const [path, selector] of Object.entries({
@@ -85,7 +93,7 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
     events: ':text("scaled from 5 to 7")',
   })) {
     await tab.show(path, selector)
-    t.deepEqual(await tab.accessibilityViolations(), [], path)
+    await assertAccessible(path)
   }
   await tab.show('services/web/explain', '.explained')
   await tab.button('Compare nodes').first().click()

@@ -10,6 +10,7 @@ import type { Cluster } from './state/cluster.js'
 import { clusterStore, connectionStore } from './state/connection.js'
 import { routeStore } from './state/route.js'
 import { useStore } from './state/store.js'
+import { useLastingProblems } from './state/use-lasting-problems.js'
 import { AccessPage } from './views/access.js'
 import { BackupsPage } from './views/backups.js'
 import { DomainsPage } from './views/domains.js'
@@ -25,7 +26,8 @@ import { VolumesPage } from './views/volumes.js'
 
 export function App(): VNode {
   const connection = useStore(connectionStore)
-  const cluster = useStore(clusterStore)
+  const received = useStore(clusterStore)
+  const cluster = { ...received, problems: useLastingProblems(received.problems) }
   const route = useStore(routeStore)
   const main = useRef<HTMLElement>(null)
   // The tabs of an object are one view.

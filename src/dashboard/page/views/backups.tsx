@@ -75,7 +75,7 @@ const JobTable = ({ jobs }: { jobs: readonly Job[] }): VNode => (
       Result: resultCell,
       'Last run': (job) => <Time at={lastRun(job)?.StartedAt} />,
       Schedule: ({ Schedule }) =>
-        Schedule ? <span class="mono">{`${Schedule.Cron} ${Schedule.TimeZone}`}</span> : <None />,
+        Schedule ? <span class="mono">{`${Schedule.Cron} ${Schedule.TimeZone || 'UTC'}`}</span> : <None />,
       'Next run': (job) => <Time at={job.Next} />,
     }}
   />

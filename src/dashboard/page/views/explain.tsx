@@ -130,7 +130,7 @@ const NodeTable = ({ name, nodes }: { name: string; nodes: TaskExplanation['Node
               <Icon name={filter.Fits ? 'check' : 'close'} />
               <span>
                 <span class="visually-hidden">{filter.Fits ? 'Passes' : 'Fails'} </span>
-                {filter.Filter} <span class="muted">{filter.Numbers}</span>
+                {capitalized(filter.Filter)}: <span class="muted">{filter.Numbers}</span>
               </span>
             </p>
           ))

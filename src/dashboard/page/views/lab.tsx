@@ -17,7 +17,7 @@ export function LabPage({ cluster, lab }: { cluster: Cluster; lab: LabView }): V
     </ActionButton>
   )
   return (
-    <Page title="Lab" summary={`${lab.name} · ${counted(lab.hosts.length, 'host')} on this machine`}>
+    <Page title="Lab" summary={`${counted(lab.hosts.length, 'host')} of the lab "${lab.name}" on this machine`}>
       <Section title="Hosts">
         <Table
           label="Hosts"

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { Empty, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
-import { Link, Meter, None, ServiceLinks, Time } from '../components/values.js'
+import { Badge, Link, Meter, None, ServiceLinks, Time } from '../components/values.js'
 import { bytesText, capitalized } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { useEngine } from '../state/use-engine.js'
@@ -54,7 +54,7 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
 
 const statusCell = ({ Status, Move, LastMove }: Volume): VNode => (
   <>
-    {capitalized(Status)}
+    {Status === 'ready' ? <Badge status={{ tone: 'ok', label: Status }} /> : capitalized(Status)}
     {Move?.Progress && (
       <span class="task-meter muted small">
         <Meter value={Move.Progress.ReceivedBytes} max={Move.Progress.TotalBytes} tone="progress" />
