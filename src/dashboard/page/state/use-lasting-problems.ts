@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ProblemView } from '../../protocol.js'
 
 const START_GRACE_MS = 5000
@@ -18,7 +18,7 @@ export function useLastingProblems(problems: readonly ProblemView[]): readonly P
   shownFrom.current = new Map(starting.map((problem) => [problem.id, firstShownMs(problem)]))
 
   const nextMs = Math.min(...[...shownFrom.current.values()].filter((timeMs) => timeMs > nowMs))
-  useEffect(() => {
+  useLayoutEffect(() => {
     const timer = Number.isFinite(nextMs) ? setTimeout(() => rerender((n) => n + 1), nextMs - nowMs) : undefined
     return () => clearTimeout(timer)
   })

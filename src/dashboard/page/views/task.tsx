@@ -25,6 +25,8 @@ export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; t
   if (!task) return <NotFound what="task" />
   const service = cluster.services.get(task.serviceId)
   const current = tab === 'terminal' && !isReadOnly ? 'Terminal' : 'Log'
+  // An open terminal stays when its task ends.
+  const hasTerminal = current === 'Terminal' || (!isReadOnly && task.state === 'running')
   return (
     <Page
       title={taskName(cluster, task)}
@@ -48,7 +50,7 @@ export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; t
         current={current}
         tabs={[
           ['Log', href('tasks', id)],
-          ...(isReadOnly ? [] : [['Terminal', href('tasks', id, 'terminal')] as const]),
+          ...(hasTerminal ? [['Terminal', href('tasks', id, 'terminal')] as const] : []),
         ]}
       />
       {task.nodeId === '' ? (
