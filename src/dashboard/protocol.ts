@@ -173,6 +173,6 @@ export interface ActionResult {
   readonly message: string
   /** Warnings of the engine; for a rebalance, its moves and what it leaves alone. */
   readonly details: readonly string[]
-  /** How many tasks a rebalance moves. */
-  readonly moves?: number
+  /** Set if a rebalance has no moves. */
+  readonly isEmpty?: true
 }

@@ -156,7 +156,7 @@ async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<Actio
       ...(Remaining ? [`${Remaining} more moves need another rebalance`] : []),
     ],
   )
-  return { ...summary, moves: Moves.length }
+  return Moves.length === 0 ? { ...summary, isEmpty: true } : summary
 }
 
 async function changeLab(

@@ -57,7 +57,7 @@ function RebalanceDialog(): VNode {
     <ActionDialog
       title="Rebalance tasks?"
       verb="Rebalance"
-      action={plan && plan.moves !== 0 ? { type: 'rebalance', isDryRun: false } : null}
+      action={plan && !plan.isEmpty ? { type: 'rebalance', isDryRun: false } : null}
     >
       {error ? <Notice tone="error">{capitalized(error)}</Notice> : !plan && <Loading />}
       {plan && <p>{capitalized(plan.message)}</p>}
