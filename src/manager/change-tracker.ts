@@ -25,6 +25,9 @@ export interface ChangeBatch {
   readonly otherKinds: readonly Kind[]
 }
 
+/** A commit marks at most this many tasks of an updated service. With more, everything is listed again. */
+const MARKED_TASKS_MAX = 10_000
+
 /**
  * Lists the nodes, services and tasks of this manager's replica, and then reports their changes, at the reader's pace.
  * It keeps ids and not events, so its memory is bounded by the size of the cluster however slow the reader is.
@@ -125,8 +128,14 @@ export class ChangeTracker {
       }
       this.#mark(event.kind, event.object.id, event.action)
       if (event.kind === 'service' && event.action === 'update' && affectsTasks(event.old, event.object))
-        for (const task of this.store.view().tasksOfService(event.object.id)) this.#mark('task', task.id, 'update')
+        this.#markTasksOf(event.object.id)
     }
+  }
+
+  #markTasksOf(serviceId: string): void {
+    const view = this.store.view()
+    if (view.countTasksOfService(serviceId, MARKED_TASKS_MAX + 1) > MARKED_TASKS_MAX) this.#needsList = true
+    else for (const task of view.tasksOfService(serviceId)) this.#mark('task', task.id, 'update')
   }
 
   #mark(kind: TrackedKind, id: string, action: StoreEvent['action']): void {

@@ -24,6 +24,7 @@ import type { RaftNode } from '../../raft/index.js'
 import { networkUsage, type SubnetUsage } from '../allocator/usage.js'
 import type { ExternalCaClient } from '../ca/index.js'
 import type { ControlApi } from '../contract.js'
+import { explainedSlots } from '../scheduler/explained-slots.js'
 import { explainService, type ServiceVerdict } from '../scheduler/index.js'
 import type { Kind, Store } from '../store/index.js'
 import { AttachmentControl } from './attachments.js'
@@ -174,7 +175,10 @@ export class LeaderControl implements ControlApi {
   async explain(reference: string, place: string | null): Promise<ServiceVerdict> {
     await this.modules.raft.readBarrier()
     const view = this.modules.store.view()
-    const verdict = explainService(view, lookUp(view, 'service', reference), place, this.modules.clock.now())
+    const { clock } = this.modules
+    const service = lookUp(view, 'service', reference)
+    const slots = await runInSlices(explainedSlots(view, service, place), { clock })
+    const verdict = explainService(view, service, place, clock.now(), slots)
     if (place !== null && verdict.tasks.length === 0)
       throw notFound('taskNotFound', `service ${verdict.name} has no task ${place}`, { service: verdict.serviceId })
     return verdict

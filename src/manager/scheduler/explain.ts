@@ -1,6 +1,6 @@
 import type { Node, Service, Task } from '#proto'
 import { RestartCondition, TaskState, Task as TaskType } from '#proto'
-import { rfc3339 } from '../../common/index.js'
+import { rfc3339, runAtOnce } from '../../common/index.js'
 import { autoscaleRemarks } from '../autoscale/explain.js'
 import {
   autoscalePolicy,
@@ -19,6 +19,7 @@ import type { ReadView } from '../store/contract.js'
 import { type VolumeConstraint, VolumePlacement } from '../volumes/placement.js'
 import { earlierExits } from './crash-loop.js'
 import { PlacementExplainer } from './explain-placement.js'
+import { type ExplainedSlots, explainedSlots } from './explained-slots.js'
 import { Explanation, filtersFor } from './filters.js'
 import { NodeInfo, ServiceCounts } from './node-info.js'
 import { PlacementPolicies } from './placement-policies.js'
@@ -83,12 +84,12 @@ class NodeSet {
   ) {
     this.counts = new ServiceCounts(new PlacementPolicies(() => view))
     for (const node of view.list('node')) this.nodes.set(node.id, new NodeInfo(node, this.counts))
-    for (const task of view.list('task')) {
-      const node = this.nodes.get(task.nodeId)
-      if (node === undefined || task.id === without?.id) continue
-      node.updateTask(task)
-      if (hasFailed(task)) node.recordFailure(task)
-    }
+    for (const [id, node] of this.nodes)
+      for (const task of view.tasksOfNode(id)) {
+        if (task.id === without?.id) continue
+        node.updateTask(task)
+        if (hasFailed(task)) node.recordFailure(task)
+      }
   }
 
   verdicts(task: Task, nowMs: number, nodes: Iterable<NodeInfo> = this.nodes.values()): NodeVerdict[] {
@@ -154,15 +155,15 @@ const nameOf = (node: Node | null): string =>
  * Explains why a service's tasks are where they are, or nowhere. It works on any manager, from one view. `place`: only
  * the task of this slot number or, for global services, of this node (id or host name).
  */
-export function explainService(view: View, service: Service, place: string | null, nowMs: number): ServiceVerdict {
+export function explainService(
+  view: View,
+  service: Service,
+  place: string | null,
+  nowMs: number,
+  { places, remarks }: ExplainedSlots = runAtOnce(explainedSlots(view, service, place)),
+): ServiceVerdict {
   const name = service.spec?.annotations?.name ?? service.id
   const global = isGlobal(service)
-  const places = new Map<string, Task[]>()
-  for (const task of view.tasksOfService(service.id)) {
-    if (task.desiredState === TaskState.TASK_REMOVE) continue
-    const key = global ? task.nodeId : String(task.slot)
-    places.set(key, [...(places.get(key) ?? []), task])
-  }
   // For a global service: nodes without a task that is to run, and what keeps them from having one.
   const without = global ? nodesWithout(view, service, places) : null
   const verdicts: TaskVerdict[] = []
@@ -198,7 +199,7 @@ export function explainService(view: View, service: Service, place: string | nul
     serviceId: service.id,
     name,
     isAutoscaled: autoscalePolicy(service) !== null,
-    remarks: [...remarksOf(service), ...placement.remarks()],
+    remarks: [...remarksOf(service), ...placement.remarks(), ...remarks],
     tasks: verdicts,
   }
 }

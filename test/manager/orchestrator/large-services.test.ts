@@ -6,6 +6,7 @@ import { BATCH_TASKS, isWanted, NODE_TASKS_MAX, stateOf, WorkLoop } from '../../
 import { THROTTLE_MS_PER_TASK } from '../../../src/manager/orchestrator/background-plans.js'
 import { newUpdateProgress, planService } from '../../../src/manager/orchestrator/index.js'
 import { NEW_SLOTS_PER_PLAN } from '../../../src/manager/orchestrator/service-draft.js'
+import { explainService } from '../../../src/manager/scheduler/index.js'
 import { createStore, type ReadView } from '../../../src/manager/store/index.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 import { startMonitor } from '../support/monitor.js'
@@ -128,6 +129,9 @@ test('a new node costs one batch of writes for pending tasks, and all of them ar
     c.tasks(large).find((task) => task.nodeId === '')!.status!.err,
     /limit of 2000 tasks per node reached on 1 node/,
   )
+  const explained = explainService(c.store.view(), c.service(large), null, c.clock.now())
+  t.is(explained.tasks.length, 1000)
+  t.true(explained.remarks.some((remark) => remark.startsWith('1000 of 3000 slots are shown')))
   await c.setNode('n2', { labels: { large: '1' } })
   await c.clock.advance(1000)
   t.is(placed(), REPLICAS)
