@@ -123,7 +123,7 @@ test.serial('over ssh://, the page follows a service, reads its log and has a te
   await until('no shell is left', WAIT_S, async () => (await shells()) === 0)
 })
 
-test.serial('actions scale, update, roll back, restart and drain', async (t) => {
+test.serial('actions scale, update, roll back, restart, drain and rebalance', async (t) => {
   t.timeout(400_000)
   const { client } = await started(t, on(m2))
   const page = await client.follow()
@@ -157,6 +157,11 @@ test.serial('actions scale, update, roll back, restart and drain', async (t) => 
   t.like(await client.act({ type: 'availability', nodeId, availability: 'drain' }), { message: 'Draining m3.' })
   await running(page, 2, (task) => task.nodeId !== nodeId)
   await client.act({ type: 'availability', nodeId, availability: 'active' })
+  await until('a rebalance would move a task', WAIT_S, async () =>
+    /^web\.\d: m1 to m3$/.test((await client.act({ type: 'rebalance', isDryRun: true })).details.join()),
+  )
+  await client.act({ type: 'rebalance', isDryRun: false })
+  await sees('a task has moved', () => page.tasks.some((x) => x.nodeId === nodeId && x.desiredState === 'running'))
 
   const timeline = page.events.map((event) => `${event.subject.name} ${event.text}`)
   for (const text of ['web was created', 'web scaled from 1 to 2', `web image changed to ${next}`])
