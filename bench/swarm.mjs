@@ -1,19 +1,20 @@
-// npm run bench -- swarm [WORKERS [TASKS]]: three managers start TASKS (20,000) on WORKERS (1,000) simulated workers, and
-// then again while their leader is killed. Before that, another cluster starts them on a tenth of the workers.
+// npm run bench -- swarm [WORKERS [TASKS [FEW]]]: three managers start TASKS (20,000) on WORKERS (1,000) simulated workers, and
+// then again while their leader is killed. Before that, another cluster starts them on FEW workers (a tenth; 0 skips it).
 // Exits with 1 if a task is lost or doubled, or a worker is counted as down.
 import { readFileSync } from 'node:fs'
 import { cpus, loadavg, release } from 'node:os'
 import { simulatedStatus } from '../build/src/lab/index.js'
 import { simulatorPids } from '../build/src/lab/simulated.js'
+import { REBALANCE_MS } from '../build/src/worker/options.js'
 import { call, clock, cpuSeconds, SHOALD, until, withLab } from './lib.mjs'
 
-const [WORKERS = 1000, TASKS = 20_000] = process.argv.slice(2).map(Number)
+const [WORKERS = 1000, TASKS = 20_000, FEW = Math.ceil(WORKERS / 10)] = process.argv.slice(2).map(Number)
 const REPLICAS = 100
 const CREATES_MAX = 4
 const IDLE_S = 5
 const TIMEOUT_S = 240
-if (!Number.isInteger(WORKERS) || WORKERS < 10 || !Number.isInteger(TASKS / REPLICAS) || TASKS <= 0) {
-  console.error(`usage: swarm [WORKERS [TASKS]], with at least 10 workers and a multiple of ${REPLICAS} tasks`)
+if (![WORKERS, TASKS / REPLICAS, FEW + 1].every((n) => Number.isInteger(n) && n > 0)) {
+  console.error(`usage: swarm [WORKERS [TASKS [FEW]]], with whole numbers and a multiple of ${REPLICAS} tasks`)
   process.exit(2)
 }
 
@@ -169,11 +170,15 @@ function run(workers, then) {
   return withLab(options, async (lab) => {
     const joins = await measure(lab, () => lab.simulate(workers))
     print('workers joined', `${joins.seconds.toFixed(1)} s; ${cpuText(joins)}`)
+    // New agents move their sessions to their preferred managers, which is not part of the cost of tasks.
+    await clock.sleep(REBALANCE_MS)
     const idle = await measure(lab, () => clock.sleep(IDLE_S * 1000))
     print('idle', `${idle.seconds.toFixed(1)} s; ${cpuText(idle)}`)
     const leader = await leaderOf(lab)
+    const { Term } = await raftOf(leader)
     const start = await measure(lab, () => startTasks(lab, leader))
     print('tasks to Running', `${start.seconds.toFixed(1)} s; ${cpuText(start)}`)
+    print('new Raft terms', String((await raftOf(leader)).Term - Term))
     print('tasks a second', `${(TASKS / start.seconds).toFixed(0)} (target: 1500)`)
     const taskMs = (1000 * sum(start.managers)) / TASKS
     print("managers' CPU time a task", `${taskMs.toFixed(3)} ms`)
@@ -188,9 +193,9 @@ function run(workers, then) {
 console.log(
   `3 managers, ${TASKS} tasks in services of ${REPLICAS}; ${cpus().length} cores, load ${loadavg()[0].toFixed(1)}, Linux ${release()}, Node ${process.versions.node}`,
 )
-const few = Math.floor(WORKERS / 10)
-const fewMs = await run(few)
+const fewMs = FEW > 0 && (await run(FEW))
 const manyMs = await run(WORKERS, killLeader)
-console.log(
-  `CPU time a task with ${WORKERS} workers / with ${few}: ${(manyMs / fewMs).toFixed(2)} (target: at most 1.3)`,
-)
+if (fewMs)
+  console.log(
+    `CPU time a task with ${WORKERS} workers / with ${FEW}: ${(manyMs / fewMs).toFixed(2)} (target: at most 1.3)`,
+  )

@@ -26,6 +26,10 @@ import {
 import { findManager, SWARM_PORT } from './swarm.js'
 import { until } from './wait.js'
 
+const POLL_INTERVAL_MS = 200
+/** Long enough for a busy machine. */
+const PROGRESS_TIMEOUT_S = 90
+
 const dirOf = (plan: LabPlan): string => join(plan.dir, SIMULATED)
 /** No host name begins with "_". */
 const cgroupOf = (plan: LabPlan): string => `${labCgroup(plan.name)}/_simulated`
@@ -66,26 +70,23 @@ export async function startSimulated(plan: LabPlan, clock: Clock): Promise<void>
   }
 }
 
-/** Waits until all simulated workers are ready. @throws with the end of their log */
+/** Waits until all simulated workers are ready, for as long as their number rises. @throws unavailable */
 export async function waitForSimulated(plan: LabPlan, clock: Clock): Promise<void> {
   const count = plan.simulated ?? 0
-  await until(
-    'all simulated workers are ready',
-    clock,
-    async () => {
-      await clock.sleep(100)
-      const { workers, ready } = simulatedStatus(plan)
-      if (workers === count && ready === count) return true
-      throw new Error(`${ready} of ${count} are; see ${simulatedLog(plan)}`)
-    },
-    {
-      timeoutS: 60 + count / 4,
-      check() {
-        if (processNumbers(count).some((n) => !runs(plan, n)))
-          throw unavailable('simulatorEnded', `simulated workers have exited: ${lastLines(simulatedLog(plan))}`)
-      },
-    },
-  )
+  let best = { ready: 0, atMs: clock.monotonic() }
+  for (;;) {
+    const { workers, ready } = simulatedStatus(plan)
+    if (workers === count && ready === count) return
+    if (processNumbers(count).some((n) => !runs(plan, n)))
+      throw unavailable('simulatorEnded', `simulated workers have exited: ${lastLines(simulatedLog(plan))}`)
+    if (ready > best.ready) best = { ready, atMs: clock.monotonic() }
+    if (clock.monotonic() - best.atMs > PROGRESS_TIMEOUT_S * 1000)
+      throw unavailable(
+        'timeout',
+        `${ready} of ${count} simulated workers are ready, and no more came in ${PROGRESS_TIMEOUT_S} s; if the machine is overloaded, use fewer. Their log ends with: ${lastLines(simulatedLog(plan))}`,
+      )
+    await clock.sleep(POLL_INTERVAL_MS)
+  }
 }
 
 /** Makes the swarm have as many simulated workers as the plan, and waits until they are ready. */

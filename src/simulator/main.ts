@@ -14,12 +14,26 @@ import { createCaClient } from '../manager/ca/client.js'
 import { SimulatedWorker } from './worker.js'
 
 const POLL_INTERVAL_MS = 200
-/** How many workers of a process join at once. Workers that have joined before all connect at once, as hosts would. */
+/** How many workers of a process join at once. */
 const JOINS_MAX = 4
+const CONNECT_INTERVAL_MS = 2
+
+/**
+ * Lets one agent connect in each iteration of the event loop. A hundred TLS handshakes at once would block it for so long
+ * that the other agents' keepalives time out, and then all of them would reconnect and time out without end.
+ */
+function createThrottle(): () => Promise<void> {
+  let last = Promise.resolve()
+  return () => {
+    last = last.then(() => clock.sleep(CONNECT_INTERVAL_MS))
+    return last
+  }
+}
 
 async function main(dir: string, number: number): Promise<never> {
   const logger = createLogger('info', 'text')
   const ca = createCaClient({ clock })
+  const throttle = createThrottle()
   const readSettings = (): SimulatorSettings => readJson<SimulatorSettings>(settingsFile(dir))!
   let settings = readSettings()
   const first = number * WORKERS_PER_PROCESS
@@ -29,7 +43,7 @@ async function main(dir: string, number: number): Promise<never> {
   const startWorkers = (): void => {
     while (workers.length < wanted() && joins < JOINS_MAX) {
       const name = workerName(first + workers.length + 1)
-      const modules = { clock, rng, ca, logger: logger.child({ node: name }), settings: () => settings }
+      const modules = { clock, rng, ca, throttle, logger: logger.child({ node: name }), settings: () => settings }
       const worker = new SimulatedWorker(name, dir, modules)
       workers.push(worker)
       joins++

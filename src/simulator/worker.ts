@@ -29,6 +29,7 @@ export interface WorkerModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly ca: CaClient
+  readonly throttle: () => Promise<void>
   readonly settings: () => SimulatorSettings
 }
 
@@ -64,7 +65,7 @@ export class SimulatedWorker {
 
   /** Joins the swarm unless it has before, and starts the agent. It keeps trying until it is stopped. */
   async start(): Promise<void> {
-    const { clock, rng, logger } = this.modules
+    const { clock, rng, logger, throttle } = this.modules
     if (!this.#identity) await this.#join()
     if (!this.#identity || this.#isStopped) return
     this.#agent = createAgent(
@@ -75,6 +76,7 @@ export class SimulatedWorker {
         logger,
         executor: this.#executor,
         records: NO_RECORDS,
+        throttle,
         endpoints: endpoints(this.name),
         identity: () => this.#identity!,
         managers: () => this.#managers(),

@@ -131,6 +131,8 @@ export interface AgentModules {
   readonly executor: Executor
   /** Replaces the database in `AgentOptions.dir`. */
   readonly records?: TaskRecords
+  /** Awaited before each attempt to open a session. For processes that run many agents. */
+  readonly throttle?: () => Promise<void>
   /** This node's identity. It is read again for each connection. */
   readonly identity: () => TlsIdentity
   /** Managers to try, the best first. The agent adds those that it learns from sessions. */

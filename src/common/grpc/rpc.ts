@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { createSecureContext, createServer, type Server as TlsServer } from 'node:tls'
+import { createSecureContext, createServer, type SecureContext, type Server as TlsServer } from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
 import type { Codec, Method } from '#proto'
 import { systemClock } from '../clock.js'
@@ -223,14 +223,23 @@ export interface ClientOptions {
 /** Clients whose server was not verified. It must not be able to fill this process's memory with parts. */
 const unverified = new WeakSet<grpc.Client>()
 
+/** Parsing key and certificates is a quarter of the client's CPU time for a connection, so it is done once. */
+const contexts = new WeakMap<TlsIdentity, SecureContext>()
+
+function contextOf(identity: TlsIdentity): SecureContext {
+  const { key, cert, ca } = identity
+  const context = contexts.get(identity) ?? createSecureContext({ key, cert, ca, minVersion: 'TLSv1.3' })
+  contexts.set(identity, context)
+  return context
+}
+
 /** Connects to one manager. Its certificate must be a manager's from our root; host names are not compared. */
 export function dialGrpc(options: ClientOptions): grpc.Client {
   const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX
   const id = options.identity
-  const context = createSecureContext({
-    ...(id ? { key: id.key, cert: id.cert, ca: id.ca } : options.ca ? { ca: options.ca } : {}),
-    minVersion: 'TLSv1.3',
-  })
+  const context = id
+    ? contextOf(id)
+    : createSecureContext({ ...(options.ca && { ca: options.ca }), minVersion: 'TLSv1.3' })
   const trusted = id !== null || options.ca !== undefined
   const credentials = grpc.credentials.createFromSecureContext(context, {
     checkServerIdentity: (_host, cert) =>

@@ -114,6 +114,7 @@ class SessionAgent implements Agent {
     const { clock, logger } = this.modules
     let backoffMs = BACKOFF_MIN_MS
     while (!this.#isStopped) {
+      if (this.modules.throttle) await this.modules.throttle()
       const address = this.#target ?? this.#selector.next()
       this.#target = null
       const startedMs = clock.monotonic()
