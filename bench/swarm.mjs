@@ -170,6 +170,7 @@ function run(workers, then) {
   return withLab(options, async (lab) => {
     const joins = await measure(lab, () => lab.simulate(workers))
     print('workers joined', `${joins.seconds.toFixed(1)} s; ${cpuText(joins)}`)
+    checkWorkers(lab, null)
     // New agents move their sessions to their preferred managers, which is not part of the cost of tasks.
     await clock.sleep(REBALANCE_MS)
     const idle = await measure(lab, () => clock.sleep(IDLE_S * 1000))

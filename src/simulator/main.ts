@@ -15,7 +15,7 @@ import { SimulatedWorker } from './worker.js'
 
 const POLL_INTERVAL_MS = 200
 /** How many workers of a process join at once. */
-const JOINS_MAX = 4
+const JOINS_MAX = 2
 const CONNECT_INTERVAL_MS = 2
 
 /**

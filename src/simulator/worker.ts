@@ -11,6 +11,7 @@ import type { Agent, NodeEndpoints, TaskRecords } from '../worker/contract.js'
 import { noContainers, SimulatedExecutor } from './executor.js'
 
 const RETRY_MS = 1_000
+const POLL_INTERVAL_MS = 20
 /** The share of a certificate's validity after which it is renewed. */
 const RENEW_AFTER = 0.7
 
@@ -63,10 +64,14 @@ export class SimulatedWorker {
     return { workers: 1, ready: isReady ? 1 : 0, tasks: running.size, taskStarts, sessions: this.#sessions }
   }
 
-  /** Joins the swarm unless it has before, and starts the agent. It keeps trying until it is stopped. */
+  /**
+   * Joins the swarm unless it has before, and starts the agent. It keeps trying until it is stopped. Like `swarm join`, a
+   * join ends with the first session.
+   */
   async start(): Promise<void> {
     const { clock, rng, logger, throttle } = this.modules
-    if (!this.#identity) await this.#join()
+    const isNew = this.#identity === null
+    if (isNew) await this.#join()
     if (!this.#identity || this.#isStopped) return
     this.#agent = createAgent(
       { dir: '', scratchDir: '', nodeId: this.#identity.nodeId },
@@ -88,6 +93,7 @@ export class SimulatedWorker {
       },
     )
     await this.#agent.start()
+    while (isNew && !this.#agent.connected && !this.#isStopped) await clock.sleep(POLL_INTERVAL_MS)
   }
 
   async stop(): Promise<void> {

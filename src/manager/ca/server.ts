@@ -24,6 +24,8 @@ import { parseJoinToken, sameToken } from './token.js'
 const keyIn = (cert: Uint8Array): Buffer =>
   new X509Certificate(Buffer.from(cert)).publicKey.export({ type: 'spki', format: 'der' })
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
+/** The first certificate of a chain in PEM, as DER. */
+const leafDer = (chain: Uint8Array): Buffer => Buffer.from(text(chain).split('-----')[2] ?? '', 'base64')
 const NANOS_PER_MS = 1e6
 
 /**
@@ -110,7 +112,8 @@ export class CertificateAuthority {
     if (waiting.length === 0) return null
     try {
       const key = publicKeyOf(csr)
-      return waiting.find((n) => key.equals(keyIn(n.certificate)))?.id ?? null
+      // Parsing each certificate would make the time quadratic when many hosts join at once.
+      return waiting.find((n) => leafDer(n.certificate).includes(key) && key.equals(keyIn(n.certificate)))?.id ?? null
     } catch {
       return null // signing says what is wrong with the request
     }

@@ -62,8 +62,11 @@ export const REPORT_BYTES_MAX = 1024 * 1024
 export const SESSION_STATUS_MAX = 20_000
 /** The minimum interval between updates to agents, in ms. After an idle period the first goes at once. */
 export const FLUSH_MS = 10
-/** The least time between two updates of the members, in ms, since they go to every node. */
-export const MEMBERS_MS = 250
+/**
+ * The least time between two updates of the members, in ms. Each goes to every node, so the time grows with the cluster.
+ * The first change after a quiet period goes at once.
+ */
+export const membersIntervalMs = (nodes: number): number => Math.min(2_000, Math.max(250, 2 * nodes))
 /** How many closed sessions are queued while there is no leader to report them to. */
 export const CLOSED_SESSIONS_MAX = 1_000
 /**

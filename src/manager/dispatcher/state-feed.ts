@@ -6,7 +6,7 @@ import { GatewayFeed } from './gateway-feed.js'
 import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
 import { NetworkState } from './network-state.js'
-import { FLUSH_MS, MEMBERS_MS, RENEW_BATCH, RENEW_PAUSE_MS } from './options.js'
+import { FLUSH_MS, membersIntervalMs, RENEW_BATCH, RENEW_PAUSE_MS } from './options.js'
 import type { AgentClusterInfo, Session } from './session.js'
 import { SubscriptionIndex, subscriptionKey } from './subscriptions.js'
 
@@ -262,7 +262,9 @@ export class StateFeed {
       this.#members.flush(store.view(), [])
       return
     }
-    this.#membersTimer ??= clock.after(Math.max(FLUSH_MS, this.#membersSentMs + MEMBERS_MS - clock.monotonic()), () => {
+    if (this.#membersTimer) return
+    const dueMs = this.#membersSentMs + membersIntervalMs(store.view().list('node').length)
+    this.#membersTimer = clock.after(Math.max(FLUSH_MS, dueMs - clock.monotonic()), () => {
       this.#membersTimer = null
       this.#membersSentMs = clock.monotonic()
       this.#members.flush(store.view(), this.#sessions.values())
