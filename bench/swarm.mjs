@@ -186,7 +186,9 @@ function run(workers, then) {
     printMemory(lab)
     await checkTasks(lab, leader, 0)
     checkWorkers(lab, null)
-    await then?.(lab)
+    await then?.(lab).catch((e) => {
+      throw new Error(`${e.message}; the workers report ${JSON.stringify(simulatedStatus(lab.plan))}`)
+    })
     return taskMs
   })
 }
