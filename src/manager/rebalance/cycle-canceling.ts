@@ -24,18 +24,17 @@ interface Graph {
 /**
  * Makes a plan optimal in which each service is spread evenly: first in the nodes' totals (their sum of squares), then
  * in the number of moves. A flow has the least cost when its residual graph has no negative cycle, so this applies such
- * cycles until none is left. Each is a chain of moves, which single moves cannot find. Returns whether anything has
- * changed.
+ * cycles until none is left. Each is a chain of moves, which single moves cannot find.
  */
-export function* cancelCycles(nodes: readonly PlanNode[], services: readonly Distribution[]): Steps<boolean> {
+export function* cancelCycles(nodes: readonly PlanNode[], services: readonly Distribution[]): Steps {
   const pairs = services.reduce((sum, service) => sum + service.nodes.length, 0)
-  if (pairs > PAIRS_MAX) return false
+  if (pairs > PAIRS_MAX) return
   const budget = { left: RELAXATIONS_MAX }
-  for (let hasChanged = false; ; hasChanged = true) {
+  for (;;) {
     budget.left -= 10 * pairs
     const graph = yield* residualGraph(nodes, services)
     const cycle = yield* negativeCycle(graph, nodes.length + 1 + graph.exchanges.length, budget)
-    if (cycle === null || !applyCycle(cycle, nodes, graph)) return hasChanged
+    if (cycle === null || !applyCycle(cycle, nodes, graph)) return
   }
 }
 

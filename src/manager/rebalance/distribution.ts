@@ -118,6 +118,7 @@ export class Distribution {
    * tasks off and put each on the best node. Returns whether anything has changed.
    */
   *spread(): Steps<boolean> {
+    if (this.#groupCounts.length === 0 && this.#isWithinOne()) return false
     const previous = this.#counts.slice()
     let left = 0
     for (const node of this.nodes) for (; this.canRemove(node); left++) this.remove(node)
@@ -165,6 +166,13 @@ export class Distribution {
       transfers.push({ task: this.#movable.get(from.info.node.id)!.pop()!, to, gain })
       yield
     }
+  }
+
+  /** Whether no task can go to a node that has two fewer than its own. Without preferences, that is as even as can be. */
+  #isWithinOne(): boolean {
+    let most = 0
+    for (const node of this.nodes) if (this.count(node) > most && this.canRemove(node)) most = this.count(node)
+    return !this.nodes.some((node) => this.count(node) < most - 1 && this.canAdd(node))
   }
 
   /** The fullest (1) or emptiest (-1) of the nodes. */

@@ -4,16 +4,15 @@ import type { PlanNode } from './topology.js'
 
 /**
  * Evens the nodes' total numbers of tasks by moves that spread no service worse, always from the fullest node to the
- * emptiest that can take one of its tasks. Returns whether anything has changed.
+ * emptiest that can take one of its tasks.
  */
-export function* evenTotals(nodes: readonly PlanNode[], services: readonly Distribution[]): Steps<boolean> {
+export function* evenTotals(nodes: readonly PlanNode[], services: readonly Distribution[]): Steps {
   const servicesOn = nodes.map(() => new Set<Distribution>())
   for (const service of services) {
     for (const node of service.nodes) if (service.count(node) > 0) servicesOn[node.index]!.add(service)
     yield
   }
   const sources = new Set(nodes)
-  let hasChanged = false
   while (sources.size > 0) {
     let from: PlanNode | null = null
     for (const node of sources) if (from === null || node.total > from.total) from = node
@@ -23,11 +22,9 @@ export function* evenTotals(nodes: readonly PlanNode[], services: readonly Distr
       move.service.remove(from!)
       move.service.add(move.to)
       servicesOn[move.to.index]!.add(move.service)
-      hasChanged = true
     }
     yield
   }
-  return hasChanged
 }
 
 interface Move {

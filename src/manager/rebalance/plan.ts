@@ -63,10 +63,13 @@ export function* planRebalance(input: PlanInput): Steps<RebalancePlan> {
   const planned = [...distributions.values()]
   for (let round = 0; round < ROUNDS_MAX; round++) {
     let hasChanged = false
-    for (const service of planned) if (yield* service.spread()) hasChanged = true
-    if (yield* evenTotals(nodes, planned)) hasChanged = true
-    if (yield* cancelCycles(nodes, planned)) hasChanged = true
-    if (!hasChanged) break
+    for (const service of planned) {
+      if (yield* service.spread()) hasChanged = true
+      yield
+    }
+    if (round > 0 && !hasChanged) break
+    yield* evenTotals(nodes, planned)
+    yield* cancelCycles(nodes, planned)
   }
 
   const transfers: Transfer[] = []
