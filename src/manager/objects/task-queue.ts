@@ -1,7 +1,10 @@
 import type { Task } from '#proto'
 
-/** The most tasks of one group in a pass, and about the most of all small groups together. */
-export const BATCH_TASKS = 500
+/**
+ * The most tasks of one group in a pass, and about the most of all small groups together. A batch is staged in one
+ * step, and applied in one step on each manager, so it has to stay short on a host whose CPU is overcommitted.
+ */
+export const BATCH_TASKS = 100
 /** A group with at most this many tasks is small. */
 const SMALL_GROUP_TASKS = 50
 

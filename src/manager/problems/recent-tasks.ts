@@ -1,9 +1,9 @@
 import { type Task, TaskState } from '#proto'
-import { byCreation, isWanted, stateOf, TaskCounts } from '../objects/index.js'
+import { BATCH_TASKS, byCreation, isWanted, stateOf, TaskCounts } from '../objects/index.js'
 
 /** How many replaced tasks of a slot are indexed. A crash loop needs three. */
 const REPLACED_MAX = 10
-/** The rules read at most this many slots of a service. */
+/** Of a service with more slots, the rules read a sample: the scheduler's last batch, and as many others. */
 export const SAMPLE_SLOTS = 500
 
 /** A slot number or, for global services, a node id. */
@@ -34,7 +34,7 @@ export class RecentTasks {
     const sample = new Set<SlotKey>()
     // Half of the sample is kept for slots that do not run, however many others change.
     for (const key of this.#unhealthy) {
-      if (sample.size >= SAMPLE_SLOTS / 2) break
+      if (sample.size >= BATCH_TASKS) break
       sample.add(key)
     }
     return [...new Set([...this.#changed, ...sample])].map((key) => this.#slots.get(key)!)
@@ -82,6 +82,6 @@ export class RecentTasks {
     else this.#unhealthy.delete(key)
     this.#changed.delete(key)
     if (isUnhealthy || slot.length > 1) this.#changed.add(key)
-    if (this.#changed.size > SAMPLE_SLOTS / 2) this.#changed.delete(this.#changed.values().next().value!)
+    if (this.#changed.size > BATCH_TASKS) this.#changed.delete(this.#changed.values().next().value!)
   }
 }

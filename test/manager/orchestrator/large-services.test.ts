@@ -79,7 +79,7 @@ test('a small service is created, given addresses and placed while a large one i
   // Each batch takes time, as it does with a real log.
   const after = c.clock.after.bind(c.clock)
   c.clock.after = (ms, fn) => after(Math.max(ms, 20), fn)
-  const large = await c.createService('large', { replicas: 10 * BATCH_TASKS, networks, task: { placement } })
+  const large = await c.createService('large', { replicas: 20 * BATCH_TASKS, networks, task: { placement } })
   let small: Promise<string> | null = null
   let largeAtAssignment = 0
   c.checks.push(({ events }) => {
@@ -90,7 +90,7 @@ test('a small service is created, given addresses and placed while a large one i
   })
   await c.clock.advance(1000)
   t.is(c.running(await small!).length, 1)
-  t.is(c.tasks(large).length, 10 * BATCH_TASKS)
+  t.is(c.tasks(large).length, 20 * BATCH_TASKS)
   t.true(largeAtAssignment > 0 && largeAtAssignment <= 5 * BATCH_TASKS, `${largeAtAssignment}`)
   await c.stop()
 })
