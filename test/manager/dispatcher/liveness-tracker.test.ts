@@ -14,7 +14,7 @@ import {
   TaskStatus,
   TaskStatusUpdate,
 } from '#proto'
-import { nullLogger } from '../../../src/common/index.js'
+import { type Clock, nullLogger, systemClock } from '../../../src/common/index.js'
 import { NodeLivenessTracker } from '../../../src/manager/dispatcher/index.js'
 import { createStore, type ReplicatedStore } from '../../../src/manager/index.js'
 import { ENFORCER_MESSAGE, mayStillRun } from '../../../src/manager/objects/index.js'
@@ -34,6 +34,8 @@ interface Fixture {
   tell(report: Partial<NodeReport>, manager?: string): Promise<void>
   /** Lets time pass while manager m1 keeps reporting, without heartbeats. */
   pass(ms: number): Promise<void>
+  /** Lets time pass in which the tracker's process does not run. */
+  stall(ms: number): void
 }
 
 async function startTracker(nodes: readonly Node[], periodNanos = 5e9): Promise<Fixture> {
@@ -48,7 +50,15 @@ async function startTracker(nodes: readonly Node[], periodNanos = 5e9): Promise<
     )
     for (const n of nodes) tx.create('node', n)
   })
-  const made = new NodeLivenessTracker(store, 'leader', clock, nullLogger)
+  let stalledMs = 0
+  const stalling: Clock = {
+    ...systemClock,
+    now: () => clock.now(),
+    monotonic: () => clock.monotonic() + stalledMs,
+    after: (ms, fn) => clock.after(ms, fn),
+    every: (ms, fn) => clock.every(ms, fn),
+  }
+  const made = new NodeLivenessTracker(store, 'leader', stalling, nullLogger)
   await settled()
   let sequence = 0
   return {
@@ -59,6 +69,9 @@ async function startTracker(nodes: readonly Node[], periodNanos = 5e9): Promise<
     isUnresponsive: (id) => store.view().get('node', id)?.status?.unresponsive,
     tell: (report, manager = 'm1') =>
       made.accept(manager, ReportBatch.create({ sequence: ++sequence, reports: [NodeReport.create(report)] })),
+    stall(ms) {
+      stalledMs += ms
+    },
     async pass(ms) {
       for (let left = ms; left > 0; left -= 500) {
         await made.accept('m1', ReportBatch.create({ sequence: ++sequence }))
@@ -279,4 +292,73 @@ test('a node that joins and never comes is down too; a stopped tracker takes not
   t.is(d.state('late'), NODE_DOWN)
   d.tracker.stop()
   await t.throwsAsync(d.tell({ nodeId: 'late', sessionId: 's', description }), { code: 'notLeader' })
+})
+
+/** A leader with a thousand ready nodes, whose sessions are with manager m2. */
+async function largeCluster() {
+  const ids = Array.from({ length: 1000 }, (_, i) => `n${i}`)
+  const d = await startTracker(ids.map((id) => node(id, NODE_READY)))
+  const report = (nodeIds: readonly string[], manager: string, fields: Partial<NodeReport> = {}): Promise<void> => {
+    const reports = nodeIds.map((nodeId) => NodeReport.create({ nodeId, sessionId: manager, ...fields }))
+    return d.tracker.accept(manager, ReportBatch.create({ reports }))
+  }
+  await report(ids, 'm2', { description })
+  return { d, ids, report }
+}
+
+test('a thousand nodes that need 25 s to reach another manager stay ready; one that never does is down later', async (t) => {
+  const { d, ids, report } = await largeCluster()
+  const [dead, ...others] = ids as [string, ...string[]]
+  for (let back = 0; back < others.length; back += 40) {
+    await d.pass(1000)
+    await report(others.slice(0, back), 'm1')
+    await report(others.slice(back, back + 40), 'm1', { description })
+    t.false(ids.some((id) => d.state(id) !== NODE_READY || d.isUnresponsive(id)))
+  }
+  for (let i = 0; i < 16; i++) {
+    await d.pass(1000)
+    await report(others, 'm1')
+  }
+  t.deepEqual(
+    ids.filter((id) => d.state(id) !== NODE_READY),
+    [dead],
+  )
+  d.tracker.stop()
+})
+
+test('a single silent node of a thousand is down after 10 s, as in a small cluster', async (t) => {
+  const { d, ids, report } = await largeCluster()
+  for (let i = 1; i <= 10; i++) {
+    t.is(d.state('n0'), NODE_READY)
+    await d.pass(1000)
+    await report(ids.slice(1), 'm2')
+  }
+  t.is(d.state('n0'), NODE_DOWN)
+  d.tracker.stop()
+})
+
+test("the leader's own stalls do not count against a node, neither one long nor many short ones", async (t) => {
+  const d = await startTracker([node('a', NODE_READY)])
+  await d.tell({ nodeId: 'a', sessionId: 's', description })
+  d.stall(30_000)
+  for (let i = 0; i < 18; i++) {
+    await d.pass(500)
+    d.stall(400)
+  }
+  t.is(d.state('a'), NODE_READY)
+  await d.pass(1500)
+  t.is(d.state('a'), NODE_DOWN)
+  d.tracker.stop()
+})
+
+test('a node whose registration waits at a manager is not down, and not ready either', async (t) => {
+  const d = await startTracker([node('a', NODE_READY), node('b', NODE_DOWN)])
+  for (let i = 0; i < 20; i++) {
+    await d.tracker.accept('m1', ReportBatch.create({ queuedNodes: ['a', 'b'] }))
+    await d.pass(1000)
+  }
+  t.deepEqual(['a', 'b'].map(d.state), [NODE_UNKNOWN, NODE_DOWN])
+  await d.pass(9500)
+  t.is(d.state('a'), NODE_DOWN)
+  d.tracker.stop()
 })

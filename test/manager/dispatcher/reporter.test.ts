@@ -1,9 +1,10 @@
 import { EventEmitter } from 'node:events'
 import type * as grpc from '@grpc/grpc-js'
 import test from 'ava'
-import { NodeDescription, type ReportBatch, TaskStatusUpdate } from '#proto'
+import { NodeDescription, ReportBatch, TaskStatus, TaskStatusUpdate } from '#proto'
 import { Emitter, nullLogger } from '../../../src/common/index.js'
 import { Reporter } from '../../../src/manager/dispatcher/index.js'
+import { REPORT_BYTES_MAX } from '../../../src/manager/dispatcher/options.js'
 import { FakeClock } from '../support/fake-clock.js'
 
 /** A leader behind a fake gRPC client. */
@@ -83,4 +84,41 @@ test('a batch that waits for a dead leader does not delay the registration with 
   t.true(reports.some((r) => r.description !== null && r.statuses.length === 1))
   await stored
   t.is(state.stalls, 0)
+})
+
+test('statuses and descriptions above 8 MiB reach the leader in small batches, in order', async (t) => {
+  const { clock, state, reporter } = await follower()
+  state.leader.batches.length = 0
+  const text = 'x'.repeat(100_000)
+  const ids = Array.from({ length: 100 }, (_, i) => `id${i}`)
+  const stored = reporter.statuses(
+    'a',
+    's',
+    ids.map((taskId) => ({ taskId, status: TaskStatus.create({ err: text }) })),
+  )
+  for (const id of ids) reporter.register(id, 's', NodeDescription.create({ engineLabels: { text } }), '192.0.2.2')
+  await clock.advance(2000)
+  await stored
+  const { batches } = state.leader
+  t.true(batches.every((batch) => ReportBatch.encode(batch).length < REPORT_BYTES_MAX + 4096))
+  const reports = batches.flatMap((batch) => batch.reports)
+  t.deepEqual(
+    reports.flatMap((r) => r.statuses.map((s) => s.taskId)),
+    ids,
+  )
+  t.deepEqual(
+    reports.flatMap((r) => (r.description ? [r.nodeId] : [])),
+    ids,
+  )
+})
+
+test("nodes that wait for their session, or for the leader's disk, are reported as queued", async (t) => {
+  const { clock, state, reporter } = await follower()
+  state.leader.hasSlowDisk = true
+  reporter.statuses('a', 's', [update]).catch(() => {})
+  await clock.advance(100)
+  reporter.register('b', 's', NodeDescription.create(), '192.0.2.2')
+  reporter.queued('c')
+  await clock.advance(2000)
+  t.deepEqual(state.leader.batches.flatMap((batch) => batch.queuedNodes).sort(), ['b', 'c'])
 })

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { type AgentMessage, TaskState, TaskStatus } from '#proto'
+import { AgentMessage, TaskState, TaskStatus } from '#proto'
 import { StatusReporter } from '../../../src/worker/agent/status-reporter.js'
-import { STATUS_BATCH_DELAY_MS } from '../../../src/worker/options.js'
+import { STATUS_BATCH_DELAY_MS, STATUS_BYTES_MAX } from '../../../src/worker/options.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 const running = TaskStatus.create({ state: TaskState.TASK_RUNNING })
@@ -31,4 +31,20 @@ test('a status is sent at once, but with those of other tasks while they start',
   t.is(sent.length, 2)
   await clock.advance(1)
   t.deepEqual(sent[2], ['e'], 'it does not wait for ever')
+})
+
+test('statuses above 8 MiB go in small batches, and a single huge error is truncated', (t) => {
+  const reporter = new StatusReporter(new FakeClock())
+  const ids = Array.from({ length: 500 }, (_, i) => `t${i}`)
+  for (const id of ids) reporter.enqueue(id, { ...running, err: 'x'.repeat(id === 't7' ? 9_000_000 : 20_000) })
+  const sent: AgentMessage[] = []
+  reporter.attach((m) => sent.push(m))
+  while (reporter.pending > 0) reporter.acknowledge(sent.length)
+  t.true(sent.every((m) => AgentMessage.encode(m).length < 1.1 * STATUS_BYTES_MAX))
+  const updates = sent.flatMap((m) => m.statuses!.updates)
+  t.deepEqual(
+    updates.map((u) => u.taskId),
+    ids,
+  )
+  t.true(updates[7]!.status!.err.endsWith('x... (truncated)'))
 })
