@@ -105,7 +105,7 @@ export class Member implements RaftNode {
   readonly #removed = new Emitter<void>()
   readonly #failed = new Emitter<ShoalError>()
   readonly #statusChanged = new Emitter<RaftNodeStatus>()
-  #lastStatus = ''
+  #lastStatus: readonly unknown[] = []
 
   constructor(
     private readonly options: RaftNodeOptions,
@@ -593,11 +593,14 @@ export class Member implements RaftNode {
 
   #emitStatus(): void {
     if (this.#statusChanged.size === 0) return
-    const status = this.status()
-    const key = JSON.stringify([status.leader, status.leading, status.term, status.members])
-    if (key === this.#lastStatus) return
+    // This runs after every message, so the status is built only if it has changed.
+    const { leader, isReady, term } = this.#leadership
+    const key: unknown[] = [this.#state, leader, isReady, term]
+    for (const { raftId, nodeId, address } of this.#members.list)
+      key.push(raftId, nodeId, address, this.#transport.reachable(raftId), this.#members.isLearner(raftId))
+    if (key.length === this.#lastStatus.length && key.every((value, i) => value === this.#lastStatus[i])) return
     this.#lastStatus = key
-    this.#statusChanged.emit(status)
+    this.#statusChanged.emit(this.status())
   }
 
   #notifyRemoved(): void {
