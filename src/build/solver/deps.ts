@@ -1,10 +1,9 @@
-import type { Clock, KeyedMutex, Limiter } from '../../common/index.js'
+import type { Clock, KeyedMutex, Limiter, Participant } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
 import type { Digest, ImageStore } from '../../runtime/index.js'
 import type { BuildClient } from '../client.js'
 import type { BuildCache } from './cache.js'
-import type { Participant } from './singleflight.js'
 import type { Tree } from './tree.js'
 
 /** What all builds share. */

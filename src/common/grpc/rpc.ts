@@ -223,13 +223,13 @@ export interface ClientOptions {
 /** Clients whose server was not verified. It must not be able to fill this process's memory with parts. */
 const unverified = new WeakSet<grpc.Client>()
 
-/** Parsing key and certificates is a quarter of the client's CPU time for a connection, so it is done once. */
-const contexts = new WeakMap<TlsIdentity, SecureContext>()
+const clientContexts = new WeakMap<TlsIdentity, SecureContext>()
 
-function contextOf(identity: TlsIdentity): SecureContext {
+/** The TLS context for connections from this node. It is kept, since parsing the keys costs as much as a handshake. */
+export function clientContext(identity: TlsIdentity): SecureContext {
   const { key, cert, ca } = identity
-  const context = contexts.get(identity) ?? createSecureContext({ key, cert, ca, minVersion: 'TLSv1.3' })
-  contexts.set(identity, context)
+  const context = clientContexts.get(identity) ?? createSecureContext({ key, cert, ca, minVersion: 'TLSv1.3' })
+  clientContexts.set(identity, context)
   return context
 }
 
@@ -238,7 +238,7 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
   const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX
   const id = options.identity
   const context = id
-    ? contextOf(id)
+    ? clientContext(id)
     : createSecureContext({ ...(options.ca && { ca: options.ca }), minVersion: 'TLSv1.3' })
   const trusted = id !== null || options.ca !== undefined
   const credentials = grpc.credentials.createFromSecureContext(context, {

@@ -8,7 +8,7 @@ import {
   PublishMode,
   type Task,
 } from '#proto'
-import { type Clock, isKind, millisOf, ShoalError } from '../../common/index.js'
+import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
@@ -42,6 +42,8 @@ export interface ControllerModules {
   readonly dependencies: Dependencies
   readonly files: TaskFiles
   readonly preferLocalImages: boolean
+  /** The pulls that this node's tasks are waiting for. */
+  readonly pulls: SingleFlight<void>
   /** Missing if images only come from registries. */
   readonly images?: Pick<ImageDistribution, 'fetch' | 'isBuilt' | 'credentials'>
   /** Missing if no secret has a driver. */
@@ -93,7 +95,7 @@ export class ContainerController implements TaskController {
   async prepare(signal: AbortSignal): Promise<void> {
     if (this.#container()) return
     await this.#ensureNetworks()
-    await this.#pull(signal)
+    await this.#sharedPull(signal)
     try {
       await this.#create()
     } catch (e) {
@@ -124,6 +126,16 @@ export class ContainerController implements TaskController {
       await files.remove(this.#task.id)
       throw e
     }
+  }
+
+  /**
+   * Replicas that start together share one pull. Tasks of another service or specification do not: their login may
+   * differ, and their tag may have been pushed again since that pull began.
+   */
+  #sharedPull(signal: AbortSignal): Promise<void> {
+    const { id, serviceId, specVersion } = this.#task
+    const key = specVersion ? `${serviceId} ${specVersion.index}` : id
+    return this.modules.pulls.run(key, { signal, onOutput: () => {} }, (run) => this.#pull(run.signal))
   }
 
   /**

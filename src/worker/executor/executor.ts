@@ -8,7 +8,7 @@ import {
   type Task,
 } from '#proto'
 import { FEATURES } from '../../common/features.js'
-import { isKind, type UserMaps } from '../../common/index.js'
+import { isKind, SingleFlight, type UserMaps } from '../../common/index.js'
 import { type Engine, LOG_DRIVERS } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
@@ -59,6 +59,7 @@ export interface ExecutorModules extends PrunerModules {
 /** Runs tasks as containers of this host's engine. */
 export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Executor {
   const files = new TaskFiles(options.filesDir, m.mounts, options.users)
+  const pulls = new SingleFlight<void>()
   const cleaner = new Pruner(m)
   const usage = new UsageSampler(m.engine.containers, m.clock)
   const taskIds = (): string[] => m.engine.containers.list().flatMap((c) => c.config.Labels?.[TASK_LABEL] ?? [])
@@ -106,6 +107,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
         logger: m.logger,
         dependencies,
         files,
+        pulls,
         preferLocalImages: options.preferLocalImages,
         ...(m.images && { images: m.images }),
         ...(m.fetchSecret && { fetchSecret: m.fetchSecret }),

@@ -2,6 +2,7 @@ import { Agent, type ClientRequestArgs, type IncomingMessage, request } from 'no
 import type { Duplex } from 'node:stream'
 import { connect } from 'node:tls'
 import type { ImageSource } from '#proto'
+import { clientContext } from '../../common/grpc/index.js'
 import { type Clock, notFound, unavailable } from '../../common/index.js'
 import { openImageTunnel, type SwarmContext } from './manager-client.js'
 import { DIRECT_CONNECT_TIMEOUT_MS, FETCHERS_PER_SOURCE, PEER_IDLE_TIMEOUT_MS, TUNNEL_FALLBACK_MS } from './options.js'
@@ -151,11 +152,11 @@ function dialDirectly(
   { clock, swarm }: Omit<DialModules, 'unreachable'>,
 ): Promise<Duplex> {
   const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
-  const { key, cert, ca } = swarm.identity
   return new Promise((resolve, reject) => {
     const socket = connect({
-      ...{ host, port: Number(port), key, cert, ca },
-      minVersion: 'TLSv1.3',
+      host,
+      port: Number(port),
+      secureContext: clientContext(swarm.identity),
       // The certificate is for its name in the cluster, not for its address.
       checkServerIdentity: (_host, { subject }) =>
         String(subject.CN) === nodeId ? undefined : new Error(`${address} is not node ${nodeId}`),

@@ -1,7 +1,8 @@
 import { EventEmitter, once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
 import { ContainerSpec, Node, Task, TaskSpec } from '#proto'
-import { notFound, nullLogger, unauthorized } from '../../../src/common/index.js'
+import { notFound, nullLogger, SingleFlight, unauthorized } from '../../../src/common/index.js'
 import { DependencyStore } from '../../../src/worker/dependencies/index.js'
 import { ContainerController, type ControllerModules } from '../../../src/worker/executor/controller.js'
 
@@ -34,6 +35,7 @@ const pulledFor = async (image: string, engine: Engine = {}): Promise<string[]> 
       dependencies: new DependencyStore(),
       files: { write: async () => [] },
       preferLocalImages,
+      pulls: new SingleFlight(),
       node: async () => Node.create({ id: 'n1' }),
     } as unknown as ControllerModules,
   )
@@ -51,6 +53,38 @@ test('a registry that refuses is no matter while the image is here; else the tas
   const refusal = 'unauthorized: authentication required'
   t.deepEqual(await pulledFor('web:1', { refusal }), ['web:1'])
   await t.throwsAsync(pulledFor('web:1', { isHere: false, refusal }), { message: refusal })
+})
+
+test('replicas of one specification share a pull, which goes on when the first of them is stopped', async (t) => {
+  const signals: AbortSignal[] = []
+  const registry = new EventEmitter()
+  const pull = async (_: string, { signal }: { signal: AbortSignal }) => {
+    signals.push(signal)
+    await once(registry, 'done')
+  }
+  const modules = {
+    engine: { images: { get: async () => ({}), pull }, containers: { list: () => [], create: async () => {} } },
+    logger: nullLogger,
+    dependencies: new DependencyStore(),
+    files: { write: async () => [] },
+    pulls: new SingleFlight(),
+    node: async () => Node.create({ id: 'n1' }),
+  } as unknown as ControllerModules
+  const spec = TaskSpec.create({ container: ContainerSpec.create({ image: 'web:1' }) })
+  const prepare = (id: string, index: number, { signal } = new AbortController()) =>
+    new ContainerController(Task.create({ id, serviceId: 's', specVersion: { index }, spec }), modules).prepare(signal)
+  const first = new AbortController()
+  const stopped = prepare('t1', 1, first)
+  const others = [prepare('t2', 1), prepare('t3', 1), prepare('t4', 2)]
+  await setImmediate()
+  first.abort(new Error('stopped'))
+  await t.throwsAsync(stopped, { message: 'stopped' })
+  registry.emit('done')
+  await Promise.all(others)
+  t.deepEqual(
+    signals.map((signal) => signal.aborted),
+    [false, false],
+  )
 })
 
 test('start tells a container that became healthy from one that exited first', async (t) => {

@@ -1,4 +1,4 @@
-import { unlessAborted } from '../../common/index.js'
+import { unlessAborted } from './abort.js'
 
 /** A caller that waits for the result of a run. All participants get its output. */
 export interface Participant {
@@ -21,7 +21,7 @@ interface Run<T> {
 /** How much output of a run is buffered for participants that join later, in bytes. */
 const REPLAY_BYTES_MAX = 1024 * 1024
 
-/** Deduplicates work that several builds need concurrently. It is cancelled when the last of them is. */
+/** Deduplicates work that several builds or tasks need concurrently. It is cancelled when the last of them is. */
 export class SingleFlight<T> {
   readonly #runs = new Map<string, Run<T>>()
 
@@ -35,7 +35,7 @@ export class SingleFlight<T> {
       try {
         return await unlessAborted(run.result, participant.signal)
       } catch (caught) {
-        // Another build had started the run and was cancelled, which took away its client, or the run was being stopped
+        // Another caller had started the run and was cancelled, which takes away a build's client, or the run was being stopped
         // already. It is started again.
         if (existing && !participant.signal.aborted && (run.stop.signal.aborted || run.starter.aborted)) continue
         throw caught
@@ -43,7 +43,7 @@ export class SingleFlight<T> {
         run.participants.delete(participant)
         if (run.participants.size === 0 && participant.signal.aborted) {
           run.stop.abort(participant.signal.reason)
-          // A build that was cancelled must leave nothing running.
+          // A caller that was cancelled must leave nothing running.
           await run.result.catch(() => {})
         }
       }
