@@ -1,12 +1,12 @@
 import { AutoscaleDecision, type AutoscaleStatus, type Service, type Task, UpdateState } from '#proto'
 import type { AutoscalePolicy } from '../../common/autoscale.js'
-import { type Clock, ShoalError, type Timer } from '../../common/index.js'
+import { type Clock, runInSlices, ShoalError, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { autoscalePolicy, desiredReplicas, equal, reservedCpus, timestamp } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 import type { CpuSample } from '../usage/collector.js'
 import { AT_MAXIMUM_MS, DECISIONS_MAX, EVALUATE_MS } from './options.js'
-import { measure, type Recommendation, recommend } from './recommendation.js'
+import { type Measurement, measure, type Recommendation, recommend } from './recommendation.js'
 import { ScalingWindow } from './scaling-window.js'
 
 export interface AutoscalerModules {
@@ -15,6 +15,8 @@ export interface AutoscalerModules {
   readonly logger: Logger
   readonly cpuOf: (task: Task) => CpuSample | null
 }
+
+type Write = (tx: Transaction) => void
 
 /** What the leader remembers of an autoscaled service. */
 interface ServiceState {
@@ -28,7 +30,8 @@ interface ServiceState {
 export class Autoscaler {
   #states = new Map<string, ServiceState>()
   readonly #timer: Timer
-  #isWriting = false
+  readonly #stopped = new AbortController()
+  #isRunning = false
 
   constructor(private readonly modules: AutoscalerModules) {
     this.#timer = modules.clock.every(EVALUATE_MS, () => void this.#run())
@@ -36,6 +39,7 @@ export class Autoscaler {
 
   stop(): void {
     this.#timer.cancel()
+    this.#stopped.abort()
   }
 
   lastEvaluation(serviceId: string): AutoscaleDecision | null {
@@ -43,38 +47,47 @@ export class Autoscaler {
   }
 
   async #run(): Promise<void> {
-    if (this.#isWriting) return
+    if (this.#isRunning) return
     const { store, clock, logger } = this.modules
-    const view = store.view()
-    const previous = this.#states
-    this.#states = new Map()
-    const writes: ((tx: Transaction) => void)[] = []
+    const { signal } = this.#stopped
+    this.#isRunning = true
+    try {
+      const writes = await runInSlices(this.#plan(store.view()), { clock, signal })
+      if (writes.length > 0) for (const error of await store.batch(writes)) if (error) throw error
+    } catch (e) {
+      // The next evaluation decides again.
+      if (!signal.aborted) logger.warn('failed to autoscale services', { error: ShoalError.from(e).message })
+    }
+    this.#isRunning = false
+  }
+
+  *#plan(view: ReadView): Steps<Write[]> {
+    const { clock, cpuOf } = this.modules
+    const states = new Map<string, ServiceState>()
+    const writes: Write[] = []
     for (const service of view.list('service')) {
+      yield
       const policy = service.pendingDelete ? null : autoscalePolicy(service)
       if (!policy) continue
-      const state = previous.get(service.id) ?? {
+      const state = this.#states.get(service.id) ?? {
         window: new ScalingWindow(desiredReplicas(service), clock.monotonic()),
         atMaximumMs: null,
         last: null,
       }
-      this.#states.set(service.id, state)
-      const autoscale = this.#evaluate(view, service, policy, state)
+      states.set(service.id, state)
+      const measurement = yield* measure(view.iterateTasksOfService(service.id), cpuOf)
+      const autoscale = this.#evaluate(service, policy, measurement, state)
       if (autoscale) writes.push((tx) => write(tx, service, autoscale))
     }
-    if (writes.length === 0) return
-    this.#isWriting = true
-    const errors = await store.batch(writes).catch((e: unknown) => [ShoalError.from(e)])
-    this.#isWriting = false
-    // The next evaluation decides again.
-    for (const error of errors) if (error) logger.warn('failed to scale service', { error: error.message })
+    this.#states = states
+    return writes
   }
 
   /** The service's next status; null if it stays the same. */
-  #evaluate(view: ReadView, service: Service, policy: AutoscalePolicy, state: ServiceState): AutoscaleStatus | null {
-    const { clock, logger, cpuOf } = this.modules
+  #evaluate(service: Service, policy: AutoscalePolicy, m: Measurement, state: ServiceState): AutoscaleStatus | null {
+    const { clock, logger } = this.modules
     const status = service.autoscale!
     const current = desiredReplicas(service)
-    const m = measure(view.tasksOfService(service.id), cpuOf)
     const target = { replicas: current, reservedCpus: reservedCpus(service.spec), targetPercent: policy.cpuPercent }
     const recommendation = restricted(service, recommend(m, target))
     const recommended = recommendation.replicas

@@ -1,4 +1,5 @@
 import { type Task, TaskState } from '#proto'
+import type { Steps } from '../../common/index.js'
 import { isTerminal, isWanted, stateOf, statusMs } from '../objects/index.js'
 import type { CpuSample } from '../usage/collector.js'
 import { TOLERANCE } from './options.js'
@@ -22,9 +23,10 @@ export interface Recommendation {
   readonly reason: string
 }
 
-export function measure(tasks: readonly Task[], cpuOf: (task: Task) => CpuSample | null): Measurement {
+export function* measure(tasks: Iterable<Task>, cpuOf: (task: Task) => CpuSample | null): Steps<Measurement> {
   const m = { measured: 0, cpus: 0, starting: 0, missing: 0 }
   for (const task of tasks) {
+    yield
     if (!isWanted(task) || isTerminal(task)) continue
     const sample = cpuOf(task)
     if (stateOf(task) !== TaskState.TASK_RUNNING || (sample && sample.beganMs < statusMs(task))) m.starting++
@@ -64,6 +66,7 @@ export function recommend(
         ? `${side}, but not if the other tasks are idle`
         : `${side}, but not if the tasks without figures are busy`,
     )
+  if (needed === 0) return { replicas: 0, cpuPercent, reason: 'the tasks are idle' }
   // During an update there can be more or fewer tasks than replicas.
   if (isAbove ? needed <= replicas : needed >= replicas)
     return keep(isAbove ? `${side}, but not all replicas run` : `${side}, but fewer replicas would be above it`)

@@ -82,6 +82,7 @@ test('autoscaling that cannot work is refused with the remedy', async (t) => {
     [{ ...good, mode: ServiceMode.create({ replicatedJob: job }) }, /a job cannot be autoscaled/],
     [fileSpec(null, 1, { labels: { 'shoal.autoscale': POLICY } }), /not of its containers.*deploy\.labels/],
     [{ ...good, annotations: named('web', { 'shoal.autoscale.max': '3' }) }, /unknown label "shoal.autoscale.max"/],
+    [fileSpec('max=100001,cpu=60'), /100,001 replicas are more than the limit/],
     [fileSpec(POLICY, 1, { mounts: [home] }), /volume db has a home.*read-only/],
   ]
   for (const [service, message] of cases) await t.throwsAsync(lab.service(service), { message })
