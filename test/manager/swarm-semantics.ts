@@ -172,7 +172,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       ['availability', [[replicated, 'a drained node is emptied without a delay, and a paused one keeps its tasks']]],
       ['tasks outlive a daemon', [[tasks, 'after a restart of the daemon a running task is adopted']]],
       ['a description that changed is sent', [[agent, 'a description that changed is sent']]],
-      ['after a day tasks of a node that is down are orphaned', [[updates, 'a node that is down for a day']]],
+      ['after a day tasks of a node that is down are orphaned', [[tracker, 'a node that is down for a day']]],
       ['tasks of a node that comes back are stopped there', [[replicated, 'and are stopped where they were']]],
       [
         'statuses travel in batches',
