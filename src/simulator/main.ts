@@ -16,10 +16,10 @@ import { SimulatedWorker } from './worker.js'
 const POLL_INTERVAL_MS = 200
 /** How many workers of a process join at once. */
 const JOINS_MAX = 2
-const CONNECT_INTERVAL_MS = 2
+const CONNECT_INTERVAL_MS = 30
 
 /**
- * Lets one agent connect in each iteration of the event loop. A hundred TLS handshakes at once would block it for so long
+ * Lets one agent connect at a time, with a pause. A hundred TLS handshakes at once would block the event loop for so long
  * that the other agents' keepalives time out, and then all of them would reconnect and time out without end.
  */
 function createThrottle(): () => Promise<void> {

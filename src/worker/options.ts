@@ -29,6 +29,12 @@ export const BACKOFF_MAX_MS = 2_000
  * spreads the agents of a failed manager over up to BACKOFF_MAX_MS.
  */
 export const RECONNECT_SPREAD_MS = 2
+/**
+ * How far a large cluster extends the registration timeout and the backoff after repeated failures, in ms. Otherwise its
+ * agents would start more TLS handshakes than the managers can finish in time, and none would ever get a session. It is
+ * less than the leader's `reconnectGraceMs` (manager/dispatcher/options.ts).
+ */
+export const overloadAllowanceMs = (nodes: number): number => Math.min(30_000, Math.max(0, nodes - 20) * 15)
 /** After a session of this length, in ms, the next attempt begins with the shortest wait again. */
 export const STABLE_SESSION_MS = 10_000
 /** How many managers are remembered from sessions, beside those that the owner names. */

@@ -1,7 +1,15 @@
 import type { SessionInfo } from '#proto'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
-import { BACKOFF_MAX_MS, BACKOFF_MIN_MS, REBALANCE_MS, RECONNECT_SPREAD_MS, STABLE_SESSION_MS } from '../options.js'
+import {
+  BACKOFF_MAX_MS,
+  BACKOFF_MIN_MS,
+  overloadAllowanceMs,
+  REBALANCE_MS,
+  RECONNECT_SPREAD_MS,
+  REGISTER_TIMEOUT_MS,
+  STABLE_SESSION_MS,
+} from '../options.js'
 import { TaskSet } from '../tasks/index.js'
 import { ManagerSelector } from './manager-selector.js'
 import { MemberList } from './member-list.js'
@@ -52,6 +60,7 @@ class SessionAgent implements Agent {
   #isStopped = false
   /** Whether the manager of the last session had accepted this node. */
   #wasRegistered = false
+  #registerTimeoutMs = REGISTER_TIMEOUT_MS
 
   constructor(
     options: AgentOptions,
@@ -136,7 +145,10 @@ class SessionAgent implements Agent {
       }
       if (this.#isStopped) return
       const elapsedMs = clock.monotonic() - startedMs
+      const allowanceMs = overloadAllowanceMs(this.#memory.members.size)
+      this.#registerTimeoutMs = Math.min(REGISTER_TIMEOUT_MS + allowanceMs, 2 * this.#registerTimeoutMs)
       if (this.#wasRegistered && elapsedMs >= STABLE_SESSION_MS) {
+        this.#registerTimeoutMs = REGISTER_TIMEOUT_MS
         backoffMs = BACKOFF_MIN_MS
         this.#selector.forgetFailures(this.#unavailable)
       }
@@ -147,7 +159,7 @@ class SessionAgent implements Agent {
       const spreadMs = isLost ? Math.min(BACKOFF_MAX_MS, this.#memory.members.size * RECONNECT_SPREAD_MS) : 0
       // The backoff counts from the start of the attempt, so that a timeout is not followed by a long wait.
       await this.#backOff(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs), spreadMs)
-      backoffMs = Math.min(BACKOFF_MAX_MS, backoffMs * 2)
+      backoffMs = Math.min(BACKOFF_MAX_MS + allowanceMs, backoffMs * 2)
     }
   }
 
@@ -162,6 +174,7 @@ class SessionAgent implements Agent {
       tasks: this.#tasks,
       reporter: this.#reporter,
       memory: this.#memory,
+      registerTimeoutMs: this.#registerTimeoutMs,
       onInfo: (info) => this.#onInfo(info),
       ...(modules.endpoints && { endpoints: modules.endpoints }),
     })

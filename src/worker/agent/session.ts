@@ -17,7 +17,7 @@ import { unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { Executor, NodeEndpoints } from '../contract.js'
-import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
+import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
 import { joinParts } from './join-parts.js'
 import { LogServer } from './log-server.js'
@@ -44,6 +44,8 @@ export interface SessionModules {
   readonly tasks: TaskSet
   readonly reporter: StatusReporter
   readonly memory: SessionState
+  /** How long the manager may take to answer the registration, in ms. */
+  readonly registerTimeoutMs: number
   /** Called when the manager has accepted this node, and with each later SessionInfo. */
   readonly onInfo: (info: SessionInfo) => void
   readonly endpoints?: NodeEndpoints
@@ -129,9 +131,10 @@ export class Session {
 
   #restartRegisterTimer(): void {
     this.#registerTimer?.cancel()
-    this.#registerTimer = this.modules.clock.after(REGISTER_TIMEOUT_MS, () => {
+    const { clock, registerTimeoutMs } = this.modules
+    this.#registerTimer = clock.after(registerTimeoutMs, () => {
       if (!this.#isRegistered)
-        this.#fail(unavailable('registerTimeout', `the manager did not answer within ${REGISTER_TIMEOUT_MS} ms`))
+        this.#fail(unavailable('registerTimeout', `the manager did not answer within ${registerTimeoutMs} ms`))
     })
   }
 

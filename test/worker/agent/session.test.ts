@@ -15,7 +15,7 @@ import {
 import { BoundedQueue, nullLogger, type Rng, seededRng, unavailable } from '../../../src/common/index.js'
 import { partsOf } from '../../../src/manager/dispatcher/encoding.js'
 import { type AgentStream, createAgent } from '../../../src/worker/index.js'
-import { BACKOFF_MAX_MS, REGISTER_TIMEOUT_MS } from '../../../src/worker/options.js'
+import { BACKOFF_MAX_MS, REGISTER_TIMEOUT_MS, STABLE_SESSION_MS } from '../../../src/worker/options.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 import { until } from '../../support/until.js'
 import { FakeExecutor } from '../fake-executor.js'
@@ -173,4 +173,23 @@ test('the agents of a failed manager reconnect within 0.1 s in a small cluster, 
     await clock.advance(1)
     t.is(streams.length, 2)
   }
+})
+
+test('after repeated timeouts, the agents of a large cluster wait longer for an overloaded manager', async (t) => {
+  const waits: Record<number, number[]> = {}
+  for (const nodes of [5, 1000]) {
+    const { clock, streams, cut } = await startAgent(t)
+    const updated = Array.from({ length: nodes }, (_, i) => member(`n${i}`))
+    streams[0]!.receive({ session }, { memberChanges: MemberChanges.create({ full: true, updated }) })
+    await clock.advance(STABLE_SESSION_MS)
+    await cut()
+    waits[nodes] = []
+    for (let attempt = 1; attempt <= 5; attempt++) {
+      while (streams.length <= attempt) await clock.advance(100)
+      const startedMs = clock.monotonic()
+      while (!streams[attempt]!.isClosed) await clock.advance(100)
+      waits[nodes].push(clock.monotonic() - startedMs)
+    }
+  }
+  t.deepEqual(waits, { 5: [2500, 2500, 2500, 2500, 2500], 1000: [2500, 5000, 10_000, 17_200, 17_200] })
 })
