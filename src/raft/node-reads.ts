@@ -8,10 +8,13 @@ interface Reader {
 }
 
 interface Round {
-  readonly context: Uint8Array
+  readonly number: number
+  /** Those that asked since the round before it. */
   readonly readers: Reader[]
-  ticks: number
 }
+
+/** A round's context is the member's Raft id and the round's number, 64 bits each. */
+const CONTEXT_BYTES = 16
 
 /** Docker's message for a swarm without a leader. Clients show it unchanged. */
 export const NO_LEADER_TEXT =
@@ -19,11 +22,15 @@ export const NO_LEADER_TEXT =
 
 /**
  * Linearizable reads. One round of read-index runs at a time, for all readers that asked before its start. A round
- * without an answer is repeated, since its message may be lost, or its leader.
+ * without an answer is repeated, since its message may be lost, or its leader. A late answer still counts for the
+ * readers that asked before its round began, so reads also end when each round trip takes longer than the retry.
  */
 export class Reads {
   #next: Reader[] = []
-  #round: Round | null = null
+  /** The rounds without an answer, the oldest first. */
+  #rounds: Round[] = []
+  /** The age of the newest round, in ticks; null if it was answered or given up. */
+  #ticks: number | null = null
   /** Confirmed reads, which wait until that much is applied. */
   #confirmed: { readonly index: number; readonly readers: Reader[] }[] = []
   #counter: number
@@ -37,8 +44,7 @@ export class Reads {
   }
 
   get open(): number {
-    const lists = [this.#next, this.#round?.readers ?? [], ...this.#confirmed.map((c) => c.readers)]
-    return lists.reduce((sum, l) => sum + l.filter((r) => r.open).length, 0)
+    return this.#readers().filter((r) => r.open).length
   }
 
   barrier(signal?: AbortSignal): Promise<void> {
@@ -66,25 +72,38 @@ export class Reads {
 
   /** Starts a round if a reader waits, no round is in flight, and a leader is known. */
   request(leader: RaftId, readIndex: (context: Uint8Array) => void): void {
-    if (this.#round !== null || leader === 0) return
+    if (this.#ticks !== null || leader === 0) return
     const readers = this.#next.filter((r) => r.open)
     this.#next = []
-    if (readers.length === 0) return
-    const context = new Uint8Array(16)
+    this.#rounds = this.#rounds.filter((round) => round.readers.some((r) => r.open))
+    if (readers.length === 0 && this.#rounds.length === 0) return
+    // Each round has its own context: a leader would take late acknowledgements of a repeated one for new ones.
+    const context = new Uint8Array(CONTEXT_BYTES)
     const view = new DataView(context.buffer)
     view.setBigUint64(0, BigInt(this.raftId))
     view.setBigUint64(8, BigInt(++this.#counter))
-    this.#round = { context, readers, ticks: 0 }
+    this.#rounds.push({ number: this.#counter, readers })
+    this.#ticks = 0
     readIndex(context)
   }
 
   handleReadStates(states: readonly ReadState[]): void {
     for (const s of states) {
-      const round = this.#round
-      if (round === null || Buffer.compare(s.context, round.context) !== 0) continue
-      this.#round = null
-      this.#confirmed.push({ index: s.index, readers: round.readers })
+      const answered = this.#numberOf(s.context)
+      if (answered === null) continue
+      if (answered === this.#counter) this.#ticks = null
+      const readers = this.#rounds.flatMap((round) => (round.number <= answered ? round.readers : []))
+      this.#rounds = this.#rounds.filter((round) => round.number > answered)
+      if (readers.length > 0) this.#confirmed.push({ index: s.index, readers })
     }
+  }
+
+  /** Null unless this member has sent the context. */
+  #numberOf(context: Uint8Array): number | null {
+    if (context.length !== CONTEXT_BYTES) return null
+    const view = new DataView(context.buffer, context.byteOffset, context.length)
+    const number = Number(view.getBigUint64(8))
+    return view.getBigUint64(0) === BigInt(this.raftId) && number <= this.#counter ? number : null
   }
 
   applied(index: number): void {
@@ -95,17 +114,14 @@ export class Reads {
   }
 
   tick(ticks: number): void {
-    const round = this.#round
-    if (round === null) return
-    round.ticks += ticks
-    if (round.ticks >= this.retryTicks) this.retry()
+    if (this.#ticks === null) return
+    this.#ticks += ticks
+    if (this.#ticks >= this.retryTicks) this.retry()
   }
 
-  /** Restarts the current round, since the leader has changed or does not respond. */
+  /** Lets another round begin, since the leader has changed or does not respond. */
   retry(): void {
-    if (this.#round === null) return
-    this.#next = [...this.#round.readers, ...this.#next]
-    this.#round = null
+    this.#ticks = null
   }
 
   noLeader(): void {
@@ -113,11 +129,16 @@ export class Reads {
   }
 
   fail(error: unknown): void {
-    const all = [...this.#next, ...(this.#round?.readers ?? []), ...this.#confirmed.flatMap((c) => c.readers)]
+    const all = this.#readers()
     this.#next = []
-    this.#round = null
+    this.#rounds = []
+    this.#ticks = null
     this.#confirmed = []
     for (const r of all) settle(r, error)
+  }
+
+  #readers(): Reader[] {
+    return [...this.#next, ...[...this.#rounds, ...this.#confirmed].flatMap((group) => group.readers)]
   }
 }
 
