@@ -51,7 +51,7 @@ import {
   READ_RETRY_FACTOR,
   RETAINED_LOG_BYTES,
   RETAINED_LOG_BYTES_WHILE_SENDING,
-  SNAPSHOT_LOG_BYTES,
+  snapshotLogBytes,
   UNCOMMITTED_BYTES_MAX,
 } from './options.js'
 import { messageBytes } from './transport/wire.js'
@@ -229,7 +229,7 @@ export class Member implements RaftNode {
       logger: this.#logger,
       transport: () => this.#transport,
       interval: options.snapshotInterval,
-      logBytes: SNAPSHOT_LOG_BYTES,
+      logBytes: () => snapshotLogBytes(log.snapshotBytes),
       keep: {
         entries: options.entriesForSlowFollowers,
         bytes: RETAINED_LOG_BYTES,

@@ -40,8 +40,13 @@ export const INFLIGHT_BYTES = 8 * MIB
 /** How many received bytes may wait to be handled. Above that, appends are dropped, and Raft sends them again. */
 export const INBOX_BYTES_MAX = 64 * MIB
 
-/** A snapshot is made after this many bytes of log, or after the interval in entries, whichever comes first. */
-export const SNAPSHOT_LOG_BYTES = 64 * MIB
+/**
+ * A snapshot is made after this many bytes of log, or after the interval in entries, whichever comes first. The log is in
+ * memory and each start applies it again, which takes far longer than reading a snapshot. A large state is written less
+ * often, by the size of the last snapshot.
+ */
+export const snapshotLogBytes = (snapshotBytes: number): number =>
+  Math.min(64 * MIB, Math.max(16 * MIB, 2 * snapshotBytes))
 /**
  * How many bytes of entries are kept behind a snapshot for slow followers. They are in memory, and are read at each
  * start.

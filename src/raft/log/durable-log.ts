@@ -227,6 +227,10 @@ export class DurableLog implements StorageReader {
   get bytesSinceSnapshot(): number {
     return this.tail.bytes - this.#retainedBytes
   }
+  /** The size of the current snapshot's content; 0 if there is none. */
+  get snapshotBytes(): number {
+    return this.pointer.size
+  }
   get failure(): ShoalError | null {
     return this.#failure
   }
