@@ -37,13 +37,20 @@ interface Tables {
   readonly ip6: TableModel
 }
 
+interface Model {
+  readonly networks: readonly string[]
+  /** The services of each network. */
+  readonly parts: readonly ServiceList[]
+  readonly tables: Tables
+}
+
 const hasServices = ({ sets }: TableModel): boolean =>
   [sets.vips, sets.empty].some((s) => s !== undefined && s.elements.size > 0)
 
 /** Service discovery for a container: its DNS resolver, and the table in its namespace for virtual IPs. */
 export class Discovery {
   /** Tables by what they are made of. Containers on the same networks share one, and its comparison with the next. */
-  readonly #models = new Map<string, { readonly parts: readonly ServiceList[]; readonly tables: Tables }>()
+  readonly #models = new Map<string, Model>()
 
   readonly #resolver: ResolverSupervisor
   readonly #resetRules: ResetRules
@@ -155,7 +162,7 @@ export class Discovery {
     const steps = known ? stepsTo(known.parts, parts) : null
     const changed = known && steps?.reduce(changedTables, known.tables)
     if (changed) {
-      if (changed !== known.tables) this.#models.set(key, { parts, tables: changed })
+      if (changed !== known.tables) this.#models.set(key, { networks, parts, tables: changed })
       return changed
     }
     const dns = s.isServed ? { address: DNS_ADDRESS, port: DNS_PORT } : null
@@ -167,9 +174,15 @@ export class Discovery {
         : dnsRedirectTable(instance, dns),
       ip6: containerTable(instance, null, services, 'ip6'),
     }
-    if (this.#models.size >= MAX_MODELS) this.#models.clear()
-    this.#models.set(key, { parts, tables })
+    this.#pruneModels()
+    this.#models.set(key, { networks, parts, tables })
     return tables
+  }
+
+  #pruneModels(): void {
+    for (const [key, { networks }] of this.#models)
+      if (networks.some((id) => this.deps.networkOf(id) === null)) this.#models.delete(key)
+    if (this.#models.size >= MAX_MODELS) this.#models.clear()
   }
 
   #dnsConfig(s: SandboxState): SandboxDnsConfig {
