@@ -5,7 +5,7 @@ import type { RaftNode, RaftNodeStatus } from '../raft/index.js'
 import type { Store } from './store/index.js'
 
 /**
- * How long to wait, in ms, before a demotion is tried again that would cost the quorum now. Each change of a node also
+ * How long to wait, in ms, before a demotion is tried again that would cost the quorum now. Each change of a manager also
  * causes another attempt.
  */
 const RETRY_MS = 1_000
@@ -32,7 +32,7 @@ export class RoleManager {
   ) {
     this.#stops = [
       store.onCommit((c) => {
-        if (c.reset || c.events.some((e) => e.kind === 'node')) this.#wake()
+        if (c.reset || c.events.some((e) => e.kind === 'node' && !isSettledWorker(e.object))) this.#wake()
       }),
       raft.onStatus(() => this.#wake()),
     ]
@@ -107,6 +107,10 @@ export class RoleManager {
     })
   }
 }
+
+/** Changes of such nodes are frequent in a large cluster, and need no pass over all nodes. */
+const isSettledWorker = (node: Node): boolean =>
+  node.role === NodeRole.WORKER && node.spec?.desiredRole === NodeRole.WORKER && node.managerStatus === null
 
 function statusOf(nodeId: string, status: RaftNodeStatus): ManagerStatus | null {
   const member = status.members.find((m) => m.nodeId === nodeId && !m.learner)

@@ -26,6 +26,7 @@ import {
   reconnectGraceMs,
   STALL_MS,
   SWEEP_MS,
+  unknownDelayMs,
   unresponsiveMs,
 } from './options.js'
 import type { ReportReceiver } from './reporter.js'
@@ -70,6 +71,7 @@ export class NodeLivenessTracker implements ReportReceiver {
   readonly #reportedMs = new Map<string, number>()
   readonly #orphans: Timer
   #sweepTimer: Timer
+  #unknownTimer: Timer | null = null
   /** When to check for missed heartbeats next, in ms of the monotonic clock. */
   #nextSweep: number
   #stopped = false
@@ -90,6 +92,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     this.#stopped = true
     this.#sweepTimer.cancel()
     this.#orphans.cancel()
+    this.#unknownTimer?.cancel()
   }
 
   /** The manager that holds the node's session; null if it is not known. */
@@ -198,8 +201,10 @@ export class NodeLivenessTracker implements ReportReceiver {
   #restoreNodes(): void {
     const now = this.clock.monotonic()
     const view = this.store.view()
-    const writes: ((tx: Transaction) => void)[] = []
-    for (const node of view.list('node')) {
+    const nodes = view.list('node')
+    const delayMs = unknownDelayMs(nodes.length)
+    const [atOnce, later]: [string[], string[]] = [[], []]
+    for (const node of nodes) {
       const state = node.status?.state ?? NodeState.NODE_UNKNOWN
       if (state === NodeState.NODE_DOWN) continue
       const health = node.status?.unresponsive ? 'unresponsive' : 'responsive'
@@ -210,9 +215,15 @@ export class NodeLivenessTracker implements ReportReceiver {
         p.lastHeartbeatMs -= ELECTION_SHARE * nodeDownMs(view.cluster())
       }
       this.#nodes.set(node.id, p)
-      if (state === NodeState.NODE_READY) writes.push((tx) => this.#writeHealth(tx, node.id))
+      if (state === NodeState.NODE_READY) (delayMs === 0 || p.manager === node.id ? atOnce : later).push(node.id)
     }
-    this.#write(writes)
+    this.#markUnknown(atOnce)
+    if (later.length > 0) this.#unknownTimer = this.clock.after(delayMs, () => this.#markUnknown(later))
+  }
+
+  #markUnknown(nodeIds: readonly string[]): void {
+    const silent = nodeIds.filter((id) => this.#nodes.get(id)?.sessionId === '')
+    this.#write(silent.map((id) => (tx) => this.#writeHealth(tx, id)))
   }
 
   #sweep(): void {

@@ -31,12 +31,22 @@ export const MISSED_HEARTBEAT_MS = 2_000
  * manager or the network, and each of the nodes needs a new connection and session.
  */
 export const reconnectGraceMs = (silentNodes: number): number => Math.min(60_000, Math.max(0, silentNodes - 20) * 30)
+/**
+ * How long a new leader waits, in ms, before it marks the nodes that have not reported to it as Unknown. Most still have
+ * their sessions and report in a moment, so in a large cluster this saves two writes for each of them.
+ */
+export const unknownDelayMs = (nodes: number): number => Math.min(2_000, Math.max(0, nodes - 100) * 4)
 /** If a check for missed heartbeats is later than this, in ms, the delay does not count against the nodes. */
 export const STALL_MS = 100
 /** The share of the heartbeat timeout that a new leader counts as used up for the previous leader: one election. */
 export const ELECTION_SHARE = 0.2
 /** After this many unacknowledged heartbeat reports (4 s, longer than an election), a manager closes its sessions. */
 export const STALLED_REPORTS = 8
+/**
+ * How much longer it waits if it has many sessions, in ms, since all of them need a new connection then. The leader's
+ * grace period for these nodes has to cover both.
+ */
+export const handoverDelayMs = (sessions: number): number => reconnectGraceMs(sessions) / 3
 /** With fewer managers, no other one has a leader while this one has none, so sessions are not closed. */
 export const HANDOVER_MANAGERS_MIN = 3
 /** How many nodes of one manager are asked to renew their certificates at a time. */
@@ -87,6 +97,11 @@ export const QUEUED_NOTICE_MS = 500
  * waits for (`REGISTER_TIMEOUT_MS` in worker/options.ts).
  */
 export const CATCH_UP_MS = 2_000
+/**
+ * The same in a cluster of this size, where the agent is told to keep waiting. A refusal costs another TLS handshake, and
+ * a thousand of those would keep the managers too busy to catch up in time.
+ */
+export const catchUpMs = (nodes: number): number => CATCH_UP_MS + reconnectGraceMs(nodes) / 2
 /** How long a node that joined through another manager may take to appear here, in ms. */
 export const NODE_WAIT_MS = 5_000
 /** After this time, in ms, the tasks of a node that is down are orphaned. */

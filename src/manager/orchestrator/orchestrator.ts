@@ -296,9 +296,10 @@ function concernsPlans(old: Task, task: Task): boolean {
   return stateOf(old) !== stateOf(task) && stateOf(task) >= TaskState.TASK_RUNNING
 }
 
+/** Plans treat a node in the state Unknown as one that is Ready. Each change of the leader makes all nodes Unknown. */
 function concernsPlacement(old: Node, node: Node): boolean {
   return (
-    old.status?.state !== node.status?.state ||
+    isLostNode(old) !== isLostNode(node) ||
     old.status?.address !== node.status?.address ||
     old.role !== node.role ||
     !equal(old.spec, node.spec) ||

@@ -44,6 +44,7 @@ export class StatusMonitor implements StatusSource {
   #loaded: Promise<void> = Promise.resolve()
   #isStopped = false
   #pending: Timer | null = null
+  #isPublishing = false
   #durationMs = 0
 
   constructor(private readonly modules: MonitorModules) {}
@@ -192,8 +193,19 @@ export class StatusMonitor implements StatusSource {
   }
 
   #publish(): void {
-    const { clock } = this.modules
+    if (this.#isPublishing) return
+    this.#isPublishing = true
+    void runInSlices(this.#evaluate(), { clock: this.modules.clock })
+  }
+
+  *#evaluate(): Steps {
+    const { clock, store } = this.modules
     const startMs = clock.monotonic()
+    const hasStore = (): boolean => this.#isFollowing && this.#backlog === null && !this.#isStopped
+    const steps = this.#services.refresh(() => store.view(), clock.now())
+    while (hasStore() && !steps.next().done) yield
+    this.#isPublishing = false
+    if (this.#isStopped) return
     const status = this.current()
     this.#durationMs = clock.monotonic() - startMs
     this.#evaluated.emit(status)

@@ -49,6 +49,16 @@ export class ServiceCache {
     }
   }
 
+  /** Evaluates the changed services ahead of `evaluate`, with one step for each slot. Commits may come in between. */
+  *refresh(view: () => ReadView, nowMs: number): Steps {
+    for (const { id } of view().list('service')) {
+      const service = view().get('service', id)
+      if (!service || service.pendingDelete || this.#results.has(id)) continue
+      this.#results.set(id, this.#evaluate(service, view(), nowMs))
+      yield* forEachInSteps(this.#tasksOf(id, view())!.slots(), () => {})
+    }
+  }
+
   evaluate(view: ReadView, nowMs: number): EvaluatedService[] {
     return view
       .list('service')

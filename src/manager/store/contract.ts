@@ -122,6 +122,7 @@ export interface Store {
   /**
    * Makes many small writes. Each `fn` is a transaction of its own, but they are packed into few entries. If one
    * throws, only that one fails. One that writes nothing succeeds or fails with the writes in flight, which it has read.
+   * Other writes may come between those of a long batch.
    */
   batch(fns: readonly ((tx: Transaction) => void)[]): Promise<readonly (Error | null)[]>
   /** The listener is called within apply, when the commit is visible in view(). */

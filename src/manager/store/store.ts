@@ -15,6 +15,11 @@ import { StagedTransaction } from './transaction.js'
 /** Provisional versions start here. No Raft index gets that far, and all of them are exact as doubles. */
 const PROVISIONAL = 2 ** 52
 
+/** A batch returns to the event loop after this much work, in ms, since Raft's heartbeats depend on it. */
+const BATCH_SLICE_MS = 50
+/** How many transactions of a batch run between two readings of the clock. A shorter batch is never interrupted. */
+const TRANSACTIONS_PER_CHECK = 50
+
 /** A proposal in flight. */
 interface Pending {
   readonly sequence: number
@@ -105,14 +110,21 @@ class RaftStore implements ReplicatedStore {
     const results: (Error | null)[] = fns.map(() => null)
     const packs: Promise<void>[] = []
     let from = 0
+    let leftMs = BATCH_SLICE_MS
     while (from < fns.length) {
+      if (leftMs <= 0) {
+        await this.clock.sleep(0)
+        leftMs = BATCH_SLICE_MS
+      }
       try {
         this.#mayWrite()
       } catch (e) {
         results.fill(e as Error, from)
         break
       }
-      const pack = this.#pack(fns, from, results)
+      const endMs = this.clock.monotonic() + leftMs
+      const pack = this.#pack(fns, from, results, endMs)
+      leftMs = endMs - this.clock.monotonic()
       packs.push(pack.done)
       from = pack.next
       if (packs.length >= this.options.maxPacksInFlight) await packs.shift()
@@ -121,11 +133,12 @@ class RaftStore implements ReplicatedStore {
     return results
   }
 
-  /** Runs transactions from `from` on until an entry is full, and proposes that. */
+  /** Runs transactions from `from` on until an entry is full or `endMs` has passed, and proposes that. */
   #pack(
     fns: readonly ((tx: Transaction) => void)[],
     from: number,
     results: (Error | null)[],
+    endMs: number,
   ): { readonly next: number; readonly done: Promise<void> } {
     const { maxBatchChanges, maxProposalBytes } = this.options
     const pack: StagedTransaction[] = []
@@ -136,6 +149,7 @@ class RaftStore implements ReplicatedStore {
     let next = from
     let staged = before
     while (next < fns.length && changes < maxBatchChanges) {
+      if (next > from && (next - from) % TRANSACTIONS_PER_CHECK === 0 && this.clock.monotonic() >= endMs) break
       const tx = this.#begin(staged)
       try {
         fns[next]!(tx)

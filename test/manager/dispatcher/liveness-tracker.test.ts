@@ -362,3 +362,17 @@ test('a node whose registration waits at a manager is not down, and not ready ei
   t.is(d.state('a'), NODE_DOWN)
   d.tracker.stop()
 })
+
+test('a new leader of a thousand nodes marks the previous leader at once, and others only if they stay silent', async (t) => {
+  const ids = Array.from({ length: 1000 }, (_, i) => `n${i}`)
+  const previous = { ...node('previous', NODE_READY), managerStatus: ManagerStatus.create({ leader: true }) }
+  const d = await startTracker([previous, ...ids.map((id) => node(id, NODE_READY))])
+  const unknown = (): string[] => ['previous', ...ids].filter((id) => d.state(id) === NODE_UNKNOWN)
+  await d.pass(1000)
+  t.deepEqual(unknown(), ['previous'])
+  const reports = ids.slice(1).map((nodeId) => NodeReport.create({ nodeId, sessionId: 's', description }))
+  await d.tracker.accept('m1', ReportBatch.create({ reports }))
+  await d.pass(1000)
+  t.deepEqual(unknown(), ['previous', 'n0'])
+  d.tracker.stop()
+})

@@ -31,7 +31,8 @@ const service = (name: string, fields: Partial<Service> = {}): Service =>
 
 function leader(): { log: MemoryLog; store: ReplicatedStore; follower: ReplicatedStore } {
   const log = new MemoryLog()
-  const store = createStore({ clock: systemClock })
+  // With a monotonic clock that stands still, batches do not depend on this machine's speed.
+  const store = createStore({ clock: { ...systemClock, monotonic: () => 0 } })
   const follower = createStore({ clock: systemClock })
   store.connect(log.proposer(store))
   follower.connect(log.proposer(follower))
@@ -391,5 +392,28 @@ test('property: members agree with each other and with a map, whatever fails', a
     }
     // What a new transaction sees is what is applied: nothing of the failed ones stayed in the overlay.
     await store.update((tx) => t.deepEqual(tx.list('service'), store.view().list('service'), `seed ${seed}`))
+  }
+})
+
+test('a long batch returns to the event loop, also if it writes nothing, and keeps its order', async (t) => {
+  for (const writes of [true, false]) {
+    // Each transaction takes 1 ms.
+    const ran: number[] = []
+    const store = createStore({ clock: { ...systemClock, monotonic: () => ran.length } })
+    store.connect(new MemoryLog().proposer(store))
+    store.setLeading(true)
+    const seen = [0]
+    const timer = setInterval(() => seen.push(ran.length), 0)
+    const results = await store.batch(
+      Array.from({ length: 1000 }, (_, i) => (tx: Transaction) => {
+        ran.push(i)
+        if (writes) tx.create('service', service(`s${i}`))
+      }),
+    )
+    clearInterval(timer)
+    seen.push(ran.length)
+    t.true(results.every((error) => error === null))
+    t.deepEqual(ran, [...Array(1000).keys()])
+    t.true(Math.max(...seen.slice(1).map((count, i) => count - seen[i]!)) <= 150, `${seen}`)
   }
 })
