@@ -7,6 +7,7 @@
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -173,7 +174,7 @@ class Waiter {
     uint64_t one = 1;
     if (write(stop_, &one, sizeof one) == sizeof one) thread_.join();
     else thread_.detach();
-    tsfn_.Release();
+    tsfn_.Abort();  // calls that are still queued must not run
     for (auto &[id, e] : entries_) close(e->fd);
     close(epoll_);
     close(stop_);
@@ -214,7 +215,11 @@ class Waiter {
     siginfo_t si;
     // Reaps the zombie if it is our child; for any other process this fails harmlessly (ECHILD).
     (void)waitid(static_cast<idtype_t>(3 /* P_PIDFD */), static_cast<id_t>(it->second->fd), &si, WEXITED | WNOHANG);
-    it->second->deferred.Resolve(env.Undefined());
+    try {
+      it->second->deferred.Resolve(env.Undefined());
+    } catch (const Napi::Error &) {
+      return;  // the program is exiting, and runs no more JavaScript
+    }
     Drop(env, id);
   }
   void Loop() {
@@ -239,22 +244,32 @@ class Waiter {
 
 Waiter *waiter = nullptr;
 
+// Node-API frees a Deferred only when it is settled, so none may be created in advance.
+Napi::Promise Resolved(Napi::Env env) {
+  auto deferred = Napi::Promise::Deferred::New(env);
+  deferred.Resolve(env.Undefined());
+  return deferred.Promise();
+}
+
+Napi::Promise Rejected(Napi::Env env, const Failure &failure) {
+  auto deferred = Napi::Promise::Deferred::New(env);
+  deferred.Reject(ToError(env, failure));
+  return deferred.Promise();
+}
+
 Napi::Value PidfdWait(const Napi::CallbackInfo &info) {
   Napi::Env env = info.Env();
   auto pid = static_cast<pid_t>(info[0].As<Napi::Number>().Int32Value());
   uint64_t ticks = info[1].IsNumber() ? static_cast<uint64_t>(info[1].As<Napi::Number>().Int64Value()) : 0;
-  Napi::Promise::Deferred now = Napi::Promise::Deferred::New(env);
   int fd = static_cast<int>(syscall(SYS_pidfd_open, pid, 0));
   if (fd < 0) {
-    if (errno == ESRCH) now.Resolve(env.Undefined());
-    else now.Reject(ToError(env, Fail("pidfd_open", std::to_string(pid), "cannot wait for process " + std::to_string(pid))));
-    return now.Promise();
+    if (errno == ESRCH) return Resolved(env);
+    return Rejected(env, Fail("pidfd_open", std::to_string(pid), "cannot wait for process " + std::to_string(pid)));
   }
   // The start time detects PID reuse. 0 ticks: skip the check.
   if (ticks && proc_start_ticks(pid) != ticks) {
     close(fd);
-    now.Resolve(env.Undefined());
-    return now.Promise();
+    return Resolved(env);
   }
   if (!waiter) {
     waiter = new Waiter(env);
@@ -334,6 +349,13 @@ Napi::Value UnreadBytes(const Napi::CallbackInfo &info) {
   return Napi::Number::New(info.Env(), n);
 }
 
+// Errors are left to libuv, which accepts on the same socket and handles them (EMFILE).
+Napi::Value Accept(const Napi::CallbackInfo &info) {
+  int fd = accept4(info[0].As<Napi::Number>().Int32Value(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  if (fd < 0) return info.Env().Null();
+  return Napi::Number::New(info.Env(), fd);
+}
+
 // flock(2), which Node has not. True: this descriptor has the lock now, until it is closed or this process ends.
 Napi::Value TryLock(const Napi::CallbackInfo &info) {
   if (flock(info[0].As<Napi::Number>().Int32Value(), LOCK_EX | LOCK_NB) == 0) return Napi::Boolean::New(info.Env(), true);
@@ -347,6 +369,7 @@ void RegisterProcess(Napi::Env env, Napi::Object exports) {
   exports.Set("spawnShim", Napi::Function::New(env, SpawnShim, "spawnShim"));
   exports.Set("pidfdWait", Napi::Function::New(env, PidfdWait, "pidfdWait"));
   exports.Set("seccompCompile", Napi::Function::New(env, SeccompCompile, "seccompCompile"));
+  exports.Set("accept", Napi::Function::New(env, Accept, "accept"));
   exports.Set("tryLock", Napi::Function::New(env, TryLock, "tryLock"));
   exports.Set("unreadBytes", Napi::Function::New(env, UnreadBytes, "unreadBytes"));
   exports.Set("mount", Napi::Function::New(env, Mount, "mount"));

@@ -72,6 +72,11 @@ export interface NativeRuntime {
    * that the other end has not read.
    */
   unreadBytes(fd: number): number
+  /**
+   * accept(2) on a non-blocking listening socket. Returns a descriptor that is non-blocking and close-on-exec, or null if
+   * no connection can be accepted now.
+   */
+  accept(fd: number): number | null
   mount(request: MountRequest): Promise<void>
   /** `flags`: the MNT_* and UMOUNT_* of umount2(2). */
   umount(target: string, flags: number): Promise<void>

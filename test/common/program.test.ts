@@ -34,3 +34,33 @@ test('a program that waits for the end of a process, and for nothing else, stays
   t.like(wait(false), { status: 0, stdout: 'it ended\n' })
   t.like(wait(true), { status: 0, stdout: '' }, 'a watch alone does not keep it')
 })
+
+test('waits for processes leave no promise in memory', (t) => {
+  const r = run(`import { spawn } from 'node:child_process'
+    import { queryObjects } from 'node:v8'
+    import { native } from '${runtime}'
+    const count = async () => {
+      const children = Array.from({ length: 40 }, () => spawn('sleep', ['0.1'], { stdio: 'ignore' }))
+      await Promise.all(children.map((child) => native().pidfdWait(child.pid, 0)))
+      for (const child of children) child.unref()
+      await new Promise((resolve) => setImmediate(resolve))
+      return queryObjects(Promise, { format: 'count' })
+    }
+    const before = await count()
+    console.log((await count()) - before)
+    process.exit(0)`)
+  t.regex(r.stdout, /^-?\d\n$/, r.stderr)
+})
+
+test('a program exits normally if a process that it watches ends at the same moment', (t) => {
+  const r = run(`import { spawn } from 'node:child_process'
+    import { native } from '${runtime}'
+    const child = spawn('sleep', ['60'], { stdio: 'ignore' })
+    child.unref()
+    void native().pidfdWait(child.pid, 0, true)
+    process.on('exit', () => {
+      child.kill()
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200)
+    })`)
+  t.like(r, { status: 0, stderr: '' })
+})
