@@ -275,7 +275,8 @@ export class Daemon {
         publish: (event) => engine.events.publish(event),
         secretDriver: secretDriver(plugins),
         ca: createCaClient({ clock }),
-        createManager,
+        createManager: (options, managerModules) =>
+          createManager(options, { ...managerModules, accept: (fd) => native().accept(fd) }),
         createAgent,
       },
     )

@@ -31,7 +31,7 @@ import type {
   WatchEvent,
   WatchRequest,
 } from '#proto'
-import type { TlsIdentity } from '../common/grpc/index.js'
+import type { Accept, TlsIdentity } from '../common/grpc/index.js'
 import type { Clock, Rng, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNodeStatus } from '../raft/index.js'
@@ -137,6 +137,8 @@ export interface ManagerModules {
   readonly sealNodeKey: (secret: Uint8Array | null) => Promise<void>
   /** Without it, this host has no plugins for secrets. */
   readonly secretDriver?: SecretDriver
+  /** Without it, a busy manager is slow to accept connections. */
+  readonly accept?: Accept
 }
 
 /** The request to a secret driver plugin. The field names are those of the plugin API. */

@@ -23,6 +23,7 @@ import {
   VolumeHomes,
 } from '#proto'
 import {
+  addressOf,
   type GrpcServer,
   listenGrpc,
   type Peer,
@@ -355,7 +356,15 @@ class SwarmManager implements Manager {
       identity: this.#identity,
       register: (server) => this.#register(server),
       onCertificateOutsideValidity: rejectedCertificateLogger(this.modules),
+      accept: this.modules.accept,
+      hasPriority: (address) => this.#isManagerAddress(address),
     })
+  }
+
+  /** No agent gets a session without a quorum, so the managers' connections must not wait behind those of agents. */
+  #isManagerAddress(address: string): boolean {
+    if (address === '127.0.0.1' || address === '::1') return true
+    return this.#raftRuns && this.status().members.some((m) => addressOf(m.address) === address)
   }
 
   #register(server: grpc.Server): void {

@@ -1,5 +1,6 @@
 export * from './parts.js'
 export * from './rpc.js'
 export * from './service-error.js'
+export type { Accept } from './tcp-listener.js'
 export * from './tunnel.js'
 export { IncrementalReply } from './unary-parts.js'

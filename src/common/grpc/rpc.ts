@@ -4,8 +4,12 @@ import * as grpc from '@grpc/grpc-js'
 import type { Codec, Method } from '#proto'
 import { systemClock } from '../clock.js'
 import { ShoalError } from '../errors.js'
+import { enlargeWindows } from './flow-control.js'
+import { HandshakeQueue } from './handshake-queue.js'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, PartBuffer } from './parts.js'
+import { abortHandshakesOnClose } from './pending-handshakes.js'
 import { fromServiceError, toServiceError } from './service-error.js'
+import { type Accept, listenTcp } from './tcp-listener.js'
 import { ACCEPTS_PARTS, PartsServer } from './unary-parts.js'
 import { UnauthenticatedConnectionLimiter, type UnauthenticatedLimits } from './unauthenticated-limiter.js'
 
@@ -61,8 +65,11 @@ export function peerOf(
 /** The address from "10.0.0.1:55" or "[::1]:55". */
 export function addressOf(peer: string): string {
   const m = /^\[?(.*?)\]?:\d+$/.exec(peer)
-  return (m ? m[1]! : peer).replace(/^::ffff:/, '')
+  return unmapped(m ? m[1]! : peer)
 }
+
+/** An IPv4 address as such, also if a dual-stack socket shows it as IPv6. */
+const unmapped = (address: string): string => address.replace(/^::ffff:/, '')
 
 function definition<Q, S>(m: Method<Q, S>): grpc.MethodDefinition<Q, S> {
   const bytes =
@@ -135,6 +142,9 @@ export async function listenGrpc(options: {
    * Called if a caller's certificate is not valid by this host's clock. The caller only sees that the connection ends.
    */
   readonly onCertificateOutsideValidity?: (address: string) => void
+  /** Whether connections from this IP address skip the queue for handshakes. It grants no other right. */
+  readonly hasPriority?: (address: string) => boolean
+  readonly accept?: Accept | undefined
 }): Promise<GrpcServer> {
   const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX
   const server = new PartsServer({
@@ -145,6 +155,7 @@ export async function listenGrpc(options: {
     'grpc.max_concurrent_streams': STREAMS_MAX,
   })
   options.register(server)
+  enlargeWindows(server)
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const context = (i: TlsIdentity) => ({
     key: i.key,
@@ -171,35 +182,23 @@ export async function listenGrpc(options: {
     injector.injectConnection(socket)
   })
   tls.on('tlsClientError', () => {})
-  const sockets = new Set<Socket>()
-  tls.on('connection', (socket: Socket) => {
-    sockets.add(socket)
-    socket.once('close', () => sockets.delete(socket))
-  })
-  await new Promise<void>((resolve, reject) => {
-    tls.once('error', reject)
-    tls.listen(options.port, options.host, () => {
-      tls.removeListener('error', reject)
-      resolve()
-    })
-  })
-  const address = tls.address()
+  const start = (socket: Socket): void => void tls.emit('connection', socket)
+  const handshakes = new HandshakeQueue({ clock: systemClock, waitMaxMs: HANDSHAKE_TIMEOUT_MS, start })
+  const onConnection = (socket: Socket): void => {
+    if (options.hasPriority?.(unmapped(socket.remoteAddress ?? ''))) start(socket)
+    else handshakes.add(socket)
+  }
+  const listener = await listenTcp({ host: options.host, port: options.port, accept: options.accept, onConnection })
   return {
     grpc: server,
-    port: typeof address === 'object' && address ? address.port : options.port,
+    port: listener.port,
     setIdentity: (i) => tls.setSecureContext(context(i)),
     close: async (graceMs = 500) => {
-      const closed = new Promise<void>((resolve) => tls.close(() => resolve()))
+      const closed = listener.close(graceMs)
       injector.drain(graceMs)
       injector.destroy()
       server.forceShutdown()
-      // Connections whose client disappeared during the handshake belong to no call, and would keep the listener open
-      // for ever.
-      const rest = systemClock.after(graceMs, () => {
-        for (const s of sockets) s.destroy()
-      })
       await closed
-      rest.cancel()
     },
   }
 }
@@ -218,6 +217,8 @@ export interface ClientOptions {
   readonly maxMessageBytes?: number
   /** The time between two pings, and how long an answer may take before the connection is closed. */
   readonly keepalive?: { readonly intervalMs: number; readonly timeoutMs: number }
+  /** Called when the server's host has accepted the connection. Its kernel does that however busy the server is. */
+  readonly onTcpConnected?: () => void
 }
 
 /** Clients whose server was not verified. It must not be able to fill this process's memory with parts. */
@@ -248,7 +249,7 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
         : undefined,
     rejectUnauthorized: trusted,
   })
-  const client = new grpc.Client(options.address, credentials, {
+  const client = new grpc.Client(options.address, abortHandshakesOnClose(credentials, options.onTcpConnected), {
     // Proxies are only for connections to the outside, but grpc-js would use http_proxy from the environment for
     // managers too.
     'grpc.enable_http_proxy': 0,
@@ -275,9 +276,21 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
 /** gRPC compares deadlines with the host's clock, so no other Clock can be used. */
 const deadlineIn = (ms: number): number => systemClock.now() + ms
 
-/** Resolves to true once there is a connection, or to false after `ms`. */
-export const connected = (client: grpc.Client, ms: number): Promise<boolean> =>
-  new Promise((resolve) => client.waitForReady(deadlineIn(ms), (e) => resolve(!e)))
+/**
+ * Resolves to true once there is a connection, or to false after `ms` or when the client is closed. `waitForReady` of
+ * grpc-js would make a client that is closed meanwhile connect again, and nothing would close that connection.
+ */
+export async function connected(client: grpc.Client, ms: number): Promise<boolean> {
+  const channel = client.getChannel()
+  const deadline = deadlineIn(ms)
+  while (channel.getConnectivityState(false) !== grpc.connectivityState.SHUTDOWN) {
+    const state = channel.getConnectivityState(true)
+    if (state === grpc.connectivityState.READY) return true
+    const timedOut = await new Promise((resolve) => channel.watchConnectivityState(state, deadline, resolve))
+    if (timedOut) break
+  }
+  return false
+}
 
 /** Makes a unary call, whose reply may come in parts (unary-parts.ts). Rejects with a ShoalError. */
 export function callUnary<Q, S>(
