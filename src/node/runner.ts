@@ -112,6 +112,7 @@ export class NodeRunner {
         executor,
         identity: () => node.identity!,
         managers: () => managerAddresses(node, supervisor),
+        lastClusterSize: () => networks.memberCount(),
         endpoints,
         onSession: (info) => this.#onSession(info),
         onFailure: () => void certificate.onFailure(),

@@ -250,6 +250,8 @@ export interface NetworkService {
   /** This node has left its cluster. All networks of the cluster are removed with their state. */
   clusterLeft(): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
+  /** How many members the last list had, also if that was before a restart. */
+  memberCount(): number
   /**
    * The public keys of this node's tunnels, for the other nodes. The tunnels carry encrypted networks. Empty if this
    * node cannot encrypt.

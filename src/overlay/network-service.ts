@@ -185,6 +185,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await reconciler.sync()
       discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
     },
+    memberCount: () => cluster.memberCount,
     async applyNetworkUpdate(update) {
       await setup.applyUpdate(update)
       await reconciler.sync() // the relay may serve other ports now

@@ -85,6 +85,7 @@ export class SimulatedWorker {
         endpoints: endpoints(this.name),
         identity: () => this.#identity!,
         managers: () => this.#managers(),
+        lastClusterSize: () => (isNew ? 0 : this.modules.settings().count),
         onSession: (info) => this.#onSession(info),
         onRemoved: () => {
           this.#executor.running.clear()

@@ -137,6 +137,8 @@ export interface AgentModules {
   readonly identity: () => TlsIdentity
   /** Managers to try, the best first. The agent adds those that it learns from sessions. */
   readonly managers: () => readonly string[]
+  /** How many nodes the cluster had when this node last learned that. It is used until the first session. */
+  readonly lastClusterSize?: () => number
   /** Called with each SessionInfo: changes of role, root certificate and managers. */
   readonly onSession: (info: SessionInfo) => void
   /** Called when a session with this manager failed or broke. */

@@ -5,7 +5,7 @@
 export const HEARTBEAT_INTERVAL_MS = 1_000
 /** How often to check whether the node's description (CPUs, labels, plugins) has changed, in ms. */
 export const DESCRIBE_INTERVAL_MS = 20_000
-/** How long a manager may take to answer a registration, in ms. */
+/** How long a manager may take to answer a registration, in ms. In a large cluster, how long its host may take. */
 export const REGISTER_TIMEOUT_MS = 2_500
 /**
  * An agent gives up a silent manager within 3 s. It has to learn from another one within 4 s that the tasks on that
@@ -17,6 +17,8 @@ export const SESSION_KEEPALIVE = { intervalMs: 1_000, timeoutMs: 2_000 } as cons
  * half and all of it, so that agents do not move at the same time.
  */
 export const REBALANCE_MS = 20_000
+/** The same in a cluster of this size. A check and a move cost a TLS handshake each, like the return of another node. */
+export const rebalanceMs = (nodes: number): number => Math.max(REBALANCE_MS, nodes * 100)
 /** The shortest wait before the next manager is tried, in ms. It doubles with each failure, with jitter. */
 export const BACKOFF_MIN_MS = 100
 /**
@@ -30,11 +32,11 @@ export const BACKOFF_MAX_MS = 2_000
  */
 export const RECONNECT_SPREAD_MS = 2
 /**
- * How far a large cluster extends the registration timeout and the backoff after repeated failures, in ms. Otherwise its
- * agents would start more TLS handshakes than the managers can finish in time, and none would ever get a session. It is
- * less than the leader's `reconnectGraceMs` (manager/dispatcher/options.ts).
+ * How far a large cluster extends the registration timeout and the longest backoff, in ms. Otherwise its agents would
+ * start more TLS handshakes than the managers can finish in time, and none would ever get a session. It is less than the
+ * leader's `reconnectGraceMs` (manager/dispatcher/options.ts) for a third of the nodes.
  */
-export const overloadAllowanceMs = (nodes: number): number => Math.min(30_000, Math.max(0, nodes - 20) * 15)
+export const overloadAllowanceMs = (nodes: number): number => Math.min(30_000, Math.max(0, nodes - 20) * 8)
 /** After a session of this length, in ms, the next attempt begins with the shortest wait again. */
 export const STABLE_SESSION_MS = 10_000
 /** How many managers are remembered from sessions, beside those that the owner names. */

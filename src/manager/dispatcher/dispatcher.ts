@@ -22,10 +22,12 @@ import { isRemoved } from '../ca/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
 import {
-  CATCH_UP_MS,
+  catchUpMs,
   HANDOVER_MANAGERS_MIN,
+  handoverDelayMs,
   NODE_WAIT_MS,
   nodeDownMs,
+  QUEUED_NOTICE_MS,
   REGISTRATIONS_MAX,
   REGISTRATIONS_WINDOW_MS,
   SWEEP_MS,
@@ -65,6 +67,8 @@ export class Dispatcher {
   readonly #registrations = new Map<string, number[]>()
   readonly #sweep: Timer
   readonly #offStalled: () => void
+  /** Set while the leader is unreachable, but the sessions are still kept. */
+  #handover: Timer | null = null
   #stopped = false
 
   constructor(private readonly modules: DispatcherModules) {
@@ -73,7 +77,7 @@ export class Dispatcher {
     this.#sessions = this.#feed.sessions
     this.#starts = new StartQueue(clock)
     this.#sweep = clock.every(SWEEP_MS, () => this.#expireSessions())
-    this.#offStalled = modules.reporter.onStalled(() => this.#shedSessions())
+    this.#offStalled = modules.reporter.onStalled(() => this.#onStalled())
   }
 
   /** The service's definition. A message that goes to many streams is encoded once. */
@@ -147,13 +151,26 @@ export class Dispatcher {
     this.#starts.stop()
     this.#offStalled()
     this.#sweep.cancel()
+    this.#handover?.cancel()
     for (const s of [...this.#sessions.values()]) s.end(unavailable('stopping', 'this manager is shutting down'))
   }
 
   // ---------------------------------------------------------------- sessions
 
   #isPartitioned(): boolean {
-    return this.modules.reporter.isStalled && this.#feed.clusterInfo.managers.length >= HANDOVER_MANAGERS_MIN
+    if (!this.modules.reporter.isStalled || this.#handover) return false
+    return this.#feed.clusterInfo.managers.length >= HANDOVER_MANAGERS_MIN
+  }
+
+  #onStalled(): void {
+    this.#handover?.cancel()
+    const shed = (): void => {
+      this.#handover = null
+      this.#shedSessions()
+    }
+    const delayMs = handoverDelayMs(this.#sessions.size)
+    if (delayMs === 0) shed()
+    else this.#handover = this.modules.clock.after(delayMs, shed)
   }
 
   /** Closes all sessions, so that the agents move to a manager that can forward their heartbeats. */
@@ -173,7 +190,11 @@ export class Dispatcher {
 
   #open(call: Call): void {
     let session: Session | null = null
+    let isRefused = false
     const refuse = (e: unknown): void => {
+      // The agent is to get the first error, not that of a heartbeat behind its refused registration.
+      if (isRefused) return
+      isRefused = true
       if (session) session.end(ShoalError.from(e))
       else call.emit('error', toServiceError(e))
     }
@@ -195,6 +216,7 @@ export class Dispatcher {
       }
       queue = queue
         .then(async () => {
+          if (isRefused) return
           if (message.register) session = await this.#register(call, peer, session, message.register)
           else if (!session) throw invalid('notRegistered', 'the first message of a session must register the node')
           else this.#handleMessage(session, message)
@@ -221,13 +243,13 @@ export class Dispatcher {
       return present
     }
     this.#rateLimit(peer.nodeId)
-    await this.#caughtUp()
-    await this.#waitForNode(peer.nodeId)
     const onWaiting = (): void => {
       if (call.cancelled) return
       if (register.acceptsParts) call.write(QUEUED)
       if (!register.awaitsAssignments) this.modules.reporter.queued(peer.nodeId)
     }
+    await this.#caughtUp(onWaiting)
+    await this.#waitForNode(peer.nodeId)
     return this.#starts.run(() => this.#start(call, peer, register), onWaiting)
   }
 
@@ -273,15 +295,22 @@ export class Dispatcher {
     else logger.debug('session ended', fields)
   }
 
-  async #caughtUp(): Promise<void> {
+  /** `onWaiting` is called every QUEUED_NOTICE_MS meanwhile. */
+  async #caughtUp(onWaiting: () => void = () => {}): Promise<void> {
+    const { clock } = this.modules
     const timeout = new AbortController()
-    const timer = this.modules.clock.after(CATCH_UP_MS, () =>
+    const notices = clock.every(QUEUED_NOTICE_MS, () => {
+      if (this.#isPartitioned()) timeout.abort(cannotReport())
+      else onWaiting()
+    })
+    const timer = clock.after(catchUpMs(this.#feed.nodeCount), () =>
       timeout.abort(unavailable('noLeader', 'this manager has no leader, and its state may be stale')),
     )
     try {
       await this.modules.catchUp(timeout.signal)
     } finally {
       timer.cancel()
+      notices.cancel()
     }
   }
 

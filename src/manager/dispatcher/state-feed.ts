@@ -23,6 +23,7 @@ export class StateFeed {
   readonly #gateways = new GatewayFeed()
   readonly #members = new MemberFeed()
   #clusterInfo: AgentClusterInfo
+  #nodeCount: number
   #flushTimer: Timer | null = null
   /** When changes were last sent to agents, in ms of the monotonic clock. */
   #flushedMs = Number.NEGATIVE_INFINITY
@@ -37,6 +38,7 @@ export class StateFeed {
     this.#stopWatch = stop
     this.#networks.reset(view, store.version)
     this.#members.reset(view)
+    this.#nodeCount = view.list('node').length
     this.#clusterInfo = this.#readClusterInfo()
   }
 
@@ -47,6 +49,10 @@ export class StateFeed {
 
   get clusterInfo(): AgentClusterInfo {
     return this.#clusterInfo
+  }
+
+  get nodeCount(): number {
+    return this.#nodeCount
   }
 
   /** Sends the full state to a new session. The node must have no other one. */
@@ -91,6 +97,7 @@ export class StateFeed {
     const { store } = this.modules
     this.#networks.reset(store.view(), store.version)
     this.#members.reset(store.view())
+    this.#nodeCount = store.view().list('node').length
     this.#clusterInfo = this.#readClusterInfo()
     for (const session of [...this.#sessions.values()]) {
       const node = store.view().get('node', session.nodeId)
@@ -157,6 +164,7 @@ export class StateFeed {
   #nodeChanged(event: StoreEvent & { kind: 'node' }): void {
     const { old, object: node } = event
     const now = event.action === 'remove' ? null : node
+    if (event.action !== 'update') this.#nodeCount += now ? 1 : -1
     if (this.#members.updateNode(old, now)) this.#membersChanged()
     if ((old?.managerStatus?.address ?? '') !== (now?.managerStatus?.address ?? '')) this.#clusterInfoChanged()
     const session = this.#sessions.get(node.id)
@@ -263,7 +271,7 @@ export class StateFeed {
       return
     }
     if (this.#membersTimer) return
-    const dueMs = this.#membersSentMs + membersIntervalMs(store.view().list('node').length)
+    const dueMs = this.#membersSentMs + membersIntervalMs(this.#nodeCount)
     this.#membersTimer = clock.after(Math.max(FLUSH_MS, dueMs - clock.monotonic()), () => {
       this.#membersTimer = null
       this.#membersSentMs = clock.monotonic()

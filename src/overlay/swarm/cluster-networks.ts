@@ -253,6 +253,10 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     if (bridge) await this.local.remove(bridge.id, () => this.#sandboxes!.attachmentsOf(bridge.id))
   }
 
+  get memberCount(): number {
+    return this.#membership.members.length
+  }
+
   async applyMembers(members: ClusterMembers): Promise<void> {
     this.#membership.requireCluster('members')
     await this.#membership.setMembers(members)

@@ -5,9 +5,9 @@ import {
   BACKOFF_MAX_MS,
   BACKOFF_MIN_MS,
   overloadAllowanceMs,
-  REBALANCE_MS,
   RECONNECT_SPREAD_MS,
   REGISTER_TIMEOUT_MS,
+  rebalanceMs,
   STABLE_SESSION_MS,
 } from '../options.js'
 import { TaskSet } from '../tasks/index.js'
@@ -60,7 +60,6 @@ class SessionAgent implements Agent {
   #isStopped = false
   /** Whether the manager of the last session had accepted this node. */
   #wasRegistered = false
-  #registerTimeoutMs = REGISTER_TIMEOUT_MS
 
   constructor(
     options: AgentOptions,
@@ -145,10 +144,7 @@ class SessionAgent implements Agent {
       }
       if (this.#isStopped) return
       const elapsedMs = clock.monotonic() - startedMs
-      const allowanceMs = overloadAllowanceMs(this.#memory.members.size)
-      this.#registerTimeoutMs = Math.min(REGISTER_TIMEOUT_MS + allowanceMs, 2 * this.#registerTimeoutMs)
       if (this.#wasRegistered && elapsedMs >= STABLE_SESSION_MS) {
-        this.#registerTimeoutMs = REGISTER_TIMEOUT_MS
         backoffMs = BACKOFF_MIN_MS
         this.#selector.forgetFailures(this.#unavailable)
       }
@@ -159,8 +155,12 @@ class SessionAgent implements Agent {
       const spreadMs = isLost ? Math.min(BACKOFF_MAX_MS, this.#memory.members.size * RECONNECT_SPREAD_MS) : 0
       // The backoff counts from the start of the attempt, so that a timeout is not followed by a long wait.
       await this.#backOff(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs), spreadMs)
-      backoffMs = Math.min(BACKOFF_MAX_MS + allowanceMs, backoffMs * 2)
+      backoffMs = Math.min(BACKOFF_MAX_MS + overloadAllowanceMs(this.#clusterSize()), backoffMs * 2)
     }
+  }
+
+  #clusterSize(): number {
+    return this.#memory.members.size || (this.modules.lastClusterSize?.() ?? 0)
   }
 
   /** Resolves when the session has ended normally. */
@@ -174,7 +174,7 @@ class SessionAgent implements Agent {
       tasks: this.#tasks,
       reporter: this.#reporter,
       memory: this.#memory,
-      registerTimeoutMs: this.#registerTimeoutMs,
+      registerTimeoutMs: REGISTER_TIMEOUT_MS + overloadAllowanceMs(this.#clusterSize()),
       onInfo: (info) => this.#onInfo(info),
       ...(modules.endpoints && { endpoints: modules.endpoints }),
     })
@@ -199,7 +199,7 @@ class SessionAgent implements Agent {
   #rebalanceLater(session: Session, signal: AbortSignal): void {
     const { clock, rng } = this.modules
     if (signal.aborted) return
-    this.#rebalanceTimer = clock.after(REBALANCE_MS * (0.5 + rng.random() / 2), () => {
+    this.#rebalanceTimer = clock.after(rebalanceMs(this.#clusterSize()) * (0.5 + rng.random() / 2), () => {
       void this.#rebalance(session, signal).then(() => this.#rebalanceLater(session, signal))
     })
   }

@@ -17,7 +17,7 @@ import { unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { Executor, NodeEndpoints } from '../contract.js'
-import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, RESYNC_MS } from '../options.js'
+import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
 import { joinParts } from './join-parts.js'
 import { LogServer } from './log-server.js'
@@ -44,12 +44,14 @@ export interface SessionModules {
   readonly tasks: TaskSet
   readonly reporter: StatusReporter
   readonly memory: SessionState
-  /** How long the manager may take to answer the registration, in ms. */
+  /** How long a manager whose host is reachable may take to answer the registration, in ms. */
   readonly registerTimeoutMs: number
   /** Called when the manager has accepted this node, and with each later SessionInfo. */
   readonly onInfo: (info: SessionInfo) => void
   readonly endpoints?: NodeEndpoints
 }
+
+const noAnswer = (ms: number): Error => unavailable('registerTimeout', `the manager did not answer within ${ms} ms`)
 
 /**
  * One session with one manager, from registration to its end. Messages are handled one after another, so a network
@@ -95,6 +97,9 @@ export class Session {
       await this.#register(true)
       this.#restartRegisterTimer()
       this.#timers.push(
+        clock.after(REGISTER_TIMEOUT_MS, () => {
+          if (this.stream.isConnecting?.()) this.#fail(noAnswer(REGISTER_TIMEOUT_MS))
+        }),
         clock.every(DESCRIBE_INTERVAL_MS, () => void this.#register(false)),
         clock.every(USAGE_INTERVAL_MS, () => void this.#reportUsage()),
       )
@@ -133,8 +138,7 @@ export class Session {
     this.#registerTimer?.cancel()
     const { clock, registerTimeoutMs } = this.modules
     this.#registerTimer = clock.after(registerTimeoutMs, () => {
-      if (!this.#isRegistered)
-        this.#fail(unavailable('registerTimeout', `the manager did not answer within ${registerTimeoutMs} ms`))
+      if (!this.#isRegistered) this.#fail(noAnswer(registerTimeoutMs))
     })
   }
 

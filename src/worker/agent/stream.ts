@@ -20,6 +20,8 @@ export interface AgentStream {
   readonly messages: AsyncIterable<ManagerMessage>
   /** Opens a reverse tunnel to the same manager at its request. It outlives this stream. Absent if not accepted. */
   readonly answer?: (callId: string) => Duplex
+  /** Whether the manager's host has not even accepted the connection yet. */
+  isConnecting?(): boolean
   /** Ends both directions at once. Can be called again. */
   close(): void
 }
@@ -42,7 +44,11 @@ export const checkDispatcher: Check = async (address, identity, signal) => {
 
 /** Opens the stream with gRPC. */
 export const dialDispatcher: Dial = (address, identity) => {
-  const client = dialGrpc({ address, identity, keepalive: SESSION_KEEPALIVE })
+  let isConnecting = true
+  const onTcpConnected = (): void => {
+    isConnecting = false
+  }
+  const client = dialGrpc({ address, identity, keepalive: SESSION_KEEPALIVE, onTcpConnected })
   const call = openBidi<AgentMessage, ManagerMessage>(client, Dispatcher.Session)
   let isClosed = false
   const close = (): void => {
@@ -86,6 +92,7 @@ export const dialDispatcher: Dial = (address, identity) => {
       return beginTunnel(tunnelClient, Reach.Answer, { callId }).once('close', () => tunnelClient.close())
     },
     messages: messages(),
+    isConnecting: () => isConnecting,
     close,
   }
 }

@@ -78,6 +78,8 @@ export class DispatcherFixture {
   readonly dispatcher: Dispatcher
   /** What was proposed to Raft, in bytes. */
   proposedBytes = 0
+  hasLeader = true
+  catchUp = async (_signal: AbortSignal): Promise<void> => {}
 
   constructor() {
     const { clock, store } = this
@@ -90,7 +92,7 @@ export class DispatcherFixture {
     })
     store.setLeading(true)
     const liveness = new NodeLivenessTracker(store, 'm', clock, nullLogger)
-    const tracker = () => liveness
+    const tracker = () => (this.hasLeader ? liveness : null)
     const link = { connection: () => null, onChange: () => () => {}, reconnect() {} }
     this.dispatcher = new Dispatcher({
       store,
@@ -101,7 +103,7 @@ export class DispatcherFixture {
       authorise: (peer) => peer!,
       self: { nodeId: 'm', address: '192.0.2.2' },
       tracker,
-      catchUp: async () => {},
+      catchUp: (signal) => this.catchUp(signal),
     })
   }
 

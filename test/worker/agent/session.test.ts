@@ -47,7 +47,7 @@ class FakeStream implements AgentStream {
   }
 }
 
-async function startAgent(t: ExecutionContext, rng: Rng = seededRng(1)) {
+async function startAgent(t: ExecutionContext, rng: Rng = seededRng(1), lastClusterSize = 0) {
   const clock = new FakeClock()
   const streams: FakeStream[] = []
   const members: string[][] = []
@@ -63,6 +63,7 @@ async function startAgent(t: ExecutionContext, rng: Rng = seededRng(1)) {
       executor,
       identity: () => ({ key: '', cert: '', ca: '' }),
       managers: () => ['manager'],
+      lastClusterSize: () => lastClusterSize,
       onSession() {},
       onRemoved() {},
       dial: () => streams[streams.push(new FakeStream()) - 1]!,
@@ -175,7 +176,7 @@ test('the agents of a failed manager reconnect within 0.1 s in a small cluster, 
   }
 })
 
-test('after repeated timeouts, the agents of a large cluster wait longer for an overloaded manager', async (t) => {
+test('the agents of a large cluster wait longer for an overloaded manager, but not for a host that is off', async (t) => {
   const waits: Record<number, number[]> = {}
   for (const nodes of [5, 1000]) {
     const { clock, streams, cut } = await startAgent(t)
@@ -184,12 +185,21 @@ test('after repeated timeouts, the agents of a large cluster wait longer for an 
     await clock.advance(STABLE_SESSION_MS)
     await cut()
     waits[nodes] = []
-    for (let attempt = 1; attempt <= 5; attempt++) {
+    for (let attempt = 1; attempt <= 3; attempt++) {
       while (streams.length <= attempt) await clock.advance(100)
+      Object.assign(streams[attempt]!, { isConnecting: () => attempt === 2 })
       const startedMs = clock.monotonic()
       while (!streams[attempt]!.isClosed) await clock.advance(100)
       waits[nodes].push(clock.monotonic() - startedMs)
     }
   }
-  t.deepEqual(waits, { 5: [2500, 2500, 2500, 2500, 2500], 1000: [2500, 5000, 10_000, 17_200, 17_200] })
+  t.deepEqual(waits, { 5: [2500, 2500, 2500], 1000: [10_300, 2500, 10_300] })
+})
+
+test('an agent that has restarted waits longer too, by the size that the cluster had before', async (t) => {
+  const { clock, streams } = await startAgent(t, seededRng(1), 1000)
+  await clock.advance(10_000)
+  t.false(streams[0]!.isClosed)
+  await clock.advance(1000)
+  t.true(streams[0]!.isClosed)
 })
