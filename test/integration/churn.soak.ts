@@ -7,12 +7,13 @@ import { call, clock, type LabHost, lab, ok, running, swarm, until, webImage } f
 const minutes = Number(process.argv[2] ?? 60)
 if (!Number.isInteger(minutes) || minutes < 1)
   throw new Error(`npm run soak -- churn [MINUTES]: ${process.argv[2]} is not a whole number of minutes`)
-const ROUND_MS = 5000
+/** At this pace, the 10,000 entries after which Raft takes a snapshot need about 15 minutes. */
+const ROUND_MS = 1700
 const SAMPLE_MS = 5000
 /**
  * Memory has levelled off if its median in the last third of the run is at most this much above that in the middle third. The
  * first third is for the heap to reach its size. The Raft log stays in memory until a snapshot, so a third has to be longer than
- * the time between two snapshots: runs of less than 45 minutes can fail without a leak.
+ * the time between two snapshots: runs of less than 50 minutes can fail without a leak.
  */
 const GROWTH_MAX = 0.05
 /** The share of rounds that may fail, as they do during an election. */
