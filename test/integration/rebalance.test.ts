@@ -97,6 +97,21 @@ test.serial('after a host has returned, rebalance evens the spread and loses no 
     t.deepEqual(await spread(), [2, 2, 2])
     t.is(await specs(), before)
     t.is((await shoal(m1, 'swarm', 'rebalance', 'web')).stdout, 'No tasks to move.\n')
+
+    // Placement labels in a stack file, with the short names of its services.
+    const file = join(l.plan.dir, 'stack.json')
+    const service = (deploy: object): object => ({ image, stop_grace_period: '0s', deploy })
+    const services = {
+      db: service({ placement: { constraints: [`node.id==${lostId}`] } }),
+      cache: service({ replicas: 2, labels: { 'shoal.placement.with': 'db' } }),
+      batch: service({ replicas: 3, labels: { 'shoal.placement.avoid': 'db' } }),
+    }
+    writeFileSync(file, JSON.stringify({ version: '3.8', services }))
+    await ok(m1, 'stack', 'deploy', '--detach', '-c', file, 'app')
+    await until('the rules hold', 120, async () => {
+      const [cache, batch] = [await running(m1, 'app_cache', 2, 90), await running(m1, 'app_batch', 3, 90)]
+      return cache.every((task) => task.NodeID === lostId) && batch.every((task) => task.NodeID !== lostId)
+    })
   } finally {
     await l.down()
   }

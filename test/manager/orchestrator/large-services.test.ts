@@ -1,5 +1,5 @@
 import test from 'ava'
-import { OperateRequest, Placement, RestartCondition, RestartPolicy, ServiceAction, TaskState } from '#proto'
+import { NodeState, OperateRequest, Placement, RestartCondition, RestartPolicy, ServiceAction, TaskState } from '#proto'
 import { nullLogger, runAtOnce, SLICE_STEPS } from '../../../src/common/index.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
 import { BATCH_TASKS, isWanted, NODE_TASKS_MAX, stateOf, WorkLoop } from '../../../src/manager/objects/index.js'
@@ -273,5 +273,19 @@ test('tasks that are restored from a snapshot share the specification of their s
   t.deepEqual(view.tasksOfService(large), c.tasks(large))
   for (const task of view.tasksOfService(large)) t.is(task.spec, view.get('service', large)!.spec!.task)
   t.is(view.requestedTasks(), 3)
+  await c.stop()
+})
+
+test('a node that is Unknown for a moment causes no plan, and one that is Down does', async (t) => {
+  const c = await startCluster(2)
+  const web = await c.createService('web', { replicas: 4 })
+  await c.clock.advance(5000)
+  const plans = countPlans(c, web)
+  for (const state of [NodeState.NODE_UNKNOWN, NodeState.NODE_READY]) await c.setNode('n1', { state })
+  await c.clock.advance(1000)
+  t.is(plans.count, 0)
+  await c.setNode('n1', { state: NodeState.NODE_DOWN })
+  await c.clock.advance(1000)
+  t.true(plans.count > 0)
   await c.stop()
 })

@@ -156,3 +156,29 @@ test("components' rules are evaluated, listeners are notified, and a rule that t
   await c.clock.advance(100)
   t.deepEqual(kinds, ['node_down', 'backup_failed'])
 })
+
+test('many changed services are evaluated in slices, and the result includes commits in between', async (t) => {
+  const c = await startCluster(1)
+  const monitor = startMonitor(c)
+  const placement = { constraints: ['node.labels.none==1'], preferences: [], platforms: [], maxReplicas: 0 }
+  const ids: string[] = []
+  for (let i = 0; i < 5; i++) ids.push(await c.createService(`s${i}`, { replicas: 100, task: { placement } }))
+  await c.clock.advance(50)
+  // From here on, each slice is over at its first reading of the clock, and the next one begins 1 ms later.
+  const [monotonic, after] = [c.clock.monotonic.bind(c.clock), c.clock.after.bind(c.clock)]
+  let readings = 0
+  let pauses = 0
+  c.clock.monotonic = () => monotonic() + 10 * readings++
+  c.clock.after = (ms, fn) => {
+    if (ms === 0) pauses++
+    return after(ms || 1, fn)
+  }
+  const evaluations: string[][] = []
+  monitor.onEvaluated(({ services }) => evaluations.push(services.map((s) => s.service.id).sort()))
+  await c.clock.advance(50)
+  t.true(pauses > 0)
+  t.deepEqual(evaluations, [])
+  await c.removeService(ids.pop()!)
+  await c.clock.advance(100)
+  t.deepEqual(evaluations[0], ids.sort())
+})

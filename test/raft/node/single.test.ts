@@ -185,3 +185,16 @@ test('a start that applies much gives the event loop back between the entries', 
   await member.stop()
   await rm(dir, { recursive: true })
 })
+
+test('a small state gets a snapshot after 16 MiB of log, long before the interval in entries', async (t) => {
+  const dir = await scratch()
+  const { member } = single(dir, nodeDisk())
+  await member.start()
+  await until('it leads', () => member.status().leading)
+  for (let i = 0; i < 16; i++) await member.propose([put(`large-${i}`, 1_000_000)])
+  t.is(member.inspect()!.log.snapshotIndex, 0)
+  await member.propose([put('last', 1_000_000)])
+  await until('a snapshot', () => member.inspect()!.log.snapshotIndex > 0)
+  await member.stop()
+  await rm(dir, { recursive: true })
+})
