@@ -98,8 +98,8 @@ export const QUEUED_NOTICE_MS = 500
  */
 export const CATCH_UP_MS = 2_000
 /**
- * The same in a cluster of this size, where the agent is told to keep waiting. A refusal costs another TLS handshake, and
- * a thousand of those would keep the managers too busy to catch up in time.
+ * The same in a cluster of this size, where the agent is notified that it is queued. A refusal costs another TLS
+ * handshake, and a thousand of those would keep the managers too busy to catch up in time.
  */
 export const catchUpMs = (nodes: number): number => CATCH_UP_MS + reconnectGraceMs(nodes) / 2
 /** How long a node that joined through another manager may take to appear here, in ms. */

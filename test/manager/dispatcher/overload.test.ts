@@ -26,7 +26,7 @@ test('in a small cluster, a manager that cannot catch up refuses the agent in ti
   t.is(call.error, 'this manager has no leader, and its state may be stale')
 })
 
-test('in a large cluster, the agent is told to wait until the manager has caught up, for a limited time', async (t) => {
+test('in a large cluster, the agent is queued until the manager has caught up, for a limited time', async (t) => {
   const d = await DispatcherFixture.create(1000)
   const catchUp = delayCatchUp(d)
   const call = d.connect(0)
