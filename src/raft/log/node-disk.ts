@@ -10,6 +10,16 @@ import type { Disk, FileSink, FileSource, KeyValueStore, StoreOp } from './disk.
 /** How much one trip to the thread pool fetches. LevelDB's binding would make one trip for each 16 KiB. */
 const READ_BYTES = 1024 * 1024
 
+/** Deleted records are compacted if they take more than this, in bytes. */
+const COMPACT_BYTES = 1024 * 1024
+
+/** What `Level` has under Node, but not in its types, which cover browsers too. */
+interface Compactable {
+  /** The bytes in tables. Records that are only in the write-ahead file do not count. */
+  approximateSize(start: Buffer, end: Buffer): Promise<number>
+  compactRange(start: Buffer, end: Buffer): Promise<void>
+}
+
 class LevelStore implements KeyValueStore {
   constructor(private readonly db: Level<Buffer, Buffer>) {}
 
@@ -22,8 +32,12 @@ class LevelStore implements KeyValueStore {
     return this.db.batch(ops as AbstractBatchOperation<typeof this.db, Buffer, Buffer>[], { sync: true })
   }
 
-  discard(from: Uint8Array, to: Uint8Array): Promise<void> {
-    return this.db.clear({ gte: Buffer.from(from), lt: Buffer.from(to) })
+  async discard(from: Uint8Array, to: Uint8Array): Promise<void> {
+    const [gte, lt] = [Buffer.from(from), Buffer.from(to)]
+    await this.db.clear({ gte, lt })
+    // Deleting has mapped the tables into memory. Without a compaction they would stay there, and on disk, for a long time.
+    const db = this.db as unknown as Compactable
+    if ((await db.approximateSize(gte, lt)) > COMPACT_BYTES) await db.compactRange(gte, lt)
   }
 
   close(): Promise<void> {
