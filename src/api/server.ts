@@ -3,6 +3,7 @@ import { createServer as createTlsServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex, Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import type { Caller } from '#proto'
 import { invalid, ShoalError } from '../common/index.js'
 import { guardRoutes } from './authorization.js'
 import { NotJson } from './body.js'
@@ -60,6 +61,8 @@ declare module 'fastify' {
     /** The version in the path, or the newest. */
     apiVersion: string
     hasVersionInPath: boolean
+    /** Null on the local socket and on the listeners of daemon.json, which have all rights. */
+    caller: Caller | null
   }
 }
 
@@ -114,6 +117,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   })
   app.decorateRequest('apiVersion', API_VERSION)
   app.decorateRequest('hasVersionInPath', false)
+  app.decorateRequest('caller', null)
   readBodies(app)
   app.addHook('onRequest', async (request, reply) => {
     setCommonHeaders(modules, request, reply)
