@@ -34,7 +34,10 @@ export function registerImagePreload(app: FastifyInstance, m: ApiModules): void 
     )
     const { digest } = await proxy.queryImage(reference)
     if (digest === '')
-      throw notFound('noSuchImage', `No such image: ${reference}: no node has it; build, load or pull it on one first`)
+      throw notFound(
+        'noSuchImage',
+        `No such image: ${reference}: no node has it; build, load or pull it on a manager first, or on a worker with the node label shoal.images=trusted`,
+      )
     await proxy.permitImage(
       reference,
       nodes.map((n) => n.nodeId),

@@ -19,6 +19,7 @@ import {
   RESOLVE_TIMEOUT_MS,
 } from './options.js'
 import { PeerTracker } from './peer-tracker.js'
+import { latest, type ResolvedTag, resolveTag } from './tag-resolution.js'
 
 export interface SourceSelectorModules {
   readonly store: Store
@@ -72,21 +73,24 @@ export class ImageSourceSelector {
 
   /** @throws forbidden `notManager` if no task of a worker needs the image */
   async find(lookup: ImageLookup): Promise<FindImageResponse> {
-    this.#authorize(lookup)
+    const mayChooseDigest = this.#authorize(lookup) === 'granted'
     this.#evictExpired()
-    const named = digestIn(lookup.reference) || lookup.digest
+    // A task's tag does not entitle its node to any image whose digest it knows.
+    const named = digestIn(lookup.reference) || (mayChooseDigest ? lookup.digest : '')
     const budget = { isLeft: true }
     if (named !== '' && this.#entries.get(named)?.peers.hasOthers(lookup.nodeId)) {
       const known = await this.#choose(lookup, named, budget)
       if (known.digest !== '') return known
     }
     const answers = await this.#sharedQuery(lookup.reference, named, budget)
-    const digest = named || (latest(answers)?.digest ?? '')
+    const resolved = named === '' ? resolveTag(this.modules.store.view(), lookup, answers) : null
+    const digest = named || (resolved?.digest ?? '')
     // A registry may give another image under this name to the next node that asks.
     if (digest === '') return FindImageResponse.create()
     const entry = this.#entry(digest)
     for (const { nodeId, answer } of answers) if (answer?.digest === digest) recordAnswer(entry, nodeId, answer)
-    return this.#choose(lookup, digest, budget)
+    const found = await this.#choose(lookup, digest, budget)
+    return resolved && found.digest !== '' ? { ...found, isPublished: resolved.isPublished } : found
   }
 
   /**
@@ -101,12 +105,15 @@ export class ImageSourceSelector {
     const responsive = nodes.filter((node) => !node.status?.unresponsive).map((node) => node.id)
     const query = ImageQuery.create({ reference, digest })
     const answers = await this.modules.ask(responsive, query, RESOLVE_TIMEOUT_MS)
-    let best = latest(answers)
+    const resolve = (all: readonly NodeAnswer[]): Partial<ResolvedTag> | null =>
+      digest === '' ? resolveTag(this.modules.store.view(), lookup, all) : latest(all)
+    let best = resolve(answers)
     const answered = new Set(answers.filter((a) => a.answer).map((a) => a.nodeId))
     const silent = nodes.map((node) => node.id).filter((id) => !answered.has(id))
-    if (!best?.isPublished && silent.length > 0) {
+    const isRegistryImage = best?.isFallback ? latest(answers)?.isPublished : best?.isPublished
+    if (!isRegistryImage && silent.length > 0) {
       const waitMs = QUERY_TIMEOUT_MS + BUSY_NODE_TIMEOUT_MS - RESOLVE_TIMEOUT_MS
-      best = latest([...answers, ...(await this.modules.ask(silent, query, waitMs))])
+      best = resolve([...answers, ...(await this.modules.ask(silent, query, waitMs))])
     }
     return FindImageResponse.create({ digest: best?.digest ?? '', isPublished: best?.isPublished ?? false })
   }
@@ -127,12 +134,13 @@ export class ImageSourceSelector {
     }
   }
 
-  #authorize({ nodeId, reference }: ImageLookup): void {
+  /** `granted`: to a manager, or by an operator's command. `needed`: by a task of the node. */
+  #authorize({ nodeId, reference }: ImageLookup): 'granted' | 'needed' {
     if (reference === '') throw invalid('noReference', 'an image reference is required')
     const view = this.modules.store.view()
     const isPermitted = (this.#permits.get(`${nodeId} ${reference}`) ?? 0) > this.modules.clock.monotonic()
-    if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER || needsImage(view, nodeId, reference))
-      return
+    if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER) return 'granted'
+    if (needsImage(view, nodeId, reference)) return 'needed'
     throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
   }
 
@@ -234,13 +242,6 @@ function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, from
 }
 
 const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
-
-/** Images that were built in the cluster take precedence over those of a registry, and among them the latest. */
-function latest(answers: readonly NodeAnswer[]): ImageAnswer | null {
-  const all = answers.flatMap((a) => (a.answer && a.answer.digest !== '' ? [a.answer] : []))
-  all.sort((a, b) => Number(a.isPublished) - Number(b.isPublished) || b.createdMs - a.createdMs)
-  return all[0] ?? null
-}
 
 /** Whether a task that is assigned to the node, and is not being shut down, uses the image. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>

@@ -23,4 +23,7 @@ export function requireManagers(view: ReadView, feature: string, what: string): 
     throw conflict('managersTooOld', `${what} needs a newer Shoal on all managers: upgrade or demote ${old.join(', ')}`)
 }
 
+/** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
+export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
+
 export const hostnameOf = (node: Node): string => node.description?.hostname || node.id

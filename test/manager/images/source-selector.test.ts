@@ -6,6 +6,7 @@ import {
   Node,
   NodeAnswer,
   NodeRole,
+  NodeSpec,
   NodeStatus,
   Task,
   TaskState,
@@ -20,13 +21,16 @@ const task = (image: string, desiredState: TaskState = TaskState.TASK_RUNNING): 
   Task.create({ desiredState, spec: { ...Task.create().spec!, container: { image } as never } as never })
 
 /** Nodes "m" (a manager) and workers; each answers with what it has, and notes whom it is to serve. */
-function cluster(tasks: Readonly<Record<string, readonly Task[]>>) {
+function cluster(tasks: Readonly<Record<string, readonly Task[]>>, trusted: readonly string[] = []) {
   const has = new Map<string, Partial<ImageAnswer>>()
   const served: string[] = []
   const nodes = ['m', 'a', 'b', 'c'].map((id) =>
     Node.create({
       id,
       role: id === 'm' ? NodeRole.MANAGER : NodeRole.WORKER,
+      spec: NodeSpec.create({
+        annotations: { name: '', labels: trusted.includes(id) ? { 'shoal.images': 'trusted' } : {} },
+      }),
       status: NodeStatus.create({ address: `10.0.0.${id.charCodeAt(0)}` }),
     }),
   )
@@ -72,7 +76,7 @@ test('a worker may locate images that its tasks need, and of those that it was p
 })
 
 test('under a name what was built last counts, before what a registry has', async (t) => {
-  const { has, find } = cluster({})
+  const { has, find } = cluster({}, ['a', 'b'])
   has.set('a', { digest: OLD, isPublished: true, createdMs: 9 })
   t.like(await find('m', 'app'), { digest: OLD, isPublished: true })
   has.set('b', { digest: NEW, createdMs: 1 })
@@ -81,6 +85,27 @@ test('under a name what was built last counts, before what a registry has', asyn
   has.set('c', { digest: OLD, isWhole: false })
   has.delete('a')
   t.like(await find('m', `other@${OLD}`), { digest: OLD, isPublished: true })
+})
+
+test("a worker's image takes the place of neither a manager's nor a registry's", async (t) => {
+  const { has, directory, find } = cluster({ a: [task('app')] })
+  const resolve = async (reference: string): Promise<unknown[]> => {
+    const found = await find('m', reference)
+    const queried = await directory.query({ nodeId: 'm', reference, avoid: [], digest: '' })
+    t.deepEqual([queried.digest, queried.isPublished], [found.digest, found.isPublished])
+    return [found.digest, found.isPublished]
+  }
+  has.set('b', { digest: NEW, createdMs: 9e15 })
+  t.deepEqual(await resolve('app'), [NEW, true], 'only if the registry fails')
+  for (const name of ['registry.test/app', 'localhost:5000/app']) t.deepEqual(await resolve(name), ['', false])
+  has.set('c', { digest: OLD, isPublished: true })
+  t.deepEqual(await resolve('app'), ['', false], 'another worker has pulled the name')
+  for (const isPublished of [true, false]) {
+    has.set('m', { digest: OLD, isPublished })
+    t.like(await find('a', 'app'), { digest: OLD, isPublished })
+  }
+  const other = await directory.find({ nodeId: 'a', reference: 'app', avoid: [], digest: NEW })
+  t.is(other.digest, OLD, "a task's tag gives no access to other images")
 })
 
 test('nodes that do not have it any more, or are to be avoided, are replaced by others', async (t) => {
@@ -99,7 +124,7 @@ test("a silent node delays the resolution of a registry's tag by a second, and m
   const resolve = async (known: Partial<ImageAnswer>, unresponsive: boolean) => {
     const nodes = [
       Node.create({ id: 'm', role: NodeRole.MANAGER }),
-      Node.create({ id: 'w', status: NodeStatus.create({ unresponsive }) }),
+      Node.create({ id: 'w', role: NodeRole.MANAGER, status: NodeStatus.create({ unresponsive }) }),
     ]
     const view = { get: () => nodes[0], list: () => nodes }
     let waitedMs = 0
