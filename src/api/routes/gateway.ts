@@ -54,7 +54,10 @@ export function registerGateway(app: FastifyInstance, m: ApiModules): void {
     const body = object<GatewayBody>(request.body ?? {}, GATEWAY_BODY, 'gateway')
     const [unknown] = unknownFields(body, GATEWAY_BODY)
     if (unknown) throw invalid('badBody', `gateway: unknown field ${JSON.stringify(unknown)}`)
-    return gatewayJson(await control.enable((spec) => changedSpec(spec, body), body.Subnet ?? '', body.ACMEEABHMACKey))
+    const rebind = Array.isArray(body.Constraints)
+    return gatewayJson(
+      await control.enable((spec) => changedSpec(spec, body), body.Subnet ?? '', body.ACMEEABHMACKey, rebind),
+    )
   })
 
   app.post('/shoal/gateway/disable', async (_, reply) => {

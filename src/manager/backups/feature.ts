@@ -2,6 +2,7 @@ import { Backups, TunnelEndpoint } from '#proto'
 import { type Feature, forComponent } from '../feature/index.js'
 import { requireManagers } from '../objects/index.js'
 import { BackupService } from './backup-service.js'
+import { unconfirmedBackupProblems } from './confirmation.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, hasRetentionLabels, restoreCommandWarnings } from './policy.js'
 import { backupProblems } from './problems.js'
@@ -22,7 +23,7 @@ export const backups: Feature<BackupService> = {
     },
     serviceWarnings: (_, { spec }) => restoreCommandWarnings(spec),
   },
-  problems: [backupProblems, imageBackupProblems, verificationProblems],
+  problems: [backupProblems, unconfirmedBackupProblems, imageBackupProblems, verificationProblems],
   api: {
     service: Backups,
     create: (modules) =>

@@ -1,4 +1,4 @@
-import { BackupJob, type BackupRun, type BackupSnapshot, JobResult } from '#proto'
+import { BackupJob, type BackupRun, type BackupSnapshot, ConfirmedLabels, JobResult } from '#proto'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { equal, millis, timestamp, VOLUME_JOB } from '../objects/index.js'
@@ -17,7 +17,7 @@ export const targetOfStateJob = (jobId: string): string => jobId.slice(STATE.len
 
 /** The job as it is stored, or a new one. */
 export const jobOf = (view: Pick<ReadView, 'get'>, id: string): BackupJob =>
-  view.get('backupJob', id) ?? BackupJob.create({ id })
+  view.get('backupJob', id) ?? BackupJob.create({ id, confirmed: ConfirmedLabels.create() })
 
 export function activeRun(job: BackupJob | null): BackupRun | null {
   const last = job?.runs.at(-1)

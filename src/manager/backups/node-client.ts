@@ -1,9 +1,17 @@
 import type { Duplex } from 'node:stream'
-import { BackupOperation, BackupOperationStatus, type BackupProgress, type BackupResult } from '#proto'
+import { BackupOperation, BackupOperationStatus, type BackupProgress, BackupResult } from '#proto'
 import { readMessages, writeMessage } from '../../common/grpc/messages.js'
 import { type Clock, type ErrorKind, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { NODE_LOST_MS, NODE_SILENCE_MS, RECONNECT_DELAY_MS, RESPONSE_BYTES_MAX } from './options.js'
+import { limitSize, truncateStrings } from '../objects/index.js'
+import {
+  NODE_LOST_MS,
+  NODE_SILENCE_MS,
+  RECONNECT_DELAY_MS,
+  RESPONSE_BYTES_MAX,
+  RESULT_BYTES_MAX,
+  RESULT_TEXT_LENGTH_MAX,
+} from './options.js'
 
 /** How the leader reaches nodes. */
 export interface NodeAccess {
@@ -35,10 +43,12 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
   let isRepeated = false
   for (;;) {
     let status: BackupOperationStatus | null = null
+    let isStored = false
     try {
       const tunnel = await access.connect(call.nodeId)
       const operation = call.operation(isRepeated)
       isRepeated = true
+      isStored = isResultStored(operation)
       status = await exchange(clock, tunnel, operation, call.signal, (progress) => {
         contactMs = clock.monotonic()
         call.onProgress?.(progress)
@@ -48,7 +58,7 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
       // Anything else may pass: the node is changing managers, or its daemon restarts.
     }
     call.signal.throwIfAborted()
-    if (status?.result) return status.result
+    if (status?.result) return isStored ? acceptedResult(status.result) : status.result
     if (status?.failure) {
       const { kind, code, message } = status.failure
       throw new ShoalError(kind as ErrorKind, code, printable(message, MESSAGE_CHARS_MAX))
@@ -58,6 +68,15 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
       throw unavailable('nodeLost', `the node has not answered for ${NODE_LOST_MS / 1000} s: see "shoal node ls"`)
     await clock.sleep(RECONNECT_DELAY_MS, call.signal)
   }
+}
+
+/** The operations on a volume, which a worker may run, and whose results go into the store. */
+const isResultStored = ({ backupVolume, stageVolume, loadDump, verify }: BackupOperation): boolean =>
+  Boolean(backupVolume ?? stageVolume ?? loadDump) || (verify !== null && verify.images === null)
+
+function acceptedResult(reported: BackupResult): BackupResult {
+  const { message } = limitSize(BackupResult, truncateStrings(reported, RESULT_TEXT_LENGTH_MAX), RESULT_BYTES_MAX)
+  return { ...message, shrinkage: message.shrinkage?.previous ? message.shrinkage : null }
 }
 
 /** The node's last message; null if the tunnel ends before it. */

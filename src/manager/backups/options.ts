@@ -55,3 +55,8 @@ export const IMAGE_LOOKUPS_MAX = 8
 export const VERIFY_ATTEMPTS_MAX = 3
 /** The shortest time between scheduled verifications of the swarm's state and its images, in ms. */
 export const STATE_VERIFY_INTERVAL_MS = 23 * 3_600_000
+
+/** The limit for what is stored of a node's result. */
+export const RESULT_BYTES_MAX = 64 * 1024
+/** Longer texts in it are truncated. */
+export const RESULT_TEXT_LENGTH_MAX = 2_000

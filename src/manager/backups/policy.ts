@@ -2,7 +2,7 @@ import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { checkSchedule } from '../objects/index.js'
-import { HOME_LABEL } from '../volumes/contract.js'
+import { backupLabels, HOME_LABEL } from '../volumes/contract.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { SHRINK_DEFAULT_PERCENT, SUSPEND_DEFAULT_MS, SUSPEND_MAX_MS } from './options.js'
 import { parseVerifySchedule } from './verification-policy.js'
@@ -45,10 +45,6 @@ const SUFFIXES = [
 const PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly', 'yearly', 'manual']
 const KEEP_MAX = 100_000
 const NANOS_PER_MS = 1e6
-
-/** Those of a volume's labels that concern backups. */
-export const backupLabels = (labels: Labels): Labels =>
-  Object.fromEntries(Object.entries(labels).filter(([name]) => name === LABEL || name.startsWith(`${LABEL}.`)))
 
 /** Without labels, the result has the defaults. @throws invalid `badBackupLabel` */
 export function parsePolicy(labels: Labels, nowMs: number): Policy {

@@ -15,6 +15,7 @@ import { printable } from '../../common/printable.js'
 import { hostnameOf, lastBackupOf, lookUp, requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
+import { confirmLabels } from './confirmation.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
 import { activeRun, backupId, endRun, jobOf, saveJob, stateJobId, volumeOfJob, withRun } from './jobs.js'
 import type { Policy } from './policy.js'
@@ -22,15 +23,13 @@ import { checkRestorePlacement } from './restore-placement.js'
 import { beginBackup, isRestoreSource, newRun, type PlanContext, requireComplete, writableTarget } from './schedules.js'
 import { BACKUP_IMAGES } from './service-images.js'
 import { shrinkageText } from './shrinkage.js'
-import { findTarget } from './targets.js'
+import { findTarget, isVolumeName } from './targets.js'
 import { cancelVerification, forgetVerifications } from './verifications.js'
 import { requireBackupNode, VolumeCatalog } from './volume-catalog.js'
 
-const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
-
 /** The name becomes part of a repository's path. */
 export function checkVolumeName(name: string): void {
-  if (!VOLUME_NAME.test(name))
+  if (!isVolumeName(name))
     throw invalid(
       'badVolumeName',
       `invalid volume name "${printable(name, 80)}": use 2 to 255 of a-z, A-Z, 0-9, _, . and -`,
@@ -56,10 +55,14 @@ export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBac
     throw invalid('noVolume', '--node needs the name of a volume')
   if (request.resume && request.volumes.length === 0) throw invalid('noVolume', '--resume needs the name of a volume')
   const node = request.node === '' ? null : lookUp(tx, 'node', request.node)
-  const volumes =
-    request.volumes.length > 0
-      ? [...new Set(request.volumes)]
-      : catalog.names().filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
+  const isNamed = request.volumes.length > 0
+  for (const volume of request.volumes) {
+    const [nodeId, ...others] = node ? [node.id] : catalog.dataNodes(volume)
+    if (nodeId && others.length === 0) confirmLabels(tx, volume, nodeId)
+  }
+  const volumes = isNamed
+    ? [...new Set(request.volumes)]
+    : catalog.names().filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
   const runs: StartedRun[] = volumes.map((volume) => {
     checkVolumeName(volume)
     const jobId = volumeJobId(volume)
@@ -70,10 +73,10 @@ export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBac
     if (activeRun(jobOf(tx, jobId)) || isRestoreSource(tx, volume)) throw inProgress(volume)
     if (request.resume) saveJob(tx, withRepairedCopy(tx, volume, jobOf(tx, jobId)))
     // Among all volumes, its run fails and the others go on.
-    if (request.volumes.length > 0) requireComplete(tx, volume)
+    if (isNamed) requireComplete(tx, volume)
     return {
       jobId,
-      run: beginBackup(tx, catalog, ctx, { volume, node, target: target.id, removeLocks, includesAllImages }),
+      run: beginBackup(tx, catalog, ctx, { volume, node, isNamed, target: target.id, removeLocks, includesAllImages }),
     }
   })
   if (runs.length > 0) return StartedRuns.create({ runs })
@@ -135,7 +138,7 @@ export function startRestore(
       'homeDown',
       `volume ${name} is on ${hostnameOf(down)}, which is down and may have newer data: use --force to restore it elsewhere`,
     )
-  const node = request.node === '' ? defaultNode(tx, catalog, request) : lookUp(tx, 'node', request.node)
+  const node = request.node === '' ? defaultNode(tx, catalog, request, snapshot) : lookUp(tx, 'node', request.node)
   requireVolumeNode(node)
   requireBackupNode(node)
   const warnings = checkRestorePlacement(tx, catalog, name, node)
@@ -163,10 +166,19 @@ export function requireRestoreCommand(catalog: VolumeCatalog, volume: string, no
   )
 }
 
-function defaultNode(view: ReadView, catalog: VolumeCatalog, { volume, newName }: StartRestoreRequest): Node {
+function defaultNode(
+  view: ReadView,
+  catalog: VolumeCatalog,
+  { volume, newName }: StartRestoreRequest,
+  snapshot: BackupSnapshot,
+): Node {
   const name = newName || volume
   const isNamed = newName !== '' && catalog.index.services(newName).length > 0
-  const own = isNamed ? null : view.get('node', catalog.dataNodes(volume)[0] ?? '')
+  const hasMadeIt = (id: string): boolean =>
+    snapshot.nodeId ? snapshot.nodeId === id : snapshot.hostname === view.get('node', id)?.description?.hostname
+  const ownId = catalog.authorizedNodes(volume)[0] ?? catalog.dataNodes(volume).find(hasMadeIt)
+  if (!isNamed && ownId === undefined) catalog.refuseUnauthorized(volume, `shoal volume restore --node NODE ${volume}`)
+  const own = isNamed ? null : view.get('node', ownId ?? '')
   const node = own && own.status?.state !== NodeState.NODE_DOWN ? own : catalog.chooseNode(name, '')
   if (!node) throw conflict('noSuitableNode', `no node can run the services of volume ${name}: choose one with --node`)
   return node

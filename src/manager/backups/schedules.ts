@@ -3,6 +3,7 @@ import { conflict, ShoalError } from '../../common/index.js'
 import { equal, hostnameOf, millis, nextDue, timestamp, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { BACKUP_LABEL } from '../volumes/contract.js'
+import { withConfirmedCopies } from './confirmation.js'
 import { followPartialLoad, isPartlyLoaded, partlyLoadedMessage } from './failed-restores.js'
 import {
   activeRun,
@@ -63,15 +64,20 @@ export function beginBackup(
   tx: Transaction,
   catalog: VolumeCatalog,
   ctx: PlanContext,
-  request: Partial<BackupRun> & { readonly volume: string; readonly node: Node | null },
+  request: Partial<BackupRun> & {
+    readonly volume: string
+    readonly node: Node | null
+    /** An operator has named the volume, so any node that has it may back it up. */
+    readonly isNamed?: boolean
+  },
 ): BackupRun {
-  const { volume, node: chosen, ...fields } = request
+  const { volume, node: chosen, isNamed = false, ...fields } = request
   const jobId = volumeJobId(volume)
   let node: Node | null = null
   let error = ''
   try {
     requireComplete(tx, volume)
-    node = catalog.sourceNode(volume, chosen)
+    node = catalog.sourceNode(volume, chosen, isNamed)
   } catch (e) {
     error = ShoalError.from(e).message
   }
@@ -104,7 +110,8 @@ export function reconcileJobs(tx: Transaction, ctx: PlanContext): void {
 }
 
 function followSchedule(tx: Transaction, catalog: VolumeCatalog, ctx: PlanContext, volume: string): void {
-  const job = withService(catalog, volume, followPartialLoad(tx, volume, jobOf(tx, volumeJobId(volume))))
+  const stored = withConfirmedCopies(catalog.index, volume, jobOf(tx, volumeJobId(volume)))
+  const job = withService(catalog, volume, followPartialLoad(tx, volume, stored))
   let policy: Policy | null = null
   let target: BackupTarget | null = null
   let error = ''
@@ -134,7 +141,8 @@ function withService(catalog: VolumeCatalog, volume: string, job: BackupJob): Ba
   if (catalog.index.services(volume).length > 0)
     return { ...job, isScheduledByService: catalog.isScheduledByService(volume), isSuspended: false }
   if (!catalog.exists(volume)) return { ...job, isScheduledByService: false, isSuspended: false }
-  return { ...job, isSuspended: Boolean(catalog.labels(volume)[BACKUP_LABEL]?.trim()) && catalog.isServiceGone(volume) }
+  const hasSchedule = job.isScheduledByService || Boolean(catalog.labels(volume)[BACKUP_LABEL]?.trim())
+  return { ...job, isSuspended: hasSchedule && catalog.isServiceGone(volume) }
 }
 
 /** After a rebuild, a restore waits until there is a node that its services can run on. */

@@ -57,7 +57,8 @@ export async function restoreManager(
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),
   }
   const backupJobs = state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification)
-  const encoded = StoreSnapshot.encode({ ...state, backupJobs, nodes: [...state.nodes, node] })
+  const volumes = state.volumes.map((volume) => ({ ...volume, isFromBackup: true }))
+  const encoded = StoreSnapshot.encode({ ...state, backupJobs, volumes, nodes: [...state.nodes, node] })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },

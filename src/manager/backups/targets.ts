@@ -171,3 +171,6 @@ export function findTarget(view: ReadView, name: string): BackupTarget {
     `there is no backup target${name && ` ${shown}`}: add one with "shoal backup target add ${shown || 'NAME'} LOCATION"`,
   )
 }
+
+/** Whether the name can be part of a repository's path. */
+export const isVolumeName = (name: string): boolean => /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(name)

@@ -74,7 +74,7 @@ function requireVerifyNode(node: Node): void {
 
 /** The volume's node, which has restic, the target and the service's image; else the leader's. */
 function defaultNode(view: ReadView, ctx: PlanContext, volume: string | null): Node | null {
-  const own = volume === null ? [] : new VolumeCatalog(view).dataNodes(volume).map((id) => view.get('node', id))
+  const own = volume === null ? [] : new VolumeCatalog(view).authorizedNodes(volume).map((id) => view.get('node', id))
   const usable = own.find((node) => node?.status?.state === NodeState.NODE_READY && hasFeature(node, BACKUP_VERIFY))
   return usable ?? view.get('node', ctx.selfId)
 }

@@ -10,15 +10,24 @@ import {
 } from '#proto'
 import { conflict, notFound, STACK_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { desiredReplicas, hasFeature, hostnameOf, isJob, isWanted, stateOf, volumeJobId } from '../objects/index.js'
+import {
+  desiredReplicas,
+  hasFeature,
+  hostnameOf,
+  isJob,
+  isManager,
+  isWanted,
+  stateOf,
+  volumeJobId,
+} from '../objects/index.js'
 import { matchesConstraints } from '../placement/constraints.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL } from '../volumes/contract.js'
+import { BACKUP_LABEL, backupLabels } from '../volumes/contract.js'
 import { findVolume, labelsOf, listOf, mountLabels } from '../volumes/homes.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { type ServiceUse, VolumeIndex, volumeName } from '../volumes/volume-index.js'
 import { activeRun, jobOf } from './jobs.js'
-import { backupLabels, type Policy, parsePolicy } from './policy.js'
+import { type Policy, parsePolicy } from './policy.js'
 
 /** The name in `common/features.ts`. */
 export const BACKUPS = 'backups'
@@ -100,15 +109,46 @@ export class VolumeCatalog {
     return volume ? [volume.home].filter(Boolean) : this.index.dataNodes(name)
   }
 
-  /** The node to back the volume up on. `chosen`: the user's choice. @throws why there is none */
-  sourceNode(name: string, chosen: Node | null): Node {
+  /** Those of `dataNodes` that may get the volume's password without an operator's choice. Any worker can report a name. */
+  authorizedNodes(name: string): readonly string[] {
+    const ids = this.dataNodes(name)
+    if (findVolume(this.view, name) !== null) return ids
+    const { confirmed, runs, lastBackup } = jobOf(this.view, volumeJobId(name))
+    const earlier = [lastBackup, ...runs].flatMap((run) => run?.nodeId ?? [])
+    const known = new Set([
+      ...(confirmed?.nodeIds ?? []),
+      ...earlier,
+      ...this.index.tasks(name).map(({ task }) => task.nodeId),
+    ])
+    const uses = this.index.services(name)
+    for (const { service, task } of uses)
+      for (const { slot, nodeId } of this.view.tasksOfService(service.id))
+        if (slot === task.slot || volumeUses(task).every((use) => !use.isPerSlot)) known.add(nodeId)
+    known.delete('')
+    // Before the first task, the scheduler is about to choose the node that has the volume.
+    const isAboutToRun = (use: ServiceUse, node: Node): boolean =>
+      known.size === 0 && !use.service.halt?.all && desiredReplicas(use.service) > 0 && this.canRun(use, node)
+    return ids.filter((id) => {
+      const node = this.view.get('node', id)
+      return node !== null && (isManager(node) || known.has(id) || uses.some((use) => isAboutToRun(use, node)))
+    })
+  }
+
+  /**
+   * The node to back the volume up on. `chosen`: the user's choice. `isNamed`: the user has asked for this volume.
+   *
+   * @throws why there is none
+   */
+  sourceNode(name: string, chosen: Node | null, isNamed: boolean): Node {
     const shown = printable(name, 255)
     if (this.isMoving(name)) throw conflict('volumeMoving', `volume ${shown} is being moved: try again afterwards`)
     const volume = findVolume(this.view, name)
     if (volume && chosen && chosen.id !== volume.home)
       throw conflict('notHome', `the home of volume ${shown} is ${volume.homeHostname}, not ${hostnameOf(chosen)}`)
-    const nodes = chosen ? [chosen] : this.dataNodes(name).flatMap((id) => this.view.get('node', id) ?? [])
+    const ids = isNamed ? this.dataNodes(name) : this.authorizedNodes(name)
+    const nodes = chosen ? [chosen] : ids.flatMap((id) => this.view.get('node', id) ?? [])
     const [node] = nodes
+    if (!node) this.refuseUnauthorized(name, `shoal backup run --node NODE ${shown}`)
     if (!node) throw notFound('volumeNotFound', `no node has a volume named ${shown}: see "shoal volume ls --cluster"`)
     if (nodes.length > 1)
       throw conflict(
@@ -120,6 +160,16 @@ export class VolumeCatalog {
     if (volume?.state === VolumeState.VOLUME_CREATED && !isCurrent)
       throw conflict('volumeLost', `${hostnameOf(node)} no longer has the data of volume ${shown}: see "shoal status"`)
     return node
+  }
+
+  /** For a volume without authorized nodes. @throws conflict `nodeUnconfirmed` if other nodes report one of that name */
+  refuseUnauthorized(name: string, command: string): void {
+    const nodes = this.dataNodes(name).flatMap((id) => this.view.get('node', id) ?? [])
+    if (nodes.length === 0) return
+    throw conflict(
+      'nodeUnconfirmed',
+      `volume ${printable(name, 255)} is reported by ${listOf(nodes.map(hostnameOf).sort())}, where no task or backup has used it: choose the node with "${command}"`,
+    )
   }
 
   /** The running tasks on the node that write to the volume, other than jobs. If some have `label` in their mount, only those. */

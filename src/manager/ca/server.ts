@@ -14,6 +14,7 @@ import {
 } from '#proto'
 import type { Peer } from '../../common/grpc/index.js'
 import { type Clock, conflict, forbidden, invalid, millisOf, newObjectId, unavailable } from '../../common/index.js'
+import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
 import type { Store, Transaction } from '../store/index.js'
 import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
@@ -27,6 +28,8 @@ const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 /** The first certificate of a chain in PEM, as DER. */
 const leafDer = (chain: Uint8Array): Buffer => Buffer.from(text(chain).split('-----')[2] ?? '', 'base64')
 const NANOS_PER_MS = 1e6
+/** For each node. A renewal is a write of the node, and is needed every few weeks or after an operator's command. */
+const RENEWAL_RATE: Rate = { burst: 30, perSecond: 0.1 }
 
 /**
  * The root that signs now, the certificate that follows a node's own, and the roots that nodes are to trust. While the
@@ -55,12 +58,16 @@ type Caller = Pick<Peer, 'nodeId' | 'clusterId'>
 
 /** The CA server on the leader: authorizes and signs certificate requests, and adds new nodes to the store. */
 export class CertificateAuthority {
+  readonly #renewals: TokenBuckets
+
   constructor(
     private readonly store: Store,
     private readonly clock: Clock,
     /** Used if the cluster spec names external CAs. */
     private readonly external: ExternalCaClient | null = null,
-  ) {}
+  ) {
+    this.#renewals = new TokenBuckets(RENEWAL_RATE, clock)
+  }
 
   /** `caller`: null for a caller without a certificate. */
   async issue(request: IssueNodeCertificateRequest, caller: Caller | null): Promise<IssueNodeCertificateResponse> {
@@ -150,6 +157,8 @@ export class CertificateAuthority {
     const node = this.store.view().get('node', caller.nodeId)
     if (caller.clusterId !== cluster.id || !node || isRemoved(cluster, caller.nodeId))
       throw forbidden('nodeRemoved', `node ${caller.nodeId} is not part of the cluster any more`)
+    if (!this.#renewals.take(node.id))
+      throw conflict('tooManyRenewals', `node ${node.id} renews its certificate too often: try again in 10 s`)
     const certificate = await this.#sign(cluster, request.csr, node.id, node.role)
     await this.store.update((tx) => {
       const now = tx.get('node', node.id)

@@ -1,6 +1,6 @@
 import {
   Annotations,
-  type AttachNetworkRequest,
+  AttachNetworkRequest,
   AttachNetworkResponse,
   NetworkAttachmentConfig,
   NetworkAttachmentSpec,
@@ -9,7 +9,16 @@ import {
   TaskState,
   TaskStatus,
 } from '#proto'
-import { type Clock, forbidden, isObjectId, newObjectId, type Timer, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  conflict,
+  forbidden,
+  isObjectId,
+  newObjectId,
+  type Timer,
+  unavailable,
+} from '../../common/index.js'
+import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
 import { timestamp } from '../ca/index.js'
 import { badSpec, lookUp, objectNotFound } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -18,15 +27,31 @@ import type { ReadView, Store } from '../store/index.js'
 const ALLOCATE_TIMEOUT_MS = 20_000
 /** How long to wait for an address that is in use, in ms: a container that has just detached may have had it. */
 const ADDRESS_CONFLICT_GRACE_MS = 3_000
+/** For each node. An attachment is a few writes, for a container that starts. */
+const ATTACH_RATE: Rate = { burst: 1_000, perSecond: 20 }
+/** The limit for a request, whose aliases and addresses are stored. */
+const REQUEST_BYTES_MAX = 16 * 1024
 
 /** Allocates addresses on attachable networks to standalone containers. Each is held by an attachment task. */
 export class AttachmentControl {
+  readonly #attaches: TokenBuckets
+
   constructor(
     private readonly store: Store,
     private readonly clock: Clock,
-  ) {}
+  ) {
+    this.#attaches = new TokenBuckets(ATTACH_RATE, clock)
+  }
 
   async attach(request: AttachNetworkRequest): Promise<AttachNetworkResponse> {
+    const bytes = AttachNetworkRequest.encode(request).length
+    if (bytes > REQUEST_BYTES_MAX)
+      throw badSpec(`the attachment has ${bytes} bytes, and the limit is ${REQUEST_BYTES_MAX}: use fewer aliases`)
+    if (!this.#attaches.take(request.nodeId))
+      throw conflict(
+        'tooManyAttachments',
+        `node ${request.nodeId} attaches more than ${ATTACH_RATE.perSecond} containers a second: try again`,
+      )
     const id = request.taskId || newObjectId()
     await this.store.update((tx) => {
       const known = tx.get('task', id)

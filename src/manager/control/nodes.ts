@@ -3,6 +3,7 @@ import type { Clock } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../ca/index.js'
 import type { Admission } from '../feature/index.js'
+import { withConfirmedHostname } from '../node-reports/index.js'
 import { badSpec, objectNotFound, refused } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 
@@ -52,7 +53,7 @@ export class NodeControl {
       const before = node.spec?.availability === NodeAvailability.DRAIN ? node.spec.drainOrder : null
       // Clients that do not know the order leave it out when they change something else, so it stays.
       const drainOrder = isDrained ? (spec.drainOrder ?? before) : null
-      tx.updateAsRead('node', { ...node, spec: { ...spec, drainOrder } }, request.version)
+      tx.updateAsRead('node', withConfirmedHostname(tx, { ...node, spec: { ...spec, drainOrder } }), request.version)
     })
   }
 

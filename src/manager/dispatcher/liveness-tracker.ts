@@ -5,6 +5,7 @@ import {
   NodeState,
   NodeStatus,
   type ReportBatch,
+  Task,
   TaskState,
   TaskStatus,
   type TaskStatusUpdate,
@@ -12,7 +13,15 @@ import {
 import { type Clock, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { timestamp } from '../ca/index.js'
-import { ENFORCED_MESSAGE, mayStillRun } from '../objects/index.js'
+import {
+  acceptedStatus,
+  DESCRIPTION_COST_MIN,
+  STATUS_COST_MIN,
+  WRITE_RATE,
+  WriteLimiter,
+  withDescription,
+} from '../node-reports/index.js'
+import { ENFORCED_MESSAGE, mayStillRun, stateOf } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import {
   BEAT_MS,
@@ -71,6 +80,8 @@ export class NodeLivenessTracker implements ReportReceiver {
   readonly #reportedMs = new Map<string, number>()
   /** The nodes whose last status write failed. Each sweep writes them again. */
   readonly #unwritten = new Set<string>()
+  readonly #descriptionLimiter: WriteLimiter
+  readonly #statusLimiter: WriteLimiter
   readonly #orphans: Timer
   #sweepTimer: Timer
   #unknownTimer: Timer | null = null
@@ -84,6 +95,8 @@ export class NodeLivenessTracker implements ReportReceiver {
     private readonly clock: Clock,
     private readonly logger: Logger,
   ) {
+    this.#descriptionLimiter = new WriteLimiter(WRITE_RATE, clock)
+    this.#statusLimiter = new WriteLimiter(WRITE_RATE, clock)
     this.#restoreNodes()
     this.#nextSweep = clock.monotonic() + SWEEP_MS
     this.#sweepTimer = clock.after(SWEEP_MS, () => this.#sweep())
@@ -165,14 +178,33 @@ export class NodeLivenessTracker implements ReportReceiver {
   }
 
   #register(tx: Transaction, nodeId: string, description: NodeDescription, address: string): void {
-    const node = tx.get('node', nodeId)
-    if (node) updateIfChanged(tx, node, { ...node, description, status: { ...this.#statusOf(node), address } })
+    const registered = (view: Transaction): Node | null => {
+      const node = view.get('node', nodeId)
+      if (!node) return null
+      const next = {
+        ...withDescription(view, node, description, address),
+        status: { ...this.#statusOf(node), address },
+      }
+      return isSameNode(node, next) ? null : next
+    }
+    this.#descriptionLimiter.cancel(nodeId)
+    const next = registered(tx)
+    if (next === null) return
+    const cost = Math.max(DESCRIPTION_COST_MIN, Node.encode(next).length)
+    const apply = (later: Transaction): void => {
+      const node = registered(later)
+      if (node) later.update('node', node)
+    }
+    if (this.#descriptionLimiter.admit({ nodeId, objectId: nodeId, cost, apply })) tx.update('node', next)
+    else this.#writeHealth(tx, nodeId)
   }
 
   /** Writes the current health, since a heartbeat may have arrived while this write was queued. */
   #writeHealth(tx: Transaction, nodeId: string): void {
     const node = tx.get('node', nodeId)
-    if (node) updateIfChanged(tx, node, { ...node, status: this.#statusOf(node) })
+    if (!node) return
+    const next = { ...node, status: this.#statusOf(node) }
+    if (!isSameNode(node, next)) tx.update('node', next)
   }
 
   #statusOf(node: Node): NodeStatus {
@@ -187,20 +219,38 @@ export class NodeLivenessTracker implements ReportReceiver {
       : status
   }
 
-  #updateTaskStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskStatusUpdate): void {
-    const task = tx.get('task', taskId)
+  #updateTaskStatus(tx: Transaction, nodeId: string, update: TaskStatusUpdate): void {
+    const task = tx.get('task', update.taskId)
+    const status = update.status && acceptedStatus(update.status, this.clock.now())
     // The task was deleted meanwhile, or belongs to another node.
     if (!task || task.nodeId !== nodeId || !status) return
+    if (status.state >= stateOf(task)) this.#statusLimiter.cancel(task.id)
+    const next = this.#withStatus(task, status)
+    if (next === null) return
+    // A task has few states, so only the updates within one state need a limit.
+    if (stateOf(next) === stateOf(task) && !mayStillRun(task)) {
+      const cost = Math.max(STATUS_COST_MIN, Task.encode(next).length)
+      const apply = (later: Transaction): void => {
+        const current = later.get('task', task.id)
+        const updated = current && this.#withStatus(current, status)
+        if (updated) later.update('task', updated)
+      }
+      if (!this.#statusLimiter.admit({ nodeId, objectId: task.id, cost, apply })) return
+    }
+    tx.update('task', next)
+  }
+
+  /** Null if the status changes nothing. */
+  #withStatus(task: Task, status: TaskStatus): Task | null {
     const stored = task.status ?? TaskStatus.create()
     // The task stays rejected. But its node has stopped it now, so its addresses can be released.
     const reported =
       mayStillRun(task) && status.state > TaskState.TASK_RUNNING ? { ...stored, message: ENFORCED_MESSAGE } : status
     // The observed state never goes back. Orphaned is the last state.
-    if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return
+    if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const next = { ...reported, appliedBy: this.selfId, appliedAt: timestamp(this.clock.now()) }
     const same = (s: TaskStatus): Uint8Array => TaskStatus.encode({ ...s, appliedBy: '', appliedAt: null })
-    if (Buffer.compare(same(stored), same(next)) === 0) return
-    tx.update('task', { ...task, status: next })
+    return Buffer.compare(same(stored), same(next)) === 0 ? null : { ...task, status: next }
   }
 
   /** Takes over the nodes as the last leader left them. */
@@ -270,6 +320,8 @@ export class NodeLivenessTracker implements ReportReceiver {
     this.#nextSweep = now + waitMs
     this.#sweepTimer = this.clock.after(waitMs, () => this.#sweep())
     void this.#writeStatuses([...changed])
+    for (const limiter of [this.#descriptionLimiter, this.#statusLimiter])
+      void limiter.flush((writes) => this.#write(writes))
   }
 
   /** Whether the node's heartbeats may be missing only because another node, its manager, has failed. */
@@ -331,7 +383,7 @@ export class NodeLivenessTracker implements ReportReceiver {
   }
 }
 
-function updateIfChanged(tx: Transaction, node: Node, next: Node): void {
+function isSameNode(a: Node, b: Node): boolean {
   const encode = (n: Node): Uint8Array => Node.encode({ ...n, meta: null })
-  if (Buffer.compare(encode(node), encode(next)) !== 0) tx.update('node', next)
+  return Buffer.compare(encode(a), encode(b)) === 0
 }

@@ -288,6 +288,14 @@ function sameSpec(a: Node | null, b: Node): boolean {
   if (!a) return false
   if (a.spec === b.spec && a.ingressIndex === b.ingressIndex) return true
   const encode = (n: Node): Uint8Array =>
-    Node.encode({ ...n, meta: null, status: null, description: null, managerStatus: null, certificate: EMPTY })
+    Node.encode({
+      ...n,
+      meta: null,
+      status: null,
+      description: null,
+      rejected: null,
+      managerStatus: null,
+      certificate: EMPTY,
+    })
   return Buffer.compare(encode(a), encode(b)) === 0
 }

@@ -2,7 +2,7 @@ import { type FailingRoute, NodeState, type Service } from '#proto'
 import { desiredReplicas } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
-import { nodeName } from './gateway-nodes.js'
+import { nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
 
 interface Failure {
@@ -13,7 +13,7 @@ interface Failure {
 /** Domains that answer only with errors, as their gateways report it. */
 export const failingDomainProblems: ProblemRule = (view) => {
   const failures = new Map<string, Failure>()
-  for (const node of view.list('node')) {
+  for (const node of selectedNodes(view)) {
     if (node.status?.state === NodeState.NODE_DOWN) continue
     for (const route of node.description?.gateway?.failingRoutes ?? []) {
       const failure = failures.get(route.domain + route.path) ?? { route, gateways: [] }

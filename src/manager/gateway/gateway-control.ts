@@ -15,9 +15,10 @@ import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { holdsNode, requireManagers } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { thumbprintOf } from './acme-client.js'
+import { bindingFor, constraintsOf, isSelected, unboundNodes } from './binding.js'
 import { newKey } from './certificate.js'
 import { EAB_FEATURE, withExternalAccount } from './external-account.js'
-import { GATEWAY_FEATURE, isSelected, selectedNodes } from './gateway-nodes.js'
+import { GATEWAY_FEATURE, selectedNodes } from './gateway-nodes.js'
 import { internalSuffixes, normalName, quoted, secretOf } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
 import { ENABLE_TIMEOUT_MS } from './options.js'
@@ -64,13 +65,26 @@ export class GatewayControl {
 
   /**
    * Enables the gateway or changes its settings, and waits for the gateways' status. `change` gets the stored settings.
-   * They lack the HMAC key of the external account binding, which stays the same if `eabHmacKey` is "".
+   * They lack the HMAC key of the external account binding, which stays the same if `eabHmacKey` is "". With `rebind`,
+   * unchanged constraints are bound again, to the nodes that meet them now.
    *
    * @throws invalid; conflict `gatewayFailed` if it was disabled and no node can run it. It then stays disabled.
    */
-  async enable(change: (spec: GatewaySpec) => GatewaySpec, subnet: string, eabHmacKey = ''): Promise<GatewaySummary> {
+  async enable(
+    change: (spec: GatewaySpec) => GatewaySpec,
+    subnet: string,
+    eabHmacKey = '',
+    rebind = false,
+  ): Promise<GatewaySummary> {
     const before = await this.inspect()
-    await this.#configure({ enabled: true, spec: change(before.spec), subnet, eabHmacKey, revision: before.revision })
+    await this.#configure({
+      enabled: true,
+      spec: change(before.spec),
+      subnet,
+      eabHmacKey,
+      rebind,
+      revision: before.revision,
+    })
     const after = await this.#waitForGateways()
     if (before.enabled || after.nodes.some((n) => !n.error)) return after
     await this.#configure({ enabled: false, revision: after.revision })
@@ -153,12 +167,13 @@ export class GatewayControl {
       const cluster = requireCluster(tx)
       if ([cluster, stored].some((c) => (c.gateway?.revision ?? 0) !== request.revision))
         throw conflict('outOfSequence', "the gateway's settings were changed at the same time: try again")
+      const next = { ...gateway, binding: bindingFor(tx, gateway, request.rebind), revision: request.revision + 1 }
       if (request.enabled) {
         requireFeatures(tx, request)
-        checkPlacement(tx, spec)
+        checkPlacement(tx, next)
         ensureGatewayNetwork(tx, request.subnet)
       }
-      tx.update('cluster', { ...cluster, gateway: { ...gateway, revision: request.revision + 1 } })
+      tx.update('cluster', { ...cluster, gateway: next })
     })
     return Empty.create()
   }
@@ -221,8 +236,14 @@ async function withKeys(
 }
 
 /** Refuses constraints that select no node, and nodes on which a service publishes port 80 or 443. */
-function checkPlacement(view: ReadView, { constraints }: GatewaySpec): void {
-  const nodeIds = new Set(view.list('node').flatMap((n) => (isSelected(constraints, n) ? [n.id] : [])))
+function checkPlacement(view: ReadView, gateway: GatewayState): void {
+  const nodeIds = new Set(view.list('node').flatMap((n) => (isSelected(gateway, n) ? [n.id] : [])))
+  const constraints = constraintsOf(gateway)
+  if (nodeIds.size === 0 && unboundNodes(view, gateway).length > 0)
+    throw conflict(
+      'noGatewayNode',
+      `the nodes that met the constraints ${constraints.map(quoted).join(', ')} are gone: give --constraint again to select those that meet them now`,
+    )
   if (nodeIds.size === 0)
     throw conflict(
       'noGatewayNode',

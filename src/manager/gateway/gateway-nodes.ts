@@ -1,29 +1,24 @@
 import { type Domain, type GatewayStatus, type Node, NodeState } from '#proto'
 import { isWildcard } from '../../common/gateway.js'
 import { hasFeature } from '../objects/index.js'
-import { matchesConstraints } from '../placement/index.js'
 import type { ReadView } from '../store/index.js'
+import { isSelected } from './binding.js'
 
 /** The name in `common/features.ts`. */
 export const GATEWAY_FEATURE = 'gateway'
 /** Wildcards, h2c, access rules and error pages. */
 export const ROUTE_OPTIONS_FEATURE = 'gateway-route-options'
-const DEFAULT_CONSTRAINTS = ['node.role==manager']
-
-/** Whether the constraints select the node. Its availability does not matter, since DNS still points to a drained one. */
-export const isSelected = (constraints: readonly string[], node: Node): boolean =>
-  matchesConstraints(constraints.length > 0 ? constraints : DEFAULT_CONSTRAINTS, node)
 
 /** The nodes that are to run the gateway, whether they can or not. */
 export function selectedNodes(view: ReadView): readonly Node[] {
   const gateway = view.cluster()?.gateway
-  return gateway?.enabled ? view.list('node').filter((n) => isSelected(gateway.spec?.constraints ?? [], n)) : []
+  return gateway?.enabled ? view.list('node').filter((n) => isSelected(gateway, n)) : []
 }
 
 /** Whether the node runs the gateway, and so gets the certificates' keys. */
 export function isGatewayNode(view: ReadView, node: Node): boolean {
   const gateway = view.cluster()?.gateway
-  return !!gateway?.enabled && hasFeature(node, GATEWAY_FEATURE) && isSelected(gateway.spec?.constraints ?? [], node)
+  return !!gateway?.enabled && hasFeature(node, GATEWAY_FEATURE) && isSelected(gateway, node)
 }
 
 /** What the node has reported for the current settings; null if it has not yet. */

@@ -1,8 +1,9 @@
 import type { Domain, Node } from '#proto'
 import { timeText } from '../../common/index.js'
-import { hasFeature, holdsNode, joinsGateway, millis, usesGateway } from '../objects/index.js'
+import { hasFeature, holdsNode, isLostNode, joinsGateway, millis, usesGateway } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
+import { constraintsOf, unboundNodes } from './binding.js'
 import { GATEWAY_FEATURE, gatewayError, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
 import { EXPIRY_WARNING_MS, START_OVERDUE_MS } from './options.js'
@@ -27,6 +28,7 @@ export const gatewayProblems: ProblemRule = (view, nowMs) => {
   if (!isEnabled) return problems
   return [
     ...problems,
+    ...unboundProblems(view),
     ...nodes.flatMap((node) => nodeProblems(view, node, nowMs)),
     ...nodes.flatMap((node) => versionProblems(node, domains)),
     ...domains.flatMap((domain) => [...failureProblems(view, domain, nodes), ...expiryProblems(domain, nowMs)]),
@@ -46,6 +48,19 @@ function labelProblems(view: ReadView): Problem[] {
       remedy: `correct its labels: shoal service update --label-add KEY=VALUE ${name}`,
     }
   })
+}
+
+function unboundProblems(view: ReadView): Problem[] {
+  const gateway = view.cluster()!.gateway!
+  const flags = constraintsOf(gateway).map((constraint) => `--constraint '${constraint}'`)
+  return unboundNodes(view, gateway)
+    .filter((node) => !isLostNode(node))
+    .map((node) => ({
+      kind: 'gateway_node_unconfirmed',
+      subject: { type: 'node', name: nodeName(node), id: node.id },
+      cause: `is no gateway: node ${node.id} meets the gateway's constraints by its own report, but did not when they were set`,
+      remedy: `if it is meant to get the domains' private keys: shoal gateway enable ${flags.join(' ')}`,
+    }))
 }
 
 function versionProblems(node: Node, domains: readonly Domain[]): Problem[] {

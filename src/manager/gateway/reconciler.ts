@@ -10,6 +10,7 @@ import {
   WorkLoop,
 } from '../objects/index.js'
 import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js'
+import { bindStoredSettings } from './binding.js'
 import { certificateOfSecret } from './certificate.js'
 import { secretOf } from './labels.js'
 import { ensureGatewayNetwork, reconcileAttachments } from './network.js'
@@ -49,6 +50,7 @@ export class DomainReconciler {
     const view = store.view()
     const nowMs = clock.now()
     const writes = this.#areDomainsDirty ? planDomains(view, nowMs) : []
+    if (view.cluster()?.gateway?.binding === null) writes.unshift(bindStoredSettings)
     const hasNetwork = gatewayNetwork(view) !== null
     const isEnabled = view.cluster()?.gateway?.enabled ?? false
     // An automatic rollback can bring back a domain after the network was pruned.

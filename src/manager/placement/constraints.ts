@@ -49,6 +49,19 @@ export function matchesConstraints(constraints: readonly string[], node: Node): 
 const NODE_LABEL = 'node.labels.'
 const ENGINE_LABEL = 'engine.labels.'
 
+/** Whether only an operator can make a worker meet the constraint. A new worker meets `!=` and `node.role==worker`. */
+export function isAssignedByManagers({ key, isEqual, value }: Constraint): boolean {
+  const word = key.toLowerCase()
+  if (word === 'node.role') return compare(value, 'manager') === isEqual
+  return isEqual && (word === 'node.id' || word.startsWith(NODE_LABEL))
+}
+
+/** Whether the node itself determines its value for the key. */
+export function isReportedKey(key: string): boolean {
+  const word = key.toLowerCase()
+  return word !== 'node.id' && word !== 'node.role' && !word.startsWith(NODE_LABEL)
+}
+
 function matches({ key, isEqual, value }: Constraint, node: Node): boolean {
   const have = constraintValue(key, node)
   if (have === null) return false

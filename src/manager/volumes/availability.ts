@@ -9,8 +9,9 @@ import {
   VolumeOrigin,
   VolumeState,
 } from '#proto'
-import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
+import { hasFeature, hostnameOf, isLostNode, isManager } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
+import { claimants, nodesWithLaterCopy } from './reported-copies.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
 
 /** Why no task can start on a volume. */
@@ -38,6 +39,12 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
       remedy: `use it with \`shoal volume adopt ${name} ${hostnameOf(newer)}\``,
     }
   const home = index.view.get('node', volume.home)
+  const [claimant] = isLostNode(home) ? claimants(index, volume) : []
+  if (claimant)
+    return {
+      cause: `is on ${volume.homeHostname}, which ${home ? 'is down' : 'was removed from the swarm'}; node ${claimant.id} (${hostnameOf(claimant)}) reports its data`,
+      remedy: `if that is the same host, or you have moved the disk there, run \`shoal volume adopt ${name} ${claimant.id}\`; otherwise that node may be compromised`,
+    }
   if (home === null)
     return {
       cause: `is on ${volume.homeHostname}, which was removed from the swarm`,
@@ -92,11 +99,17 @@ export function isMissing(volume: Volume, home: Node): boolean {
   return false
 }
 
-/** A node with a later generation than the store's, which means that the store was restored from an older backup. */
-export const newerCopyNode = (index: VolumeIndex, volume: Volume): Node | null =>
-  index
-    .copies(volumeName(volume))
-    .find(({ copy }) => copy.volumeId === volume.id && copy.generation > volume.generation)?.node ?? null
+/**
+ * A node with a later generation than the store's, which means that the store is older than the data. Another worker's
+ * report counts only if that is plausible: the store comes from a backup, or the home has given up its copy.
+ */
+export function newerCopyNode(index: VolumeIndex, volume: Volume): Node | null {
+  const home = index.view.get('node', volume.home)
+  const isPlausible = volume.isFromBackup || (home !== null && isMissing(volume, home))
+  return (
+    nodesWithLaterCopy(index, volume).find((node) => isPlausible || node.id === volume.home || isManager(node)) ?? null
+  )
+}
 
 /** Whether a user of the volume is on another copy than the current one. */
 export function isOutdated(task: Task, volume: Volume): boolean {

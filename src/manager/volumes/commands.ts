@@ -2,7 +2,7 @@ import { CopyState, type Node, type Volume, type VolumeCopy, VolumeOrigin, type 
 import { conflict, forbidden, notFound } from '../../common/index.js'
 import { hasFeature, hostnameOf, isIncompleteCopy, isLostNode, lookUp, refused } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { hasCurrentCopy, isMissing, newerCopyNode } from './availability.js'
+import { hasCurrentCopy, isMissing } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
 import {
   findVolume,
@@ -18,6 +18,7 @@ import {
   withNewCopy,
 } from './homes.js'
 import { withMoveEnded } from './move-plan.js'
+import { nodesWithLaterCopy } from './reported-copies.js'
 import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
@@ -56,11 +57,17 @@ export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRe
         : `node ${host} has only a retired copy of volume ${name}, which lacks all later writes: use it with --retired`,
     )
   for (const { task } of index.tasks(name)) if (task.dataLeftOn !== '') tx.update('task', { ...task, dataLeftOn: '' })
-  if (!retired && known?.home === node.id && hasCurrentCopy(node, known) && newerCopyNode(index, known) === null) return
+  if (
+    !retired &&
+    known?.home === node.id &&
+    hasCurrentCopy(node, known) &&
+    nodesWithLaterCopy(index, known).length === 0
+  )
+    return
   const next = retired
     ? { origin: VolumeOrigin.ORIGIN_COPY, copyId: newestRetired! }
     : { origin: VolumeOrigin.ORIGIN_EXISTING, copyId: newId() }
-  saveVolume(tx, withNewCopy(index, known ?? newVolume(newId(), name, labelsOf(index, name)), { node, ...next }))
+  saveVolume(tx, withNewCopy(index, known ?? newVolume(newId(), name, labelsOf(index, name, node)), { node, ...next }))
 }
 
 /** Gives up data that cannot be reached: the next task starts on an empty volume. A copy that returns is retired. */

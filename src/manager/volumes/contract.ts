@@ -27,6 +27,12 @@ export const HOME_LABEL = 'shoal.home'
 /** A volume with this label gets a home as if the cluster had homes on, since a backup needs one place to read from. */
 export const BACKUP_LABEL = 'shoal.backup'
 
+/** The label `shoal.backup`, and those that begin with `shoal.backup.`. */
+export const isBackupLabel = (key: string): boolean => key === BACKUP_LABEL || key.startsWith(`${BACKUP_LABEL}.`)
+
+export const backupLabels = (labels: Readonly<Record<string, string>>): Record<string, string> =>
+  Object.fromEntries(Object.entries(labels).filter(([key]) => isBackupLabel(key)))
+
 /** A task's mount of a named local volume without driver options, whose name depends on neither node nor task id. */
 export interface VolumeUse {
   /** With templates expanded, as are the labels. */

@@ -14,6 +14,7 @@ import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
+import { laterCopies } from './reported-copies.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
 /** The volume with exactly this name; null if it has no home. */
@@ -33,7 +34,7 @@ export function withNewCopy(
   volume: Volume,
   next: { readonly node: Node | null; readonly origin: VolumeOrigin; readonly copyId: string },
 ): Volume {
-  const reported = (index.allCopies.get(volumeName(volume)) ?? []).filter(({ copy }) => copy.volumeId === volume.id)
+  const reported = laterCopies(index, volume)
   return {
     ...volume,
     home: next.node?.id ?? '',
@@ -43,12 +44,16 @@ export function withNewCopy(
     origin: next.origin,
     state: VolumeState.VOLUME_PENDING,
     move: null,
+    isFromBackup: false,
   }
 }
 
-/** The labels that services give the volume in their mounts, or else those of a volume that was created by hand. */
-export function labelsOf(index: VolumeIndex, name: string): Record<string, string> {
-  return mountLabels(index, name) ?? { ...(index.localCopies(name)[0] ?? index.copies(name)[0])?.copy.labels }
+/**
+ * The labels that services give the volume in their mounts, or else those of a volume that was created by hand, as far
+ * as they are trusted. `home`: the node that is becoming its home.
+ */
+export function labelsOf(index: VolumeIndex, name: string, home?: Node): Record<string, string> {
+  return mountLabels(index, name) ?? index.copyLabels(name, home)
 }
 
 /** Null if no service gives the volume labels. Where services disagree, the oldest wins. */
@@ -84,7 +89,7 @@ export function volumeWithHome(view: ReadView, name: string, newId: () => string
   const nodes = index.dataNodes(name).flatMap((id) => view.get('node', id) ?? [])
   if (nodes.length === 0) throw noSuchVolume(name)
   if (nodes.length > 1) throw conflict('volumeAmbiguous', ambiguousMessage(name, nodes), { name })
-  const volume = newVolume(newId(), name, labelsOf(index, name))
+  const volume = newVolume(newId(), name, labelsOf(index, name, nodes[0]))
   return withNewCopy(index, volume, { node: nodes[0]!, origin: VolumeOrigin.ORIGIN_ANY, copyId: newId() })
 }
 
@@ -106,7 +111,8 @@ export function requireHomeAllowed(view: ReadView, index: VolumeIndex, name: str
   if (chosen) requireNoExternalVolume(index, name, chosen)
   else if (index.isExternal(name))
     throw conflict('volumeWithoutHome', `volume ${name} has a plugin or driver options, so its data is not on one node`)
-  if (labelsOf(index, name)[HOME_LABEL] === 'none')
+  const [only, ...others] = index.localCopies(name).map(({ node }) => node)
+  if (labelsOf(index, name, chosen ?? (others.length === 0 ? only : undefined))[HOME_LABEL] === 'none')
     throw conflict('volumeWithoutHome', `volume ${name} has the label ${HOME_LABEL}=none: remove the label first`)
 }
 

@@ -2,7 +2,7 @@ import { CopyState, MovePhase, type Volume } from '#proto'
 import { hostnameOf, lastBackupMs } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
-import { findVolume, labelsOf } from './homes.js'
+import { findVolume, mountLabels } from './homes.js'
 import { type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
 
 /** A named local volume as `shoal volume ls --cluster` shows it. */
@@ -30,7 +30,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
     const volume = findVolume(view, name)
     return {
       name,
-      labels: volume?.spec?.annotations?.labels ?? labelsOf(index, name),
+      labels: volume?.spec?.annotations?.labels ?? mountLabels(index, name) ?? index.copies(name)[0]?.copy.labels ?? {},
       volume,
       lastBackupMs: lastBackupMs(view, name),
       services: index

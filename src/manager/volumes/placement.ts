@@ -168,7 +168,7 @@ export class VolumePlacement {
   #homeOn(name: string, node: Node, newId: () => string): Volume {
     const stored = this.#find(name)
     if (stored !== null && stored.home !== '') return stored
-    const bare = stored ?? newVolume(newId(), name, labelsOf(this.#index, name))
+    const bare = stored ?? newVolume(newId(), name, labelsOf(this.#index, name, node))
     const volume = withNewCopy(this.#index, bare, { node, origin: bare.origin, copyId: newId() })
     this.#chosen.set(name, { volume, stored })
     return volume

@@ -1,4 +1,4 @@
-import { CopyState, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
@@ -6,6 +6,7 @@ import { HOME_LABEL } from './contract.js'
 import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
+import { rejoinedHome } from './reported-copies.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
@@ -48,7 +49,7 @@ function* homesForRunningTasks(view: ReadView, index: VolumeIndex, newId: () => 
     })
     const nodes = new Set(claims.map(({ task }) => task.nodeId))
     const node = nodes.size === 1 ? view.get('node', claims[0]!.task.nodeId) : null
-    const labels = node ? labelsOf(index, name) : {}
+    const labels = node ? labelsOf(index, name, node) : {}
     // The tasks may be of an older spec than the one that has the label.
     if (node === null || labels[HOME_LABEL] === 'none') continue
     const volume = withNewCopy(index, newVolume(newId(), name, labels), {
@@ -67,10 +68,7 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   const name = volumeName(volume)
   let home = index.view.get('node', volume.home)
   // A host that joins again has another node id, but the same copy.
-  if (volume.home !== '' && isLostNode(home) && volume.move === null) {
-    const copies = [...index.copies(name), ...index.copies(name, CopyState.COPY_STAGED)]
-    home = copies.find(({ node, copy }) => copy.id === volume.copyId && !isLostNode(node))?.node ?? home
-  }
+  if (volume.home !== '' && isLostNode(home) && volume.move === null) home = rejoinedHome(index, volume) ?? home
   const labels = mountLabels(index, name) ?? volume.spec?.annotations?.labels ?? {}
   const next: Volume = {
     ...volume,

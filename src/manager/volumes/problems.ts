@@ -3,15 +3,21 @@ import { timeText } from '../../common/index.js'
 import { desiredReplicas, hostnameOf, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/contract.js'
-import { unavailability } from './availability.js'
+import { newerCopyNode, unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
 import { HomePolicy } from './policy.js'
+import { nodesWithLaterCopy } from './reported-copies.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
 /** Volumes that services wait for, that lack the home that a label asks for, and tasks that run without their data. */
 export const volumeProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
-  return [...unavailableVolumes(view, index), ...dataLeftBehind(view, index), ...volumesWithoutHome(view, index)]
+  return [
+    ...unavailableVolumes(view, index),
+    ...dataLeftBehind(view, index),
+    ...volumesWithoutHome(view, index),
+    ...ignoredCopies(view, index),
+  ]
 }
 
 function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Problem> {
@@ -23,6 +29,21 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
     const cause = unavailable.cause + (backupMs === null ? '' : ` (last backup: ${timeText(backupMs)})`)
     if (index.services(name).some(({ service }) => isToRun(service)))
       yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable, cause }
+  }
+}
+
+/** Copies that claim to be newer, but do not keep tasks from starting. */
+function* ignoredCopies(view: ReadView, index: VolumeIndex): Iterable<Problem> {
+  for (const volume of view.list('volume')) {
+    const [node] = nodesWithLaterCopy(index, volume)
+    if (!node || volume.home === '' || newerCopyNode(index, volume) !== null) continue
+    const name = volumeName(volume)
+    yield {
+      kind: 'volume_newer_copy',
+      subject: { type: 'volume', name },
+      cause: `stays on ${volume.homeHostname}, although ${hostnameOf(node)} reports a newer copy`,
+      remedy: `if the managers have lost state, use that copy with \`shoal volume adopt ${name} ${node.id}\`; otherwise that node may be compromised: keep the data with \`shoal volume adopt ${name} ${volume.home}\``,
+    }
   }
 }
 

@@ -1,7 +1,16 @@
 import { CopyState, type Node, type Service, type Task, type Volume, type VolumeCopy } from '#proto'
-import { desiredReplicas, hasFeature, holdsNode, isGlobal, isWanted } from '../objects/index.js'
+import {
+  desiredReplicas,
+  equal,
+  hasFeature,
+  holdsNode,
+  isGlobal,
+  isManager,
+  isWanted,
+  volumeJobId,
+} from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
 
 /** A copy of a volume, and the node that reports it. */
@@ -93,7 +102,38 @@ export class VolumeIndex {
 
   /** A label from the mount or else from a volume that was created by hand; "" if neither has it. */
   label(use: VolumeUse, key: string): string {
-    return use.labels[key] ?? this.localCopies(use.name).find(({ copy }) => key in copy.labels)?.copy.labels[key] ?? ''
+    return use.labels[key] ?? this.copyLabels(use.name)[key] ?? ''
+  }
+
+  /**
+   * The labels of the volumes of this name that were created by hand, as far as they are trusted. A worker's backup labels
+   * need confirmation. Its other labels count if it runs the volume's tasks, or is becoming its `home`.
+   */
+  copyLabels(name: string, home?: Node): Record<string, string> {
+    const local = this.localCopies(name)
+    const trusted = (local.length > 0 ? local : this.copies(name)).flatMap((reported) => {
+      const { node, copy } = reported
+      const labels = Object.entries(copy.labels)
+      if (labels.length === 0 || this.isConfirmed(reported)) return labels
+      const isUsed = node.id === home?.id || this.#taskNodes(name).has(node.id)
+      return isUsed ? labels.filter(([key]) => !isBackupLabel(key)) : []
+    })
+    // Where copies disagree, the first wins.
+    return Object.fromEntries(trusted.reverse())
+  }
+
+  /** Whether the copy is a manager's, or a manager has given or accepted the backup labels that it has now. */
+  isConfirmed({ node, copy }: NodeCopy): boolean {
+    if (isManager(node)) return true
+    const labels = backupLabels(copy.labels)
+    const isFromMount = ({ task, use }: TaskUse): boolean =>
+      task.nodeId === node.id && equal(backupLabels(use.labels), labels)
+    if (this.tasks(copy.name).some(isFromMount)) return true
+    const job = this.view.get('backupJob', volumeJobId(copy.name))
+    if (job === null) return false
+    // The schedules of an older version count until the leader has confirmed them (backups/confirmation.ts).
+    if (job.confirmed === null) return job.schedule !== null || job.error !== '' || job.lastBackup?.nodeId === node.id
+    return job.confirmed.nodeIds.includes(node.id) && equal(job.confirmed.labels, labels)
   }
 
   services(name: string): readonly ServiceUse[] {

@@ -149,6 +149,7 @@ test('after a rebuild, a volume waits for a node that meets the constraints, and
   const old = await Cluster.create(t)
   const key = await old.addTarget()
   await old.deploy(HOURLY, ['node.labels.db==1'])
+  await old.runTask('w1')
   await old.wait(31 * MINUTE)
   old.answer = null
   await old.backups.startBackup(StartBackupRequest.create())
@@ -255,6 +256,7 @@ test('a volume that was created with a schedule is backed up without a service, 
   const c = await Cluster.create(t)
   await c.addTarget()
   await c.report('w1', [{ name: 'db', labels: HOURLY }])
+  await c.backUp()
   await c.deploy({})
   await c.removeService()
   c.answer = { failure: { kind: 'unavailable', code: 'targetFull', message: 'no space left' } }

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Domain, DomainRoute, GatewayStatus, RouteAccess, ServiceAction } from '#proto'
+import { Domain, DomainRoute, GatewaySpec, GatewayState, GatewayStatus, RouteAccess, ServiceAction } from '#proto'
 import { domainStatus } from '../../../src/common/domain-status.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
@@ -7,7 +7,7 @@ import { type RouteSummary, summarizeDomain } from '../../../src/manager/gateway
 import { startCluster } from '../support/cluster.js'
 
 test('a domain that gateways report as failing is one problem, unless its service was stopped', async (t) => {
-  const c = await startCluster(3)
+  const c = await startCluster(4)
   const serviceId = await c.createService('web')
   const failingRoutes = ['shop.test', 'removed.test'].map((domain) => ({ domain, path: '', hasConnectErrors: true }))
   await c.store.update((tx) => {
@@ -15,6 +15,8 @@ test('a domain that gateways report as failing is one problem, unless its servic
     const access = RouteAccess.create({ serviceId, allow: ['192.0.2.0/24'] })
     const routes = [DomainRoute.create({ serviceId: RESTRICTED_SERVICE_ID, port: 81, access })]
     tx.create('domain', Domain.create({ id: 'shop.test', routes }))
+    const spec = GatewaySpec.create({ constraints: ['node.id!=n4'] })
+    tx.update('cluster', { ...tx.cluster()!, gateway: GatewayState.create({ enabled: true, spec }) })
     const gateway = GatewayStatus.create({ failingRoutes })
     for (const node of tx.list('node')) tx.update('node', { ...node, description: { ...node.description!, gateway } })
   })
@@ -25,9 +27,8 @@ test('a domain that gateways report as failing is one problem, unless its servic
     'domain_failing shop.test: answers only with errors on n1, n2: the gateway cannot connect to port 81 of service web',
   ])
   const view = c.store.view()
-  const [{ failingOn }] = summarizeDomain(view, view.get('domain', 'shop.test')!, view.list('node')).routes as [
-    RouteSummary,
-  ]
+  const [{ failingOn }] = summarizeDomain(view, view.get('domain', 'shop.test')!, view.list('node').slice(0, 3))
+    .routes as [RouteSummary]
   t.deepEqual(failingOn, ['n1', 'n2'])
   const json = { Gateways: 3, TLS: 'none', ServedBy: ['n1'], Routes: [{ ReadyTasks: 1, FailingOn: failingOn }] }
   t.is(domainStatus(json as never, 0), 'failing')
