@@ -81,26 +81,50 @@ Napi::Value WriteFiles(const Napi::CallbackInfo &info) {
   });
 }
 
+bool ReadAll(const std::string &path, std::string &text, Failure &f) {
+  int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) {
+    f = Fail("open", path, "cannot read " + path);
+    return false;
+  }
+  char piece[16384];
+  ssize_t n;
+  while ((n = read(fd, piece, sizeof piece)) > 0 || (n < 0 && errno == EINTR))
+    if (n > 0) text.append(piece, static_cast<size_t>(n));
+  if (n < 0) f = Fail("read", path, "cannot read " + path);
+  close(fd);
+  return n == 0;
+}
+
 Napi::Value ReadText(const Napi::CallbackInfo &info) {
   std::string path = info[0].ToString().Utf8Value();
   auto text = std::make_shared<std::string>();
   return Task::Run(
-      info.Env(),
-      [=](Failure &f) {
-        int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-        if (fd < 0) {
-          f = Fail("open", path, "cannot read " + path);
-          return false;
-        }
-        char piece[16384];
-        ssize_t n;
-        while ((n = read(fd, piece, sizeof piece)) > 0 || (n < 0 && errno == EINTR))
-          if (n > 0) text->append(piece, static_cast<size_t>(n));
-        if (n < 0) f = Fail("read", path, "cannot read " + path);
-        close(fd);
-        return n == 0;
-      },
+      info.Env(), [=](Failure &f) { return ReadAll(path, *text, f); },
       [=](Napi::Env env) -> Napi::Value { return Napi::String::New(env, *text); });
+}
+
+// [path, ...] -> [text, ...]. A file that the kernel does not have, or no longer has, reads as "".
+Napi::Value ReadKernelTexts(const Napi::CallbackInfo &info) {
+  Napi::Array list = info[0].As<Napi::Array>();
+  std::vector<std::string> paths;
+  for (uint32_t i = 0; i < list.Length(); i++) paths.push_back(Napi::Value(list[i]).ToString().Utf8Value());
+  auto texts = std::make_shared<std::vector<std::string>>(paths.size());
+  return Task::Run(
+      info.Env(),
+      [texts, paths = std::move(paths)](Failure &f) {
+        for (size_t i = 0; i < paths.size(); i++) {
+          if (paths[i].empty() || ReadAll(paths[i], (*texts)[i], f)) continue;
+          if (f.eno != ENOENT && f.eno != ENODEV && f.eno != EOPNOTSUPP) return false;
+          (*texts)[i].clear();
+        }
+        return true;
+      },
+      [texts](Napi::Env env) -> Napi::Value {
+        Napi::Array result = Napi::Array::New(env, texts->size());
+        for (uint32_t i = 0; i < texts->size(); i++) result.Set(i, (*texts)[i]);
+        return result;
+      });
 }
 
 }  // namespace
@@ -108,4 +132,5 @@ Napi::Value ReadText(const Napi::CallbackInfo &info) {
 void RegisterFiles(Napi::Env env, Napi::Object exports) {
   exports.Set("writeFiles", Napi::Function::New(env, WriteFiles, "writeFiles"));
   exports.Set("readText", Napi::Function::New(env, ReadText, "readText"));
+  exports.Set("readKernelTexts", Napi::Function::New(env, ReadKernelTexts, "readKernelTexts"));
 }

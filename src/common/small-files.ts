@@ -13,6 +13,7 @@ interface NativeFiles {
   /** Four values a step: kind, path, text, mode. */
   writeFiles(steps: readonly (string | number)[]): Promise<void>
   readText(path: string): Promise<string>
+  readKernelTexts(paths: readonly string[]): Promise<string[]>
 }
 
 let loaded: NativeFiles | null = null
@@ -40,3 +41,9 @@ export function writeSmallFiles(steps: readonly FileStep[]): Promise<void> {
 
 /** Reads a small file in one thread pool job. */
 export const readSmallFile = (path: string): Promise<string> => native().readText(path)
+
+/**
+ * Reads files of /proc and of cgroups in one thread pool job, so that a slow read does not hold the event loop. The
+ * text is "" for an empty path, and for a controller or cgroup that does not exist (any more).
+ */
+export const readKernelFiles = (paths: readonly string[]): Promise<string[]> => native().readKernelTexts(paths)

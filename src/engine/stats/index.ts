@@ -1,21 +1,11 @@
-import { readFile } from 'node:fs/promises'
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
+import { readKernelFiles } from '../../common/index.js'
 import { type CgroupMount, cgroupMounts } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import type { EngineContext } from '../context.js'
 import type { StatsSample, StatsScope } from '../contract.js'
 import { parseBlkio, parseFlat, parseIoStat, parseProcStat, ticksToNs } from './parse.js'
-
-/** A file's text; "" if the controller or the container does not exist (any more). */
-const text = async (path: string): Promise<string> => {
-  try {
-    return await readFile(path, 'utf8')
-  } catch (caught) {
-    if (['ENOENT', 'ENODEV', 'EOPNOTSUPP'].includes((caught as NodeJS.ErrnoException).code ?? '')) return ''
-    throw caught
-  }
-}
 
 /** "max" and the huge numbers of cgroup v1 mean that there is no limit, which is 0 here. */
 const limit = (value: string): number => {
@@ -34,14 +24,18 @@ type CgroupStats = Omit<StatsSample, 'readMs' | 'systemCpuNs' | 'onlineCpus' | '
 /** Reads a container's counters once. If it does not run, all of them are zero, as with docker. */
 export async function readStats(ctx: EngineContext, container: Container, scope: StatsScope): Promise<StatsSample> {
   const readMs = ctx.clock.now()
-  const host = scope === 'all' ? parseProcStat(await text('/proc/stat')) : { systemNs: 0, onlineCpus: 0 }
   const { live } = container
-  if (!live) return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks: [], ...ZERO_STATS }
-  const [stats, networks] = await Promise.all([
-    readCgroupStats(live.cgroup, scope),
-    container.record.networkMode === 'host' ? [] : ctx.networks.stats(container.id),
+  const [host, stats, networks] = await Promise.all([
+    scope === 'all' ? readHostCpu() : { systemNs: 0, onlineCpus: 0 },
+    live ? readCgroupStats(live.cgroup, scope) : ZERO_STATS,
+    live && container.record.networkMode !== 'host' ? ctx.networks.stats(container.id) : [],
   ])
   return { readMs, systemCpuNs: host.systemNs, onlineCpus: host.onlineCpus, networks, ...stats }
+}
+
+async function readHostCpu(): Promise<ReturnType<typeof parseProcStat>> {
+  const [text] = await readKernelFiles(['/proc/stat'])
+  return parseProcStat(text!)
 }
 
 /**
@@ -78,32 +72,32 @@ export async function readCgroupStats(cgroup: string, scope: StatsScope = 'all')
 }
 
 async function version1(mounts: readonly CgroupMount[], cgroup: string, scope: StatsScope): Promise<CgroupStats> {
-  const read = async (controller: string, file: string): Promise<string> => {
+  const path = (controller: string, file: string): string => {
     const mount = mounts.find((m) => m.controllers.includes(controller))
-    return mount && (scope === 'all' || USAGE_FILES[1].has(file)) ? text(join(mount.path, cgroup, file)) : ''
+    return mount && (scope === 'all' || USAGE_FILES[1].has(file)) ? `${mount.path}/${cgroup}/${file}` : ''
   }
   const [usage, perCore, acct, cpuStat, memUsage, memMax, memLimit, memStat, pids, pidsMax, bytes, ops] =
-    await Promise.all([
-      read('cpuacct', 'cpuacct.usage'),
-      read('cpuacct', 'cpuacct.usage_percpu'),
-      read('cpuacct', 'cpuacct.stat'),
-      read('cpu', 'cpu.stat'),
-      read('memory', 'memory.usage_in_bytes'),
-      read('memory', 'memory.max_usage_in_bytes'),
-      read('memory', 'memory.limit_in_bytes'),
-      read('memory', 'memory.stat'),
-      read('pids', 'pids.current'),
-      read('pids', 'pids.max'),
-      read('blkio', 'blkio.throttle.io_service_bytes'),
-      read('blkio', 'blkio.throttle.io_serviced'),
+    await readKernelFiles([
+      path('cpuacct', 'cpuacct.usage'),
+      path('cpuacct', 'cpuacct.usage_percpu'),
+      path('cpuacct', 'cpuacct.stat'),
+      path('cpu', 'cpu.stat'),
+      path('memory', 'memory.usage_in_bytes'),
+      path('memory', 'memory.max_usage_in_bytes'),
+      path('memory', 'memory.limit_in_bytes'),
+      path('memory', 'memory.stat'),
+      path('pids', 'pids.current'),
+      path('pids', 'pids.max'),
+      path('blkio', 'blkio.throttle.io_service_bytes'),
+      path('blkio', 'blkio.throttle.io_serviced'),
     ])
-  const split = parseFlat(acct)
-  const cpu = parseFlat(cpuStat)
+  const split = parseFlat(acct!)
+  const cpu = parseFlat(cpuStat!)
   return {
     cpuTotalNs: Number(usage),
     cpuUserNs: ticksToNs(split.user ?? 0),
     cpuKernelNs: ticksToNs(split.system ?? 0),
-    cpuPerCoreNs: perCore.trim().split(/\s+/).filter(Boolean).map(Number),
+    cpuPerCoreNs: perCore!.trim().split(/\s+/).filter(Boolean).map(Number),
     throttling: {
       periods: cpu.nr_periods ?? 0,
       throttledPeriods: cpu.nr_throttled ?? 0,
@@ -111,16 +105,16 @@ async function version1(mounts: readonly CgroupMount[], cgroup: string, scope: S
     },
     memoryUsageBytes: Number(memUsage),
     memoryMaxUsageBytes: Number(memMax),
-    memoryLimitBytes: limit(memLimit) || totalmem(),
-    memoryStats: parseFlat(memStat),
+    memoryLimitBytes: limit(memLimit!) || totalmem(),
+    memoryStats: parseFlat(memStat!),
     pidsCurrent: Number(pids),
-    pidsLimit: limit(pidsMax),
-    blkio: parseBlkio(bytes, ops),
+    pidsLimit: limit(pidsMax!),
+    blkio: parseBlkio(bytes!, ops!),
   }
 }
 
 async function version2(dir: string, scope: StatsScope): Promise<CgroupStats> {
-  const [cpuStat, current, peak, max, memStat, pids, pidsMax, io] = await Promise.all(
+  const [cpuStat, current, peak, max, memStat, pids, pidsMax, io] = await readKernelFiles(
     [
       'cpu.stat',
       'memory.current',
@@ -130,7 +124,7 @@ async function version2(dir: string, scope: StatsScope): Promise<CgroupStats> {
       'pids.current',
       'pids.max',
       'io.stat',
-    ].map(async (file) => (scope === 'all' || USAGE_FILES[2].has(file) ? text(join(dir, file)) : '')),
+    ].map((file) => (scope === 'all' || USAGE_FILES[2].has(file) ? `${dir}/${file}` : '')),
   )
   const cpu = parseFlat(cpuStat!)
   return {

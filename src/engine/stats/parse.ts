@@ -57,6 +57,8 @@ export function parseProcStat(text: string): { readonly systemNs: number; readon
   let systemNs = 0
   let onlineCpus = 0
   for (const line of text.split('\n')) {
+    // Other lines have a number for each interrupt.
+    if (!line.startsWith('cpu')) continue
     const [name = '', ...fields] = line.split(/\s+/)
     // The fields are user nice system idle iowait irq softirq. The time of guests is part of user.
     if (name === 'cpu') systemNs = fields.slice(0, 7).reduce((sum, f) => sum + Number(f), 0) * NS_PER_TICK
