@@ -182,7 +182,7 @@ static int run(int argc, char **argv)
 	if (strcmp(command, "send") == 0)
 		return command_send(need(apply.root, "root"));
 	if (strcmp(command, "receive") == 0)
-		return command_receive(need(apply.root, "root"));
+		return command_receive(need(apply.root, "root"), apply.resume);
 	if (strcmp(command, "list") == 0)
 		return command_list(need(apply.root, "root"));
 	if (strcmp(command, "inherit") == 0)

@@ -1,6 +1,7 @@
 /*
  * receive: applies the stream of `send` to a directory that nothing else writes to. After each pass it reads back what it
  * wrote and flushes it. It succeeds if the digests agree after the final pass. No name or link leads out of the directory.
+ * With --resume the directory may have a partial copy, whose inventory is printed first.
  */
 #include "volume.h"
 
@@ -224,7 +225,7 @@ static void receive_named(struct receiver *r, enum volume_op op)
 	free(name);
 }
 
-int command_receive(const char *root)
+int command_receive(const char *root, bool resumes)
 {
 	static struct receiver r;
 	static struct inode_state tree;
@@ -233,6 +234,10 @@ int command_receive(const char *root)
 		report_fail(errno, root, "cannot open the directory");
 	r.levels[0].inode = &tree;
 	unsigned char digest[SHA256_DIGEST_LENGTH];
+	if (resumes) {
+		scan_volume(fd, &tree, &(struct scan_options){ .settled_before = INT64_MAX }, digest);
+		print_inventory(&tree);
+	}
 	for (enum volume_op op = 0; op != OP_END;) {
 		op = (uint8_t)*stream_take(1);
 		if (op == OP_LEAVE)

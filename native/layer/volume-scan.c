@@ -239,6 +239,11 @@ static bool scan_file(struct scan *s, struct level *l, struct child *c, struct s
 	int fd = open_regular(l, c->name, st);
 	if (fd < 0)
 		return false;
+	if (c->inode && c->inode->is_resumed) {
+		c->inode->is_resumed = false;
+		c->inode->dev = st->st_dev;
+		c->inode->ino = st->st_ino;
+	}
 	bool is_new = !is_same_inode(c->inode, st);
 	set_ctime(s, is_new ? replace_inode(c, st) : c->inode, st);
 	struct metadata m;

@@ -1,4 +1,7 @@
-/* send: writes a volume to standard output, in one pass for each byte on standard input: "p", or "f" for the final one. */
+/*
+ * send: writes a volume to standard output, in one pass for each byte on standard input: "p", or "f" for the final one.
+ * The target's inventory may come before them.
+ */
 #include "volume.h"
 
 #include <errno.h>
@@ -30,6 +33,8 @@ int command_send(const char *root)
 		report_fail(errno, root, "cannot open the volume");
 	static struct inode_state tree;
 	unsigned char digest[SHA256_DIGEST_LENGTH];
+	if (ungetc(getchar(), stdin) == '#')
+		read_inventory(&tree);
 	for (int command; (command = getchar()) != 'f';) {
 		if (command != 'p')
 			report_fail(command == EOF ? EPIPE : EPROTO, NULL, "no request for the final pass");

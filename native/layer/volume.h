@@ -52,6 +52,7 @@ struct inode_state {
 	ino_t ino;
 	struct timespec ctime;
 	bool is_current; /* any later change shows in the ctime */
+	bool is_resumed; /* known only from the target's inventory: it stands for the file that has its name */
 	unsigned char digest[SHA256_DIGEST_LENGTH];
 	struct block_hash *blocks;
 	uint64_t n_blocks;
@@ -76,6 +77,13 @@ void scan_volume(int fd, struct inode_state *root, const struct scan_options *o,
 struct child *find_child(const struct inode_state *directory, const char *name);
 void release_inode(struct inode_state *inode);
 bool is_zero(const char *data, size_t size);
+
+/* ------------------------------------------------------------------ volume-inventory.c */
+
+/* To standard output, after a scan. */
+void print_inventory(const struct inode_state *root);
+/* From standard input, into an empty tree. */
+void read_inventory(struct inode_state *root);
 
 /* ------------------------------------------------------------------ volume-xattrs.c */
 

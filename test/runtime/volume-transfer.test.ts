@@ -32,13 +32,16 @@ const sh = (cwd: string, script: string): string => execFileSync('sh', ['-ec', s
 const LISTING = `find . -type d -printf '%p %m %U %G %T@\\n' -o -printf '%p %y %m %U %G %T@ %s %n %l\\n' | LC_ALL=C sort
 find . -type f -size -100M -print0 | LC_ALL=C sort -z | xargs -0r md5sum`
 
-function transfer(t: ExecutionContext, alter: (chunk: Buffer) => Buffer = (chunk) => chunk) {
-  const root = temporaryDirectory(t)
+/** With `earlier`, it continues in that transfer's directories. */
+function transfer(t: ExecutionContext, alter = (chunk: Buffer): Buffer => chunk, earlier?: { root: string }) {
+  const root = earlier?.root ?? temporaryDirectory(t)
   const [from, to] = [join(root, 'from'), join(root, 'to')]
-  for (const directory of [from, to]) mkdirSync(directory)
+  for (const directory of [from, to]) mkdirSync(directory, { recursive: true })
   const tool = new LayerTool(LAYER_TOOL)
-  const [sender, receiver] = [tool.start('send', ['--root', from]), tool.start('receive', ['--root', to])]
-  t.teardown(() => Promise.all([sender.kill(), receiver.kill()]).then(() => {}))
+  const sender = tool.start('send', ['--root', from])
+  const receiver = tool.start('receive', ['--root', to, ...(earlier ? ['--resume'] : [])])
+  const kill = () => Promise.all([sender.kill(), receiver.kill()]).then(() => {})
+  t.teardown(kill)
   sender.stdout.pipe(new Transform({ transform: (chunk, _, done) => done(null, alter(chunk)) })).pipe(receiver.stdin)
   const lines = createInterface({ input: receiver.stdout })[Symbol.asyncIterator]()
   let total = 0
@@ -48,8 +51,16 @@ function transfer(t: ExecutionContext, alter: (chunk: Buffer) => Buffer = (chunk
     return added
   }
   return {
+    root,
     from,
     to,
+    kill,
+    async sendInventory(): Promise<void> {
+      for (let line = await lines.next(); !line.done; line = await lines.next()) {
+        sender.stdin.write(`${line.value}\n`)
+        if (line.value === '#E') return
+      }
+    },
     /** Both resolve with the bytes of file contents that the pass has transferred. */
     async pass(): Promise<number> {
       sender.stdin.write('p')
@@ -124,11 +135,35 @@ test('the final pass transfers only changed blocks, also those written through a
   t.is(sh(to, LISTING), sh(from, LISTING))
 })
 
-test('random changes between passes end in an equal tree', async (t) => {
+test('a transfer that broke in the middle of a file resumes there', async (t) => {
+  let left = 5.5 * (1 << 20)
+  const broken = transfer(t, (chunk) => {
+    const passed = chunk.subarray(0, left)
+    left -= passed.length
+    return passed
+  })
+  const { from, to } = broken
+  mkdirSync(join(from, 'd'))
+  for (const name of ['a', 'd/b', 'z']) writeFileSync(join(from, name), randomBytes(4 << 20))
+  broken.pass().catch(() => {})
+  await until('a part has arrived', () => (lstatSync(join(to, 'd/b'), { throwIfNoEntry: false })?.size ?? 0) >= 1 << 20)
+  await broken.kill()
+  const missing = (8 << 20) - lstatSync(join(to, 'd/b')).size
+  // What a power failure on the target may do, and a write on the source.
+  overwrite(join(to, 'a'), 0, Buffer.alloc(100))
+  overwrite(join(from, 'a'), 1 << 20, Buffer.from('changed'))
+  const resumed = transfer(t, undefined, broken)
+  await resumed.sendInventory()
+  t.is(await resumed.finish(), missing + 2 * 65536)
+  t.is(sh(to, LISTING), sh(from, LISTING))
+})
+
+test('random changes between passes and between attempts end in an equal tree', async (t) => {
   const seed = commitSeed()
   const rng = seededRng(seed)
   const below = (n: number): number => Math.floor(rng.random() * n)
-  const { from, to, pass, finish } = transfer(t)
+  let attempt = transfer(t)
+  const { from, to } = attempt
   const path = (): string => join(from, ...Array.from({ length: 1 + below(2) }, () => 'abcd'[below(4)]!))
   const isFile = (p: string): boolean => lstatSync(p).isFile()
   const changes: ((p: string) => unknown)[] = [
@@ -141,14 +176,19 @@ test('random changes between passes end in an equal tree', async (t) => {
     (p) => linkSync(path(), p),
     (p) => symlinkSync('nowhere/at/all', p),
   ]
-  for (let round = 0; round < 8; round++) {
+  for (let round = 0; round < 16; round++) {
     for (let i = 0; i < 60; i++)
       try {
         changes[below(changes.length)]!(path())
       } catch {
         // The path does not suit the change.
       }
-    await (round < 7 ? pass() : finish())
+    if (round % 3 === 2) {
+      await attempt.kill()
+      attempt = transfer(t, undefined, attempt)
+      await attempt.sendInventory()
+    }
+    await (round < 15 ? attempt.pass() : attempt.finish())
     t.is(sh(to, LISTING), sh(from, LISTING), `seed ${seed}, round ${round}`)
   }
 })

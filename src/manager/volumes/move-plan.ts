@@ -13,7 +13,7 @@ import type { Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import type { VolumeIndex } from './volume-index.js'
 
-/** How often a move begins again after a broken connection or a daemon restart. Each attempt copies everything. */
+/** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */
 export const MOVE_ATTEMPTS_MAX = 3
 
 type Write = (tx: Transaction) => void

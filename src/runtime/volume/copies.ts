@@ -52,6 +52,13 @@ export interface VolumeCopies {
   activate(id: string, identity: CopyIdentity): Promise<void>
   /** Creates the empty directory of a staged copy. Until `complete`, it is not listed, and a restart removes it. */
   stage(id: string): Promise<string>
+  /** The keys of the partial copies. Unlike an incomplete staged copy, these outlast a restart. */
+  partial(): Iterable<string>
+  /** Returns the directory of a partial copy, which is created if it does not exist. */
+  openPartial(key: string): Promise<string>
+  /** Makes a partial copy what `stage` would have created. */
+  stagePartial(key: string, id: string): Promise<void>
+  removePartial(key: string): Promise<void>
   /** Records a staged copy whose data is on disk. */
   complete(id: string, record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster'>): Promise<void>
   retireStaged(id: string): Promise<void>
@@ -60,7 +67,7 @@ export interface VolumeCopies {
   /** Flushes the file system that has the volumes. */
   flush(): Promise<void>
   /** The space that a copy takes on disk, in bytes. */
-  allocatedBytes(record: VolumeRecord): Promise<number>
+  allocatedBytes(record: Pick<VolumeRecord, 'mountpoint'>): Promise<number>
   freeBytes(): Promise<number>
 }
 
@@ -75,6 +82,8 @@ export interface VolumeTable extends Pick<RuntimeModules, 'clock' | 'logger'> {
 }
 
 const DIRECTORIES = { staged: '.staged', retired: '.retired' } as const
+/** Partial copies are among the staged ones, under this prefix and their key. */
+const PARTIAL = 'partial-'
 const ID = /^[a-zA-Z0-9-]{1,100}$/
 
 /** Whether an entry of the volume root belongs to the inactive copies. */
@@ -83,6 +92,7 @@ export const isCopyDirectory = (entry: string): boolean => entry === DIRECTORIES
 /** An inactive copy is a volume's directory below `.staged` or `.retired`. It changes its state by one rename. */
 export class LocalVolumeCopies implements VolumeCopies {
   readonly #inactive = new Map<string, InactiveCopy>()
+  readonly #partial = new Set<string>()
   readonly changed = new Emitter<void>()
 
   constructor(private readonly table: VolumeTable) {}
@@ -90,6 +100,10 @@ export class LocalVolumeCopies implements VolumeCopies {
   async start(): Promise<void> {
     for (const state of ['staged', 'retired'] as const)
       for (const id of await readdir(join(this.table.root, DIRECTORIES[state])).catch(() => [])) {
+        if (state === 'staged' && id.startsWith(PARTIAL)) {
+          this.#partial.add(id.slice(PARTIAL.length))
+          continue
+        }
         const directory = this.#directory(state, id)
         try {
           this.#add(state, id, parseWithChecksum<VolumeRecord>(await readFile(join(directory, 'volume.json'))))
@@ -104,6 +118,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   active = (): Iterable<VolumeRecord> => this.table.records.values()
   get = (name: string): VolumeRecord | null => this.table.records.get(name) ?? null
   inactive = (): Iterable<InactiveCopy> => this.#inactive.values()
+  partial = (): Iterable<string> => this.#partial
   mounts = (name: string): readonly string[] => this.table.users(name)
   onChange = (listener: () => void): (() => void) => this.changed.on(listener)
 
@@ -157,6 +172,24 @@ export class LocalVolumeCopies implements VolumeCopies {
     return data
   }
 
+  async openPartial(key: string): Promise<string> {
+    const data = join(this.#directory('staged', PARTIAL + key), '_data')
+    await this.#makeDirectory('staged')
+    this.#partial.add(key)
+    await mkdir(data, { recursive: true, mode: 0o755 })
+    return data
+  }
+
+  async stagePartial(key: string, id: string): Promise<void> {
+    const [from, to] = [this.#directory('staged', PARTIAL + key), this.#directory('staged', id)]
+    await this.#rename(from, to, () => this.#partial.delete(key))
+  }
+
+  async removePartial(key: string): Promise<void> {
+    await this.remove(PARTIAL + key)
+    this.#partial.delete(key)
+  }
+
   async complete(id: string, given: Parameters<VolumeCopies['complete']>[1]): Promise<void> {
     if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(given.name))
       throw invalid('badVolumeName', `"${given.name}" is not a valid name for a local volume`, { name: given.name })
@@ -186,7 +219,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     await this.table.tool.run('sync', ['--root', this.table.root])
   }
 
-  async allocatedBytes({ mountpoint }: VolumeRecord): Promise<number> {
+  async allocatedBytes({ mountpoint }: Pick<VolumeRecord, 'mountpoint'>): Promise<number> {
     const { bytes } = (await this.table.tool.run('allocated', [mountpoint])) as { bytes: (number | null)[] }
     return bytes[0] ?? 0
   }

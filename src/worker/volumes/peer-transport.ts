@@ -25,11 +25,17 @@ export interface PeerVolumeTransportModules {
 }
 
 /** The first line that the source sends. */
-type Header = Pick<VolumeRecord, 'labels' | 'createdMs'> & { readonly bytes: number }
+type Header = Pick<VolumeRecord, 'labels' | 'createdMs'> & {
+  readonly bytes: number
+  /** Absent from older sources, which do not read the inventory of a partial copy. */
+  readonly canResume?: boolean
+}
 
 const PROTOCOL = 'shoal-volume/1'
-/** The target's requests, a byte each. */
+/** The target's requests, a byte each. Other bytes are its inventory (native/layer/volume-inventory.c). */
 const [PASS, FINAL_PASS, PING] = ['p', 'f', '.']
+const [INVENTORY_LINE, INVENTORY_END] = ['#', '#E']
+const INVENTORY_CHUNK_BYTES = 64 * 1024
 const HEADER_BYTES_MAX = 1024 * 1024
 
 /**
@@ -51,7 +57,7 @@ export class PeerVolumeTransport implements VolumeTransport {
   async send(job: SendJob, signal: AbortSignal): Promise<void> {
     const { copies, tool, server } = this.modules
     const { labels, createdMs, mountpoint } = job.record
-    const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record) }
+    const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record), canResume: true }
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
     connection.write(
@@ -89,7 +95,8 @@ export class PeerVolumeTransport implements VolumeTransport {
       })
       connection.on('data', (requests: Buffer) => {
         silentIntervals = 0
-        if (requests.includes(PASS)) sender.stdin.write(PASS)
+        const input = requests.toString('latin1').replaceAll(PING, '').replaceAll(FINAL_PASS, '')
+        if (input !== '') sender.stdin.write(input, 'latin1')
         if (requests.includes(FINAL_PASS)) job.seal().then(() => sender.stdin.end(FINAL_PASS), reject)
       })
       connection.once('end', () => connection.destroy())
@@ -122,22 +129,24 @@ export class PeerVolumeTransport implements VolumeTransport {
     try {
       signal.throwIfAborted()
       await upgrade(connection, pathOf(job.volume))
-      const { bytes, labels, createdMs } = await readHeader(connection)
+      const { bytes, labels, createdMs, canResume = false } = await readHeader(connection)
       timeout.cancel()
       const pings = clock.every(PING_INTERVAL_MS, () => connection.write(PING))
       cancelPings = () => pings.cancel()
-      const free = await copies.freeBytes()
+      const path = await job.directory(canResume)
+      const presentBytes = await copies.allocatedBytes({ mountpoint: path })
+      const free = presentBytes + (await copies.freeBytes())
       if (bytes + FREE_BYTES_MIN > free)
         throw conflict(
           'noSpace',
           `not enough space: the volume needs ${humanSize(bytes + FREE_BYTES_MIN)}, and ${humanSize(free)} are free; free some, or choose another node`,
         )
-      receiver = tool.start('receive', ['--root', job.path])
+      receiver = tool.start('receive', ['--root', path, ...(canResume ? ['--resume'] : [])])
       const { stdin } = receiver
       connection.pipe(stdin).on('error', () => {})
       connection.once('close', () => stdin.end())
       if (connection.destroyed) stdin.end()
-      await this.#requestPasses(connection, receiver, { ...job, totalBytes: bytes })
+      await this.#requestPasses(connection, receiver, { ...job, totalBytes: bytes, presentBytes, canResume })
       await receiver.done.catch((caught: unknown) => {
         if (ShoalError.from(caught).fields.errno === 'EPIPE') throw connectionLost(homeHostname)
         toolFailure(caught)
@@ -155,9 +164,10 @@ export class PeerVolumeTransport implements VolumeTransport {
   async #requestPasses(
     connection: Duplex,
     receiver: LayerProcess,
-    job: ReceiveJob & { readonly totalBytes: number },
+    job: ReceiveJob & { readonly totalBytes: number; readonly presentBytes: number; readonly canResume: boolean },
   ): Promise<void> {
     const { clock } = this.modules
+    let inventory = ''
     let passes = 0
     let begunMs = 0
     let isIdle = false
@@ -173,10 +183,18 @@ export class PeerVolumeTransport implements VolumeTransport {
       isSwitching = true
       if (isIdle) requestPass()
     })
-    requestPass()
+    if (!job.canResume) requestPass()
     for await (const line of createInterface({ input: receiver.stdout })) {
+      if (line.startsWith(INVENTORY_LINE)) {
+        inventory += `${line}\n`
+        if (inventory.length < INVENTORY_CHUNK_BYTES && line !== INVENTORY_END) continue
+        await new Promise((written) => connection.write(inventory, written))
+        inventory = ''
+        if (line === INVENTORY_END) requestPass()
+        continue
+      }
       const [bytes, endsPass] = line.split(' ')
-      job.onProgress({ receivedBytes: Number(bytes), totalBytes: job.totalBytes })
+      job.onProgress({ receivedBytes: job.presentBytes + Number(bytes), totalBytes: job.totalBytes })
       if (!endsPass) continue
       const isCaughtUp = ++passes >= LIVE_PASSES_MAX || clock.monotonic() - begunMs <= SHORT_PASS_MS
       if (isSwitching || !isCaughtUp) requestPass()

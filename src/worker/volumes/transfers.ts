@@ -127,11 +127,15 @@ export class Transfers {
     const { copyId, isStaged, phase } = volume.move!
     if (isStaged) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
     if (phase === MovePhase.MOVE_SWITCHING) throw restarted()
+    const key = partialKey(volume)
     try {
       const received = await transport.receive(
         {
           volume,
-          path: await copies.stage(copyId),
+          directory: async (resumes) => {
+            if (!resumes) await copies.removePartial(key)
+            return copies.openPartial(key)
+          },
           onProgress: (progress) => {
             transfer.progress = progress
           },
@@ -141,10 +145,12 @@ export class Transfers {
         },
         abort.signal,
       )
+      await copies.stagePartial(key, copyId)
       await copies.complete(copyId, { name, ...received, cluster: { ...identityOf(volume), copyId } })
     } catch (caught) {
       // An incomplete copy: the source still has all of the data.
       await copies.remove(copyId)
+      if (!abort.signal.aborted && !isKind(caught, 'unavailable')) await copies.removePartial(key)
       throw caught
     }
   }
@@ -167,5 +173,8 @@ export class Transfers {
       )
   }
 }
+
+/** Names the partial copy that the attempts of a volume's move share. */
+export const partialKey = ({ id, move }: Volume): string => `${id}-${move!.id}`
 
 const restarted = (): ShoalError => unavailable('daemonRestarted', 'the daemon restarted during the transfer')

@@ -29,7 +29,8 @@ export interface SendJob {
 
 export interface ReceiveJob {
   readonly volume: Volume
-  readonly path: string
+  /** Returns the directory to fill. If `resumes`, it has what earlier attempts of the move have received. */
+  readonly directory: (resumes: boolean) => Promise<string>
   readonly onProgress: (progress: TransferProgress) => void
   readonly onCaughtUp: () => void
   /** Resolves when the tasks are being stopped, so that the final pass is due. */
@@ -37,7 +38,7 @@ export interface ReceiveJob {
 }
 
 export interface TransferProgress {
-  /** Of all passes. */
+  /** Of all passes, and what earlier attempts have left. */
   readonly receivedBytes: number
   /** The volume's size when the transfer began. */
   readonly totalBytes: number

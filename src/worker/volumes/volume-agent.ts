@@ -6,7 +6,7 @@ import type { NodeVolumes, StagedCopy } from './contract.js'
 import { REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
 import { TaskGate } from './task-gate.js'
-import { Transfers } from './transfers.js'
+import { partialKey, Transfers } from './transfers.js'
 import type { TransferProgress, VolumeTransport } from './transport.js'
 import { identityOf, nameOf, VolumeState } from './volume-state.js'
 
@@ -181,6 +181,9 @@ export class VolumeAgent implements NodeVolumes {
     const { copies } = this.modules
     const volumes = this.volumes()
     await this.#transfers.retain(new Set(volumes.flatMap((v) => v.move?.copyId ?? [])))
+    const resumable = volumes.filter((v) => v.move !== null).map(partialKey)
+    for (const key of [...copies.partial()])
+      if (!resumable.includes(key)) await this.#attempt(key, () => copies.removePartial(key))
     for (const volume of volumes) await this.#attempt(nameOf(volume), () => this.#reconcileCopy(volume))
     for (const { name, cluster, sealedBy } of [...copies.active()]) {
       if (sealedBy === undefined) continue

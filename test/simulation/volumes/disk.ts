@@ -8,6 +8,7 @@ export type Directories = Map<string, number[]>
 export class SimulatedDisk {
   readonly active = new Map<string, VolumeRecord>()
   readonly inactive = new Map<string, InactiveCopy>()
+  readonly partial = new Set<string>()
   changed = new Emitter<void>()
   #ids = 0
 
@@ -23,7 +24,7 @@ export class SimulatedDisk {
 
   /** The disk as one daemon uses it. Each change is atomic, and comes after `io`, which never resolves if the daemon dies. */
   open(io: () => Promise<void>, mounts: (name: string) => readonly string[]): VolumeCopies {
-    const { active, inactive } = this
+    const { active, inactive, partial } = this
     this.changed = new Emitter()
     const change = async <T>(fn: () => T): Promise<T> => {
       await io()
@@ -65,6 +66,19 @@ export class SimulatedDisk {
           active.set(record.name, { ...unsealed(record), cluster })
         }),
       stage: (id) => change(() => `${this.host}/${id}`),
+      partial: () => partial,
+      openPartial: (key) =>
+        change(() => {
+          partial.add(key)
+          return `${this.host}/partial-${key}`
+        }),
+      stagePartial: (key, id) =>
+        change(() => {
+          partial.delete(key)
+          this.directories.set(`${this.host}/${id}`, this.directories.get(`${this.host}/partial-${key}`)!)
+          this.directories.delete(`${this.host}/partial-${key}`)
+        }),
+      removePartial: (key) => change(() => void partial.delete(key)),
       complete: (id, given) =>
         change(
           () =>

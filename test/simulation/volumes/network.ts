@@ -48,8 +48,9 @@ export class SimulatedNetwork {
             if (!connection.isSourceReachable() || !connection.isTargetReachable()) throw lost()
           } while (!isOver)
         }
+        const path = await job.directory(true)
         const pass = async (): Promise<void> => {
-          directories.set(job.path, [...directories.get(connection.job.record.mountpoint)!])
+          directories.set(path, [...directories.get(connection.job.record.mountpoint)!])
           await during(clock.sleep(this.world.below(1000)))
         }
         await pass()
