@@ -1,8 +1,7 @@
 // npm run bench -- raft [--rounds 3] [--seconds 4] [--clients 1,32,128,512] [--dir DIR] [--no-etcd] [--profile DIR]
-// Proposals a second at the leader of three raft members (a process each, mTLS between them, fsync on, records sealed),
-// in the same run and alternating with three etcd members where Debian's etcd-server is installed. Not like for like:
-// etcd's figure includes its client API, ours is taken inside the leader's process. p10 is the latency in the moments that
-// other work on the machine leaves alone.
+// Writes to three Raft members (a process each, mutual TLS, fsync on, records sealed), alternating with three etcd members
+// where Debian's etcd-server is installed. Both get the same gRPC client. Other figures are taken inside Shoal's leader, and
+// have no peer. p10 is the latency in the moments that other work on the machine leaves alone.
 import { fork } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { cpus, loadavg, tmpdir } from 'node:os'
@@ -93,26 +92,28 @@ const line = (r) => `${Math.round(r.perSecond)}/s, p50 ${r.p50.toFixed(2)} ms, p
 const SNAPSHOT_BYTES = 100e6
 const RESTART_ENTRIES = 10_000
 
-/** Like for like with etcd's Put: a client process, gRPC, one call each; and beside it all on one stream. */
+/** Like for like with etcd's Put: the same client, one call each. */
 async function throughGrpc() {
   const identity = await ca.issue('client')
-  for (const [clients, stream] of [
-    [1, false],
-    [128, false],
-    [128, true],
-  ]) {
+  const write = (options) => loadApi({ ...options, address: ours.leader.address, identity })
+  const warm = { clients: 128, warmupMs: 0, ms: 4000, bytes: BYTES }
+  await etcd?.load(warm)
+  await write(warm)
+  for (const clients of [1, 128]) {
     const [theirs, own] = [[], []]
     for (let round = 0; round < rounds; round++) {
-      const common = { clients, warmupMs: WARMUP_MS, ms }
-      if (etcd) theirs.push(await etcd.load({ ...common, bytes: BYTES }))
-      own.push(await loadApi({ ...common, size: BYTES, address: ours.leader.address, identity, stream }))
+      const common = { clients, warmupMs: WARMUP_MS, ms, bytes: BYTES }
+      if (etcd) theirs.push(await etcd.load(common))
+      own.push(await write(common))
     }
     const medians = (f) => [median(own.map(f)), median(theirs.map(f))]
     const [rate, theirRate] = medians((r) => r.perSecond)
     const [p50, theirP50] = medians((r) => r.p50)
     console.log(
-      `through gRPC, ${clients} clients, ${stream ? 'one stream' : 'unary'}, medians: ${Math.round(rate)}/s, p50 ${p50.toFixed(2)} ms` +
-        (etcd ? `; ours / etcd: rate ${(rate / theirRate).toFixed(2)}, p50 ${(p50 / theirP50).toFixed(2)}` : ''),
+      `through gRPC, ${clients} clients, medians: ${Math.round(rate)}/s, p50 ${p50.toFixed(2)} ms` +
+        (etcd
+          ? `; etcd ${Math.round(theirRate)}/s, p50 ${theirP50.toFixed(2)} ms; ours / etcd: rate ${(rate / theirRate).toFixed(2)}, p50 ${(p50 / theirP50).toFixed(2)}`
+          : ''),
     )
   }
 }
@@ -189,16 +190,9 @@ try {
   if (version) etcd = await startEtcd(dir)
   // Members run for months: the compiler's work on fresh code is not what is measured.
   const warm = { clients: 128, warmupMs: 0, ms: 4000, bytes: BYTES }
-  await etcd?.load(warm)
   await ours.leader.do('load', { ...warm, reads: false })
   for (const clients of clientCounts) {
-    const results = { ours: [], etcd: [] }
     for (let round = 0; round < rounds; round++) {
-      if (etcd) {
-        const r = await etcd.load({ clients, warmupMs: WARMUP_MS, ms, bytes: BYTES })
-        results.etcd.push(r)
-        row('etcd', clients, r, '')
-      }
       const before = ours.members.reduce((sum, m) => sum + cpuSeconds(m.process.pid), 0)
       const profiled = values.profile !== undefined && round === rounds - 1
       if (profiled) for (const m of ours.members) await m.do('profile')
@@ -208,18 +202,11 @@ try {
         for (const m of ours.members)
           await m.do('profiled', { file: join(values.profile, `raft-${m.nodeId}-${clients}.cpuprofile`) })
       r.cpuPerThousand = (used / ((r.perSecond * (ms + WARMUP_MS)) / 1000)) * 1000
-      results.ours.push(r)
       row(
         'shoal',
         clients,
         r,
         `${r.proposalsPerFsync.toFixed(1)} proposals/fsync, loop delay p99.9 ${r.loopDelayP999.toFixed(0)} ms, ${r.failed} failed`,
-      )
-    }
-    if (etcd) {
-      const ratio = (f) => (median(results.ours.map(f)) / median(results.etcd.map(f))).toFixed(2)
-      console.log(
-        `       ${cell(clients, 4)} clients, medians, ours / etcd: rate ${ratio((r) => r.perSecond)}, p10 ${ratio((r) => r.p10)}, p50 ${ratio((r) => r.p50)}, p99 ${ratio((r) => r.p99)}`,
       )
     }
   }

@@ -1,9 +1,9 @@
-// Three etcd members on loopback and a closed loop of Puts to their leader, by raw gRPC over node:http2.
-import { spawn, spawnSync } from 'node:child_process'
+// Three etcd members on loopback, with mutual TLS for clients and between members, as Shoal has.
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, openSync, readFileSync } from 'node:fs'
-import { connect } from 'node:http2'
 import { join } from 'node:path'
-import { rateOf } from './rate.mjs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { call, dial, load } from './client.mjs'
 
 const BASE_PORT = 23900
 
@@ -40,44 +40,32 @@ function fields(bytes) {
   return out
 }
 
-function call(session, path, message) {
-  return new Promise((resolve, reject) => {
-    const head = Buffer.alloc(5)
-    head.writeUInt32BE(message.length, 1)
-    const s = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' })
-    const body = []
-    let status = null
-    const seen = (h) => {
-      if (h['grpc-status'] !== undefined) status = `${h['grpc-status']} ${h['grpc-message'] ?? ''}`
-    }
-    s.on('response', seen)
-    s.on('trailers', seen)
-    s.on('data', (d) => body.push(d))
-    s.on('error', reject)
-    s.on('close', () =>
-      status?.startsWith('0')
-        ? resolve(Buffer.concat(body).subarray(5))
-        : reject(new Error(`${path}: grpc-status ${status}`)),
-    )
-    s.end(Buffer.concat([head, message]))
+/** One self-signed P-256 certificate, which is also the CA, serves the members and the client. */
+function createCertificate(dir) {
+  const [key, cert] = [join(dir, 'etcd.key'), join(dir, 'etcd.crt')]
+  const options = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=etcd -days 1'.split(' ')
+  execFileSync('openssl', [...options, '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert], {
+    stdio: 'ignore',
   })
+  const flags = ['--', '--peer-'].flatMap((prefix) => [
+    `${prefix}cert-file=${cert}`,
+    `${prefix}key-file=${key}`,
+    `${prefix}trusted-ca-file=${cert}`,
+    `${prefix}client-cert-auth`,
+  ])
+  return { flags, identity: { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(cert) } }
 }
-
-const cpuSeconds = (pid) => {
-  const f = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
-  return (Number(f[11]) + Number(f[12])) / 100
-}
-const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
 export const etcdVersion = () => spawnSync('etcd', ['--version'], { encoding: 'utf8' }).stdout?.split('\n')[0] || null
 
 export async function startEtcd(dir) {
-  const cluster = [0, 1, 2].map((i) => `m${i}=http://127.0.0.1:${BASE_PORT + 2 * i + 1}`).join(',')
+  const { flags, identity } = createCertificate(dir)
+  const cluster = [0, 1, 2].map((i) => `m${i}=https://127.0.0.1:${BASE_PORT + 2 * i + 1}`).join(',')
   const children = [0, 1, 2].map((i) => {
     const data = join(dir, `etcd${i}`)
     mkdirSync(data, { recursive: true, mode: 0o700 })
-    const client = `http://127.0.0.1:${BASE_PORT + 2 * i}`
-    const peer = `http://127.0.0.1:${BASE_PORT + 2 * i + 1}`
+    const client = `https://127.0.0.1:${BASE_PORT + 2 * i}`
+    const peer = `https://127.0.0.1:${BASE_PORT + 2 * i + 1}`
     const log = openSync(join(dir, `etcd${i}.log`), 'w')
     return spawn(
       'etcd',
@@ -85,13 +73,13 @@ export async function startEtcd(dir) {
         ...['--name', `m${i}`, '--data-dir', data, '--listen-client-urls', client, '--advertise-client-urls', client],
         ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', cluster],
         ...['--initial-cluster-token', `bench${process.pid}`, '--logger', 'zap', '--log-level', 'warn'],
+        ...flags,
       ],
       { stdio: ['ignore', log, log] },
     )
   })
   const status = async (i) => {
-    const s = connect(`http://127.0.0.1:${BASE_PORT + 2 * i}`)
-    s.on('error', () => {})
+    const s = dial(`127.0.0.1:${BASE_PORT + 2 * i}`, identity)
     try {
       const f = fields(await call(s, '/etcdserverpb.Maintenance/Status', Buffer.alloc(0)))
       const own = fields(f.find(([n]) => n === 1)[1]).find(([n]) => n === 2)?.[1] ?? 0n
@@ -126,44 +114,12 @@ export async function startEtcd(dir) {
   }
   return {
     stop,
-    async load({ clients, warmupMs, ms, bytes }) {
-      const sessions = Array.from({ length: Math.min(clients, 4) }, () =>
-        connect(`http://127.0.0.1:${BASE_PORT + 2 * leader}`),
-      )
-      for (const s of sessions) s.setMaxListeners(0)
-      const value = Buffer.alloc(bytes, 'x')
-      const latencies = []
-      let measuring = false
-      let stopping = false
-      let sequence = 0
-      const lane = async (n) => {
-        while (!stopping) {
-          const key = Buffer.from(`k/${(sequence++ % 100_000).toString().padStart(8, '0')}`)
-          const at = performance.now()
-          await call(
-            sessions[n % sessions.length],
-            '/etcdserverpb.KV/Put',
-            Buffer.concat([field(1, key), field(2, value)]),
-          )
-          if (measuring) latencies.push(performance.now() - at)
-        }
-      }
-      const lanes = Array.from({ length: clients }, (_, n) => lane(n))
-      await sleep(warmupMs)
-      const cpu = children.reduce((sum, c) => sum + cpuSeconds(c.pid), 0)
-      const begun = performance.now()
-      measuring = true
-      await sleep(ms)
-      measuring = false
-      const seconds = (performance.now() - begun) / 1000
-      const used = children.reduce((sum, c) => sum + cpuSeconds(c.pid), 0) - cpu
-      stopping = true
-      await Promise.all(lanes)
-      for (const s of sessions) s.close()
-      return {
-        ...rateOf(latencies, seconds),
-        cpuPerThousand: (used / latencies.length) * 1000,
-      }
+    load({ bytes, ...options }) {
+      const value = field(2, Buffer.alloc(bytes, 'x'))
+      const key = (n) => field(1, Buffer.from(`k/${String(n % 100_000).padStart(8, '0')}`))
+      const message = (n) => Buffer.concat([key(n), value])
+      const address = `127.0.0.1:${BASE_PORT + 2 * leader}`
+      return load({ ...options, address, identity, path: '/etcdserverpb.KV/Put', message })
     },
   }
 }
