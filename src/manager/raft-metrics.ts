@@ -15,7 +15,7 @@ export class RaftMetrics implements Proposer {
   readonly #leaderChanges: Counter
 
   constructor(
-    private readonly raft: Pick<RaftNode, 'propose' | 'status' | 'onStatus'>,
+    private readonly raft: Pick<RaftNode, 'propose' | 'status' | 'onStatus' | 'longestDelayMs'>,
     private readonly clock: Pick<Clock, 'monotonic'>,
   ) {
     const registers = [this.registry]
@@ -35,6 +35,14 @@ export class RaftMetrics implements Proposer {
       registers,
       collect() {
         this.set(Number(raft.status().leading))
+      },
+    })
+    new Gauge({
+      name: 'shoal_manager_event_loop_delay_max_seconds',
+      help: 'Longest time that this manager was busy or without CPU, in the last one to two minutes',
+      registers,
+      collect() {
+        this.set(raft.longestDelayMs() / 1000)
       },
     })
   }

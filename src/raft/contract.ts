@@ -86,6 +86,8 @@ export interface RaftNode {
   onFailed(listener: (error: ShoalError) => void): () => void
   onStatus(listener: (status: RaftNodeStatus) => void): () => void
   status(): RaftNodeStatus
+  /** The longest delay of the event loop in the last one to two minutes. */
+  longestDelayMs(): number
   /** The leader's address; null if none is known. */
   leaderAddress(): string | null
   /**

@@ -38,6 +38,7 @@ import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
 import { readPieces, Snapshots } from './node-snapshots.js'
 import { AppendWorker, afterOwnVote } from './node-storage.js'
+import { TimerDelay } from './node-timer-delay.js'
 import {
   APPEND_MESSAGE_BYTES,
   APPLY_BYTES,
@@ -92,6 +93,7 @@ export class Member implements RaftNode {
   #inbox: PeerMessage[] = []
   #inboxBytes = 0
   #unreachable = new Set<RaftId>()
+  #timerDelay!: TimerDelay
   #ticks = 0
   #wakePending = false
   #timers: Timer[] = []
@@ -206,6 +208,7 @@ export class Member implements RaftNode {
       transferLeadership: () => this.transferLeadership(),
       proposed: () => this.#wake(),
     })
+    this.#timerDelay = new TimerDelay(options, this.#logger)
     this.#electionRetry = new ElectionRetry({
       clock,
       rng: modules.rng,
@@ -370,6 +373,7 @@ export class Member implements RaftNode {
   #onTimer(): void {
     const { tickMs, electionTick, heartbeatTick } = this.options
     const now = this.modules.clock.monotonic()
+    this.#timerDelay.fired(now)
     const due = Math.floor((now - this.#lastTickAt + tickMs / 4) / tickMs)
     if (due <= 0) return
     if (due >= electionTick) this.#lastTickAt = now
@@ -702,6 +706,10 @@ export class Member implements RaftNode {
   /** For checkers that look inside a running member; null while there is nothing to see. */
   inspect(): { readonly core: RaftCore; readonly log: DurableLog; readonly members: Members } | null {
     return this.#state === 'running' ? { core: this.#core, log: this.#log, members: this.#members } : null
+  }
+
+  longestDelayMs(): number {
+    return this.#timerDelay.longestMs
   }
 
   /** How well fsyncs are shared, and what is still open: for metrics, and for checks of leaks in tests. */

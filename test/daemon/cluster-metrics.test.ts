@@ -43,7 +43,11 @@ const containers = (cpu: Map<string, number>): ContainerSource => ({
 
 function raftMetrics(raft: FakeRaft, clock: FakeClock): RaftMetrics {
   const propose = () => clock.sleep(20).then(() => ({ result: 'applied', index: 1 }) as const)
-  return new RaftMetrics({ status: () => raft.status(), onStatus: (l) => raft.onStatus(l), propose }, clock)
+  const longestDelayMs = () => 250
+  return new RaftMetrics(
+    { status: () => raft.status(), onStatus: (l) => raft.onStatus(l), propose, longestDelayMs },
+    clock,
+  )
 }
 
 test('the metrics of the cluster follow its status, and are absent without a quorum', async (t) => {
@@ -115,6 +119,7 @@ test('commits are timed, and a leader that is elected again is no change', async
   t.regex(text, /_bucket\{le="0.01"\} 0\n.*_bucket\{le="0.025"\} 1\n/)
   t.regex(text, /\nshoal_raft_leader_changes_total 1\n/)
   t.regex(text, /\nshoal_raft_is_leader 0\n/)
+  t.regex(text, /\nshoal_manager_event_loop_delay_max_seconds 0.25\n/)
 })
 
 test('promtool accepts the metrics and the rules; rules, dashboard and manual name metrics that exist', async (t) => {

@@ -1,0 +1,40 @@
+import type { Logger } from '../common/log.js'
+
+/** `longestMs` covers the last one to two periods, so that a scrape each minute misses nothing. In ms. */
+const PERIOD_MS = 60_000
+/** The least time between two warnings, in ms. */
+const WARNING_INTERVAL_MS = 10_000
+
+/** Measures how late Raft's timer fires, which is how long the event loop was blocked or the process had no CPU. */
+export class TimerDelay {
+  #firedMs: number | null = null
+  #periodMs = 0
+  #longestMs = { current: 0, previous: 0 }
+  #warnedMs = Number.NEGATIVE_INFINITY
+
+  constructor(
+    private readonly options: { readonly tickMs: number; readonly electionTick: number },
+    private readonly logger: Logger,
+  ) {}
+
+  get longestMs(): number {
+    return Math.max(this.#longestMs.current, this.#longestMs.previous)
+  }
+
+  /** @param nowMs of the monotonic clock */
+  fired(nowMs: number): void {
+    const { tickMs, electionTick } = this.options
+    const delayMs = Math.max(0, nowMs - (this.#firedMs ?? nowMs) - tickMs)
+    this.#firedMs = nowMs
+    if (nowMs - this.#periodMs >= PERIOD_MS) {
+      this.#periodMs = nowMs
+      this.#longestMs = { current: 0, previous: this.#longestMs.current }
+    }
+    this.#longestMs.current = Math.max(this.#longestMs.current, delayMs)
+    if (delayMs < tickMs * electionTick || nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return
+    this.#warnedMs = nowMs
+    this.logger.warn('this manager was unresponsive for longer than the election timeout: check its CPU and memory', {
+      ms: Math.round(delayMs),
+    })
+  }
+}
