@@ -1,10 +1,10 @@
 // npm run bench -- swarm [WORKERS [TASKS [FEW]]]: three managers start TASKS (20,000) on WORKERS (1,000) simulated workers, and
-// then again while their leader is killed. Before that, another cluster starts them on FEW workers (a tenth; 0 skips it).
+// then again after a restart of all hosts, and while their leader is killed. Before that, another cluster starts them on FEW workers (a tenth; 0 skips it).
 // Exits with 1 if a task is lost or doubled, or a worker is counted as down.
 import { readFileSync } from 'node:fs'
 import { cpus, loadavg, release } from 'node:os'
 import { simulatedStatus } from '../build/src/lab/index.js'
-import { simulatorPids } from '../build/src/lab/simulated.js'
+import { simulatorPids, startSimulated } from '../build/src/lab/simulated.js'
 import { REBALANCE_MS } from '../build/src/worker/options.js'
 import { call, clock, cpuSeconds, SHOALD, until, withLab } from './lib.mjs'
 
@@ -134,6 +134,25 @@ function printMemory(lab, killed = new Map()) {
   print('peak memory', `${peaks.join(', ')} MB (target: below 500); workers ${workers} MB`)
 }
 
+/** Powers off all hosts and workers, and starts them again. The workers have lost their tasks. */
+async function restart(lab) {
+  const { Term } = await raftOf(await leaderOf(lab))
+  await lab.stop()
+  const begunMs = performance.now()
+  const elapsed = () => `${((performance.now() - begunMs) / 1000).toFixed(0)} s`
+  await lab.resume(lab.plan.hosts)
+  await startSimulated(lab.plan, clock)
+  await poll('all workers are ready', () => simulatedStatus(lab.plan).ready === lab.plan.simulated)
+  const ready = elapsed()
+  await poll('the workers run all tasks', () => simulatedStatus(lab.plan).tasks >= TASKS)
+  const leader = await leaderOf(lab)
+  print('restart', `workers ready after ${ready}, all tasks running after ${elapsed()}`)
+  // The first term is that of the election at the start.
+  print('further Raft terms', String((await raftOf(leader)).Term - Term - 1))
+  printMemory(lab)
+  checkWorkers(lab, null)
+}
+
 /** Starts the tasks again, and powers off the leader when half of them run. */
 async function killLeader(lab) {
   const leader = await leaderOf(lab)
@@ -197,7 +216,10 @@ console.log(
   `3 managers, ${TASKS} tasks in services of ${REPLICAS}; ${cpus().length} cores, load ${loadavg()[0].toFixed(1)}, Linux ${release()}, Node ${process.versions.node}`,
 )
 const fewMs = FEW > 0 && (await run(FEW))
-const manyMs = await run(WORKERS, killLeader)
+const manyMs = await run(WORKERS, async (lab) => {
+  await restart(lab)
+  await killLeader(lab)
+})
 if (fewMs)
   console.log(
     `CPU time a task with ${WORKERS} workers / with ${FEW}: ${(manyMs / fewMs).toFixed(2)} (target: at most 1.3)`,

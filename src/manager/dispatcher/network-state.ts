@@ -11,7 +11,7 @@ import {
   type Task,
   TaskState,
 } from '#proto'
-import { STACK_LABEL } from '../../common/index.js'
+import { forEachInSteps, runAtOnce, STACK_LABEL, type Steps } from '../../common/index.js'
 import { taskHostname } from '../../common/task-template.js'
 import { isWanted, taskName } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
@@ -158,6 +158,11 @@ export class NetworkState {
 
   /** Rebuilds the state: at the start, and after a snapshot. */
   reset(view: ReadView, version: number): void {
+    runAtOnce(this.load(view, version))
+  }
+
+  /** The same in steps. Nothing else may be called until the last one. */
+  *load(view: ReadView, version: number): Steps {
     this.#networks.clear()
     this.#nodes.clear()
     this.#loading = new LoadingVolumes()
@@ -165,8 +170,8 @@ export class NetworkState {
     for (const job of view.list('backupJob')) this.#loading.updateJob(job, false)
     for (const node of view.list('node')) this.#node(node, false)
     for (const network of view.list('network')) this.#networks.set(network.id, new NetworkRecord(network))
-    for (const service of view.list('service')) this.#service(null, service)
-    for (const task of view.list('task')) this.#task(null, task)
+    yield* forEachInSteps(view.iterate('service'), (service) => this.#service(null, service))
+    yield* forEachInSteps(view.iterate('task'), (task) => this.#task(null, task))
     for (const record of this.#networks.values()) {
       this.#clearChanges(record)
       record.version = version

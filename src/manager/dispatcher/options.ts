@@ -49,6 +49,8 @@ export const STALLED_REPORTS = 8
 export const handoverDelayMs = (sessions: number): number => reconnectGraceMs(sessions) / 3
 /** With fewer managers, no other one has a leader while this one has none, so sessions are not closed. */
 export const HANDOVER_MANAGERS_MIN = 3
+/** How many sessions get their full state at once after a Raft snapshot. The others register again, a few at a time. */
+export const RESET_SESSIONS_MAX = 50
 /** How many nodes of one manager are asked to renew their certificates at a time. */
 export const RENEW_BATCH = 30
 /** How long the next ones wait, in ms. */

@@ -1,12 +1,20 @@
 import { ManagerMessage, Node, NodeState } from '#proto'
-import { type Clock, forbidden, type Timer, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  forbidden,
+  runAtOnce,
+  runInSlices,
+  type Steps,
+  type Timer,
+  unavailable,
+} from '../../common/index.js'
 import { signer } from '../ca/index.js'
 import type { Commit, Store, StoreEvent } from '../store/index.js'
 import { GatewayFeed } from './gateway-feed.js'
 import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
 import { NetworkState } from './network-state.js'
-import { FLUSH_MS, membersIntervalMs, RENEW_BATCH, RENEW_PAUSE_MS } from './options.js'
+import { FLUSH_MS, membersIntervalMs, RENEW_BATCH, RENEW_PAUSE_MS, RESET_SESSIONS_MAX } from './options.js'
 import type { AgentClusterInfo, Session } from './session.js'
 import { SubscriptionIndex, subscriptionKey } from './subscriptions.js'
 
@@ -22,6 +30,8 @@ export class StateFeed {
   readonly #networks = new NetworkState()
   readonly #gateways = new GatewayFeed()
   readonly #members = new MemberFeed()
+  /** While the networks are rebuilt from a snapshot: the remaining steps, and the commits since. Nothing is sent. */
+  #loading: { readonly steps: Steps; readonly backlog: Commit[] } | null = null
   #clusterInfo: AgentClusterInfo
   #nodeCount: number
   #flushTimer: Timer | null = null
@@ -57,6 +67,7 @@ export class StateFeed {
 
   /** Sends the full state to a new session. The node must have no other one. */
   add(session: Session, node: Node, membersDigest: Uint8Array): void {
+    if (this.#loading) runAtOnce(this.#loading.steps)
     const view = this.modules.store.view()
     this.#flush()
     this.#sessions.set(session.nodeId, session)
@@ -75,6 +86,7 @@ export class StateFeed {
 
   stop(): void {
     this.#stopWatch()
+    this.#loading?.steps.return()
     this.#flushTimer?.cancel()
     this.#membersTimer?.cancel()
     this.#renewTimer?.cancel()
@@ -87,6 +99,10 @@ export class StateFeed {
       this.#reset()
       return
     }
+    if (this.#loading) {
+      this.#loading.backlog.push(commit)
+      return
+    }
     let dirty = false
     for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
     for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
@@ -94,15 +110,34 @@ export class StateFeed {
   }
 
   #reset(): void {
+    this.#loading?.steps.return()
+    const backlog: Commit[] = []
+    this.#loading = { steps: this.#load(backlog), backlog }
+    void runInSlices(this.#loading.steps, { clock: this.modules.clock })
+  }
+
+  *#load(backlog: readonly Commit[]): Steps {
     const { store } = this.modules
-    this.#networks.reset(store.view(), store.version)
+    yield* this.#networks.load(store.view(), store.version)
+    for (const { events } of backlog)
+      for (const event of events) {
+        this.#networks.handleEvent(event)
+        yield
+      }
+    this.#networks.flush(store.version)
+    this.#loading = null
+    this.#resend()
+  }
+
+  #resend(): void {
+    const { store } = this.modules
     this.#members.reset(store.view())
     this.#nodeCount = store.view().list('node').length
     this.#clusterInfo = this.#readClusterInfo()
-    for (const session of [...this.#sessions.values()]) {
+    for (const [i, session] of [...this.#sessions.values()].entries()) {
       const node = store.view().get('node', session.nodeId)
       // Perhaps the snapshot is older than the node. It registers again until it appears.
-      if (!node) {
+      if (!node || i >= RESET_SESSIONS_MAX) {
         session.end(unavailable('stateReplaced', "this manager's state was replaced; register again"))
         continue
       }
@@ -246,6 +281,7 @@ export class StateFeed {
   #flush(): void {
     this.#flushTimer?.cancel()
     this.#flushTimer = null
+    if (this.#loading) return
     const { store, clock } = this.modules
     const view = store.view()
     /** The sessions to flush, each with the updates of its networks. */
@@ -274,6 +310,7 @@ export class StateFeed {
     const dueMs = this.#membersSentMs + membersIntervalMs(this.#nodeCount)
     this.#membersTimer = clock.after(Math.max(FLUSH_MS, dueMs - clock.monotonic()), () => {
       this.#membersTimer = null
+      if (this.#loading) return
       this.#membersSentMs = clock.monotonic()
       this.#members.flush(store.view(), this.#sessions.values())
     })

@@ -1,11 +1,19 @@
 import { setMaxListeners } from 'node:events'
-import { Metadata } from '@grpc/grpc-js'
+import { type Client, Metadata } from '@grpc/grpc-js'
 import { Control, LogRequest, ServiceLogsRequest, ServiceLogsResponse, type Task, TaskState } from '#proto'
 import { dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
-import { type Clock, notFound, ShoalError, STACK_LABEL, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  notFound,
+  runInSlices,
+  ShoalError,
+  STACK_LABEL,
+  type Steps,
+  unavailable,
+} from '../../common/index.js'
 import type { Dispatcher } from '../dispatcher/index.js'
 import { stateOf, timestamp } from '../objects/index.js'
-import type { Store } from '../store/index.js'
+import type { ReadView, Store } from '../store/index.js'
 import { Channel } from './channel.js'
 import { LogCursor } from './cursor.js'
 import { readStream } from './read-stream.js'
@@ -18,6 +26,12 @@ const SORT_WINDOW_MS = 5_000
 const FOLLOW_SORT_WINDOW_MS = 500
 /** How long to wait before a followed log is requested again from a node that lost its session, in ms. */
 const RESUBSCRIBE_MS = 1_000
+
+/** How many nodes are asked in one iteration of the event loop. */
+const SUBSCRIPTIONS_PER_SLICE = 20
+
+/** The most streams on one connection to another manager, which accepts 1,000. */
+const RELAY_STREAMS_MAX = 500
 
 type Sink = Pick<Channel<ServiceLogsResponse>, 'push'>
 
@@ -35,6 +49,9 @@ export interface LogModules {
  * its session. If a node cannot be asked, a warning appears in the log.
  */
 export class LogBroker {
+  /** The connections to other managers. Streams share them, since each costs a TLS handshake. */
+  readonly #relays = new Set<{ readonly address: string; readonly client: Client; streams: number }>()
+
   constructor(private readonly modules: LogModules) {}
 
   /** The lines for a client; on the leader only. */
@@ -54,20 +71,15 @@ export class LogBroker {
     end.signal.addEventListener('abort', () => channel.close(), { once: true })
     const subscribed = new Set<string>()
     let open = 0
-    const subscribe = (tasks: readonly Task[], from: LogRequest): void => {
-      const groups = new Map<string, { nodeId: string; isPast: boolean; ids: string[] }>()
-      for (const t of tasks) {
-        if (subscribed.has(t.id) || t.nodeId === '' || stateOf(t) < TaskState.TASK_ASSIGNED) continue
-        // A follower asks once the task has started. Others ask now, since the node may be ahead of its last report.
-        if (options.follow && !hasStarted(t)) continue
-        subscribed.add(t.id)
-        const isPast = isReplaced(t) && !request.taskIds.includes(t.id)
-        const key = `${t.nodeId} ${isPast}`
-        const group = groups.get(key) ?? { nodeId: t.nodeId, isPast, ids: [] }
-        group.ids.push(t.id)
-        groups.set(key, group)
-      }
-      for (const { nodeId, isPast, ids } of groups.values()) {
+    const ended = (): void => {
+      if (--open === 0 && !options.follow) channel.close()
+    }
+    const subscribe = async (tasks: Iterable<Task>, from: LogRequest): Promise<void> => {
+      open++
+      const groups = await runInSlices(groupByNode(tasks, request, subscribed), { clock })
+      for (const [i, { nodeId, isPast, ids }] of groups.entries()) {
+        if (i > 0 && i % SUBSCRIPTIONS_PER_SLICE === 0) await clock.sleep(0)
+        if (end.signal.aborted) break
         open++
         // Containers and nodes of replaced tasks may be gone. What is left of their logs is shown, without a warning
         // about the rest.
@@ -77,31 +89,26 @@ export class LogBroker {
           options.follow && !isPast
             ? this.#follow(nodeId, subscription, to, end.signal)
             : this.#pump(nodeId, subscription, to, end.signal)
-        void reading.finally(() => {
-          open--
-          if (open === 0 && !options.follow) channel.close()
-        })
+        void reading.finally(ended)
       }
+      ended()
     }
     const view = store.view()
     for (const id of request.serviceIds)
       if (!view.get('service', id)) throw notFound('serviceNotFound', `service ${id} not found`)
     for (const id of request.taskIds) if (!view.get('task', id)) throw notFound('taskNotFound', `task ${id} not found`)
-    const first = [
-      ...request.serviceIds.flatMap((id) => view.tasksOfService(id)),
-      ...request.taskIds.flatMap((id) => view.get('task', id) ?? []),
-    ]
+    const first = subscribe(requestedTasks(view, request), options)
     // Tasks that start later are followed from their first line.
     const later = { ...options, tail: -1, since: null }
     const stop = store.onCommit((commit) => {
       if (!options.follow) return
       const events = commit.events.flatMap((e) => (e.kind === 'task' && e.action !== 'remove' ? [e.object] : []))
-      subscribe(events.filter(wanted), later)
+      const tasks = events.filter(wanted)
+      if (tasks.length > 0) void first.then(() => subscribe(tasks, later))
     })
     try {
       if (signal.aborted) return
-      subscribe(first, options)
-      if (open === 0 && !options.follow) return
+      await first
       yield* inTimeOrder(channel, { clock, windowMs: options.follow ? FOLLOW_SORT_WINDOW_MS : SORT_WINDOW_MS })
     } finally {
       stop()
@@ -176,13 +183,35 @@ export class LogBroker {
   }
 
   #ofNode(nodeId: string, options: LogRequest, signal: AbortSignal): AsyncIterable<ServiceLogsResponse> {
-    const { dispatcher, managerOf, store, identity } = this.modules
+    const { dispatcher, managerOf, store } = this.modules
     const request = ServiceLogsRequest.create({ taskIds: options.taskIds, options })
     if (dispatcher.holds(nodeId)) return this.local(request, [nodeId], signal)
     const manager = managerOf(nodeId)
     const address = manager === null ? '' : (store.view().get('node', manager)?.managerStatus?.address ?? '')
     if (address === '') throw unavailable('nodeDown', 'the node is not connected to any manager')
-    return relayed(address, identity(), request, nodeId, signal)
+    return this.#relayed(address, request, nodeId, signal)
+  }
+
+  async *#relayed(
+    address: string,
+    request: ServiceLogsRequest,
+    nodeId: string,
+    signal: AbortSignal,
+  ): AsyncGenerator<ServiceLogsResponse> {
+    let relay = [...this.#relays].find((r) => r.address === address && r.streams < RELAY_STREAMS_MAX)
+    relay ??= { address, client: dialGrpc({ address, identity: this.modules.identity() }), streams: 0 }
+    this.#relays.add(relay)
+    relay.streams++
+    const metadata = new Metadata()
+    metadata.set(LOCAL_NODES, nodeId)
+    try {
+      yield* readStream(openServerStream(relay.client, Control.Logs, request, metadata), signal)
+    } finally {
+      if (--relay.streams === 0) {
+        this.#relays.delete(relay)
+        relay.client.close()
+      }
+    }
   }
 
   #warning(nodeId: string, taskIds: readonly string[], reason: string): ServiceLogsResponse {
@@ -200,21 +229,34 @@ export class LogBroker {
   }
 }
 
-async function* relayed(
-  address: string,
-  identity: TlsIdentity,
-  request: ServiceLogsRequest,
-  nodeId: string,
-  signal: AbortSignal,
-): AsyncGenerator<ServiceLogsResponse> {
-  const client = dialGrpc({ address, identity })
-  const metadata = new Metadata()
-  metadata.set(LOCAL_NODES, nodeId)
-  try {
-    yield* readStream(openServerStream(client, Control.Logs, request, metadata), signal)
-  } finally {
-    client.close()
+function* requestedTasks(view: ReadView, request: ServiceLogsRequest): Iterable<Task> {
+  for (const id of request.serviceIds) yield* view.iterateTasksOfService(id)
+  yield* request.taskIds.flatMap((id) => view.get('task', id) ?? [])
+}
+
+/** The tasks of one subscription. */
+interface Group {
+  readonly nodeId: string
+  readonly isPast: boolean
+  readonly ids: string[]
+}
+
+/** Groups the tasks that can be asked for and are not in `subscribed`, and adds them to it. */
+function* groupByNode(tasks: Iterable<Task>, request: ServiceLogsRequest, subscribed: Set<string>): Steps<Group[]> {
+  const groups = new Map<string, Group>()
+  for (const t of tasks) {
+    yield
+    if (subscribed.has(t.id) || t.nodeId === '' || stateOf(t) < TaskState.TASK_ASSIGNED) continue
+    // A follower asks once the task has started. Others ask now, since the node may be ahead of its last report.
+    if (request.options?.follow && !hasStarted(t)) continue
+    subscribed.add(t.id)
+    const isPast = isReplaced(t) && !request.taskIds.includes(t.id)
+    const key = `${t.nodeId} ${isPast}`
+    const group = groups.get(key) ?? { nodeId: t.nodeId, isPast, ids: [] }
+    group.ids.push(t.id)
+    groups.set(key, group)
   }
+  return [...groups.values()]
 }
 
 /**

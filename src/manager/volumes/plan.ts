@@ -12,9 +12,13 @@ import { VolumeIndex, volumeName } from './volume-index.js'
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
 export type VolumeWrite = (tx: Transaction) => void
 
-/** Decides everything about the cluster's volumes at one moment. Pure. */
-export function planVolumes(view: ReadView, nowMs: number, newId: () => string): VolumeWrite[] {
-  const index = new VolumeIndex(view)
+/** Decides everything about the cluster's volumes at one moment. Pure. `index` must be that of `view`. */
+export function planVolumes(
+  view: ReadView,
+  nowMs: number,
+  newId: () => string,
+  index: VolumeIndex = new VolumeIndex(view),
+): VolumeWrite[] {
   const writes = [...homesForRunningTasks(view, index, newId)]
   const moves = new Map<string, Volume[]>()
   for (const volume of view.list('volume')) {

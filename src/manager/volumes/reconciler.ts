@@ -1,11 +1,11 @@
 import type { Clock } from '../../common/index.js'
-import { isKind } from '../../common/index.js'
+import { isKind, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, Store, StoreEvent } from '../store/contract.js'
 import { planVolumes } from './plan.js'
 import { mountsNamedVolume, volumeUses } from './uses.js'
-import { volumeName } from './volume-index.js'
+import { VolumeIndex, volumeName } from './volume-index.js'
 
 export interface VolumeReconcilerModules {
   readonly store: Store
@@ -50,7 +50,10 @@ export class VolumeReconciler {
 
   async #pass(): Promise<void> {
     const { store, clock, logger, newId } = this.modules
-    const writes = planVolumes(store.view(), Math.floor(clock.now()), newId)
+    const view = store.view()
+    const index = new VolumeIndex(view)
+    if (view.list('volume').length > 0) await runInSlices(index.load(), { clock })
+    const writes = planVolumes(view, Math.floor(clock.now()), newId, index)
     if (writes.length === 0) return
     const results = await store.batch(writes)
     throwUnavailable(results)

@@ -1,4 +1,5 @@
 import { CopyState, type Node, type Service, type Task, type Volume, type VolumeCopy } from '#proto'
+import { runAtOnce, type Steps } from '../../common/index.js'
 import {
   desiredReplicas,
   equal,
@@ -46,14 +47,26 @@ export class VolumeIndex {
 
   constructor(readonly view: Pick<ReadView, 'get' | 'list' | 'tasksOfService'>) {}
 
+  /** Builds the tables that grow with the cluster, for a caller that must not block the event loop. */
+  *load(): Steps {
+    yield* this.#loadCopies()
+    yield* this.#loadTasks()
+  }
+
   /** All copies by volume name, including those on nodes that are down, as these last reported them. */
   get allCopies(): ReadonlyMap<string, readonly NodeCopy[]> {
-    if (this.#copies === null) {
-      this.#copies = new Map()
-      for (const node of this.view.list('node'))
-        for (const copy of node.description?.volumes ?? []) add(this.#copies, copy.name, { node, copy })
-    }
-    return this.#copies
+    return this.#copies ?? runAtOnce(this.#loadCopies())
+  }
+
+  *#loadCopies(): Steps<ReadonlyMap<string, readonly NodeCopy[]>> {
+    const copies = new Map<string, NodeCopy[]>()
+    for (const node of this.view.list('node'))
+      for (const copy of node.description?.volumes ?? []) {
+        add(copies, copy.name, { node, copy })
+        yield
+      }
+    this.#copies = copies
+    return copies
   }
 
   copies(name: string, state: CopyState = CopyState.COPY_ACTIVE): readonly NodeCopy[] {
@@ -157,16 +170,21 @@ export class VolumeIndex {
 
   /** The tasks that may have a container, by volume name. */
   get allTasks(): ReadonlyMap<string, readonly TaskUse[]> {
-    if (this.#tasks === null) {
-      this.#tasks = new Map()
-      for (const service of this.view.list('service')) {
-        if (!mountsNamedVolume(service.spec) && !mountsNamedVolume(service.previousSpec)) continue
-        for (const task of this.view.tasksOfService(service.id))
-          for (const use of holdsNode(task) ? volumeUses(task) : [])
-            add(this.#tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
+    return this.#tasks ?? runAtOnce(this.#loadTasks())
+  }
+
+  *#loadTasks(): Steps<ReadonlyMap<string, readonly TaskUse[]>> {
+    const tasks = new Map<string, TaskUse[]>()
+    for (const service of this.view.list('service')) {
+      if (!mountsNamedVolume(service.spec) && !mountsNamedVolume(service.previousSpec)) continue
+      for (const task of this.view.tasksOfService(service.id)) {
+        for (const use of holdsNode(task) ? volumeUses(task) : [])
+          add(tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
+        yield
       }
     }
-    return this.#tasks
+    this.#tasks = tasks
+    return tasks
   }
 
   tasks(name: string): readonly TaskUse[] {

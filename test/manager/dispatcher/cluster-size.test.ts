@@ -1,8 +1,13 @@
 import test, { type ExecutionContext } from 'ava'
 import { Annotations, NodeState, TaskState, TaskStatus, Volume, VolumeSpec } from '#proto'
-import { systemClock } from '../../../src/common/index.js'
+import { SLICE_STEPS, systemClock } from '../../../src/common/index.js'
 import { AssignmentSet } from '../../../src/manager/dispatcher/assignments.js'
-import { QUEUED_NOTICE_MS, STARTS_MAX, STARTS_PAUSE_MS } from '../../../src/manager/dispatcher/options.js'
+import {
+  QUEUED_NOTICE_MS,
+  RESET_SESSIONS_MAX,
+  STARTS_MAX,
+  STARTS_PAUSE_MS,
+} from '../../../src/manager/dispatcher/options.js'
 import { Session } from '../../../src/manager/dispatcher/session.js'
 import { StartQueue } from '../../../src/manager/dispatcher/start-queue.js'
 import { VolumeAssignments } from '../../../src/manager/dispatcher/volume-assignments.js'
@@ -192,4 +197,26 @@ test.serial('slow starts run one at a time in their order, and those that wait a
   await Promise.all(done)
   t.deepEqual(order, [0, 1, 2, 3])
   t.deepEqual(notices, [0, 0, 0, 1])
+})
+
+test.serial('after a snapshot, a large state is rebuilt in slices, with the changes that came meanwhile', async (t) => {
+  const size = RESET_SESSIONS_MAX + 10
+  const { d, calls } = await cluster(size)
+  await d.add(
+    'task',
+    times(SLICE_STEPS, (i) => task(`x${i}`, size - 1, {})),
+  )
+  await d.settle()
+  await calls[0]!.take()
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
+    yield* d.store.snapshot()
+  }
+  await d.store.restore(d.store.version, snapshot())
+  await d.write([(tx) => tx.remove('task', 't1')])
+  t.deepEqual(await calls[0]!.take(), [])
+  await d.settle()
+  const large = (await calls[0]!.take()).find((m) => m.network?.networkId === 'large')!.network!
+  t.true(large.full)
+  t.is(large.endpoints.length, size - 1)
+  t.is(calls.filter((call) => call.error?.includes('register again')).length, 10)
 })
