@@ -1,5 +1,5 @@
 // npm run bench -- volumes [--mb 1000] [--files 100000]: moves a volume with one large file, and one with many small files, between two
-// hosts of a lab. rsync -aHAX copies the same data between the same hosts, by its own unencrypted protocol, followed by a flush. During
+// hosts of a lab. rsync -aHAX copies the same data between the same hosts, over SSH (SSHD names the server), followed by a flush. During
 // a second move, 1 % of the data changes just before the task stops. The downtime is from its exit until its successor runs.
 import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -12,6 +12,7 @@ const { values } = parseArgs({
   options: { mb: { type: 'string', default: '1000' }, files: { type: 'string', default: '100000' } },
 })
 const [mb, files] = [values.mb, values.files].map(Number)
+const SSHD = process.env.SSHD ?? '/usr/sbin/sshd'
 const PAGE = 8192
 const smallFile = (root, i) => join(root, String(i % 100), String(i))
 
@@ -62,13 +63,20 @@ await withLab(
     const { dir } = lab.plan
     const inNet = (host, ...args) => ['nsenter', [`--net=/run/netns/${host.netns}`, ...args]]
     const flush = () => execFileSync('sync', ['-f', dir])
-    writeFileSync(
-      join(dir, 'rsyncd.conf'),
-      `uid = 0\ngid = 0\nreverse lookup = no\nlog file = /dev/null\n[volumes]\npath = ${w1.dataRoot}/volumes\n`,
+    for (const key of ['host', 'client']) execFileSync('ssh-keygen', ['-qt', 'ed25519', '-N', '', '-f', join(dir, key)])
+    const settings = [
+      `ListenAddress=${w1.address}`,
+      `AuthorizedKeysFile=${dir}/client.pub`,
+      'StrictModes=no',
+      'PidFile=none',
+    ]
+    // sshd's directory for privilege separation, which only its systemd unit creates.
+    mkdirSync('/run/sshd', { recursive: true })
+    const sshd = spawn(
+      ...inNet(w1, SSHD, '-D', '-f', '/dev/null', '-h', join(dir, 'host'), ...settings.flatMap((s) => ['-o', s])),
+      { stdio: 'ignore' },
     )
-    const rsyncd = spawn(...inNet(w1, 'rsync', '--daemon', '--no-detach', `--config=${dir}/rsyncd.conf`), {
-      stdio: 'ignore',
-    })
+    const ssh = `ssh -F /dev/null -i ${dir}/client -o UserKnownHostsFile=${dir}/known -o StrictHostKeyChecking=accept-new -o LogLevel=error`
     try {
       for (const [name, { title, fill, change }] of Object.entries(DATA)) {
         const dataOn = (host) => join(host.dataRoot, 'volumes', name, '_data')
@@ -111,7 +119,8 @@ await withLab(
               'rsync',
               '-aHAX',
               '--numeric-ids',
-              `rsync://${w1.address}/volumes/${name}/_data/`,
+              `--rsh=${ssh}`,
+              `${w1.address}:${dataOn(w1)}/`,
               join(dir, `rsync-${name}`),
             ),
           )
@@ -142,7 +151,7 @@ await withLab(
         )
       }
     } finally {
-      rsyncd.kill()
+      sshd.kill()
     }
   },
 )

@@ -1,5 +1,5 @@
 // A database's life in a cluster, with the stock docker command and shoal. Hosts die in volume-homes.soak.ts.
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { docker, type LabHost, lab, ok, running, swarm, tasks, until, webImage } from './support.js'
@@ -64,7 +64,23 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   mkdirSync(join(writer.dataOn(w1), 'base'))
   writeFileSync(join(writer.dataOn(w1), 'base/table'), Buffer.alloc(3_000_000, 'row'))
   t.regex(await succeeds('volume', 'move', '--dry-run', 'data', 'w2'), /^would move data from w1 to w2: 3\.\d+MB/)
-  t.regex(await succeeds('volume', 'move', 'data', 'w2'), /moved and verified/)
+
+  // The target's daemon dies in the middle of the file. The next attempt continues in the same one.
+  const slow = { id: 1, from: ['w1'], to: ['w2'], oneWay: true, impairment: { bitsPerSecond: 4e6 } }
+  await l.changeFaults(() => [slow])
+  const moving = succeeds('volume', 'move', 'data', 'w2')
+  const staged = join(w2.dataRoot, 'volumes/.staged')
+  const partial = await until('a part of the table has arrived', 60, async () => {
+    const file = join(staged, readdirSync(staged)[0]!, '_data/base/table')
+    return statSync(file).size > 0 && openSync(file, 'r')
+  })
+  t.teardown(() => closeSync(partial))
+  await l.killDaemon(w2)
+  await l.heal()
+  await l.startDaemon(w2)
+  t.regex(await moving, /moved and verified/)
+  t.is(statSync(join(writer.dataOn(w2), 'base/table')).ino, fstatSync(partial).ino)
+  t.deepEqual(readdirSync(staged), [])
   await writer.writes()
   await listed(/data +w2 +3\.\d+MB +db +- +ready; retired copy on w1\n/)
   t.deepEqual(writer.violations(w2), [])
