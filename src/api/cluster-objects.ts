@@ -75,19 +75,22 @@ export function serveObjects(app: FastifyInstance, m: ApiModules, r: Resource): 
     const found = await resolve(request.params.id)
     const spec = r.spec(request.body)
     warnUnknownFields(m, reply, request.body as object, r.shape)
-    await control().update(update(r.kind, idOf(found), request.query as Query, spec))
+    await control().update(update(r.kind, idOf(found), request.query as Query, spec), request.caller)
     return reply.code(200).send()
   })
   app.delete<P>(`/${r.path}/:id`, async (request, reply) => {
     const found = await resolve(request.params.id)
-    await control().remove({ kind: r.kind, id: idOf(found), force: bool(request.query as Query, 'force') })
+    await control().remove(
+      { kind: r.kind, id: idOf(found), force: bool(request.query as Query, 'force') },
+      request.caller,
+    )
     return reply.code(r.create ? 204 : 200).send()
   })
   if (r.create) {
     app.post(`/${r.path}/create`, async (request, reply) => {
       const spec = r.spec(request.body)
       warnUnknownFields(m, reply, request.body as object, r.shape)
-      const made = await control().create({ spec })
+      const made = await control().create({ spec }, request.caller)
       reply.code(201)
       return { ID: idOf(made.object) }
     })

@@ -3,6 +3,11 @@ import { ShoalError } from '../common/index.js'
 import type { ProgressMessage } from '../runtime/index.js'
 import { clientGone, startStream } from './streams.js'
 
+const failed = new WeakSet<FastifyRequest>()
+
+/** Whether the operation has failed although its response has the status 200. */
+export const hasFailedInStream = (request: FastifyRequest): boolean => failed.has(request)
+
 /**
  * Runs a long operation, and answers with a stream of JSON objects. An error before the first object is a normal error
  * answer, unless clients look for it only in the stream (`hasStatus` false). Later errors go into the stream, since the
@@ -30,6 +35,7 @@ export async function progress(
     await run(send, clientGone(request))
   } catch (e) {
     if (out === null && hasStatus) throw e
+    failed.add(request)
     const { message } = request.server.explained(e) as Error
     const code = e instanceof ShoalError && e.code === 'commandFailed' ? { code: e.fields.exitCode } : {}
     send({ errorDetail: { ...code, message }, error: message })

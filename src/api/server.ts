@@ -5,9 +5,11 @@ import type { Duplex, Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Caller } from '#proto'
 import { invalid, ShoalError } from '../common/index.js'
+import { registerAudit } from './audit/hook.js'
 import { guardRoutes } from './authorization.js'
 import { NotJson } from './body.js'
 import { parseClientJson } from './client-json.js'
+import { guardContainerEntry } from './container-entry.js'
 import { API_VERSION, type ApiModules, MIN_API_VERSION } from './contract.js'
 import { rejectCrossOrigin } from './cross-origin.js'
 import { errorBody, explainDiskFull, httpStatus } from './errors.js'
@@ -16,6 +18,7 @@ import { registerTaskProxy } from './node-proxy/task-proxy.js'
 import { TunnelServer } from './node-proxy/tunnel-server.js'
 import { rejectPlaintextRequests } from './plaintext-on-tls.js'
 import { registerAlerts } from './routes/alerts.js'
+import { registerAuditLog } from './routes/audit.js'
 import { registerBackups } from './routes/backups.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
@@ -43,6 +46,7 @@ import { registerSecretConfigVersions } from './routes/secret-config-versions.js
 import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServices } from './routes/services.js'
+import { registerStackPolicy } from './routes/stack-policy.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
 import { registerStacks } from './routes/stacks.js'
 import { registerStatus } from './routes/status.js'
@@ -155,6 +159,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   const tunnelServer = new TunnelServer(modules)
   tunnelServer.guard(app)
   guardRoutes(app, modules.authorizers)
+  registerAudit(app, modules, (request) => tunnelServer.has(request))
+  guardContainerEntry(app, modules)
   registerTaskProxy(app, modules)
   app.decorate('explained', (caught: unknown) => explainDiskFull(caught, modules.facts.dataRoot))
   app.setErrorHandler((caught, request, reply) => {
@@ -212,6 +218,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerUsage(app, modules)
   registerAlerts(app, modules)
   registerStacks(app, modules)
+  registerStackPolicy(app, modules)
+  registerAuditLog(app, modules)
   registerRebalance(app, modules)
   registerStackVolumes(app, modules)
   registerClusterVolumes(app, modules)

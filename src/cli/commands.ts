@@ -125,6 +125,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
   },
   info: { text: 'Display system-wide information', load: async () => (await import('./system/info.js')).registerInfo },
   attach: { text: 'Attach local standard input, output, and error streams to a running container', load: session },
+  audit: {
+    text: 'Show who changed, entered or copied what in the swarm',
+    load: async () => (await import('./system/audit.js')).registerAudit,
+  },
   commit: { text: "Create a new image from a container's changes", load: files },
   completion: {
     text: 'Print a shell completion script',

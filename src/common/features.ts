@@ -12,6 +12,8 @@ export const FEATURES: readonly string[] = [
   'device-requests',
   'alerts',
   'stack-history',
+  'stack-policy',
+  'audit',
   'backups',
   'backup-images',
   'backup-verify',

@@ -19,7 +19,7 @@ interface KnownLabel {
 }
 
 /** All labels that Shoal reads (docs/manual/services.md, "Labels"). */
-const KNOWN_LABELS: ReadonlyMap<string, KnownLabel> = new Map([
+export const KNOWN_LABELS: ReadonlyMap<string, KnownLabel> = new Map([
   ['shoal.affinity', { places: ['service'], values: ['client', 'none'] }],
   [AUTOSCALE_LABEL, { places: ['service'], hasSuffixes: true }],
   ['shoal.backup', { places: ['volume'], hasSuffixes: true }],

@@ -6,6 +6,7 @@ import type {
   AlertReceiverStatus,
   AttachNetworkRequest,
   AttachNetworkResponse,
+  Caller,
   CreateRequest,
   CreateResponse,
   FindImageResponse,
@@ -40,20 +41,22 @@ import type { StatusSource } from './problems/contract.js'
 
 /**
  * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.
+ * Changes take the request's `caller`, and the leader checks a deployer's (stack-policy/authorize.ts). Without a caller
+ * they have all rights.
  * @throws unavailable `noLeader`, with Docker's message, after 10 s without a leader
  */
 export interface ControlApi {
   list(request: ListRequest): Promise<ListResponse>
   get(request: GetRequest): Promise<GetResponse>
-  create(request: CreateRequest): Promise<CreateResponse>
-  update(request: UpdateRequest): Promise<UpdateResponse>
-  remove(request: RemoveRequest): Promise<void>
+  create(request: CreateRequest, caller?: Caller | null): Promise<CreateResponse>
+  update(request: UpdateRequest, caller?: Caller | null): Promise<UpdateResponse>
+  remove(request: RemoveRequest, caller?: Caller | null): Promise<void>
   serviceStatuses(request: ServiceStatusRequest): Promise<ServiceStatusResponse>
   attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse>
   /**
    * Restarts, stops or starts a service or some of its tasks. @throws notFound `taskNotFound`; invalid `serviceStopped`
    */
-  operate(request: OperateRequest): Promise<void>
+  operate(request: OperateRequest, caller?: Caller | null): Promise<void>
   /**
    * Explains why a service's tasks are where they are, or nowhere. `place`: a slot number or, for global services, a
    * node.

@@ -13,6 +13,7 @@ import {
   Reach,
   Secrets,
   type UsageReport,
+  UserControl,
 } from '#proto'
 import {
   addressOf,
@@ -52,7 +53,7 @@ import type {
   NodeIdentity,
   NodeProxy,
 } from './contract.js'
-import { controlHandlers, ForwardingControl, LeaderControl } from './control/index.js'
+import { controlHandlers, ForwardingControl, LeaderControl, userControlHandlers } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
 import { ADMISSIONS, FEATURES, type FeatureApis, RunningFeatures } from './features.js'
 import { ImageLocator } from './images/index.js'
@@ -92,7 +93,10 @@ interface Components {
   readonly features: RunningFeatures
   readonly monitoring: MonitoringComponents
   readonly services: Readonly<
-    Record<'control' | 'ca' | 'dispatcher' | 'tunnels' | 'images' | 'secrets', grpc.UntypedServiceImplementation>
+    Record<
+      'control' | 'userControl' | 'ca' | 'dispatcher' | 'tunnels' | 'images' | 'secrets',
+      grpc.UntypedServiceImplementation
+    >
   >
 }
 
@@ -357,6 +361,7 @@ class SwarmManager implements Manager {
       )
     late(serviceDefinition(Control), (p) => p.services.control)
     late(serviceDefinition(Alerts), (p) => p.monitoring.alerts.handlers())
+    late(serviceDefinition(UserControl), (p) => p.services.userControl)
     late(serviceDefinition(CA), (p) => p.services.ca)
     late(Dispatcher.definition(), (p) => p.services.dispatcher)
     late(serviceDefinition(Reach), (p) => p.services.tunnels)
@@ -565,6 +570,7 @@ class SwarmManager implements Manager {
           control: local,
           localLogs: (request, nodes, signal) => broker.local(request, nodes, signal),
         }),
+        userControl: userControlHandlers(shared, local),
         ca: caHandlers({ store, link, authority, clock: this.modules.clock, authorise: check }),
         dispatcher: dispatcher.handlers(),
         tunnels: tunnels.handlers(),
@@ -654,12 +660,12 @@ class SwarmManager implements Manager {
     return {
       list: async (r) => at().list(r),
       get: async (r) => at().get(r),
-      create: async (r) => at().create(checked(r)),
-      update: async (r) => at().update(checked(r)),
-      remove: async (r) => at().remove(r),
+      create: async (r, caller) => at().create(checked(r), caller),
+      update: async (r, caller) => at().update(checked(r), caller),
+      remove: async (r, caller) => at().remove(r, caller),
       serviceStatuses: async (r) => at().serviceStatuses(r),
       attachNetwork: async (r) => at().attachNetwork(r),
-      operate: async (r) => at().operate(r),
+      operate: async (r, caller) => at().operate(r, caller),
       explain: async (r, p) => at().explain(r, p),
       networkUsage: async (id) => at().networkUsage(id),
       watch: (r, s) => at().watch(r, s),

@@ -32,11 +32,16 @@ export function registerTaskProxy(app: FastifyInstance, m: ApiModules): void {
     const connection = await m.cluster.nodeProxy()!.connect(to.nodeId, clientGone(request))
     const isStart = to.path.startsWith('/exec/') && to.verb === 'start'
     const isStream = STREAMS.has(to.verb) || (isStart && (request.body as { Detach?: boolean } | null)?.Detach !== true)
+    const onExecCreated = (answer: unknown): void => {
+      const { Id } = answer as { Id: string }
+      remember(Id, to.nodeId)
+      app.execs.add(Id, to.path.split('/')[2]!, request)
+    }
     try {
       await forward(m, request, reply, connection, {
         path: `/v${request.apiVersion}${to.path}`,
         isStream,
-        ...(to.verb === 'exec' && { onResponse: (a) => remember((a as { Id: string }).Id, to.nodeId) }),
+        ...(to.verb === 'exec' && { onResponse: onExecCreated }),
       })
     } catch (e) {
       connection.destroy()

@@ -47,6 +47,7 @@ export function registerExec(app: FastifyInstance, m: ApiModules): void {
       detachKeys: b.DetachKeys ?? '',
       ...(b.ConsoleSize ? { consoleSize: b.ConsoleSize } : {}),
     })
+    app.execs.add(id, c.id, request)
     reply.code(201)
     return { Id: id }
   })

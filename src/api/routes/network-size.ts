@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { AnySpec, ObjectKind, UpdateRequest } from '#proto'
 import { invalid } from '../../common/index.js'
+import { requireAdmin } from '../../manager/index.js'
 import type { NetworkRecord } from '../../overlay/index.js'
 import type { ApiModules } from '../contract.js'
 import { localUsage } from '../convert/network-usage.js'
@@ -27,8 +28,10 @@ export function registerNetworkSize(
     const subnet = text(request.query as Query, 'subnet')
     if (subnet === '') throw invalid('subnetMissing', 'give the wider subnet: subnet=10.0.0.0/20')
     const n = await find(request.params.id)
-    if (n.scope === 'local') await networks.resizeNetwork(n.id, subnet)
-    else {
+    if (n.scope === 'local') {
+      requireAdmin(request.caller, 'resize a network of one host')
+      await networks.resizeNetwork(n.id, subnet)
+    } else {
       const control = m.cluster.control()
       const { object } = await control.get({ kind: ObjectKind.KIND_NETWORK, reference: n.id })
       const { spec, meta } = object!.network!
@@ -36,6 +39,7 @@ export function registerNetworkSize(
       const wanted = AnySpec.create({ network: { ...spec!, ipam: { driver: null, configs } } })
       await control.update(
         UpdateRequest.create({ kind: ObjectKind.KIND_NETWORK, id: n.id, version: meta?.version ?? null, spec: wanted }),
+        request.caller,
       )
     }
     return reply.code(204).send()

@@ -1,8 +1,9 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { AnySpec, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
+import { AnySpec, type Caller, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
 import { conflict, forbidden, invalid, isKind } from '../../common/index.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'
+import { requireAdmin } from '../../manager/index.js'
 import {
   checkBridgeOptions,
   findNetwork,
@@ -173,6 +174,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       ),
     ]
     const toSwarm = b.Scope === 'swarm' || driver === 'overlay' || (b.Ingress ?? false)
+    if (!toSwarm) requireAdmin(request.caller, 'create a network with another Driver than overlay')
     const others = toSwarm ? networks.networks().filter((n) => n.scope === 'local') : await swarmNetworks()
     // Up to API 1.43, names were unique only if the client asked for that.
     const sameName = !b.CheckDuplicate && !atLeast(request.apiVersion, '1.44')
@@ -180,7 +182,9 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       throw conflict('networkNameInUse', `network with name ${b.Name} already exists`)
     if (toSwarm) {
       await networks.requireDriver(driver)
-      const created = await m.cluster.control().create({ spec: AnySpec.create({ network: swarmSpec(b, driver) }) })
+      const created = await m.cluster
+        .control()
+        .create({ spec: AnySpec.create({ network: swarmSpec(b, driver) }) }, request.caller)
       reply.code(201)
       return { Id: created.object?.network?.id ?? '', Warning: [...created.warnings, ...warnings].join('; ') }
     }
@@ -190,18 +194,19 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
     return { Id: n.id, Warning: warnings.join('; ') }
   })
 
-  const remove = async (n: NetworkRecord): Promise<void> => {
+  const remove = async (n: NetworkRecord, caller: Caller | null): Promise<void> => {
     if (n.scope === 'swarm') {
-      await m.cluster.control().remove({ kind: ObjectKind.KIND_NETWORK, id: n.id, force: false })
+      await m.cluster.control().remove({ kind: ObjectKind.KIND_NETWORK, id: n.id, force: false }, caller)
       return
     }
+    requireAdmin(caller, 'remove a network of one host')
     await networks.removeNetwork(n.id)
     events.publish(networkEvent('destroy', n))
   }
 
   app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
     const n = await find(request.params.id, '')
-    await remove(n)
+    await remove(n, request.caller)
     return reply.code(204).send()
   })
 
@@ -248,7 +253,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       )
         continue
       try {
-        await remove(n)
+        await remove(n, request.caller)
         deleted.push(n.name)
       } catch (e) {
         // A prune leaves networks alone that are in use.
@@ -303,7 +308,8 @@ export const localSpec = (b: CreateBody, driver: string): LocalNetworkSpec => ({
   configFrom: b.ConfigFrom?.Network || null,
 })
 
-const swarmSpec = (b: CreateBody, driver: string): NetworkSpec =>
+/** The specification of a network of the swarm. */
+export const swarmSpec = (b: CreateBody, driver: string): NetworkSpec =>
   NetworkSpec.create({
     annotations: { name: b.Name!, labels: b.Labels ?? {} },
     driverConfig: { name: driver, options: b.Options ?? {} },

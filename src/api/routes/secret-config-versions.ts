@@ -1,4 +1,4 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type AnyObject, AnySpec, type Config, ConfigSpec, ObjectKind, type Secret, SecretSpec } from '#proto'
 import { object } from '../body.js'
 import { idOf, update } from '../cluster-objects.js'
@@ -15,9 +15,17 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
     const wire = kind === 'secret' ? ObjectKind.KIND_SECRET : ObjectKind.KIND_CONFIG
     const present = async (reference: string): Promise<Secret | Config> =>
       payloadOf(kind, (await m.cluster.control().get({ kind: wire, reference })).object)
-    const changed = async (p: Secret | Config, spec: AnySpec, rollback: boolean, toNumber: number): Promise<object> => {
+    const changed = async (
+      request: FastifyRequest<P>,
+      spec: AnySpec,
+      rollback: boolean,
+      toNumber: number,
+    ): Promise<object> => {
+      const p = await present(request.params.id)
       const q = { version: String(p.meta?.version?.index ?? 0) }
-      const done = await m.cluster.control().update(update(wire, p.id, q, spec, { newData: true, rollback, toNumber }))
+      const done = await m.cluster
+        .control()
+        .update(update(wire, p.id, q, spec, { newData: true, rollback, toNumber }), request.caller)
       const now = payloadOf(kind, done.object)
       return {
         ID: idOf(done.object),
@@ -47,10 +55,10 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
     app.post<P>(`/shoal/${kind}s/:id/update`, async (request) => {
       const data = payload(object<{ Data?: string }>(request.body, { Data: 'string' }, kind).Data, kind)
       const spec = kind === 'secret' ? { secret: SecretSpec.create({ data }) } : { config: ConfigSpec.create({ data }) }
-      return changed(await present(request.params.id), AnySpec.create(spec), false, 0)
+      return changed(request, AnySpec.create(spec), false, 0)
     })
     app.post<P>(`/shoal/${kind}s/:id/rollback`, async (request) =>
-      changed(await present(request.params.id), AnySpec.create(), true, int(request.query as Query, 'to', 0) ?? 0),
+      changed(request, AnySpec.create(), true, int(request.query as Query, 'to', 0) ?? 0),
     )
   }
 }

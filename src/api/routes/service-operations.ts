@@ -30,7 +30,7 @@ export function registerServiceOperations(app: FastifyInstance, m: ApiModules): 
       const control = m.cluster.control()
       const { object } = await control.get({ kind: ObjectKind.KIND_SERVICE, reference: request.params.id })
       const places = list(request.query as Query, 'task')
-      await control.operate({ serviceId: object!.service!.id, action, places })
+      await control.operate({ serviceId: object!.service!.id, action, places }, request.caller)
       return reply.code(204).send()
     })
 }

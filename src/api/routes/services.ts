@@ -73,7 +73,10 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   app.post('/services/create', async (request, reply) => {
     const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
     const spec = serviceSpecFrom({ ...body, Name: body.Name || generateName(m.rng, () => false) }, auth(request))
-    const made = await control().create({ spec: AnySpec.create({ service: withLabelSettings(spec, null) }) })
+    const made = await control().create(
+      { spec: AnySpec.create({ service: withLabelSettings(spec, null) }) },
+      request.caller,
+    )
     reply.code(201)
     // No registry is asked: an image that this node does not have gives no warning.
     const image = await m.engine.images.get(spec.task?.container?.image ?? '').catch(() => null)
@@ -99,13 +102,14 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
         rollback: rollback === 'previous',
         registryAuthFrom: from,
       }),
+      request.caller,
     )
     return { Warnings: warnings([...done.warnings, ...volumeWarnings(spec, old)], body) }
   })
 
   app.delete<P>('/services/:id', async (request, reply) => {
     const { id } = await service(request.params.id)
-    await control().remove({ kind: ObjectKind.KIND_SERVICE, id, force: false })
+    await control().remove({ kind: ObjectKind.KIND_SERVICE, id, force: false }, request.caller)
     return reply.code(200).send()
   })
 

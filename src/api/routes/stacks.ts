@@ -26,6 +26,7 @@ export function registerStacks(app: FastifyInstance, m: ApiModules): void {
       Revision: r.number,
       CreatedAt: timeJson(r.meta?.createdAt ?? null),
       Description: r.description,
+      Authors: r.authors,
       Services: r.services.map(serviceSpecJson),
     })),
   )
@@ -33,7 +34,9 @@ export function registerStacks(app: FastifyInstance, m: ApiModules): void {
   for (const [verb, checkpoint] of Object.entries(CHECKPOINTS))
     app.post<P>(`/shoal/stacks/:name/revisions/${verb}`, async (request, reply) => {
       const description = verb === 'end' ? text(request.query as Query, 'description') : ''
-      await m.cluster.features().stacks.checkpoint({ stack: request.params.name, checkpoint, description })
+      await m.cluster
+        .features()
+        .stacks.checkpoint({ stack: request.params.name, checkpoint, description }, request.caller)
       return reply.code(204).send()
     })
 }

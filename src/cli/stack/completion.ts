@@ -7,9 +7,12 @@ const STACKS: CompletionSource = async (cli) => {
 
 /** The arguments of each verb of `stack`, for completion. */
 export const STACK_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | '...')[]>> = {
+  'stack allow': [STACKS],
   'stack deploy': [STACKS],
+  'stack grants': [STACKS],
   'stack history': [STACKS],
   'stack logs': [STACKS],
+  'stack revoke': [STACKS],
   'stack rollback': [STACKS],
   'stack status': [STACKS],
   'stack ps': [STACKS],

@@ -24,8 +24,8 @@ import { authHeader, ImageResolver, type Resolve } from './images.js'
 import { labelWarnings } from './label-warnings.js'
 import { Moves } from './moves.js'
 import { removeOutdated } from './outdated.js'
+import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
 import { checkDefinitions } from './preflight.js'
-import { stackLabels } from './project.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
 import { createService } from './retry.js'
 import { type Undo, undo } from './rollback.js'
@@ -51,8 +51,6 @@ const SHUTDOWN_TIMEOUT_MS = 60_000
 export async function deploy(context: Context, p: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const api = await context.api()
   let existing = await fetchExisting(api, p.name)
-  checkExternalNetworks(p, existing)
-  await checkDefinitions(api, p, existing, context.warn)
   const used = new Set(
     Object.values(p.services).flatMap((s) => [
       ...(s.secrets ?? []).map((x) => `secret ${x.source}`),
@@ -60,11 +58,19 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
     ]),
   )
   const files = await chooseFiles(api, p, used, existing.services)
+  const missing = missingExternal(p, existing, files)
+  if (missing) {
+    // A deployer does not see what is not granted. The manager's refusal says how to grant it.
+    await checkPermissions(api, p.name, plannedChanges(p, planStack(p, existing, finder(files)), files))
+    throw new Exit(1, missing)
+  }
+  await checkDefinitions(api, p, existing, context.warn)
   const images = new ImageResolver(api, f.resolveImage, once(context.warn))
   await images.resolveAll(p, existing.services)
   await buildMissingImages(context, api, p, images, f, progress)
   const planned = (): StackPlan => planStack(p, existing, finder(files), images.pin)
   const plan = planned()
+  await checkPermissions(api, p.name, plannedChanges(p, plan, files))
   const warn = once(context.warn)
   for (const warning of labelWarnings(
     p,
@@ -141,14 +147,17 @@ async function withCurrentVersions(api: Api, stack: string, existing: Existing):
   return { ...existing, services: existing.services.map((s) => ({ ...s, Version: versions.get(s.ID) ?? s.Version })) }
 }
 
-function checkExternalNetworks(p: Project, { networks }: Existing): void {
+/** The message about the first external network, secret or config that cannot be used; null if there is none. */
+function missingExternal(p: Project, { networks }: Existing, files: readonly FileStep[]): string | null {
   for (const { external, name = '' } of Object.values(p.networks)) {
     if (!external || ['host', 'none', 'bridge'].includes(name)) continue
     const found = networks.find((n) => n.Name === name)
     const why = found ? `it is not swarm-scoped (scope ${found.Scope})` : 'it does not exist'
     if (found?.Scope !== 'swarm')
-      throw new Exit(1, `network "${name}" is declared as external, but ${why}: create it with --driver overlay`)
+      return `network "${name}" is declared as external, but ${why}: create it with --driver overlay`
   }
+  const file = files.find((s) => s.isMissing)
+  return file ? `${file.kind} not found: ${file.name}: it is declared as external` : null
 }
 
 function lines(p: Project, plan: StackPlan, files: readonly FileStep[], prunes: boolean): string {
@@ -165,9 +174,8 @@ const label = (s: FileStep): string => `${s.kind === 'secret' ? 'Secret' : 'Conf
 
 async function createStackNetwork(api: Api, p: Project, key: string, progress: Progress, undos: Undo[]): Promise<void> {
   const name = networkName(p, key)
-  const n = p.networks[key]
   progress.report(`Network ${name}`, 'Creating')
-  await createNetwork(api, { ...n, name, driver: n?.driver || 'overlay', labels: stackLabels(p.name, n?.labels) })
+  await createNetwork(api, stackNetwork(p, key))
   undos.push({ what: `Network ${name}`, path: `/networks/${encodeURIComponent(name)}` })
   progress.report(`Network ${name}`, 'Created')
 }

@@ -4,7 +4,13 @@ import { type ServiceSpec, specChanges } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit, type ListFlags, printList } from '../command.js'
 
-const COLUMNS = { Revision: 'REVISION', Created: 'CREATED', Description: 'DESCRIPTION', Changes: 'CHANGES' }
+const COLUMNS = {
+  Revision: 'REVISION',
+  Created: 'CREATED',
+  Author: 'AUTHOR',
+  Description: 'DESCRIPTION',
+  Changes: 'CHANGES',
+}
 /** The length of the column CHANGES without `--no-trunc`, in characters. */
 const CHANGES_LENGTH_MAX = 100
 
@@ -13,6 +19,8 @@ export interface Revision {
   readonly Revision: number
   readonly CreatedAt: string
   readonly Description: string
+  /** The users who made its changes. Older daemons do not send it. */
+  readonly Authors?: readonly string[]
   readonly Services: readonly ServiceSpec[]
 }
 
@@ -65,11 +73,14 @@ export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promi
       Revision: r.Revision,
       Created: `${humanDuration(Math.max(0, Date.now() - Date.parse(r.CreatedAt)))} ago`,
       CreatedAt: r.CreatedAt,
+      Author: printable(r.Authors?.join(',') ?? '') || (f.format ? '' : '-'),
       Description: r.Description || 'update',
       Changes: isShortened ? printable(shortDigests(changes), CHANGES_LENGTH_MAX) : printable(changes),
     }
   })
-  printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Revision' }, f)
+  const hasAuthors = revisions.some((r) => r.Authors?.length)
+  const shown = Object.keys(COLUMNS).filter((column) => hasAuthors || column !== 'Author')
+  printList(cli, rows, { columns: COLUMNS, shown, id: 'Revision' }, f)
 }
 
 const shortDigests = (text: string): string => text.replace(/@sha256:([0-9a-f]{7})[0-9a-f]{57}/g, '@$1')

@@ -18,6 +18,7 @@ import { runSubcommand } from '../compose/run-subcommand.js'
 import { type StatusFlags, showStatus, statusFlags } from '../system/status.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { type DeployFlags, deploy } from './deploy.js'
+import { registerGrants } from './grants.js'
 import { printHistory } from './history.js'
 import { type LogFlags, printStackLogs } from './logs.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
@@ -116,6 +117,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     if (stack.trim() === '') throw new Exit(1, 'invalid stack name: it is empty')
     return stack
   }
+  registerGrants(parent, cli, named)
   statusFlags(
     parent
       .command('status')

@@ -7,6 +7,7 @@ import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { deployServices, removeService } from './deploy.js'
 import { asOneRevision, fetchRevisions, type Revision } from './history.js'
+import { changedSpecs, checkPermissions } from './permissions.js'
 import { StackWatcher, stackFilter, tasksOf } from './watch.js'
 
 /** The networks that every host has. Services refer to them by name. */
@@ -34,6 +35,7 @@ export async function restoreRevision(
     tasksOf(api, stack),
   ])
   const plan = planRollback(services, revision.Services)
+  await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
   if (f.dryRun) return context.cli.out(planText(plan))
 

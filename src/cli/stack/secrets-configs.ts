@@ -32,6 +32,8 @@ export interface FileStep {
   readonly body: object
   /** The object exists with other content, and gets a new version. */
   readonly isUpdate?: boolean
+  /** It is external, a service uses it, and it was not found. Its id is empty. */
+  readonly isMissing?: boolean
 }
 
 /**
@@ -59,7 +61,7 @@ export async function chooseFiles(
         if (!f.external) return [choose(api, kind, key, { ...f, name }, p, { stored, deployed })]
         const found = stored.find((s) => s.Spec.Name === name)
         if (!found && used.has(`${kind} ${key}`))
-          throw new Exit(1, `${kind} not found: ${name}: it is declared as external`)
+          return [Promise.resolve({ kind, key, name, id: '', body: {}, isMissing: true })]
         return found ? [Promise.resolve({ kind, key, name, id: found.ID, body: {} })] : []
       }),
     )

@@ -62,13 +62,18 @@ export async function fetchExisting(
 }
 
 export async function createNetwork(api: EngineClient, n: Network): Promise<void> {
+  await api.post('/networks/create', { body: networkBody(n) })
+}
+
+/** The body of the request that creates the network. */
+export function networkBody(n: Network): object {
   const pools = n.ipam?.config?.map((c) => ({
     Subnet: c.subnet,
     IPRange: c.ip_range,
     Gateway: c.gateway,
     AuxiliaryAddresses: c.aux_addresses,
   }))
-  const body = {
+  return {
     Name: n.name,
     CheckDuplicate: true,
     Driver: n.driver ?? '',
@@ -82,7 +87,6 @@ export async function createNetwork(api: EngineClient, n: Network): Promise<void
       ? { IPAM: { Driver: n.ipam?.driver ?? '', Config: pools ?? [], Options: n.ipam?.options } }
       : {}),
   }
-  await api.post('/networks/create', { body })
 }
 
 export async function createVolume(api: EngineClient, v: Volume): Promise<void> {

@@ -30,7 +30,7 @@ export interface Policy {
 type Labels = Readonly<Record<string, string>>
 
 const LABEL = 'shoal.backup'
-const SUFFIXES = [
+export const SUFFIXES = [
   'timezone',
   'target',
   'mode',

@@ -2,6 +2,7 @@ import {
   type AnyObject,
   type AttachNetworkRequest,
   type AttachNetworkResponse,
+  type Caller,
   type CreateRequest,
   CreateResponse,
   type GetRequest,
@@ -28,6 +29,7 @@ import { explainedSlots } from '../explain/explained-slots.js'
 import type { Admission } from '../feature/index.js'
 import { networkUsage, type SubnetUsage } from '../ipam/usage.js'
 import { isHidden, lookUp, objectNotFound, serviceStatuses } from '../objects/index.js'
+import { requireAdmin } from '../stack-policy/index.js'
 import type { Kind, Store } from '../store/index.js'
 import { AttachmentControl } from './attachments.js'
 import { ClusterControl } from './clusters.js'
@@ -49,6 +51,9 @@ export interface ControlModules {
   readonly admissions: readonly Admission[]
   readonly external?: ExternalCaClient
 }
+
+/** What a deployer can change. */
+const STACK_KINDS: readonly Kind[] = ['service', 'network', 'secret', 'config']
 
 /** The control API on the leader. Reads are linearizable: they wait for everything that was committed before them. */
 export class LeaderControl implements ControlApi {
@@ -94,35 +99,36 @@ export class LeaderControl implements ControlApi {
     return GetResponse.create({ object: wrap(kind, only ?? lookUp(view, kind, request.reference)) })
   }
 
-  async create(request: CreateRequest): Promise<CreateResponse> {
+  async create(request: CreateRequest, caller: Caller | null = null): Promise<CreateResponse> {
     const any = specOf(request.spec)
     switch (any.kind) {
       case 'service':
-        return this.#createResponse('service', await this.#services.create(any.spec))
+        return this.#createResponse('service', await this.#services.create(any.spec, caller))
       case 'network':
-        return this.#createResponse('network', await this.#networks.create(any.spec))
+        return this.#createResponse('network', await this.#networks.create(any.spec, caller))
       case 'secret':
-        return this.#createResponse('secret', await this.#secrets.create(any.spec))
+        return this.#createResponse('secret', await this.#secrets.create(any.spec, caller))
       case 'config':
-        return this.#createResponse('config', await this.#configs.create(any.spec))
+        return this.#createResponse('config', await this.#configs.create(any.spec, caller))
       default:
         throw invalid('notCreatable', `a ${any.kind} cannot be created by request`)
     }
   }
 
-  async update(request: UpdateRequest): Promise<UpdateResponse> {
+  async update(request: UpdateRequest, caller: Caller | null = null): Promise<UpdateResponse> {
     const kind = kindOf(request.kind)
+    if (!STACK_KINDS.includes(kind)) requireAdmin(caller, `update a ${kind}`)
     let warnings: string[] = []
     switch (kind) {
       case 'service':
-        warnings = (await this.#services.update(request)).warnings
+        warnings = (await this.#services.update(request, caller)).warnings
         break
       case 'network':
-        await this.#networks.update(request)
+        await this.#networks.update(request, caller)
         break
       case 'secret':
       case 'config': {
-        const done = await (kind === 'secret' ? this.#secrets : this.#configs).update(request)
+        const done = await (kind === 'secret' ? this.#secrets : this.#configs).update(request, caller)
         return UpdateResponse.create({ object: this.#stored(kind, done.id), warnings: done.warnings })
       }
       case 'node':
@@ -137,17 +143,18 @@ export class LeaderControl implements ControlApi {
     return UpdateResponse.create({ object: this.#stored(kind, request.id), warnings })
   }
 
-  async remove(request: RemoveRequest): Promise<void> {
+  async remove(request: RemoveRequest, caller: Caller | null = null): Promise<void> {
     const kind = kindOf(request.kind)
+    if (!STACK_KINDS.includes(kind)) requireAdmin(caller, `remove a ${kind}`)
     switch (kind) {
       case 'service':
-        return this.#services.remove(request.id)
+        return this.#services.remove(request.id, caller)
       case 'network':
-        return this.#networks.remove(request.id)
+        return this.#networks.remove(request.id, caller)
       case 'secret':
-        return this.#secrets.remove(request.id)
+        return this.#secrets.remove(request.id, caller)
       case 'config':
-        return this.#configs.remove(request.id)
+        return this.#configs.remove(request.id, caller)
       case 'node':
         return this.#nodes.remove(request.id, request.force)
       case 'task':
@@ -169,8 +176,8 @@ export class LeaderControl implements ControlApi {
     return ServiceStatusResponse.create({ statuses })
   }
 
-  operate(request: OperateRequest): Promise<void> {
-    return this.#services.operate(request)
+  operate(request: OperateRequest, caller: Caller | null = null): Promise<void> {
+    return this.#services.operate(request, caller)
   }
 
   async explain(reference: string, place: string | null): Promise<ServiceVerdict> {

@@ -1,7 +1,9 @@
 import {
   type AttachNetworkRequest,
+  type Caller,
   Control,
   type CreateRequest,
+  type CreateResponse,
   Empty,
   type GetRequest,
   type ListRequest,
@@ -12,16 +14,25 @@ import {
   type ServiceLogsResponse,
   type ServiceStatusRequest,
   type UpdateRequest,
+  type UpdateResponse,
+  UserChangeRequest,
+  type UserChangeResponse,
+  UserControl,
   type WatchEvent,
   type WatchRequest,
 } from '#proto'
 import { callUnary, openServerStream } from '../../common/grpc/index.js'
+import { conflict, ShoalError } from '../../common/index.js'
 import type { ControlApi } from '../contract.js'
 import type { LeaderConnection } from '../leader/index.js'
 import { readStream } from '../logs/read-stream.js'
+import { applyUserChange } from './user-control.js'
 
 /** How long the leader may take for one forwarded call, in ms. */
 const CALL_DEADLINE_MS = 60_000
+
+/** The codes with which a leader that has the call refuses a change as unimplemented. */
+const UNSUPPORTED_CHANGES = ['renameService', 'changeMode']
 
 /** The control API on any manager: the leader serves calls locally, and a follower forwards them. */
 export class ForwardingControl implements ControlApi {
@@ -32,10 +43,19 @@ export class ForwardingControl implements ControlApi {
 
   list = (request: ListRequest) => this.#read(Control.List, request, () => this.local.list(request))
   get = (request: GetRequest) => this.#read(Control.Get, request, () => this.local.get(request))
-  create = (request: CreateRequest) => this.#call(Control.Create, request, () => this.local.create(request))
-  update = (request: UpdateRequest) => this.#call(Control.Update, request, () => this.local.update(request))
 
-  async remove(request: RemoveRequest): Promise<void> {
+  async create(request: CreateRequest, caller: Caller | null = null): Promise<CreateResponse> {
+    if (caller) return (await this.#callAsUser({ caller, create: request })).create!
+    return this.#call(Control.Create, request, () => this.local.create(request))
+  }
+
+  async update(request: UpdateRequest, caller: Caller | null = null): Promise<UpdateResponse> {
+    if (caller) return (await this.#callAsUser({ caller, update: request })).update!
+    return this.#call(Control.Update, request, () => this.local.update(request))
+  }
+
+  async remove(request: RemoveRequest, caller: Caller | null = null): Promise<void> {
+    if (caller) return void (await this.#callAsUser({ caller, remove: request }))
     await this.#call(Control.Remove, request, async () => {
       await this.local.remove(request)
       return Empty.create()
@@ -48,7 +68,8 @@ export class ForwardingControl implements ControlApi {
   attachNetwork = (request: AttachNetworkRequest) =>
     this.#call(Control.AttachNetwork, request, () => this.local.attachNetwork(request))
 
-  async operate(request: OperateRequest): Promise<void> {
+  async operate(request: OperateRequest, caller: Caller | null = null): Promise<void> {
+    if (caller) return void (await this.#callAsUser({ caller, operate: request }))
     await this.#call(Control.Operate, request, async () => {
       await this.local.operate(request)
       return Empty.create()
@@ -72,6 +93,19 @@ export class ForwardingControl implements ControlApi {
       async (client) => readStream(openServerStream(client, Control.Logs, request), signal),
     )
     yield* source
+  }
+
+  /** An older leader does not have this call, so it cannot make the change without checking the caller. */
+  async #callAsUser(change: Partial<UserChangeRequest>): Promise<UserChangeResponse> {
+    const request = UserChangeRequest.create(change)
+    try {
+      return await this.#call(UserControl.Change, request, () => applyUserChange(this.local, request))
+    } catch (e) {
+      const isUnknownCall =
+        e instanceof ShoalError && e.kind === 'unimplemented' && !UNSUPPORTED_CHANGES.includes(e.code)
+      if (!isUnknownCall) throw e
+      throw conflict('managersTooOld', 'changes by users need a newer Shoal on the leader: upgrade all managers')
+    }
   }
 
   #read<Q, S>(method: Method<Q, S>, request: Q, local: () => Promise<S>): Promise<S> {

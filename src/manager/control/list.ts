@@ -90,6 +90,8 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   cluster: annotated as Record<string, Test<Tables['cluster']>>,
   alertState: {},
   stackRevision: {},
+  stackAllowlist: {},
+  auditEvent: {},
   node: {
     id: annotated.id as Test<Tables['node']>,
     name: (n, v) => begins(n.description?.hostname ?? '', v) || (nameOf(n) !== '' && begins(nameOf(n), v)),

@@ -1,5 +1,6 @@
 import {
   Annotations,
+  type Caller,
   type Cluster,
   Driver,
   IPAMConfig,
@@ -18,6 +19,7 @@ import { resizeIngress, suggestion } from '../ipam/ingress-resize.js'
 import { parseSubnet, resizeSubnets } from '../ipam/network-resize.js'
 import { SubnetPool } from '../ipam/subnet-pool.js'
 import { badSpec, objectNotFound, refused, usesGateway } from '../objects/index.js'
+import { authorizeObject, authorizeSpec } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkName } from './validate-common.js'
 
@@ -56,10 +58,11 @@ export const presentIngress = (view: ReadView): Network | undefined =>
 export class NetworkControl {
   constructor(private readonly store: Store) {}
 
-  async create(spec: NetworkSpec): Promise<{ id: string; warnings: string[] }> {
+  async create(spec: NetworkSpec, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
     checkNetworkSpec(spec)
     const id = newObjectId()
     await this.store.update((tx) => {
+      authorizeSpec(tx, caller, { kind: 'network', spec })
       const name = spec.annotations?.name ?? ''
       if (tx.byName('network', name)) throw conflict('nameInUse', `network with name ${name} already exists`, { name })
       const ingress = spec.ingress ? presentIngress(tx) : undefined
@@ -75,12 +78,13 @@ export class NetworkControl {
   }
 
   /** Only labels can change, and subnets can grow. The rest is immutable, since tasks are attached. */
-  async update(request: UpdateRequest): Promise<void> {
+  async update(request: UpdateRequest, caller: Caller | null = null): Promise<void> {
     const spec = request.spec?.network
     if (!spec) throw badSpec('the update has no network spec')
     await this.store.update((tx) => {
       const network = tx.get('network', request.id)
       if (!network?.spec) throw objectNotFound('network', request.id)
+      authorizeObject(tx, caller, { kind: 'network', spec: network.spec }, spec)
       if (spec.annotations?.name !== network.spec.annotations?.name)
         throw badSpec('a network cannot be renamed: only its labels can change')
       tx.update('network', {
@@ -91,10 +95,11 @@ export class NetworkControl {
     })
   }
 
-  async remove(id: string): Promise<void> {
+  async remove(id: string, caller: Caller | null = null): Promise<void> {
     await this.store.update((tx) => {
       const network = tx.get('network', id)
       if (!network || network.pendingDelete) throw objectNotFound('network', id)
+      authorizeObject(tx, caller, { kind: 'network', spec: network.spec })
       const name = network.spec?.annotations?.name ?? id
       if (network.spec?.annotations?.labels[PREDEFINED_LABEL] !== undefined)
         throw forbidden('predefinedNetwork', `network ${name} is a pre-defined network and cannot be removed`)

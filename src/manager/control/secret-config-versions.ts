@@ -32,6 +32,7 @@ export function updateValue(
   id: string,
   next: { readonly data: Uint8Array } | { readonly toNumber: number },
   replaced: ServiceUpdater,
+  author = '',
 ): { readonly id: string; readonly warnings: string[] } {
   const present = tx.get(kind, id)! as Payload
   const name = nameOf(present)
@@ -58,7 +59,8 @@ export function updateValue(
     const state = service.updateStatus?.state
     const isPaused = state === UpdateState.UPDATE_PAUSED || state === UpdateState.ROLLBACK_PAUSED
     const isJob = spec.mode?.replicatedJob != null || spec.mode?.globalJob != null
-    tx.update('service', isPaused || isJob ? { ...service, spec } : replaced(tx, service, spec))
+    const updated = isPaused || isJob ? { ...service, spec } : replaced(tx, service, spec)
+    tx.update('service', { ...updated, author })
     const serviceName = spec.annotations?.name ?? service.id
     return isPaused
       ? [

@@ -1,8 +1,9 @@
-import { Config, type ConfigSpec, Secret, type SecretSpec, type UpdateRequest } from '#proto'
+import { type Caller, Config, type ConfigSpec, Secret, type SecretSpec, type UpdateRequest } from '#proto'
 import { type Clock, conflict, newObjectId } from '../../common/index.js'
 import { checkPayloadSyntax } from '../../common/swarm-template.js'
 import type { Admission } from '../feature/index.js'
 import { badSpec, checkSize, objectNotFound } from '../objects/index.js'
+import { authorizeObject, authorizePayloadUpdate, authorizeSpec } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkUnused, nameOf, type ServiceUpdater, updateValue, versionsOf } from './secret-config-versions.js'
 import { checkSecretName } from './validate-common.js'
@@ -22,7 +23,7 @@ export class PayloadControl {
     private readonly admissions: readonly Admission[],
   ) {}
 
-  async create(spec: PayloadSpec): Promise<{ id: string; warnings: string[] }> {
+  async create(spec: PayloadSpec, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
     const { kind } = this
     const name = checkSecretName(spec.annotations)
     const driver = driverOf(kind, spec)
@@ -35,6 +36,7 @@ export class PayloadControl {
     if (spec.templating) checkPayloadSyntax(`${kind} ${name}`, spec.data)
     const id = newObjectId()
     await this.store.update((tx) => {
+      authorizeSpec(tx, caller, kind === 'secret' ? { kind, spec: spec as SecretSpec } : { kind, spec })
       if (tx.byName(kind, name)) throw conflict('nameInUse', `${kind} ${name} already exists`, { name })
       if (kind === 'secret') tx.create('secret', Secret.create({ id, spec: spec as SecretSpec }))
       else tx.create('config', Config.create({ id, spec: spec as ConfigSpec }))
@@ -45,14 +47,15 @@ export class PayloadControl {
   }
 
   /** Changes labels or data. With other data, the name belongs to another object afterwards, whose id is returned. */
-  async update(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
-    if (request.newData) return this.#updateValue(request)
+  async update(request: UpdateRequest, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
+    if (request.newData) return this.#updateValue(request, caller)
     const { kind } = this
     const spec: PayloadSpec | null = request.spec?.[kind] ?? null
     if (!spec) throw badSpec(`the update has no ${kind} spec`)
     await this.store.update((tx) => {
       const stored = tx.get(kind, request.id)
       if (!stored?.spec) throw objectNotFound(kind, request.id)
+      authorizeObject(tx, caller, { kind, spec: stored.spec }, spec)
       const sameData = spec.data.length === 0 || Buffer.from(spec.data).equals(stored.spec.data)
       if (spec.annotations?.name !== stored.spec.annotations?.name || !sameData)
         throw badSpec('only updates to Labels are allowed')
@@ -69,7 +72,7 @@ export class PayloadControl {
     return { id: request.id, warnings: [] }
   }
 
-  async #updateValue(request: UpdateRequest): Promise<{ id: string; warnings: string[] }> {
+  async #updateValue(request: UpdateRequest, caller: Caller | null): Promise<{ id: string; warnings: string[] }> {
     const { kind } = this
     const data = request.spec?.[kind]?.data ?? new Uint8Array()
     const stored = this.store.view().get(kind, request.id)?.spec
@@ -83,12 +86,14 @@ export class PayloadControl {
     let done = { id: request.id, warnings: [] as string[] }
     await this.store.update((tx) => {
       if (!tx.get(kind, request.id)) throw objectNotFound(kind, request.id)
+      authorizePayloadUpdate(tx, caller, kind, request.id)
       done = updateValue(
         tx,
         kind,
         request.id,
         request.rollback ? { toNumber: request.toNumber } : { data },
         this.replaced,
+        caller?.user ?? '',
       )
       // An unchanged value is no error, even if it is a certificate that has expired since.
       if (done.id !== request.id) this.#admit(tx, done.id)
@@ -101,11 +106,12 @@ export class PayloadControl {
     for (const admission of this.admissions) admission.validatePayload?.(view, this.kind, object, this.clock.now())
   }
 
-  async remove(id: string): Promise<void> {
+  async remove(id: string, caller: Caller | null = null): Promise<void> {
     const { kind } = this
     await this.store.update((tx) => {
       const stored = tx.get(kind, id)
       if (!stored) throw objectNotFound(kind, id)
+      authorizeObject(tx, caller, { kind, spec: stored.spec })
       const versions = stored.replaced === '' ? versionsOf(tx, kind, nameOf(stored)) : [stored]
       checkUnused(tx, kind, versions)
       if (stored.replaced === '')

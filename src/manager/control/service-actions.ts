@@ -1,4 +1,4 @@
-import { Halt, type OperateRequest, type Service, ServiceAction, type Task, UpdateOrder } from '#proto'
+import { type Caller, Halt, type OperateRequest, type Service, ServiceAction, type Task, UpdateOrder } from '#proto'
 import { type Clock, notFound, runInSlices, type Steps } from '../../common/index.js'
 import {
   BATCH_TASKS,
@@ -11,7 +11,14 @@ import {
   refused,
 } from '../objects/index.js'
 import { replacementOrder } from '../orchestrator/index.js'
+import { authorizeService } from '../stack-policy/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
+
+const VERBS = {
+  [ServiceAction.SERVICE_RESTART]: 'restart',
+  [ServiceAction.SERVICE_STOP]: 'stop',
+  [ServiceAction.SERVICE_START]: 'start',
+} as const
 
 /**
  * Restarts, stops or starts a service or some of its tasks without changing its spec. This only writes desired state;
@@ -19,13 +26,14 @@ import type { ReadView, Store, Transaction } from '../store/index.js'
  */
 export async function applyServiceAction(
   { store, clock }: { readonly store: Store; readonly clock: Clock },
-  request: OperateRequest,
+  request: OperateRequest & { readonly caller: Caller | null },
   restarted: (tx: Transaction, service: Service) => Service,
 ): Promise<void> {
   let isLarge = false
   await store.update((tx) => {
     const service = tx.get('service', request.serviceId)
     if (!service || service.pendingDelete) throw objectNotFound('service', request.serviceId)
+    authorizeService(tx, request.caller, service.spec!, VERBS[request.action])
     isLarge = tx.countTasksOfService(service.id, BATCH_TASKS + 1) > BATCH_TASKS
     const tasks = tasksBySlot(
       service,

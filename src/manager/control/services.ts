@@ -1,4 +1,5 @@
 import {
+  type Caller,
   type CreateResponse,
   type Endpoint,
   HostOptions,
@@ -36,6 +37,9 @@ import {
   requireManagers,
 } from '../objects/index.js'
 import { beginRun, newIteration } from '../orchestrator/index.js'
+import { registryOf } from '../registries/index.js'
+import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
+import { withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
 import { presentIngress } from './networks.js'
@@ -54,16 +58,21 @@ export class ServiceControl {
     private readonly admissions: readonly Admission[],
   ) {}
 
-  async create(given: ServiceSpec): Promise<{ id: string; warnings: CreateResponse['warnings'] }> {
+  async create(
+    given: ServiceSpec,
+    caller: Caller | null = null,
+  ): Promise<{ id: string; warnings: CreateResponse['warnings'] }> {
     checkServiceSpec(given, null, this.clock.now())
     const id = newObjectId()
     const admissionWarnings = await this.store.update((tx) => {
       const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
+      authorizeSpec(tx, caller, { kind: 'service', spec })
       checkServiceLimits(tx, spec, null)
       checkAgainstCluster(tx, spec, id)
       const next = Service.create({
         id,
         spec,
+        author: caller?.user ?? '',
         specVersion: Version.create(),
         jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now()) : null,
       })
@@ -74,7 +83,7 @@ export class ServiceControl {
     return { id, warnings: [...warningsFor(given, null), ...admissionWarnings, ...this.#featureWarnings(id)] }
   }
 
-  async update(request: UpdateRequest): Promise<{ warnings: string[] }> {
+  async update(request: UpdateRequest, caller: Caller | null = null): Promise<{ warnings: string[] }> {
     const given = request.spec?.service ?? null
     // If the stored spec changes before the transaction, the version in the request no longer matches.
     const before = this.store.view().get('service', request.id)?.spec ?? null
@@ -82,12 +91,13 @@ export class ServiceControl {
     const admissionWarnings = await this.store.update((tx) => {
       const service = tx.get('service', request.id)
       if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
+      authorizeService(tx, caller, service.spec!, request.rollback ? 'roll back' : 'update')
       const next = request.rollback
-        ? rolledBack(tx, service, this.clock.now())
-        : this.#updated(tx, service, given, request)
+        ? rolledBack(tx, service, this.clock.now(), caller)
+        : this.#updated(tx, service, request, caller)
       checkServiceLimits(tx, next.spec!, service.spec)
       const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
-      tx.updateAsRead('service', admitted.service, request.version)
+      tx.updateAsRead('service', withAuthor(admitted.service, service, caller), request.version)
       return admitted.warnings
     })
     const stored = this.store.view().get('service', request.id)
@@ -116,7 +126,8 @@ export class ServiceControl {
     return service ? this.admissions.flatMap((admission) => admission.serviceWarnings?.(view, service) ?? []) : []
   }
 
-  #updated(tx: Transaction, service: Service, given: ServiceSpec | null, request: UpdateRequest): Service {
+  #updated(tx: Transaction, service: Service, request: UpdateRequest, caller: Caller | null): Service {
+    const given = request.spec?.service
     if (!given) throw badSpec('the update has no service spec')
     if (given.annotations?.name !== service.spec?.annotations?.name)
       throw unimplemented('renameService', 'renaming services is not supported')
@@ -125,8 +136,9 @@ export class ServiceControl {
     const spec = preserveRegistryAuth(
       resolveNetworks(tx, preserveExtensions(given, service.spec), service.spec),
       service,
-      request.registryAuthFrom,
+      { from: request.registryAuthFrom, isForAnyRegistry: !isRestricted(caller) },
     )
+    authorizeSpec(tx, caller, { kind: 'service', spec }, service.spec)
     checkAgainstCluster(tx, spec, service.id)
     return this.replaced(tx, service, spec)
   }
@@ -147,8 +159,8 @@ export class ServiceControl {
     }
   }
 
-  operate(request: OperateRequest): Promise<void> {
-    return applyServiceAction({ store: this.store, clock: this.clock }, request, (tx, service) => {
+  operate(request: OperateRequest, caller: Caller | null = null): Promise<void> {
+    return applyServiceAction({ store: this.store, clock: this.clock }, { ...request, caller }, (tx, service) => {
       const task = service.spec?.task
       const spec = { ...service.spec!, task: task ? { ...task, forceUpdate: task.forceUpdate + 1 } : null }
       return this.replaced(tx, service, spec)
@@ -159,11 +171,12 @@ export class ServiceControl {
    * Marks the service as removed. The orchestrator deletes it when its tasks have stopped, so that their addresses are
    * not reallocated too early.
    */
-  async remove(id: string): Promise<void> {
+  async remove(id: string, caller: Caller | null = null): Promise<void> {
     await this.store.update((tx) => {
       const service = tx.get('service', id)
       if (!service || service.pendingDelete) throw objectNotFound('service', id)
-      tx.update('service', { ...service, pendingDelete: true })
+      authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
+      tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
     })
   }
 }
@@ -214,12 +227,13 @@ const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
 }
 
 /** Only tasks created from `nowMs` on count for the rollback, since the spec may have had failures earlier. */
-function rolledBack(view: ReadView, service: Service, nowMs: number): Service {
+function rolledBack(view: ReadView, service: Service, nowMs: number, caller: Caller | null): Service {
   if (!service.previousSpec)
     throw refused(
       'noPreviousSpec',
       `service ${service.spec?.annotations?.name ?? service.id} does not have a previous spec`,
     )
+  authorizeSpec(view, caller, { kind: 'service', spec: service.previousSpec }, service.spec)
   checkPortConflicts(view, service.previousSpec, service.id)
   return {
     ...service,
@@ -339,9 +353,13 @@ function preserveExtensions(given: ServiceSpec, old: ServiceSpec | null): Servic
 
 /**
  * Credentials come with the specification. If none came, those of the stored specification (or of the one before) are
- * kept.
+ * kept. They may be another user's, so a deployer cannot have them sent to another registry.
  */
-function preserveRegistryAuth(spec: ServiceSpec, service: Service, from: string): ServiceSpec {
+function preserveRegistryAuth(
+  spec: ServiceSpec,
+  service: Service,
+  { from, isForAnyRegistry }: { readonly from: string; readonly isForAnyRegistry: boolean },
+): ServiceSpec {
   if (spec.task?.container?.pullOptions?.registryAuth) return spec
   if (from !== '' && from !== 'spec' && from !== 'previous-spec')
     throw badSpec(`unsupported registryAuthFrom value: ${JSON.stringify(from)}`)
@@ -349,7 +367,8 @@ function preserveRegistryAuth(spec: ServiceSpec, service: Service, from: string)
   if (from === 'previous-spec' && !source)
     throw badSpec('service has no previous spec to take registry credentials from')
   const pullOptions: PullOptions | null = source?.task?.container?.pullOptions ?? null
-  return withAuth(spec, pullOptions)
+  const registry = (of: ServiceSpec | null): string => registryOf(of?.task?.container?.image ?? '')
+  return withAuth(spec, isForAnyRegistry || registry(source) === registry(spec) ? pullOptions : null)
 }
 
 const withAuth = (spec: ServiceSpec, pullOptions: PullOptions | null): ServiceSpec =>

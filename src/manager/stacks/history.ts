@@ -1,9 +1,10 @@
 import type * as grpc from '@grpc/grpc-js'
-import { Empty, StackCheckpoint, StackCheckpointRequest, type StackRevision, Stacks } from '#proto'
+import { type Caller, Empty, StackCheckpoint, StackCheckpointRequest, type StackRevision, Stacks } from '#proto'
 import { invalid, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
+import { requireStack } from '../stack-policy/index.js'
 import { type RecorderModules, RevisionRecorder } from './recorder.js'
 import { revisionsOf } from './revisions.js'
 
@@ -25,7 +26,7 @@ export class StackHistory {
         if (request.stack === '') throw invalid('noStack', 'a stack name is required')
         if (!this.#recorder) throw unavailable('notLeader', 'this manager is not the leader')
         const description = printable(request.description, DESCRIPTION_LENGTH_MAX)
-        await this.#recorder.checkpoint({ ...request, description })
+        await this.#recorder.checkpoint({ ...request, description }, request.author)
         return Empty.create()
       },
     })
@@ -52,8 +53,9 @@ export class StackHistory {
   }
 
   /** Marks the beginning or end of a deploy. */
-  async checkpoint(request: StackCheckpointRequest): Promise<void> {
-    await this.#calls.call('Checkpoint', request)
+  async checkpoint(request: Omit<StackCheckpointRequest, 'author'>, caller: Caller | null = null): Promise<void> {
+    requireStack(caller, request.stack)
+    await this.#calls.call('Checkpoint', { ...request, author: caller?.user ?? '' })
   }
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -1,9 +1,9 @@
-import { StackCheckpoint, type StackCheckpointRequest } from '#proto'
+import { type Service, StackCheckpoint, type StackCheckpointRequest } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { requireManagers } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
-import { isRevised, type NewRevision, record, specsOf, stackOf } from './revisions.js'
+import { isRevised, type NewRevision, record, specsOf, stackOf, unrecordedAuthors } from './revisions.js'
 
 /** Changes of different services are one revision until the stack has been unchanged for this long, in ms. */
 const QUIET_MS = 10_000
@@ -34,6 +34,8 @@ export interface RecorderModules {
  */
 export class RevisionRecorder {
   readonly #unrecorded = new Map<string, Unrecorded>()
+  /** By stack, the users whose changes are not recorded yet. */
+  readonly #authors = new Map<string, Set<string>>()
   readonly #stopWatch: () => void
   /** The state before the commit that is being handled. */
   #before: ReadView
@@ -49,7 +51,11 @@ export class RevisionRecorder {
     })
     // The previous leader may have left changes unrecorded, and older versions have recorded nothing.
     const stacks = [...view.list('service').map(stackOf), ...view.list('stackRevision').map((r) => r.stack)]
-    for (const stack of new Set(stacks)) if (stack !== '') this.#postpone(stack, [])
+    for (const stack of new Set(stacks)) {
+      if (stack === '') continue
+      this.#addAuthors(stack, unrecordedAuthors(view, stack))
+      this.#postpone(stack, [])
+    }
   }
 
   stop(): void {
@@ -62,14 +68,18 @@ export class RevisionRecorder {
    * A deploy that has not ended is recorded as it stands, so that one that was interrupted can be rolled back. Its end
    * replaces that revision. @throws conflict `managersTooOld`
    */
-  async checkpoint({ stack, checkpoint, description }: StackCheckpointRequest): Promise<void> {
+  async checkpoint(request: Omit<StackCheckpointRequest, 'author'>, author = ''): Promise<void> {
+    const { stack, checkpoint, description } = request
     const after = this.#unrecorded.get(stack)?.deployAfter
     const isFlush = checkpoint === StackCheckpoint.CHECKPOINT_FLUSH
     const isEnd = checkpoint === StackCheckpoint.CHECKPOINT_END
-    if (!isFlush || after === undefined) this.#forget(stack)
+    const isDeployOngoing = isFlush && after !== undefined
+    if (!isDeployOngoing) this.#forget(stack)
+    if (isEnd) this.#addAuthors(stack, [author])
     const last = await this.#record(this.modules.store.view(), {
       stack,
       after,
+      authors: isDeployOngoing ? [...(this.#authors.get(stack) ?? [])] : this.#takeAuthors(stack),
       description: isEnd ? description : after === undefined ? '' : UNFINISHED,
       countsReplicas: !isFlush || after !== undefined,
     })
@@ -77,18 +87,25 @@ export class RevisionRecorder {
   }
 
   #onCommit(commit: Commit): void {
-    const changed = new Map<string, string[]>()
+    const changed = new Map<string, Service[]>()
     for (const event of commit.events)
-      for (const stack of revisedStacks(event)) changed.set(stack, [...(changed.get(stack) ?? []), event.object.id])
-    for (const [stack, ids] of changed) {
+      for (const stack of revisedStacks(event))
+        changed.set(stack, [...(changed.get(stack) ?? []), event.object as Service])
+    for (const [stack, services] of changed) {
+      const ids = services.map((s) => s.id)
+      const authors = services.map((s) => s.author)
       const { serviceIds = new Set<string>(), deployAfter } = this.#unrecorded.get(stack) ?? {}
-      if (deployAfter !== undefined) continue
+      if (deployAfter !== undefined) {
+        this.#addAuthors(stack, authors)
+        continue
+      }
       const view = this.modules.store.view()
       const isRemoved = !view.list('service').some((s) => stackOf(s) === stack && !s.pendingDelete)
       const isNewRevision = serviceIds.size === 0 || ids.some((id) => serviceIds.has(id))
       if (isRemoved) this.#recordLater(view, { stack, countsReplicas: false })
       // With the replica counts, since a rollback has to return to the size that the stack had.
       else if (isNewRevision) this.#recordLater(this.#before, { stack, countsReplicas: true })
+      if (!isRemoved) this.#addAuthors(stack, authors)
       this.#postpone(stack, isNewRevision ? ids : [...serviceIds, ...ids])
     }
   }
@@ -106,6 +123,17 @@ export class RevisionRecorder {
     this.#unrecorded.set(stack, { serviceIds: new Set(serviceIds), deployAfter, timer })
   }
 
+  #addAuthors(stack: string, authors: readonly string[]): void {
+    for (const author of authors)
+      if (author !== '') this.#authors.set(stack, (this.#authors.get(stack) ?? new Set<string>()).add(author))
+  }
+
+  #takeAuthors(stack: string): string[] {
+    const authors = [...(this.#authors.get(stack) ?? [])]
+    this.#authors.delete(stack)
+    return authors
+  }
+
   #forget(stack: string): void {
     this.#unrecorded.get(stack)?.timer.cancel()
     this.#unrecorded.delete(stack)
@@ -113,9 +141,11 @@ export class RevisionRecorder {
 
   /** Writes in a microtask, since a commit's listener must not start a transaction. */
   #recordLater(view: ReadView, revision: RevisionOptions): void {
+    const authors = this.#takeAuthors(revision.stack)
     Promise.resolve()
-      .then(() => this.#record(view, revision))
+      .then(() => this.#record(view, { ...revision, authors }))
       .catch((e: unknown) => {
+        this.#addAuthors(revision.stack, authors)
         // The stack's state at that time is recorded then, as a new leader would do it.
         if (isKind(e, 'unavailable') && !this.#unrecorded.has(revision.stack)) this.#postpone(revision.stack, [])
         const level = isKind(e, 'unavailable') || isKind(e, 'conflict') ? 'debug' : 'warn'

@@ -1,4 +1,4 @@
-import { type Service, ServiceSpec, StackRevision } from '#proto'
+import { type Caller, type Service, ServiceSpec, StackRevision } from '#proto'
 import { newObjectId, STACK_LABEL } from '../../common/index.js'
 import { equal } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -37,11 +37,29 @@ const withoutReplicas = (spec: ServiceSpec): ServiceSpec =>
 export const isRevised = (before: ServiceSpec, after: ServiceSpec): boolean =>
   before !== after && !equal(withoutReplicas(storedSpec(before)), withoutReplicas(storedSpec(after)))
 
+/** The updated service, with the caller as its author if the update makes a revision. */
+export function withAuthor(next: Service, old: Service, caller: Caller | null): Service {
+  const author = caller?.user ?? ''
+  return author !== next.author && isRevised(old.spec!, next.spec!) ? { ...next, author } : next
+}
+
+/** The authors of the services that differ from the stack's last revision. */
+export function unrecordedAuthors(view: ReadView, stack: string): string[] {
+  const recorded = revisionsOf(view, stack).at(-1)?.services ?? []
+  return view.list('service').flatMap((service) => {
+    if (service.author === '' || stackOf(service) !== stack) return []
+    const last = recorded.find((spec) => spec.annotations?.name === service.spec?.annotations?.name)
+    const isChanged = service.pendingDelete ? last !== undefined : !last || isRevised(last, service.spec!)
+    return isChanged ? [service.author] : []
+  })
+}
+
 /** What `record` stores. */
 export interface NewRevision {
   readonly stack: string
   readonly services: readonly ServiceSpec[]
   readonly description: string
+  readonly authors?: readonly string[]
   /** Whether other replica counts alone make a revision. */
   readonly countsReplicas: boolean
   /** Revisions after this number are replaced. */
@@ -53,7 +71,7 @@ export interface NewRevision {
  * number of the last revision; 0 if there is none.
  */
 export function record(tx: Transaction, revision: NewRevision): number {
-  const { stack, services, description, countsReplicas, after = Number.POSITIVE_INFINITY } = revision
+  const { stack, services, description, countsReplicas, authors = [], after = Number.POSITIVE_INFINITY } = revision
   for (const { id, number } of revisionsOf(tx, stack))
     if (services.length === 0 || number > after) tx.remove('stackRevision', id)
   if (services.length === 0) return 0
@@ -65,7 +83,14 @@ export function record(tx: Transaction, revision: NewRevision): number {
   const number = (last?.number ?? 0) + 1
   tx.create(
     'stackRevision',
-    StackRevision.create({ id: newObjectId(), stack, number, description, services: [...services] }),
+    StackRevision.create({
+      id: newObjectId(),
+      stack,
+      number,
+      description,
+      services: [...services],
+      authors: [...authors],
+    }),
   )
   for (const { id } of revisions.slice(0, 1 - REVISIONS_MAX)) tx.remove('stackRevision', id)
   return number

@@ -1,5 +1,6 @@
 import type {
   AlertState,
+  AuditEvent,
   BackupJob,
   BackupTarget,
   Cluster,
@@ -10,6 +11,7 @@ import type {
   PortProtocol,
   Secret,
   Service,
+  StackAllowlist,
   StackRevision,
   StoreAction,
   Task,
@@ -23,6 +25,8 @@ export interface Tables {
   readonly cluster: Cluster
   readonly alertState: AlertState
   readonly stackRevision: StackRevision
+  readonly stackAllowlist: StackAllowlist
+  readonly auditEvent: AuditEvent
   readonly node: Node
   readonly service: Service
   readonly task: Task

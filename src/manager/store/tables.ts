@@ -1,5 +1,6 @@
 import {
   AlertState,
+  AuditEvent,
   BackupJob,
   BackupTarget,
   Cluster,
@@ -12,6 +13,7 @@ import {
   Secret,
   Service,
   type ServiceSpec,
+  StackAllowlist,
   StackRevision,
   StoreAction,
   StoreActionKind,
@@ -43,6 +45,8 @@ export const KINDS: readonly Kind[] = [
   'volume',
   'alertState',
   'stackRevision',
+  'stackAllowlist',
+  'auditEvent',
   'domain',
   'backupTarget',
   'backupJob',
@@ -115,6 +119,8 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   cluster: { codec: Cluster, uniqueName: named, keys: byName },
   alertState: { codec: AlertState, uniqueName: () => null, keys: () => [] },
   stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
+  stackAllowlist: { codec: StackAllowlist, uniqueName: () => null, keys: () => [] },
+  auditEvent: { codec: AuditEvent, uniqueName: () => null, keys: () => [] },
   // Several hosts may have the same name.
   node: {
     codec: Node,

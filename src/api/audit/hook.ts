@@ -1,0 +1,123 @@
+// Records requests in the daemon's log, and on managers in the store (docs/manual/audit.md).
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { AuditEvent } from '#proto'
+import { newObjectId, ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { FeatureApis } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { hasFailedInStream } from '../progress.js'
+import { type Action, actionOf, auditedAction, SECRET_COMPARE } from './actions.js'
+import { clientOf, objectOf } from './subject.js'
+
+const NAME_LENGTH_MAX = 255
+
+type AuditLog = FeatureApis['audit']
+
+/** An audited request that has begun. */
+interface Pending {
+  readonly entry: AuditEvent
+  readonly action: Action
+  /** Null if the entry is only for the daemon's log. */
+  readonly store: AuditLog | null
+}
+
+/**
+ * Audits all routes that are registered after this. A user's request runs only after its entry is committed. Other
+ * requests never wait for the store.
+ */
+export function registerAudit(
+  app: FastifyInstance,
+  m: ApiModules,
+  isTunnel: (request: FastifyRequest) => boolean,
+): void {
+  /** Null once the result is recorded. */
+  const requests = new WeakMap<FastifyRequest, Pending | null>()
+
+  const begin = (request: FastifyRequest, action: Action): Pending => {
+    const log = auditLogOf(m)
+    const { name, stack, isOfSwarm } = objectOf(m, log, request, action)
+    const entry = AuditEvent.create({
+      id: newObjectId(),
+      timeMs: Math.floor(m.clock.now()),
+      ...clientOf(request, isTunnel(request)),
+      nodeId: log ? m.cluster.state().nodeId : '',
+      action: action.name,
+      object: printable(name, NAME_LENGTH_MAX),
+      stack: printable(stack, NAME_LENGTH_MAX),
+      result: action.isStream ? 'started' : 'unknown',
+    })
+    // The manager at the other end of a tunnel has stored the request.
+    const isStored = request.caller !== null || (isOfSwarm && !isTunnel(request))
+    return { entry, action, store: isStored ? log : null }
+  }
+
+  const write = ({ user, address, action, object, stack, result, status }: AuditEvent): void => {
+    const fields = Object.entries({ user, address, action, object, stack, result, status }).filter(([, value]) => value)
+    m.logger.info('audit', Object.fromEntries(fields))
+  }
+
+  const end = (request: FastifyRequest, { entry, action, store }: Pending, status: number): void => {
+    requests.set(request, null)
+    if (action.isStream && status < 400) return
+    const ended = { ...entry, status, result: resultOf(request, action, status) }
+    write(ended)
+    store?.enqueue(ended)
+  }
+
+  app.addHook('preHandler', async (request, reply) => {
+    const action = auditedAction(request)
+    if (action === null) return
+    let pending = begin(request, action)
+    if (request.caller && action.reference !== '' && pending.entry.stack === '') {
+      // The object may be too new for this replica.
+      await pending.store?.catchUp().catch(rethrowNotAudited)
+      pending = begin(request, action)
+    }
+    const { entry, store } = pending
+    requests.set(request, pending)
+    // Without a response the request may still have had its effect.
+    reply.raw.once('close', () => {
+      if (requests.get(request)) end(request, pending, reply.raw.writableFinished ? reply.raw.statusCode : 0)
+    })
+    if (request.caller) await store?.commit(entry).catch(rethrowNotAudited)
+    else if (action.isStream) store?.enqueue(entry)
+    if (action.isStream) write(entry)
+  })
+
+  app.addHook('onResponse', async (request, reply) => {
+    const status = reply.raw.statusCode
+    const pending = requests.get(request)
+    if (pending) return end(request, pending, status)
+    if (pending === null || status < 400 || !(isRefusal(status) || auditedAction(request))) return
+    // It was refused before it began. Anybody can cause that, so it must not push entries out of the store.
+    const refused = begin(request, { ...actionOf(request), isStream: false })
+    end(request, { ...refused, store: null }, status)
+  })
+}
+
+/** Null unless this node is a manager. */
+function auditLogOf(m: ApiModules): AuditLog | null {
+  try {
+    return m.cluster.nodeProxy() ? m.cluster.features().audit : null
+  } catch {
+    // The manager is starting or stopping. The route reports that.
+    return null
+  }
+}
+
+const isRefusal = (status: number): boolean => status === 401 || status === 403
+
+function resultOf(request: FastifyRequest, action: Action, status: number): string {
+  if (hasFailedInStream(request)) return 'failed'
+  if (status === 0) return 'unknown'
+  if (isRefusal(status)) return 'denied'
+  // The two errors are the comparison's two answers.
+  if (action.name === SECRET_COMPARE && (status === 400 || status === 500)) return 'ok'
+  return status < 400 ? 'ok' : 'failed'
+}
+
+function rethrowNotAudited(caught: unknown): never {
+  const { kind, message } = ShoalError.from(caught)
+  const text = `the request was not carried out, because its audit entry could not be stored: ${message}`
+  throw new ShoalError(kind, 'notAudited', text, {}, { cause: caught })
+}

@@ -1,0 +1,70 @@
+// Who made a request, and which object it concerns.
+import { Socket } from 'node:net'
+import type { FastifyRequest } from 'fastify'
+import { STACK_LABEL } from '../../common/index.js'
+import type { AuditedKind, AuditedObject, FeatureApis } from '../../manager/index.js'
+import { findContainer } from '../container-entry.js'
+import type { ApiModules } from '../contract.js'
+import type { Action } from './actions.js'
+
+const STORED_KINDS: readonly AuditedKind[] = ['service', 'task', 'network', 'secret', 'config', 'node', 'volume']
+
+/** The names of requests without a user begin with "@", which those of users cannot. */
+export function clientOf(request: FastifyRequest, isTunnel: boolean): { user: string; address: string } {
+  const { caller, raw } = request
+  if (caller) return { user: caller.user, address: caller.address }
+  if (isTunnel) return { user: '@manager', address: '' }
+  if (!(raw.socket instanceof Socket)) return { user: '@daemon', address: '' }
+  const address = raw.socket.remoteAddress
+  return address === undefined
+    ? { user: '@local', address: '' }
+    : { user: '@tcp', address: address.replace(/^::ffff:/, '') }
+}
+
+/** The object of a request. `isOfSwarm`: whether it concerns more than this host. */
+export function objectOf(
+  m: ApiModules,
+  log: Pick<FeatureApis['audit'], 'describe'> | null,
+  request: FastifyRequest,
+  { noun, reference }: Action,
+): AuditedObject & { readonly isOfSwarm: boolean } {
+  if (noun === 'container' || noun === 'exec') {
+    const isExecId = request.routeOptions.url?.startsWith('/exec/') ?? false
+    const given = isExecId ? (request.server.execs.get(reference)?.containerId ?? '') : reference
+    const container = given === '' ? null : findContainer(m, given)
+    const task = container?.taskId ? log?.describe('task', container.taskId) : null
+    return {
+      name: container?.name ?? reference,
+      stack: task?.stack ?? container?.stack ?? '',
+      isOfSwarm: Boolean(task),
+    }
+  }
+  if (noun === 'stack') return { name: reference, stack: reference, isOfSwarm: true }
+  const isOfSwarm = isSwarmRequest(request, noun)
+  const volume = noun === 'backup' ? volumeOfBackup(request) : ''
+  const kind = volume === '' ? STORED_KINDS.find((k) => k === noun) : 'volume'
+  const stored = kind && (volume || reference) ? log?.describe(kind, volume || reference) : null
+  if (stored) return { ...stored, isOfSwarm: isOfSwarm || kind !== 'volume' }
+  if (volume || reference) return { name: volume || reference, stack: '', isOfSwarm }
+  const labels = field(request.body, 'Labels') as Record<string, unknown> | undefined
+  return { name: textOf(field(request.body, 'Name')), stack: textOf(labels?.[STACK_LABEL]), isOfSwarm }
+}
+
+function isSwarmRequest(request: FastifyRequest, noun: string): boolean {
+  if (noun === 'network') return field(request.body, 'Driver') === 'overlay' || field(request.body, 'Scope') === 'swarm'
+  if (noun === 'volume' || noun === 'image') return request.routeOptions.url?.startsWith('/shoal/') ?? false
+  return noun !== 'plugin' && noun !== 'build'
+}
+
+/** These routes have their object in the query. Nothing else of a query is recorded. */
+const volumeOfBackup = (request: FastifyRequest): string =>
+  [(request.query as { volume?: string | string[] }).volume ?? []].flat().join(',')
+
+/** Clients may spell the names of fields in any case. */
+function field(body: unknown, name: string): unknown {
+  if (typeof body !== 'object' || body === null) return undefined
+  const key = Object.keys(body).find((k) => k.toLowerCase() === name.toLowerCase())
+  return key === undefined ? undefined : (body as Record<string, unknown>)[key]
+}
+
+const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')

@@ -1,0 +1,84 @@
+// Which containers a deployer may enter: by exec, attach, or a file copy (docs/manual/deployers.md).
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { forbidden, notFound, ShoalError, STACK_LABEL } from '../common/index.js'
+import { isRestricted, requireAdmin } from '../manager/index.js'
+import { object } from './body.js'
+import type { ApiModules } from './contract.js'
+import { EXEC_BODY } from './convert/container-shape.js'
+
+declare module 'fastify' {
+  interface FastifyInstance {
+    execs: Execs
+  }
+}
+
+const CONTAINER_ROUTE = /^\/containers\/:id\/(exec|attach|attach\/ws|resize|archive|copy|export)$/
+const EXEC_ROUTE = /^\/exec\/:id\/(start|resize)$/
+/** A client starts an exec within a moment. */
+const EXECS_MAX = 10_000
+
+/** Who has created an exec, and in which container. `user` is null for a request without a user. */
+interface Exec {
+  readonly user: string | null
+  readonly containerId: string
+}
+
+/** The latest execs that were created through this daemon, also those on other nodes. */
+export class Execs {
+  readonly #byId = new Map<string, Exec>()
+
+  add(id: string, containerId: string, { caller }: FastifyRequest): void {
+    this.#byId.set(id, { user: caller?.user ?? null, containerId })
+    if (this.#byId.size > EXECS_MAX) this.#byId.delete(this.#byId.keys().next().value!)
+  }
+
+  get(id: string): Exec | null {
+    return this.#byId.get(id) ?? null
+  }
+}
+
+/** Guards all routes that are registered after this. It must come before the proxy to other nodes. */
+export function guardContainerEntry(app: FastifyInstance, m: ApiModules): void {
+  app.decorate('execs', new Execs())
+  app.addHook('preHandler', async (request) => {
+    const { caller } = request
+    if (!isRestricted(caller)) return
+    const route = request.routeOptions.url ?? ''
+    let { id } = request.params as { id: string }
+    if (EXEC_ROUTE.test(route)) {
+      // The ids of an admin's execs are in the container's details.
+      const exec = app.execs.get(id)
+      if (exec?.user !== caller.user) throw forbidden('otherExec', `user ${caller.user} has not created this exec`)
+      if (route.endsWith('/resize')) return
+      id = exec.containerId
+    } else if (!CONTAINER_ROUTE.test(route)) return
+    if (route.endsWith('/exec') && object<{ Privileged?: boolean }>(request.body, EXEC_BODY, 'exec').Privileged)
+      requireAdmin(caller, 'run an exec with Privileged (--privileged)')
+    const container = findContainer(m, id)
+    if (!container) throw notFound('noSuchContainer', `No such container: ${id}`)
+    await m.cluster.features().stackPolicy.authorizeEntry(container.taskId, caller)
+  })
+}
+
+/**
+ * The container that a request means, as the proxy to other nodes finds it; null if there is none. `taskId` is empty
+ * if it has no task, and `stack` is known only on its own host.
+ */
+export function findContainer(
+  m: Pick<ApiModules, 'engine' | 'cluster'>,
+  reference: string,
+): { readonly name: string; readonly taskId: string; readonly stack: string } | null {
+  try {
+    const { name, config } = m.engine.containers.get(reference)
+    return {
+      name,
+      taskId: config.Labels?.['com.docker.swarm.task.id'] ?? '',
+      stack: config.Labels?.[STACK_LABEL] ?? '',
+    }
+  } catch (e) {
+    // The route reports any other error, such as an ambiguous reference.
+    if (ShoalError.from(e).kind !== 'notFound') return null
+  }
+  const task = m.cluster.nodeProxy()?.task(reference)
+  return task ? { name: task.name, taskId: task.taskId, stack: '' } : null
+}

@@ -1,0 +1,79 @@
+import type { FastifyInstance } from 'fastify'
+import type { StackGrant } from '#proto'
+import { invalid } from '../../common/index.js'
+import { isRestricted, type PlannedStack } from '../../manager/index.js'
+import { object } from '../body.js'
+import type { ApiModules } from '../contract.js'
+import { serviceSpecFrom } from '../convert/service.js'
+import type { ServiceSpecJson } from '../convert/service-json.js'
+import { SERVICE_BODY } from '../convert/service-shape.js'
+import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
+import { CREATE, type CreateBody, swarmSpec } from './networks.js'
+
+type P = { Params: { name: string } }
+type GrantsJson = readonly { readonly Kind?: string; readonly Value?: string }[] | null
+type DataSpecJson = Parameters<typeof secretSpecFrom>[0]
+
+interface CheckBody {
+  readonly Services?: readonly ServiceSpecJson[] | null
+  readonly Networks?: readonly CreateBody[] | null
+  readonly Secrets?: readonly DataSpecJson[] | null
+  readonly Configs?: readonly DataSpecJson[] | null
+}
+
+const CHECK = {
+  Services: [SERVICE_BODY],
+  Networks: [CREATE],
+  Secrets: [DATA_SPEC_BODY],
+  Configs: [DATA_SPEC_BODY],
+} as const
+const GRANT = { Kind: 'string', Value: 'string' } as const
+/** Each object is compared with all services, without a pause. */
+const CHECKED_OBJECTS_MAX = 2000
+
+/** The grants of a stack, and the check of a deploy before its first change (docs/api.md). */
+export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
+  const policy = () => m.cluster.features().stackPolicy
+
+  app.get<P>('/shoal/stacks/:name/grants', async (request) =>
+    (await policy().grants(request.params.name)).map(({ kind, value }) => ({ Kind: kind, Value: value })),
+  )
+
+  app.post<P>('/shoal/stacks/:name/grants', async (request, reply) => {
+    const body = object<{ Add?: GrantsJson; Remove?: GrantsJson }>(
+      request.body,
+      { Add: [GRANT], Remove: [GRANT] },
+      'grants',
+    )
+    const [add, remove] = [grantsFrom(body.Add), grantsFrom(body.Remove)]
+    if (add.length + remove.length === 0) throw invalid('noChange', 'grants: give at least one grant in Add or Remove')
+    await policy().updateGrants({ stack: request.params.name, add, remove }, request.caller)
+    return reply.code(204).send()
+  })
+
+  app.post<P>('/shoal/stacks/:name/check', async (request, reply) => {
+    if (isRestricted(request.caller))
+      await policy().check({ stack: request.params.name, objects: plannedObjects(request.body) }, request.caller)
+    return reply.code(204).send()
+  })
+}
+
+const grantsFrom = (all: GrantsJson | undefined): StackGrant[] =>
+  (all ?? []).map((grant) => ({ kind: grant?.Kind ?? '', value: grant?.Value ?? '' }))
+
+function plannedObjects(given: unknown): PlannedStack['objects'] {
+  const body = object<CheckBody>(given, CHECK, 'check')
+  const all = <T>(list: readonly T[] | null | undefined): T[] => (list ?? []).filter(Boolean)
+  const objects = [
+    ...all(body.Networks).map((n) => ({
+      kind: 'network' as const,
+      spec: swarmSpec({ ...n, Name: n.Name ?? '' }, n.Driver || 'bridge'),
+    })),
+    ...all(body.Secrets).map((s) => ({ kind: 'secret' as const, spec: secretSpecFrom(s) })),
+    ...all(body.Configs).map((c) => ({ kind: 'config' as const, spec: configSpecFrom(c) })),
+    ...all(body.Services).map((s) => ({ kind: 'service' as const, spec: serviceSpecFrom(s, '') })),
+  ]
+  if (objects.length > CHECKED_OBJECTS_MAX)
+    throw invalid('tooManyObjects', `a deployer's stack can have at most ${CHECKED_OBJECTS_MAX} objects: split it`)
+  return objects
+}

@@ -1,0 +1,49 @@
+// Asks the manager whether the user may make the changes of a deploy or rollback, before the first of them.
+import { networkBody } from '../../compose/executor/engine.js'
+import type { Project } from '../../compose/index.js'
+import { networkName, type ServiceStep, type StackPlan } from '../../compose/stack/index.js'
+import { type Api, ApiError } from '../api.js'
+import { Exit } from '../command.js'
+import { stackPath } from './history.js'
+import { stackLabels } from './project.js'
+import type { FileStep } from './secrets-configs.js'
+
+/** The specifications that are to be created or updated. */
+interface Changes {
+  readonly Services: readonly object[]
+  readonly Networks?: readonly object[]
+  readonly Secrets?: readonly object[]
+  readonly Configs?: readonly object[]
+}
+
+/** @throws Exit with every setting that the user may not use */
+export async function checkPermissions(api: Api, stack: string, body: Changes): Promise<void> {
+  try {
+    await api.post(`${stackPath(stack)}/check`, { body })
+  } catch (e) {
+    // dockerd and older versions of Shoal have no deployers.
+    if (e instanceof ApiError && e.status === 404) return
+    throw e instanceof ApiError && e.status === 403 ? new Exit(1, `${e.message}\nNothing was changed.`) : e
+  }
+}
+
+export const changedSpecs = (steps: readonly ServiceStep[]): object[] =>
+  steps.filter((step) => step.do !== 'keep').map((step) => step.spec)
+
+/** What a deploy changes, without the data of secrets and configs. */
+export function plannedChanges(p: Project, plan: StackPlan, files: readonly FileStep[]): Changes {
+  const bodies = (kind: FileStep['kind']): object[] =>
+    files.filter((s) => s.kind === kind && s.id === null).map((s) => ({ ...s.body, Data: undefined }))
+  return {
+    Services: changedSpecs(plan.services),
+    Networks: plan.networks.map((key) => networkBody(stackNetwork(p, key))),
+    Secrets: bodies('secret'),
+    Configs: bodies('config'),
+  }
+}
+
+/** A network of the project as a deploy creates it. */
+export function stackNetwork(p: Project, key: string): Project['networks'][string] {
+  const n = p.networks[key]
+  return { ...n, name: networkName(p, key), driver: n?.driver || 'overlay', labels: stackLabels(p.name, n?.labels) }
+}

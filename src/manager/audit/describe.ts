@@ -1,0 +1,34 @@
+import { isKind, STACK_LABEL } from '../../common/index.js'
+import { hostnameOf, lookUp, taskName } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+
+/** The kinds of objects that requests name. */
+export type AuditedKind = 'service' | 'task' | 'network' | 'secret' | 'config' | 'node' | 'volume'
+
+/** An object as an audit entry names it. `stack` is empty if it has none. */
+export interface AuditedObject {
+  readonly name: string
+  readonly stack: string
+}
+
+/** Finds an object by id or name; null if there is none, or several. */
+export function describeObject(view: ReadView, kind: AuditedKind, reference: string): AuditedObject | null {
+  try {
+    if (kind === 'volume') return { name: reference, stack: stackOfVolume(view, reference) }
+    if (kind === 'node') return { name: hostnameOf(lookUp(view, kind, reference)), stack: '' }
+    if (kind === 'task') {
+      const task = lookUp(view, kind, reference)
+      return { name: taskName(task), stack: task.serviceAnnotations?.labels[STACK_LABEL] ?? '' }
+    }
+    const annotations = lookUp(view, kind, reference).spec?.annotations
+    return { name: annotations?.name ?? reference, stack: annotations?.labels[STACK_LABEL] ?? '' }
+  } catch (e) {
+    if (isKind(e, 'notFound') || isKind(e, 'invalid')) return null
+    throw e
+  }
+}
+
+function stackOfVolume(view: ReadView, name: string): string {
+  const user = view.list('service').find((s) => s.spec?.task?.container?.mounts.some((m) => m.source === name))
+  return user?.spec?.annotations?.labels[STACK_LABEL] ?? ''
+}

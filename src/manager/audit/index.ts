@@ -1,0 +1,2 @@
+export type { AuditedKind, AuditedObject } from './describe.js'
+export { audit } from './feature.js'

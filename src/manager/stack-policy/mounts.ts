@@ -1,0 +1,161 @@
+import { type Mount, MountType, type ServiceSpec, type VolumeCopy } from '#proto'
+import { STACK_LABEL } from '../../common/index.js'
+import { shoalLabels } from '../../common/known-labels.js'
+import { backupLabels } from '../backups/policy.js'
+import { findTarget } from '../backups/targets.js'
+import type { ServiceContext } from './context.js'
+import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
+import { at, checkLabels } from './labels.js'
+import { ADMIN_ONLY, type Finding, oneOf, type Rules, refused } from './rules.js'
+import { type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown, stackOf } from './scope.js'
+
+const TARGET_LABEL = 'shoal.backup.target'
+const COMMAND_LABELS = ['shoal.backup.command', 'shoal.backup.restore-command']
+const STABLE_TEMPLATE = /\{\{\s*\.(Service\.Name|Task\.Slot|Node\.ID|Node\.Hostname)\s*\}\}/g
+const TMPFS_OPTION = /^(exec|noexec|nosuid|nodev|(no|rel|strict)atime|(size|mode|uid|gid|nr_inodes)=[\w%]+)$/
+
+/** The mounts that a deployer may use. */
+export const MOUNT: Rules<Mount, ServiceContext> = {
+  type: { name: 'Type', check: (type) => (type <= MountType.TMPFS ? [] : denied('use volume, tmpfs or bind')) },
+  source: { name: 'Source', check: checkSource },
+  target: 'allowed',
+  readonly: 'allowed',
+  consistency: 'allowed',
+  bindPropagation: oneOf('BindOptions.Propagation', ['private', 'rprivate', 'slave', 'rslave']),
+  bindNonRecursive: 'allowed',
+  bindCreateMountpoint: 'allowed',
+  // With this, a mount does not count as read-only (`checkBind`).
+  bindReadonlyNonRecursive: 'allowed',
+  bindReadonlyForceRecursive: 'allowed',
+  volumeNoCopy: 'allowed',
+  volumeLabels: { name: 'VolumeOptions.Labels', check: checkVolumeLabels },
+  // The options of the local driver can mount any path of the host.
+  volumeDriver: {
+    name: 'VolumeOptions.DriverConfig',
+    fields: { name: oneOf('Name', ['local']), options: refused('Options') },
+  },
+  volumeSubpath: 'allowed',
+  tmpfsSizeBytes: 'allowed',
+  tmpfsMode: 'allowed',
+  tmpfsOptions: {
+    name: 'TmpfsOptions.Options',
+    check: (options) => options.flatMap((o) => (TMPFS_OPTION.test(o) ? [] : denied(`${shown(o)}: ${ADMIN_ONLY}`))),
+  },
+}
+
+function checkSource(source: string, context: ServiceContext, mount: Mount): Denial[] {
+  if (mount.type === MountType.BIND) return checkBind(mount, context.scope)
+  // A driver is refused in its own field, and no grant would help.
+  if (mount.type !== MountType.VOLUME || source === '' || specifiesDriver(mount)) return []
+  const { view, stack } = context.scope
+  if (isNameGranted(view, stack, 'volume', source)) return []
+  return checkOwnVolume(source, context).flatMap(({ reason }) => needsGrant('volume', source, reason))
+}
+
+function checkBind({ source, readonly, bindReadonlyNonRecursive }: Mount, { view, stack }: StackScope): Denial[] {
+  const path = withoutTrailingSlash(source)
+  const needed = readonly && !bindReadonlyNonRecursive ? path + READ_ONLY : path
+  const granted = grantedValues(view, stack, 'bind')
+  // Such a source would match the grant of another path.
+  if (path.includes(':')) return denied(`only an admin may mount ${shown(source)}`)
+  if (granted.includes(path) || granted.includes(needed)) return []
+  const state = granted.includes(path + READ_ONLY) ? 'is granted only read-only' : 'is not granted'
+  return needsGrant('bind', needed, `the bind mount of ${shown(source)} ${state}`)
+}
+
+/** A volume is the stack's own if its name is, and no service outside the stack had it first. */
+function checkOwnVolume(source: string, context: ServiceContext): Denial[] {
+  const { scope } = context
+  const { text, isPartial } = fixedPrefix(source, context.name)
+  if (!text.startsWith(scope.prefix))
+    return denied(`the name of volume ${shown(source)} does not begin with ${scope.prefix}`)
+  if (hasDriver(source, context)) return denied(`volume ${shown(source)} exists with a plugin or driver options`)
+  if (isMountedAlready(source, context)) return []
+  const isTaken = scope.otherServices().some(({ spec }) => mountsOf(spec, source, context).length > 0)
+  if (isTaken) return denied(`a service outside the stack uses volume ${shown(source)}`)
+  return scope.checkName(text, isPartial)
+}
+
+const specifiesDriver = ({ volumeDriver: driver }: Mount): boolean =>
+  driver !== null && (!['', 'local'].includes(driver.name) || Object.keys(driver.options).length > 0)
+
+/** A node uses the volume that it has, whatever the mount says, and its options may name any path of the host. */
+function hasDriver(source: string, context: ServiceContext): boolean {
+  const { view } = context.scope
+  const { text, isPartial } = fixedPrefix(source, context.name)
+  const isReported = (copy: VolumeCopy): boolean =>
+    copy.isExternal && (isPartial ? copy.name.startsWith(text) : copy.name === text)
+  return (
+    view.list('node').some((node) => node.description?.volumes.some(isReported)) ||
+    view.list('service').some(({ spec }) => mountsOf(spec, source, context).some(specifiesDriver))
+  )
+}
+
+/**
+ * Whether the stack has this volume now as its own: the mount of a granted one cannot have the stack's label. Other
+ * templates, such as labels, can mean another volume after an update.
+ */
+function isMountedAlready(source: string, { scope, name }: ServiceContext): boolean {
+  const hasIt = (spec: ServiceSpec | null): boolean =>
+    stackOf(spec) === scope.stack &&
+    volumesOf(spec).some((mount) => mount.source === source && STACK_LABEL in mount.volumeLabels)
+  if (!source.includes('{{')) return scope.view.list('service').some((s) => hasIt(s.spec))
+  const isStable = !source.replace(STABLE_TEMPLATE, '').includes('{{')
+  return isStable && hasIt(scope.view.byName('service', name)?.spec ?? null)
+}
+
+const volumesOf = (spec: ServiceSpec | null): Mount[] =>
+  (spec?.task?.container?.mounts ?? []).filter((m) => m.type === MountType.VOLUME && m.source !== '')
+
+/** The mounts of another service that may be of the same volume as `source`. */
+function mountsOf(other: ServiceSpec | null, source: string, { name }: ServiceContext): Mount[] {
+  const own = fixedPrefix(source, name)
+  return volumesOf(other).filter((mount) => {
+    const theirs = fixedPrefix(mount.source, other?.annotations?.name ?? '')
+    // An admin's name that begins with a template would match every volume.
+    if (theirs.text === '') return false
+    if (own.isPartial && theirs.text.startsWith(own.text)) return true
+    return theirs.isPartial ? own.text.startsWith(theirs.text) : own.text === theirs.text
+  })
+}
+
+function checkVolumeLabels(labels: Record<string, string>, context: ServiceContext, { source }: Mount): Finding[] {
+  const { scope } = context
+  const findings = checkLabels(labels, scope)
+  if (isNameGranted(scope.view, scope.stack, 'volume', source) && checkOwnVolume(source, context).length > 0) {
+    const keys = [...Object.keys(shoalLabels(labels)), ...(STACK_LABEL in labels ? [STACK_LABEL] : [])]
+    const denial = denied("the volume is not the stack's own: declare it as external, without labels")
+    return [...findings, ...keys.flatMap((key) => at(key, denial))]
+  }
+  const [backupKey] = Object.keys(backupLabels(labels))
+  if (backupKey === undefined) return findings
+  return [
+    ...findings,
+    ...at(
+      TARGET_LABEL in labels ? TARGET_LABEL : backupKey,
+      checkBackupTarget(labels[TARGET_LABEL]?.trim() ?? '', scope),
+    ),
+    ...COMMAND_LABELS.filter((key) => key in labels).flatMap((key) => at(key, checkWriters(source, context))),
+  ]
+}
+
+function checkBackupTarget(given: string, { view, stack }: StackScope): Denial[] {
+  const granted = grantedValues(view, stack, 'backup-target')
+  const defaultName = view.list('backupTarget').length > 0 ? findTarget(view, '').id : DEFAULT_TARGET
+  const name = given || defaultName
+  if (granted.includes(name) || (name === defaultName && granted.includes(DEFAULT_TARGET))) return []
+  return needsGrant('backup-target', name, `backups to target ${shown(name)} are not granted`)
+}
+
+/** A backup's command can run in any task that writes to the volume, so it needs the right to enter all of them. */
+function checkWriters(source: string, context: ServiceContext): Denial[] {
+  const { scope, name, isAllowed } = context
+  const isForbidden = scope.view.list('service').some(({ spec, pendingDelete }) => {
+    if (!spec || pendingDelete || spec.annotations?.name === name) return false
+    const writes = mountsOf(spec, source, context).some((mount) => !mount.readonly)
+    return writes && (stackOf(spec) !== scope.stack || !isAllowed(spec))
+  })
+  return isForbidden
+    ? denied('it could run in another service that writes to the volume, and that only an admin may enter')
+    : []
+}

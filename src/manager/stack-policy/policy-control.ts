@@ -1,0 +1,79 @@
+import type * as grpc from '@grpc/grpc-js'
+import { type Caller, Empty, ServiceSpec, type StackGrant, StackPolicy, type UpdateGrantsRequest } from '#proto'
+import { forbidden } from '../../common/index.js'
+import type { ApiModules } from '../feature/index.js'
+import { LeaderCalls } from '../leader/index.js'
+import { requireManagers } from '../objects/index.js'
+import { authorizeService } from './authorize.js'
+import { isRestricted, requireAdmin } from './caller.js'
+import { type GrantKind, grantsOf, isNameGranted, updateGrants } from './grants.js'
+import { checkPlannedStack, type PlannedStack } from './preflight.js'
+
+type Modules = Pick<ApiModules, 'store' | 'link' | 'authorise' | 'readBarrier'>
+
+/** The grants of stacks and the checks of deployers, on any manager. */
+export class StackPolicyControl {
+  readonly #calls: LeaderCalls<typeof StackPolicy>
+
+  constructor(private readonly modules: Modules) {
+    this.#calls = new LeaderCalls(modules, StackPolicy, {
+      UpdateGrants: async (request) => {
+        await modules.store.update((tx) => {
+          requireManagers(tx, 'stack-policy', 'shoal stack allow')
+          updateGrants(tx, request)
+        })
+        return Empty.create()
+      },
+    })
+  }
+
+  async grants(stack: string): Promise<readonly StackGrant[]> {
+    await this.#catchUp()
+    return grantsOf(this.modules.store.view(), stack)
+  }
+
+  /** Whether a grant of one of the caller's stacks names the object, as far as this replica knows. */
+  isGranted({ stacks }: Caller, kind: GrantKind, name: string): boolean {
+    const view = this.modules.store.view()
+    const names = stacks.includes('*') ? view.list('stackAllowlist').map(({ id }) => id) : stacks
+    return names.some((stack) => isNameGranted(view, stack, kind, name))
+  }
+
+  /** @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
+  async updateGrants(request: UpdateGrantsRequest, caller: Caller | null): Promise<void> {
+    requireAdmin(caller, 'change the grants of a stack')
+    await this.#calls.call('UpdateGrants', request)
+  }
+
+  /** Changes nothing. @throws forbidden, with every setting that the leader would refuse */
+  async check(planned: PlannedStack, caller: Caller | null): Promise<void> {
+    if (!isRestricted(caller)) return
+    await this.#catchUp()
+    checkPlannedStack(this.modules.store.view(), caller, planned)
+  }
+
+  /** Checks an exec, attach or file copy. `taskId` is empty for a container without a task. @throws forbidden */
+  async authorizeEntry(taskId: string, caller: Caller | null): Promise<void> {
+    if (!isRestricted(caller)) return
+    await this.#catchUp()
+    const view = this.modules.store.view()
+    const task = view.get('task', taskId)
+    const spec = task && view.get('service', task.serviceId)?.spec
+    if (!task || !spec)
+      throw forbidden('otherStack', `user ${caller.user} may enter only the containers of their stacks' services`)
+    authorizeService(view, caller, spec, 'enter')
+    // During an update, or after a failed one, a task runs an earlier specification.
+    const endpoint = task.endpoint?.spec ?? null
+    const ofTask = ServiceSpec.create({ annotations: task.serviceAnnotations, task: task.spec, endpoint })
+    authorizeService(view, caller, ofTask, 'enter this task of')
+  }
+
+  handlers(): grpc.UntypedServiceImplementation {
+    return this.#calls.handlers()
+  }
+
+  #catchUp(): Promise<void> {
+    const { link, readBarrier } = this.modules
+    return link.read(readBarrier, (_, signal) => readBarrier(signal))
+  }
+}

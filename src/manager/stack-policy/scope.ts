@@ -1,0 +1,116 @@
+import type { Annotations, Service, StackGrant } from '#proto'
+import { STACK_LABEL } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { ReadView } from '../store/index.js'
+import { type GrantKind, isGrantable, isNameGranted } from './grants.js'
+
+/** The kinds of objects that belong to stacks. */
+export type StackKind = 'service' | 'network' | 'secret' | 'config'
+
+/** Why a deployer may not use a value. */
+export interface Denial {
+  readonly reason: string
+  /** What would allow it; absent if only an admin may use it. */
+  readonly grant?: StackGrant
+}
+
+export const stackOf = (spec: { readonly annotations: Annotations | null } | null | undefined): string =>
+  spec?.annotations?.labels[STACK_LABEL] ?? ''
+
+/** A user's text as part of a message. */
+export const shown = (text: string): string => printable(text, 200)
+
+export const denied = (reason: string): Denial[] => [{ reason }]
+
+/** A denial that a grant lifts, if there can be one with this value. */
+export const needsGrant = (kind: GrantKind, value: string, reason: string): Denial[] => [
+  isGrantable(kind, value) ? { reason, grant: { kind, value } } : { reason },
+]
+
+/** A stack, and the state of the cluster that its specifications are checked against. */
+export class StackScope {
+  #otherStacks: readonly string[] | null = null
+
+  constructor(
+    readonly view: ReadView,
+    readonly stack: string,
+    /** What a deploy is about to create, each as "secret shop_token". */
+    private readonly planned: ReadonlySet<string> = new Set(),
+  ) {}
+
+  get prefix(): string {
+    return `${this.stack}_`
+  }
+
+  isPlanned(kind: StackKind, name: string): boolean {
+    return this.planned.has(`${kind} ${name}`)
+  }
+
+  /** The services outside the stack. */
+  otherServices(): Service[] {
+    return this.view.list('service').filter((s) => stackOf(s.spec) !== this.stack)
+  }
+
+  /**
+   * The other stack that a name belongs to; null if there is none. The longest prefix decides: `shop_eu_db` belongs to
+   * `shop_eu` if that exists, and not to `shop`.
+   *
+   * @param isPartial whether a template follows the name, so that any text may
+   */
+  otherStackOf(name: string, isPartial = false): string | null {
+    const lower = name.toLowerCase()
+    const ownLength = lower.startsWith(this.prefix.toLowerCase()) ? this.stack.length : 0
+    const matches = (prefix: string): boolean => lower.startsWith(prefix) || (isPartial && prefix.startsWith(lower))
+    return this.#others().find((other) => other.length > ownLength && matches(`${other.toLowerCase()}_`)) ?? null
+  }
+
+  /** Checks the name of a new object. */
+  checkName(name: string, isPartial = false): Denial[] {
+    if (!name.startsWith(this.prefix)) return denied(`the name "${shown(name)}" does not begin with ${this.prefix}`)
+    const other = this.otherStackOf(name, isPartial)
+    if (other === null) return []
+    return denied(`names that begin with ${shown(other)}_ belong to stack ${shown(other)}: choose another name`)
+  }
+
+  /** Checks a reference to a network, secret or config: it is the stack's own, or granted. */
+  checkReference(kind: Exclude<StackKind, 'service'>, id: string, givenName: string): Denial[] {
+    const object = this.view.get(kind, id) ?? this.view.byName(kind, givenName)
+    const name = (object && 'replaced' in object && object.replaced) || object?.spec?.annotations?.name || givenName
+    if (isNameGranted(this.view, this.stack, kind, name)) return []
+    if (kind === 'secret' && this.isBackupCredentials(name))
+      return denied(`secret ${shown(name)} has the credentials of a backup target`)
+    if (object ? stackOf(object.spec) === this.stack : this.isPlanned(kind, name)) return []
+    return needsGrant(kind, name, `stack ${this.stack} has no ${kind} ${shown(name)}`)
+  }
+
+  isBackupCredentials(secret: string): boolean {
+    return this.view.list('backupTarget').some((t) => t.credentialsSecret.toLowerCase() === secret.toLowerCase())
+  }
+
+  #others(): readonly string[] {
+    const { view } = this
+    this.#otherStacks ??= [
+      ...new Set([
+        ...(['service', 'network', 'secret', 'config'] as const).flatMap((k) =>
+          view.list(k).map((o) => stackOf(o.spec)),
+        ),
+        ...view.list('stackAllowlist').map((grants) => grants.id),
+      ]),
+    ].filter((stack) => stack !== '' && stack !== this.stack)
+    return this.#otherStacks
+  }
+}
+
+/**
+ * The beginning of a name that is the same for all tasks of a service. `isPartial`: a template follows, whose result
+ * the deployer may control.
+ */
+export function fixedPrefix(text: string, serviceName: string): { readonly text: string; readonly isPartial: boolean } {
+  const expanded = text
+    .replace(/^([^{]*)\{\{\s*\.Service\.Name\s*\}\}/, (_, before: string) => before + serviceName)
+    .replace(/^([^{]*)\{\{\s*\.Task\.Name\s*\}\}/, (_, before: string) => `${before}${serviceName}.{{`)
+  const at = expanded.indexOf('{{')
+  if (at < 0) return { text: expanded, isPartial: false }
+  // "{{-" removes the white space before it.
+  return { text: expanded.slice(0, at).trimEnd(), isPartial: true }
+}
