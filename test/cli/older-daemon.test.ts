@@ -20,7 +20,14 @@ test('commands whose API an older daemon lacks say so', async (t) => {
     rmSync(dir, { recursive: true })
   })
   const env = { PATH: process.env.PATH, SHOAL_HOST: `unix://${dir}/s.sock`, DOCKER_CONFIG: '/nonexistent' }
-  for (const command of ['status', 'alert ls', 'stack logs s', 'stack rollback s']) {
+  for (const command of [
+    'status',
+    'alert ls',
+    'stack logs s',
+    'stack rollback s',
+    'stack allow s --port 80',
+    'audit',
+  ]) {
     const { status, stderr } = await run(resolve('bin/shoal'), command.split(' '), { env })
     t.is(status, 1, command)
     t.regex(stderr, /it is an older shoald, or dockerd\. Upgrade and restart it/, command)

@@ -5,6 +5,7 @@ import test from 'ava'
 import {
   Alerts,
   AttachNetworkRequest,
+  Audit,
   Backups,
   CA,
   Control,
@@ -23,9 +24,11 @@ import {
   Registries,
   RemoveRequest,
   Secrets,
+  StackPolicy,
   Stacks,
   TunnelEndpoint,
   Usage,
+  UserControl,
   VolumeHomes,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
@@ -37,6 +40,9 @@ import { ManagerLab, node, setRole } from './lab.js'
 const SERVICES: Readonly<Record<string, object>> = {
   Alerts,
   Stacks,
+  StackPolicy,
+  UserControl,
+  Audit,
   Usage,
   Backups,
   CA,

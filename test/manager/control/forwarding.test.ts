@@ -2,14 +2,20 @@ import * as grpc from '@grpc/grpc-js'
 import test, { type ExecutionContext } from 'ava'
 import {
   AnyObject,
+  Caller,
   Config,
   ConfigSpec,
   Control,
+  CreateRequest,
   ListRequest,
   ListResponse,
+  OperateRequest,
+  RemoveRequest,
   ServiceStatus,
   ServiceStatusRequest,
   ServiceStatusResponse,
+  UpdateRequest,
+  UserRole,
 } from '#proto'
 import {
   callUnary,
@@ -192,4 +198,24 @@ test.serial("the leader's own unknown outcome gets its name, and its refusals st
   })
   answer = unavailable('diskFull', 'no space left on device')
   await t.throwsAsync(remove(), { code: 'diskFull', message: 'no space left on device' })
+})
+
+test.serial("a leader that does not know users cannot make a user's change", async (t) => {
+  let changes = 0
+  const change = async (): Promise<never> => {
+    changes++
+    throw notFound('reached', 'the leader was reached')
+  }
+  const { address } = await listen(t, leader({ create: change, update: change, remove: change, operate: change }))
+  const control = follower(t, address)
+  const calls = (caller: Caller | null): (() => Promise<unknown>)[] => [
+    () => control.create(CreateRequest.create(), caller),
+    () => control.update(UpdateRequest.create(), caller),
+    () => control.remove(RemoveRequest.create(), caller),
+    () => control.operate(OperateRequest.create(), caller),
+  ]
+  for (const call of calls(Caller.create({ user: 'ci', role: UserRole.DEPLOYER, stacks: ['shop'] })))
+    await t.throwsAsync(call(), { code: 'managersTooOld' })
+  t.is(changes, 0)
+  for (const call of calls(null)) await t.throwsAsync(call(), { code: 'reached' })
 })

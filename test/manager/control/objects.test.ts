@@ -50,6 +50,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         pendingDelete: false,
         halt: null,
         autoscale: null,
+        author: '',
       })
     })
   await put('abc111', 'one')

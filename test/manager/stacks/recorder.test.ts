@@ -93,3 +93,26 @@ test('ten revisions are kept, and a stack that is removed loses them', async (t)
   await s.create('web')
   t.deepEqual(await s.history(), ['1 1x1'])
 })
+
+test('a revision names the users who changed its services, also after a change of the leader', async (t) => {
+  const s = await startStack()
+  await s.history()
+  const changeAs = (author: string, name: 'web' | 'db', image: string): Promise<void> =>
+    s.c.store.update((tx) => {
+      const service = tx.get('service', s.ids[name])!
+      const task = service.spec!.task!
+      const spec = { ...service.spec!, task: { ...task, container: { ...task.container!, image } } }
+      tx.update('service', { ...service, spec, author })
+    })
+  await changeAs('ann', 'web', '2')
+  await changeAs('ci', 'db', '2')
+  await changeAs('bob', 'web', '3')
+  await s.c.clock.advance(10_000)
+  await changeAs('ann', 'db', '3')
+  s.changeLeader()
+  await s.c.clock.advance(10_000)
+  await changeAs('', 'db', '4')
+  await s.history()
+  const authors = revisionsOf(s.c.store.view(), 'shop').map((r) => r.authors.join())
+  t.deepEqual(authors, ['', 'ann,ci', 'bob', 'ann', ''])
+})

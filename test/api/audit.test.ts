@@ -1,0 +1,105 @@
+import test from 'ava'
+import { until } from '../support/until.js'
+import { inStack, type Json, serviceBody, Team } from './team.js'
+
+const VALUE = 'hunter2'
+
+let team: Team
+test.before(async () => {
+  team = await Team.create(2)
+})
+test.after.always(() => team?.close())
+
+const stored = async (query = ''): Promise<string[]> =>
+  (await team.must<Json[]>('admin', 'GET', `/shoal/audit${query}`)).map((e) =>
+    [e.User, e.Action, e.Object, e.Stack, e.Result].filter(Boolean).join(' '),
+  )
+
+test.serial('changes, execs, copies and downloads are recorded with their result, and without values', async (t) => {
+  t.timeout(120_000)
+  const worker = await team.lab.worker()
+  const body = serviceBody('shop_web', { container: { Env: [`PASSWORD=${VALUE}`] } })
+  const { ID } = await team.must('ci', 'POST', '/v1.41/services/create', body)
+  team.containers.set('shop_web.1.x', (await until('it has a task', () => worker.running()[0])).id)
+  await team.must('ci', 'GET', '/services')
+  await team.must('ci', 'POST', '/secrets/create', { name: 'shop_key', labels: inStack('shop'), Data: btoa(VALUE) })
+  await team.ask('ci', 'POST', '/secrets/shop_key/update?version=0', {
+    Name: 'shop_key',
+    Labels: inStack('shop'),
+    Data: btoa(VALUE),
+  })
+  const { Id } = await team.must('ci', 'POST', '/containers/shop_web.1.x/exec', {
+    Cmd: ['login', VALUE],
+    Env: [`A=${VALUE}`],
+  })
+  await team.must('ci', 'POST', `/exec/${Id}/start`, { Detach: true })
+  await team.ask('ci', 'GET', `/containers/shop_web.1.x/archive?path=/${VALUE}`)
+  await team.ask('writer', 'DELETE', `/services/${ID}`)
+  await team.ask('ci', 'POST', '/services/create', body)
+  await team.ask('admin', 'GET', '/swarm/backup')
+  await team.must('local', 'DELETE', `/services/${ID}`)
+  const expected = [
+    'ci service create shop_web shop ok',
+    'ci secret create shop_key shop ok',
+    'ci secret compare shop_key shop ok',
+    'ci exec create shop_web.1.x shop ok',
+    'ci exec start shop_web.1.x shop started',
+    'ci container copy-from shop_web.1.x shop ok',
+    'writer service remove shop_web shop denied',
+    'ci service create shop_web shop failed',
+    'admin swarm backup ok',
+    '@local service remove shop_web shop ok',
+  ]
+  t.deepEqual(await stored(), expected)
+  const logged = team.logged.map((e) => [e.user, e.action, e.object, e.stack, e.result].filter(Boolean).join(' '))
+  t.deepEqual(logged, expected)
+  const filter = { user: '', stack: '', sinceMs: 0 }
+  const onLeader = await until('the leader has all results', async () => {
+    const all = await team.lab.leader()!.manager.features.audit.list(filter)
+    return all.length === expected.length && all.every((e) => e.result !== 'unknown') ? all : null
+  })
+  t.like(onLeader[0], { address: '192.0.2.7', status: 201, nodeId: team.at.identity.nodeId })
+  t.notRegex(JSON.stringify([onLeader, team.logged]), new RegExp(`${VALUE}|${btoa(VALUE)}`))
+})
+
+test.serial('the command filters by user, stack and time', async (t) => {
+  t.timeout(120_000)
+  const audit = async (...args: string[]): Promise<string> => (await team.shoal('admin', ['audit', ...args])).stdout
+  t.regex(
+    await audit('--user', 'writer'),
+    /^TIME +USER +ADDRESS +ACTION +OBJECT +RESULT\n\S+Z +writer +192.0.2.7 +service remove +shop_web +denied\n$/,
+  )
+  t.is(
+    await audit('--stack', 'shop', '--user', '@local', '--since', '1d', '--format', '{{.Action}} {{.Status}}'),
+    'service remove 200\n',
+  )
+  t.deepEqual(await stored('?since=2999-01-01'), [])
+  t.deepEqual(await stored('?stack=blog'), [])
+  t.is((await team.ask('admin', 'GET', '/shoal/audit?since=soon')).status, 400)
+})
+
+test.serial("a refused read, and what concerns only this host, are only in the daemon's log", async (t) => {
+  const before = await stored()
+  team.containers.set('plain', '')
+  t.is((await team.ask('ci', 'GET', '/shoal/audit')).status, 403)
+  await team.must('local', 'POST', '/containers/plain/exec', { Cmd: ['sh'] })
+  t.deepEqual(await stored(), before)
+  t.like(team.logged.slice(-2), [
+    { user: 'ci', action: 'audit read', result: 'denied' },
+    { user: '@local', action: 'exec create', object: 'plain', result: 'ok' },
+  ])
+})
+
+test.serial("without a quorum the local socket works, and a user's request does not run", async (t) => {
+  t.timeout(120_000)
+  await team.lab.managers.find((m) => m !== team.at)!.manager.stop()
+  const exec = (user: 'local' | 'admin') => team.ask(user, 'POST', '/containers/shop_web.1.x/exec', { Cmd: ['sh'] })
+  t.is((await exec('local')).status, 201)
+  const refused = await exec('admin')
+  t.is(refused.status, 503)
+  t.regex(refused.text, /audit entry could not be stored/)
+  t.like(team.logged.slice(-2), [
+    { user: '@local', result: 'ok' },
+    { user: 'admin', result: 'failed' },
+  ])
+})

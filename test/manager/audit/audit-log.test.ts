@@ -1,0 +1,60 @@
+import test from 'ava'
+import { AuditEvent, NodeRole } from '#proto'
+import { nullLogger, unavailable } from '../../../src/common/index.js'
+import { AuditLog, BATCH_MS, ENTRIES_MAX, QUEUED_MAX, RETRY_MS } from '../../../src/manager/audit/audit-log.js'
+import { StackPolicyControl } from '../../../src/manager/stack-policy/policy-control.js'
+import { until } from '../../support/until.js'
+import { ControlLab } from '../control/lab.js'
+import { FakeClock } from '../support/fake-clock.js'
+
+const entry = (i: number): AuditEvent => AuditEvent.create({ id: `e${i}`, timeMs: i, result: 'unknown' })
+
+async function start() {
+  const lab = await ControlLab.create()
+  const leader = { isPresent: true }
+  const call = <T>(local: () => Promise<T>): Promise<T> =>
+    leader.isPresent ? local() : Promise.reject(unavailable('noLeader', 'no leader'))
+  const modules = {
+    store: lab.store,
+    clock: new FakeClock(),
+    logger: nullLogger,
+    link: { call, read: call, leading: true },
+    authorise: () => Object.create(null),
+    readBarrier: async () => {},
+  }
+  const stored = () => lab.store.view().list('auditEvent')
+  return { lab, leader, modules, stored, clock: modules.clock, log: new AuditLog(modules) }
+}
+
+test('the store keeps the latest entries, and a result replaces its entry', async (t) => {
+  const { lab, log, clock, stored } = await start()
+  await lab.store.update((tx) => {
+    for (let i = 0; i < ENTRIES_MAX; i++) tx.create('auditEvent', entry(i))
+  })
+  await log.commit(entry(ENTRIES_MAX))
+  log.enqueue({ ...entry(ENTRIES_MAX), result: 'ok' })
+  await clock.advance(BATCH_MS)
+  await until('the result is stored', () => stored().at(-1)!.result === 'ok')
+  t.is(stored().length, ENTRIES_MAX)
+  t.like([stored()[0], stored().at(-1)], [{ id: 'e1' }, { id: `e${ENTRIES_MAX}`, result: 'ok' }])
+})
+
+test('without a leader the latest entries wait, and are stored when there is one', async (t) => {
+  const { log, clock, leader, stored } = await start()
+  leader.isPresent = false
+  for (let i = 0; i < QUEUED_MAX + 5; i++) log.enqueue(entry(i))
+  await clock.advance(3 * RETRY_MS)
+  t.is(stored().length, 0)
+  leader.isPresent = true
+  await clock.advance(3 * RETRY_MS)
+  await until('all are stored', () => stored().length === QUEUED_MAX)
+  t.is(stored()[0]!.id, 'e5')
+})
+
+test('entries and grants are not stored while an older manager would drop them', async (t) => {
+  const { lab, log, modules } = await start()
+  await lab.node({ role: NodeRole.MANAGER }, { hostname: 'old' })
+  await t.throwsAsync(log.commit(entry(1)), { code: 'managersTooOld' })
+  const request = { stack: 'shop', add: [{ kind: 'port', value: '80' }], remove: [] }
+  await t.throwsAsync(new StackPolicyControl(modules).updateGrants(request, null), { code: 'managersTooOld' })
+})
