@@ -22,6 +22,6 @@ export { autoscalePolicy, desiredReplicas, NO_LEADER, volumeJobId } from './obje
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
-export { isRestricted, type PlannedStack, requireAdmin } from './stack-policy/index.js'
+export { isGrantedTo, isRestricted, type PlannedStack, requireAdmin } from './stack-policy/index.js'
 export * from './store/index.js'
 export type { ClusterVolume } from './volumes/index.js'

@@ -4,7 +4,7 @@ import { printable } from '../../common/printable.js'
 
 /** Whether the rules for deployers apply. They do not to admins, nor to requests without a user. */
 export const isRestricted = (caller: Caller | null): caller is Caller =>
-  caller !== null && caller.role !== UserRole.ADMIN
+  (caller?.role ?? UserRole.ADMIN) !== UserRole.ADMIN
 
 export const mayDeploy = ({ role, stacks }: Caller, stack: string): boolean =>
   role === UserRole.DEPLOYER && stack !== '' && (stacks.includes(stack) || stacks.includes('*'))

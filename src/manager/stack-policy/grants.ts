@@ -1,6 +1,13 @@
 // What `shoal stack allow` stores, and what a grant covers.
 import { posix } from 'node:path'
-import { type PortConfig, PortProtocol, StackAllowlist, type StackGrant, type UpdateGrantsRequest } from '#proto'
+import {
+  type Caller,
+  type PortConfig,
+  PortProtocol,
+  StackAllowlist,
+  type StackGrant,
+  type UpdateGrantsRequest,
+} from '#proto'
 import { invalid, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isDomainName, normalName } from '../gateway/labels.js'
@@ -36,6 +43,12 @@ export const isNameGranted = (view: ReadView, stack: string, kind: GrantKind, na
   grantedValues(view, stack, kind).some((v) =>
     kind === 'volume' ? v === name : v.toLowerCase() === name.toLowerCase(),
   )
+
+/** The same for any of the caller's stacks. Clients look up what a stack file names, so its users have to see it. */
+export function isGrantedTo(view: ReadView, { stacks }: Caller, kind: GrantKind, name: string): boolean {
+  const names = stacks.includes('*') ? view.list('stackAllowlist').map(({ id }) => id) : stacks
+  return names.some((stack) => isNameGranted(view, stack, kind, name))
+}
 
 /** The value of the grant for exactly this port. */
 export function portValue({ publishedPort, protocol }: PortConfig): string {

@@ -1,4 +1,5 @@
 export { authorizeObject, authorizePayloadUpdate, authorizeService, authorizeSpec } from './authorize.js'
 export { isRestricted, requireAdmin, requireStack } from './caller.js'
 export { stackPolicy } from './feature.js'
+export { isGrantedTo } from './grants.js'
 export type { PlannedStack } from './preflight.js'

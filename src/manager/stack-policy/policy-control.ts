@@ -6,7 +6,7 @@ import { LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, requireAdmin } from './caller.js'
-import { type GrantKind, grantsOf, isNameGranted, updateGrants } from './grants.js'
+import { grantsOf, updateGrants } from './grants.js'
 import { checkPlannedStack, type PlannedStack } from './preflight.js'
 
 type Modules = Pick<ApiModules, 'store' | 'link' | 'authorise' | 'readBarrier'>
@@ -30,13 +30,6 @@ export class StackPolicyControl {
   async grants(stack: string): Promise<readonly StackGrant[]> {
     await this.#catchUp()
     return grantsOf(this.modules.store.view(), stack)
-  }
-
-  /** Whether a grant of one of the caller's stacks names the object, as far as this replica knows. */
-  isGranted({ stacks }: Caller, kind: GrantKind, name: string): boolean {
-    const view = this.modules.store.view()
-    const names = stacks.includes('*') ? view.list('stackAllowlist').map(({ id }) => id) : stacks
-    return names.some((stack) => isNameGranted(view, stack, kind, name))
   }
 
   /** @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */
