@@ -5,6 +5,7 @@ import type { Duplex, Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Caller } from '#proto'
 import { invalid, ShoalError } from '../common/index.js'
+import { Connections, guardAccess, UserListener } from './access/index.js'
 import { registerAudit } from './audit/hook.js'
 import { guardRoutes } from './authorization.js'
 import { NotJson } from './body.js'
@@ -54,6 +55,7 @@ import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
 import { registerUsage } from './routes/usage.js'
+import { registerUsers } from './routes/users.js'
 import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
@@ -87,6 +89,10 @@ const LINK_NAME = /^(\/containers\/[^/?]+)\/([^/?]+)(?=\/(?!ws\b)[a-z]+(?:\?|$))
 /** One table of routes, with any number of listeners (unix sockets, TCP, TLS) in front of it. */
 export interface Api {
   listener(tls?: { readonly key: string; readonly cert: string; readonly ca: string | null }): Server
+  /** A server for the discovery socket. */
+  discoveryListener(): Server
+  /** From now on, listens for users whenever the cluster's settings say so. */
+  serveUsers(): void
   /** A call of the daemon itself, without a connection. @throws with the message of a refusal */
   post(path: string, query: Readonly<Record<string, string>>): Promise<unknown>
   /** Serves a manager's connection, as far as it concerns containers of this node's tasks. */
@@ -156,6 +162,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   app.addHook('onResponse', async (request) => {
     if (!request.raw.readableEnded) request.raw.unpipe().resume()
   })
+  const connections = new Connections(modules)
+  guardAccess(app, modules, connections)
   const tunnelServer = new TunnelServer(modules)
   tunnelServer.guard(app)
   guardRoutes(app, modules.authorizers)
@@ -217,6 +225,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerChanges(app, modules)
   registerUsage(app, modules)
   registerAlerts(app, modules)
+  registerUsers(app, modules, connections)
   registerStacks(app, modules)
   registerStackPolicy(app, modules)
   registerAuditLog(app, modules)
@@ -233,7 +242,18 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   // Connections that were taken over do not belong to the server any more, and would keep it from closing.
   const sockets = new Set<Socket>()
   let inner: Server | null = null
+  const userListener = new UserListener(modules, (tls) => {
+    const server = api.listener(tls)
+    connections.acceptUsers(server)
+    return server
+  })
   const api: Api = {
+    serveUsers: () => userListener.start(),
+    discoveryListener() {
+      const server = api.listener()
+      connections.acceptDiscovery(server)
+      return server
+    },
     serveTunnel(connection) {
       inner ??= api.listener()
       tunnelServer.admit(connection)
@@ -297,6 +317,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
       return server
     },
     async close() {
+      userListener.stop()
       await Promise.all(
         [...servers].map(
           (s) =>

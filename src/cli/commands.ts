@@ -45,6 +45,7 @@ export interface CommandTables {
 
 /** Management commands, which have subcommands. */
 export const NOUNS: Readonly<Record<string, Entry>> = {
+  access: { text: 'Manage remote access for users', load: async () => (await import('./access/index.js')).registerAccess },
   alert: { text: 'Manage alert receivers', load: async () => (await import('./alert/index.js')).registerAlert },
   backup: {
     text: 'Manage backups of volumes and of the swarm',
@@ -91,6 +92,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   },
   swarm: { text: 'Manage Swarm', load: async () => (await import('./swarm/index.js')).registerSwarm },
   system: { text: 'Manage Shoal', load: async () => (await import('./system/index.js')).registerSystem },
+  user: { text: 'Manage users and their roles', load: async () => (await import('./access/users.js')).registerUser },
   volume: { text: 'Manage volumes', load: async () => (await import('./volume/index.js')).registerVolume },
 }
 

@@ -12,6 +12,7 @@ export const FEATURES: readonly string[] = [
   'device-requests',
   'alerts',
   'stack-history',
+  'users',
   'stack-policy',
   'audit',
   'backups',

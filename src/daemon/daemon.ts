@@ -1,3 +1,4 @@
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Alert, TunnelEndpoint } from '#proto'
 import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
@@ -65,7 +66,7 @@ import {
   parseGenericResource,
 } from './component-options.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
-import { checkInherited, listenAll } from './listen.js'
+import { checkInherited, discoveryDir, listenAll, listenDiscovery } from './listen.js'
 import { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
@@ -205,6 +206,8 @@ export class Daemon {
     await managed.start()
     const authorizers = new Authorizers(o.authorizationPlugins, managed, plugins)
     await authorizers.check()
+    // Containers that start with the daemon may mount it.
+    await mkdir(discoveryDir(o), { recursive: true })
     await engine.start()
     const { builder, buildkit } = await startBuilders(
       { options: () => running.o, nativeDir, version: facts.version, dataRoot: o.dataRoot },
@@ -352,7 +355,9 @@ export class Daemon {
             node: { hostname: facts.name, containers: engine.containers, cluster, disk },
           })
     if (metrics) logger.info('metrics API listening', { address: metrics.address })
+    await listenDiscovery(api, o, logger)
     await listenAll(api, o, logger)
+    api.serveUsers()
     const imageGc = startImageGc(() => running.o, o.dataRoot, { ...modules('image'), engine, images, protectedImages })
     const running: RunningState = {
       o,

@@ -1,6 +1,6 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, readlinkSync, unlinkSync } from 'node:fs'
 import type { Server } from 'node:http'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Api } from '../api/index.js'
 import { readPemFile } from '../common/file-text.js'
 import { conflict, invalid, isListening } from '../common/index.js'
@@ -18,6 +18,25 @@ export async function listenAll(api: Api, o: DaemonOptions, logger: Logger): Pro
     else await listenInherited(api, where.which, o, logger)
   }
 }
+
+/**
+ * Opens the discovery socket. It has a directory of its own, which containers mount: a mount of the socket itself
+ * would keep the old one after a restart of the daemon.
+ */
+export async function listenDiscovery(api: Api, o: DaemonOptions, logger: Logger): Promise<void> {
+  const path = join(discoveryDir(o), 'discovery.sock')
+  try {
+    if (Buffer.byteLength(path) > SOCKET_PATH_BYTES_MAX) throw new Error('its path is too long: shorten --exec-root')
+    await listenUnix(api.discoveryListener(), path, o.group, logger, 'discovery API listens')
+  } catch (e) {
+    logger.warn('failed to open the discovery socket', { path, error: (e as Error).message })
+  }
+}
+
+export const discoveryDir = (o: Pick<DaemonOptions, 'execRoot'>): string => join(o.execRoot, 'discovery')
+
+/** The size of sun_path in unix(7), without the final zero. */
+const SOCKET_PATH_BYTES_MAX = 107
 
 /** The first descriptor that systemd hands over (sd_listen_fds(3)). */
 const LISTEN_FDS_START = 3
@@ -60,7 +79,7 @@ async function listenInherited(api: Api, which: string, o: DaemonOptions, logger
   }
 }
 
-async function listenUnix(server: Server, path: string, group: string, logger: Logger): Promise<void> {
+async function listenUnix(server: Server, path: string, group: string, logger: Logger, message = 'API listens'): Promise<void> {
   mkdirSync(dirname(path), { recursive: true })
   if (existsSync(path)) {
     if (await isListening(path))
@@ -75,7 +94,7 @@ async function listenUnix(server: Server, path: string, group: string, logger: L
   const gid = groupId(group)
   if (gid !== null) chownSync(path, 0, gid)
   else if (group !== 'docker') throw invalid('noSuchGroup', `--group "${group}": there is no such group`)
-  logger.info('API listens', { address: `unix://${path}` })
+  logger.info(message, { address: `unix://${path}` })
 }
 
 /** Warns about a TCP port without client certificates. `o.tls` alone encrypts, but still lets everybody in. */

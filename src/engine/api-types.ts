@@ -205,6 +205,8 @@ export interface ContainerState {
 
 /** Engine events as /events sends them. */
 export interface EngineEvent {
+  /** The stack of a swarm object, which decides who may see the event. It is not sent. */
+  readonly stack?: string
   readonly type:
     | 'builder'
     | 'config'

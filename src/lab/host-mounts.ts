@@ -47,9 +47,11 @@ export async function mountHost(plan: LabPlan, host: LabHost, engine: string): P
     await writeFile(join(CREATED_DIR, encodeURIComponent(own)), '')
     await mkdir(own, { recursive: true })
   }
-  // /run is the machine's, so this is the path at which every host has its own socket.
+  // /run is the machine's, so these are the paths at which every host has its own sockets.
   await rm(join(dir, 'etc/shoal/shoal.sock'), { force: true })
   await symlink(host.socket, join(dir, 'etc/shoal/shoal.sock'))
+  await rm(join(dir, 'etc/shoal/discovery'), { force: true })
+  await symlink(join(host.execRoot, 'discovery'), join(dir, 'etc/shoal/discovery'))
   if (!mountPoints().includes(dir)) await bindShared(dir, dir)
   for (const { source, target } of sharedWith(plan, engine)) {
     if (!isOwnPath(target) || mountPoints().includes(join(dir, target))) continue

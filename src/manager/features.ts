@@ -1,3 +1,4 @@
+import { access } from './access/index.js'
 import { audit } from './audit/index.js'
 import { backups } from './backups/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
@@ -10,7 +11,7 @@ import { stacks } from './stacks/index.js'
 import { usage } from './usage/index.js'
 import { volumes } from './volumes/index.js'
 
-const BY_NAME = { labels, gateway, volumes, backups, rebalance, usage, stacks, stackPolicy, audit, registries }
+const BY_NAME = { access, labels, gateway, volumes, backups, rebalance, usage, stacks, stackPolicy, audit, registries }
 
 /** The features' APIs, for the Engine API's routes. */
 export type FeatureApis = {

@@ -10,7 +10,7 @@ import {
   type WatchEvent,
 } from '#proto'
 import { availabilities, NODE_STATES, REACHABILITIES, roles, UPDATE_STATES } from '../api/index.js'
-import { type Clock, isKind } from '../common/index.js'
+import { type Clock, isKind, STACK_LABEL } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { EngineEvent } from '../engine/index.js'
 import { type ControlApi, desiredReplicas } from '../manager/index.js'
@@ -57,12 +57,14 @@ export function clusterEvent({ action, object, old }: WatchEvent): ClusterEvent 
   // its networks.
   const isRemoved = (service ?? object?.network)?.pendingDelete === true
   if (isRemoved && (action !== 'update' || (old?.service ?? old?.network)?.pendingDelete)) return null
+  const stack = (service ?? object?.network ?? object?.secret ?? object?.config)?.spec?.annotations?.labels[STACK_LABEL]
   const event = (type: ClusterEvent['type'], actorId: string, attributes: Record<string, string>): ClusterEvent => ({
     type,
     action: isRemoved ? 'remove' : action,
     actorId,
     attributes,
     scope: 'swarm',
+    ...(stack && { stack }),
   })
   if (action === 'update' && object?.node && old?.node && isVolumeReport(old.node, object.node)) return null
   if (object?.node)

@@ -3,8 +3,12 @@ import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { ShoalError } from '../../common/index.js'
+import { readsResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { bodyOf, hijack, waitForHeadersRead } from '../streams.js'
+
+/** The limit of a response that is filtered, and therefore held in memory. */
+const JSON_BYTES_MAX = 16 * 1024 * 1024
 
 /** Hop-by-hop headers, and those that are set again for the upstream request. */
 const HOP_BY_HOP_HEADERS = new Set([
@@ -76,10 +80,17 @@ async function answer(
   response: IncomingMessage,
   onResponse?: (answer: unknown) => void,
 ): Promise<void> {
+  const status = response.statusCode ?? 502
+  if (status < 300 && readsResponse(reply.request)) {
+    const parsed = await readJson(response)
+    onResponse?.(parsed)
+    await reply.code(status).send(parsed)
+    return
+  }
   reply.hijack()
   const headers = { ...reply.getHeaders(), ...endToEndHeaders(response.headers) } as Record<string, string | string[]>
   const length = response.headers['content-length']
-  reply.raw.writeHead(response.statusCode ?? 502, { ...headers, ...(length && { 'content-length': length }) })
+  reply.raw.writeHead(status, { ...headers, ...(length && { 'content-length': length }) })
   reply.raw.flushHeaders()
   if (onResponse && response.statusCode === 201) {
     const parts: Buffer[] = []
@@ -90,6 +101,17 @@ async function answer(
   }
   // Logs and statistics that are followed continue as long as somebody reads them.
   pipeline(response, reply.raw, () => {})
+}
+
+async function readJson(response: IncomingMessage): Promise<object> {
+  const parts: Buffer[] = []
+  let size = 0
+  for await (const part of response) {
+    size += part.length
+    if (size > JSON_BYTES_MAX) throw nodeLostError(new Error(`its response is larger than ${JSON_BYTES_MAX} bytes`))
+    parts.push(part as Buffer)
+  }
+  return JSON.parse(Buffer.concat(parts).toString('utf8')) as object
 }
 
 async function proxyUpgrade(

@@ -1,7 +1,8 @@
 import type { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
+import { filterResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { serviceJson } from '../convert/service.js'
 import { nodeJson } from '../convert/swarm.js'
@@ -32,7 +33,7 @@ export function registerChanges(app: FastifyInstance, m: ApiModules): void {
     // This also waits until the replica has caught up.
     const { problems } = await monitoring.status.read()
     const out = startStream(request, reply, 'application/json')
-    await sendChanges(m, monitoring, { problems, out, gone: clientGone(request) })
+    await sendChanges(m, monitoring, { problems, out, request })
     out.end()
     return reply
   })
@@ -42,9 +43,10 @@ export function registerChanges(app: FastifyInstance, m: ApiModules): void {
 async function sendChanges(
   { clock, cluster }: ApiModules,
   monitoring: Monitoring,
-  stream: { readonly problems: readonly Problem[]; readonly out: Writable; readonly gone: AbortSignal },
+  stream: { readonly problems: readonly Problem[]; readonly out: Writable; readonly request: FastifyRequest },
 ): Promise<void> {
-  const { out, gone } = stream
+  const { out, request } = stream
+  const gone = clientGone(request)
   let wake = (): void => {}
   let problems = stream.problems.map(problemJson)
   let hasNewProblems = true
@@ -73,7 +75,7 @@ async function sendChanges(
       }
       const line = { ...batchJson(tracker.take(BATCH_MAX)), ...(hasNewProblems && { Problems: problems }) }
       hasNewProblems = isKeepAliveDue = false
-      out.write(`${JSON.stringify(line)}\n`)
+      out.write(`${JSON.stringify(filterResponse(request, line))}\n`)
       await (tracker.hasChanges ? nextIteration() : clock.sleep(COALESCE_MS))
     }
   } finally {

@@ -2,6 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { ObjectKind } from '#proto'
 import { isKind, notFound, ShoalError } from '../../common/index.js'
 import type { StatsSample } from '../../engine/index.js'
+import { filterResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { cpuTimes, hostUsage, taskUsage } from '../convert/resource-usage.js'
 import { requestJsonLines } from '../node-proxy/json-lines.js'
@@ -82,7 +83,7 @@ export function registerClusterStats(app: FastifyInstance, m: ApiModules): void 
     const out = startStream(request, reply, 'application/json')
     const follow = async ({ nodeId, hostname }: (typeof nodes)[number]): Promise<void> => {
       const send = (line: object): Promise<boolean> =>
-        writeChunk(out, `${JSON.stringify({ NodeID: nodeId, Hostname: hostname, ...line })}\n`)
+        writeChunk(out, `${JSON.stringify(filterResponse(request, { NodeID: nodeId, Hostname: hostname, ...line }))}\n`)
       do {
         try {
           const connection = await proxy.connect(nodeId)

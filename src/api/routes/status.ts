@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { rfc3339 } from '../../common/index.js'
-import type { StatusSource } from '../../manager/index.js'
+import type { ClusterStatus, StatusSource } from '../../manager/index.js'
+import { filterResponse, isServiceVisible } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, type Query, text } from '../query.js'
 import { clusterReport, hostReport } from '../status-report.js'
@@ -29,7 +30,12 @@ export function registerStatus(app: FastifyInstance, m: ApiModules): void {
     const q = request.query as Query
     const stack = text(q, 'stack')
     const status = await source()?.read()
-    let report = status ? clusterReport(m, status, stack) : hostReport(m, since)
+    const reportOf = (all: ClusterStatus | undefined): object => {
+      if (!all) return filterResponse(request, hostReport(m, since))
+      const services = all.services.filter(({ service }) => isServiceVisible(request, service))
+      return filterResponse(request, clusterReport(m, { ...all, services }, stack))
+    }
+    let report = reportOf(status)
     if (!bool(q, 'watch')) return withTime(report)
 
     const gone = clientGone(request)
@@ -43,8 +49,7 @@ export function registerStatus(app: FastifyInstance, m: ApiModules): void {
         const changed = nextEvaluation(m, source())
         if (isChanged && !(await writeChunk(out, `${JSON.stringify(withTime(report))}\n`))) break
         await changed
-        const current = source()?.current()
-        report = current ? clusterReport(m, current, stack) : hostReport(m, since)
+        report = reportOf(source()?.current())
       }
     } catch (e) {
       // This node has become a worker.

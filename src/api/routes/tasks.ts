@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { LogRequest, ObjectKind, type Task } from '#proto'
+import { filterTask, isTaskVisible } from '../access/index.js'
 import { toListFilters } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
@@ -31,7 +32,8 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
     // If there is no such service, the response is an error, and not an empty list.
     for (const reference of filters.values('service')) await control().get({ kind: ObjectKind.KIND_SERVICE, reference })
     const { objects } = await control().list({ kind: ObjectKind.KIND_TASK, filters: toListFilters(filters) })
-    return jsonList(reply, m.clock, objects, (o) => taskJson(o.task!))
+    const tasks = objects.map((o) => o.task!).filter((t) => isTaskVisible(request, t))
+    return jsonList(reply, m.clock, tasks, (t) => filterTask(request, t, taskJson(t)))
   })
 
   app.get<P>('/tasks/:id', async (request) => taskJson(await task(request.params.id)))

@@ -60,6 +60,7 @@ const withTasks =
     ])
     return [...words, ...tasks.map((name): Completion => [name, 'task'])]
   }
+const USERS = fromEngine('/shoal/users', (r) => [[String(r.Name)]])
 const ALERT_RECEIVERS = fromEngine('/shoal/alerts', (r) => [[String(r.Name)]])
 export const SECRETS = named('/secrets')
 export const CONFIGS = named('/configs')
@@ -177,6 +178,8 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'context rm': [CONTEXTS, '...'],
   'context update': [CONTEXTS],
   'context use': [CONTEXTS],
+  'user rm': [USERS, '...'],
+  'user update': [USERS],
   'image history': [IMAGES],
   'image inspect': [IMAGES, '...'],
   'image push': [IMAGES],

@@ -100,6 +100,18 @@ export function registerContext(parent: Command, cli: Cli): void {
       cli.err(`Successfully created context "${name}"\n`)
     })
   parent
+    .command('import')
+    .description('Import a context from a tar file, or with "-" from stdin')
+    .argument('<context>')
+    .argument('<file>')
+    .action(async (name: string, file: string) => {
+      checkName(name)
+      if (hasContext(name)) throw new Exit(1, `context "${name}" already exists`)
+      await (await import('./import.js')).importContext(name, file)
+      cli.out(`${name}\n`)
+      cli.err(`Successfully imported context "${name}"\n`)
+    })
+  parent
     .command('update')
     .description('Update a context')
     .argument('<context>')

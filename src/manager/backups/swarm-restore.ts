@@ -2,6 +2,7 @@ import { type Cluster, Meta, NodeAvailability, NodeRole, StoreSnapshot, Version 
 import { type Clock, invalid, newObjectId, type Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { seedRaftState } from '../../raft/index.js'
+import { withUsersDisabled } from '../access/index.js'
 import { newNode, newSigningRequest, readIdentity, signer, signLeaf, timestamp } from '../ca/index.js'
 import type { NodeIdentity } from '../contract.js'
 import { withoutStaleRun } from './jobs.js'
@@ -57,7 +58,8 @@ export async function restoreManager(
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),
   }
   const backupJobs = state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification)
-  const encoded = StoreSnapshot.encode({ ...state, backupJobs, nodes: [...state.nodes, node] })
+  const clusters = state.clusters.map(withUsersDisabled)
+  const encoded = StoreSnapshot.encode({ ...state, clusters, backupJobs, nodes: [...state.nodes, node] })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },

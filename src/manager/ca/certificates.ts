@@ -9,7 +9,7 @@ type CryptoKeyPair = webcrypto.CryptoKeyPair
 x509.cryptoProvider.set(webcrypto as unknown as Parameters<typeof x509.cryptoProvider.set>[0])
 
 const CURVE = { name: 'ECDSA', namedCurve: 'P-256' } as const
-const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const
+export const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const
 const HOUR_MS = 3_600_000
 const ROOT_LIFE_MS = 20 * 365 * 24 * HOUR_MS
 /** Certificates are valid from this long before they were made, since the clocks of nodes may differ. */
@@ -31,7 +31,7 @@ export interface LeafOptions {
   readonly expiryMs: number
 }
 
-const serialNumber = (): string => `00${randomBytes(16).toString('hex')}`
+export const serialNumber = (): string => `00${randomBytes(16).toString('hex')}`
 const pem = (cert: x509.X509Certificate): string => `${cert.toString('pem')}\n`
 /** The organisational unit by which a certificate names its node's role. */
 export const unitOf = (role: LeafOptions['role']): string => (role === 'manager' ? 'swarm-manager' : 'swarm-worker')
@@ -65,7 +65,7 @@ async function keyPem(key: CryptoKey): Promise<string> {
 }
 
 /** Reads an EC P-256 key in any PEM form. */
-async function importKey(key: string): Promise<CryptoKey> {
+export async function importKey(key: string): Promise<CryptoKey> {
   const parsed = createPrivateKey(key)
   if (parsed.asymmetricKeyType !== 'ec' || parsed.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
     throw invalid('badCaKey', 'the CA key must be an ECDSA key on the curve P-256')
@@ -81,10 +81,16 @@ const caExtensions = async (publicKey: CryptoKey): Promise<x509.Extension[]> => 
 
 /** Creates a root CA. With `unlike`, a certificate, its subject differs from that one's. */
 export async function createRoot(nowMs: number, unlike?: string): Promise<RootKeyPair> {
+  const isNameTaken = unlike && new x509.X509Certificate(unlike).subject === ROOT_NAME
+  return createNamedRoot(nowMs, isNameTaken ? `${ROOT_NAME}-2` : ROOT_NAME)
+}
+
+/** Creates a root CA with this subject. */
+export async function createNamedRoot(nowMs: number, name: string): Promise<RootKeyPair> {
   const keys = await newKeys()
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serialNumber(),
-    name: unlike && new x509.X509Certificate(unlike).subject === ROOT_NAME ? `${ROOT_NAME}-2` : ROOT_NAME,
+    name,
     notBefore: new Date(nowMs - BACKDATE_MS),
     notAfter: new Date(nowMs + ROOT_LIFE_MS),
     signingAlgorithm: SIGNATURE,

@@ -42,6 +42,7 @@ function redact<K extends Kind>(kind: K, object: Tables[K]): Tables[K] {
       ...cluster,
       unlockKey: EMPTY,
       registryLogins: [],
+      access: null,
       gateway: null,
       rootCa: rootCa && { ...rootCa, key: EMPTY, rotation: rootCa.rotation && { ...rootCa.rotation, key: EMPTY } },
       spec: spec && { ...spec, ca: spec.ca && { ...spec.ca, signingCaKey: EMPTY } },

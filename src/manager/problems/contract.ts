@@ -3,7 +3,7 @@ import type { ReadView } from '../store/index.js'
 
 /** What a problem is about. */
 export interface Subject {
-  readonly type: 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain' | 'network'
+  readonly type: 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain' | 'network' | 'user'
   /** The name that users know; "" for the swarm. */
   readonly name: string
   /** Set where several objects can have one name, as nodes can. */

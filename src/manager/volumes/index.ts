@@ -1,7 +1,7 @@
 export * from './contract.js'
 export { volumes } from './feature.js'
 export { ensureHome, findVolume, restartUsers, switchToStagedCopy } from './homes.js'
-export type { ClusterVolume } from './listing.js'
+export { type ClusterVolume, listVolumes } from './listing.js'
 export { volumeUses } from './uses.js'
 export { VolumeControl } from './volume-control.js'
 export { VolumeIndex, volumeName } from './volume-index.js'

@@ -1,0 +1,227 @@
+// What a viewer or deployer gets of each response. A filter takes the JSON that an admin would get.
+import { STACK_LABEL } from '../../common/index.js'
+import type { EngineEvent } from '../../engine/index.js'
+import { redact } from './redact.js'
+import type { Scope } from './scope.js'
+
+/** Never changes its argument. @throws forbidden for a single object outside the user's stacks */
+export type Filter = (json: never, scope: Scope) => unknown
+
+type Labels = Readonly<Record<string, string>> | null | undefined
+
+/** A service, secret or config. */
+interface SpecJson {
+  readonly ID: string
+  readonly Spec: { readonly Labels?: Labels }
+}
+
+const stackIn = (labels: Labels): string | undefined => labels?.[STACK_LABEL]
+const forRole = <T>(json: T, scope: Scope, stack: string | undefined): T => (scope.deploys(stack) ? json : redact(json))
+
+export const specObject = (json: SpecJson, scope: Scope): SpecJson => forRole(json, scope, stackIn(json.Spec.Labels))
+
+export const specObjects = (list: readonly SpecJson[], scope: Scope): SpecJson[] =>
+  list.filter((json) => scope.sees(stackIn(json.Spec.Labels))).map((json) => specObject(json, scope))
+
+/** For responses about one object whose stack was checked: only the role decides. */
+export const byRole = (json: unknown, scope: Scope): unknown =>
+  // With "*", a deployer also sees objects of no stack, and is a viewer of those.
+  scope.deploys(scope.checkedStack) ? json : redact(json)
+
+/** The names of the services that use a secret or config. */
+export function payloadUsers(json: unknown, scope: Scope): unknown {
+  const one = (entry: { readonly Services: readonly string[] }): object => ({
+    ...entry,
+    Services: entry.Services.filter((name) => scope.seesServiceNamed(name)),
+  })
+  return Array.isArray(json) ? json.map(one) : one(json as never)
+}
+
+export const containers = (list: readonly { readonly Id: string; readonly Labels: Labels }[], scope: Scope): object[] =>
+  list.flatMap((json) => {
+    const task = scope.taskOfContainer(json.Id, json.Labels)
+    const stack = task && scope.stackOfTask(task)
+    return stack !== null && scope.sees(stack) ? [forRole(json, scope, stack)] : []
+  })
+
+interface NetworkJson {
+  readonly Id: string
+  readonly Labels: Labels
+  readonly Containers?: Readonly<Record<string, { readonly Name: string }>>
+  readonly Services?: Readonly<Record<string, unknown>>
+}
+
+const where = <T>(map: Readonly<Record<string, T>>, keep: (key: string, value: T) => boolean): Record<string, T> =>
+  Object.fromEntries(Object.entries(map).filter(([key, value]) => keep(key, value)))
+
+/** A shared network does not show who else uses it. */
+export function network(json: NetworkJson, scope: Scope): object {
+  const isOwnContainer = (_: string, { Name }: { readonly Name: string }): boolean => {
+    const task = scope.view().get('task', Name.slice(Name.lastIndexOf('.') + 1))
+    return task !== null && scope.sees(scope.stackOfTask(task))
+  }
+  return {
+    ...json,
+    Containers: where(json.Containers ?? {}, isOwnContainer),
+    ...(json.Services && { Services: where(json.Services, (name) => scope.seesServiceNamed(name)) }),
+  }
+}
+
+export const networks = (list: readonly NetworkJson[], scope: Scope): object[] =>
+  list.flatMap((json) => {
+    const stored = scope.view().get('network', json.Id)
+    const isVisible = stored ? scope.seesNetwork(stored) : scope.sees(stackIn(json.Labels))
+    return isVisible ? [network(json, scope)] : []
+  })
+
+interface VolumeJson {
+  readonly Name: string
+  readonly Labels: Labels
+  readonly Services?: readonly string[]
+}
+
+/** The volumes of this host, or those of the cluster. */
+export function volumes(json: { readonly Volumes: readonly VolumeJson[] }, scope: Scope): { Volumes: object[] } {
+  const isVisible = scope.volumeFilter()
+  const Volumes = json.Volumes.filter((v) => isVisible(v.Name) || scope.sees(stackIn(v.Labels))).map((v) => ({
+    ...forRole(v, scope, stackIn(v.Labels)),
+    ...(v.Services && { Services: v.Services.filter((name) => scope.seesServiceNamed(name)) }),
+  }))
+  return { ...json, Volumes }
+}
+
+export function volume(json: VolumeJson, scope: Scope): object {
+  const [visible] = volumes({ Volumes: [json] }, scope).Volumes
+  if (!visible) throw scope.refusal(`volume ${json.Name}`)
+  return visible
+}
+
+/** Backups, or their runs. Those of the swarm's state have no volume. */
+export function ofVolumes(list: readonly { readonly Volume: string }[], scope: Scope): object[] {
+  const isVisible = scope.volumeFilter()
+  return list.filter((entry) => isVisible(entry.Volume))
+}
+
+/** The errors name targets' locations and other stacks' volumes. */
+export const backups = (
+  json: { readonly Backups: readonly { readonly Volume: string }[]; readonly Errors: readonly string[] },
+  scope: Scope,
+): object => ({
+  Backups: ofVolumes(json.Backups, scope),
+  Errors: json.Errors.length > 0 ? ['some backups could not be listed: an admin sees the cause'] : [],
+})
+
+interface DomainJson {
+  readonly Name: string
+  readonly Services: readonly string[]
+  readonly Routes: readonly { readonly Service: string }[]
+}
+
+export const domains = (list: readonly DomainJson[], scope: Scope): object[] =>
+  list.flatMap((json) => {
+    const Services = json.Services.filter((name) => scope.seesServiceNamed(name))
+    const Routes = json.Routes.filter((route) => Services.includes(route.Service))
+    return Services.length > 0 ? [{ ...json, Services, Routes }] : []
+  })
+
+export function domain(json: DomainJson, scope: Scope): object {
+  const [visible] = domains([json], scope)
+  if (!visible) throw scope.refusal(`domain ${json.Name}`)
+  return visible
+}
+
+/** Without the account at the ACME server. */
+export const gateway = (json: { readonly Spec: object }): object => ({
+  ...json,
+  Spec: { ...json.Spec, Email: '', ACMEEABKeyID: '' },
+})
+
+interface ProblemJson {
+  readonly Kind: string
+  readonly Subject: { readonly Type: string; readonly Name: string }
+}
+
+/** The swarm's other problems are about backup targets, alert receivers and the like. */
+const PUBLIC_SWARM_PROBLEMS = new Set(['quorum_lost', 'commits_failing', 'two_managers', 'gateway_missing'])
+
+function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
+  let isVisibleVolume: ((name: string) => boolean) | undefined
+  return list.filter(({ Kind, Subject: { Type, Name } }) => {
+    switch (Type) {
+      case 'swarm':
+        return PUBLIC_SWARM_PROBLEMS.has(Kind)
+      case 'node':
+        return true
+      case 'service':
+        return scope.seesServiceNamed(Name)
+      case 'user':
+        return Name === scope.caller.user
+      case 'domain':
+        return scope.seesDomain(Name)
+      case 'volume':
+        isVisibleVolume ??= scope.volumeFilter()
+        return isVisibleVolume(Name)
+      case 'network': {
+        const stored = scope.view().byName('network', Name)
+        return stored !== null && scope.seesNetwork(stored)
+      }
+      default:
+        return false
+    }
+  })
+}
+
+export const status = (
+  json: { readonly Problems: readonly ProblemJson[]; readonly Services: readonly SpecJson[] },
+  scope: Scope,
+): object => ({ ...json, Problems: problems(json.Problems, scope), Services: specObjects(json.Services, scope) })
+
+/** A line of `GET /shoal/stats`. */
+export const stats = (json: { readonly Tasks?: readonly { readonly ServiceID: string }[] }, scope: Scope): object => ({
+  ...json,
+  Tasks: json.Tasks?.filter((task) => scope.sees(scope.stackOfService(task.ServiceID))),
+})
+
+interface ChangesJson<T> {
+  readonly Updated: readonly T[]
+  readonly Removed: readonly string[]
+}
+
+/** A line of `GET /shoal/changes`. An object that leaves the user's stacks is reported as removed. */
+export function changes(
+  json: {
+    readonly Reset?: boolean
+    readonly Services?: ChangesJson<SpecJson>
+    readonly Tasks?: ChangesJson<{ readonly ID: string; readonly ServiceID: string }>
+    readonly Problems?: readonly ProblemJson[]
+  },
+  scope: Scope,
+): object {
+  const { sentIds } = scope
+  if (json.Reset) sentIds.clear()
+  const only = <T extends { readonly ID: string }>(all: ChangesJson<T>, Updated: readonly T[]): object | undefined => {
+    const visible = new Set(Updated.map(({ ID }) => ID))
+    const hidden = all.Updated.map(({ ID }) => ID).filter((id) => !visible.has(id))
+    const Removed = [...all.Removed, ...hidden].filter((id) => sentIds.delete(id))
+    for (const id of visible) sentIds.add(id)
+    return Updated.length + Removed.length > 0 ? { Updated, Removed } : undefined
+  }
+  const { Services, Tasks, Problems } = json
+  const visibleTasks = Tasks?.Updated.filter((task) => scope.sees(scope.stackOfService(task.ServiceID))) ?? []
+  return {
+    ...json,
+    Services: Services && only(Services, specObjects(Services.Updated, scope)),
+    Tasks: Tasks && only(Tasks, visibleTasks),
+    Problems: Problems && problems(Problems, scope),
+  }
+}
+
+/** Whether the event is about a node, or about an object or a task's container in the user's stacks. */
+export function seesEvent(event: EngineEvent, scope: Scope): boolean {
+  if (event.type === 'node') return true
+  if (event.scope === 'swarm') return scope.sees(event.stack)
+  const serviceId = event.type === 'container' ? event.attributes['com.docker.swarm.service.id'] : undefined
+  if (serviceId === undefined) return false
+  // The containers of a removed service have only their own label.
+  return scope.sees(scope.stackOfService(serviceId) ?? event.attributes[STACK_LABEL])
+}

@@ -1,0 +1,114 @@
+// The hooks that authenticate users, and apply the route table to their requests.
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { type Caller, UserRole } from '#proto'
+import { forbidden, isKind, notFound } from '../../common/index.js'
+import type { Credential, UserDirectory } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { unknownPath } from '../unknown-path.js'
+import type { Connections } from './connections.js'
+import { DISCOVERY_ROUTES } from './discovery.js'
+import { ROLE_NAMES } from './roles.js'
+import { ADMIN_RULE, ROUTE_TABLE, type RouteRule } from './route-table.js'
+import { Scope } from './scope.js'
+import { execOwnerKey, type TargetContext } from './targets.js'
+
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** Null unless the caller is a viewer or a deployer. */
+    scope: Scope | null
+    isDiscovery: boolean
+  }
+}
+
+/** For how many execs the owner is remembered. A client starts and inspects one within a moment. */
+const EXECS_MAX = 10_000
+/** The discovery socket is no user. Code that reads only `request.caller` must still not take it for root. */
+const DISCOVERY_CALLER: Caller = { user: '(discovery)', role: UserRole.VIEWER, stacks: [], address: 'discovery' }
+
+const routeOf = (request: FastifyRequest): string => `${request.method} ${request.routeOptions.url}`
+const ruleOf = (request: FastifyRequest): RouteRule => ROUTE_TABLE.get(routeOf(request)) ?? ADMIN_RULE
+const pathOf = (request: FastifyRequest): string => request.url.split('?')[0]!.slice(0, 200)
+
+/** Guards all routes that are registered after this. */
+export function guardAccess(app: FastifyInstance, modules: ApiModules, connections: Connections): void {
+  const execOwners = new Map<string, string>()
+  app.decorateRequest('scope', null)
+  app.decorateRequest('isDiscovery', false)
+
+  app.addHook('onRequest', async (request) => {
+    const { socket } = request.raw
+    const credential = connections.credentialOf(socket)
+    if (credential === null) return
+    if (credential === 'discovery') return admitDiscovery(request)
+    const { directory } = modules.cluster.features().access
+    const user = await directory.authenticate(credential)
+    connections.watch(socket, credential, user)
+    const caller = { user: user.name, role: user.role, stacks: user.stacks, address: addressOf(request, credential) }
+    request.caller = caller
+    if (caller.role === UserRole.ADMIN) return
+    const scope = new Scope(caller, () => directory.view())
+    request.scope = scope
+    if (request.is404) throw notFound('noSuchRoute', unknownPath(pathOf(request)))
+    const { role } = ruleOf(request)
+    if (caller.role < role)
+      throw forbidden(
+        'roleTooLow',
+        `${request.method} ${pathOf(request)} needs the role ${ROLE_NAMES[role]}, and user ${caller.user} is a ${ROLE_NAMES[caller.role]}`,
+      )
+    await checkTarget(directory, { modules, request, scope, role, execOwners })
+  })
+
+  app.addHook('preValidation', async (request) => {
+    if (request.scope) ruleOf(request).checkBody?.(request.body)
+  })
+
+  app.addHook('preSerialization', async (request, reply, payload) => {
+    if (reply.statusCode >= 300 || !readsResponse(request)) return payload
+    if (request.scope && ruleOf(request).createsExec) {
+      execOwners.set((payload as { Id: string }).Id, execOwnerKey(request.scope))
+      if (execOwners.size > EXECS_MAX) execOwners.delete(execOwners.keys().next().value!)
+    }
+    return filterResponse(request, payload)
+  })
+}
+
+/** Whether the hooks need the response as an object. A proxy must then not pass its bytes on. */
+export function readsResponse(request: FastifyRequest): boolean {
+  if (!request.scope) return request.isDiscovery
+  const { filter, createsExec = false } = ruleOf(request)
+  return filter !== undefined || createsExec
+}
+
+/** What the client may see of a response, or of a line of a stream. */
+export function filterResponse<T>(request: FastifyRequest, json: T): T {
+  if (request.isDiscovery) return DISCOVERY_ROUTES.get(routeOf(request))!(json) as T
+  const filter = request.scope && ruleOf(request).filter
+  return filter ? (filter(json as never, request.scope!) as T) : json
+}
+
+function admitDiscovery(request: FastifyRequest): void {
+  request.caller = DISCOVERY_CALLER
+  if (!DISCOVERY_ROUTES.has(routeOf(request)))
+    throw forbidden(
+      'notForDiscovery',
+      `the discovery socket does not serve ${request.method} ${pathOf(request)}: it only lists and inspects containers, services, tasks, networks and nodes`,
+    )
+  request.isDiscovery = true
+}
+
+/** Names are resolved on this manager's replica, which may be a few milliseconds behind the leader. */
+async function checkTarget(directory: UserDirectory, context: TargetContext): Promise<void> {
+  const { target } = ruleOf(context.request)
+  if (!target) return
+  if (context.role === UserRole.VIEWER)
+    try {
+      return target(context)
+    } catch (e) {
+      if (!isKind(e, 'notFound') && !isKind(e, 'forbidden')) throw e
+    }
+  await directory.catchUp()
+  target(context)
+}
+
+const addressOf = (request: FastifyRequest, credential: Credential): string =>
+  credential.kind === 'name' ? 'ssh' : (request.raw.socket.remoteAddress ?? '').replace(/^::ffff:/, '')

@@ -1,0 +1,103 @@
+import { type Caller, type Network, type Service, type Task, UserRole } from '#proto'
+import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
+import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { listVolumes, type ReadView } from '../../manager/index.js'
+
+/** A service, network, secret or config. */
+interface Labelled {
+  readonly spec: { readonly annotations: { readonly labels: Readonly<Record<string, string>> } | null } | null
+}
+
+const TASK_ID_LABEL = 'com.docker.swarm.task.id'
+
+/** Empty for an object outside all stacks. */
+export const stackOf = (object: Labelled): string => object.spec?.annotations?.labels[STACK_LABEL] ?? ''
+
+/** What a viewer or deployer may see, for one request. */
+export class Scope {
+  /** The ids of the objects that a stream has sent, and not reported as removed. */
+  readonly sentIds = new Set<string>()
+  /** The stack of the object that the request names, once it was checked. */
+  checkedStack = ''
+
+  constructor(
+    readonly caller: Caller,
+    /** This manager's replica, as it is at the time of the call. */
+    readonly view: () => ReadView,
+  ) {}
+
+  /** "*" also shows what belongs to no stack. */
+  sees(stack: string | undefined): boolean {
+    const { stacks } = this.caller
+    return stacks.includes('*') || (stack !== undefined && stacks.includes(stack))
+  }
+
+  /** Whether the user may change the stack, and read its environment values and config data. */
+  deploys(stack: string | undefined): boolean {
+    return this.caller.role === UserRole.DEPLOYER && Boolean(stack) && this.sees(stack)
+  }
+
+  /** @throws forbidden unless the user has this role in the stack. `what`: the object as the user named it */
+  require(role: UserRole, stack: string, what: string): void {
+    if (!(role === UserRole.VIEWER ? this.sees(stack) : this.deploys(stack))) throw this.refusal(what)
+    this.checkedStack = stack
+  }
+
+  refusal(what: string): Error {
+    const { user, stacks } = this.caller
+    return forbidden('outsideStacks', `${what} does not belong to the stacks of user ${user} (${stacks.join(', ')})`)
+  }
+
+  /** Undefined if there is no such service. */
+  stackOfService(id: string): string | undefined {
+    const service = this.view().get('service', id)
+    return service ? stackOf(service) : undefined
+  }
+
+  /** A task follows its service into another stack. */
+  stackOfTask(task: Task): string {
+    return this.stackOfService(task.serviceId) ?? task.serviceAnnotations?.labels[STACK_LABEL] ?? ''
+  }
+
+  /** The task of a container of this host. Any image can set the label, so the task has to name the container too. */
+  taskOfContainer(id: string, labels: Readonly<Record<string, string>> | null | undefined): Task | null {
+    const task = this.view().get('task', labels?.[TASK_ID_LABEL] ?? '')
+    return task?.status?.container?.containerId === id ? task : null
+  }
+
+  seesServiceNamed(name: string): boolean {
+    const service = this.view().byName('service', name)
+    return service !== null && this.sees(stackOf(service))
+  }
+
+  /** Besides its own networks, a stack sees those that its services are attached to, and those of no stack. */
+  seesNetwork(network: Network): boolean {
+    const stack = stackOf(network)
+    if (stack === '' || this.sees(stack)) return true
+    return this.view()
+      .servicesUsingNetwork(network.id)
+      .some((service) => this.sees(stackOf(service)))
+  }
+
+  /** Whether one of the user's services has the domain in its labels. */
+  seesDomain(name: string): boolean {
+    return this.view()
+      .list('service')
+      .some((service) => this.sees(stackOf(service)) && domainNames(service).includes(name))
+  }
+
+  /** Returns the test of a volume's name. A stack has the volumes with its label, and those that its services mount. */
+  volumeFilter(): (name: string) => boolean {
+    const visible = listVolumes(this.view()).filter(
+      ({ labels, services }) => this.sees(labels[STACK_LABEL]) || services.some((s) => this.seesServiceNamed(s)),
+    )
+    const names = new Set(visible.map((volume) => volume.name))
+    return (name) => name !== '' && (names.has(name) || this.sees(undefined))
+  }
+}
+
+function domainNames({ spec }: Service): string[] {
+  const labels = { ...spec?.task?.container?.labels, ...spec?.annotations?.labels }
+  const entries = [DOMAIN_LABEL, REDIRECT_LABEL].flatMap((label) => labelEntries(labels[label] ?? ''))
+  return entries.map((entry) => entry.split(/[/:]/)[0]!.toLowerCase().replace(/\.$/, ''))
+}

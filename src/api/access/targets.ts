@@ -1,0 +1,112 @@
+// How the stack of a request is found. Each function checks the object that the request names, and replaces the name
+// by one that cannot mean another object when the handler runs.
+import type { FastifyRequest } from 'fastify'
+import type { UserRole } from '#proto'
+import { forbidden, isKind, notFound } from '../../common/index.js'
+import type { ContainerView } from '../../engine/index.js'
+import { lookUp } from '../../manager/index.js'
+import type { ApiModules } from '../contract.js'
+import { type Query, text } from '../query.js'
+import { type Scope, stackOf } from './scope.js'
+
+export interface TargetContext {
+  readonly modules: ApiModules
+  readonly request: FastifyRequest
+  readonly scope: Scope
+  /** The role that the route needs. */
+  readonly role: UserRole
+  /** The user who created an exec, by its id. */
+  readonly execOwners: ReadonlyMap<string, string>
+}
+
+/** @throws forbidden if the object is outside the user's stacks, notFound if there is none */
+export type Target = (context: TargetContext) => void
+
+const paramsOf = (request: FastifyRequest) => request.params as { id: string; name: string }
+
+/** Sets the parameter `id`. The proxy to other nodes reads the URL, so that is set too. */
+function pin(request: FastifyRequest, id: string): void {
+  paramsOf(request).id = id
+  const query = /\?.*/.exec(request.url)?.[0] ?? ''
+  request.raw.url = request.routeOptions.url!.replace(':id', () => encodeURIComponent(id)) + query
+}
+
+/** The service, network, secret or config in the path. */
+export const objectInPath =
+  (kind: 'service' | 'network' | 'secret' | 'config'): Target =>
+  ({ request, scope, role }) => {
+    const { id } = paramsOf(request)
+    const object = lookUp(scope.view(), kind, id)
+    scope.require(role, stackOf(object), `${kind} ${id}`)
+    pin(request, object.id)
+  }
+
+/** The network in the path, which may be a shared one. */
+export const visibleNetworkInPath: Target = ({ request, scope }) => {
+  const { id } = paramsOf(request)
+  const network = lookUp(scope.view(), 'network', id)
+  if (!scope.seesNetwork(network)) throw scope.refusal(`network ${id}`)
+  pin(request, network.id)
+}
+
+export const taskInPath: Target = ({ request, scope, role }) => {
+  const { id } = paramsOf(request)
+  const task = lookUp(scope.view(), 'task', id)
+  scope.require(role, scope.stackOfTask(task), `task ${id}`)
+  pin(request, task.id)
+}
+
+export const stackInPath: Target = ({ request, scope, role }) => {
+  const { name } = paramsOf(request)
+  scope.require(role, name, `stack ${name}`)
+}
+
+/** The parameter `service`, if the request has it. */
+export const serviceInQuery: Target = ({ request, scope, role }) => {
+  const reference = text(request.query as Query, 'service')
+  if (reference === '') return
+  const service = lookUp(scope.view(), 'service', reference)
+  scope.require(role, stackOf(service), `service ${reference}`)
+  request.query = { ...(request.query as Query), service: service.id }
+}
+
+/** The usage of a node is the sum over all stacks. */
+export const usageInQuery: Target = (context) => {
+  if (text(context.request.query as Query, 'node') !== '' && !context.scope.sees(undefined))
+    throw context.scope.refusal('the usage of a whole node')
+  serviceInQuery(context)
+}
+
+/** The container of a task, on any node. Other containers are for admins. */
+export const containerInPath: Target = ({ modules, request, scope, role }) => {
+  const { id } = paramsOf(request)
+  const remote = localContainer(modules, id) ? null : modules.cluster.nodeProxy()?.task(id)
+  // Containers of this host take precedence, also for the task's full name.
+  const local = localContainer(modules, remote?.name ?? id)
+  if (!local && !remote) throw notFound('noSuchContainer', `No such container: ${id}`)
+  const task = local ? scope.taskOfContainer(local.id, local.config.Labels) : scope.view().get('task', remote!.taskId)
+  if (!task) throw scope.refusal(`container ${id}`)
+  scope.require(role, scope.stackOfTask(task), `container ${id}`)
+  // Not the container id of a remote task: its node reports that, and could name a container of this host.
+  pin(request, local?.id ?? remote!.name)
+}
+
+/** An exec that the same user has created. One that an admin has created may be privileged. */
+export const ownExecInPath: Target = ({ request, scope, execOwners }) => {
+  const { id } = paramsOf(request)
+  if (execOwners.get(id) !== execOwnerKey(scope))
+    throw forbidden('notExecOwner', `exec ${id} was not created by user ${scope.caller.user} on this manager`)
+  pin(request, id)
+}
+
+/** It has the stacks, so that an exec cannot be started after its stack was taken from the user. */
+export const execOwnerKey = ({ caller }: Scope): string => [caller.user, ...caller.stacks].join(' ')
+
+function localContainer({ engine }: ApiModules, reference: string): ContainerView | null {
+  try {
+    return engine.containers.get(reference)
+  } catch (e) {
+    if (isKind(e, 'notFound')) return null
+    throw e
+  }
+}

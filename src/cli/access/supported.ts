@@ -1,0 +1,9 @@
+import { ApiError } from '../api.js'
+import { Exit } from '../command.js'
+
+/** Explains the 404 of a daemon without the routes for users. */
+export const supported = <T>(call: Promise<T>): Promise<T> =>
+  call.catch((e: unknown) => {
+    if (!(e instanceof ApiError) || !e.message.endsWith('page not found')) throw e
+    throw new Exit(1, 'this daemon has no users: it is an older shoald, or dockerd. Upgrade and restart it')
+  })

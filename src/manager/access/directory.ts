@@ -1,0 +1,112 @@
+import type { AccessState, User } from '#proto'
+import { type ShoalError, timeText, unauthorized, unavailable } from '../../common/index.js'
+import type { ApiModules } from '../feature/index.js'
+import type { ReadView } from '../store/index.js'
+
+/** What a connection has proved. */
+export type Credential =
+  | { readonly kind: 'certificate'; readonly fingerprint: string }
+  /** A client with all rights has bound the connection to this user. */
+  | { readonly kind: 'name'; readonly name: string }
+
+/** A replica that the leader has not confirmed for this long may lack a removal, and admits nobody. In ms. */
+const STALE_MS = 10_000
+/** While users are connected, the replica is confirmed this often, in ms. */
+const CONFIRM_INTERVAL_MS = 1000
+
+/** Authenticates users against this manager's replica, so that a request usually needs no call to the leader. */
+export class UserDirectory {
+  /** When the last successful read barrier began, by the monotonic clock. */
+  #confirmedMs = Number.NEGATIVE_INFINITY
+  #isConfirming = false
+
+  constructor(private readonly modules: Pick<ApiModules, 'clock' | 'readBarrier' | 'store'>) {}
+
+  view(): ReadView {
+    return this.modules.store.view()
+  }
+
+  /** @throws unauthorized with the reason, or unavailable without a quorum */
+  async authenticate(credential: Credential): Promise<User> {
+    const known = this.check(credential)
+    if (!(known instanceof Error)) return known
+    // The user may have been created or enabled a moment ago, through another manager.
+    await this.catchUp()
+    const user = this.check(credential)
+    if (user instanceof Error) throw user
+    return user
+  }
+
+  /** The user, or the reason for a refusal, from what this manager knows now. */
+  check(credential: Credential): User | ShoalError {
+    const { clock } = this.modules
+    const ageMs = clock.monotonic() - this.#confirmedMs
+    if (ageMs > STALE_MS) return noQuorum()
+    if (ageMs > CONFIRM_INTERVAL_MS) this.#confirmInBackground()
+    return admit(this.view().cluster()?.access ?? null, credential, clock.now())
+  }
+
+  /** Resolves when the replica has everything that was committed before the call. @throws unavailable `noQuorum` */
+  async catchUp(): Promise<void> {
+    const { clock, readBarrier } = this.modules
+    const begunMs = clock.monotonic()
+    const timeout = new AbortController()
+    const timer = clock.after(STALE_MS, () => timeout.abort())
+    try {
+      await readBarrier(timeout.signal)
+      this.#confirmedMs = Math.max(this.#confirmedMs, begunMs)
+    } catch (cause) {
+      throw noQuorum(cause)
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  #confirmInBackground(): void {
+    if (this.#isConfirming) return
+    this.#isConfirming = true
+    void this.catchUp()
+      // The replica becomes stale, which `check` reports.
+      .catch(() => {})
+      .finally(() => {
+        this.#isConfirming = false
+      })
+  }
+}
+
+const noQuorum = (cause?: unknown): ShoalError =>
+  unavailable(
+    'noQuorum',
+    'this manager cannot verify users, because it reaches no leader: try another manager, or run `shoal status` as root on this one',
+    {},
+    { cause },
+  )
+
+function admit(access: AccessState | null, credential: Credential, nowMs: number): User | ShoalError {
+  if (!access?.isEnabled)
+    return unauthorized('accessDisabled', 'user access is disabled: an admin can run `shoal access enable`')
+  const user = access.users.find((u) =>
+    credential.kind === 'name'
+      ? u.name === credential.name
+      : u.fingerprint !== '' && u.fingerprint === credential.fingerprint,
+  )
+  if (!user)
+    return unauthorized(
+      'unknownUser',
+      credential.kind === 'name'
+        ? `user ${credential.name} does not exist: an admin can create it with \`shoal user create\``
+        : 'this certificate was revoked: its user was removed, or has a new key. Ask an admin for a new context file',
+    )
+  const { name, expiresMs } = user
+  if (user.isDisabled)
+    return unauthorized(
+      'userDisabled',
+      `user ${name} is disabled${user.isRestored ? ', because the cluster was restored from a backup' : ''}: an admin can run \`shoal user update ${name} --enable\``,
+    )
+  if (expiresMs !== 0 && nowMs >= expiresMs)
+    return unauthorized(
+      'userExpired',
+      `user ${name} expired at ${timeText(expiresMs)}: an admin can run \`shoal user update ${name} --expires 90d\``,
+    )
+  return user
+}
