@@ -30,5 +30,5 @@ secrets:
 stacks:
   shop:
     file: stack.yaml
-    # The socket of the host that a task runs on. /var/run/docker.sock would be the machine's.
-    environment: { ENGINE_SOCKET: /etc/shoal/shoal.sock }
+    # The discovery socket of the host that a task runs on. /run/shoal would be the machine's.
+    environment: { DISCOVERY_DIR: /etc/shoal/discovery }

@@ -64,12 +64,13 @@ services:
     command:
       - --global.checkNewVersion=false
       - --global.sendAnonymousUsage=false
+      - --providers.swarm.endpoint=unix:///run/discovery/discovery.sock
       - --providers.swarm.exposedByDefault=false
       - --providers.swarm.refreshSeconds=5
       - --entryPoints.web.address=:80
     networks: [front]
     ports: ['8081:80']
-    volumes: ['${ENGINE_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock']
+    volumes: ['${DISCOVERY_DIR:-/run/shoal/discovery}:/run/discovery:ro']
     deploy:
       placement: { constraints: [node.role==manager, node.labels.shop.admin==true] }
 
@@ -91,7 +92,7 @@ services:
     configs: [{ source: prometheus, target: /etc/prometheus/prometheus.yml }]
     volumes:
       - prometheus:/var/lib/prometheus
-      - ${ENGINE_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
+      - ${DISCOVERY_DIR:-/run/shoal/discovery}:/run/discovery:ro
     deploy:
       placement: { constraints: [node.role==manager, node.labels.shop.admin==true] }
 

@@ -45,7 +45,10 @@ export interface CommandTables {
 
 /** Management commands, which have subcommands. */
 export const NOUNS: Readonly<Record<string, Entry>> = {
-  access: { text: 'Manage remote access for users', load: async () => (await import('./access/index.js')).registerAccess },
+  access: {
+    text: 'Manage remote access for users',
+    load: async () => (await import('./access/index.js')).registerAccess,
+  },
   alert: { text: 'Manage alert receivers', load: async () => (await import('./alert/index.js')).registerAlert },
   backup: {
     text: 'Manage backups of volumes and of the swarm',

@@ -79,7 +79,13 @@ async function listenInherited(api: Api, which: string, o: DaemonOptions, logger
   }
 }
 
-async function listenUnix(server: Server, path: string, group: string, logger: Logger, message = 'API listens'): Promise<void> {
+async function listenUnix(
+  server: Server,
+  path: string,
+  group: string,
+  logger: Logger,
+  message = 'API listens',
+): Promise<void> {
   mkdirSync(dirname(path), { recursive: true })
   if (existsSync(path)) {
     if (await isListening(path))

@@ -61,6 +61,7 @@ try {
   const host = l.plan.hosts[0]!
   const env = {
     ADDRESS: host.address,
+    DISCOVERY_HOST: `unix://${host.execRoot}/discovery/discovery.sock`,
     DOCKER_CONFIG: config,
     DOCKER_HOST: `unix://${host.socket}`,
     HERE: SCRIPTS,

@@ -29,6 +29,7 @@ import {
   TunnelEndpoint,
   Usage,
   UserControl,
+  Users,
   VolumeHomes,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
@@ -44,6 +45,7 @@ const SERVICES: Readonly<Record<string, object>> = {
   UserControl,
   Audit,
   Usage,
+  Users,
   Backups,
   CA,
   Control,

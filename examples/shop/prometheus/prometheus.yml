@@ -2,7 +2,7 @@ global: { scrape_interval: 15s }
 scrape_configs:
   # Every running task of a service that has the label prometheus.port.
   - job_name: tasks
-    dockerswarm_sd_configs: [{ host: 'unix:///var/run/docker.sock', role: tasks, refresh_interval: 15s }]
+    dockerswarm_sd_configs: [{ host: 'unix:///run/discovery/discovery.sock', role: tasks, refresh_interval: 15s }]
     relabel_configs:
       - { source_labels: [__meta_dockerswarm_task_desired_state], regex: running, action: keep }
       - { source_labels: [__meta_dockerswarm_network_name], regex: '.*_back', action: keep }

@@ -1,6 +1,6 @@
 export { Connections } from './connections.js'
 export { filterResponse, guardAccess, readsResponse } from './guard.js'
 export { UserListener } from './listener.js'
+export { ROLE_NAMES } from './roles.js'
 export type { Scope } from './scope.js'
 export * from './visible.js'
-export { ROLE_NAMES } from './roles.js'

@@ -49,7 +49,10 @@ export class UserListener {
     if (this.#current?.key !== key) {
       const certificate = await access.listenerCertificate(state, ownNames)
       this.#close()
-      this.#current = { key, server: this.createServer({ ...certificate, ca: state.caCert }), error: '' }
+      const server = this.createServer({ ...certificate, ca: state.caCert })
+      // A failure to listen is reported below. A failure to accept one connection must not end the daemon.
+      server.on('error', () => {})
+      this.#current = { key, server, error: '' }
     }
     const error = await this.#listen(state)
     if (!this.#timer) return this.#close()

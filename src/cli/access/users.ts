@@ -42,7 +42,11 @@ export function registerUser(parent: Command, cli: Cli): void {
     .command('create')
     .description('Create a user, and the context file to connect with')
     .argument('<name>')
-    .option('--expires <duration>', 'time until the user expires, such as 12h or 90d, or "never" (default 1y)', lifetime)
+    .option(
+      '--expires <duration>',
+      'time until the user expires, such as 12h or 90d, or "never" (default 1y)',
+      lifetime,
+    )
     .option('-o, --output <file>', 'write a context file with a new key, or "-" for stdout')
     .option('--role <role>', '"viewer", "deployer" or "admin"')
     .option('--stack <name>', 'stack that the role applies to, or "*" for all', collect)

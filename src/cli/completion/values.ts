@@ -110,6 +110,7 @@ export const FLAG_VALUES: Readonly<Record<string, CompletionSource>> = {
   '--volume-driver': ['local'],
   '--volumes-from': CONTAINERS,
   'network --driver': ['bridge', 'overlay', 'macvlan', 'ipvlan'],
+  'user --role': ['viewer', 'deployer', 'admin'],
   'volume --driver': ['local'],
 }
 

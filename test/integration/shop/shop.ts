@@ -62,7 +62,7 @@ export class Shop {
       REGISTRY: registry,
       BASE_IMAGE: `${registry}/debian`,
       TRAEFIK_IMAGE: `${registry}/traefik`,
-      ENGINE_SOCKET: this.admin.socket,
+      DISCOVERY_DIR: `${this.admin.execRoot}/discovery`,
       ...variables,
     }
     return this.shoal(['stack', 'deploy', '--compose-file', STACK, 'shop'], { env })

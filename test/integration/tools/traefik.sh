@@ -1,10 +1,10 @@
-# Traefik finds containers and services by their labels, and leads to them.
+# Traefik finds containers and services by their labels on the discovery socket, and routes to them.
 port() { busybox wget -qO- --header "Host: $1" http://127.0.0.1:18000/; }
 docker swarm init --advertise-addr "$ADDRESS"
 traefik --global.checknewversion=false --global.sendanonymoususage=false --log.level=WARN \
   --entrypoints.web.address=127.0.0.1:18000 --entrypoints.traefik.address=127.0.0.1:18001 --api.insecure=true \
-  --providers.docker.endpoint="$DOCKER_HOST" --providers.docker.exposedbydefault=false \
-  --providers.swarm.endpoint="$DOCKER_HOST" --providers.swarm.exposedbydefault=false --providers.swarm.refreshseconds=1 &
+  --providers.docker.endpoint="$DISCOVERY_HOST" --providers.docker.exposedbydefault=false \
+  --providers.swarm.endpoint="$DISCOVERY_HOST" --providers.swarm.exposedbydefault=false --providers.swarm.refreshseconds=1 &
 trap "kill $!; docker swarm leave --force" EXIT
 docker run -d --name web -l traefik.enable=true -l 'traefik.http.routers.web.rule=Host(`web.example`)' "$IMAGE"
 until port web.example | grep 'It swims'; do sleep 0.2; done

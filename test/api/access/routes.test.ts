@@ -1,0 +1,115 @@
+// Every route, with each role.
+import test from 'ava'
+import { UserRole } from '#proto'
+import { DISCOVERY_ROUTES } from '../../../src/api/access/discovery.js'
+import { ROUTE_TABLE } from '../../../src/api/access/route-table.js'
+import { ManagerLab } from '../../manager/lab.js'
+import { RouteProbe } from '../../support/route-probe.js'
+import { type Client, ManagerApi } from './kit.js'
+
+const withMethod = (method: string, paths: string): string[] =>
+  paths
+    .trim()
+    .split(/\s+/)
+    .map((path) => `${method} ${path}`)
+
+const FOR_DISCOVERY = [
+  'HEAD /_ping',
+  ...withMethod(
+    'GET',
+    `/_ping /version /info /events /containers/json /containers/:id/json /services /services/:id /tasks /tasks/:id
+    /networks /networks/ /networks/:id /nodes /nodes/:id`,
+  ),
+]
+const FOR_VIEWERS = [
+  ...FOR_DISCOVERY,
+  ...withMethod(
+    'GET',
+    `/services/:id/logs /tasks/:id/logs /containers/:id/logs /containers/:id/stats /secrets /secrets/:id /configs
+    /configs/:id /volumes /volumes/:name /shoal/whoami /shoal/gateway /shoal/services/:id/explain
+    /shoal/secrets/:id/versions /shoal/configs/:id/versions /shoal/networks/:id/usage /shoal/volumes
+    /shoal/volumes/:name /shoal/backups /shoal/backups/runs /shoal/domains /shoal/domains/:name/explain
+    /shoal/stacks/:name/logs /shoal/stacks/:name/revisions /shoal/stacks/:name/volumes /shoal/stacks/:name/grants
+    /shoal/status /shoal/changes /shoal/stats /shoal/usage`,
+  ),
+]
+const FOR_DEPLOYERS = [
+  ...FOR_VIEWERS,
+  ...withMethod('GET', '/distribution/* /exec/:id/json'),
+  ...withMethod('DELETE', '/services/:id /networks/:id /secrets/:id /configs/:id'),
+  ...withMethod(
+    'POST',
+    `/services/create /services/:id/update /shoal/services/:id/restart /shoal/services/:id/stop
+    /shoal/services/:id/start /networks/create /secrets/create /secrets/:id/update /shoal/secrets/:id/update
+    /shoal/secrets/:id/rollback /configs/create /configs/:id/update /shoal/configs/:id/update
+    /shoal/configs/:id/rollback /shoal/stacks/:name/revisions/begin /shoal/stacks/:name/revisions/end
+    /shoal/stacks/:name/check /containers/:id/exec /exec/:id/start /exec/:id/resize`,
+  ),
+]
+
+let routes: string[]
+let lab: ManagerLab
+let api: ManagerApi
+test.before(async () => {
+  routes = (await RouteProbe.open({})).routes.map(({ method, url }) => `${method} ${url}`)
+  lab = await ManagerLab.create()
+  api = await ManagerApi.start(lab.managers[0]!)
+  await api.root.ok('POST', '/shoal/access/enable', { SSHOnly: true })
+  for (const Role of ['viewer', 'deployer'])
+    await api.root.ok('POST', '/shoal/users', { Name: Role, Role, Stacks: ['x'] })
+})
+test.after.always(async () => {
+  await api?.close()
+  await lab.close()
+})
+
+test('every registered route is in the table', (t) => {
+  t.true(routes.length > 150)
+  t.deepEqual(
+    routes.filter((route) => !ROUTE_TABLE.has(route)),
+    [],
+    'add them to src/api/access/route-table.ts',
+  )
+})
+
+test('a route for viewers or deployers that names an object checks or filters it', (t) => {
+  const unchecked = [...ROUTE_TABLE]
+    .filter(([route, { role, target, filter }]) => role !== UserRole.ADMIN && route.includes(':') && !target && !filter)
+    .map(([route]) => route)
+  t.deepEqual(unchecked, ['GET /nodes/:id'])
+})
+
+/** The routes that the client's role is not refused on. */
+async function admitted(client: Client, refusal: RegExp): Promise<string[]> {
+  const found: string[] = []
+  for (const route of routes) {
+    const [method, pattern] = route.split(' ') as [string, string]
+    const response = await client.open(method, pattern.replace(/:\w+|\*/g, 'x'))
+    let body = ''
+    if (response.statusCode === 403) for await (const part of response) body += part
+    response.destroy()
+    if (!(response.statusCode === 403 && (method === 'HEAD' || refusal.test(body)))) found.push(route)
+  }
+  return found.sort()
+}
+
+const registered = (list: readonly string[]): string[] => list.filter((route) => routes.includes(route)).sort()
+
+test('a viewer is refused on all other routes', async (t) => {
+  t.deepEqual(await admitted(api.as('viewer'), /needs the role (deployer|admin)/), registered(FOR_VIEWERS))
+})
+
+test('a deployer is refused on all other routes', async (t) => {
+  t.deepEqual(await admitted(api.as('deployer'), /needs the role admin/), registered(FOR_DEPLOYERS))
+})
+
+test('the discovery socket refuses all other routes', async (t) => {
+  t.deepEqual(await admitted(api.discovery, /discovery socket does not serve/), [...FOR_DISCOVERY].sort())
+  t.is(DISCOVERY_ROUTES.size, FOR_DISCOVERY.length)
+})
+
+test('another spelling of a path has the same role', async (t) => {
+  for (const path of ['/v1.12/swarm', '/%73warm', '/swarm?x=/services'])
+    t.is((await api.as('deployer').call('GET', path)).status, 403, path)
+  t.is((await api.as('deployer').call('PUT', '/containers/x/json')).status, 404)
+})

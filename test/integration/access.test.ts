@@ -1,0 +1,148 @@
+// Users with the stock clients, by TLS and SSH, and the discovery socket, on two managers.
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import test from 'ava'
+import { type Result, type Running, start } from '../support/run.js'
+import { call, DOCKER, DOCKERS, type Lab, type LabHost, lab, ok, running, until, webImage } from './support.js'
+
+const SHOAL = resolve('bin/shoal')
+const dir = mkdtempSync(join(tmpdir(), 'shoal-access-'))
+let l: Lab
+let m1: LabHost
+let m2: LabHost
+let image: string
+
+/** Runs a client on the lab's switch, beside the cluster. */
+const begin = (program: string, ...args: string[]): Running =>
+  start('nsenter', [`--net=/run/netns/${l.plan.switchNetns}`, program, ...args], {
+    cwd: dir,
+    env: { PATH: `${dir}/bin:${process.env.PATH}`, HOME: dir, DOCKER_CONFIG: join(dir, 'docker') },
+    timeout: 90_000,
+  })
+const client = (program: string, ...args: string[]): Promise<Result> => begin(program, ...args).done
+async function output(program: string, ...args: string[]): Promise<string> {
+  const { status, stdout, stderr } = await client(program, ...args)
+  if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${status}: ${stderr}`)
+  return stdout.trim()
+}
+const admin = (...args: string[]): Promise<string> => output(SHOAL, '-H', `unix://${m1.socket}`, ...args)
+
+test.before(async () => {
+  l = await lab('access', '10.97.2', 2, 0, ['--live-restore'])
+  ;[m1, m2] = l.plan.hosts as [LabHost, LabHost]
+  image = await webImage(l, m1)
+  await ok(m1, 'swarm', 'init', '--advertise-addr', m1.address)
+  await admin('access', 'enable', '--name', m1.address)
+  const token = await ok(m1, 'swarm', 'join-token', '-q', 'manager')
+  await ok(m2, 'swarm', 'join', '--advertise-addr', m2.address, '--token', token, `${m1.address}:2377`)
+  writeFileSync(
+    join(dir, 'stack.yaml'),
+    `version: '3.8'
+services:
+  web:
+    image: ${image}
+    command: [sh, -c, 'echo started; exec sleep 1d']
+    environment: { PASSWORD: hush }
+    stop_signal: KILL
+    secrets: [token]
+    configs: [site]
+    deploy: { placement: { constraints: [node.hostname==${m2.name}] } }
+secrets: { token: { file: ./stack.yaml } }
+configs: { site: { file: ./stack.yaml } }
+`,
+  )
+  // What sshd does with a forced command.
+  mkdirSync(join(dir, 'bin'))
+  const forced = `${SHOAL} -H unix://${m2.socket} system dial-stdio --as ci`
+  writeFileSync(join(dir, 'bin/ssh'), `#!/bin/sh\nexec ${forced}\n`, { mode: 0o755 })
+  await admin('user', 'create', 'ci', '--role', 'deployer', '--stack', 'shop', '--output', 'ci.dockercontext')
+  await admin('user', 'create', 'ann', '--role', 'viewer', '--stack', 'shop', '--output', 'ann.dockercontext')
+  await ok(m1, 'stack', 'deploy', '-c', join(dir, 'stack.yaml'), 'bank')
+})
+test.after.always(async () => {
+  await l?.down()
+  rmSync(dir, { recursive: true, force: true })
+})
+
+test.serial('each client imports the context file, and deploys, reads and enters only its stack', async (t) => {
+  await running(m1, 'bank_web', 1, 60)
+  for (const [i, program] of [...DOCKERS, SHOAL].entries()) {
+    await output(program, 'context', 'import', `ci${i}`, 'ci.dockercontext')
+    const ci = (...args: string[]): Promise<string> => output(program, '--context', `ci${i}`, ...args)
+    await ci('stack', 'deploy', '-c', 'stack.yaml', 'shop')
+    await running(m1, 'shop_web', 1, 60)
+    const [services, tasks, logs, exec, other] = await Promise.all([
+      ci('service', 'ls', '--format', '{{.Name}}'),
+      ci('stack', 'ps', 'shop'),
+      ci('service', 'logs', 'shop_web'),
+      ci('exec', 'shop_web.1', 'sh', '-c', 'echo $PASSWORD'),
+      client(program, '--context', `ci${i}`, 'exec', 'bank_web.1', 'true'),
+    ])
+    t.is(services, 'shop_web', program)
+    t.regex(tasks, /shop_web\.1 .* Running/, program)
+    t.regex(logs, /started/, program)
+    t.is(exec, 'hush', program)
+    t.regex(other.stderr, /container bank_web.1 does not belong to the stacks of user ci/, program)
+  }
+})
+
+test.serial(
+  'a manager that joined later listens too, and a viewer sees no environment values on any node',
+  async (t) => {
+    await output(SHOAL, 'context', 'import', 'ann', 'ann.dockercontext')
+    t.regex(await admin('access', 'status'), new RegExp(`${m2.name} +listening`))
+    const { Storage } = JSON.parse(await output(DOCKER, 'context', 'inspect', 'ann'))[0]
+    const files = ['cacert=ca', 'cert=cert', 'key=key'].map(
+      (f) => `--tls${f.replace('=', `=${Storage.TLSPath}/docker/`)}.pem`,
+    )
+    for (const { address } of [m1, m2]) {
+      const ann = (...args: string[]) => output(DOCKER, '-H', `tcp://${address}:2376`, '--tlsverify', ...files, ...args)
+      const inspected = await ann('container', 'inspect', 'shop_web.1')
+      t.regex(inspected, /"PASSWORD="/)
+      t.notRegex(inspected, /hush/)
+      t.regex(await ann('ps', '--format', '{{.Names}}'), address === m2.address ? /^shop_web\.1\.\w+$/ : /^$/)
+    }
+  },
+)
+
+test.serial('a forced SSH command has the rights of its user', async (t) => {
+  const ssh = ['-H', 'ssh://ci@m2']
+  t.is(await output(DOCKER, ...ssh, 'stack', 'services', 'shop', '--format', '{{.Name}}'), 'shop_web')
+  t.is(await output(DOCKER, ...ssh, 'exec', 'shop_web.1', 'echo', 'in'), 'in')
+  t.regex((await client(DOCKER, ...ssh, 'swarm', 'join-token', 'manager')).stderr, /needs the role admin/)
+})
+
+test.serial('a container reaches the discovery socket again after a restart of the daemon', async (t) => {
+  const mount = `${m2.execRoot}/discovery:/run/discovery:ro`
+  const id = await ok(m2, 'run', '-d', '--stop-signal', 'KILL', '-v', mount, image, 'sleep', '1d')
+  const socket = `/proc/${await ok(m2, 'inspect', '-f', '{{.State.Pid}}', id)}/root/run/discovery/discovery.sock`
+  await l.stopDaemon(m2)
+  await l.startDaemon(m2)
+  const inspected = await until('it answers', 60, () => call(socket, 'GET', '/containers/shop_web.1/json'))
+  t.regex(JSON.stringify(inspected), /"com.docker.stack.namespace":"shop"/)
+  t.notRegex(JSON.stringify(inspected), /hush|sleep/)
+  await until('there is a leader', 60, () => call(m2.socket, 'GET', '/services'))
+})
+
+test.serial('removing a user ends service logs --follow, and a restored backup does not bring it back', async (t) => {
+  await admin('swarm', 'backup', 'swarm.backup')
+  const follower = await until('logs are followed', 60, async () => {
+    const logs = begin(DOCKER, '--context', 'ann', 'service', 'logs', '--follow', 'shop_web')
+    const line = new Promise<string>((done) => logs.running.stdout!.once('data', (b) => done(String(b))))
+    return (await Promise.race([line, logs.done.then(() => '')])) !== '' && logs
+  })
+  await admin('user', 'rm', 'ann')
+  t.not((await follower.done).status, 128, 'it was not killed by the timeout')
+  t.regex((await client(DOCKER, '--context', 'ann', 'service', 'ls')).stderr, /certificate was revoked/)
+  await output(DOCKER, '--context', 'ci0', 'stack', 'rm', 'shop')
+  t.is(await ok(m1, 'stack', 'ls', '--format', '{{.Name}}'), 'bank')
+
+  t.true(readFileSync(join(dir, 'swarm.backup')).length > 0)
+  await admin('swarm', 'restore', '--force', '--advertise-addr', m1.address, 'swarm.backup')
+  await until('ann is refused', 60, async () =>
+    /restored from a backup/.test((await client(DOCKER, '--context', 'ann', 'service', 'ls')).stderr),
+  )
+  await admin('user', 'update', 'ci', '--enable')
+  t.is(await output(DOCKER, '--context', 'ci0', 'service', 'ls', '--format', '{{.Name}}'), 'shop_web')
+})
