@@ -13,7 +13,7 @@ declare module 'fastify' {
 }
 
 const CONTAINER_ROUTE = /^\/containers\/:id\/(exec|attach|attach\/ws|resize|archive|copy|export)$/
-const EXEC_ROUTE = /^\/exec\/:id\/(start|resize)$/
+const EXEC_ROUTE = /^\/exec\/:id\/(start|resize|json)$/
 /** A client starts an exec within a moment. */
 const EXECS_MAX = 10_000
 
@@ -49,7 +49,7 @@ export function guardContainerEntry(app: FastifyInstance, m: ApiModules): void {
       // The ids of an admin's execs are in the container's details.
       const exec = app.execs.get(id)
       if (exec?.user !== caller.user) throw forbidden('otherExec', `user ${caller.user} has not created this exec`)
-      if (route.endsWith('/resize')) return
+      if (!route.endsWith('/start')) return
       id = exec.containerId
     } else if (!CONTAINER_ROUTE.test(route)) return
     if (route.endsWith('/exec') && object<{ Privileged?: boolean }>(request.body, EXEC_BODY, 'exec').Privileged)

@@ -23,6 +23,17 @@ export const specObject = (json: SpecJson, scope: Scope): SpecJson => forRole(js
 export const specObjects = (list: readonly SpecJson[], scope: Scope): SpecJson[] =>
   list.filter((json) => scope.sees(stackIn(json.Spec.Labels))).map((json) => specObject(json, scope))
 
+/** Secrets or configs. The data of a shared config is not shown. */
+export const payloads =
+  (kind: 'secret' | 'config') =>
+  (list: readonly SpecJson[], scope: Scope): SpecJson[] =>
+    list
+      .filter((json) => {
+        const stored = scope.view().get(kind, json.ID)
+        return stored ? scope.seesShared(kind, stored) : scope.sees(stackIn(json.Spec.Labels))
+      })
+      .map((json) => specObject(json, scope))
+
 /** For responses about one object whose stack was checked: only the role decides. */
 export const byRole = (json: unknown, scope: Scope): unknown =>
   // With "*", a deployer also sees objects of no stack, and is a viewer of those.
@@ -70,7 +81,7 @@ export function network(json: NetworkJson, scope: Scope): object {
 export const networks = (list: readonly NetworkJson[], scope: Scope): object[] =>
   list.flatMap((json) => {
     const stored = scope.view().get('network', json.Id)
-    const isVisible = stored ? scope.seesNetwork(stored) : scope.sees(stackIn(json.Labels))
+    const isVisible = stored ? scope.seesShared('network', stored) : scope.sees(stackIn(json.Labels))
     return isVisible ? [network(json, scope)] : []
   })
 
@@ -163,7 +174,7 @@ function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
         return isVisibleVolume(Name)
       case 'network': {
         const stored = scope.view().byName('network', Name)
-        return stored !== null && scope.seesNetwork(stored)
+        return stored !== null && scope.seesShared('network', stored)
       }
       default:
         return false

@@ -10,7 +10,7 @@ import { DISCOVERY_ROUTES } from './discovery.js'
 import { ROLE_NAMES } from './roles.js'
 import { ADMIN_RULE, ROUTE_TABLE, type RouteRule } from './route-table.js'
 import { Scope } from './scope.js'
-import { execOwnerKey, type TargetContext } from './targets.js'
+import type { TargetContext } from './targets.js'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -20,10 +20,8 @@ declare module 'fastify' {
   }
 }
 
-/** For how many execs the owner is remembered. A client starts and inspects one within a moment. */
-const EXECS_MAX = 10_000
 /** The discovery socket is no user. Code that reads only `request.caller` must still not take it for root. */
-const DISCOVERY_CALLER: Caller = { user: '(discovery)', role: UserRole.VIEWER, stacks: [], address: 'discovery' }
+const DISCOVERY_CALLER: Caller = { user: '@discovery', role: UserRole.VIEWER, stacks: [], address: 'discovery' }
 
 const routeOf = (request: FastifyRequest): string => `${request.method} ${request.routeOptions.url}`
 const ruleOf = (request: FastifyRequest): RouteRule => ROUTE_TABLE.get(routeOf(request)) ?? ADMIN_RULE
@@ -31,7 +29,6 @@ const pathOf = (request: FastifyRequest): string => request.url.split('?')[0]!.s
 
 /** Guards all routes that are registered after this. */
 export function guardAccess(app: FastifyInstance, modules: ApiModules, connections: Connections): void {
-  const execOwners = new Map<string, string>()
   app.decorateRequest('scope', null)
   app.decorateRequest('isDiscovery', false)
 
@@ -55,28 +52,18 @@ export function guardAccess(app: FastifyInstance, modules: ApiModules, connectio
         'roleTooLow',
         `${request.method} ${pathOf(request)} needs the role ${ROLE_NAMES[role]}, and user ${caller.user} is a ${ROLE_NAMES[caller.role]}`,
       )
-    await checkTarget(directory, { modules, request, scope, role, execOwners })
-  })
-
-  app.addHook('preValidation', async (request) => {
-    if (request.scope) ruleOf(request).checkBody?.(request.body)
+    await checkTarget(directory, { modules, request, scope, role })
   })
 
   app.addHook('preSerialization', async (request, reply, payload) => {
     if (reply.statusCode >= 300 || !readsResponse(request)) return payload
-    if (request.scope && ruleOf(request).createsExec) {
-      execOwners.set((payload as { Id: string }).Id, execOwnerKey(request.scope))
-      if (execOwners.size > EXECS_MAX) execOwners.delete(execOwners.keys().next().value!)
-    }
     return filterResponse(request, payload)
   })
 }
 
 /** Whether the hooks need the response as an object. A proxy must then not pass its bytes on. */
 export function readsResponse(request: FastifyRequest): boolean {
-  if (!request.scope) return request.isDiscovery
-  const { filter, createsExec = false } = ruleOf(request)
-  return filter !== undefined || createsExec
+  return request.scope ? ruleOf(request).filter !== undefined : request.isDiscovery
 }
 
 /** What the client may see of a response, or of a line of a stream. */

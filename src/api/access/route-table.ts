@@ -1,18 +1,16 @@
 // Every route of the API, with the role that it needs. A route that is missing here is for admins.
 import { UserRole } from '#proto'
-import { refusePrivilegedExec, requireOverlay } from './bodies.js'
 import type { Filter } from './filters.js'
 import * as filters from './filters.js'
 import {
   containerInPath,
   objectInPath,
-  ownExecInPath,
   serviceInQuery,
+  sharedInPath,
   stackInPath,
   type Target,
   taskInPath,
   usageInQuery,
-  visibleNetworkInPath,
 } from './targets.js'
 
 /** Admins pass without any of the checks and filters. */
@@ -20,11 +18,8 @@ export interface RouteRule {
   readonly role: UserRole
   /** Finds the object that the request names, and checks its stack. */
   readonly target?: Target
-  readonly checkBody?: (body: unknown) => void
   /** Applied to a JSON response, or by the handler to each line of a stream. */
   readonly filter?: Filter
-  /** The response has the `Id` of an exec, which then belongs to the user. */
-  readonly createsExec?: boolean
 }
 
 type Rules = Readonly<Record<string, Omit<RouteRule, 'role'>>>
@@ -56,16 +51,16 @@ const FOR_VIEWERS: Rules = {
   'GET /containers/:id/json': { target: containerInPath, filter: filters.byRole },
   'GET /containers/:id/logs': { target: containerInPath },
   'GET /containers/:id/stats': { target: containerInPath },
-  'GET /secrets': { filter: filters.specObjects },
-  'GET /secrets/:id': { target: objectInPath('secret'), filter: filters.specObject },
+  'GET /secrets': { filter: filters.payloads('secret') },
+  'GET /secrets/:id': { target: sharedInPath('secret'), filter: filters.specObject },
   'GET /shoal/secrets/:id/versions': { target: objectInPath('secret'), filter: filters.payloadUsers },
-  'GET /configs': { filter: filters.specObjects },
-  'GET /configs/:id': { target: objectInPath('config'), filter: filters.specObject },
+  'GET /configs': { filter: filters.payloads('config') },
+  'GET /configs/:id': { target: sharedInPath('config'), filter: filters.specObject },
   'GET /shoal/configs/:id/versions': { target: objectInPath('config'), filter: filters.payloadUsers },
   'GET /networks': { filter: filters.networks },
   'GET /networks/': { filter: filters.networks },
-  'GET /networks/:id': { target: visibleNetworkInPath, filter: filters.network },
-  'GET /shoal/networks/:id/usage': { target: visibleNetworkInPath },
+  'GET /networks/:id': { target: sharedInPath('network'), filter: filters.network },
+  'GET /shoal/networks/:id/usage': { target: sharedInPath('network') },
   'GET /volumes': { filter: filters.volumes },
   'GET /volumes/:name': { filter: filters.volume },
   'GET /shoal/volumes': { filter: filters.volumes },
@@ -93,7 +88,7 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/services/:id/restart': { target: service },
   'POST /shoal/services/:id/stop': { target: service },
   'POST /shoal/services/:id/start': { target: service },
-  'POST /networks/create': { checkBody: requireOverlay },
+  'POST /networks/create': {},
   'DELETE /networks/:id': { target: objectInPath('network') },
   'POST /secrets/create': {},
   'POST /secrets/:id/update': { target: objectInPath('secret') },
@@ -108,10 +103,11 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/stacks/:name/revisions/begin': { target: stackInPath },
   'POST /shoal/stacks/:name/revisions/end': { target: stackInPath },
   'POST /shoal/stacks/:name/check': { target: stackInPath },
-  'POST /containers/:id/exec': { target: containerInPath, checkBody: refusePrivilegedExec, createsExec: true },
-  'POST /exec/:id/start': { target: ownExecInPath },
-  'POST /exec/:id/resize': { target: ownExecInPath },
-  'GET /exec/:id/json': { target: ownExecInPath },
+  'POST /containers/:id/exec': { target: containerInPath },
+  // container-entry.ts admits only the user who has created the exec.
+  'POST /exec/:id/start': {},
+  'POST /exec/:id/resize': {},
+  'GET /exec/:id/json': {},
 }
 
 const FOR_ADMINS: readonly string[] = [

@@ -1,12 +1,16 @@
-import { type Caller, type Network, type Service, type Task, UserRole } from '#proto'
+import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
 import { forbidden, STACK_LABEL } from '../../common/index.js'
-import { listVolumes, type ReadView } from '../../manager/index.js'
+import { isNameGranted, listVolumes, type ReadView } from '../../manager/index.js'
 
 /** A service, network, secret or config. */
 interface Labelled {
-  readonly spec: { readonly annotations: { readonly labels: Readonly<Record<string, string>> } | null } | null
+  readonly id: string
+  readonly spec: { readonly annotations: Pick<Annotations, 'name' | 'labels'> | null } | null
 }
+
+/** The kinds of objects that a stack can use although they are not its own. */
+export type SharedKind = 'network' | 'secret' | 'config'
 
 const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 
@@ -70,13 +74,18 @@ export class Scope {
     return service !== null && this.sees(stackOf(service))
   }
 
-  /** Besides its own networks, a stack sees those that its services are attached to, and those of no stack. */
-  seesNetwork(network: Network): boolean {
-    const stack = stackOf(network)
-    if (stack === '' || this.sees(stack)) return true
-    return this.view()
-      .servicesUsingNetwork(network.id)
-      .some((service) => this.sees(stackOf(service)))
+  /** Besides its own objects, a stack sees those that an admin has allowed it, or has given to its services. */
+  seesShared(kind: SharedKind, object: Labelled): boolean {
+    if (this.sees(stackOf(object))) return true
+    const view = this.view()
+    const name = object.spec?.annotations?.name ?? ''
+    if (this.caller.stacks.some((stack) => isNameGranted(view, stack, kind, name))) return true
+    const using = {
+      network: 'servicesUsingNetwork',
+      secret: 'servicesUsingSecret',
+      config: 'servicesUsingConfig',
+    } as const
+    return view[using[kind]](object.id).some((service) => this.sees(stackOf(service)))
   }
 
   /** Whether one of the user's services has the domain in its labels. */

@@ -2,12 +2,12 @@
 // by one that cannot mean another object when the handler runs.
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
-import { forbidden, isKind, notFound } from '../../common/index.js'
+import { isKind, notFound } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import { lookUp } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
-import { type Scope, stackOf } from './scope.js'
+import { type Scope, type SharedKind, stackOf } from './scope.js'
 
 export interface TargetContext {
   readonly modules: ApiModules
@@ -15,8 +15,6 @@ export interface TargetContext {
   readonly scope: Scope
   /** The role that the route needs. */
   readonly role: UserRole
-  /** The user who created an exec, by its id. */
-  readonly execOwners: ReadonlyMap<string, string>
 }
 
 /** @throws forbidden if the object is outside the user's stacks, notFound if there is none */
@@ -41,13 +39,15 @@ export const objectInPath =
     pin(request, object.id)
   }
 
-/** The network in the path, which may be a shared one. */
-export const visibleNetworkInPath: Target = ({ request, scope }) => {
-  const { id } = paramsOf(request)
-  const network = lookUp(scope.view(), 'network', id)
-  if (!scope.seesNetwork(network)) throw scope.refusal(`network ${id}`)
-  pin(request, network.id)
-}
+/** The same for a read, which a shared object allows too. */
+export const sharedInPath =
+  (kind: SharedKind): Target =>
+  ({ request, scope }) => {
+    const { id } = paramsOf(request)
+    const object = lookUp(scope.view(), kind, id)
+    if (!scope.seesShared(kind, object)) throw scope.refusal(`${kind} ${id}`)
+    pin(request, object.id)
+  }
 
 export const taskInPath: Target = ({ request, scope, role }) => {
   const { id } = paramsOf(request)
@@ -90,17 +90,6 @@ export const containerInPath: Target = ({ modules, request, scope, role }) => {
   // Not the container id of a remote task: its node reports that, and could name a container of this host.
   pin(request, local?.id ?? remote!.name)
 }
-
-/** An exec that the same user has created. One that an admin has created may be privileged. */
-export const ownExecInPath: Target = ({ request, scope, execOwners }) => {
-  const { id } = paramsOf(request)
-  if (execOwners.get(id) !== execOwnerKey(scope))
-    throw forbidden('notExecOwner', `exec ${id} was not created by user ${scope.caller.user} on this manager`)
-  pin(request, id)
-}
-
-/** It has the stacks, so that an exec cannot be started after its stack was taken from the user. */
-export const execOwnerKey = ({ caller }: Scope): string => [caller.user, ...caller.stacks].join(' ')
 
 function localContainer({ engine }: ApiModules, reference: string): ContainerView | null {
   try {

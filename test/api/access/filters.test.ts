@@ -123,9 +123,22 @@ test("another stack's objects are refused by name, id and id prefix", async (t) 
 })
 
 test('a deployer cannot create a local network, run a privileged exec, or start the exec of another', async (t) => {
+  t.is((await deployer.call('GET', `/exec/${'a'.repeat(64)}/json`)).status, 403)
   t.is((await deployer.call('POST', '/networks/create', { Name: 'shop_local' })).status, 403)
   t.is((await deployer.call('POST', '/containers/shop_web.1/exec', { Cmd: ['sh'], privileged: true })).status, 403)
   t.is((await deployer.call('POST', `/exec/${'a'.repeat(64)}/start`, {})).status, 403)
+})
+
+test('a network, secret or config outside the stack is visible once it is allowed, and stays read-only', async (t) => {
+  for (const kind of ['network', 'secret', 'config']) {
+    const fields = kind === 'network' ? { Driver: 'overlay' } : { Data: CONFIG_DATA }
+    await api.root.ok('POST', `/${kind}s/create`, { Name: 'common', ...fields })
+    t.notRegex((await deployer.call('GET', `/${kind}s`)).text, /common/)
+    await api.root.ok('POST', '/shoal/stacks/shop/grants', { Add: [{ Kind: kind, Value: 'common' }] })
+    t.regex((await deployer.call('GET', `/${kind}s`)).text, /common/)
+    t.notRegex(JSON.stringify(await deployer.ok('GET', `/${kind}s/common`)), HIDDEN)
+    t.is((await deployer.call('DELETE', `/${kind}s/common`)).status, 403)
+  }
 })
 
 test('the streams of changes and status are filtered', async (t) => {

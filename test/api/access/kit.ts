@@ -119,7 +119,15 @@ export class ManagerApi {
       monitoring: () => at.manager.monitoring,
     }
     const facts = { name: 'm', version: '1', web: { origins: [], names: [] } }
-    return { authorizers: () => [], backups: {}, engine, cluster, facts, clock, logger: nullLogger } as unknown as ApiModules
+    return {
+      authorizers: () => [],
+      backups: {},
+      engine,
+      cluster,
+      facts,
+      clock,
+      logger: nullLogger,
+    } as unknown as ApiModules
   }
 }
 

@@ -72,11 +72,18 @@ test('every registered route is in the table', (t) => {
   )
 })
 
+test('every route in the table is registered', (t) => {
+  t.deepEqual(
+    [...ROUTE_TABLE.keys()].filter((route) => !routes.includes(route)),
+    [],
+  )
+})
+
 test('a route for viewers or deployers that names an object checks or filters it', (t) => {
   const unchecked = [...ROUTE_TABLE]
     .filter(([route, { role, target, filter }]) => role !== UserRole.ADMIN && route.includes(':') && !target && !filter)
     .map(([route]) => route)
-  t.deepEqual(unchecked, ['GET /nodes/:id'])
+  t.deepEqual(unchecked, ['GET /nodes/:id', 'POST /exec/:id/start', 'POST /exec/:id/resize', 'GET /exec/:id/json'])
 })
 
 /** The routes that the client's role is not refused on. */
