@@ -24,6 +24,5 @@ export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSourc
 export { diskProblems } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { isGrantedTo, isRestricted, type PlannedStack, requireAdmin } from './stack-policy/index.js'
-export { isNameGranted, isRestricted, type PlannedStack, requireAdmin } from './stack-policy/index.js'
 export * from './store/index.js'
 export { type ClusterVolume, listVolumes } from './volumes/index.js'

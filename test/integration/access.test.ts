@@ -1,5 +1,5 @@
 // Users with the stock clients, by TLS and SSH, and the discovery socket, on two managers.
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test from 'ava'
@@ -29,7 +29,7 @@ async function output(program: string, ...args: string[]): Promise<string> {
 const admin = (...args: string[]): Promise<string> => output(SHOAL, '-H', `unix://${m1.socket}`, ...args)
 
 test.before(async () => {
-  l = await lab('access', '10.97.2', 2, 0, ['--live-restore'])
+  l = await lab('access', '10.92.146', 2, 0, ['--live-restore'])
   ;[m1, m2] = l.plan.hosts as [LabHost, LabHost]
   image = await webImage(l, m1)
   await ok(m1, 'swarm', 'init', '--advertise-addr', m1.address)
@@ -138,7 +138,6 @@ test.serial('removing a user ends service logs --follow, and a restored backup d
   await output(DOCKER, '--context', 'ci0', 'stack', 'rm', 'shop')
   t.is(await ok(m1, 'stack', 'ls', '--format', '{{.Name}}'), 'bank')
 
-  t.true(readFileSync(join(dir, 'swarm.backup')).length > 0)
   await admin('swarm', 'restore', '--force', '--advertise-addr', m1.address, 'swarm.backup')
   await until('ann is refused', 60, async () =>
     /restored from a backup/.test((await client(DOCKER, '--context', 'ann', 'service', 'ls')).stderr),

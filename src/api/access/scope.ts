@@ -1,7 +1,7 @@
 import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
 import { forbidden, STACK_LABEL } from '../../common/index.js'
-import { isNameGranted, listVolumes, type ReadView } from '../../manager/index.js'
+import { isGrantedTo, listVolumes, type ReadView } from '../../manager/index.js'
 
 /** A service, network, secret or config. */
 interface Labelled {
@@ -79,7 +79,7 @@ export class Scope {
     if (this.sees(stackOf(object))) return true
     const view = this.view()
     const name = object.spec?.annotations?.name ?? ''
-    if (this.caller.stacks.some((stack) => isNameGranted(view, stack, kind, name))) return true
+    if (isGrantedTo(view, this.caller, kind, name)) return true
     const using = {
       network: 'servicesUsingNetwork',
       secret: 'servicesUsingSecret',

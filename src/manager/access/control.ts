@@ -47,7 +47,7 @@ export interface AccessStatus {
 }
 
 /** Changes users and the settings of their listeners, on any manager. */
-export class UserControl {
+export class AccessControl {
   readonly directory: UserDirectory
   readonly #calls: LeaderCalls<typeof Users>
 

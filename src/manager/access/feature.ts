@@ -2,11 +2,11 @@ import { Users } from '#proto'
 import { conflict } from '../../common/index.js'
 import type { Feature } from '../feature/index.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
-import { ACCESS_FEATURE, UserControl } from './control.js'
+import { ACCESS_FEATURE, AccessControl } from './control.js'
 import { accessProblems } from './problems.js'
 
 /** Users, their CA, and the settings of the managers' listeners for them. */
-export const access: Feature<UserControl> = {
+export const access: Feature<AccessControl> = {
   admission: {
     validatePromotion(view, node) {
       if (view.cluster()?.access && node.description && !hasFeature(node, ACCESS_FEATURE))
@@ -17,5 +17,5 @@ export const access: Feature<UserControl> = {
     },
   },
   problems: [accessProblems],
-  api: { service: Users, create: (modules) => new UserControl(modules) },
+  api: { service: Users, create: (modules) => new AccessControl(modules) },
 }

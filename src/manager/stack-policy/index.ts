@@ -2,5 +2,4 @@ export { authorizeObject, authorizePayloadUpdate, authorizeService, authorizeSpe
 export { isRestricted, requireAdmin, requireStack } from './caller.js'
 export { stackPolicy } from './feature.js'
 export { isGrantedTo } from './grants.js'
-export { isNameGranted } from './grants.js'
 export type { PlannedStack } from './preflight.js'

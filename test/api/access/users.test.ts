@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/common/index.js'
 import { UserDirectory } from '../../../src/manager/access/directory.js'
 import { accessProblems } from '../../../src/manager/access/problems.js'
 import type { ReadView, Store } from '../../../src/manager/index.js'
-import { ManagerLab } from '../../manager/lab.js'
+import { type LabManager, ManagerLab } from '../../manager/lab.js'
 import { freePort } from '../../support/free-port.js'
 import { until } from '../../support/until.js'
 import { Client, closed, ManagerApi } from './kit.js'
@@ -45,8 +45,9 @@ test.serial('a manager reports a port that is in use, and listens when it is fre
   // The managers share one network namespace, so only one of them can listen.
   follower.serveUsers()
   await leader.root.ok('POST', '/shoal/access/enable', { SSHOnly: true })
-  for (const m of lab.managers.filter((x) => x !== lab.followers()[0])) await reportLater(m.manager.features.access)
+  const reports = lab.managers.filter((m) => m !== lab.followers()[0]).map(reportListener)
   const { Managers } = await leader.root.ok('POST', '/shoal/access/enable', { Names: ['127.0.0.1'], Port: port })
+  await Promise.all(reports)
   t.deepEqual(Managers.map((m: { Error: string }) => m.Error).filter(Boolean), [`port ${port} is in use`])
   t.regex((await leader.root.call('GET', '/shoal/status')).text, /access_listener_failed/)
   other.close()
@@ -54,11 +55,11 @@ test.serial('a manager reports a port that is in use, and listens when it is fre
 })
 
 /** Reports for a manager that has no listener in this test, once the settings have a port. */
-async function reportLater(
-  access: ReturnType<ManagerLab['followers']>[number]['manager']['features']['access'],
-): Promise<void> {
+async function reportListener({ manager }: LabManager): Promise<void> {
+  const { access } = manager.features
   const state = () => access.directory.view().cluster()?.access
-  void until('there is a port', () => state()?.port).then(() => access.reportListener(state()!.generation, ''))
+  await until('there is a port', () => state()?.port)
+  await access.reportListener(state()!.generation, '')
 }
 
 test.serial('whoami names the user of a certificate, and no user on the local socket', async (t) => {
