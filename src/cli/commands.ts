@@ -45,6 +45,10 @@ export interface CommandTables {
 
 /** Management commands, which have subcommands. */
 export const NOUNS: Readonly<Record<string, Entry>> = {
+  access: {
+    text: 'Manage remote access for users',
+    load: async () => (await import('./access/index.js')).registerAccess,
+  },
   alert: { text: 'Manage alert receivers', load: async () => (await import('./alert/index.js')).registerAlert },
   backup: {
     text: 'Manage backups of volumes and of the swarm',
@@ -91,6 +95,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   },
   swarm: { text: 'Manage Swarm', load: async () => (await import('./swarm/index.js')).registerSwarm },
   system: { text: 'Manage Shoal', load: async () => (await import('./system/index.js')).registerSystem },
+  user: { text: 'Manage users and their roles', load: async () => (await import('./access/users.js')).registerUser },
   volume: { text: 'Manage volumes', load: async () => (await import('./volume/index.js')).registerVolume },
 }
 
@@ -125,6 +130,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
   },
   info: { text: 'Display system-wide information', load: async () => (await import('./system/info.js')).registerInfo },
   attach: { text: 'Attach local standard input, output, and error streams to a running container', load: session },
+  audit: {
+    text: 'Show who changed, entered or copied what in the swarm',
+    load: async () => (await import('./system/audit.js')).registerAudit,
+  },
   commit: { text: "Create a new image from a container's changes", load: files },
   completion: {
     text: 'Print a shell completion script',

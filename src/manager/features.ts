@@ -1,3 +1,5 @@
+import { access } from './access/index.js'
+import { audit } from './audit/index.js'
 import { backups } from './backups/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
@@ -5,11 +7,25 @@ import { labels } from './labels/index.js'
 import { nodeReports } from './node-reports/index.js'
 import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
+import { stackPolicy } from './stack-policy/index.js'
 import { stacks } from './stacks/index.js'
 import { usage } from './usage/index.js'
 import { volumes } from './volumes/index.js'
 
-const BY_NAME = { labels, nodeReports, gateway, volumes, backups, rebalance, usage, stacks, registries }
+const BY_NAME = {
+  access,
+  labels,
+  nodeReports,
+  gateway,
+  volumes,
+  backups,
+  rebalance,
+  usage,
+  stacks,
+  stackPolicy,
+  audit,
+  registries,
+}
 
 /** The features' APIs, for the Engine API's routes. */
 export type FeatureApis = {

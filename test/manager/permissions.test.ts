@@ -5,6 +5,7 @@ import test from 'ava'
 import {
   Alerts,
   AttachNetworkRequest,
+  Audit,
   Backups,
   CA,
   Control,
@@ -23,9 +24,12 @@ import {
   Registries,
   RemoveRequest,
   Secrets,
+  StackPolicy,
   Stacks,
   TunnelEndpoint,
   Usage,
+  UserControl,
+  Users,
   VolumeHomes,
 } from '#proto'
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
@@ -37,7 +41,11 @@ import { ManagerLab, node, setRole } from './lab.js'
 const SERVICES: Readonly<Record<string, object>> = {
   Alerts,
   Stacks,
+  StackPolicy,
+  UserControl,
+  Audit,
   Usage,
+  Users,
   Backups,
   CA,
   Control,
