@@ -457,7 +457,7 @@ runWithTunnels('an encrypted network is never in plain text on the wire, and kee
   const tellKeys = async (): Promise<void> => {
     const { members, dataPathPort } = membersOf(hosts)
     for (const [i, h] of hosts.entries()) members[i]!.dataPathKeys = await h.service.dataPathKeys()
-    for (const h of hosts) await h.service.applyMembers({ members, dataPathPort })
+    for (const h of hosts) await h.service.applyMembers({ members, dataPathPort, dataPath: null })
   }
   for (const h of hosts) {
     await h.start()

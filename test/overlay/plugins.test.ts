@@ -243,17 +243,18 @@ run('a plugin that connects beyond the host is notified of the nodes', async (t)
     dataPathAddress: `10.88.0.1${n}`,
     ingressIndex: n,
     dataPathKeys: [],
+    isBehindNat: false,
   })
   const told = (method: string): unknown[] => plugin.calls(method).map((c) => c.DiscoveryData)
   await h.service.clusterJoined({ nodeId: 'n1', dataPathAddress: h.address })
-  await h.service.applyMembers({ members: [member(1), member(2)], dataPathPort: 4789 })
+  await h.service.applyMembers({ members: [member(1), member(2)], dataPathPort: 4789, dataPath: null })
   await h.network('far', { driver: 'plug', ...IPAM })
   await plugin.until(() => told('DiscoverNew').length === 2)
   t.deepEqual(told('DiscoverNew'), [
     { Address: '10.88.0.11', BindAddress: '10.88.0.11', Self: true },
     { Address: '10.88.0.12', BindAddress: '', Self: false },
   ])
-  await h.service.applyMembers({ members: [member(1), member(3)], dataPathPort: 4789 })
+  await h.service.applyMembers({ members: [member(1), member(3)], dataPathPort: 4789, dataPath: null })
   await plugin.until(() => told('DiscoverDelete').length === 1)
   t.deepEqual(told('DiscoverDelete'), [{ Address: '10.88.0.12', BindAddress: '', Self: false }])
   t.is(told('DiscoverNew').length, 3)

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { ClusterMember, ClusterMembers } from '#proto'
+import type { ClusterMember, ClusterMembers, DataPath } from '#proto'
 import { type Logger, newObjectId } from '../../common/index.js'
 import { RecordStore } from '../record-store.js'
 
@@ -10,7 +10,7 @@ const CHANGES_PER_UPDATE_MAX = 8
 const LIST = 'members'
 const CHANGE_PREFIX = 'member-'
 
-export const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0 }
+export const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0, dataPath: null }
 
 interface SavedList extends ClusterMembers {
   /** Changes of another generation do not apply. Older versions write none. */
@@ -31,6 +31,7 @@ export class MemberStore {
   readonly #obsolete: RecordStore<unknown>
   #members = new Map<string, ClusterMember>()
   #dataPathPort = 0
+  #dataPath: DataPath | null = null
   /** Null if the next update has to rewrite the list. */
   #generation: string | null = null
   readonly #changeIds = new Set<string>()
@@ -45,6 +46,7 @@ export class MemberStore {
     const list = (records.get(LIST) ?? NO_MEMBERS) as SavedList
     this.#members = byNodeId(list.members)
     this.#dataPathPort = list.dataPathPort
+    this.#dataPath = list.dataPath ?? null // older versions write none
     this.#generation = list.generation ?? null
     this.#changeIds.clear()
     for (const [id, record] of records) {
@@ -55,7 +57,7 @@ export class MemberStore {
       if (member) this.#members.set(nodeId, member)
       else this.#members.delete(nodeId)
     }
-    return { members: [...this.#members.values()], dataPathPort: this.#dataPathPort }
+    return { members: [...this.#members.values()], dataPathPort: this.#dataPathPort, dataPath: this.#dataPath }
   }
 
   async save(cluster: ClusterMembers): Promise<void> {
@@ -63,10 +65,13 @@ export class MemberStore {
     const changed = [...new Set([...before.keys(), ...after.keys()])].filter(
       (id) => !isDeepStrictEqual(before.get(id), after.get(id)),
     )
-    const generation = cluster.dataPathPort === this.#dataPathPort ? this.#generation : null
+    const isSamePath =
+      cluster.dataPathPort === this.#dataPathPort && isDeepStrictEqual(cluster.dataPath, this.#dataPath)
+    const generation = isSamePath ? this.#generation : null
     if (generation !== null && changed.length === 0) return
     this.#members = after
     this.#dataPathPort = cluster.dataPathPort
+    this.#dataPath = cluster.dataPath
     // It stays null if a write fails.
     this.#generation = null
     const isSmallChange = changed.length <= CHANGES_PER_UPDATE_MAX && after.size > SHORT_LIST_MAX

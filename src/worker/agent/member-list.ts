@@ -15,17 +15,17 @@ export class MemberList {
   }
 
   /** Returns the resulting list. */
-  apply({ full, updated, removed, dataPathPort, digest }: MemberChanges): ClusterMembers {
+  apply({ full, updated, removed, dataPathPort, dataPath, digest }: MemberChanges): ClusterMembers {
     if (full) this.#members.clear()
     for (const member of updated) this.#members.set(member.nodeId, member)
     for (const nodeId of removed) this.#members.delete(nodeId)
     // A copy, which does not keep the message's buffer in memory.
     this.#digest = Uint8Array.from(digest)
-    return ClusterMembers.create({ members: [...this.#members.values()], dataPathPort })
+    return ClusterMembers.create({ members: [...this.#members.values()], dataPathPort, dataPath })
   }
 
   /** Takes the whole list, as older managers send it. */
-  replace({ members, dataPathPort }: ClusterMembers): ClusterMembers {
-    return this.apply({ full: true, updated: members, removed: [], dataPathPort, digest: new Uint8Array() })
+  replace({ members, dataPathPort, dataPath }: ClusterMembers): ClusterMembers {
+    return this.apply({ full: true, updated: members, removed: [], dataPathPort, dataPath, digest: new Uint8Array() })
   }
 }

@@ -91,6 +91,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       dataPathAddress: membership?.dataPathAddress ?? '',
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],
+      isBehindNat: false,
       hostRoutes: await m.engine.networks.hostRoutes(),
       gateway: m.gateway?.status ?? null,
       volumes: [],

@@ -110,7 +110,7 @@ async function cluster(t: ExecutionContext, { ingress = false } = {}) {
     const members: ClusterMember[] = []
     for (const n of nodes)
       members.push(ClusterMember.create({ ...n.self, ingressIndex: n.index, dataPathKeys: await n.keys() }))
-    for (const n of nodes) await n.networks.applyMembers({ members, dataPathPort: 4789 })
+    for (const n of nodes) await n.networks.applyMembers({ members, dataPathPort: 4789, dataPath: null })
   }
   const nextHour = async (): Promise<void> => {
     await clock.advance(HOUR)

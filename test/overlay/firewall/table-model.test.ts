@@ -215,6 +215,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
     dataPathAddress: `10.88.0.${i}`,
     ingressIndex: i,
     dataPathKeys: [],
+    isBehindNat: false,
   })
   const mesh = (n: number) => ({
     protocol: 'tcp' as const,

@@ -55,7 +55,11 @@ export function recordsOf(place: Place): Records {
     cluster,
     sandboxes: all<SandboxRecord>(join(runDir, 'sandboxes')),
     nodeId: fact(join(root, 'cluster', 'node', 'self.json'), { nodeId: '' }).nodeId,
-    members: fact<ClusterMembers>(join(root, 'cluster', 'node', 'members.json'), { members: [], dataPathPort: 0 }),
+    members: fact<ClusterMembers>(join(root, 'cluster', 'node', 'members.json'), {
+      members: [],
+      dataPathPort: 0,
+      dataPath: null,
+    }),
     closed: fact<{ closed: Records['closed'] }>(join(runDir, 'forwarding', 'host.json'), { closed: [] }).closed,
     networkOf: (id) => byId.get(id) ?? null,
   }

@@ -44,7 +44,11 @@ test('the routing mesh serves a new ingress network that arrived before the old 
   await networks.resume()
   const self = { nodeId: 'node1', dataPathAddress: '10.88.0.1' }
   await networks.clusterJoined(self)
-  await networks.applyMembers({ members: [ClusterMember.create({ ...self, ingressIndex: 1 })], dataPathPort: 4789 })
+  await networks.applyMembers({
+    members: [ClusterMember.create({ ...self, ingressIndex: 1 })],
+    dataPathPort: 4789,
+    dataPath: null,
+  })
 
   const old = overlayNetwork({ ingress: true })
   await networks.applyNetworkUpdate(fullUpdate(old, 1, {}))

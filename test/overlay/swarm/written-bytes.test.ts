@@ -27,6 +27,7 @@ const id = (i: number): string => String(i).padStart(5, '0')
 const members = (from: number, to: number): ClusterMembers => ({
   members: Array.from({ length: to - from }, (_, i) => ClusterMember.create({ nodeId: id(from + i) })),
   dataPathPort: 4789,
+  dataPath: null,
 })
 
 async function open(dir: string): Promise<{ store: MemberStore; saved: ClusterMembers }> {

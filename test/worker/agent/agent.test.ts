@@ -141,7 +141,7 @@ test('a network update is applied before tasks assigned after it start', async (
   executor.networkGate = new Promise((resolve) => {
     open = resolve
   })
-  d.send({ members: { members: [], dataPathPort: 4789 } })
+  d.send({ members: { members: [], dataPathPort: 4789, dataPath: null } })
   d.send({ network: NetworkUpdate.create({ networkId: 'net', full: true, toVersion: 5 }) })
   d.assign(true, [{ task: task('t1') }])
   await until('members', () => executor.calls.includes('members'))

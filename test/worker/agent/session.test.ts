@@ -138,7 +138,7 @@ test("an agent moves between a manager that sends the members' changes and an ol
   )
   await cut()
   await clock.advance(BACKOFF_MAX_MS)
-  streams[1]!.receive({ session }, { members: { members: [member('d')], dataPathPort: 0 } })
+  streams[1]!.receive({ session }, { members: { members: [member('d')], dataPathPort: 0, dataPath: null } })
   await cut()
   await clock.advance(BACKOFF_MAX_MS)
   t.deepEqual(members, [['a', 'b'], ['b', 'c'], ['d']])
