@@ -239,7 +239,7 @@ class Batch {
     r.rtm_family = (dst.empty() ? via.size() : dst.size()) == 16 ? AF_INET6 : AF_INET;
     r.rtm_table = RT_TABLE_UNSPEC;
     r.rtm_protocol = RTPROT_STATIC;
-    r.rtm_type = RTN_UNICAST;
+    r.rtm_type = op.flag("blackhole") ? RTN_BLACKHOLE : RTN_UNICAST;
     r.rtm_scope = !replace ? RT_SCOPE_NOWHERE : via.empty() ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE;
     if (op.flag("onlink")) r.rtm_flags |= RTNH_F_ONLINK;
     NlMessage& m = push(op, replace ? RTM_NEWROUTE : RTM_DELROUTE, replace ? NLM_F_CREATE | NLM_F_REPLACE : 0, &r, sizeof r);

@@ -19,6 +19,9 @@ export interface ClusterState {
   readonly localNodeState: LocalNodeState
   readonly nodeId: string
   readonly nodeAddress: string
+  /** Absent outside a swarm. */
+  readonly dataPathAddress?: string
+  readonly isBehindNat?: boolean
   readonly controlAvailable: boolean
   readonly error: string
   readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[]
@@ -30,6 +33,8 @@ export interface SwarmInitRequest {
   readonly advertiseAddress: string
   readonly dataPathAddress: string
   readonly dataPathPort: number
+  /** Only what the operator has given. */
+  readonly dataPath?: Partial<import('#proto').DataPath>
   readonly defaultAddressPool: readonly string[]
   readonly subnetSize: number
   readonly forceNewCluster: boolean
@@ -42,6 +47,7 @@ export interface SwarmJoinRequest {
   readonly listenAddress: string
   readonly advertiseAddress: string
   readonly dataPathAddress: string
+  readonly isBehindNat?: boolean
   readonly remoteAddresses: readonly string[]
   readonly token: string
   readonly availability: import('#proto').NodeAvailability

@@ -68,9 +68,14 @@ export class Api implements EngineClient {
 
   /** For responses without a body. Returns the text of the `Warning` header; null if there is none. */
   async postForWarning(path: string, options: CallOptions): Promise<string | null> {
+    return (await this.postWithWarning(path, options)).warning
+  }
+
+  /** The same with the response's body. */
+  async postWithWarning<T>(path: string, options: CallOptions): Promise<{ body: T; warning: string | null }> {
     const response = await this.#send('POST', path, options)
-    await this.#read(response, `POST ${path}`)
-    return /^299 shoal "(.*)"$/.exec(response.headers.warning ?? '')?.[1] ?? null
+    const body = parsed(await this.#read(response, `POST ${path}`)) as T
+    return { body, warning: /^299 shoal "(.*)"$/.exec(response.headers.warning ?? '')?.[1] ?? null }
   }
 
   delete<T>(path: string, query?: CallOptions['query']): Promise<T> {

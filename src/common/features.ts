@@ -8,6 +8,7 @@ export const FEATURES: readonly string[] = [
   'acme-eab',
   'gateway-route-options',
   'ingress-resize',
+  'wireguard-data-path',
   'volume-homes',
   'device-requests',
   'alerts',

@@ -92,6 +92,7 @@ export interface ClusterInit {
   /** The ranges that the first host routes, in CIDR notation. The ingress network avoids them. */
   readonly hostRoutes?: readonly string[]
   readonly dataPathPort: number
+  readonly dataPath?: import('#proto').DataPath | null
   readonly spec: import('#proto').ClusterSpec
   readonly availability: import('#proto').NodeAvailability
 }
@@ -257,6 +258,9 @@ export interface CaClient {
      * answer, is taken for the same node.
      */
     readonly key?: string
+    /** The managers check these against the cluster's data path. */
+    readonly hasWireGuard?: boolean
+    readonly isBehindNat?: boolean
   }): Promise<NodeIdentity>
   /** Renews the certificate. The answer has the role that the cluster wants now. */
   renew(options: { readonly remotes: readonly string[]; readonly identity: NodeIdentity }): Promise<NodeIdentity>

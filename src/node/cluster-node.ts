@@ -158,6 +158,8 @@ export class ClusterNode implements ClusterBackend {
       localNodeState: status === 'active' && trouble !== '' ? 'error' : status,
       nodeId: identity?.nodeId ?? '',
       nodeAddress: hostOf(state?.advertiseAddress ?? ''),
+      dataPathAddress: state?.dataPathAddress,
+      isBehindNat: state?.isBehindNat,
       controlAvailable: manager !== null,
       error: error || this.#supervisor.failure || trouble,
       remoteManagers: manager
@@ -170,11 +172,11 @@ export class ClusterNode implements ClusterBackend {
   }
 
   /** The part of the node's description that concerns its swarm; null while it is in none. */
-  membership(): { nodeId: string; ca: string; cert: string; dataPathAddress: string } | null {
+  membership(): { nodeId: string; ca: string; cert: string; dataPathAddress: string; isBehindNat: boolean } | null {
     const { identity, state } = this.#node
     if (!identity || !state) return null
     const { nodeId, ca, cert } = identity
-    return { nodeId, ca, cert, dataPathAddress: state.dataPathAddress }
+    return { nodeId, ca, cert, dataPathAddress: state.dataPathAddress, isBehindNat: state.isBehindNat ?? false }
   }
 
   /** What the exchange of images with other nodes needs to know of this one; null while it is in no swarm. */

@@ -2,7 +2,9 @@ import type { SwarmInitRequest, SwarmMoveRequest, SwarmRestoreRequest } from '..
 import { type Clock, type Rng, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
+import type { NetworkService } from '../overlay/index.js'
 import { withNewAddresses } from './addresses.js'
+import { checkHost, checkUnchanged } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { SwarmJoin } from './join.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
@@ -16,6 +18,7 @@ export interface DisasterRecoveryModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
+  readonly networks: Pick<NetworkService, 'dataPath' | 'hasWireGuard'>
   readonly node: Membership
   readonly supervisor: ManagerSupervisor
   readonly runner: NodeRunner
@@ -57,11 +60,12 @@ export class DisasterRecovery {
       const staged = this.#staged
       await staged.wipe()
       try {
-        const { identity, unlockKey } = await restoreManager(
+        const { identity, unlockKey, dataPath } = await restoreManager(
           backup,
           { dir: staged.dir, advertiseAddress: addresses.advertiseAddress },
           { clock, rng, logger },
         )
+        await checkHost(dataPath, this.deps.networks)
         const state: NodeState = { ...addresses, remoteManagers: [], autolock: unlockKey !== null }
         await staged.save(state, identity)
         if (node.status !== 'inactive') await runner.leave(true)
@@ -89,6 +93,7 @@ export class DisasterRecovery {
     const { identity, state } = node
     if (identity?.role !== 'manager' || !state) throw unavailable('notManager', NOT_IN_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
+    if (request.dataPath) checkUnchanged(this.deps.networks.dataPath(), request.dataPath)
     const addresses = swarmJoin.addresses({
       ...request,
       listenAddress: request.listenAddress || state.listenAddress,

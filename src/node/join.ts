@@ -5,6 +5,7 @@ import { type CaClient, defaultPoolFor, type ManagerOptions, type NodeIdentity }
 import type { NetworkService } from '../overlay/index.js'
 import { chooseAddresses, type NodeAddresses } from './addresses.js'
 import type { CertificateRenewer } from './certificate-renewer.js'
+import { checkHost, newDataPath } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
@@ -24,7 +25,7 @@ export interface SwarmJoinModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly ca: CaClient
-  readonly networks: Pick<NetworkService, 'hostRoutes'>
+  readonly networks: Pick<NetworkService, 'hostRoutes' | 'hasWireGuard'>
   readonly node: Membership
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
@@ -44,6 +45,8 @@ export class SwarmJoin {
     const addresses = this.addresses(request)
     if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
       throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
+    const dataPath = newDataPath(request.dataPath)
+    await checkHost(dataPath, this.deps.networks)
     const hostRoutes = await this.deps.networks.hostRoutes()
     const root = await ca.createRoot()
     const identity = await ca.issueFirst(root, {
@@ -60,6 +63,7 @@ export class SwarmJoin {
         subnetSize: request.subnetSize,
         hostRoutes,
         dataPathPort: request.dataPathPort,
+        dataPath,
         spec: request.spec,
         availability: request.availability,
       },
@@ -74,7 +78,8 @@ export class SwarmJoin {
     const addresses = this.addresses(request)
     const key = await this.deps.node.store.joiningKey()
     const { identity, remote } = await this.#requestCertificate(request, { key })
-    const state = { ...addresses, remoteManagers: [{ nodeId: '', address: remote }], autolock: false }
+    const remoteManagers = [{ nodeId: '', address: remote }]
+    const state = { ...addresses, isBehindNat: request.isBehindNat, remoteManagers, autolock: false }
     await this.enter(state, identity, identity.role === 'manager' ? { kind: 'join', remotes: [remote] } : null)
   }
 
@@ -84,10 +89,12 @@ export class SwarmJoin {
    */
   async #rejoin(request: SwarmJoinRequest): Promise<void> {
     const { node, runner } = this.deps
-    const { identity, remote } = await this.#requestCertificate(request, { previous: node.identity! })
+    const isBehindNat = request.isBehindNat || node.state!.isBehindNat
+    const previous = node.identity!
+    const { identity, remote } = await this.#requestCertificate({ ...request, isBehindNat }, { previous })
     await runner.stop()
     await node.saveIdentity(identity)
-    await node.saveState({ ...node.state!, remoteManagers: [{ nodeId: '', address: remote }] })
+    await node.saveState({ ...node.state!, isBehindNat, remoteManagers: [{ nodeId: '', address: remote }] })
     node.isReady = false
     await runner.tryResume()
     if (node.status === 'active') await runner.waitUntilReady()
@@ -95,14 +102,15 @@ export class SwarmJoin {
 
   /** `previous`: the identity under which the node wants to be admitted again. */
   async #requestCertificate(
-    { remoteAddresses, token, availability }: SwarmJoinRequest,
+    { remoteAddresses, token, availability, isBehindNat }: SwarmJoinRequest,
     as: { readonly previous: NodeIdentity } | { readonly key: string },
   ): Promise<{ identity: NodeIdentity; remote: string }> {
+    const hasWireGuard = await this.deps.networks.hasWireGuard()
     let failure: unknown = null
     for (const address of remoteAddresses) {
       const remote = /:\d+$/.test(address) ? address : `${address}:2377`
       try {
-        const identity = await this.deps.ca.join({ remote, token, availability, ...as })
+        const identity = await this.deps.ca.join({ remote, token, availability, hasWireGuard, isBehindNat, ...as })
         return { identity, remote }
       } catch (e) {
         failure = e

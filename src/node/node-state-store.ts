@@ -11,6 +11,8 @@ export interface NodeState {
   readonly listenAddress: string
   readonly advertiseAddress: string
   readonly dataPathAddress: string
+  /** The node joined with --behind-nat. */
+  readonly isBehindNat?: boolean
   /** The managers that sessions named, best first. */
   readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[]
   readonly autolock: boolean

@@ -1,4 +1,4 @@
-import type { ClusterMembers, Network, NetworkUpdate } from '#proto'
+import type { ClusterMembers, DataPath, Network, NetworkUpdate } from '#proto'
 
 /** A block of a network's IPv4 or IPv6 addresses. There may be several of each family; those of IPv4 come first. */
 export interface IpamPool {
@@ -257,6 +257,10 @@ export interface NetworkService {
    * node cannot encrypt.
    */
   dataPathKeys(): Promise<string[]>
+  /** Whether this host has `wg`, and the kernel's WireGuard or wireguard-go. */
+  hasWireGuard(): Promise<boolean>
+  /** The cluster's data path, also while no manager answers. Null for the default, and outside a cluster. */
+  dataPath(): DataPath | null
   /** Whether overlay networks use the eBPF fast path, and if not, why: one line for `shoal info`. */
   fastPathStatus(): string
   /** The IPv4 ranges that overlay networks should avoid: the host's own routes, and subnets of its bridges. */

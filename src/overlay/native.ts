@@ -67,6 +67,8 @@ export type LinkOperation = { readonly tolerate?: readonly string[] } & (
       readonly via?: string
       readonly dev?: string
       readonly onlink?: boolean
+      /** The route discards packets. It has neither `via` nor `dev`. */
+      readonly blackhole?: boolean
       readonly table?: number
       readonly metric?: number
       readonly source?: string

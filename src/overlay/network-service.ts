@@ -194,6 +194,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     ensureSwarmNetwork: (network) => setup.ensure(network),
     fastPathStatus: () => ctx.fastPath.status,
     dataPathKeys: () => cluster.tunnels.publicKeys(),
+    hasWireGuard: () => cluster.tunnels.isSupported(),
+    dataPath: () => cluster.dataPath,
     async hostRoutes() {
       const found = await routes.read()
       routes.logConflicts(cluster.list())

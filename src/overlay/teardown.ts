@@ -3,6 +3,7 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { KeyedMutex, type Logger, systemClock, systemRng } from '../common/index.js'
 import { stopResolver } from './dns/resolver-supervisor.js'
+import { DELETE_BLACKHOLE } from './encryption/wireguard-tunnels.js'
 import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import { loadNetNative } from './native.js'
 import { type OverlayOptionsInput, overlayOptions } from './options.js'
@@ -19,6 +20,7 @@ export async function removeNetworks(input: OverlayOptionsInput, logger: Logger)
   for (const name of existsSync(netns) ? await readdir(netns) : []) await native.netnsDelete(join(netns, name))
   const links = (await native.netLinks(null)).filter((l) => l.alias.startsWith(`${options.instance}:`))
   for (const { name } of links) await native.netLink(null, [{ op: 'linkDel', name, tolerate: ['ENODEV'] }])
+  await native.netLink(null, [DELETE_BLACKHOLE])
   const kernelIpv6 = existsSync('/proc/sys/net/ipv6')
   const ctx = { options, native, clock: systemClock, rng: systemRng, log: logger, locks: new KeyedMutex(), kernelIpv6 }
   if (options.packetRules) await new ForeignFirewalls(ctx).removeRules()

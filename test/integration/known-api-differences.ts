@@ -142,6 +142,12 @@ const EXPLAINED: readonly Explanation[] = [
     why: "Shoal's own field, for `shoal info`",
   },
   {
+    operation: /^GET \/(info|swarm|nodes(\/\{id\})?) 200$/,
+    pointer: /\/(DataPath|DataPathMTU|DataPathAddr|BehindNAT)$/,
+    message: UNKNOWN,
+    why: "Shoal's own fields, in a swarm that was created with --data-path wireguard or --data-path-mtu",
+  },
+  {
     operation: /^GET \/nodes(\/\{id\})? 200$/,
     pointer: /\/Description\/Disk$/,
     message: UNKNOWN,

@@ -167,7 +167,7 @@ test('a node whose certificate expired reports it, and rejoins under its old id 
     clock: { ...systemClock, now: () => later },
     rng: seededRng(1),
     logger: nullLogger,
-    networks: { clusterJoined: async () => {} },
+    networks: { clusterJoined: async () => {}, hasWireGuard: async () => false },
     createAgent: (_: unknown, { onSession }: AgentModules) => {
       const start = async (): Promise<void> => onSession(session(NodeState.NODE_READY))
       return { connected: true, start, stop: async () => {}, reconnect: () => {} }
@@ -213,7 +213,7 @@ test('a node whose certificate expired rejoins by itself once a recovered manage
     clock: { ...systemClock, now: () => later },
     rng: seededRng(1),
     logger: nullLogger,
-    networks: { clusterJoined: async () => {} },
+    networks: { clusterJoined: async () => {}, hasWireGuard: async () => false },
     createAgent: (_: unknown, m: AgentModules) => {
       fails = async () => m.onFailure!('10.0.0.1:2377')
       return { connected: true, start: async () => {}, stop: async () => {}, reconnect: () => void reconnects++ }
@@ -293,7 +293,7 @@ test('the only manager, off until its certificate expired, issues itself a new o
     clock: { ...systemClock, now: () => later },
     rng: seededRng(1),
     logger: nullLogger,
-    networks: { clusterJoined: async () => {} },
+    networks: { clusterJoined: async () => {}, hasWireGuard: async () => false },
     createManager: () => manager,
     createAgent: () => ({ connected: true, start: async () => {}, stop: async () => {}, reconnect: () => {} }),
   } as unknown as ClusterNodeModules)
@@ -327,7 +327,7 @@ async function misdatedNode(t: ExecutionContext, role: NodeIdentity['role'], fro
       child: () => nullLogger,
       error: (_: string, f: { error: string }) => logged.push(f.error),
     },
-    networks: { clusterJoined: async () => {} },
+    networks: { clusterJoined: async () => {}, hasWireGuard: async () => false },
     ca: { timeOf: async (address: string) => ({ address, nowMs: systemClock.now() }) },
     createManager: () => ({
       ...{
@@ -395,7 +395,7 @@ test('a node whose address changed goes on under the new one; where that does no
   const started: string[] = []
   const node = new ClusterNode({ dir, scratchDir: dir, defaultAdvertiseAddr: '', tickMs: 100 }, {
     ...{ clock: systemClock, rng: seededRng(1), logger: nullLogger },
-    networks: { clusterJoined: async () => {} },
+    networks: { clusterJoined: async () => {}, hasWireGuard: async () => false },
     createManager: ({ advertiseAddress }: ManagerOptions) => ({
       ...{ onRemoved() {}, onFailed() {}, stop: async () => {}, status: () => ({ members: [] }), unlockKeys: () => [] },
       start: async () => {

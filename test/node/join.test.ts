@@ -191,6 +191,7 @@ class Host {
         logger: nullLogger,
         networks: {
           hostRoutes: async () => [],
+          hasWireGuard: async () => false,
           clusterJoined: async () => {},
           clusterLeft: async () => {
             lives.getStore()?.step()

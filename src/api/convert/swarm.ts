@@ -20,6 +20,7 @@ import {
 import { invalid, isKind } from '../../common/index.js'
 import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
+import { dataPathJson, nodeDataPathJson } from './data-path.js'
 import { annotationsFrom, annotationsJson, DRIVER, type DriverJson, driverFrom, driverJson, metaJson } from './proto.js'
 import { orders } from './service.js'
 import { availabilities, NODE_STATES, REACHABILITIES, roles } from './state-names.js'
@@ -191,6 +192,7 @@ export function clusterInfoJson(c: Cluster): Record<string, unknown> {
     DefaultAddrPool: c.defaultAddressPool,
     SubnetSize: c.subnetSize,
     DataPathPort: c.dataPathPort,
+    ...dataPathJson(c.dataPath),
   }
 }
 
@@ -208,6 +210,8 @@ export async function swarmInfo(
   const base = {
     NodeID: s.nodeId,
     NodeAddr: s.nodeAddress,
+    ...dataPathJson(m.engine.networks.dataPath()),
+    ...(s.isBehindNat && { BehindNAT: true }),
     LocalNodeState: s.localNodeState,
     ControlAvailable: s.controlAvailable,
     Error: s.error,
@@ -300,6 +304,7 @@ export function nodeJson(n: Node): object {
         CertIssuerSubject: Buffer.from(d?.certIssuerSubject ?? []).toString('base64'),
         CertIssuerPublicKey: Buffer.from(d?.certIssuerPublicKey ?? []).toString('base64'),
       },
+      ...nodeDataPathJson(d),
       ...(d?.disk && { Disk: diskJson(d.disk) }),
     },
     Status: {

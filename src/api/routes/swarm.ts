@@ -1,10 +1,12 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { AnySpec, type Cluster, NodeAvailability, ObjectKind } from '#proto'
+import { isPublicAddress } from '../../common/data-path.js'
 import { invalid, unavailable } from '../../common/index.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
+import { type DataPathJson, dataPathFrom } from '../convert/data-path.js'
 import { availabilities } from '../convert/state-names.js'
 import { CLUSTER_SPEC_BODY, clusterSpecFrom, swarmJson } from '../convert/swarm.js'
 import { IN_SWARM } from '../in-swarm.js'
@@ -17,6 +19,8 @@ const INIT: ShapeOf<InitBody> = {
   AdvertiseAddr: 'string',
   DataPathAddr: 'string',
   DataPathPort: 'number',
+  DataPath: 'string',
+  DataPathMTU: 'number',
   DefaultAddrPool: 'string[]',
   ForceNewCluster: 'boolean',
   SubnetSize: 'number',
@@ -28,12 +32,13 @@ const JOIN: ShapeOf<JoinBody> = {
   ListenAddr: 'string',
   AdvertiseAddr: 'string',
   DataPathAddr: 'string',
+  BehindNAT: 'boolean',
   RemoteAddrs: 'string[]',
   JoinToken: 'string',
   Availability: 'string',
 }
 
-interface InitBody {
+interface InitBody extends DataPathJson {
   ListenAddr?: string
   AdvertiseAddr?: string
   DataPathAddr?: string
@@ -50,6 +55,7 @@ interface JoinBody {
   ListenAddr?: string
   AdvertiseAddr?: string
   DataPathAddr?: string
+  BehindNAT?: boolean
   RemoteAddrs?: string[] | null
   JoinToken?: string
   Availability?: string
@@ -82,6 +88,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       advertiseAddress: b.AdvertiseAddr ?? '',
       dataPathAddress: b.DataPathAddr ?? '',
       dataPathPort: b.DataPathPort || 4789,
+      dataPath: dataPathFrom(b),
       defaultAddressPool: b.DefaultAddrPool ?? [],
       subnetSize: b.SubnetSize || 24,
       forceNewCluster: b.ForceNewCluster ?? false,
@@ -92,6 +99,11 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
         autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
       },
     })
+    const { dataPathAddress = '' } = m.cluster.state()
+    if (!b.DataPath && !b.ForceNewCluster && isPublicAddress(dataPathAddress)) {
+      m.logger.warn('overlay traffic is not encrypted, and the data path address is public', { dataPathAddress })
+      warnInHeader(reply, clearTextWarning(dataPathAddress))
+    }
     // Fastify sends strings as they are, but the response has to be a JSON string.
     return reply.type('application/json').send(JSON.stringify(id))
   })
@@ -114,6 +126,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       listenAddress: notEmpty('ListenAddr', b.ListenAddr),
       advertiseAddress: b.AdvertiseAddr ?? '',
       dataPathAddress: b.DataPathAddr ?? '',
+      isBehindNat: b.BehindNAT || undefined,
       remoteAddresses,
       token: b.JoinToken.trim(),
       availability: availabilities.from(b.Availability, NodeAvailability.ACTIVE),
@@ -174,6 +187,10 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     return reply.code(200).send()
   })
 }
+
+const clearTextWarning = (address: string): string =>
+  `${address} is a public address, and traffic between containers on different nodes is not encrypted. To encrypt it, ` +
+  'run `shoal swarm leave --force`, then `shoal swarm init --data-path wireguard`'
 
 /** How many volumes a warning names. */
 const HOMES_SHOWN_MAX = 10

@@ -13,6 +13,10 @@ interface Node {
       Labels?: Record<string, string> | null
       Plugins?: { Type: string; Name: string }[] | null
     }
+    DataPath?: string
+    DataPathMTU?: number
+    DataPathAddr?: string
+    BehindNAT?: boolean
     TLSInfo?: { TrustRoot?: string; CertIssuerSubject?: string; CertIssuerPublicKey?: string }
   }
   Status: { State: string; Message?: string; Addr: string }
@@ -52,6 +56,14 @@ export function prettyNode(node: object): string {
       ` Address:\t\t${n.ManagerStatus.Addr}`,
       ` Raft Status:\t\t${capital(n.ManagerStatus.Reachability)}`,
       ` Leader:\t\t${n.ManagerStatus.Leader ? 'Yes' : 'No'}`,
+    )
+  if (d.DataPath)
+    out.push(
+      'Data Path:',
+      ` Mode:\t\t\t${d.DataPath}`,
+      ` MTU:\t\t\t${d.DataPathMTU}`,
+      ` Address:\t\t${d.DataPathAddr}`,
+      ` Behind NAT:\t\t${d.BehindNAT ? 'Yes' : 'No'}`,
     )
   out.push(
     'Platform:',

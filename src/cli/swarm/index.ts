@@ -1,3 +1,4 @@
+import { parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
 import { type Cli, type Command, collect, duration, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
 import { readKey } from '../stdin.js'
@@ -12,6 +13,7 @@ interface SwarmJson {
   Version: { Index: number }
   Spec: Record<string, Record<string, unknown>>
   JoinTokens: { Worker: string; Manager: string }
+  DataPath?: string
 }
 
 interface Info {
@@ -20,6 +22,7 @@ interface Info {
     NodeAddr: string
     LocalNodeState: string
     ControlAvailable: boolean
+    BehindNAT?: boolean
     RemoteManagers: { NodeID: string; Addr: string }[] | null
   }
 }
@@ -93,11 +96,17 @@ async function joinCommand(cli: Cli, role: 'worker' | 'manager', token: string):
   return `To add a ${role} to this swarm, run the following command:\n\n    shoal swarm join --token ${token} ${own?.Addr ?? `${Swarm.NodeAddr}:2377`}\n\n`
 }
 
+/** The error when an older daemon has entered a swarm without an option that it does not know. */
+const ignoredBy = (option: string): Exit =>
+  new Exit(1, `the daemon does not support ${option}, and has ignored it: upgrade it, leave the swarm, and try again`)
+
 export function registerSwarm(parent: Command, cli: Cli): void {
   specFlags(parent.command('init').description('Initialize a swarm'))
     .option('--advertise-addr <address>', 'advertised address or interface', '')
     .option('--availability <state>', 'availability: active, pause or drain', 'active')
+    .option('--data-path <mode>', 'container traffic between nodes: vxlan (default), or wireguard to encrypt it')
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
+    .option('--data-path-mtu <bytes>', 'MTU of the path between nodes (default with wireguard: 1500)', unsigned)
     .option('--data-path-port <port>', 'UDP port of container traffic', unsigned, 0)
     .option('--default-addr-pool <cidr>', 'pool for overlay networks (repeatable)', collect)
     .option('--default-addr-pool-mask-length <bits>', 'subnet mask length of the default address pool', unsigned, 24)
@@ -105,12 +114,17 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     .option('--listen-addr <address>', 'address to listen on', LISTEN)
     .action(async (f: SpecFlags & Record<string, unknown>) => {
       const api = await cli.api()
-      const id = await api.post<string>('/swarm/init', {
+      // The API takes an empty mode and an MTU of 0 for "not given".
+      const mode = f.dataPath === undefined ? undefined : parseDataPathName(String(f.dataPath))
+      const mtu = f.dataPathMtu === undefined ? undefined : parseDataPathMtu(Number(f.dataPathMtu))
+      const { body: id, warning } = await api.postWithWarning<string>('/swarm/init', {
         body: {
           ListenAddr: f.listenAddr,
           AdvertiseAddr: f.advertiseAddr,
           DataPathAddr: f.dataPathAddr,
           DataPathPort: f.dataPathPort,
+          DataPath: mode,
+          DataPathMTU: mtu,
           DefaultAddrPool: f.defaultAddrPool ?? [],
           SubnetSize: f.defaultAddrPoolMaskLength,
           ForceNewCluster: f.forceNewCluster ?? false,
@@ -119,8 +133,11 @@ export function registerSwarm(parent: Command, cli: Cli): void {
           Spec: mergeSpec({}, f),
         },
       })
+      const { JoinTokens, DataPath } = await api.get<SwarmJson>('/swarm')
+      if ((mode === 'wireguard' || mtu) && !DataPath)
+        throw ignoredBy(mode === 'wireguard' ? '--data-path' : '--data-path-mtu')
+      if (warning !== null) cli.err(`WARNING: ${warning}\n`)
       cli.out(`Swarm initialized: current node (${id}) is now a manager.\n\n`)
-      const { JoinTokens } = await api.get<SwarmJson>('/swarm')
       cli.out(await joinCommand(cli, 'worker', JoinTokens.Worker))
       cli.out("To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n")
       if (f.autolock === true) await showKey(cli)
@@ -132,22 +149,25 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     .argument('<host:port>')
     .option('--advertise-addr <address>', 'advertised address or interface', '')
     .option('--availability <state>', 'availability: active, pause or drain', 'active')
+    .option('--behind-nat', 'other nodes cannot connect to this worker; needs a swarm with --data-path wireguard')
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
     .option('--listen-addr <address>', 'address to listen on', LISTEN)
     .option('--token <token>', 'join token', '')
-    .action(async (remote: string, f: Record<string, string>) => {
+    .action(async (remote: string, f: Record<string, unknown>) => {
       const api = await cli.api()
       await api.post('/swarm/join', {
         body: {
           ListenAddr: f.listenAddr,
           AdvertiseAddr: f.advertiseAddr,
           DataPathAddr: f.dataPathAddr,
+          BehindNAT: f.behindNat || undefined,
           RemoteAddrs: [remote],
           JoinToken: f.token,
           Availability: f.availability,
         },
       })
       const { Swarm } = await api.get<Info>('/info')
+      if (f.behindNat && !Swarm.BehindNAT) throw ignoredBy('--behind-nat')
       cli.out(
         Swarm.ControlAvailable ? 'This node joined a swarm as a manager.\n' : 'This node joined a swarm as a worker.\n',
       )

@@ -66,7 +66,10 @@ export const INFO = `Server:
   Volume Homes: true{{end}}{{if .Swarm.Cluster.Spec.AutoRebalance}}
   Auto Rebalance: true{{end}}
   Root Rotation In Progress: {{.Swarm.Cluster.RootRotationInProgress}}{{end}}
-  Node Address: {{.Swarm.NodeAddr}}{{if .Swarm.RemoteManagers}}
+  Node Address: {{.Swarm.NodeAddr}}{{if .Swarm.DataPath}}
+  Data Path: {{.Swarm.DataPath}}
+  Data Path MTU: {{.Swarm.DataPathMTU}}{{end}}{{if .Swarm.BehindNAT}}
+  Behind NAT: true{{end}}{{if .Swarm.RemoteManagers}}
   Manager Addresses:{{range .Swarm.RemoteManagers}}
    {{.Addr}}{{end}}{{end}}{{end}}
  Runtimes:{{range $name, $r := .Runtimes}} {{$name}}{{end}}

@@ -1,4 +1,4 @@
-import { type Cluster, Meta, NodeAvailability, NodeRole, StoreSnapshot, Version } from '#proto'
+import { type Cluster, type DataPath, Meta, NodeAvailability, NodeRole, StoreSnapshot, Version } from '#proto'
 import { type Clock, invalid, newObjectId, type Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { seedRaftState } from '../../raft/index.js'
@@ -28,6 +28,7 @@ export interface RestoredManager {
   readonly identity: NodeIdentity
   /** Encrypts the new data key; null if the cluster's managers are not locked. */
   readonly unlockKey: Uint8Array | null
+  readonly dataPath: DataPath | null
 }
 
 /**
@@ -64,7 +65,7 @@ export async function restoreManager(
     { ...manifest, index, term: manifest.term + 1, pieces: chunks(encoded) },
     { rng, logger },
   )
-  return { identity, unlockKey }
+  return { identity, unlockKey, dataPath: cluster.dataPath }
 }
 
 async function issue(cluster: Cluster, nodeId: string, nowMs: number): Promise<NodeIdentity> {

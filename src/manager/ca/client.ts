@@ -1,7 +1,9 @@
 import { CA, Empty, IssueNodeCertificateRequest, type IssueNodeCertificateResponse } from '#proto'
+import { FEATURES } from '../../common/features.js'
 import { callUnary, dialGrpc } from '../../common/grpc/index.js'
 import { type Clock, invalid, millisOf, ShoalError, unavailable } from '../../common/index.js'
 import type { CaClient, NodeIdentity } from '../contract.js'
+import { natNeedsWireGuard } from '../objects/index.js'
 import { createRoot, newSigningRequest, signLeaf } from './certificates.js'
 import { clockMessage, clocksDiffer, type ManagerTime } from './clock-skew.js'
 import { readIdentity } from './identity.js'
@@ -46,7 +48,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
       return readIdentity({ key, cert, ca: root.cert })
     },
 
-    join: async ({ remote, token, availability, previous, key: own }) => {
+    join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat }) => {
       const { digest } = parseJoinToken(token)
       const { root, manager } = await fetchRoot(remote)
       const got = rootDigest(root)
@@ -60,10 +62,18 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
       try {
         const proof = previous && proofOf(csr, previous)
         const request = IssueNodeCertificateRequest.create({
-          ...{ csr, token, availability },
+          csr,
+          token,
+          availability,
+          features: [...FEATURES],
+          hasWireguard: hasWireGuard,
+          isBehindNat,
           ...(proof && { nodeId: previous.nodeId, lastCertificate: proof.certificate, proof: proof.signature }),
         })
-        return accept(await callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: CALL_DEADLINE_MS }), key)
+        const answer = await callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: CALL_DEADLINE_MS })
+        // An older manager ignores the option.
+        if (isBehindNat && !answer.dataPath) throw natNeedsWireGuard()
+        return accept(answer, key)
       } catch (e) {
         throw withClockSkew(e, manager)
       } finally {

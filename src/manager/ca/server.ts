@@ -14,6 +14,7 @@ import {
 } from '#proto'
 import type { Peer } from '../../common/grpc/index.js'
 import { type Clock, conflict, forbidden, invalid, millisOf, newObjectId, unavailable } from '../../common/index.js'
+import { checkJoiningHost } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
@@ -86,6 +87,7 @@ export class CertificateAuthority {
 
   async #admit(request: IssueNodeCertificateRequest, cluster: Cluster): Promise<IssueNodeCertificateResponse> {
     const role = roleOfToken(cluster, request.token)
+    checkJoiningHost(cluster, role, request)
     if (request.nodeId !== '') this.#checkRejoin(request, role, cluster)
     const nodeId = request.nodeId || this.#findPendingJoin(request.csr, role) || newObjectId()
     const certificate = await this.#sign(cluster, request.csr, nodeId, role)
@@ -203,6 +205,7 @@ const issueResponse = (
     certificate: Buffer.from(certificate),
     rootCa: Buffer.from(signer(cluster).trust),
     clusterId: cluster.id,
+    dataPath: cluster.dataPath,
   })
 
 /** The object of a node that has just joined. */

@@ -92,6 +92,7 @@ export function newCluster(
       init.defaultAddressPool.length > 0 ? [...init.defaultAddressPool] : [...CLUSTER_DEFAULTS.addressPool],
     subnetSize: init.subnetSize || CLUSTER_DEFAULTS.subnetSize,
     dataPathPort: init.dataPathPort || CLUSTER_DEFAULTS.dataPathPort,
+    dataPath: init.dataPath,
     unlockKey: spec.autoLockManagers ? newUnlockKey() : EMPTY,
   })
 }

@@ -19,6 +19,7 @@ import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../comm
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { isRemoved } from '../ca/index.js'
+import { requireDataPathSupport } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
 import {
@@ -258,6 +259,7 @@ export class Dispatcher {
     if (this.#isPartitioned()) throw cannotReport()
     const node = this.#findNode(peer.nodeId)
     if (!node) throw unavailable('stateReplaced', "this manager's state was replaced; register again")
+    requireDataPathSupport(this.modules.store.view().cluster(), register.description!.features)
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     const onEnd = (session: Session, error: ShoalError | null): void => this.#onEnd(session, error)

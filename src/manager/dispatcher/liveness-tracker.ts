@@ -12,7 +12,7 @@ import {
 import { type Clock, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { timestamp } from '../ca/index.js'
-import { ENFORCED_MESSAGE, mayStillRun } from '../objects/index.js'
+import { ENFORCED_MESSAGE, mayStillRun, withCheckedDataPath } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import {
   BEAT_MS,
@@ -164,9 +164,11 @@ export class NodeLivenessTracker implements ReportReceiver {
     else if (p.health !== old?.health) writes.push((tx) => this.#writeHealth(tx, nodeId))
   }
 
-  #register(tx: Transaction, nodeId: string, description: NodeDescription, address: string): void {
+  #register(tx: Transaction, nodeId: string, reported: NodeDescription, address: string): void {
     const node = tx.get('node', nodeId)
-    if (node) updateIfChanged(tx, node, { ...node, description, status: { ...this.#statusOf(node), address } })
+    if (!node) return
+    const description = withCheckedDataPath(tx, node, reported)
+    updateIfChanged(tx, node, { ...node, description, status: { ...this.#statusOf(node), address } })
   }
 
   /** Writes the current health, since a heartbeat may have arrived while this write was queued. */

@@ -68,6 +68,7 @@ export class MemberFeed {
     const memberChanges = MemberChanges.create({
       ...changes,
       dataPathPort: dataPathPort(view),
+      dataPath: view.cluster()?.dataPath,
       digest: this.#digest.slice(),
     })
     return ManagerMessage.create({ memberChanges })

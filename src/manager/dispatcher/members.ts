@@ -12,10 +12,13 @@ function dataPathOf(node: Node): string {
   return isIPv4(address) && first > 0 && first < 224 ? address : ''
 }
 
+/** 32 bytes in base64. `wg` refuses a key whose two padding bits are not zero. */
+const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/
+
 /** The node's public keys, or none if one is malformed. Nodes would refuse it together with the keys of all others. */
 const keysOf = (node: Node): string[] => {
   const keys = node.description?.dataPathKeys ?? []
-  return keys.length === 2 && keys.every((k) => /^[A-Za-z0-9+/]{43}=$/.test(k)) ? keys : []
+  return keys.length === 2 && keys.every((k) => KEY.test(k)) ? keys : []
 }
 
 /** The node's place in the data plane. A node that never registered has none. */
@@ -23,15 +26,22 @@ export function memberOf(node: Node | null): ClusterMember | null {
   const dataPathAddress = node ? dataPathOf(node) : ''
   if (!node || dataPathAddress === '') return null
   const { id: nodeId, ingressIndex } = node
-  const { hostname } = node.description!
-  return ClusterMember.create({ nodeId, hostname, dataPathAddress, ingressIndex, dataPathKeys: keysOf(node) })
+  const { hostname, isBehindNat } = node.description!
+  return ClusterMember.create({
+    nodeId,
+    hostname,
+    dataPathAddress,
+    ingressIndex,
+    dataPathKeys: keysOf(node),
+    isBehindNat,
+  })
 }
 
 /** Every node's place in the data plane. */
 export function clusterMembers(view: ReadView): ManagerMessage {
   const members = view.list('node').flatMap((node) => memberOf(node) ?? [])
-  const dataPathPort = view.cluster()?.dataPathPort ?? 0
-  return ManagerMessage.create({ members: ClusterMembers.create({ members, dataPathPort }) })
+  const { dataPathPort, dataPath } = view.cluster() ?? {}
+  return ManagerMessage.create({ members: ClusterMembers.create({ members, dataPathPort, dataPath }) })
 }
 
 /** The managers that agents may have their sessions with. */

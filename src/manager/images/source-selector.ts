@@ -8,7 +8,7 @@ import {
   type PermitImageRequest,
 } from '#proto'
 import { type Clock, forbidden, invalid } from '../../common/index.js'
-import { isWanted } from '../objects/index.js'
+import { directAddressOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import {
   BUSY_NODE_TIMEOUT_MS,
@@ -184,7 +184,7 @@ export class ImageSourceSelector {
 
   #source(nodeId: string, { port }: ImageAnswer, isSpare: boolean): ImageSource {
     const node = this.modules.store.view().get('node', nodeId)
-    const host = node?.status?.address ?? ''
+    const host = directAddressOf(node)
     const address = port === 0 || host === '' ? '' : `${host.includes(':') ? `[${host}]` : host}:${port}`
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
   }

@@ -1,4 +1,5 @@
 export * from './backup-jobs.js'
+export * from './data-path.js'
 export * from './equal.js'
 export * from './errors.js'
 export * from './gateway.js'

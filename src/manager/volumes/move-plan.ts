@@ -8,7 +8,7 @@ import {
   VolumeOrigin,
   type VolumeTransfer,
 } from '#proto'
-import { hostnameOf, isLostNode, isWanted, timestamp } from '../objects/index.js'
+import { directAddressOf, hostnameOf, isLostNode, isWanted, timestamp } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import type { VolumeIndex } from './volume-index.js'
@@ -73,7 +73,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
 
   if (move.sourcePort === null) {
     if (!volumes.every((volume) => transferOf(source, volume))) return []
-    const sourceAddress = source?.status?.address ?? ''
+    const sourceAddress = directAddressOf(source)
     return [
       update((volume, own) => ({
         ...volume,

@@ -4,7 +4,7 @@ import type { NetworkProblem } from '../contract.js'
 import { tunnelPorts } from '../encryption/wireguard-keys.js'
 import { mappedAddress } from '../ingress/host-route.js'
 import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
-import { addressesOf, ENCRYPTED } from '../swarm/network-state.js'
+import { addressesOf } from '../swarm/network-state.js'
 import type { ExpectedNetwork } from './expected-state.js'
 import { ping } from './probe.js'
 import { problem } from './problem.js'
@@ -59,7 +59,7 @@ async function checkPeer(
   return checkPath(ctx, all, peer)
 }
 
-const usesEncryption = (n: ExpectedNetwork): boolean => n.record.options[ENCRYPTED] !== undefined
+const usesEncryption = (n: ExpectedNetwork): boolean => n.isEncrypted
 const isOn = (n: ExpectedNetwork, peer: ClusterMember): boolean =>
   Object.values(n.state.endpoints).some((e) => e.nodeId === peer.nodeId)
 
@@ -128,6 +128,12 @@ async function diagnoseUnreachable(
     ...(unreachable.some(usesEncryption) ? tunnelPorts(port) : []),
   ]
   const ports = `UDP port${used.length > 1 ? 's' : ''} ${used.join(', ')}`
+  // The private address of a node behind NAT may belong to some other host on this node's network.
+  if (peer.isBehindNat)
+    return {
+      cause: 'it is behind NAT, and overlay packets do not get there and back',
+      remedy: `open ${ports} on all nodes that are not behind NAT; nodes behind NAT have to be on one LAN`,
+    }
   return (await probeTcp(at, port, CONNECT_TIMEOUT_MS)) !== 'silence'
     ? {
         cause: `${at} answers, but overlay packets do not get there and back`,

@@ -16,6 +16,8 @@ export interface ExpectedNetwork {
   readonly wire: VxlanConfig
   /** The largest packet that its containers send, in bytes. */
   readonly packetMtu: number
+  /** Whether its traffic uses the WireGuard tunnels, by its own option or by the cluster's data path. */
+  readonly isEncrypted: boolean
   readonly nodeId: string
   /** The other nodes. */
   readonly peers: readonly ClusterMember[]

@@ -1,5 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto'
-import { addressAt, parseCidr } from '../ipam/ip.js'
+import type { ClusterMember } from '#proto'
+import { addressAt, contains, parseCidr, parseIp } from '../ipam/ip.js'
 
 /**
  * Every node has two WireGuard keys, each with its own interface. All nodes send by the same slot at a time, and change
@@ -38,7 +39,8 @@ export function generateKey(): Key {
  * The addresses inside the tunnels. They come from the block for benchmarks between devices (RFC 2544), which no
  * network routes.
  */
-const BLOCK = parseCidr('198.18.0.0/15')!
+export const TUNNEL_BLOCK = '198.18.0.0/15'
+const BLOCK = parseCidr(TUNNEL_BLOCK)!
 /** The subnet of all nodes in one slot. */
 export const tunnelNet = (slot: Slot): string => `${addressAt(BLOCK, slot * 65536)}/16`
 /** `index`: the node's ingress index, 1 to 65000. */
@@ -53,9 +55,36 @@ export const TUNNEL_OVERHEAD = 60
 /** Another node, as its tunnels need to know it. */
 export interface TunnelPeer {
   readonly index: number
+  /** Empty if WireGuard has to learn it from the peer's packets. */
   readonly address: string
   /** The public keys by slot, in base64. */
   readonly keys: readonly string[]
+  /** Whether this node has to keep its NAT's mapping for the peer. */
+  readonly needsKeepalive?: boolean
+}
+
+/** The interval that wg(8) recommends, in seconds. Most NATs keep a UDP mapping for 30 s at least. */
+const KEEPALIVE_S = 25
+
+/**
+ * The other members as peers of `self`. A node behind NAT opens its tunnels, and the others learn its outside address
+ * from authenticated packets. Nodes behind NAT reach each other at their local addresses. Pure.
+ */
+export function tunnelPeers(self: ClusterMember, members: readonly ClusterMember[]): TunnelPeer[] {
+  return members
+    .filter((m) => m !== self && m.ingressIndex > 0 && isEndpoint(m.dataPathAddress))
+    .map((m) => ({
+      index: m.ingressIndex,
+      address: m.isBehindNat && !self.isBehindNat ? '' : m.dataPathAddress,
+      keys: m.dataPathKeys ?? [], // what an earlier version kept on disk has none
+      needsKeepalive: self.isBehindNat,
+    }))
+}
+
+/** With an endpoint inside the tunnels, encrypted packets would enter the tunnel again, in a loop. */
+function isEndpoint(address: string): boolean {
+  const ip = parseIp(address)
+  return ip !== null && !contains(BLOCK, ip)
 }
 
 /**
@@ -71,7 +100,8 @@ export function tunnelConfig(slot: Slot, key: Key, peers: readonly TunnelPeer[],
         '[Peer]',
         `PublicKey = ${p.keys[slot]}`,
         `AllowedIPs = ${tunnelAddress(p.index, slot)}/32`,
-        `Endpoint = ${p.address}:${port}`,
+        ...(p.address === '' ? [] : [`Endpoint = ${p.address}:${port}`]),
+        ...(p.needsKeepalive ? [`PersistentKeepalive = ${KEEPALIVE_S}`] : []),
       ].join('\n'),
     )
   return `${[`[Interface]\nPrivateKey = ${key.secret}\nListenPort = ${port}`, ...sections].join('\n\n')}\n`

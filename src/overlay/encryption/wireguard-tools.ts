@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { INSTALL_WIREGUARD } from '../../common/data-path.js'
 import { unavailable } from '../../common/index.js'
 import { programPath } from '../find-program.js'
 
@@ -57,7 +58,9 @@ export async function runTool(program: string, args: readonly string[]): Promise
     child.stderr.on('data', (d) => {
       stderr += d
     })
-    child.on('error', reject)
+    child.on('error', (e: NodeJS.ErrnoException) =>
+      reject(e.code === 'ENOENT' ? unavailable('tunnel', `${program} is not installed: ${INSTALL_WIREGUARD}`) : e),
+    )
     // wireguard-go keeps its standard error open in the background. After a failure, the whole message is waited for.
     child.on('exit', (code) => code === 0 && resolve())
     child.on('close', (code) =>

@@ -2,11 +2,12 @@ import { createHash } from 'node:crypto'
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ClusterMember } from '#proto'
+import { INSTALL_WIREGUARD } from '../../common/data-path.js'
 import { type Timer, unimplemented } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { programPath } from '../find-program.js'
-import { hasErrno, OWN_ROUTE_METRIC } from '../native.js'
+import { hasErrno, type LinkOperation, OWN_ROUTE_METRIC } from '../native.js'
 import {
   generateKey,
   type Key,
@@ -14,28 +15,38 @@ import {
   SLOTS,
   type Slot,
   slotAt,
+  TUNNEL_BLOCK,
   tunnelAddress,
   tunnelConfig,
   tunnelNet,
+  tunnelPeers,
 } from './wireguard-keys.js'
 import { runTool, WireGuardConfigurator } from './wireguard-tools.js'
 
 /** The WireGuard implementation: the kernel's, or else the userspace one. */
 type WireGuardBackend = 'kernel' | 'wireguard-go'
 
+/** How often the interfaces are checked, in ms. One of wireguard-go disappears if that process dies. */
+const CHECK_INTERVAL_MS = 5000
+
+/** While an interface is missing, this route keeps its packets from taking the default route in clear text. */
+const BLACKHOLE = { to: TUNNEL_BLOCK, blackhole: true, metric: OWN_ROUTE_METRIC } as const
+export const DELETE_BLACKHOLE: LinkOperation = { op: 'routeDel', ...BLACKHOLE, tolerate: ['ESRCH'] }
+
 /** Where tunnels run, and who is at their other ends. */
 export interface Underlay {
   readonly nodeId: string
   readonly members: readonly ClusterMember[]
   readonly dataPathPort: number
-  /** The MTU of the interface that packets leave by. */
+  /** The MTU of the tunnels. */
   readonly mtu: number
 }
 
 /**
  * Carries the packets of encrypted networks between nodes, by WireGuard with VXLAN inside. The interfaces exist only
- * while there is such a network, and outlive the daemon. Private keys never leave the host, and are lost with a reboot.
- * They are never replaced by the clock: without a quorum, no other node would learn the new public key.
+ * while there is such a network, or the cluster has the WireGuard data path, and outlive the daemon. Private keys never
+ * leave the host, and are lost with a reboot. They are never replaced by the clock: without a quorum, no other node
+ * would learn the new public key.
  */
 export class Tunnels {
   readonly #configurator: WireGuardConfigurator
@@ -43,6 +54,10 @@ export class Tunnels {
   #backend: WireGuardBackend | null | undefined
   #appliedConfig = ''
   #timer: Timer | null = null
+  #checkTimer: Timer | null = null
+  /** What `ensure` was last called with; null once the tunnels are stopped. */
+  #wanted: Underlay | null = null
+  #lastError = ''
   #isUp = false
 
   /** `onSlotChange`: called when the active slot changes. */
@@ -76,12 +91,18 @@ export class Tunnels {
     return (await this.#detectBackend()) === null ? [] : this.#ownKeys().map((k) => k.public)
   }
 
+  /** Whether the programs that tunnels need are installed now. */
+  async isSupported(): Promise<boolean> {
+    this.#backend = undefined
+    return (await this.#detectBackend()) !== null
+  }
+
   /** @throws unimplemented `encryptedOverlay` if the host lacks something. Nothing is ever sent in clear instead */
   async requireSupport(network: string): Promise<void> {
     if ((await this.#detectBackend()) === null)
       throw unimplemented(
         'encryptedOverlay',
-        `overlay network ${network} asks for encryption, which this node cannot do; it is never carried in plain text: install wireguard-tools, and where the kernel has no WireGuard wireguard-go`,
+        `overlay network ${network} asks for encryption, which this node cannot do; it is never carried in plain text: ${INSTALL_WIREGUARD}`,
         { network },
       )
   }
@@ -94,19 +115,17 @@ export class Tunnels {
   async #ensure(u: Underlay): Promise<void> {
     const self = u.members.find((m) => m.nodeId === u.nodeId)
     if (!self?.ingressIndex) return // the managers send it with the members
+    this.#wanted = u
+    this.#checkTimer ??= this.ctx.clock.every(CHECK_INTERVAL_MS, () => void this.#check())
     const keys = this.#ownKeys()
-    const peers = u.members
-      .filter((m) => m !== self && m.ingressIndex > 0 && m.dataPathAddress !== '')
-      .map((m) => ({
-        index: m.ingressIndex,
-        address: m.dataPathAddress,
-        keys: m.dataPathKeys ?? [], // what an earlier version kept on disk has none
-      }))
+    const peers = tunnelPeers(self, u.members)
     const configs = SLOTS.map((slot) => tunnelConfig(slot, keys[slot]!, peers, u.dataPathPort))
     const wanted = JSON.stringify([configs, u.mtu])
     if (wanted === this.#appliedConfig) return
     const there = new Set((await this.ctx.native.netLinks(null)).map((l) => l.name))
     this.#isUp = true // from here on there is something to remove
+    this.#appliedConfig = ''
+    await this.ctx.native.netLink(null, [{ op: 'routeReplace', ...BLACKHOLE }])
     for (const slot of SLOTS) {
       const name = this.#link(slot)
       if (!there.has(name)) await this.#createLink(name)
@@ -119,18 +138,40 @@ export class Tunnels {
       ])
     }
     this.#appliedConfig = wanted
-    this.#scheduleSlotChange()
+    if (this.#wanted) this.#scheduleSlotChange()
+  }
+
+  /** Creates the tunnels again if an interface is gone, or the last attempt has failed. */
+  #check(): Promise<void> {
+    return this.ctx.locks.run('tunnels', async () => {
+      if (!this.#wanted) return
+      try {
+        const links = await this.ctx.native.netLinks(null)
+        const missing = this.links().filter((name) => !links.some((l) => l.name === name && l.up))
+        if (!this.#wanted || (missing.length === 0 && this.#appliedConfig !== '')) return
+        this.#appliedConfig = ''
+        await this.#ensure(this.#wanted)
+        this.ctx.log.warn('restored the WireGuard tunnels', { missing })
+        this.#lastError = ''
+      } catch (caught) {
+        const error = String(caught)
+        if (error !== this.#lastError) this.ctx.log.error('failed to restore the WireGuard tunnels', { error })
+        this.#lastError = error
+      }
+    })
   }
 
   /** To be called when no encrypted network is left here. */
   remove(): Promise<void> {
     return this.ctx.locks.run('tunnels', async () => {
       this.stop()
-      if (!this.#isUp) return
+      // An earlier process may have created them, if it had keys.
+      if (!this.#isUp && !existsSync(this.#file)) return
       this.#isUp = false
       this.#appliedConfig = ''
       for (const name of this.links())
         await this.ctx.native.netLink(null, [{ op: 'linkDel', name, tolerate: ['ENODEV'] }])
+      await this.ctx.native.netLink(null, [DELETE_BLACKHOLE])
     })
   }
 
@@ -143,8 +184,11 @@ export class Tunnels {
     this.#keys = []
   }
 
-  /** Stops the timer. The tunnels stay. */
+  /** Stops the timers. The tunnels stay. */
   stop(): void {
+    this.#wanted = null
+    this.#checkTimer?.cancel()
+    this.#checkTimer = null
     this.#timer?.cancel()
     this.#timer = null
   }
@@ -180,8 +224,9 @@ export class Tunnels {
     const name = `${this.ctx.options.instance}_wgtry`
     try {
       await this.ctx.native.netLink(null, [
-        { op: 'linkAdd', name, kind: 'wireguard' },
-        { op: 'linkDel', name },
+        // The device exists if a crash has left it, or another check is running.
+        { op: 'linkAdd', name, kind: 'wireguard', tolerate: ['EEXIST'] },
+        { op: 'linkDel', name, tolerate: ['ENODEV'] },
       ])
       this.#backend = 'kernel'
     } catch (e) {

@@ -1,7 +1,7 @@
 import type { ClusterMember, NetworkServiceEntry } from '#proto'
 import { PortProtocol, PublishMode } from '#proto'
 import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
-import { tunnelPorts } from '../encryption/wireguard-keys.js'
+import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import { PASS_CHAINS, PASS_PRIORITY } from '../firewall/pass-mark.js'
 import { renderReplace, type TableModel } from '../firewall/table-model.js'
 import { addressAt, macOf, parseCidr } from '../ipam/ip.js'
@@ -229,12 +229,7 @@ export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
  */
 function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard' | 'vx-in' | 'vx-out', string[]> {
   const vxlan = `udp dport ${dataPathPort}`
-  // The VXLAN id is in the second half of the header that follows UDP's.
-  const secret = `${vxlan} @th,96,24 { ${s.vnis.join(', ')} }`
-  const tunnels = interfaces(s.links)
-  const has = s.vnis.length > 0
-  // Without tunnels, the rules concern only UDP, and the host's TCP traffic need not pass them.
-  const skipOthers = 'meta l4proto != udp accept'
+  const encryption = encryptionGuards(dataPathPort, s)
   return {
     guard: [
       'type filter hook prerouting priority raw; policy accept;',
@@ -244,22 +239,13 @@ function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard'
     ],
     'vx-in': [
       `type filter hook input priority ${PASS_PRIORITY}; policy accept;`,
-      ...(has
-        ? [
-            `iifname ${tunnels} ${secret} goto pass`,
-            `iifname ${tunnels} drop`,
-            `${secret} drop`,
-            `udp dport { ${tunnelPorts(dataPathPort).join(', ')} } ip saddr @nodes goto pass`,
-          ]
-        : [skipOthers]),
+      ...encryption.input,
       `${vxlan} ip saddr @nodes goto pass`,
       `meta nfproto ipv4 ${vxlan} drop`,
     ],
     'vx-out': [
       `type filter hook postrouting priority ${LEAVING_PRIORITY}; policy accept;`,
-      ...(has
-        ? [`oifname != ${tunnels} ${secret} drop`, `oifname ${tunnels} meta skuid 0-4294967295 drop`]
-        : [skipOthers]),
+      ...encryption.output,
       // The conditions that genuine frames do not meet come first, since each costs every frame a little.
       `${vxlan} ct status snat ip saddr @nodes ct original ip saddr != @nodes drop`,
       `${vxlan} meta skuid 0-4294967295 ct status & dnat == 0 ip saddr @nodes drop`,
@@ -267,10 +253,35 @@ function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard'
   }
 }
 
+/** The rules by which frames of encrypted networks come and go only by the tunnels. */
+function encryptionGuards(dataPathPort: number, s: EncryptedOverlays): Record<'input' | 'output', string[]> {
+  // Without tunnels, the rules concern only UDP, and the host's TCP traffic need not pass them.
+  if (s.links.length === 0) return { input: ['meta l4proto != udp accept'], output: ['meta l4proto != udp accept'] }
+  const vxlan = `udp dport ${dataPathPort}`
+  const tunnels = interfaces(s.links)
+  const wireguard = `udp dport { ${tunnelPorts(dataPathPort).join(', ')} }`
+  // The VXLAN id is in the second half of the header that follows UDP's.
+  const encrypted = s.vnis === 'all' ? vxlan : `${vxlan} @th,96,24 { ${s.vnis.join(', ')} }`
+  // Containers may have VXLAN traffic of their own on that port.
+  const own = s.vnis === 'all' ? `${vxlan} ip daddr ${TUNNEL_BLOCK}` : encrypted
+  // The outside address of a node behind NAT is unknown. WireGuard answers only peers whose keys it has.
+  const fromPeers = s.vnis === 'all' ? wireguard : `${wireguard} ip saddr @nodes`
+  return {
+    input: [
+      `iifname ${tunnels} ${encrypted} goto pass`,
+      `iifname ${tunnels} drop`,
+      `${encrypted} drop`,
+      `${fromPeers} goto pass`,
+    ],
+    output: [`oifname != ${tunnels} ${own} drop`, `oifname ${tunnels} meta skuid 0-4294967295 drop`],
+  }
+}
+
 /** Encrypted networks. Frames with these VXLAN ids come and go only by these links, and nothing else does. */
 export interface EncryptedOverlays {
   readonly links: readonly string[]
-  readonly vnis: readonly number[]
+  /** `all` with the WireGuard data path. */
+  readonly vnis: readonly number[] | 'all'
 }
 /** A node without encrypted networks. */
 export const NO_ENCRYPTION: EncryptedOverlays = { links: [], vnis: [] }
@@ -349,7 +360,7 @@ export function clusterTable(
       forw: [
         `type filter hook forward priority ${PASS_PRIORITY}; policy accept;`,
         // Containers must not reach into the tunnels, neither by masquerading nor by a route.
-        ...(secured.vnis.length > 0
+        ...(secured.links.length > 0
           ? [`iifname ${interfaces(secured.links)} drop`, `oifname ${interfaces(secured.links)} drop`]
           : []),
         `iifname "${link}" goto mesh`,

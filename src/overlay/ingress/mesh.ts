@@ -3,7 +3,8 @@ import type { Timer } from '../../common/index.js'
 import { ResetRules } from '../balancer/reset-rules.js'
 import type { OverlayContext } from '../context.js'
 import { linkAlias } from '../drivers/link-alias.js'
-import { tunnelPorts } from '../encryption/wireguard-keys.js'
+import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
+import type { AllowedTraffic } from '../firewall/foreign/firewalld.js'
 import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
 import { deleteTable } from '../firewall/table-model.js'
@@ -67,9 +68,13 @@ export class IngressMesh {
   }
 
   /** Who may send VXLAN here, and to which port; nobody while this node is alone. */
-  get senders(): { readonly members: readonly string[]; readonly dataPathPorts: readonly number[] } {
-    const tunnels = this.#secured.vnis.length > 0 ? tunnelPorts(this.#dataPathPort) : []
-    return { members: this.#members.length > 1 ? this.#members : [], dataPathPorts: [this.#dataPathPort, ...tunnels] }
+  get senders(): Pick<AllowedTraffic, 'members' | 'dataPathPorts' | 'tunnels'> {
+    const { links: tunnels, vnis } = this.#secured
+    const dataPathPorts = [this.#dataPathPort, ...(tunnels.length > 0 ? tunnelPorts(this.#dataPathPort) : [])]
+    if (this.#members.length <= 1) return { members: [], dataPathPorts }
+    // The host's table still drops VXLAN packets that have not come through a tunnel.
+    if (vnis === 'all') return { members: ['0.0.0.0/0'], dataPathPorts, tunnels }
+    return { members: tunnels.length > 0 ? [...this.#members, TUNNEL_BLOCK] : this.#members, dataPathPorts, tunnels }
   }
 
   /** Resolves when no frame of these networks can pass in clear. */
@@ -131,8 +136,9 @@ export class IngressMesh {
     await Promise.all([this.#ip.write(tables.ip), this.#bridge.write(tables.bridge)])
   }
 
-  /** Sets the members that may send VXLAN to this node. They are written with the next `apply` or `syncPorts`. */
-  setMembers(members: readonly string[], dataPathPort: number): void {
+  /** Sets who may send VXLAN to this node, and how. It is written with the next `apply` or `syncPorts`. */
+  setMembers(members: readonly string[], dataPathPort: number, secured: EncryptedOverlays): void {
+    this.#secured = secured
     this.#members = members
     this.#dataPathPort = dataPathPort
   }
@@ -195,6 +201,7 @@ export class IngressMesh {
   /** Removes the host's table too, when the node has left its cluster. */
   async removeTable(): Promise<void> {
     this.#members = []
+    this.#secured = NO_ENCRYPTION
     this.#resetRules.stop()
     this.host.additions = []
     await this.host.remove()

@@ -1,6 +1,6 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ClusterMembers, Network, NetworkUpdate } from '#proto'
+import type { ClusterMembers, DataPath, Network, NetworkUpdate } from '#proto'
 import { conflict, forbidden, invalid, notFound, type Timer } from '../../common/index.js'
 import { RemovedAddresses } from '../balancer/removed-addresses.js'
 import { changedList, type ServiceList, serviceList } from '../balancer/service-list.js'
@@ -134,7 +134,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     // The table is written with the ports in it, so that what the last process published continues without
     // interruption.
     const { members, port } = this.#membership.underlay
-    this.mesh.setMembers(members, port)
+    this.mesh.setMembers(members, port, this.#provisioner.encryptedOverlays)
     for (const e of this.#entries.values()) {
       for (const a of isNodeLocal(e.record) ? [] : this.#sandboxes!.attachmentsOf(e.record.id))
         e.locals.set(a.record.endpointId, ownAddresses(a))
@@ -150,7 +150,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   /** Sets who may send frames to this node. */
   async #syncMembers(): Promise<void> {
     const { underlay } = this.#membership
-    this.mesh.setMembers(underlay.members, underlay.port)
+    this.mesh.setMembers(underlay.members, underlay.port, this.#provisioner.encryptedOverlays)
     await this.mesh.apply()
   }
 
@@ -181,9 +181,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   resourcesInUse(): { readonly netns: readonly string[]; readonly links: readonly string[] } {
     return {
       netns: [...this.#entries.values()].map((e) => this.#provisioner.path(e.state.network.id)),
-      links: this.#membership.self
-        ? [this.mesh.link, ...(this.#provisioner.hasEncryptedNetworks ? this.tunnels.links() : [])]
-        : [],
+      links: this.#membership.self ? [this.mesh.link, ...this.#provisioner.encryptedOverlays.links] : [],
     }
   }
 
@@ -243,6 +241,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
       const e = this.#entries.get(id)
       if (e) await this.#locked(e, () => this.#remove(e))
     }
+    await this.tunnels.remove()
     await this.mesh.destroy()
     await this.mesh.removeTable()
     this.#membership.leave()
@@ -258,10 +257,16 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     return this.#membership.members.length
   }
 
+  get dataPath(): DataPath | null {
+    return this.#membership.dataPath
+  }
+
   async applyMembers(members: ClusterMembers): Promise<void> {
     this.#membership.requireCluster('members')
     await this.#membership.setMembers(members)
     await this.#syncMembers()
+    // Also without a network, so that the keepalives of a node behind NAT never stop.
+    if (this.#membership.usesWireGuard) await this.#provisioner.syncEncryption()
     await this.#reconcileAll()
   }
 
@@ -344,7 +349,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           network: name,
         },
       )
-    if (isEncrypted(n)) await this.tunnels.requireSupport(name)
+    if (this.#membership.encrypts(n)) await this.tunnels.requireSupport(name)
   }
 
   #entry(state: NetworkState, wire: VxlanConfig | null, withdrawn: boolean): Entry {
@@ -400,7 +405,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     const { nodeId } = this.#membership.self!
     const locals = new Set([...e.locals.values()].flat())
     const { slot } = this.tunnels
-    const peers = isEncrypted(state.network) ? members.map((m) => throughTunnel(m, slot)) : members
+    const peers = this.#membership.encrypts(state.network) ? members.map((m) => throughTunnel(m, slot)) : members
     if (e.record.ingress) return ingressPlan(state, peers, nodeId, locals, this.#provisioner.gateways)
     return forwardingPlan(state, segmentsOf(state.network), peers, nodeId, locals)
   }
@@ -424,6 +429,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           netns: sandbox.netns,
           wire: sandbox.layout.wire,
           packetMtu: sandbox.layout.packetMtu,
+          isEncrypted: this.#membership.encrypts(state.network),
           nodeId,
           peers: this.#membership.members.filter((m) => m.nodeId !== nodeId),
           plan: (endpoints) =>

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { ClusterMember, ClusterMembers, DataPath } from '#proto'
+import { type ClusterMember, type ClusterMembers, type DataPath, DataPathMode } from '#proto'
 import { type Logger, newObjectId } from '../../common/index.js'
 import { RecordStore } from '../record-store.js'
 
@@ -8,6 +8,8 @@ const SHORT_LIST_MAX = 32
 /** An update of more members rewrites the list, since each record of a change needs its own fsync. */
 const CHANGES_PER_UPDATE_MAX = 8
 const LIST = 'members'
+/** The list of a cluster with the WireGuard data path. An older daemon finds no peers, and so sends no clear text. */
+const WIREGUARD_LIST = 'wireguard-members'
 const CHANGE_PREFIX = 'member-'
 
 export const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0, dataPath: null }
@@ -43,7 +45,7 @@ export class MemberStore {
 
   /** `records`: those of the directory. */
   restore(records: ReadonlyMap<string, unknown>): ClusterMembers {
-    const list = (records.get(LIST) ?? NO_MEMBERS) as SavedList
+    const list = (records.get(WIREGUARD_LIST) ?? records.get(LIST) ?? NO_MEMBERS) as SavedList
     this.#members = byNodeId(list.members)
     this.#dataPathPort = list.dataPathPort
     this.#dataPath = list.dataPath ?? null // older versions write none
@@ -86,7 +88,8 @@ export class MemberStore {
 
   async #saveList(cluster: ClusterMembers): Promise<void> {
     const generation = newObjectId()
-    await this.#records.put(LIST, { ...cluster, generation } satisfies SavedList)
+    const name = cluster.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD ? WIREGUARD_LIST : LIST
+    await this.#records.put(name, { ...cluster, generation } satisfies SavedList)
     for (const id of this.#changeIds) await this.#obsolete.delete(id)
     this.#changeIds.clear()
     this.#generation = generation

@@ -1,10 +1,11 @@
 import { join } from 'node:path'
-import type { ClusterMembers } from '#proto'
+import { type ClusterMembers, type DataPath, DataPathMode, type Network } from '#proto'
 import { conflict } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { isIpv4 } from '../ipam/ip.js'
 import { RecordStore } from '../record-store.js'
 import { MemberStore, NO_MEMBERS } from './member-store.js'
+import { isEncrypted } from './network-state.js'
 
 /** The port that IANA assigned to VXLAN. It is used until the managers name another. */
 const DEFAULT_DATA_PATH_PORT = 4789
@@ -13,12 +14,17 @@ const DEFAULT_DATA_PATH_PORT = 4789
 export interface Self {
   readonly nodeId: string
   readonly dataPathAddress: string
+  /** No interface had the address when the node got it: a router translates it to one of the host's. */
+  readonly isAddressMapped?: boolean
 }
 
 /** Where this node's VXLAN packets leave and arrive, and the nodes that may send them. */
 export interface Underlay {
   readonly address: string
+  readonly isAddressMapped: boolean
   readonly port: number
+  /** The MTU of the path between nodes; 0 if the cluster has none. */
+  readonly mtu: number
   readonly members: readonly string[]
 }
 
@@ -32,7 +38,7 @@ export class Membership {
   #self: Self | null = null
   #cluster = NO_MEMBERS
 
-  constructor(ctx: OverlayContext) {
+  constructor(private readonly ctx: OverlayContext) {
     const dir = join(ctx.options.root, 'cluster', 'node')
     this.#store = new RecordStore(dir, 'power', ctx.log)
     this.#members = new MemberStore(dir, ctx.log)
@@ -45,13 +51,17 @@ export class Membership {
   }
 
   async join({ nodeId, dataPathAddress }: Self): Promise<void> {
-    this.#self = { nodeId, dataPathAddress }
+    const isLocal = (await this.ctx.native.netAddresses(null)).some((a) => a.address === dataPathAddress)
+    // An address that was on an interface before is not mapped, but lost.
+    const wasLocal = this.#self?.dataPathAddress === dataPathAddress && !this.#self.isAddressMapped
+    this.#self = isLocal || wasLocal ? { nodeId, dataPathAddress } : { nodeId, dataPathAddress, isAddressMapped: true }
     await this.#store.put('self', this.#self)
   }
 
   async setMembers(members: ClusterMembers): Promise<void> {
-    this.#cluster = members
-    await this.#members.save(members)
+    // A manager that was downgraded sends no data path, which must not turn encryption off.
+    this.#cluster = { ...members, dataPath: members.dataPath ?? this.#cluster.dataPath }
+    await this.#members.save(this.#cluster)
   }
 
   /** What is on disk is the caller's to remove. */
@@ -69,11 +79,27 @@ export class Membership {
     return this.#cluster.members
   }
 
+  get dataPath(): DataPath | null {
+    return this.#cluster.dataPath
+  }
+
+  /** Whether all overlay traffic uses the tunnels. The mode arrives with the members, so no peer is known without it. */
+  get usesWireGuard(): boolean {
+    return this.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD
+  }
+
+  /** Whether the traffic of this overlay network uses the tunnels. */
+  encrypts(network: Network): boolean {
+    return this.usesWireGuard || isEncrypted(network)
+  }
+
   /** Where this node's VXLAN packets arrive, and who may send them. */
   get underlay(): Underlay {
     return {
       address: this.#self?.dataPathAddress ?? '',
+      isAddressMapped: this.#self?.isAddressMapped ?? false,
       port: this.#cluster.dataPathPort || DEFAULT_DATA_PATH_PORT,
+      mtu: this.dataPath?.mtu ?? 0,
       members: [...new Set(this.members.map((m) => m.dataPathAddress).filter(isIpv4))],
     }
   }

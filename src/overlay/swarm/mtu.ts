@@ -16,7 +16,7 @@ export interface OverlayMtus {
 
 /**
  * As with Docker, the MTU option of an overlay network says what the path between nodes carries, and containers have
- * that less what VXLAN adds. Without the option, the path's MTU is that of the interface that the packets leave by.
+ * that less what VXLAN adds. Without the option, the path's MTU is `linkMtu`.
  * `tunnelOverhead`: what encryption adds. Pure.
  */
 export function overlayMtus(n: Pick<NetworkRecord, 'options'>, linkMtu: number, tunnelOverhead = 0): OverlayMtus {

@@ -3,7 +3,7 @@ import type { OverlayContext } from '../context.js'
 import { TUNNEL_OVERHEAD } from '../encryption/wireguard-keys.js'
 import type { Tunnels } from '../encryption/wireguard-tunnels.js'
 import type { IngressMesh } from '../ingress/mesh.js'
-import { gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } from '../ingress/mesh-rules.js'
+import { type EncryptedOverlays, gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } from '../ingress/mesh-rules.js'
 import { isV6 } from '../ipam/ip.js'
 import type { Membership } from './membership.js'
 import type { Entry } from './network-entry.js'
@@ -48,8 +48,9 @@ export class SandboxProvisioner {
     // The mesh needs this node's ingress index, which the managers send with the members.
     if (ingress && index === 0) return
     const mac = ingress ? this.gateways.macOf(index) : null
-    if (isEncrypted(e.state.network)) await this.syncEncryption()
-    const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay)
+    const usesTunnels = membership.encrypts(e.state.network)
+    if (usesTunnels) await this.syncEncryption()
+    const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay, usesTunnels)
     const made = e.sandbox?.layout
     if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac || this.isResized(e)) {
       const fresh = e.wire !== null && !sameVxlanConfig(e.wire, wire)
@@ -77,22 +78,22 @@ export class SandboxProvisioner {
     return subnets(sandbox.layout.segments) !== subnets(segmentsOf(state.network))
   }
 
-  get hasEncryptedNetworks(): boolean {
-    return this.#encryptedNetworks().length > 0
+  /** The overlay traffic that has to use the tunnels. */
+  get encryptedOverlays(): EncryptedOverlays {
+    const { membership, tunnels, entries } = this.deps
+    if (membership.usesWireGuard) return { links: tunnels.links(), vnis: 'all' }
+    const encrypted = entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
+    const vnis = encrypted.flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
+    return vnis.length > 0 ? { links: tunnels.links(), vnis } : NO_ENCRYPTION
   }
 
-  /** To be called when encrypted networks were added or removed. Blocks clear text first, then sets up the tunnels. */
+  /** To be called when encrypted networks or members have changed. Blocks clear text first, then sets up the tunnels. */
   async syncEncryption(): Promise<void> {
     const { membership, mesh, tunnels } = this.deps
-    const vnis = this.#encryptedNetworks().flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
-    await mesh.secure(vnis.length > 0 ? { links: tunnels.links(), vnis } : NO_ENCRYPTION)
-    if (vnis.length === 0) return tunnels.remove()
+    await mesh.secure(this.encryptedOverlays)
+    if (this.encryptedOverlays === NO_ENCRYPTION) return tunnels.remove()
+    const mtu = (await underlayMtu(this.ctx.native, membership.underlay)) - TUNNEL_OVERHEAD
     const { members, self, underlay } = membership
-    const mtu = (await underlayMtu(this.ctx.native, self!.dataPathAddress)) - TUNNEL_OVERHEAD
-    await tunnels.ensure({ ...self!, members, dataPathPort: underlay.port, mtu })
-  }
-
-  #encryptedNetworks(): Entry[] {
-    return this.deps.entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
+    await tunnels.ensure({ nodeId: self!.nodeId, members, dataPathPort: underlay.port, mtu })
   }
 }

@@ -2,15 +2,20 @@ import type { ClusterMember } from '#proto'
 import type { NetworkRecord } from '../contract.js'
 import { type Slot, TUNNEL_OVERHEAD, tunnelAddress } from '../encryption/wireguard-keys.js'
 import type { NetNative } from '../native.js'
+import type { Underlay } from './membership.js'
 import { overlayMtus } from './mtu.js'
-import { ENCRYPTED } from './network-state.js'
 import type { VxlanConfig } from './overlay-sandbox.js'
 
-type Listings = Pick<NetNative, 'netAddresses' | 'netLinks'>
+type Listings = Pick<NetNative, 'netAddresses' | 'netLinks' | 'netRoutes'>
 
-/** The MTU of the interface that has the address. Packets to other nodes leave by it. */
-export async function underlayMtu(native: Listings, address: string): Promise<number> {
-  const dev = (await native.netAddresses(null)).find((a) => a.address === address)?.dev
+const MAIN_TABLE = 254
+
+/** The MTU of the path to other nodes: the cluster's, or else that of the interface that packets leave by. */
+export async function underlayMtu(native: Listings, { address, isAddressMapped, mtu }: Underlay): Promise<number> {
+  if (mtu > 0) return mtu
+  const dev = isAddressMapped
+    ? (await native.netRoutes(null)).find((r) => r.to === 'default' && r.table === MAIN_TABLE)?.dev
+    : (await native.netAddresses(null)).find((a) => a.address === address)?.dev
   return (dev ? (await native.netLinks(null)).find((l) => l.name === dev)?.mtu : undefined) ?? 1500
 }
 
@@ -18,16 +23,13 @@ export async function underlayMtu(native: Listings, address: string): Promise<nu
 export async function vxlanConfigOf(
   native: Listings,
   n: NetworkRecord,
-  self: { readonly address: string; readonly port: number },
+  underlay: Underlay,
+  usesTunnels: boolean,
 ): Promise<{ readonly wire: VxlanConfig; readonly packetMtu: number }> {
-  const usesEncryption = n.options[ENCRYPTED] !== undefined
-  const { devices, containers } = overlayMtus(
-    n,
-    await underlayMtu(native, self.address),
-    usesEncryption ? TUNNEL_OVERHEAD : 0,
-  )
-  // Through a tunnel, the source is the tunnel's own address.
-  return { wire: { port: self.port, local: usesEncryption ? '' : self.address, mtu: devices }, packetMtu: containers }
+  const { devices, containers } = overlayMtus(n, await underlayMtu(native, underlay), usesTunnels ? TUNNEL_OVERHEAD : 0)
+  // The route chooses the source: the tunnel's own address, or the one that a router translates.
+  const local = usesTunnels || underlay.isAddressMapped ? '' : underlay.address
+  return { wire: { port: underlay.port, local, mtu: devices }, packetMtu: containers }
 }
 
 /** Whether devices that were made with one can serve for the other. */

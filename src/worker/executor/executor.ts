@@ -53,6 +53,7 @@ export interface ExecutorModules extends PrunerModules {
     readonly ca: string
     readonly cert: string
     readonly dataPathAddress: string
+    readonly isBehindNat?: boolean
   } | null
 }
 
@@ -91,7 +92,8 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       dataPathAddress: membership?.dataPathAddress ?? '',
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],
-      isBehindNat: false,
+      isBehindNat: membership?.isBehindNat ?? false,
+      dataPath: null,
       hostRoutes: await m.engine.networks.hostRoutes(),
       gateway: m.gateway?.status ?? null,
       volumes: [],

@@ -25,9 +25,11 @@ type Policy = keyof typeof POLICIES
 export interface AllowedTraffic {
   readonly bridges: readonly BridgeState[]
   readonly relayed: readonly RelayedPort[]
-  /** The addresses of the nodes that send VXLAN packets. `dataPathPorts` has the UDP ports that they send to. */
+  /** The addresses or ranges of the nodes that send VXLAN packets. `dataPathPorts` has the UDP ports that they send to. */
   readonly members: readonly string[]
   readonly dataPathPorts: readonly number[]
+  /** The WireGuard interfaces on which such packets arrive. */
+  readonly tunnels?: readonly string[]
 }
 
 /**
@@ -89,7 +91,7 @@ export class Firewalld {
       await this.#call('policy', 'setPolicySettings', values)
       this.#sentRules.set(policy, text)
     }
-    const bridges = new Set(passes.bridges.map((b) => b.bridge))
+    const bridges = new Set([...passes.bridges.map((b) => b.bridge), ...(passes.tunnels ?? [])])
     const zones = await this.#zones()
     for (const b of this.#zonedBridges) if (!bridges.has(b)) await this.#removeFromZone(b, zones)
     for (const b of bridges) {

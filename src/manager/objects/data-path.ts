@@ -1,0 +1,77 @@
+// The rules for nodes that follow from the cluster's data path (docs/internals/overlay-networks.md, "The data path").
+import {
+  type Cluster,
+  DataPathMode,
+  type IssueNodeCertificateRequest,
+  type Node,
+  type NodeDescription,
+  NodeRole,
+} from '#proto'
+import { INSTALL_WIREGUARD } from '../../common/data-path.js'
+import { conflict, invalid, type ShoalError } from '../../common/index.js'
+import type { ReadView } from '../store/index.js'
+import { equal } from './equal.js'
+import { hostnameOf } from './nodes.js'
+
+/** A node without this feature would send overlay traffic in clear text. */
+const WIREGUARD_DATA_PATH = 'wireguard-data-path'
+
+const usesWireGuard = (cluster: Cluster | null): boolean => cluster?.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD
+
+/** @throws conflict `nodeTooOld` if a node with these features would ignore the cluster's data path */
+export function requireDataPathSupport(cluster: Cluster | null, features: readonly string[]): void {
+  if (!cluster?.dataPath || features.includes(WIREGUARD_DATA_PATH)) return
+  const option = usesWireGuard(cluster) ? '--data-path wireguard' : '--data-path-mtu'
+  throw conflict(
+    'nodeTooOld',
+    `this swarm was created with ${option}, which this node's version of Shoal does not support: upgrade Shoal on this node`,
+  )
+}
+
+/** @throws invalid or conflict, with the remedy, if the host cannot take part in the cluster's data path */
+export function checkJoiningHost(cluster: Cluster, role: NodeRole, host: IssueNodeCertificateRequest): void {
+  requireDataPathSupport(cluster, host.features)
+  if (host.isBehindNat && !usesWireGuard(cluster)) throw natNeedsWireGuard()
+  if (host.isBehindNat && role === NodeRole.MANAGER)
+    throw invalid(
+      'managerBehindNat',
+      'a manager cannot be behind NAT, because all nodes connect to it: use the worker token, or forward its ports and join with --advertise-addr instead of --behind-nat',
+    )
+  if (usesWireGuard(cluster) && !host.hasWireguard)
+    throw conflict(
+      'noWireGuard',
+      `this swarm was created with --data-path wireguard, and this host has no WireGuard: ${INSTALL_WIREGUARD}`,
+    )
+}
+
+export const natNeedsWireGuard = (): ShoalError =>
+  invalid(
+    'natNeedsWireGuard',
+    '--behind-nat needs a swarm that was created with --data-path wireguard: join from an address that all nodes can reach, such as that of a VPN, without --behind-nat',
+  )
+
+/** @throws conflict `managerBehindNat` */
+export function checkPromotion(node: Node): void {
+  if (node.description?.isBehindNat)
+    throw conflict(
+      'managerBehindNat',
+      `node ${hostnameOf(node)} is behind NAT and cannot be a manager, because all nodes connect to managers: promote another node`,
+      { node: node.id },
+    )
+}
+
+/**
+ * A node's description as it is stored: with the cluster's data path, and without keys if another node has one of them.
+ * WireGuard identifies peers by their keys, so a second peer with the same key would take over the first one's tunnel.
+ */
+export function withCheckedDataPath(view: ReadView, node: Node, reported: NodeDescription): NodeDescription {
+  const keys = reported.dataPathKeys
+  const isOwner = (other: Node): boolean =>
+    other.id !== node.id && (other.description?.dataPathKeys.some((key) => keys.includes(key)) ?? false)
+  const isTaken = keys.length > 0 && !equal(keys, node.description?.dataPathKeys) && view.list('node').some(isOwner)
+  return { ...reported, dataPath: view.cluster()?.dataPath ?? null, dataPathKeys: isTaken ? [] : keys }
+}
+
+/** The address for connections to a node's own ports. Empty if it can only be reached through the managers. */
+export const directAddressOf = (node: Node | null | undefined): string =>
+  node?.description?.isBehindNat ? '' : (node?.status?.address ?? '')
