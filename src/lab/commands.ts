@@ -11,6 +11,7 @@ import { addFault, checkEndpoints, type FaultSpec, healBetween } from './faults.
 import type { LabFile } from './file.js'
 import { Lab, requireRoot } from './lab.js'
 import { checkKernelSupport } from './links.js'
+import { checkSameNetwork } from './nat.js'
 import { type HostSpec, type LabHost, labSocket, numberedHosts, parseSubnet, planSpec, SIMULATED } from './plan.js'
 import { checkMachine, checkSubnet, DEFAULT_SUBNET, freeSubnet } from './preflight.js'
 import { ENTER, hostSteps } from './processes.js'
@@ -138,11 +139,9 @@ export async function up(f: UpFlags, output: Terminal | Print, contexts?: Contex
       if (!before.swarm) throw conflict('labExists', `lab "${name}" was created without --swarm or a file; ${again}`)
       if (subnet !== undefined && parseSubnet(subnet) !== before.subnet)
         throw conflict('subnetChanged', `lab "${name}" has the subnet ${before.subnet}, which cannot change; ${again}`)
-      await updateLab(
-        existing,
-        { plan: planSpec({ ...spec, name, subnet: before.subnet }, before.hosts), links },
-        session,
-      )
+      const plan = planSpec({ ...spec, name, subnet: before.subnet }, before.hosts)
+      checkSameNetwork(before, plan, again)
+      await updateLab(existing, { plan, links }, session)
     })
     createContext()
   } else {
@@ -467,6 +466,12 @@ export async function link(
   await checkKernelSupport([spec])
   await lab.changeFaults((faults) => addFault(faults, spec, lab.plan.hosts))
   print(`${endpointsText(spec)}: ${effectText(spec)}`)
+}
+
+/** Gives the NAT of a site another outside address, as a provider does. */
+export async function changeAddress(name: string, site: string, print: Print): Promise<void> {
+  const lab = open(name)
+  print(`the outside address of ${site} is ${await lab.exclusive(() => lab.changeOutsideAddress(site))} now`)
 }
 
 /** Removes all network faults, and thaws all hosts. */

@@ -2,17 +2,21 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, resolve } from 'node:path'
 import { stringify } from 'yaml'
+import { parseDataPathMtu, parseDataPathName } from '../common/data-path.js'
 import { invalid } from '../common/errors.js'
 import { didYouMean } from '../common/suggest.js'
 import { DocumentPath, isMapping, type Mapping, readDocuments, shown, substitute, type Tree } from '../compose/index.js'
 import { enginePath } from './binaries.js'
 import { checkEndpoints, type FaultSpec } from './faults.js'
 import { isOwnPath, OWN_DIRS } from './host-mounts.js'
+import { checkWholeSites } from './nat.js'
 import {
   checkLabName,
   checkName,
   HOSTS_MAX,
   type HostSpec,
+  type LabHost,
+  type LabPlan,
   type LabSpec,
   parseSubnet,
   planSpec,
@@ -40,7 +44,10 @@ const TOP_KEYS = [
   'subnet',
   'internet',
   'gateway',
+  'data-path',
+  'data-path-mtu',
   'hosts',
+  'sites',
   'simulated',
   'links',
   'publish',
@@ -49,7 +56,7 @@ const TOP_KEYS = [
   'secrets',
   'stacks',
 ] as const
-const HOST_KEYS = ['count', 'role', 'site', 'labels', 'cpus', 'memory', 'engine', 'settings'] as const
+const HOST_KEYS = ['count', 'role', 'site', 'mapped-address', 'labels', 'cpus', 'memory', 'engine', 'settings'] as const
 /** The lab gives these settings to each daemon as flags. */
 const OWN_SETTINGS = ['data-root', 'exec-root', 'pidfile', 'hosts', 'cgroup-parent']
 
@@ -157,7 +164,7 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     return file
   }
   // The rules about the whole lab are those of planSpec. Each is reported at the value that breaks it.
-  const checkPlan = (value: Value, spec: Pick<LabSpec, 'hosts' | 'publish' | 'simulated'>): unknown =>
+  const checkPlan = (value: Value, spec: Omit<LabSpec, 'name' | 'subnet'>): LabPlan =>
     value.check(() => planSpec({ name: 'lab', subnet: DEFAULT_SUBNET, ...spec }))
   const hosts: HostSpec[] = []
   for (const [key, value] of top.hosts!.entries())
@@ -167,14 +174,24 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     }
   if (!hosts.some((h) => h.role === 'manager')) top.hosts!.at.fail('a lab needs a host with "role: manager"')
   checkPlan(top.hosts!, { hosts })
+  const natSites = (top.sites?.entries() ?? []).flatMap(([site, value]) => {
+    if (!hosts.some((h) => h.site === site)) value.at.fail(`no host has "site: ${site}": add one, or remove the site`)
+    return value.fields(['nat']).nat?.boolean() ? [site] : []
+  })
+  const network = {
+    ...(top['data-path'] && { dataPath: top['data-path'].parse(parseDataPathName) }),
+    ...(top['data-path-mtu'] && { dataPathMtu: top['data-path-mtu'].parse(parseDataPathMtu) }),
+    ...(natSites.length > 0 && { natSites }),
+  }
+  const planned = checkPlan(top.sites ?? top.hosts!, { hosts, ...network })
   const simulated = top.simulated?.parse((text) => {
     if (/^\d+$/.test(text)) return Number(text)
     throw new Error(`invalid number of simulated workers ${JSON.stringify(text)}: use a whole number`)
   })
-  if (top.simulated) checkPlan(top.simulated, { hosts, simulated })
+  if (top.simulated) checkPlan(top.simulated, { hosts, ...network, simulated })
   const ports = top.publish?.list() ?? []
   const publish = ports.map((value) => value.parse(parsePublish))
-  for (const [i, value] of ports.entries()) checkPlan(value, { hosts, publish: publish.slice(0, i + 1) })
+  for (const [i, value] of ports.entries()) checkPlan(value, { hosts, ...network, publish: publish.slice(0, i + 1) })
   const readImage = (text: string): string => {
     if (text === '') throw new Error('expected the name of an image, or an archive')
     const isFile = looksLikeFile(text) || (existsSync(resolve(dir, text)) && statSync(resolve(dir, text)).isFile())
@@ -194,9 +211,10 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     ...(top.subnet && { subnet: top.subnet.parse(parseSubnet) }),
     internet: top.internet?.boolean() ?? false,
     ...(top.gateway?.boolean() && { gateway: true }),
+    ...network,
     hosts,
     ...(simulated && { simulated }),
-    links: (top.links?.list() ?? []).map((value) => readLink(value, hosts)),
+    links: (top.links?.list() ?? []).map((value) => readLink(value, planned.hosts)),
     publish,
     shared: (top.shared?.list() ?? []).map((value) => value.parse((text) => parseShared(text, dir))),
     images: (top.images?.list() ?? []).map((value) => value.parse(readImage)),
@@ -217,7 +235,8 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
 
 /** With `count`, the key is the prefix of numbered hosts. */
 function readHosts(key: string, value: Value, dir: string): HostSpec[] {
-  const { count, role, site, labels, cpus, memory, engine, settings } = value.fields(HOST_KEYS)
+  const fields = value.fields(HOST_KEYS)
+  const { count, role, site, labels, cpus, memory, engine, settings } = fields
   const number = count?.parse((text) => {
     if (/^\d+$/.test(text) && Number(text) <= HOSTS_MAX) return Number(text)
     throw new Error(`invalid count ${JSON.stringify(text)}: use a whole number up to ${HOSTS_MAX}`)
@@ -230,6 +249,7 @@ function readHosts(key: string, value: Value, dir: string): HostSpec[] {
   const spec = {
     role: role?.parse(parseRole) ?? defaultRole(key),
     ...(site && { site: site.text() }),
+    ...(fields['mapped-address']?.boolean() && { hasMappedAddress: true }),
     ...(labels && { labels: labels.texts() }),
     ...(cpus && { cpus: cpus.parse(parseCpus) }),
     ...(memory && { memoryBytes: memory.parse(parseMemory) }),
@@ -240,12 +260,13 @@ function readHosts(key: string, value: Value, dir: string): HostSpec[] {
   return names.map((name) => ({ name, ...spec }))
 }
 
-function readLink(value: Value, hosts: readonly HostSpec[]): FaultSpec {
+function readLink(value: Value, hosts: readonly LabHost[]): FaultSpec {
   const fields = value.fields(['between', 'one-way', ...LINK_KEYS])
   const [from, to, ...more] = (fields.between?.list() ?? []).map((group) => group.text().split(','))
   if (!fields.between || !from || !to || more.length > 0)
     return (fields.between ?? value).at.fail('a link needs two hosts or sites, such as "between: [a, b]"')
   fields.between.check(() => checkEndpoints({ from, to }, hosts))
+  fields.between.check(() => checkWholeSites([{ from, to }], hosts))
   const properties = LINK_KEYS.flatMap((key) => fields[key]?.parse((text) => parseImpairment({ [key]: text })) ?? [])
   if (properties.length === 0) value.at.fail(`a link needs at least one of ${LINK_KEYS.join(', ')}`)
   return { from, to, oneWay: fields['one-way']?.boolean() ?? false, impairment: Object.assign({}, ...properties) }
@@ -268,9 +289,10 @@ function parseShared(text: string, dir: string): SharedDirectory {
 
 /** The file that describes a lab as it is, with its links. Partitions are not part of a file. */
 export function labFileText({ plan, faults }: LabRecord, labEngine: string | undefined): string {
-  const hosts = plan.hosts.map(({ name, role, site, labels, cpus, memoryBytes, engine = labEngine, settings }) => {
+  const hosts = plan.hosts.map((host) => {
+    const { name, role, site, hasMappedAddress, labels, cpus, memoryBytes, engine = labEngine, settings } = host
     const memory = memoryBytes && (memoryBytes % 2 ** 20 === 0 ? `${memoryBytes / 2 ** 20}m` : memoryBytes)
-    return [name, { role, site, labels, cpus, memory, engine, settings }]
+    return [name, { role, site, 'mapped-address': hasMappedAddress, labels, cpus, memory, engine, settings }]
   })
   const links = faults.flatMap(({ from, to, oneWay, impairment }) =>
     impairment
@@ -280,6 +302,7 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
   const secrets = Object.entries(plan.secrets ?? {}).map(([name, file]) => [name, file ? { file } : { random: true }])
   const sections = {
     hosts: Object.fromEntries(hosts),
+    sites: Object.fromEntries(plan.hosts.flatMap((h) => (h.natAddress ? [[h.site, { nat: true }]] : []))),
     links,
     publish: plan.publish?.map(publishText),
     shared: plan.shared?.map(({ source, target }) => (source ? `${source}:${target}` : target)),
@@ -293,6 +316,8 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
     subnet: plan.subnet,
     internet: plan.internet || undefined,
     gateway: plan.gateway,
+    'data-path': plan.dataPath,
+    'data-path-mtu': plan.dataPathMtu,
     simulated: plan.simulated || undefined,
     ...Object.fromEntries(used),
   }

@@ -23,11 +23,15 @@ import {
   unmountRun,
 } from './kernel.js'
 import { applyFaults, removeHostRules } from './links.js'
+import { checkWholeSites, withNextOutsideAddress } from './nat.js'
 import {
   checkNetnsFree,
   connectHost,
+  connectRouter,
   createSwitch,
   disconnectHost,
+  disconnectRouter,
+  netnsNames,
   removeNetworks,
   setDefaultRoute,
   setLinkUp,
@@ -58,6 +62,7 @@ import {
   withFileLock,
   writeRecord,
 } from './record.js'
+import { replaceOutsideAddress, routerOf, routersOf } from './router.js'
 import { applySimulated } from './simulated.js'
 import { workerNumber } from './simulator-files.js'
 import { formSwarm } from './swarm.js'
@@ -130,7 +135,7 @@ export class Lab {
     const { plan } = initial
     requireRoot()
     Lab.checkNameFree(plan.name)
-    checkNetnsFree([plan.switchNetns, ...plan.hosts.map((h) => h.netns)])
+    checkNetnsFree(netnsNames(plan))
     const lab = new Lab({ ...EMPTY_STATE, ...initial, creator: processId(process.pid) }, clock, true)
     try {
       await unmountBelow(plan.dir)
@@ -321,6 +326,8 @@ export class Lab {
   changeFaults(change: (faults: readonly Fault[]) => readonly Fault[]): Promise<void> {
     return this.update(async (before) => {
       const after = { ...before, faults: change(before.faults) }
+      const changed = after.faults.filter((fault) => !before.faults.includes(fault))
+      checkWholeSites(changed, before.plan.hosts)
       if (!this.isRunning) return after
       await applyFaults(before, after).catch(async (e: unknown) => {
         await applyFaults(after, before).catch(() => {}) // the first error is the one to report
@@ -328,6 +335,21 @@ export class Lab {
       })
       return after
     })
+  }
+
+  /** Gives the NAT of a site another outside address, and returns it. The NAT forgets all its connections. */
+  async changeOutsideAddress(site: string): Promise<string> {
+    const isInSite = (host: LabHost): boolean => host.site === site
+    await this.update(async (before) => {
+      const after = { ...before, plan: withNextOutsideAddress(before.plan, site) }
+      if (!this.isRunning) return after
+      const host = after.plan.hosts.find(isInSite)!
+      await replaceOutsideAddress(routerOf(before.plan, before.plan.hosts.find(isInSite)!)!, host.natAddress!)
+      await setDefaultRoute(after.plan, host)
+      await applyFaults(before, after)
+      return after
+    })
+    return this.plan.hosts.find(isInSite)!.natAddress!
   }
 
   // ------------------------------------------------------------------------------------------------ the whole lab
@@ -351,12 +373,14 @@ export class Lab {
   async replan(plan: LabPlan): Promise<void> {
     const before = this.plan
     const { added, removed } = diffHosts(before, plan)
-    checkNetnsFree(added.map((h) => h.netns))
+    checkNetnsFree(netnsNames(plan).filter((name) => !netnsNames(before).includes(name)))
     // Resources are released before the record forgets them, and created after it names them.
     for (const p of before.publish ?? [])
       if (!plan.publish?.some((q) => publishText(q) === publishText(p))) await unpublishPort(before, p, this.clock)
     if (before.internet && !plan.internet) await disconnectInternet(before, this.clock)
     for (const host of removed) await this.#deleteHost(host)
+    for (const router of routersOf(before))
+      if (!netnsNames(plan).includes(router.netns)) await disconnectRouter(before, router)
     for (const host of before.hosts) await unmountUnshared(host, before, plan)
     await this.update(async (record) => {
       const faults = pruneFaults(record.faults, plan.hosts)
@@ -441,6 +465,7 @@ export class Lab {
       if (isNew) {
         await rm(join(plan.dir, NETWORK_READY), { force: true })
         await createSwitch(plan)
+        for (const router of routersOf(plan)) await connectRouter(plan, router)
       }
       const missing = plan.hosts.filter((h) => isNew || !hasNetns(h.netns))
       for (const host of missing) await connectHost(plan, host)

@@ -6,6 +6,7 @@ import { unimplemented } from '../common/errors.js'
 import { onPath } from './binaries.js'
 import { type Direction, directions, type FaultSpec } from './faults.js'
 import { netnsPath, run } from './kernel.js'
+import { betweenPorts, switchPorts } from './nat.js'
 import { native } from './native.js'
 import { portName } from './network.js'
 import type { LabHost, LabPlan } from './plan.js'
@@ -45,10 +46,13 @@ export function faultRules(all: readonly Direction[]): string {
   return [`add table ${TABLE}`, `delete table ${TABLE}`, ...(rules.length > 0 ? table : []), ''].join('\n')
 }
 
+/** A port of the switch, with the source address of its packets. */
+type Port = Pick<LabHost, 'name' | 'address'>
+
 const hasDelay = (d: Direction): boolean => Boolean(d.delayMs || d.jitterMs)
 
 /** The tc commands for the port of a receiver, with a class for each sender whose packets are shaped; pure. */
-export function queueCommands(receiver: LabHost, all: readonly Direction[], hosts: readonly LabHost[]): string[] {
+export function queueCommands(receiver: Port, all: readonly Direction[], hosts: readonly Port[]): string[] {
   const dev = `dev ${portName(receiver.name)}`
   const shaped = all.filter((d) => d.to === receiver.name && (d.bitsPerSecond || hasDelay(d)))
   const classes = shaped.flatMap((d) => {
@@ -124,15 +128,17 @@ export async function applyFaults(before: FaultState, after: FaultState): Promis
       segments,
     )
   }
-  const commands = hosts.flatMap((host) => {
-    const wanted = queueCommands(host, now, hosts)
-    if (wanted.join() === queueCommands(host, old, before.plan.hosts).join()) return []
+  const [oldPorts, ports] = [switchPorts(before.plan.hosts), switchPorts(hosts)]
+  const [oldOnSwitch, onSwitch] = [betweenPorts(old, before.plan.hosts), betweenPorts(now, hosts)]
+  const commands = ports.flatMap((port) => {
+    const wanted = queueCommands(port, onSwitch, ports)
+    if (wanted.join() === queueCommands(port, oldOnSwitch, oldPorts).join()) return []
     // Deleting fails if there is no queue, and replacing does not.
-    const root = `dev ${portName(host.name)} root`
+    const root = `dev ${portName(port.name)} root`
     return [`qdisc replace ${root} handle 2: pfifo`, `qdisc del ${root}`, ...wanted]
   })
   if (commands.length > 0) await runTc(after.plan, commands)
-  await native().netNft(netnsPath(switchNetns), faultRules(now))
+  await native().netNft(netnsPath(switchNetns), faultRules(onSwitch))
 }
 
 async function runTc(plan: LabPlan, commands: readonly string[]): Promise<void> {

@@ -2,7 +2,8 @@ import { mkdir } from 'node:fs/promises'
 import { conflict } from '../common/errors.js'
 import { hasNetns, NETNS_DIR, netnsPath } from './kernel.js'
 import { native } from './native.js'
-import { type LabHost, type LabPlan, switchAddress } from './plan.js'
+import { type LabHost, type LabPlan, lastByte, switchAddress } from './plan.js'
+import { configureRouter, insideAddress, OUTSIDE, type Router, routerOf, routersOf } from './router.js'
 
 /** The name of a host's port on the switch. */
 export const portName = (host: string): string => `v-${host}`
@@ -39,43 +40,78 @@ export async function createSwitch(plan: LabPlan): Promise<void> {
   await native().netSysctl(netns, { 'net.ipv4.icmp_ratemask': '0' })
 }
 
-/** Creates the network namespace of a host, and connects it to the switch with a veth pair. The port stays down. */
-export async function connectHost(plan: LabPlan, host: LabHost): Promise<void> {
-  const netns = await replaceNetns(host.netns)
-  const name = portName(host.name)
-  // The MAC address follows from the IP address, so that ARP caches stay right when a host replaces another.
-  const peerMac = `02:53:00:00:00:${Number(host.address.split('.')[3]).toString(16).padStart(2, '0')}`
+/** The MAC address follows from the IP address, so that ARP caches stay right when a host replaces another. */
+const macFor = (address: string): string => `02:53:00:00:00:${lastByte(address).toString(16).padStart(2, '0')}`
+
+/** The namespace with the bridge that a host is connected to: its router's, or the switch's. */
+const bridgeNetns = (plan: LabPlan, host: LabHost): string => netnsPath(routerOf(plan, host)?.netns ?? plan.switchNetns)
+
+/** Creates a router, and connects it to the switch. */
+export async function connectRouter(plan: LabPlan, router: Router): Promise<void> {
+  const peerNetns = await replaceNetns(router.netns)
+  const name = portName(router.name)
+  // A NAT's address changes, and another may get it.
+  const mac = router.mapsTo ? { peerMac: macFor(router.outsideAddress) } : {}
   await native().netLink(netnsPath(plan.switchNetns), [
     { op: 'linkDel', name, tolerate: ['ENODEV'] },
-    { op: 'linkAdd', name, kind: 'veth', peerName: 'eth0', peerMac, peerNetns: netns },
+    { op: 'linkAdd', name, kind: 'veth', peerName: OUTSIDE, peerNetns, ...mac },
+    { op: 'linkSet', name, master: 'br0', up: true },
+  ])
+  await configureRouter(plan, router)
+}
+
+/** Creates the network namespace of a host, and connects it with a veth pair. The port stays down. */
+export async function connectHost(plan: LabPlan, host: LabHost): Promise<void> {
+  const router = routerOf(plan, host)
+  if (router && !hasNetns(router.netns)) await connectRouter(plan, router)
+  const netns = await replaceNetns(host.netns)
+  const name = portName(host.name)
+  await native().netLink(bridgeNetns(plan, host), [
+    { op: 'linkDel', name, tolerate: ['ENODEV'] },
+    { op: 'linkAdd', name, kind: 'veth', peerName: 'eth0', peerMac: macFor(host.address), peerNetns: netns },
     { op: 'linkSet', name, master: 'br0' },
   ])
   await native().netLink(netns, [
-    { op: 'addrAdd', dev: 'eth0', address: host.address, prefix: 24 },
+    { op: 'addrAdd', dev: 'eth0', address: host.privateAddress ?? host.address, prefix: 24 },
     { op: 'linkSet', name: 'eth0', up: true },
   ])
   await setDefaultRoute(plan, host)
 }
 
 /** Routes a host's other traffic to the machine if the lab has internet access, else to the switch. */
-export const setDefaultRoute = (plan: LabPlan, host: LabHost): Promise<void> =>
-  native().netLink(netnsPath(host.netns), [
-    { op: 'routeReplace', to: 'default', via: plan.internet ? uplinkAddress(plan) : switchAddress(plan) },
-  ])
+export async function setDefaultRoute(plan: LabPlan, host: LabHost): Promise<void> {
+  const route = (netns: string, via: string): Promise<void> =>
+    native().netLink(netnsPath(netns), [{ op: 'routeReplace', to: 'default', via }])
+  const router = routerOf(plan, host)
+  if (router) await route(host.netns, insideAddress(plan))
+  await route((router ?? host).netns, plan.internet ? uplinkAddress(plan) : switchAddress(plan))
+}
 
 /** Removes the network namespace of a host, and its port. */
 export async function disconnectHost(plan: LabPlan, host: LabHost): Promise<void> {
-  await native().netLink(netnsPath(plan.switchNetns), [
-    { op: 'linkDel', name: portName(host.name), tolerate: ['ENODEV'] },
-  ])
+  await native().netLink(bridgeNetns(plan, host), [{ op: 'linkDel', name: portName(host.name), tolerate: ['ENODEV'] }])
   await native().netnsDelete(netnsPath(host.netns))
 }
 
-/** Sets a host's port on the switch up or down. */
+/** Removes a router, and its port on the switch. */
+export async function disconnectRouter(plan: LabPlan, router: Router): Promise<void> {
+  await native().netLink(netnsPath(plan.switchNetns), [
+    { op: 'linkDel', name: portName(router.name), tolerate: ['ENODEV'] },
+  ])
+  await native().netnsDelete(netnsPath(router.netns))
+}
+
+/** Sets a host's port up or down. */
 export const setLinkUp = (plan: LabPlan, host: LabHost, up: boolean): Promise<void> =>
-  native().netLink(netnsPath(plan.switchNetns), [{ op: 'linkSet', name: portName(host.name), up }])
+  native().netLink(bridgeNetns(plan, host), [{ op: 'linkSet', name: portName(host.name), up }])
+
+/** The names of a lab's network namespaces. */
+export const netnsNames = (plan: LabPlan): string[] => [
+  plan.switchNetns,
+  ...[...routersOf(plan), ...plan.hosts].map(({ netns }) => netns),
+]
 
 /** Removes the network namespaces of a lab, and with them their interfaces. */
 export async function removeNetworks(plan: LabPlan): Promise<void> {
-  for (const name of [plan.switchNetns, ...plan.hosts.map((h) => h.netns)]) await native().netnsDelete(netnsPath(name))
+  for (const name of netnsNames(plan)) await native().netnsDelete(netnsPath(name))
 }

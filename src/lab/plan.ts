@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import type { DataPathName } from '../common/data-path.js'
 import { invalid } from '../common/errors.js'
 import { workerNumber } from './simulator-files.js'
 
@@ -11,6 +12,8 @@ export interface HostSpec {
   readonly role: (typeof ROLES)[number]
   /** A group of hosts that faults can name. It is also the node label `site`. */
   readonly site?: string
+  /** Whether a router maps its address to a private one on its interface, as clouds do. */
+  readonly hasMappedAddress?: boolean
   readonly labels?: Readonly<Record<string, string>>
   readonly cpus?: number
   readonly memoryBytes?: number
@@ -22,7 +25,12 @@ export interface HostSpec {
 
 /** One host of a lab. */
 export interface LabHost extends HostSpec {
+  /** The address that it advertises. Behind NAT, that is a private one. */
   readonly address: string
+  /** With a mapped address: the one on its interface. */
+  readonly privateAddress?: string
+  /** Behind NAT: the outside address of its site. */
+  readonly natAddress?: string
   readonly netns: string
   readonly socket: string
   readonly dataRoot: string
@@ -58,6 +66,11 @@ export interface LabFeatures {
   readonly isolated?: boolean
   /** Whether the lab joins its hosts to a swarm. */
   readonly swarm?: boolean
+  /** The options of `swarm init`. */
+  readonly dataPath?: DataPathName
+  readonly dataPathMtu?: number
+  /** The sites that are behind NAT. */
+  readonly natSites?: readonly string[]
   /** The number of simulated workers in the swarm. */
   readonly simulated?: number
   readonly internet?: boolean
@@ -111,6 +124,7 @@ export const SIMULATED_MAX = 10_000
 export const SIMULATED = 'simulated'
 /** The last byte of the first host's address. */
 export const FIRST_HOST = 11
+const NAT_SITES_MAX = 20
 
 /** The directory of a lab. */
 export const labDir = (name: string): string => join(LABS_DIR, name)
@@ -124,6 +138,14 @@ export const labCgroup = (name: string): string => `/shoal-lab/${cgroupName(name
 export const labSocket = (name: string): string => join(labDir(name), 'shoal.sock')
 /** The address of the switch, on which registry and name server listen. */
 export const switchAddress = (plan: LabPlan): string => `${plan.subnet}.254`
+
+/** The first three bytes of the networks behind routers. As with real ones, all have the same. */
+export const privateSubnet = (subnet: string): string => (subnet === '192.168.1' ? '192.168.2' : '192.168.1')
+/** The outside addresses that NATs can have. They follow those of hosts, and some are always free. */
+export const outsideAddresses = (subnet: string): string[] =>
+  Array.from({ length: 2 * NAT_SITES_MAX }, (_, i) => `${subnet}.${FIRST_HOST + HOSTS_MAX + i}`)
+/** The last byte of an address. That of a host is unique in its lab. */
+export const lastByte = (address: string): number => Number(address.split('.')[3])
 
 /** Host names that the lab uses for its own namespaces, directories and cgroups. */
 const RESERVED = ['sw', 'registry', 'shared', 'snapshots', 'tasks']
@@ -184,25 +206,36 @@ export function planSpec(spec: LabSpec, existing: readonly LabHost[] = []): LabP
   checkLabName(spec.name)
   checkHosts(spec)
   checkSimulated(spec)
+  checkNat(spec)
   const subnet = parseSubnet(spec.subnet)
   const dir = labDir(spec.name)
-  const free = Array.from({ length: HOSTS_MAX }, (_, i) => `${subnet}.${FIRST_HOST + i}`).filter(
-    (address) => !existing.some((h) => h.address === address),
+  const free = Array.from({ length: HOSTS_MAX }, (_, i) => FIRST_HOST + i).filter(
+    (byte) => !existing.some((h) => lastByte(h.address) === byte),
   )
-  const hosts = spec.hosts.map((host): LabHost => {
-    const address = existing.find((h) => h.name === host.name)?.address ?? free.shift()
-    if (!address) throw invalid('badLabSize', `no address is free for host ${host.name}: remove other hosts first`)
-    return {
+  const natAddresses = new Map(existing.flatMap((h) => (h.natAddress ? [[h.site, h.natAddress]] : [])))
+  const freeOutside = outsideAddresses(subnet).filter((address) => !existing.some((h) => h.natAddress === address))
+  const addressesOf = (host: HostSpec): Pick<LabHost, 'address' | 'privateAddress' | 'natAddress'> => {
+    const old = existing.find((h) => h.name === host.name)
+    const byte = old ? lastByte(old.address) : free.shift()
+    if (!byte) throw invalid('badLabSize', `no address is free for host ${host.name}: remove other hosts first`)
+    const [address, privateAddress] = [`${subnet}.${byte}`, `${privateSubnet(subnet)}.${byte}`]
+    if (host.hasMappedAddress) return { address, privateAddress }
+    if (!isBehindNat(spec, host)) return { address }
+    if (!natAddresses.has(host.site)) natAddresses.set(host.site, freeOutside.shift()!)
+    return { address: privateAddress, natAddress: natAddresses.get(host.site) }
+  }
+  const hosts = spec.hosts.map(
+    (host): LabHost => ({
       ...host,
-      address,
+      ...addressesOf(host),
       netns: `${spec.name}-${host.name}`,
       socket: join(dir, host.name, 'shoal.sock'),
       dataRoot: join(dir, host.name, 'data'),
       execRoot: join(dir, host.name, 'run'),
       log: join(dir, host.name, 'shoald.log'),
       cgroup: `${labCgroup(spec.name)}/${cgroupName(host.name)}`,
-    }
-  })
+    }),
+  )
   return { ...spec, dir, subnet, switchNetns: `${spec.name}-sw`, registry: `${subnet}.254:5000`, hosts }
 }
 
@@ -225,12 +258,31 @@ function checkHosts({ hosts, publish = [] }: LabSpec): void {
   }
 }
 
-function checkSimulated({ hosts, simulated = 0 }: LabSpec): void {
+function checkSimulated({ hosts, simulated = 0, dataPath }: LabSpec): void {
+  if (simulated > 0 && dataPath === 'wireguard')
+    throw invalid('simulatedWorker', 'simulated workers have no WireGuard: leave out them or "data-path: wireguard"')
   if (!Number.isInteger(simulated) || simulated < 0 || simulated > SIMULATED_MAX)
     throw invalid('badLabSize', `a lab has up to ${SIMULATED_MAX} simulated workers; asked for ${simulated}`)
   const taken = hosts.find((h) => h.name === SIMULATED || workerNumber(h.name) !== null)
   if (taken && simulated > 0)
     throw invalid('badName', `host name "${taken.name}" is reserved in a lab with simulated workers: choose another`)
+}
+
+const isBehindNat = ({ natSites }: LabSpec, { site }: HostSpec): boolean =>
+  site !== undefined && (natSites?.includes(site) ?? false)
+
+function checkNat(spec: LabSpec): void {
+  if ((spec.natSites?.length ?? 0) > NAT_SITES_MAX)
+    throw invalid('badLabSize', `a lab has up to ${NAT_SITES_MAX} sites behind NAT; asked for ${spec.natSites!.length}`)
+  for (const { name, site, role, hasMappedAddress } of spec.hosts.filter((h) => isBehindNat(spec, h))) {
+    const refuse = (why: string): never => {
+      throw invalid('behindNat', `host ${name} is behind the NAT of ${site}, ${why}`)
+    }
+    if (role === 'manager') refuse('and a manager cannot be: move it to another site, or make it a worker')
+    if (hasMappedAddress) refuse('and cannot have a mapped address too: remove one')
+    if (role === 'worker' && spec.dataPath !== 'wireguard') refuse('which needs "data-path: wireguard"')
+    if (spec.publish?.some((p) => p.host === name)) refuse('so its ports cannot be published: name another host')
+  }
 }
 
 /** The node labels of a host, with that of its site. */

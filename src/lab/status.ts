@@ -47,6 +47,9 @@ function table(rows: readonly (readonly string[])[]): string[] {
 
 const stateOf = (lab: Lab, host: LabHost): string => (lab.isFrozen(host) ? 'frozen' : lab.isUp(host) ? 'up' : 'down')
 
+const routerText = ({ natAddress, privateAddress }: LabHost): string =>
+  natAddress ? `nat:${natAddress}` : privateAddress ? `mapped:${privateAddress}` : ''
+
 /** "partition", or "delay 80ms, loss 2%". */
 export const effectText = ({ impairment }: Pick<Fault, 'impairment'>): string =>
   impairment === null
@@ -80,6 +83,7 @@ export async function listLines(lab: Lab): Promise<string[]> {
   const raft = await Promise.all(hosts.map((h) => raftStatus(lab, h)))
   const optional = [
     ['SITE', ...hosts.map((h) => h.site ?? '')],
+    ['ROUTER', ...hosts.map(routerText)],
     ['RAFT', ...raft.map((status) => status?.Role ?? '')],
   ].filter((column) => column.slice(1).some(Boolean))
   const rows = [

@@ -1,5 +1,5 @@
 // Makes the swarm on a lab's hosts match the plan, through the Engine API.
-import { unavailable } from '../common/errors.js'
+import { ShoalError, unavailable, unimplemented } from '../common/errors.js'
 import { call } from './api-client.js'
 import type { Lab } from './lab.js'
 import { type LabHost, type LabPlan, nodeLabels } from './plan.js'
@@ -10,6 +10,8 @@ type Print = (line: string) => void
 export const SWARM_PORT = 2377
 /** Five years instead of 90 days, so that a stopped lab or an old snapshot starts without `swarm recover`. */
 const CERT_EXPIRY_NS = 5 * 365 * 24 * 3600e9
+/** The status of a refusal that another attempt does not change. */
+const CONFLICT = 409
 const QUERY = { timeoutMs: 15_000 }
 
 interface SwarmInfo {
@@ -17,6 +19,7 @@ interface SwarmInfo {
   readonly LocalNodeState: string
   readonly ControlAvailable: boolean
   readonly Error: string
+  readonly DataPath?: string
 }
 
 interface Node {
@@ -93,7 +96,7 @@ export async function formSwarm(lab: Lab, before: LabPlan, print: Print, only?: 
   const infos = await swarmInfos(lab, up)
   const isInactive = (h: LabHost): boolean => infos.get(h.name)!.LocalNodeState === 'inactive'
   const isNew = only === undefined && up.every((h) => h.role === 'none' || isInactive(h))
-  let manager = isNew ? await initSwarm(members, print) : await findManager(lab, up)
+  let manager = isNew ? await initSwarm(lab.plan, members, print) : await findManager(lab, up)
   if (!manager) throw unavailable('noManager', 'no manager of the swarm is up: start one, then try again')
   await joinAll(
     lab,
@@ -127,11 +130,17 @@ export async function formSwarm(lab: Lab, before: LabPlan, print: Print, only?: 
 
 const addresses = (host: LabHost): object => ({ ListenAddr: `0.0.0.0:${SWARM_PORT}`, AdvertiseAddr: host.address })
 
-async function initSwarm(hosts: readonly LabHost[], print: Print): Promise<LabHost | null> {
+async function initSwarm(plan: LabPlan, hosts: readonly LabHost[], print: Print): Promise<LabHost | null> {
   const first = hosts.find((h) => h.role === 'manager')
   if (!first) return null
   const Spec = { CAConfig: { NodeCertExpiry: CERT_EXPIRY_NS } }
-  await call(first.socket, 'POST', '/swarm/init', { body: { ...addresses(first), Spec } })
+  const body = { ...addresses(first), Spec, DataPath: plan.dataPath, DataPathMTU: plan.dataPathMtu }
+  await call(first.socket, 'POST', '/swarm/init', { body })
+  if ((plan.dataPath === 'wireguard' || plan.dataPathMtu) && !(await swarmInfo(first)).DataPath)
+    throw unimplemented(
+      'noDataPath',
+      `the engine of ${first.name} ignores data-path and data-path-mtu: use a newer one`,
+    )
   print(`${first.name} created the swarm`)
   return first
 }
@@ -145,14 +154,20 @@ async function joinAll(lab: Lab, manager: LabHost, hosts: readonly LabHost[], pr
   )
   const join = async (host: LabHost): Promise<void> => {
     const JoinToken = host.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker
-    const body = { ...addresses(host), RemoteAddrs: [`${manager.address}:${SWARM_PORT}`], JoinToken }
+    const BehindNAT = host.natAddress ? true : undefined
+    const body = { ...addresses(host), RemoteAddrs: [`${manager.address}:${SWARM_PORT}`], JoinToken, BehindNAT }
     // On a busy machine a join can time out, and may still complete in the background.
-    await until(`${host.name} has joined the swarm`, lab.clock, async () => {
-      await call(host.socket, 'POST', '/swarm/join', { body }).catch(async (e: unknown) => {
-        if ((await swarmInfo(host)).LocalNodeState !== 'active') throw e
-      })
-      return true
-    })
+    const outcome = await until(`${host.name} has joined the swarm`, lab.clock, () =>
+      call(host.socket, 'POST', '/swarm/join', { body }).then(
+        () => 'joined',
+        async (e: unknown) => {
+          if ((await swarmInfo(host)).LocalNodeState === 'active') return 'joined'
+          if (e instanceof ShoalError && e.fields.status === CONFLICT) return e
+          throw e
+        },
+      ),
+    )
+    if (outcome instanceof ShoalError) throw outcome
     print(`${host.name} joined`)
   }
   // Raft changes its membership by one manager at a time.

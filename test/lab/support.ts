@@ -57,7 +57,7 @@ export class LabCommand {
     const netns = existsSync('/run/netns') ? readdirSync('/run/netns') : []
     return [
       ...mountPoints().filter((m) => m.startsWith(`/var/lib/shoal-lab/${this.name}/`)),
-      ...netns.filter((name) => name.startsWith(`${this.name}-`)),
+      ...netns.filter((name) => name.startsWith(`${this.name}-`) || name.startsWith(`${this.name}_`)),
       ...cgroupRoots()
         .map((root) => join(root, 'shoal-lab', this.name))
         .filter((dir) => existsSync(dir)),

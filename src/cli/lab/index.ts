@@ -216,6 +216,10 @@ function registerFaults({ named, print }: Scope): void {
       (await commands()).link(o.name, [a, b], o, print),
     )
 
+  named('change-address', 'Give the NAT of a site another outside address, which ends its connections')
+    .argument('<site>')
+    .action(async (site: string, o: Named) => (await commands()).changeAddress(o.name, site, print))
+
   named('heal', 'Remove all faults, the one with an ID, or those of a group or between two')
     .argument('[id-or-group]')
     .argument('[other]')
