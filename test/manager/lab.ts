@@ -12,6 +12,7 @@ import {
   ClusterSpec,
   ContainerSpec,
   CreateRequest,
+  type DataPath,
   Dispatcher,
   GetRequest,
   ListRequest,
@@ -76,14 +77,14 @@ export class ManagerLab {
 
   private constructor(readonly dir: string) {}
 
-  static async create(count = 1, spec: Partial<ClusterSpec> = {}): Promise<ManagerLab> {
+  static async create(count = 1, spec: Partial<ClusterSpec> = {}, dataPath?: DataPath): Promise<ManagerLab> {
     const lab = new ManagerLab(await mkdtemp(join(tmpdir(), 'manager-test-')))
-    await lab.#first(spec)
+    await lab.#first(spec, dataPath)
     for (let i = 1; i < count; i++) await lab.join()
     return lab
   }
 
-  async #first(spec: Partial<ClusterSpec>): Promise<void> {
+  async #first(spec: Partial<ClusterSpec>, dataPath?: DataPath): Promise<void> {
     const root = await this.ca.createRoot()
     const identity = await this.ca.issueFirst(root, {
       clusterId: this.clusterId,
@@ -94,6 +95,7 @@ export class ManagerLab {
       defaultAddressPool: [],
       subnetSize: 0,
       dataPathPort: 0,
+      dataPath,
       spec: ClusterSpec.create({ taskHistoryRetentionLimit: 5, ...spec }),
       availability: 0 as const,
     }

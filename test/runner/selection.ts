@@ -26,6 +26,7 @@ const LONGEST = [
   'integration/compose',
   'integration/buildkit',
   'integration/lab-file',
+  'integration/data-path',
   'docs/manual',
   'integration/docker-walk',
   'integration/docker-walk-swarm',

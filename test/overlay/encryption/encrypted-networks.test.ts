@@ -1,8 +1,8 @@
 // Encrypted networks of two nodes on a virtual clock. The test is the manager, and records what the kernel is told.
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { ClusterMember, NetworkEndpoint } from '#proto'
+import { ClusterMember, type DataPath, DataPathMode, NetworkEndpoint } from '#proto'
 import { KeyedMutex, nullLogger } from '../../../src/common/index.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import { generateKey, type Key, SLOTS, slotAt, tunnelAddress } from '../../../src/overlay/encryption/wireguard-keys.js'
@@ -37,6 +37,8 @@ class TestNode {
   networks!: ClusterNetworks
   /** Where the VXLAN device sends frames for the other node. */
   destination = ''
+  /** The host's interfaces, with their MTUs. */
+  readonly links = new Map<string, number>()
   readonly #locks = new KeyedMutex()
 
   constructor(
@@ -52,12 +54,18 @@ class TestNode {
   /** Starts the daemon, or restarts it. */
   async start(): Promise<void> {
     await this.networks?.stop(true)
-    const netLink = async (_netns: string | null, operations: readonly LinkOperation[]): Promise<void> => {
-      for (const o of operations) if (o.op === 'fdbReplace') this.destination = o.dst ?? ''
+    const netLink = async (netns: string | null, operations: readonly LinkOperation[]): Promise<void> => {
+      for (const o of operations) {
+        if (o.op === 'fdbReplace') this.destination = o.dst ?? ''
+        if (netns === null && o.op === 'linkSet' && o.mtu) this.links.set(o.name, o.mtu)
+        if (netns === null && o.op === 'linkDel') this.links.delete(o.name)
+      }
     }
+    const netLinks = async (netns: string | null): Promise<object[]> =>
+      netns === null ? [...this.links.keys()].map((name) => ({ name, alias: '', up: true })) : []
     const ctx = {
       options: overlayOptions({ root: this.dir, runDir: this.dir }),
-      native: { netLink, netLinks: none, netAddresses: none, netNeighbours: none, netRoutes: none, netnsDelete: done },
+      native: { netLink, netLinks, netAddresses: none, netNeighbours: none, netRoutes: none, netnsDelete: done },
       fastPath: { reconcile: done, forget() {} },
       log: nullLogger,
       locks: this.#locks,
@@ -100,17 +108,17 @@ class TestNode {
   }
 }
 
-async function cluster(t: ExecutionContext, { ingress = false } = {}) {
+async function cluster(t: ExecutionContext, { ingress = false, dataPath = null as DataPath | null } = {}) {
   const clock = new FakeClock()
   const a = new TestNode(1, await temporaryDir(t), clock)
   const b = new TestNode(2, await temporaryDir(t), clock)
   const nodes = [a, b]
   /** What the managers do while they have a quorum. */
-  const distributeKeys = async (): Promise<void> => {
+  const distributeKeys = async (path = dataPath): Promise<void> => {
     const members: ClusterMember[] = []
     for (const n of nodes)
       members.push(ClusterMember.create({ ...n.self, ingressIndex: n.index, dataPathKeys: await n.keys() }))
-    for (const n of nodes) await n.networks.applyMembers({ members, dataPathPort: 4789, dataPath: null })
+    for (const n of nodes) await n.networks.applyMembers({ members, dataPathPort: 4789, dataPath: path })
   }
   const nextHour = async (): Promise<void> => {
     await clock.advance(HOUR)
@@ -121,7 +129,7 @@ async function cluster(t: ExecutionContext, { ingress = false } = {}) {
   const endpoints = nodes.map((n) =>
     NetworkEndpoint.create({ id: `task${n.index}`, nodeId: n.self.nodeId, address: `10.0.1.1${n.index}` }),
   )
-  const update = fullUpdate(overlayNetwork({ encrypted: true, ingress }), 1, { endpoints })
+  const update = fullUpdate(overlayNetwork({ encrypted: dataPath === null, ingress }), 1, { endpoints })
   for (const n of nodes) await n.networks.applyNetworkUpdate(update)
   // The slot changes a second after the full hour.
   await clock.advance(HOUR - (clock.now() % HOUR) + HOUR / 2)
@@ -193,4 +201,41 @@ run('an encrypted ingress network sends to the tunnel addresses of other nodes',
     await nextHour()
     t.is(a.destination, tunnelAddress(b.index, slotAt(clock.now())), `hour ${hour}`)
   }
+})
+
+const WIREGUARD = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
+
+run(
+  'with the WireGuard data path, a plain network uses the tunnels, also after a restart without managers',
+  async (t) => {
+    const { a, b, clock, distributeKeys } = await cluster(t, { dataPath: WIREGUARD })
+    const tunnel = tunnelAddress(b.index, slotAt(clock.now()))
+    t.is(a.destination, tunnel)
+    t.deepEqual([...a.links.values()], [1340, 1340])
+    await distributeKeys(null) // as a manager that was downgraded does
+    a.destination = ''
+    await a.start()
+    t.is(a.destination, tunnel)
+    t.deepEqual(a.networks.dataPath, WIREGUARD)
+    t.false(existsSync(join(a.dir, 'cluster/node/members.json')), 'an older daemon finds no peers')
+  },
+)
+
+run('a node sends nothing to a peer without keys', async (t) => {
+  const { a, b } = await cluster(t, { dataPath: WIREGUARD })
+  const members = [a, b].map((n) => ClusterMember.create({ ...n.self, ingressIndex: n.index }))
+  a.destination = ''
+  await a.networks.applyMembers({ members, dataPathPort: 4789, dataPath: WIREGUARD })
+  await a.start()
+  t.is(a.destination, '')
+})
+
+run('tunnels that have disappeared are created again, and those of a node that has left are not', async (t) => {
+  const { a, nextHour } = await cluster(t, { dataPath: WIREGUARD })
+  a.links.clear()
+  await nextHour()
+  t.is(a.links.size, 2)
+  await a.networks.clusterLeft()
+  await nextHour()
+  t.deepEqual([a.links.size, a.networks.dataPath], [0, null])
 })

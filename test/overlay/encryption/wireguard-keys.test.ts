@@ -1,6 +1,12 @@
 import { createPrivateKey, createPublicKey, diffieHellman } from 'node:crypto'
 import test from 'ava'
-import { generateKey, tunnelAddress, tunnelConfig } from '../../../src/overlay/encryption/wireguard-keys.js'
+import { ClusterMember } from '#proto'
+import {
+  generateKey,
+  tunnelAddress,
+  tunnelConfig,
+  tunnelPeers,
+} from '../../../src/overlay/encryption/wireguard-keys.js'
 
 test('keys are those of WireGuard: two of them come to the same secret', (t) => {
   const [a, b] = [generateKey(), generateKey()]
@@ -28,4 +34,24 @@ test('a tunnel knows the others by their keys of that slot', (t) => {
     tunnelConfig(1, key, peers, 4789),
     '[Interface]\nPrivateKey = S\nListenPort = 4791\n\n[Peer]\nPublicKey = B\nAllowedIPs = 198.19.0.2/32\nEndpoint = 10.0.0.2:4791\n',
   )
+})
+
+const member = (ingressIndex: number, dataPathAddress: string, isBehindNat = false): ClusterMember =>
+  ClusterMember.create({ ingressIndex, dataPathAddress, isBehindNat, dataPathKeys: ['A', 'B'] })
+
+/** The lines about endpoints in the configuration of the first member. */
+const endpoints = (...members: ClusterMember[]): string[] | null =>
+  tunnelConfig(0, { secret: 'S', public: 'P' }, tunnelPeers(members[0]!, members), 4789).match(
+    /^(\[Peer\]|Endpoint.*|PersistentKeepalive.*)$/gm,
+  )
+
+test('a node behind NAT keeps its tunnels open, and only nodes behind NAT send to its local address', (t) => {
+  const [server, desk1, desk2] = [member(1, '203.0.113.1'), member(2, '10.0.0.2', true), member(3, '10.0.0.3', true)]
+  t.deepEqual(endpoints(server, desk1), ['[Peer]'])
+  t.deepEqual(endpoints(desk1, server), ['[Peer]', 'Endpoint = 203.0.113.1:4790', 'PersistentKeepalive = 25'])
+  t.deepEqual(endpoints(desk1, desk2), ['[Peer]', 'Endpoint = 10.0.0.3:4790', 'PersistentKeepalive = 25'])
+})
+
+test('a node that reports an address inside the tunnels is no peer', (t) => {
+  t.is(endpoints(member(1, '203.0.113.1'), member(2, tunnelAddress(2, 0))), null)
 })

@@ -268,6 +268,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
       clusterTable('shoal-cluster', 'ing', ['10.88.0.2'], 4789, [{ ...mesh(5), affinity: true }]),
     ],
     [clusterTable('shoal-cluster', 'ing', ['10.88.0.2'], 4789, [], { links: ['wg0', 'wg1'], vnis: [4097, 4100] })],
+    [clusterTable('shoal-cluster', 'ing', ['10.88.0.2'], 4789, [], { links: ['wg0', 'wg1'], vnis: 'all' })],
     [
       sandboxTables('shoal', [member(1)], 'n1', g).ip,
       sandboxTables('shoal', [member(1), member(2), member(65000)], 'n1', g).ip,

@@ -1,0 +1,101 @@
+// Which nodes a swarm with the WireGuard data path admits, and what it distributes of their reports.
+import test from 'ava'
+import {
+  CA,
+  type ClusterMember,
+  DataPathMode,
+  GetRequest,
+  IssueNodeCertificateRequest,
+  type NodeDescription,
+  NodeRole,
+  ObjectKind,
+  UpdateRequest,
+} from '#proto'
+import { FEATURES } from '../../src/common/features.js'
+import { callUnary, dialGrpc } from '../../src/common/grpc/index.js'
+import { newSigningRequest } from '../../src/manager/ca/index.js'
+import type { NodeIdentity } from '../../src/manager/index.js'
+import { directAddressOf } from '../../src/manager/objects/index.js'
+import { generateKey } from '../../src/overlay/encryption/wireguard-keys.js'
+import { until } from '../support/until.js'
+import { codeOf, EMPTY_SPEC, FakeAgent, isReady, list, ManagerLab } from './lab.js'
+
+const WIREGUARD = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
+let lab: ManagerLab
+test.before(async () => {
+  lab = await ManagerLab.create(1, {}, WIREGUARD)
+})
+test.after.always(() => lab?.close())
+
+async function join(host: { hasWireGuard?: boolean; isBehindNat?: boolean }, role = 'worker'): Promise<NodeIdentity> {
+  const { workerToken, managerToken } = (await lab.cluster()).rootCa!
+  const token = role === 'worker' ? workerToken : managerToken
+  return lab.ca.join({ remote: lab.managers[0]!.address, token, availability: 0, hasWireGuard: true, ...host })
+}
+
+async function connect(description: Partial<NodeDescription>): Promise<FakeAgent> {
+  const agent = new FakeAgent(await join({}), lab.managers[0]!.address, { features: [...FEATURES], ...description })
+  lab.agents.push(agent)
+  return agent
+}
+
+const newKeys = (): string[] => [generateKey().public, generateKey().public]
+const memberSeenBy = (agent: FakeAgent, other: FakeAgent): Promise<ClusterMember> =>
+  until('the member is known', () => agent.members?.members.find((m) => m.nodeId === other.nodeId))
+
+test.serial(
+  'a host without WireGuard, an older version and a manager behind NAT are refused, and leave no node',
+  async (t) => {
+    await t.throwsAsync(join({ hasWireGuard: false }), { message: /no WireGuard: run "apt install wireguard-tools"/ })
+    t.is(await codeOf(join({ isBehindNat: true }, 'manager')), 'managerBehindNat')
+    const { address, identity } = lab.managers[0]!
+    const client = dialGrpc({ address, identity: null, ca: identity.ca })
+    t.teardown(() => client.close())
+    const token = (await lab.cluster()).rootCa!.workerToken
+    const old = IssueNodeCertificateRequest.create({ csr: (await newSigningRequest()).csr, token })
+    await t.throwsAsync(callUnary(client, CA.IssueNodeCertificate, old, { deadlineMs: 20_000 }), {
+      message: /--data-path wireguard, which this node's version of Shoal does not support: upgrade/,
+    })
+    t.is((await list(lab.managers[0]!, ObjectKind.KIND_NODE)).length, 1)
+  },
+)
+
+test.serial('a member that was downgraded gets no session, and so no peers', async (t) => {
+  const agent = await connect({ features: [] })
+  t.regex((await until('it is refused', () => agent.error)).message, /upgrade Shoal on this node/)
+  t.is(agent.members, null)
+})
+
+test.serial('a node behind NAT is known as such, is not dialed, and cannot be promoted', async (t) => {
+  const agent = await connect({ isBehindNat: true, hostname: 'desk' })
+  t.true((await memberSeenBy(agent, agent)).isBehindNat)
+  t.deepEqual(agent.members!.dataPath, WIREGUARD)
+  await isReady(lab.managers[0]!, agent.nodeId)
+  const { control } = lab.managers[0]!.manager
+  const node = (await control.get(GetRequest.create({ kind: ObjectKind.KIND_NODE, reference: agent.nodeId }))).object!
+    .node!
+  t.deepEqual([node.status!.address, directAddressOf(node)], ['127.0.0.1', ''])
+  const spec = { ...EMPTY_SPEC, node: { ...node.spec!, desiredRole: NodeRole.MANAGER } }
+  const promotion = UpdateRequest.create({ kind: ObjectKind.KIND_NODE, id: node.id, version: node.meta!.version, spec })
+  await t.throwsAsync(control.update(promotion), { message: /node desk is behind NAT and cannot be a manager/ })
+})
+
+test.serial('keys that another node has, or that wg would refuse, are not distributed', async (t) => {
+  const keys = newKeys()
+  const owner = await connect({ dataPathKeys: keys })
+  await memberSeenBy(owner, owner)
+  const [own] = newKeys()
+  for (const dataPathKeys of [keys, [own!, keys[0]!], [own!, `${'A'.repeat(42)}B=`]])
+    t.deepEqual((await memberSeenBy(owner, await connect({ dataPathKeys }))).dataPathKeys, [])
+  t.deepEqual((await memberSeenBy(owner, owner)).dataPathKeys, keys)
+})
+
+test.serial('the data path stays through an update of the spec and --force-new-cluster', async (t) => {
+  const manager = lab.managers[0]!
+  const { id, meta, spec } = await lab.cluster()
+  const update = { kind: ObjectKind.KIND_CLUSTER, id, version: meta!.version, spec: { ...EMPTY_SPEC, cluster: spec } }
+  await manager.manager.control.update(UpdateRequest.create(update))
+  await manager.manager.stop()
+  await lab.restart(manager, { force: true })
+  t.deepEqual((await lab.cluster()).dataPath, WIREGUARD)
+})
