@@ -11,7 +11,7 @@ import { DataPathLab } from './data-path-lab.js'
 import { DOCKER, until } from './support.js'
 
 const lab = new DataPathLab('dpsoak', '10.97.24')
-const HOSTS = ['m1', 'desk1', 'desk2']
+const HOSTS = ['m1', 'pc1', 'pc2']
 const ADDRESS = '10.97.24.11'
 /** The keepalive's interval, and time for a request that was lost. */
 const KEEPALIVE_S = 25 + 10
@@ -63,35 +63,35 @@ async function soak(): Promise<void> {
   })
   await step("a keepalive restores the tunnel after the NAT's address has changed", async () => {
     await lab.ok('change-address', 'office')
-    await Promise.all(['desk1', 'desk2'].map((to) => lab.answers('m1', to, 'port', KEEPALIVE_S)))
+    await Promise.all(['pc1', 'pc2'].map((to) => lab.answers('m1', to, 'port', KEEPALIVE_S)))
   })
   await step('restarting the daemons interrupts no request, and keeps the learned endpoints', async () => {
     let isRestarting = true
     const requests = (async (): Promise<void> => {
-      while (isRestarting) await lab.request('m1', 'desk1', 'port')
+      while (isRestarting) await lab.request('m1', 'pc1', 'port')
     })()
     const restarts = (async (): Promise<void> => {
-      for (const host of ['m1', 'desk1']) await lab.ok('restart', host)
+      for (const host of ['m1', 'pc1']) await lab.ok('restart', host)
     })().finally(() => {
       isRestarting = false
     })
     await Promise.all([requests, restarts])
   })
   await step('without its daemon, tunnels and firewall, a node sends nothing; the daemon restores them', async () => {
-    await lab.ok('kill', '--daemon', 'desk1')
-    await killTunnels('desk1')
-    await assert.rejects(lab.request('desk1', 'm1', 'port'))
-    await lab.on('desk1', 'nft', 'flush', 'chain', 'inet', 'shoal-cluster', 'vx-out')
-    await assert.rejects(lab.request('desk1', 'm1', 'port'))
-    await lab.ok('start', 'desk1')
+    await lab.ok('kill', '--daemon', 'pc1')
+    await killTunnels('pc1')
+    await assert.rejects(lab.request('pc1', 'm1', 'port'))
+    await lab.on('pc1', 'nft', 'flush', 'chain', 'inet', 'shoal-cluster', 'vx-out')
+    await assert.rejects(lab.request('pc1', 'm1', 'port'))
+    await lab.ok('start', 'pc1')
     await checkEncrypted()
   })
   await step('a running daemon restores tunnels that have disappeared', async () => {
-    await killTunnels('desk2')
+    await killTunnels('pc2')
     await checkEncrypted()
   })
   await step('the manager and a worker reboot, and get new keys', async () => {
-    for (const host of ['m1', 'desk2']) await lab.ok('kill', host)
+    for (const host of ['m1', 'pc2']) await lab.ok('kill', host)
     await lab.ok('start')
     await checkEncrypted()
   })
@@ -119,7 +119,7 @@ async function soak(): Promise<void> {
     assert.match(await joinSpare(), remedy)
     assert.match(await lab.refusal('spare', 'swarm', 'init', '--data-path', 'wireguard'), remedy)
     assert.match(await lab.refusal('spare', 'swarm', 'restore', 'swarm.backup'), remedy)
-    assert.equal(await lab.shoal('m1', 'node', 'ls', '--format', '{{.Hostname}}'), 'desk1\ndesk2\nm1')
+    assert.equal(await lab.shoal('m1', 'node', 'ls', '--format', '{{.Hostname}}'), 'm1\npc1\npc2')
     await lab.ok('rm', 'spare')
   })
   const old = process.env.SHOAL_OLD
@@ -129,14 +129,14 @@ async function soak(): Promise<void> {
       assert.match(await joinSpare(), /--data-path wireguard, which this node's version of Shoal does not support/)
       assert.match(await lab.refusal('spare', 'swarm', 'init', '--data-path', 'wireguard'), /has ignored it/)
       await lab.ok('rm', '--force', 'spare')
-      await lab.lab.stopDaemon(lab.host('desk2'))
-      await lab.lab.respecify({ ...lab.host('desk2'), engine: old })
-      await lab.ok('start', 'desk2')
+      await lab.lab.stopDaemon(lab.host('pc2'))
+      await lab.lab.respecify({ ...lab.host('pc2'), engine: old })
+      await lab.ok('start', 'pc2')
       await until('the managers refuse it', 60, async () =>
-        /upgrade Shoal on this node/.test(await lab.ok('logs', 'desk2')),
+        /upgrade Shoal on this node/.test(await lab.ok('logs', 'pc2')),
       )
-      await assert.rejects(lab.request('desk2', 'm1', 'port'))
-      await lab.ok('restart', 'desk2', '--engine', SHOALD)
+      await assert.rejects(lab.request('pc2', 'm1', 'port'))
+      await lab.ok('restart', 'pc2', '--engine', SHOALD)
       await checkEncrypted()
     })
   await step('a restored swarm has the data path', async () => {
@@ -150,7 +150,7 @@ try {
   await lab.up(`data-path: wireguard
 hosts:
   m1: { mapped-address: true }
-  desk: { count: 2, site: office }
+  pc: { count: 2, site: office }
 sites:
   office: { nat: true }`)
   const capture = await lab.capture()

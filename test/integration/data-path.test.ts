@@ -6,7 +6,7 @@ import { type Capture, DataPathLab, PAYLOAD } from './data-path-lab.js'
 import { until } from './support.js'
 
 const lab = new DataPathLab('datapath', '10.97.14')
-const HOSTS = ['m1', 'cloud', 'desk']
+const HOSTS = ['m1', 'cloud', 'pc']
 const MANAGER = '10.97.14.11:2377'
 let capture: Capture | undefined
 
@@ -18,15 +18,15 @@ data-path-mtu: 1400
 hosts:
   m1: {}
   cloud: { mapped-address: true }
-  desk: { site: office }
+  pc: { site: office }
 sites:
   office: { nat: true }
 links:
   - { between: [office, cloud], mtu: 1400 }`)
   capture = await lab.capture()
   await Promise.all([
-    lab.makeImage('desk', 'for-m1').then(() => lab.makeImage('desk', 'for-cloud')),
-    lab.makeImage('cloud', 'for-desk'),
+    lab.makeImage('pc', 'for-m1').then(() => lab.makeImage('pc', 'for-cloud')),
+    lab.makeImage('cloud', 'for-pc'),
     lab.shoal('m1', 'network', 'create', '--driver', 'overlay', 'app'),
     lab.shoal('m1', 'gateway', 'enable', '--constraint', 'node.platform.os==linux'),
   ])
@@ -40,9 +40,9 @@ test.after.always(async () => {
 
 test.serial('images get from the worker behind NAT to the other nodes, and to it', async (t) => {
   t.deepEqual(await Promise.all(HOSTS.map((host) => lab.inTask(host, 'cat', '/origin'))), [
-    `${PAYLOAD} from desk for-m1`,
-    `${PAYLOAD} from desk for-cloud`,
-    `${PAYLOAD} from cloud for-desk`,
+    `${PAYLOAD} from pc for-m1`,
+    `${PAYLOAD} from pc for-cloud`,
+    `${PAYLOAD} from cloud for-pc`,
   ])
 })
 
@@ -51,28 +51,28 @@ test.serial('published ports, domains and service names work between all nodes, 
 })
 
 test.serial("containers have the cluster's MTU less 110 bytes, and such packets pass a path of that MTU", async (t) => {
-  const mtus = (await lab.inTask('desk', 'sh', '-c', 'cat /sys/class/net/eth*/mtu')).split('\n')
+  const mtus = (await lab.inTask('pc', 'sh', '-c', 'cat /sys/class/net/eth*/mtu')).split('\n')
   t.deepEqual(mtus.sort(), ['1290', '1290', '1290', '1500'], 'three overlay networks, and the bridge to the outside')
   t.regex(
-    await lab.inTask('desk', 'ping', '-c1', '-W30', '-s', String(1290 - 28), 'tasks.on-cloud'),
+    await lab.inTask('pc', 'ping', '-c1', '-W30', '-s', String(1290 - 28), 'tasks.on-cloud'),
     /1 packets received/,
   )
 })
 
 test.serial('info and node inspect show the data path', async (t) => {
-  t.regex(await lab.shoal('desk', 'info'), /^ {2}Data Path: wireguard\n {2}Data Path MTU: 1400\n {2}Behind NAT: true$/m)
+  t.regex(await lab.shoal('pc', 'info'), /^ {2}Data Path: wireguard\n {2}Data Path MTU: 1400\n {2}Behind NAT: true$/m)
   t.regex(
-    await lab.shoal('m1', 'node', 'inspect', '--pretty', 'desk'),
+    await lab.shoal('m1', 'node', 'inspect', '--pretty', 'pc'),
     /^Data Path:\n Mode:\s+wireguard\n MTU:\s+1400\n Address:\s+192.168.1.13\n Behind NAT:\s+Yes$/m,
   )
-  t.regex(await lab.refusal('m1', 'node', 'promote', 'desk'), /node desk is behind NAT and cannot be a manager/)
+  t.regex(await lab.refusal('m1', 'node', 'promote', 'pc'), /node pc is behind NAT and cannot be a manager/)
 })
 
 test.serial(
   "after the NAT's address has changed, traffic continues, and a volume moves in both directions",
   async (t) => {
     await lab.shoal(
-      'desk',
+      'pc',
       'run',
       '--rm',
       '--network',
@@ -89,10 +89,10 @@ test.serial(
     t.is(await lab.connects(HOSTS, 'port'), 6)
     t.regex(await lab.on('cloud', 'wg', 'show', 'all', 'endpoints'), /\t10\.97\.14\.212:\d+$/m)
     await until('the managers know the volume and the new address', 120, async () => {
-      const address = await lab.shoal('m1', 'node', 'inspect', '-f', '{{.Status.Addr}}', 'desk')
+      const address = await lab.shoal('m1', 'node', 'inspect', '-f', '{{.Status.Addr}}', 'pc')
       return address === '10.97.14.212' && (await lab.shoal('m1', 'volume', 'move', '--dry-run', 'data', 'cloud'))
     })
-    for (const host of ['cloud', 'desk']) {
+    for (const host of ['cloud', 'pc']) {
       t.regex(await lab.shoal('m1', 'volume', 'move', 'data', host), /moved and verified/)
       const read = ['run', '--rm', '--network', 'none', '-v', 'data:/data', 'base', 'cat', '/data/file']
       t.is(await lab.shoal(host, ...read), PAYLOAD)
@@ -112,10 +112,10 @@ test.serial('between the hosts there was only WireGuard and TLS, and no connecti
 })
 
 test.serial('a host that leaves has no tunnels left, and cannot join as a manager from behind NAT', async (t) => {
-  await Promise.all(['desk', 'cloud'].map((host) => lab.shoal(host, 'swarm', 'leave')))
+  await Promise.all(['pc', 'cloud'].map((host) => lab.shoal(host, 'swarm', 'leave')))
   t.is(
     await lab.on(
-      'desk',
+      'pc',
       'sh',
       '-c',
       'ip -o link show type tun; ip -o link show type wireguard; ip route show root 198.18.0.0/15',
@@ -124,14 +124,14 @@ test.serial('a host that leaves has no tunnels left, and cannot join as a manage
   )
   const token = await lab.shoal('m1', 'swarm', 'join-token', '-q', 'manager')
   t.regex(
-    await lab.refusal('desk', 'swarm', 'join', '--behind-nat', '--token', token, MANAGER),
+    await lab.refusal('pc', 'swarm', 'join', '--behind-nat', '--token', token, MANAGER),
     /a manager cannot be behind NAT/,
   )
 })
 
 test.serial('without the option, the same capture has the payload, and a public address gets a warning', async (t) => {
   await lab.shoal('m1', 'swarm', 'leave', '--force')
-  const warned = await lab.tryShoal('desk', 'swarm', 'init', '--advertise-addr', '203.0.113.11')
+  const warned = await lab.tryShoal('pc', 'swarm', 'init', '--advertise-addr', '203.0.113.11')
   t.regex(warned.stderr, /^WARNING: 203.0.113.11 is a public address, .* --data-path wireguard`\n$/)
   t.is((await lab.tryShoal('m1', 'swarm', 'init', '--advertise-addr', '10.97.14.11')).stderr, '')
   const token = await lab.shoal('m1', 'swarm', 'join-token', '-q', 'worker')

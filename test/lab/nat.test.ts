@@ -38,7 +38,7 @@ test('a changed outside address stays when the file is applied again, and a new 
   const changed = withNextOutsideAddress(planOf(example), 'office')
   const grown = planOf(example.replace('count: 2', 'count: 3'), changed)
   t.notThrows(() => checkSameNetwork(changed, grown, ''))
-  t.like(grown.hosts.at(-1), { name: 'desk3', address: '192.168.1.15', natAddress: '10.88.0.212' })
+  t.like(grown.hosts.at(-1), { name: 'pc3', address: '192.168.1.15', natAddress: '10.88.0.212' })
   t.throws(() => withNextOutsideAddress(changed, 'cloud'), { message: 'no site "cloud" is behind NAT: use office' })
 })
 
@@ -46,7 +46,7 @@ test("the data path and a host's router cannot change in a lab that exists", (t)
   const change = (from: string, to: string) => () =>
     checkSameNetwork(planOf(example), planOf(example.replace(from, to)), 'take it down')
   t.throws(change('1400', '1300'), { message: /has the data path wireguard with MTU 1400, which cannot change/ })
-  t.throws(change('nat: true', 'nat: false'), { message: /^host desk1 is behind the NAT of office, which cannot/ })
+  t.throws(change('nat: true', 'nat: false'), { message: /^host pc1 is behind the NAT of office, which cannot/ })
   t.throws(change('mapped-address: true', ''), { message: /^host cloud has a mapped address, which cannot/ })
 })
 
@@ -59,15 +59,15 @@ test("a fault of a site behind NAT applies to its router's port", (t) => {
 test('each mistake is reported with its remedy', (t) => {
   const mistakes = [
     ['wireguard', 'ipsec', /data-path: invalid data path "ipsec": use vxlan or wireguard/],
-    ['wireguard', 'vxlan', /sites: host desk1 is behind the NAT of office, which needs "data-path: wireguard"/],
+    ['wireguard', 'vxlan', /sites: host pc1 is behind the NAT of office, which needs "data-path: wireguard"/],
     ['1400', '1.4k', /data-path-mtu: invalid data path MTU 1.4k/],
     ['m1: {}', 'm1: { site: office }', /host m1 is behind the NAT of office, and a manager cannot be/],
     ['count: 2', 'mapped-address: true', /cannot have a mapped address too/],
     ['office: { nat', 'ofice: { nat', /sites.ofice: no host has "site: ofice"/],
     ['nat: true', 'nta: true', /sites.office.nta: unknown key/],
-    ['sites:', "publish: ['80:80@desk1']\nsites:", /its ports cannot be published/],
+    ['sites:', "publish: ['80:80@pc1']\nsites:", /its ports cannot be published/],
     ['sites:', 'simulated: 3\nsites:', /simulated workers have no WireGuard/],
-    ['sites:', 'links: [{ between: [desk1, m1], loss: 1% }]\nsites:', /host desk1 shares .*: name the site office/],
+    ['sites:', 'links: [{ between: [pc1, m1], loss: 1% }]\nsites:', /host pc1 shares .*: name the site office/],
   ] as const
   for (const [from, to, message] of mistakes) t.throws(() => read(example.replace(from, to)), { message })
 })

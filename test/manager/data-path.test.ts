@@ -6,8 +6,10 @@ import {
   DataPathMode,
   GetRequest,
   IssueNodeCertificateRequest,
-  type NodeDescription,
+  Node,
+  NodeDescription,
   NodeRole,
+  NodeStatus,
   ObjectKind,
   UpdateRequest,
 } from '#proto'
@@ -15,9 +17,10 @@ import { FEATURES } from '../../src/common/features.js'
 import { callUnary, dialGrpc } from '../../src/common/grpc/index.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
-import { directAddressOf } from '../../src/manager/objects/index.js'
+import { directAddressOf, withCheckedDataPath } from '../../src/manager/objects/index.js'
 import { generateKey } from '../../src/overlay/encryption/wireguard-keys.js'
 import { until } from '../support/until.js'
+import { ControlLab } from './control/lab.js'
 import { codeOf, EMPTY_SPEC, FakeAgent, isReady, list, ManagerLab } from './lab.js'
 
 const WIREGUARD = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
@@ -67,7 +70,7 @@ test.serial('a member that was downgraded gets no session, and so no peers', asy
 })
 
 test.serial('a node behind NAT is known as such, is not dialed, and cannot be promoted', async (t) => {
-  const agent = await connect({ isBehindNat: true, hostname: 'desk' })
+  const agent = await connect({ isBehindNat: true, hostname: 'pc' })
   t.true((await memberSeenBy(agent, agent)).isBehindNat)
   t.deepEqual(agent.members!.dataPath, WIREGUARD)
   await isReady(lab.managers[0]!, agent.nodeId)
@@ -77,7 +80,7 @@ test.serial('a node behind NAT is known as such, is not dialed, and cannot be pr
   t.deepEqual([node.status!.address, directAddressOf(node)], ['127.0.0.1', ''])
   const spec = { ...EMPTY_SPEC, node: { ...node.spec!, desiredRole: NodeRole.MANAGER } }
   const promotion = UpdateRequest.create({ kind: ObjectKind.KIND_NODE, id: node.id, version: node.meta!.version, spec })
-  await t.throwsAsync(control.update(promotion), { message: /node desk is behind NAT and cannot be a manager/ })
+  await t.throwsAsync(control.update(promotion), { message: /node pc is behind NAT and cannot be a manager/ })
 })
 
 test.serial('keys that another node has, or that wg would refuse, are not distributed', async (t) => {
@@ -88,6 +91,16 @@ test.serial('keys that another node has, or that wg would refuse, are not distri
   for (const dataPathKeys of [keys, [own!, keys[0]!], [own!, `${'A'.repeat(42)}B=`]])
     t.deepEqual((await memberSeenBy(owner, await connect({ dataPathKeys }))).dataPathKeys, [])
   t.deepEqual((await memberSeenBy(owner, owner)).dataPathKeys, keys)
+})
+
+test.serial('in other swarms, a host that joins again from the same address may have its old keys', async (t) => {
+  const { store } = await ControlLab.create()
+  const description = NodeDescription.create({ dataPathKeys: newKeys() })
+  const status = NodeStatus.create({ address: '192.0.2.1' })
+  await store.update((tx) => tx.create('node', Node.create({ id: 'old', description, status })))
+  const keysFrom = (address: string): string[] =>
+    withCheckedDataPath(store.view(), Node.create({ id: 'new' }), description, address).dataPathKeys
+  t.deepEqual([keysFrom('192.0.2.1'), keysFrom('192.0.2.2')], [description.dataPathKeys, []])
 })
 
 test.serial('the data path stays through an update of the spec and --force-new-cluster', async (t) => {

@@ -167,7 +167,7 @@ export class NodeLivenessTracker implements ReportReceiver {
   #register(tx: Transaction, nodeId: string, reported: NodeDescription, address: string): void {
     const node = tx.get('node', nodeId)
     if (!node) return
-    const description = withCheckedDataPath(tx, node, reported)
+    const description = withCheckedDataPath(tx, node, reported, address)
     updateIfChanged(tx, node, { ...node, description, status: { ...this.#statusOf(node), address } })
   }
 

@@ -63,13 +63,23 @@ export function checkPromotion(node: Node): void {
 /**
  * A node's description as it is stored: with the cluster's data path, and without keys if another node has one of them.
  * WireGuard identifies peers by their keys, so a second peer with the same key would take over the first one's tunnel.
+ *
+ * @param address the source address of the node's session
  */
-export function withCheckedDataPath(view: ReadView, node: Node, reported: NodeDescription): NodeDescription {
-  const keys = reported.dataPathKeys
+export function withCheckedDataPath(
+  view: ReadView,
+  node: Node,
+  reported: NodeDescription,
+  address: string,
+): NodeDescription {
+  const [cluster, keys] = [view.cluster(), reported.dataPathKeys]
+  // A host with an older version keeps its keys when it leaves and joins again.
+  const isSameHost = (other: Node): boolean =>
+    other.id === node.id || (!usesWireGuard(cluster) && other.status?.address === address)
   const isOwner = (other: Node): boolean =>
-    other.id !== node.id && (other.description?.dataPathKeys.some((key) => keys.includes(key)) ?? false)
+    !isSameHost(other) && (other.description?.dataPathKeys.some((key) => keys.includes(key)) ?? false)
   const isTaken = keys.length > 0 && !equal(keys, node.description?.dataPathKeys) && view.list('node').some(isOwner)
-  return { ...reported, dataPath: view.cluster()?.dataPath ?? null, dataPathKeys: isTaken ? [] : keys }
+  return { ...reported, dataPath: cluster?.dataPath ?? null, dataPathKeys: isTaken ? [] : keys }
 }
 
 /** The address for connections to a node's own ports. Empty if it can only be reached through the managers. */

@@ -46,10 +46,10 @@ const endpoints = (...members: ClusterMember[]): string[] | null =>
   )
 
 test('a node behind NAT keeps its tunnels open, and only nodes behind NAT send to its local address', (t) => {
-  const [server, desk1, desk2] = [member(1, '203.0.113.1'), member(2, '10.0.0.2', true), member(3, '10.0.0.3', true)]
-  t.deepEqual(endpoints(server, desk1), ['[Peer]'])
-  t.deepEqual(endpoints(desk1, server), ['[Peer]', 'Endpoint = 203.0.113.1:4790', 'PersistentKeepalive = 25'])
-  t.deepEqual(endpoints(desk1, desk2), ['[Peer]', 'Endpoint = 10.0.0.3:4790', 'PersistentKeepalive = 25'])
+  const [server, pc1, pc2] = [member(1, '203.0.113.1'), member(2, '10.0.0.2', true), member(3, '10.0.0.3', true)]
+  t.deepEqual(endpoints(server, pc1), ['[Peer]'])
+  t.deepEqual(endpoints(pc1, server), ['[Peer]', 'Endpoint = 203.0.113.1:4790', 'PersistentKeepalive = 25'])
+  t.deepEqual(endpoints(pc1, pc2), ['[Peer]', 'Endpoint = 10.0.0.3:4790', 'PersistentKeepalive = 25'])
 })
 
 test('a node that reports an address inside the tunnels is no peer', (t) => {

@@ -25,7 +25,8 @@ test('a network of the cluster that no container has joined in time is forgotten
       return { cancel() {} }
     },
   }
-  const ctx = { options: overlayOptions({ root: dir, runDir: dir }), log: nullLogger, locks: new KeyedMutex(), clock }
+  const options = overlayOptions({ root: dir, runDir: dir })
+  const ctx = { options, native: { netAddresses: async () => [] }, log: nullLogger, locks: new KeyedMutex(), clock }
   const here = new Set<string>()
   const local = {
     byName: () => null,
