@@ -15,6 +15,7 @@ import {
 import type { Peer } from '../../common/grpc/index.js'
 import { type Clock, conflict, forbidden, invalid, millisOf, newObjectId, unavailable } from '../../common/index.js'
 import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
+import { checkJoiningHost } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
@@ -93,6 +94,7 @@ export class CertificateAuthority {
 
   async #admit(request: IssueNodeCertificateRequest, cluster: Cluster): Promise<IssueNodeCertificateResponse> {
     const role = roleOfToken(cluster, request.token)
+    checkJoiningHost(cluster, role, request)
     if (request.nodeId !== '') this.#checkRejoin(request, role, cluster)
     const nodeId = request.nodeId || this.#findPendingJoin(request.csr, role) || newObjectId()
     const certificate = await this.#sign(cluster, request.csr, nodeId, role)
@@ -212,6 +214,7 @@ const issueResponse = (
     certificate: Buffer.from(certificate),
     rootCa: Buffer.from(signer(cluster).trust),
     clusterId: cluster.id,
+    dataPath: cluster.dataPath,
   })
 
 /** The object of a node that has just joined. */

@@ -1,6 +1,6 @@
 import { type Node, NodeDescription, RejectedReport } from '#proto'
 import { printable } from '../../common/printable.js'
-import { isLostNode, isManager, limitSize } from '../objects/index.js'
+import { isManager, limitSize, usesWireGuard } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { nullIfEmpty, renameObjection } from './hostname.js'
 import { DESCRIPTION_BYTES_MAX, HOSTNAME_LENGTH_MAX } from './options.js'
@@ -13,7 +13,7 @@ import { DESCRIPTION_BYTES_MAX, HOSTNAME_LENGTH_MAX } from './options.js'
 export function withDescription(view: ReadView, node: Node, reported: NodeDescription, address: string): Node {
   const hostname = printable(reported.hostname.slice(0, HOSTNAME_LENGTH_MAX), HOSTNAME_LENGTH_MAX)
   const { message, cleared } = limitSize(NodeDescription, { ...reported, hostname }, DESCRIPTION_BYTES_MAX)
-  const description = { ...message }
+  const description = { ...message, dataPath: view.cluster()?.dataPath ?? null }
   const rejected = RejectedReport.create({ oversizedFields: [...cleared] })
   const stored = node.description
   if (stored && !isManager(node)) {
@@ -23,14 +23,17 @@ export function withDescription(view: ReadView, node: Node, reported: NodeDescri
     }
     const { dataPathAddress } = description
     const isProven = dataPathAddress === stored.dataPathAddress || dataPathAddress === address
-    if (!isProven && isAddressTaken(view, node, dataPathAddress)) {
+    // Sites behind different NATs use the same private addresses.
+    if (!isProven && !description.isBehindNat && isAddressTaken(view, node, dataPathAddress)) {
       description.dataPathAddress = stored.dataPathAddress
       rejected.conflictingFields.push('dataPathAddress')
     }
-    if (description.dataPathKeys.some((key) => !stored.dataPathKeys.includes(key)) && isKeyTaken(view, node, message)) {
-      description.dataPathKeys = stored.dataPathKeys
-      rejected.conflictingFields.push('dataPathKeys')
-    }
+  }
+  const storedKeys = stored?.dataPathKeys ?? []
+  const newKeys = description.dataPathKeys.filter((key) => !storedKeys.includes(key))
+  if (newKeys.length > 0 && isKeyTaken(view, node, new Set(newKeys), address)) {
+    description.dataPathKeys = storedKeys
+    rejected.conflictingFields.push('dataPathKeys')
   }
   return { ...node, description, rejected: nullIfEmpty(rejected) }
 }
@@ -38,18 +41,12 @@ export function withDescription(view: ReadView, node: Node, reported: NodeDescri
 const isAddressTaken = (view: ReadView, { id }: Node, address: string): boolean =>
   address !== '' && view.list('node').some((other) => other.id !== id && other.description?.dataPathAddress === address)
 
-/**
- * WireGuard identifies a peer by its key, so a second node with that key would replace the first on all others. A host
- * that has joined again has the keys of its former node, which is down or has the same address.
- */
-function isKeyTaken(view: ReadView, node: Node, { dataPathKeys }: NodeDescription): boolean {
-  const keys = new Set(dataPathKeys)
-  const isFormerSelf = (other: Node): boolean =>
-    isLostNode(other) || other.description?.dataPathAddress === node.description?.dataPathAddress
+/** WireGuard identifies a peer by its key, so a second node with that key would replace the first on all others. */
+function isKeyTaken(view: ReadView, node: Node, keys: ReadonlySet<string>, address: string): boolean {
+  // A host with an older version keeps its keys when it leaves and joins again.
+  const isSameHost = (other: Node): boolean =>
+    other.id === node.id || (!usesWireGuard(view.cluster()) && other.status?.address === address)
   return view
     .list('node')
-    .some(
-      (other) =>
-        other.id !== node.id && !isFormerSelf(other) && other.description?.dataPathKeys.some((key) => keys.has(key)),
-    )
+    .some((other) => !isSameHost(other) && other.description?.dataPathKeys.some((key) => keys.has(key)))
 }
