@@ -23,6 +23,8 @@ export interface ClusterState {
   readonly dataPathAddress?: string
   readonly isBehindNat?: boolean
   readonly controlAvailable: boolean
+  /** Set while an address of this node is on no interface, with the time since then in ms since the epoch. */
+  readonly missingAddress?: { readonly report: import('#proto').MissingAddress; readonly sinceMs: number }
   readonly error: string
   readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[]
 }

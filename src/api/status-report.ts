@@ -1,6 +1,12 @@
 import { rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
 import type { ContainerView } from '../engine/index.js'
-import { type ClusterStatus, diskProblems, type Problem, type ServiceSummary } from '../manager/index.js'
+import {
+  type ClusterStatus,
+  diskProblems,
+  missingAddressProblem,
+  type Problem,
+  type ServiceSummary,
+} from '../manager/index.js'
 import type { ApiModules } from './contract.js'
 import { statusText } from './convert/container.js'
 import { serviceJson } from './convert/service.js'
@@ -12,13 +18,15 @@ const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
 export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): object {
   const services = status.services.filter((s) => !stack || s.service.spec?.annotations?.labels[STACK_LABEL] === stack)
   const problems = stack && status.isCurrent ? status.problems.filter((p) => concerns(p, services)) : status.problems
+  // Without a quorum, the store does not have this node's report.
+  const own = status.isCurrent ? [] : hostAddressProblems(m)
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
   return {
     Name: m.facts.name,
     Swarm: status.isCurrent ? 'active' : 'unavailable',
-    Problems: problems.map(problemJson),
+    Problems: [...problems, ...own].map(problemJson),
     Nodes: status.nodes.map(nodeJson),
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,
@@ -39,7 +47,10 @@ export function hostReport(m: ApiModules, since: (cause: string) => number): obj
     const Problems = [...hostDiskProblems(m, since), ...containers].map(problemJson)
     return { Name, Swarm: 'inactive', Problems, ...EMPTY, Containers }
   }
+  const addressProblems = hostAddressProblems(m)
   if (localNodeState === 'active' && !error) {
+    if (addressProblems.length > 0)
+      return { Name, Swarm: 'unavailable', Problems: addressProblems.map(problemJson), ...EMPTY }
     const managers = remoteManagers.map((r) => r.address).join(', ')
     throw unavailable('notManager', `${Name} is a worker; run this on a manager: ${managers}`)
   }
@@ -52,7 +63,14 @@ export function hostReport(m: ApiModules, since: (cause: string) => number): obj
     remedy: isLocked ? 'run shoal swarm unlock' : 'see the log of shoald on this host',
     sinceMs: since(localNodeState),
   }
-  return { Name, Swarm: 'unavailable', Problems: [problemJson(problem)], ...EMPTY }
+  return { Name, Swarm: 'unavailable', Problems: [problem, ...addressProblems].map(problemJson), ...EMPTY }
+}
+
+function hostAddressProblems(m: ApiModules): Problem[] {
+  const { nodeId, missingAddress } = m.cluster.state()
+  if (!missingAddress) return []
+  const problem = missingAddressProblem({ type: 'node', name: m.facts.name, id: nodeId }, missingAddress.report)
+  return [{ ...problem, sinceMs: missingAddress.sinceMs }]
 }
 
 /** A host without a cluster gets no tasks, so only its usage is reported. */

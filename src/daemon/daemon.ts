@@ -277,6 +277,7 @@ export class Daemon {
               fetchSecret: managerSecretFetcher(() => cluster.place()),
               stoppedForBackup: backups.suspensions,
               membership: () => cluster.membership(),
+              networkStatus: () => cluster.networkStatus(),
             }),
             disk,
           ),

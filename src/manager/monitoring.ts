@@ -10,7 +10,7 @@ import type { Monitoring, NodeIdentity } from './contract.js'
 import { FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
-import { nodeName, StatusMonitor } from './problems/index.js'
+import { addressProblems, dataPathProblems, nodeName, StatusMonitor } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
 import type { Store } from './store/index.js'
 
@@ -58,7 +58,13 @@ export class MonitoringComponents implements Monitoring {
     const alerting = { ...modules, logger, origin, sender: this.#sender }
     this.raftMetrics = new RaftMetrics(raft, clock)
     this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
-    const rules = [...FEATURES.flatMap(([, feature]) => feature.problems ?? []), networkProblems, receiverProblems]
+    const rules = [
+      addressProblems,
+      dataPathProblems,
+      ...FEATURES.flatMap(([, feature]) => feature.problems ?? []),
+      networkProblems,
+      receiverProblems,
+    ]
     this.status = new StatusMonitor({ ...modules, catchUp, rules, commitFailure: () => this.commits.failure() })
     this.alerts = new AlertReceivers(alerting)
     this.#quorumAlert = new QuorumAlert(alerting)

@@ -1,3 +1,4 @@
+import type { NodeNetworkStatus } from '#proto'
 import type {
   ClusterBackend,
   ClusterState,
@@ -22,14 +23,16 @@ import {
   remoteAttachments,
 } from '../manager/index.js'
 import type { Agent, AgentModules, AgentOptions, ImageDistribution, SwarmContext } from '../worker/index.js'
+import { AddressMonitor } from './address/address-monitor.js'
 import { CertificateRenewer } from './certificate-renewer.js'
 import type { ClusterEvent } from './cluster-events.js'
+import { DataPathMonitor } from './data-path-monitor.js'
 import { DisasterRecovery } from './disaster-recovery.js'
 import { SwarmJoin } from './join.js'
 import { ManagerSupervisor } from './manager-supervisor.js'
 import { Membership } from './membership.js'
 import { RoleManager } from './role-manager.js'
-import { type HostModules, managerAddresses, NodeRunner } from './runner.js'
+import { type HostModules, managerAddresses, managerCount, NodeRunner } from './runner.js'
 import { IS_WORKER, LOCKED, NOT_IN_SWARM } from './swarm-messages.js'
 
 /** Where the node keeps its state, and how fast its Raft clock ticks. */
@@ -60,7 +63,8 @@ export interface ClusterNodeModules extends HostModules {
  *                                  │ restart, key missing: locked ──unlock──> active
  *
  * `node/join.ts` has `init`, `join` and `leave`, `node/role-manager.ts` promotion and demotion, `node/certificate-renewer.ts` renewals,
- * `node/runner.ts` starts and stops agent and manager, and `node/disaster-recovery.ts` restores a swarm.
+ * `node/runner.ts` starts and stops agent and manager, `node/disaster-recovery.ts` restores a swarm, and `node/address/`
+ * follows a change of the host's address.
  *
  * The table shows what each step leaves on the disk (<data-root>/swarm), and what the next start does if the daemon died
  * then. `node.json` says that the node is in a swarm, and the certificate says in which role:
@@ -92,6 +96,8 @@ export class ClusterNode implements ClusterBackend {
   readonly #runner: NodeRunner
   readonly #swarmJoin: SwarmJoin
   readonly #recovery: DisasterRecovery
+  readonly #addresses: AddressMonitor
+  readonly #dataPath: DataPathMonitor
 
   constructor(
     options: ClusterNodeOptions,
@@ -119,6 +125,18 @@ export class ClusterNode implements ClusterBackend {
     this.#node = node
     this.#supervisor = supervisor
     this.#certificate = certificate
+    this.#addresses = new AddressMonitor({
+      ...shared,
+      managerCount: () => managerCount(node, supervisor),
+      move: (request) => this.#recovery.move(request),
+      resume: async () => {
+        if (node.status !== 'error' && supervisor.failure === '') return
+        await this.#runner.stop()
+        await this.#runner.tryResume()
+      },
+    })
+    this.#dataPath = new DataPathMonitor(shared)
+    for (const monitor of [this.#addresses, this.#dataPath]) monitor.onChange(() => node.agent?.updateDescription())
     this.#runner = new NodeRunner(options, { ...shared, certificate, role })
     this.#swarmJoin = new SwarmJoin(options, { ...shared, certificate, runner: this.#runner })
     this.#recovery = new DisasterRecovery(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
@@ -133,6 +151,7 @@ export class ClusterNode implements ClusterBackend {
       await store.removeJoiningKey()
       this.#node.state = found.state
       this.#node.identity = found.identity
+      await this.#addresses.check()
       await this.#node.exclusive(() => this.#runner.tryResume())
     } else if (await store.hasLeftovers()) {
       this.deps.logger.warn(
@@ -140,10 +159,14 @@ export class ClusterNode implements ClusterBackend {
       )
       await this.#runner.removeState()
     }
+    this.#addresses.start()
+    this.#dataPath.start()
   }
 
   async stop(): Promise<void> {
     this.#node.isStopping = true
+    this.#addresses.stop()
+    this.#dataPath.stop()
     this.#supervisor.abortStart()
     await this.#node.exclusive(() => this.#runner.stop()).catch(() => {})
   }
@@ -154,6 +177,7 @@ export class ClusterNode implements ClusterBackend {
     const { status, identity, state, error } = this.#node
     const manager = this.#supervisor.manager?.isStarted ? this.#supervisor.manager : null
     const { validityError: trouble } = this.#certificate
+    const missingAddress = this.#addresses.missing
     return {
       localNodeState: status === 'active' && trouble !== '' ? 'error' : status,
       nodeId: identity?.nodeId ?? '',
@@ -161,6 +185,7 @@ export class ClusterNode implements ClusterBackend {
       dataPathAddress: state?.dataPathAddress,
       isBehindNat: state?.isBehindNat,
       controlAvailable: manager !== null,
+      ...(missingAddress && { missingAddress }),
       error: error || this.#supervisor.failure || trouble,
       remoteManagers: manager
         ? manager
@@ -177,6 +202,16 @@ export class ClusterNode implements ClusterBackend {
     if (!identity || !state) return null
     const { nodeId, ca, cert } = identity
     return { nodeId, ca, cert, dataPathAddress: state.dataPathAddress, isBehindNat: state.isBehindNat ?? false }
+  }
+
+  /** The part of the node's description that concerns its addresses and the data path. */
+  networkStatus(): NodeNetworkStatus {
+    const changedMs = this.#node.state?.addressChangedMs
+    return {
+      ...this.#dataPath.status,
+      missingAddress: this.#addresses.missing?.report ?? null,
+      addressChangedAt: changedMs ? { seconds: Math.floor(changedMs / 1000), nanos: 0 } : null,
+    }
   }
 
   /** What the exchange of images with other nodes needs to know of this one; null while it is in no swarm. */
@@ -253,13 +288,13 @@ export class ClusterNode implements ClusterBackend {
   // ---------------------------------------------------------------------------------------------- operations
 
   init(request: SwarmInitRequest): Promise<string> {
-    return this.#node.exclusive(() =>
+    return this.#settingAddresses(() =>
       request.forceNewCluster ? this.#recovery.forceNewCluster(request) : this.#swarmJoin.init(request),
     )
   }
 
   join(request: SwarmJoinRequest): Promise<void> {
-    return this.#node.exclusive(() => this.#swarmJoin.join(request))
+    return this.#settingAddresses(() => this.#swarmJoin.join(request))
   }
 
   leave(force: boolean): Promise<void> {
@@ -267,11 +302,16 @@ export class ClusterNode implements ClusterBackend {
   }
 
   restore(request: SwarmRestoreRequest): Promise<string> {
-    return this.#recovery.restore(request)
+    return this.#recovery.restore(request).finally(() => this.#addresses.check())
   }
 
   move(request: SwarmMoveRequest): Promise<void> {
-    return this.#node.exclusive(() => this.#recovery.move(request))
+    return this.#settingAddresses(() => this.#recovery.move(request))
+  }
+
+  /** Runs an operation, and records the interfaces of the addresses that it has chosen. */
+  #settingAddresses<T>(operation: () => Promise<T>): Promise<T> {
+    return this.#node.exclusive(operation).finally(() => this.#addresses.check())
   }
 
   unlock(key: string): Promise<void> {

@@ -10,7 +10,7 @@ import type { SwarmJoin } from './join.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
 import { type NodeState, NodeStateStore } from './node-state-store.js'
-import type { NodeRunner } from './runner.js'
+import { managerCount, type NodeRunner } from './runner.js'
 import { LOCKED, NO_SWARM, NOT_IN_SWARM } from './swarm-messages.js'
 
 /** What these operations need of the node. */
@@ -110,11 +110,22 @@ export class DisasterRecovery {
 
   /** Gives the node another address. If that fails, everything stays as it was. Runs exclusively. */
   async move(request: SwarmMoveRequest): Promise<void> {
-    const { node, supervisor, runner } = this.deps
+    const { node, supervisor, runner, clock } = this.deps
     const before = node.state
     if (!before || !node.identity) throw unavailable('notInSwarm', NO_SWARM)
-    if (node.status === 'locked') throw unavailable('locked', LOCKED)
-    const next = withNewAddresses(before, request)
+    const moved = withNewAddresses(before, request)
+    const losesWorkers = moved.advertiseAddress !== before.advertiseAddress && managerCount(node, supervisor) === 1
+    const next = losesWorkers && node.identity.role === 'manager' ? { ...moved, addressChangedMs: clock.now() } : moved
+    // A manager that listens on its old address can be neither unlocked nor started.
+    if (node.status === 'locked') return node.saveState(next)
+    if (node.status === 'error') {
+      await runner.stop()
+      await node.saveState(next)
+      return runner.resume(null).catch(async (e: unknown) => {
+        await node.saveState(before)
+        throw e
+      })
+    }
     const unlockKeys = supervisor.manager?.unlockKeys() ?? []
     await runner.stop()
     try {

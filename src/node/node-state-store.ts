@@ -16,6 +16,18 @@ export interface NodeState {
   /** The managers that sessions named, best first. */
   readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[]
   readonly autolock: boolean
+  /** Where each of the three addresses was last seen. One that was never on an interface has no entry. */
+  readonly interfaces?: Readonly<Record<string, AddressOrigin>>
+  /** When this node last changed its advertised address as the only manager, in ms since the epoch. */
+  readonly addressChangedMs?: number
+}
+
+/** The interface that an address of the node was on. */
+export interface AddressOrigin {
+  readonly dev: string
+  readonly prefix: number
+  /** Addresses that the interface has had beside it, and that are therefore no replacement for it. */
+  readonly others: readonly string[]
 }
 
 /** A second copy of node.json, which only `shoald --repair` reads. */
@@ -48,7 +60,7 @@ export class NodeStateStore {
   /** The private key in clear; null while it is not known. */
   #key: string | null = null
   #secret: Uint8Array | null = null
-  /** Serializes writes of the key. */
+  /** Serializes writes of the key and of the state. */
   readonly #writes = new Mutex()
 
   constructor(readonly dir: string) {}
@@ -150,10 +162,12 @@ export class NodeStateStore {
       else await removeTree(this.dir, dir, name)
   }
 
-  async saveState(state: NodeState): Promise<void> {
-    const text = stringifyWithChecksum(state)
-    await writeDurable(join(this.dir, FILES.state), text)
-    await this.#updateCopy(text)
+  saveState(state: NodeState): Promise<void> {
+    return this.#writes.run(async () => {
+      const text = stringifyWithChecksum(state)
+      await writeDurable(join(this.dir, FILES.state), text)
+      await this.#updateCopy(text)
+    })
   }
 
   /** Never rejects: the node works without the copy, as on a full disk, and the next start writes it. */

@@ -198,3 +198,7 @@ export class NodeRunner {
 export const managerAddresses = (node: Membership, supervisor: ManagerSupervisor): string[] => [
   ...new Set([...(supervisor.manager ? [node.localAddress] : []), ...node.managers]),
 ]
+
+/** How many managers the cluster has, including those that are joining, as far as this node knows. */
+export const managerCount = (node: Membership, { manager }: ManagerSupervisor): number =>
+  manager?.isStarted ? manager.status().members.length : Math.max(1, node.managers.length)

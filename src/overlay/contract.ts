@@ -168,6 +168,21 @@ export interface InterfaceStats {
   readonly txDropped: number
 }
 
+/** Whether another node has answered a probe of the data path. */
+export interface PeerProbe {
+  readonly nodeId: string
+  /** Through the WireGuard tunnels; else by plain VXLAN. */
+  readonly isTunnel: boolean
+  readonly isReachable: boolean
+}
+
+/** An address of one of the host's interfaces, which may be down. */
+export interface HostAddress {
+  readonly address: string
+  readonly prefix: number
+  readonly dev: string
+}
+
 /** What `shoal network doctor` found on one node. */
 export interface NetworkProblem {
   readonly kind:
@@ -265,6 +280,12 @@ export interface NetworkService {
   fastPathStatus(): string
   /** The IPv4 ranges that overlay networks should avoid: the host's own routes, and subnets of its bridges. */
   hostRoutes(): Promise<string[]>
+  hostAddresses(): Promise<readonly HostAddress[]>
+  /**
+   * Probes a bounded number of the nodes that this one should exchange overlay traffic with. Null if this node can
+   * neither send nor answer probes.
+   */
+  probePeers(): Promise<readonly PeerProbe[] | null>
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */
   subnetConflicts(): readonly NetworkProblem[]
   /** @throws notFound `noSuchPlugin` if the driver is neither built in nor a plugin of this host */

@@ -22,6 +22,7 @@ import { type OverlayOptionsInput, overlayOptions } from './options.js'
 import { NodeDiscovery } from './plugins/node-discovery.js'
 import { PendingReleases } from './plugins/pending-releases.js'
 import { PluginCalls } from './plugins/plugin-client.js'
+import { DataPathProbes } from './probes/data-path-probes.js'
 import { Sandboxes } from './sandboxes.js'
 import { ClusterNetworks } from './swarm/cluster-networks.js'
 import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
@@ -74,7 +75,9 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   })
 
   const setup = new NetworkSetup(ctx, cluster)
+  const probes = new DataPathProbes(ctx, () => cluster.view())
   const doctor = new Doctor(ctx, {
+    probes,
     networks: (ids) => cluster.expectedNetworks(ids),
     mesh: () => mesh,
     repair: (id) => cluster.repair(id),
@@ -125,6 +128,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     },
     async stop() {
       calls.stop()
+      await probes.stop()
       await ctx.locks.idle()
       await reconciler.stop(sandboxes.resourcesInUse().netns.size === 0)
       await releases.stop()
@@ -177,17 +181,20 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     },
     async clusterLeft() {
       await cluster.clusterLeft()
+      await probes.sync()
       await reconciler.sync()
       discovery.set(new Map())
     },
     async applyMembers(members) {
       await cluster.applyMembers(members)
+      void probes.sync()
       await reconciler.sync()
       discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
     },
     memberCount: () => cluster.memberCount,
     async applyNetworkUpdate(update) {
       await setup.applyUpdate(update)
+      void probes.sync()
       await reconciler.sync() // the relay may serve other ports now
     },
     keepNetworks: (ids) => cluster.keepNetworks(ids),
@@ -203,6 +210,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       const chosen = local.list().flatMap((n) => (n.driver === 'bridge' ? n.ipam.pools : []))
       return [...found, ...chosen.filter((p) => !p.isAutomatic && !p.subnet.includes(':'))].map((r) => r.subnet)
     },
+    hostAddresses: () => native.netAddresses(null),
+    probePeers: () => probes.probe(),
     subnetConflicts: () => routes.conflicts(cluster.list()),
     async requireDriver(driver) {
       if (!BUILT_IN_DRIVERS.includes(driver))

@@ -161,6 +161,8 @@ export interface Agent {
   leave(): Promise<void>
   /** Connects again, since the certificate has changed. */
   reconnect(): void
+  /** Sends the node's description now if it has changed. */
+  updateDescription(): void
   /** Whether the agent is connected to a manager now. */
   readonly connected: boolean
 }

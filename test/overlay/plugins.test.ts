@@ -242,6 +242,7 @@ run('a plugin that connects beyond the host is notified of the nodes', async (t)
     hostname: `n${n}`,
     dataPathAddress: `10.88.0.1${n}`,
     ingressIndex: n,
+    answersProbes: false,
     dataPathKeys: [],
     isBehindNat: false,
   })

@@ -23,7 +23,12 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
   // A node does not learn that a network which it could not set up has been removed.
   const networks = await control.list({ kind: ObjectKind.KIND_NETWORK, filters: [] })
   const names = new Set(networks.objects.map((o) => o.network?.spec?.annotations?.name))
-  const isCurrent = (f: NetworkProblem): boolean => f.kind !== 'setup' || names.has(f.network)
+  // A node that is down has a line of its own, and not one for each node that does not reach it.
+  const up = new Set(
+    objects.filter((o) => o.node?.status?.state !== NodeState.NODE_DOWN).map((o) => o.node?.description?.hostname),
+  )
+  const isCurrent = (f: NetworkProblem): boolean =>
+    f.kind === 'setup' ? names.has(f.network) : f.kind !== 'unreachable' || up.has(f.peer)
   const reports = new Map<string, readonly NetworkProblem[]>()
   const warnings = new Map<string, string>()
   const end = new AbortController()

@@ -22,6 +22,7 @@ import { isRemoved } from '../ca/index.js'
 import { requireDataPathSupport } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
+import { NetworkStatusLimiter } from './network-status-limiter.js'
 import {
   catchUpMs,
   HANDOVER_MANAGERS_MIN,
@@ -66,6 +67,7 @@ export class Dispatcher {
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #starts: StartQueue
   readonly #registrations = new Map<string, number[]>()
+  readonly #networkStatuses = new NetworkStatusLimiter()
   readonly #sweep: Timer
   readonly #offStalled: () => void
   /** Set while the leader is unreachable, but the sessions are still kept. */
@@ -273,7 +275,8 @@ export class Dispatcher {
   /** Registers the node with the leader, which makes it Ready. So that must wait until it can get its tasks. */
   #report(session: Session, { description, awaitsAssignments }: Register): void {
     if (session.ended || awaitsAssignments) return
-    this.modules.reporter.register(session.nodeId, session.id, description!, this.#addressOf(session.peer))
+    const limited = this.#networkStatuses.limit(session, description!, this.modules.clock.monotonic())
+    this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer))
   }
 
   #handleMessage(session: Session, message: AgentMessage): void {

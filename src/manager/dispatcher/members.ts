@@ -32,6 +32,7 @@ export function memberOf(node: Node | null): ClusterMember | null {
     hostname,
     dataPathAddress,
     ingressIndex,
+    answersProbes: node.description!.networkStatus?.answersProbes ?? false,
     dataPathKeys: keysOf(node),
     isBehindNat,
   })

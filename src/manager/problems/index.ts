@@ -1,4 +1,6 @@
+export { addressProblems, missingAddressProblem } from './address-rules.js'
 export type * from './contract.js'
+export { dataPathProblems } from './data-path-rules.js'
 export { diskProblems } from './disk-rules.js'
 export { StatusMonitor } from './monitor.js'
 export { nodeName } from './node-rules.js'

@@ -1,16 +1,20 @@
-import type { ClusterMember } from '#proto'
+import { ClusterMember } from '#proto'
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
-import { tunnelPorts } from '../encryption/wireguard-keys.js'
+import { TUNNEL_OVERHEAD, tunnelPorts } from '../encryption/wireguard-keys.js'
 import { mappedAddress } from '../ingress/host-route.js'
+import type { DataPathProbes } from '../probes/data-path-probes.js'
 import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
 import { addressesOf } from '../swarm/network-state.js'
 import type { ExpectedNetwork } from './expected-state.js'
+import { largestPacket } from './largest-packet.js'
 import { ping } from './probe.js'
 import { problem } from './problem.js'
 import { probeTcp } from './tcp-probe.js'
+import { unreachableCause } from './unreachable-cause.js'
 
-type Context = Pick<OverlayContext, 'native' | 'clock'>
+export type ProbeRoutes = Pick<DataPathProbes, 'routeTo'>
+type Context = Pick<OverlayContext, 'native' | 'clock'> & { readonly probes: ProbeRoutes }
 
 const SMALL_BYTES = 64
 /** How many containers of a node are asked at most, since one of them may be set up not to answer. */
@@ -20,14 +24,17 @@ const TARGETS = 3
  * permits.
  */
 const KNOWN_MTUS = [8951, 8500, 1492, 1480, 1476, 1460, 1454, 1450, 1440, 1420, 1400, 1380, 1350, 1300, 1280]
+/** Links pass this much more than their MTU, to leave room for a VLAN tag. */
+const VLAN_TAG_BYTES = 4
 /** How long a node may take to refuse a connection, ms. */
 const CONNECT_TIMEOUT_MS = 1000
 
-/** Where packets to other nodes' containers can be sent from. */
-interface Source {
+/** Where an echo request is sent from and to. */
+interface Route {
   /** Null for the host's. */
   readonly netns: string | null
   readonly from?: string
+  readonly to: string
 }
 
 /**
@@ -76,71 +83,65 @@ async function checkPath(
       problem({ kind: 'unreachable', network, peer: peer.hostname, ...(await diagnoseUnreachable(unreachable, peer)) }),
     ]
   }
-  return found.flatMap(({ n, bytes }) =>
-    bytes === null || bytes >= n.packetMtu
-      ? []
-      : problem({
-          kind: 'pathMtu',
-          network: n.record.name,
-          peer: peer.hostname,
-          cause: `packets of more than ${bytes + VXLAN_OVERHEAD} bytes are dropped on the path, and the network sends up to ${n.packetMtu + VXLAN_OVERHEAD}`,
-          remedy: `recreate the network with --opt com.docker.network.driver.mtu=${bytes + VXLAN_OVERHEAD}, or fix the path MTU`,
-        }),
-  )
+  return found.flatMap(({ n, bytes }) => (bytes === null || bytes >= n.packetMtu ? [] : mtuProblem(n, peer, bytes)))
 }
 
-/**
- * The largest packet that gets to the node's containers and back; 0 if none does; null if there is no container to ask.
- */
+/** `bytes`: the largest packet of containers that passes. */
+function mtuProblem(n: ExpectedNetwork, peer: ClusterMember, bytes: number): NetworkProblem {
+  const overhead = VXLAN_OVERHEAD + (usesEncryption(n) ? TUNNEL_OVERHEAD : 0)
+  const measured = bytes + overhead
+  const mtu = KNOWN_MTUS.find((known) => known <= measured && measured <= known + VLAN_TAG_BYTES) ?? measured
+  return problem({
+    kind: 'pathMtu',
+    network: n.record.name,
+    peer: peer.hostname,
+    cause: `packets of more than ${mtu} bytes are dropped on the path, and the network sends up to ${n.packetMtu + overhead}`,
+    remedy: `recreate the network with --opt com.docker.network.driver.mtu=${mtu}, or fix the path MTU`,
+  })
+}
+
+/** The largest packet that gets to the node and back; 0 if none does; null if there is nothing to ask. */
 async function probePathMtu(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Promise<number | null> {
+  const routes = routesTo(ctx, n, peer)
+  if (routes.length === 0) return null
+  const reached = await Promise.all(routes.map((route) => ping(ctx, { ...route, bytes: SMALL_BYTES })))
+  const route = routes[reached.indexOf(true)]
+  if (!route) return 0
+  const passes = (bytes: number): Promise<boolean> => ping(ctx, { ...route, bytes })
+  if (await passes(n.packetMtu)) return n.packetMtu
+  return largestPacket({ passing: SMALL_BYTES, failing: n.packetMtu }, passes)
+}
+
+/** To the node's containers, or else to its address in the probe network. */
+function routesTo(ctx: Context, n: ExpectedNetwork, peer: ClusterMember): Route[] {
   const there = Object.values(n.state.endpoints).filter((e) => e.nodeId === peer.nodeId && e.ready)
   const source = sourceOf(n)
-  if (!source || there.length === 0) return null
-  const addresses = there.slice(0, TARGETS).map((e) => addressesOf(e)[0]!)
-  const targets = n.record.ingress ? addresses.map(mappedAddress) : addresses
-  const reached = await Promise.all(targets.map((to) => ping(ctx, { ...source, to, bytes: SMALL_BYTES })))
-  const to = targets[reached.indexOf(true)]
-  if (to === undefined) return 0
-  if (await ping(ctx, { ...source, to, bytes: n.packetMtu })) return n.packetMtu
-  const smaller = KNOWN_MTUS.map((m) => m - VXLAN_OVERHEAD).filter((m) => m < n.packetMtu)
-  const fits = await Promise.all(smaller.map((bytes) => ping(ctx, { ...source, to, bytes })))
-  return smaller[fits.indexOf(true)] ?? SMALL_BYTES
+  if (source && there.length > 0) {
+    const addresses = there.slice(0, TARGETS).map((e) => addressesOf(e)[0]!)
+    return (n.record.ingress ? addresses.map(mappedAddress) : addresses).map((to) => ({ ...source, to }))
+  }
+  // A node has a probe network only for the transports of its own networks. All nodes have the ingress network.
+  const route = n.record.ingress ? ctx.probes.routeTo(peer, usesEncryption(n)) : null
+  return route ? [route] : []
 }
 
-function sourceOf(n: ExpectedNetwork): Source | null {
+function sourceOf(n: ExpectedNetwork): Omit<Route, 'to'> | null {
   if (n.record.ingress) return { netns: null }
   const c = n.containers[0]
   return c ? { netns: c.netns, from: c.attachment.record.ipv4Address || c.attachment.record.ipv6Address } : null
 }
 
-/**
- * Finds out why no packet arrives. If the host refuses a connection, it is up and accepts packets of others, so
- * something drops only VXLAN.
- */
-async function diagnoseUnreachable(
+function diagnoseUnreachable(
   unreachable: readonly ExpectedNetwork[],
   peer: ClusterMember,
 ): Promise<{ cause: string; remedy: string }> {
-  const { port } = unreachable[0]!.wire
-  const at = peer.dataPathAddress
-  const used = [
-    ...(unreachable.every(usesEncryption) ? [] : [port]),
-    ...(unreachable.some(usesEncryption) ? tunnelPorts(port) : []),
+  const { wire, self } = unreachable[0]!
+  const ports = [
+    ...(unreachable.every(usesEncryption) ? [] : [wire.port]),
+    ...(unreachable.some(usesEncryption) ? tunnelPorts(wire.port) : []),
   ]
-  const ports = `UDP port${used.length > 1 ? 's' : ''} ${used.join(', ')}`
-  // The private address of a node behind NAT may belong to some other host on this node's network.
-  if (peer.isBehindNat)
-    return {
-      cause: 'it is behind NAT, and overlay packets do not get there and back',
-      remedy: `open ${ports} on all nodes that are not behind NAT; nodes behind NAT have to be on one LAN`,
-    }
-  return (await probeTcp(at, port, CONNECT_TIMEOUT_MS)) !== 'silence'
-    ? {
-        cause: `${at} answers, but overlay packets do not get there and back`,
-        remedy: `open ${ports} between all nodes, in both directions`,
-      }
-    : {
-        cause: `${at} does not answer`,
-        remedy: `check that the node is up and routable; open ${ports} between all nodes`,
-      }
+  return unreachableCause(
+    { self: self ?? ClusterMember.create(), peer, ports },
+    async () => (await probeTcp(peer.dataPathAddress, wire.port, CONNECT_TIMEOUT_MS)) !== 'silence',
+  )
 }

@@ -21,7 +21,7 @@ export async function checkUnderlay(
       problem({
         kind: 'dataPath',
         cause: `no interface of this node has its data path address ${local}`,
-        remedy: 'give an interface that address, or leave the swarm and join it with another --data-path-addr',
+        remedy: 'give an interface that address, or run there: shoal node update --data-path-addr ADDRESS self',
       }),
     ]
   if (!link.up)

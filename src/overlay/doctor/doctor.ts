@@ -1,6 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
-import { checkConnectivity } from './check-connectivity.js'
+import { checkConnectivity, type ProbeRoutes } from './check-connectivity.js'
 import { checkDevices, checkUnderlay } from './check-devices.js'
 import { checkForwarding } from './check-forwarding.js'
 import { checkPublishedPorts, type MeshView } from './check-published-ports.js'
@@ -12,6 +12,7 @@ export interface DoctorModules {
   /** The cluster's networks on this node, as they are now. */
   readonly networks: (ids: readonly string[]) => readonly ExpectedNetwork[]
   readonly mesh: () => MeshView
+  readonly probes: ProbeRoutes
   /** Makes what is missing of a network on this node. */
   readonly repair: (networkId: string) => Promise<void>
 }
@@ -42,7 +43,7 @@ export class Doctor {
     const { ctx } = this
     const found = await Promise.all([
       checkUnderlay(ctx, networks),
-      checkConnectivity(ctx, networks),
+      checkConnectivity({ native: ctx.native, clock: ctx.clock, probes: this.deps.probes }, networks),
       ...networks.map((n) => checkDevices(ctx, n)),
       ...networks.map((n) => checkForwarding(n)),
       ...networks.filter((n) => !n.record.ingress && !n.record.isGateway).map((n) => checkServiceDiscovery(ctx, n)),

@@ -19,6 +19,8 @@ export interface ExpectedNetwork {
   /** Whether its traffic uses the WireGuard tunnels, by its own option or by the cluster's data path. */
   readonly isEncrypted: boolean
   readonly nodeId: string
+  /** Null until the managers have sent the members. */
+  readonly self: ClusterMember | null
   /** The other nodes. */
   readonly peers: readonly ClusterMember[]
   /** The entries that there should be for these endpoints, and for the nodes themselves if the network has such. */

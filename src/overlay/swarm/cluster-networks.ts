@@ -19,6 +19,7 @@ import { addReturnPath, removeReturnPath } from '../ingress/return-path.js'
 import { isV6 } from '../ipam/ip.js'
 import type { CreateNetworkOptions } from '../local-networks.js'
 import { PREDEFINED } from '../network-validation.js'
+import type { ClusterView } from '../probes/data-path-probes.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './forwarding-plan.js'
 import { addGatewayIsolation, removeGatewayIsolation } from './gateway-isolation.js'
 import { Membership, type Self } from './membership.js'
@@ -412,6 +413,13 @@ export class ClusterNetworks implements ClusterNetworkProvider {
 
   // ------------------------------------------------------------ the doctor
 
+  view(): ClusterView {
+    const { self, members } = this.#membership
+    const networks = [...this.#entries.values()]
+    const encrypts = (e: Entry): boolean => this.#membership.encrypts(e.state.network)
+    return { nodeId: self?.nodeId ?? '', members, networks, encrypts, slot: this.tunnels.slot }
+  }
+
   /**
    * The expected state of these networks, or of all. It omits node-local networks, and the ingress network until this
    * node has its ingress index.
@@ -431,6 +439,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           packetMtu: sandbox.layout.packetMtu,
           isEncrypted: this.#membership.encrypts(state.network),
           nodeId,
+          self: this.#membership.members.find((m) => m.nodeId === nodeId) ?? null,
           peers: this.#membership.members.filter((m) => m.nodeId !== nodeId),
           plan: (endpoints) =>
             this.#plan(e, { ...state, endpoints: Object.fromEntries(endpoints.map((x) => [x.id, x])) }),

@@ -16,6 +16,8 @@ export interface Self {
   readonly dataPathAddress: string
   /** No interface had the address when the node got it: a router translates it to one of the host's. */
   readonly isAddressMapped?: boolean
+  /** The MTU of the address's interface, as of the last start at which that existed. */
+  readonly linkMtu?: number
 }
 
 /** Where this node's VXLAN packets leave and arrive, and the nodes that may send them. */
@@ -25,6 +27,8 @@ export interface Underlay {
   readonly port: number
   /** The MTU of the path between nodes; 0 if the cluster has none. */
   readonly mtu: number
+  /** For the time in which the address is on no interface, as before a VPN has started. */
+  readonly lastLinkMtu?: number
   readonly members: readonly string[]
 }
 
@@ -51,10 +55,13 @@ export class Membership {
   }
 
   async join({ nodeId, dataPathAddress }: Self): Promise<void> {
-    const isLocal = (await this.ctx.native.netAddresses(null)).some((a) => a.address === dataPathAddress)
+    const { native } = this.ctx
+    const dev = (await native.netAddresses(null)).find((a) => a.address === dataPathAddress)?.dev
+    const linkMtu = (await native.netLinks(null)).find((l) => l.name === dev)?.mtu ?? this.#self?.linkMtu
     // An address that was on an interface before is not mapped, but lost.
     const wasLocal = this.#self?.dataPathAddress === dataPathAddress && !this.#self.isAddressMapped
-    this.#self = isLocal || wasLocal ? { nodeId, dataPathAddress } : { nodeId, dataPathAddress, isAddressMapped: true }
+    this.#self =
+      dev || wasLocal ? { nodeId, dataPathAddress, linkMtu } : { nodeId, dataPathAddress, isAddressMapped: true }
     await this.#store.put('self', this.#self)
   }
 
@@ -100,6 +107,7 @@ export class Membership {
       isAddressMapped: this.#self?.isAddressMapped ?? false,
       port: this.#cluster.dataPathPort || DEFAULT_DATA_PATH_PORT,
       mtu: this.dataPath?.mtu ?? 0,
+      lastLinkMtu: this.#self?.linkMtu,
       members: [...new Set(this.members.map((m) => m.dataPathAddress).filter(isIpv4))],
     }
   }

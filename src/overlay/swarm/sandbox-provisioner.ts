@@ -5,6 +5,7 @@ import type { Tunnels } from '../encryption/wireguard-tunnels.js'
 import type { IngressMesh } from '../ingress/mesh.js'
 import { type EncryptedOverlays, gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } from '../ingress/mesh-rules.js'
 import { isV6 } from '../ipam/ip.js'
+import { PROBE_VNIS } from '../probes/probe-network.js'
 import type { Membership } from './membership.js'
 import type { Entry } from './network-entry.js'
 import { isEncrypted, isNodeLocal } from './network-state.js'
@@ -84,7 +85,9 @@ export class SandboxProvisioner {
     if (membership.usesWireGuard) return { links: tunnels.links(), vnis: 'all' }
     const encrypted = entries().filter((e) => isEncrypted(e.state.network) && !isNodeLocal(e.record))
     const vnis = encrypted.flatMap((e) => segmentsOf(e.state.network).map((s) => s.vni))
-    return vnis.length > 0 ? { links: tunnels.links(), vnis } : NO_ENCRYPTION
+    return vnis.length > 0
+      ? { links: tunnels.links(), vnis: [...new Set([...vnis, PROBE_VNIS.wireguard])] }
+      : NO_ENCRYPTION
   }
 
   /** To be called when encrypted networks or members have changed. Blocks clear text first, then sets up the tunnels. */

@@ -11,12 +11,13 @@ type Listings = Pick<NetNative, 'netAddresses' | 'netLinks' | 'netRoutes'>
 const MAIN_TABLE = 254
 
 /** The MTU of the path to other nodes: the cluster's, or else that of the interface that packets leave by. */
-export async function underlayMtu(native: Listings, { address, isAddressMapped, mtu }: Underlay): Promise<number> {
+export async function underlayMtu(native: Listings, underlay: Underlay): Promise<number> {
+  const { address, isAddressMapped, mtu, lastLinkMtu = 1500 } = underlay
   if (mtu > 0) return mtu
   const dev = isAddressMapped
     ? (await native.netRoutes(null)).find((r) => r.to === 'default' && r.table === MAIN_TABLE)?.dev
     : (await native.netAddresses(null)).find((a) => a.address === address)?.dev
-  return (dev ? (await native.netLinks(null)).find((l) => l.name === dev)?.mtu : undefined) ?? 1500
+  return (dev ? (await native.netLinks(null)).find((l) => l.name === dev)?.mtu : undefined) ?? lastLinkMtu
 }
 
 /** What a network's VXLAN devices are made with, and the largest packet of its containers. */

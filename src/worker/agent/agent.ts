@@ -106,6 +106,10 @@ class SessionAgent implements Agent {
     await this.modules.executor.volumes?.leave()
   }
 
+  updateDescription(): void {
+    this.#session?.updateDescription()
+  }
+
   reconnect(): void {
     this.#target ??= this.#address
     this.#wait?.abort()

@@ -126,6 +126,11 @@ export class Session {
     }
   }
 
+  /** Sends the node's description if it has changed. */
+  updateDescription(): void {
+    void this.#register(false)
+  }
+
   /** Ends the session from outside, without an error. */
   close(): void {
     this.stream.close()

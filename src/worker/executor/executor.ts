@@ -5,6 +5,7 @@ import {
   type Network,
   type NetworkUpdate,
   NodeDescription,
+  type NodeNetworkStatus,
   type Task,
 } from '#proto'
 import { FEATURES } from '../../common/features.js'
@@ -47,6 +48,7 @@ export interface ExecutorModules extends PrunerModules {
   readonly images?: ImageDistribution
   readonly fetchSecret?: FetchSecret
   readonly stoppedForBackup?: StoppedContainers
+  readonly networkStatus?: () => NodeNetworkStatus
   /** The root CA and certificate in PEM, and the data path address; null outside a swarm. */
   readonly membership: () => {
     readonly nodeId: string
@@ -99,6 +101,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumes: [],
       volumeTransfers: [],
       disk: null,
+      networkStatus: m.networkStatus?.() ?? null,
     }
   }
   return {

@@ -216,6 +216,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
     ingressIndex: i,
     dataPathKeys: [],
     isBehindNat: false,
+    answersProbes: false,
   })
   const mesh = (n: number) => ({
     protocol: 'tcp' as const,

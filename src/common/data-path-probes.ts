@@ -1,0 +1,11 @@
+/**
+ * How many other nodes a node probes by each transport, plain VXLAN and WireGuard. It bounds the probes' cost, the size
+ * of a node's report, and the number of nodes that report one that is down.
+ */
+export const PROBED_PEERS_MAX = 32
+/** The interval of the probes, in ms. */
+export const PROBE_INTERVAL_MS = 5000
+
+/** The UDP ports that the problem of a broken path names: "UDP port 4789". */
+export const udpPortsText = (ports: readonly number[]): string =>
+  `UDP port${ports.length > 1 ? 's' : ''} ${ports.join(', ')}`
