@@ -1,0 +1,138 @@
+// npm run soak -- cluster-upgrade [REVISION | CHECKOUT]: a cluster of the previous release with every kind of object is
+// upgraded node by node, as in docs/manual/maintenance.md. Nothing is lost, no container restarts, and each object can
+// be changed afterwards.
+import assert from 'node:assert/strict'
+import { clock, type LabHost, running, until } from '../integration/support.js'
+import { Cluster, WAIT_S } from './cluster.js'
+import { createObjects, OBJECT_KINDS } from './objects.js'
+import { builtCheckout, previousRevision } from './previous-release.js'
+
+/** The lists of stored objects, and the fields of their items that an upgrade must keep. */
+const STORED: Readonly<Record<string, readonly string[]>> = {
+  '/swarm': ['ID', 'CreatedAt', 'Spec', 'JoinTokens', 'TLSInfo'],
+  '/nodes': ['ID', 'CreatedAt', 'Spec'],
+  '/services': ['ID', 'CreatedAt', 'Spec', 'PreviousSpec', 'Endpoint', 'JobStatus', 'Autoscale'],
+  '/tasks': ['ID', 'NodeID', 'Spec', 'DesiredState', 'NetworksAttachments'],
+  '/networks?filters={"scope":["swarm"]}': ['Id', 'Name', 'IPAM', 'Options', 'Labels', 'Attachable'],
+  '/secrets': ['ID', 'Spec'],
+  '/configs': ['ID', 'Spec'],
+  '/shoal/volumes': ['Name', 'Labels', 'Home', 'Generation', 'Services', 'LastBackup'],
+  '/shoal/backups/targets': ['Name', 'Location', 'ReadOnly'],
+  '/shoal/backups': ['Backups'],
+  '/shoal/backups/runs': ['Volume', 'Schedule', 'Next', 'Runs'],
+  '/shoal/gateway': ['Enabled', 'Spec', 'InternalCA'],
+  '/shoal/domains': ['Name', 'Routes', 'Certificate'],
+  '/shoal/alerts': ['Name', 'Format', 'WebhookHost'],
+  '/shoal/registries': ['Registry', 'Username'],
+  '/shoal/stacks/shop/revisions': ['Revision', 'CreatedAt', 'Description', 'Services'],
+}
+
+type Json = Record<string, unknown>
+
+async function storedObjects(c: Cluster): Promise<Json> {
+  const state: Json = {}
+  for (const [path, fields] of Object.entries(STORED)) {
+    const items = [await c.get<Json | Json[]>(path)].flat()
+    for (const field of fields)
+      assert(
+        items.some((item) => field in item),
+        `${path} has no ${field}: ${JSON.stringify(items[0])}`,
+      )
+    for (const item of items) state[`${path} ${item[fields[0]!]}`] = Object.fromEntries(fields.map((f) => [f, item[f]]))
+  }
+  return state
+}
+
+/** The values of `before` that `after` has lost or changed. A release may add fields. */
+function differences(before: unknown, after: unknown, path = ''): string[] {
+  if (typeof before !== 'object' || before === null || typeof after !== 'object' || after === null)
+    return before === undefined || before === after
+      ? []
+      : [`${path}: ${JSON.stringify(before)} is now ${JSON.stringify(after)}`]
+  return Object.entries(before).flatMap(([key, value]) => differences(value, (after as Json)[key], `${path} ${key}`))
+}
+
+/** The running containers of all hosts, with their processes. */
+async function containers(c: Cluster): Promise<string[]> {
+  const found: string[] = []
+  for (const host of c.hosts)
+    for (const { Id } of await c.get<{ Id: string }[]>('/containers/json', host)) {
+      const { Name, State } = await c.get<{ Name: string; State: Json }>(`/containers/${Id}/json`, host)
+      found.push(`${host.name} ${Name} pid ${State.Pid} since ${State.StartedAt}`)
+    }
+  return found.sort()
+}
+
+/** Waits until `node ls` shows the host with this build's version, and all nodes as ready. */
+async function waitUntilUpgraded(c: Cluster, host: LabHost, version: string): Promise<void> {
+  await until(`${host.name} is ready with ${version}`, WAIT_S, async () => {
+    const list = await c.shoal('node ls --format {{.Hostname}},{{.Status}},{{.ManagerStatus}},{{.EngineVersion}}')
+    assert.doesNotMatch(list, /Down|Unknown|Unreachable/)
+    return list.split('\n').some((row) => row.startsWith(`${host.name},`) && row.endsWith(`+shoal${version}`))
+  })
+}
+
+async function waitUntilHealthy(c: Cluster): Promise<void> {
+  await until('the cluster reports no problem', WAIT_S, async () => {
+    assert.deepEqual((await c.get<{ Problems: Json[] }>('/shoal/status')).Problems, [])
+    return true
+  })
+}
+
+const checkout = builtCheckout(process.argv[2] ?? previousRevision())
+const startMs = clock.monotonic()
+const report = (text: string): void => console.log(`${Math.round((clock.monotonic() - startMs) / 1000)} s: ${text}`)
+const c = await Cluster.up({ name: 'iupgrade', subnet: '10.97.6', checkout, managers: 3, workers: 1 })
+try {
+  const kinds = await createObjects(c)
+  for (const kind of OBJECT_KINDS) if (!kinds.includes(kind)) report(`the earlier release has no ${kind.name}`)
+  const verifyAll = (): Promise<unknown> => Promise.all(kinds.map((kind) => kind.verify?.(c)))
+  await verifyAll()
+  await waitUntilHealthy(c)
+  await c.shoal(`swarm backup ${c.file('swarm.backup')}`)
+  const [objectsBefore, containersBefore] = [await storedObjects(c), await containers(c)]
+  report(
+    `${await c.shoal('--version')}: ${Object.keys(objectsBefore).length} objects, ${containersBefore.length} containers`,
+  )
+
+  c.client = '.'
+  const version = (await c.shoal('--version')).split(' ').at(-1)!
+  // The leader goes first, so that an old leader has a new follower, and the new API talks to it.
+  for (const host of c.hosts) {
+    await c.upgrade(host, '.')
+    await waitUntilUpgraded(c, host, version)
+    await verifyAll()
+    assert.deepEqual(await containers(c), containersBefore)
+    assert.deepEqual(differences(objectsBefore, await storedObjects(c)), [])
+
+    // Both versions run tasks that are created meanwhile.
+    await c.shoal(`service create -d --name mixed --mode global --stop-grace-period 0s --network front ${c.image}`)
+    await running(c.manager, 'mixed', c.hosts.length, WAIT_S)
+    await c.shoal('service rm mixed')
+    await until('only the earlier containers run', WAIT_S, async () => {
+      assert.deepEqual(await containers(c), containersBefore)
+      return true
+    })
+    report(`${host.name} runs ${version}: nothing is lost, and no container has restarted`)
+  }
+  await waitUntilHealthy(c)
+
+  const failed: string[] = []
+  for (const kind of kinds) {
+    try {
+      await kind.change(c)
+      report(`changed ${kind.name}`)
+    } catch (e) {
+      report(`failed to change ${kind.name}: ${(e as Error).message}`)
+      failed.push(kind.name)
+    }
+  }
+  assert.deepEqual(failed, [])
+  await waitUntilHealthy(c)
+  report('ok')
+} catch (e) {
+  console.error(c.logs())
+  throw e
+} finally {
+  await c.down()
+}
