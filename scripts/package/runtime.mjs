@@ -36,7 +36,10 @@ function needs(file) {
   return [...table.matchAll(/\(NEEDED\).*\[(.+)\]/g)].map((m) => m[1])
 }
 
-/** Copies `bin/node` and those libraries of `from` that it needs; the rest are the C library's, which every host has. Returns the copied paths. */
+/**
+ * Copies `bin/node` and those libraries of `from` that it needs; the rest are the C library's, which every host has.
+ * Returns the copied paths.
+ */
 function copyProgram(from, to, strip) {
   const waiting = ['bin/node']
   const done = new Set()

@@ -32,7 +32,8 @@ type Json = Record<string, unknown>
 async function storedObjects(c: Cluster): Promise<Json> {
   const state: Json = {}
   for (const [path, fields] of Object.entries(STORED)) {
-    const items = [await c.get<Json | Json[]>(path)].flat()
+    const body = await c.get<Json>(path)
+    const items = [path === '/shoal/volumes' ? body.Volumes : body].flat() as Json[]
     for (const field of fields)
       assert(
         items.some((item) => field in item),
@@ -82,6 +83,19 @@ async function waitUntilHealthy(c: Cluster): Promise<void> {
 const checkout = builtCheckout(process.argv[2] ?? previousRevision())
 const startMs = clock.monotonic()
 const report = (text: string): void => console.log(`${Math.round((clock.monotonic() - startMs) / 1000)} s: ${text}`)
+
+const failed: string[] = []
+/** The soak continues after a failed check, so that one run shows all failures. */
+async function check(what: string, action: () => Promise<unknown>): Promise<void> {
+  try {
+    await action()
+    report(`ok: ${what}`)
+  } catch (e) {
+    report(`FAILED: ${what}: ${(e as Error).message}`)
+    failed.push(what)
+  }
+}
+
 const c = await Cluster.up({ name: 'iupgrade', subnet: '10.97.6', checkout, managers: 3, workers: 1 })
 try {
   const kinds = await createObjects(c)
@@ -101,34 +115,26 @@ try {
   for (const host of c.hosts) {
     await c.upgrade(host, '.')
     await waitUntilUpgraded(c, host, version)
-    await verifyAll()
-    assert.deepEqual(await containers(c), containersBefore)
-    assert.deepEqual(differences(objectsBefore, await storedObjects(c)), [])
-
-    // Both versions run tasks that are created meanwhile.
-    await c.shoal(`service create -d --name mixed --mode global --stop-grace-period 0s --network front ${c.image}`)
-    await running(c.manager, 'mixed', c.hosts.length, WAIT_S)
-    await c.shoal('service rm mixed')
-    await until('only the earlier containers run', WAIT_S, async () => {
-      assert.deepEqual(await containers(c), containersBefore)
-      return true
+    report(`${host.name} runs ${version}`)
+    await check('all objects work', verifyAll)
+    await check('nothing is lost', async () => assert.deepEqual(differences(objectsBefore, await storedObjects(c)), []))
+    await check('all nodes start new tasks', async () => {
+      await c.shoal(`service create -d --name mixed --mode global --stop-grace-period 0s --network front ${c.image}`)
+      await running(c.manager, 'mixed', c.hosts.length, WAIT_S)
+      await c.shoal('service rm mixed')
+      await until(
+        'the new tasks end',
+        WAIT_S,
+        async () => !(await containers(c)).some((line) => line.includes('/mixed.')),
+      )
     })
-    report(`${host.name} runs ${version}: nothing is lost, and no container has restarted`)
+    await check('no container has restarted', async () => assert.deepEqual(await containers(c), containersBefore))
   }
-  await waitUntilHealthy(c)
+  await check('the cluster reports no problem', () => waitUntilHealthy(c))
 
-  const failed: string[] = []
-  for (const kind of kinds) {
-    try {
-      await kind.change(c)
-      report(`changed ${kind.name}`)
-    } catch (e) {
-      report(`failed to change ${kind.name}: ${(e as Error).message}`)
-      failed.push(kind.name)
-    }
-  }
+  for (const kind of kinds) await check(`${kind.name} can be changed`, () => kind.change(c))
+  await check('the cluster reports no problem', () => waitUntilHealthy(c))
   assert.deepEqual(failed, [])
-  await waitUntilHealthy(c)
   report('ok')
 } catch (e) {
   console.error(c.logs())
