@@ -1,4 +1,4 @@
-// npm run record-interface [-- CHECKOUT VERSION]: writes the list of this release, or of another built checkout.
+// npm run record:interface [-- CHECKOUT VERSION]: writes the list of this release, or of another built checkout.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { clock } from '../integration/support.js'
 import { Cluster } from './cluster.js'
@@ -20,7 +20,7 @@ const SETTLE_MS = 15_000
 
 const args = process.argv.slice(2)
 if (args.length !== 0 && (args.length !== 2 || !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(args[1]!))) {
-  console.error('usage: npm run record-interface [-- CHECKOUT VERSION]')
+  console.error('usage: npm run record:interface [-- CHECKOUT VERSION]')
   process.exit(1)
 }
 const [checkout = '.', version = JSON.parse(readFileSync('package.json', 'utf8')).version as string] = args
