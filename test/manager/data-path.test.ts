@@ -17,7 +17,8 @@ import { FEATURES } from '../../src/common/features.js'
 import { callUnary, dialGrpc } from '../../src/common/grpc/index.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
-import { directAddressOf, withCheckedDataPath } from '../../src/manager/objects/index.js'
+import { withDescription } from '../../src/manager/node-reports/index.js'
+import { directAddressOf } from '../../src/manager/objects/index.js'
 import { generateKey } from '../../src/overlay/encryption/wireguard-keys.js'
 import { until } from '../support/until.js'
 import { ControlLab } from './control/lab.js'
@@ -99,7 +100,7 @@ test.serial('in other swarms, a host that joins again from the same address may 
   const status = NodeStatus.create({ address: '192.0.2.1' })
   await store.update((tx) => tx.create('node', Node.create({ id: 'old', description, status })))
   const keysFrom = (address: string): string[] =>
-    withCheckedDataPath(store.view(), Node.create({ id: 'new' }), description, address).dataPathKeys
+    withDescription(store.view(), Node.create({ id: 'new' }), description, address).description!.dataPathKeys
   t.deepEqual([keysFrom('192.0.2.1'), keysFrom('192.0.2.2')], [description.dataPathKeys, []])
 })
 
