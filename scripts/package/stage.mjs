@@ -74,6 +74,7 @@ export async function stageProgram({ arch, lib, node }) {
     if (existsSync(file)) copy(file, join(lib, file))
   // The default settings of a lab's hosts.
   copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
+  copy('packaging/upgrade.sh', join(lib, 'packaging/upgrade.sh'))
   const files = await bundleCli()
   copy('build/cli/shoal.cjs', join(lib, 'build/cli/shoal.cjs'))
   for (const module of ['daemon/start.js', 'lab/index.js', 'dashboard/server/index.js', 'simulator/main.js'])

@@ -31,6 +31,7 @@ import { registerExec } from './routes/exec.js'
 import { registerGateway } from './routes/gateway.js'
 import { registerImagePreload } from './routes/image-preload.js'
 import { registerImages } from './routes/images.js'
+import { registerMaintenance } from './routes/maintenance.js'
 import { registerMigrate } from './routes/migrate.js'
 import { registerNetworks } from './routes/networks.js'
 import { registerNodeOperations } from './routes/node-operations.js'
@@ -213,6 +214,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerAlerts(app, modules)
   registerStacks(app, modules)
   registerRebalance(app, modules)
+  registerMaintenance(app, modules)
   registerStackVolumes(app, modules)
   registerClusterVolumes(app, modules)
   registerVolumeCopies(app, modules)

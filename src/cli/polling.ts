@@ -39,11 +39,12 @@ export class Poller {
     /** Prints a line about the wait. */
     readonly notify: (line: string) => void,
     readonly clock: Clock = systemClock,
+    private readonly unavailableMaxMs: number = UNAVAILABLE_MAX_MS,
   ) {}
 
-  /** @throws ApiError if the request is refused; Exit if no manager has answered for a minute */
+  /** @throws ApiError if the request is refused; Exit if no manager has answered in time */
   async get<T>(path: string, query?: CallOptions['query']): Promise<T> {
-    const deadlineMs = this.clock.monotonic() + UNAVAILABLE_MAX_MS
+    const deadlineMs = this.clock.monotonic() + this.unavailableMaxMs
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#before(deadlineMs, this.api.get<T>(path, query))
@@ -65,7 +66,7 @@ export class Poller {
   #before<T>(deadlineMs: number, answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = this.clock.after(deadlineMs - this.clock.monotonic(), () =>
-        reject(new ApiError(`the daemon has not answered for ${UNAVAILABLE_MAX_MS / 1000} s`, 0)),
+        reject(new ApiError(`the daemon has not answered for ${this.unavailableMaxMs / 1000} s`, 0)),
       )
       void answer.then(resolve, reject).finally(() => timer.cancel())
     })

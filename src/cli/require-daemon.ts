@@ -1,3 +1,4 @@
+import { SHOAL_0_2_0 } from '../common/features.js'
 import type { Api } from './api.js'
 import { Exit } from './command.js'
 
@@ -10,5 +11,8 @@ import { Exit } from './command.js'
 export async function requireNewerDaemon(api: Pick<Api, 'get'>, flag: string): Promise<void> {
   const { ApiVersion, Components } = await api.get<{ ApiVersion: string; Components?: { Name: string }[] }>('/version')
   if (Components?.some((c) => c.Name === 'shoald') && Number(ApiVersion.split('.')[1]) < 52)
-    throw new Exit(1, `${flag} needs a daemon with API 1.52, but this one has ${ApiVersion}: upgrade shoald`)
+    throw new Exit(
+      1,
+      `${flag} needs a daemon with API 1.52, but this one has ${ApiVersion}: upgrade shoald to ${SHOAL_0_2_0}`,
+    )
 }

@@ -1,8 +1,5 @@
-/**
- * What this version supports and older ones do not. Each node reports the list in its description, so that the leader
- * can refuse a request whose state an older manager would drop, or that an older worker cannot carry out.
- */
-export const FEATURES: readonly string[] = [
+/** Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
+const SINCE_0_2_0: readonly string[] = [
   // One line for each. A name is never removed or reused.
   'gateway',
   'acme-eab',
@@ -12,6 +9,7 @@ export const FEATURES: readonly string[] = [
   'device-requests',
   'alerts',
   'stack-history',
+  'maintenance',
   'backups',
   'backup-images',
   'backup-verify',
@@ -21,3 +19,21 @@ export const FEATURES: readonly string[] = [
   'discord-alerts',
   'backup-retention',
 ]
+
+/** The features by the release that added them, the oldest first. */
+const RELEASES: readonly (readonly [string, readonly string[]])[] = [['0.2.0', SINCE_0_2_0]]
+
+/**
+ * What this version supports and older ones do not. Each node reports the list in its description, so that the leader
+ * can refuse a request whose state an older manager would drop, or that an older worker cannot carry out.
+ */
+export const FEATURES: readonly string[] = RELEASES.flatMap(([, features]) => features)
+
+/** For messages about what has no name in the list, because the other side's answer shows that it lacks it. */
+export const SHOAL_0_2_0 = 'Shoal 0.2.0 or later'
+
+/** For messages: "Shoal 0.2.0 or later". */
+export function versionNeededFor(feature: string): string {
+  const [version] = RELEASES.find(([, features]) => features.includes(feature)) ?? RELEASES.at(-1)!
+  return `Shoal ${version} or later`
+}

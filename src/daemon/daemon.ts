@@ -40,6 +40,7 @@ import {
   type GatewaySupervisor,
   ImageDistribution,
   listServiceImages,
+  type MaintenanceAgent,
   managerSecretFetcher,
   NodeBackups,
   nodeResources,
@@ -47,6 +48,7 @@ import {
   removeVolumeHome,
   type VolumeAgent,
   withDiskStatus,
+  withMaintenance,
   withVolumes,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
@@ -66,6 +68,7 @@ import {
 } from './component-options.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
 import { checkInherited, listenAll } from './listen.js'
+import { createMaintenanceAgent } from './maintenance.js'
 import { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
@@ -250,6 +253,10 @@ export class Daemon {
       threshold: () => diskOptions.warningThreshold,
     })
     await disk.start()
+    const maintenance = createMaintenanceAgent(
+      { top, version: facts.version, dataRoot: o.dataRoot, execRoot: o.execRoot, stateDir: execRoot },
+      { ...modules('maintenance'), gateway, cluster: () => cluster },
+    )
     // It outlives a manager that stops on a full disk, where it cannot be saved.
     const announcedAlerts = new Map<string, Alert>()
     const cluster: ClusterNode = new ClusterNode(
@@ -262,23 +269,27 @@ export class Daemon {
       {
         ...modules('cluster'),
         networks,
-        disconnect: () => gateway.leave().then(() => disconnectFromSwarm(engine, logger)),
+        disconnect: () =>
+          Promise.all([gateway.leave(), maintenance.leave()]).then(() => disconnectFromSwarm(engine, logger)),
         executor: withVolumes(
-          withDiskStatus(
-            createExecutor(executorOptions, {
-              engine,
-              gateway,
-              mounts: native(),
-              clock,
-              logger: logger.child({ component: 'executor' }),
-              cleanUp: (wanted) => systemPrune(api, wanted),
-              cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
-              images: nodeImages,
-              fetchSecret: managerSecretFetcher(() => cluster.place()),
-              stoppedForBackup: backups.suspensions,
-              membership: () => cluster.membership(),
-            }),
-            disk,
+          withMaintenance(
+            withDiskStatus(
+              createExecutor(executorOptions, {
+                engine,
+                gateway,
+                mounts: native(),
+                clock,
+                logger: logger.child({ component: 'executor' }),
+                cleanUp: (wanted) => systemPrune(api, wanted),
+                cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
+                images: nodeImages,
+                fetchSecret: managerSecretFetcher(() => cluster.place()),
+                stoppedForBackup: backups.suspensions,
+                membership: () => cluster.membership(),
+              }),
+              disk,
+            ),
+            maintenance,
           ),
           volumeAgent,
         ),
@@ -337,6 +348,7 @@ export class Daemon {
       logger: logger.child({ component: 'api' }),
       unreadBytes: (fd) => native().unreadBytes(fd),
     })
+    await maintenance.start()
     await cluster.start()
     isNodeStarted = true
     gateway.start()
@@ -361,6 +373,7 @@ export class Daemon {
       imageGc,
       disk,
       diskOptions,
+      maintenance,
       nodeImages,
       gateway,
       volumeAgent,
@@ -431,6 +444,7 @@ export class Daemon {
       metrics: () => metrics?.stop(),
       imageGc,
       disk: running.disk,
+      maintenance: running.maintenance,
       builder,
       buildkit,
       backups: running.backups,
@@ -465,6 +479,7 @@ interface RunningState {
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
   readonly disk: DiskMonitor
+  readonly maintenance: MaintenanceAgent
   readonly diskOptions: { warningThreshold: number }
   o: DaemonOptions
   readonly logger: RootLogger

@@ -25,6 +25,8 @@ const PROBLEM_KINDS = [
   'ingress_subnet_unsupported',
   'autoscale_at_maximum',
   'label_ignored',
+  'maintenance_paused',
+  'reboot_required',
   'gateway_missing',
   'gateway_not_serving',
   'gateway_outdated',

@@ -2,13 +2,14 @@ import { backups } from './backups/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
 import { labels } from './labels/index.js'
+import { maintenance } from './maintenance/index.js'
 import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
 import { stacks } from './stacks/index.js'
 import { usage } from './usage/index.js'
 import { volumes } from './volumes/index.js'
 
-const BY_NAME = { labels, gateway, volumes, backups, rebalance, usage, stacks, registries }
+const BY_NAME = { labels, gateway, volumes, backups, rebalance, maintenance, usage, stacks, registries }
 
 /** The features' APIs, for the Engine API's routes. */
 export type FeatureApis = {

@@ -218,6 +218,13 @@ export class ClusterNode implements ClusterBackend {
     return this.#supervisor.manager?.isStarted ? this.#supervisor.manager.monitoring : null
   }
 
+  /** Whether the agent has a session and, on a manager, the store has caught up with the log. */
+  isCaughtUp(): boolean {
+    const { agent, identity } = this.#node
+    if (!agent?.connected) return false
+    return identity?.role !== 'manager' || (this.monitoring()?.status.current().isCurrent ?? false)
+  }
+
   async fetchImage(reference: string, options: Parameters<ClusterBackend['fetchImage']>[1]): Promise<void> {
     const { images } = this.deps
     if (await images.has(reference, options.digest)) return

@@ -6,5 +6,6 @@ export { DiskMonitor, type FileSystem, readFileSystems, withDiskStatus } from '.
 export * from './executor/index.js'
 export { createGateway, type GatewaySupervisor, type RouteStats } from './gateway/index.js'
 export { ImageDistribution, listServiceImages, type SwarmContext } from './images/index.js'
+export { MaintenanceAgent, SystemdHost, withMaintenance } from './maintenance/index.js'
 export { type ContainerSource, type Counters, TaskCounters, ZERO_COUNTERS } from './usage/index.js'
 export * from './volumes/index.js'

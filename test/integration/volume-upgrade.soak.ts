@@ -43,7 +43,7 @@ try {
   assert.equal((await shoal(m1, 'swarm', 'backup', join(dir, 'backup'))).status, 0)
 
   await upgrade(m2)
-  const refused = /needs a newer Shoal on all managers: upgrade or demote .*m1/
+  const refused = /needs Shoal 0\.2\.0 or later on all managers: upgrade or demote .*m1/
   await expect(1, refused, 'swarm', 'update', '--volume-homes')
   await expect(1, refused, 'volume', 'move', 'data', 'm2')
   await expect(

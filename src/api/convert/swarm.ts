@@ -61,6 +61,8 @@ interface ClusterSpecJson {
   EncryptionConfig?: { AutoLockManagers?: boolean } | null
   /** Shoal's own. Absent in an update: as before. */
   VolumeHomes?: boolean | null
+  /** The same. "" turns it off. */
+  RebootSchedule?: string | null
   /** The same. */
   AutoRebalance?: boolean | null
 }
@@ -88,6 +90,7 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   TaskDefaults: { LogDriver: DRIVER },
   EncryptionConfig: { AutoLockManagers: 'boolean' },
   VolumeHomes: 'boolean',
+  RebootSchedule: 'string',
   AutoRebalance: 'boolean',
 }
 
@@ -126,6 +129,7 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     taskDefaultsLogDriver: driverFrom(s.TaskDefaults?.LogDriver),
     autoLockManagers: s.EncryptionConfig?.AutoLockManagers ?? false,
     volumeHomes: s.VolumeHomes ?? null,
+    rebootSchedule: s.RebootSchedule ?? null,
     autoRebalance: s.AutoRebalance ?? null,
   }
 }
@@ -161,6 +165,7 @@ function clusterSpecJson(s: ClusterSpec): object {
     TaskDefaults: s.taskDefaultsLogDriver ? { LogDriver: driverJson(s.taskDefaultsLogDriver) } : {},
     EncryptionConfig: { AutoLockManagers: s.autoLockManagers },
     ...(s.volumeHomes ? { VolumeHomes: true } : {}),
+    ...(s.rebootSchedule ? { RebootSchedule: s.rebootSchedule } : {}),
     ...(s.autoRebalance ? { AutoRebalance: true } : {}),
   }
 }

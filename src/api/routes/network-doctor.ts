@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { LogRequest, NetworkExamination, type Node, NodeState, ObjectKind, ServiceLogsRequest } from '#proto'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import type { NetworkProblem } from '../../overlay/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, type Query, text } from '../query.js'
@@ -64,7 +65,7 @@ function unreachableFault(node: Node, warning: string | undefined): NetworkProbl
     : {
         ...fault,
         cause: 'its version does not support network checks, or it timed out',
-        remedy: 'upgrade Shoal on that node',
+        remedy: `upgrade that node to ${SHOAL_0_2_0}`,
       }
 }
 

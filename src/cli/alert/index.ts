@@ -1,4 +1,5 @@
 import { buffer } from 'node:stream/consumers'
+import { versionNeededFor } from '../../common/features.js'
 import { fileText } from '../../common/file-text.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
@@ -99,5 +100,8 @@ async function urlOf(flag: string | undefined): Promise<string | undefined> {
 const supported = <T>(call: Promise<T>): Promise<T> =>
   call.catch((e: unknown) => {
     if (!(e instanceof ApiError) || !e.message.endsWith('page not found')) throw e
-    throw new Exit(1, 'this daemon has no alerts: it is an older shoald, or dockerd. Upgrade and restart it')
+    throw new Exit(
+      1,
+      `this daemon has no alerts: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('alerts')}`,
+    )
   })

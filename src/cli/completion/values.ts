@@ -216,6 +216,7 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'service update': [SERVICES],
   'swarm join-token': [['worker', 'manager']],
   'swarm rebalance': [SERVICES, '...'],
+  'swarm reboot': [NODES, '...'],
   'volume abandon': [CLUSTER_VOLUMES],
   'volume adopt': [CLUSTER_VOLUMES, NODES],
   'volume inspect': [VOLUMES, '...'],

@@ -1,4 +1,5 @@
 import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
+import { versionNeededFor } from '../../common/features.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 
@@ -18,5 +19,8 @@ export async function checkAutoscaleSupport(api: Api, { autoscale }: Record<stri
   // Any other error is that of the missing parameter, or comes again with the request itself.
   const error = await api.get('/shoal/usage').catch((e: unknown) => e)
   if (error instanceof ApiError && error.status === 404)
-    throw new Exit(1, '--autoscale needs a daemon with autoscaling, which this one does not have: upgrade shoald')
+    throw new Exit(
+      1,
+      `--autoscale needs a daemon with autoscaling, which this one does not have: upgrade shoald to ${versionNeededFor('autoscale')}`,
+    )
 }

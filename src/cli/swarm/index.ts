@@ -1,8 +1,10 @@
+import { versionNeededFor } from '../../common/features.js'
 import { type Cli, type Command, collect, duration, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
 import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
+import { registerMaintenance } from './maintenance.js'
 import { registerRebalance } from './rebalance.js'
 import { registerRecover } from './recover.js'
 import { registerRegistries } from './registries.js'
@@ -34,6 +36,7 @@ function specFlags(c: Command): Command {
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
     .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', unsigned)
+    .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', unsigned)
     .option('--task-history-limit <n>', 'task history retention limit per slot', unsigned)
     .option('--volume-homes', 'tasks wait for the node that has their volume, instead of failing over without it')
@@ -46,6 +49,7 @@ interface SpecFlags {
   dispatcherHeartbeat?: number
   externalCa?: string[]
   maxSnapshots?: number
+  rebootSchedule?: string
   snapshotInterval?: number
   taskHistoryLimit?: number
   volumeHomes?: boolean
@@ -76,6 +80,7 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
     },
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
     ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),
+    ...(f.rebootSchedule !== undefined ? { RebootSchedule: f.rebootSchedule === 'off' ? '' : f.rebootSchedule } : {}),
     ...(f.volumeHomes !== undefined ? { VolumeHomes: f.volumeHomes } : {}),
   }
 }
@@ -196,9 +201,11 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     const s = await api.get<SwarmJson>('/swarm')
     await api.post('/swarm/update', { query: { version: s.Version.Index }, body: mergeSpec(s.Spec, f) })
     if (f.volumeHomes && !(await api.get<SwarmJson>('/swarm')).Spec.VolumeHomes)
-      throw new Exit(1, '--volume-homes needs a newer Shoal on all managers: upgrade them')
+      throw new Exit(1, `--volume-homes needs ${versionNeededFor('volume-homes')} on all managers: upgrade them`)
     if (f.autoRebalance && !(await api.get<SwarmJson>('/swarm')).Spec.AutoRebalance)
-      throw new Exit(1, '--auto-rebalance needs a newer Shoal on all managers: upgrade them')
+      throw new Exit(1, `--auto-rebalance needs ${versionNeededFor('placement')} on all managers: upgrade them`)
+    if (f.rebootSchedule && f.rebootSchedule !== 'off' && !(await api.get<SwarmJson>('/swarm')).Spec.RebootSchedule)
+      throw new Exit(1, `--reboot-schedule needs ${versionNeededFor('maintenance')} on all managers: upgrade them`)
     cli.out('Swarm updated.\n')
     if (f.autolock === true) await showKey(cli)
   })
@@ -238,6 +245,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
   registerBackup(parent, cli)
   registerCa(parent, cli)
   registerRebalance(parent, cli)
+  registerMaintenance(parent, cli)
   registerRecover(parent, cli)
   registerRegistries(parent, cli)
 }

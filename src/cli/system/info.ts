@@ -63,7 +63,8 @@ export const INFO = `Server:
    Heartbeat Tick: {{.Swarm.Cluster.Spec.Raft.HeartbeatTick}}
    Election Tick: {{.Swarm.Cluster.Spec.Raft.ElectionTick}}
   Autolock Managers: {{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}{{if .Swarm.Cluster.Spec.VolumeHomes}}
-  Volume Homes: true{{end}}{{if .Swarm.Cluster.Spec.AutoRebalance}}
+  Volume Homes: true{{end}}{{if .Swarm.Cluster.Spec.RebootSchedule}}
+  Reboot Schedule: {{.Swarm.Cluster.Spec.RebootSchedule}}{{end}}{{if .Swarm.Cluster.Spec.AutoRebalance}}
   Auto Rebalance: true{{end}}
   Root Rotation In Progress: {{.Swarm.Cluster.RootRotationInProgress}}{{end}}
   Node Address: {{.Swarm.NodeAddr}}{{if .Swarm.RemoteManagers}}

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError, withOwnCommands } from '../api.js'
 import { type Cli, type Command, Exit, jsonObjects } from '../command.js'
@@ -47,7 +48,7 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
     if (!(e instanceof ApiError) || e.status !== 404) throw e
     throw new Exit(
       1,
-      `the daemon at ${api.host} has no status API: it is an older shoald, or dockerd. Upgrade and restart it, or use shoal node ls and shoal service ls`,
+      `the daemon at ${api.host} has no status API: it is an older shoald, or dockerd. Upgrade and restart it (this needs ${SHOAL_0_2_0}), or use shoal node ls and shoal service ls`,
     )
   })
   if (stack && report.Swarm !== 'unavailable' && report.Services.length === 0)

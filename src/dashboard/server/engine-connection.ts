@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream'
 import type { Clock } from '../../common/clock.js'
 import { type EngineClient, jsonObjects } from '../../common/engine-client.js'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import type { ChangeMessage } from '../protocol.js'
 import type { DashboardModules } from './contract.js'
 import { messageOf, statusOf, withDeadline } from './engine-calls.js'
@@ -126,7 +127,7 @@ export class EngineConnection {
   #explain(caught: unknown): string {
     const { host } = this.#engine
     if (statusOf(caught) === 404)
-      return `the daemon at ${host} has no API for the dashboard: it is an older shoald, or dockerd. Upgrade and restart it`
+      return `the daemon at ${host} has no API for the dashboard: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${SHOAL_0_2_0}`
     if (statusOf(caught) === 503) return `the dashboard needs a manager of a swarm; ${host} says: ${messageOf(caught)}`
     return messageOf(caught)
   }

@@ -1,5 +1,6 @@
 import { type AnySpec, NodeState, type ServiceSpec } from '#proto'
 import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { badSpec, hasFeature, hostnameOf, requireManagers, reservedCpus } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -61,7 +62,7 @@ export function requireNodesForAutoscale(view: ReadView): void {
   const more = old.length > NAMES_MAX ? ` and ${old.length - NAMES_MAX} more` : ''
   throw conflict(
     'nodesTooOld',
-    `autoscaling needs a newer Shoal on all nodes, since they report the usage: upgrade ${old.slice(0, NAMES_MAX).join(', ')}${more}`,
+    `autoscaling needs ${versionNeededFor(FEATURE)} on all nodes, since they report the usage: upgrade ${old.slice(0, NAMES_MAX).join(', ')}${more}`,
   )
 }
 

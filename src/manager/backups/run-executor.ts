@@ -16,6 +16,7 @@ import {
   VolumeState,
 } from '#proto'
 import { imageKey } from '../../common/backup-images.js'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import { conflict, newObjectId, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
@@ -52,8 +53,7 @@ export interface RunModules extends NodeAccess {
 }
 
 const DEFAULT_STOP_GRACE_NANOS = 10e9
-const OLD_PIPELINE_WARNING =
-  'a failure within the pipeline of the command would go unnoticed: upgrade Shoal on the node'
+const OLD_PIPELINE_WARNING = `a failure within the pipeline of the command would go unnoticed: upgrade the node to ${SHOAL_0_2_0}`
 
 /** Carries out one run of the store. Each step can be repeated, so the next leader continues with a new executor. */
 export class RunExecutor {

@@ -1,5 +1,6 @@
 // Verifications in the store. Pure. They are kept apart from a job's other runs, and never delay a backup or a restore.
 import { type BackupJob, type BackupRun, BackupVerification, JobResult, type Node, NodeState } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -69,7 +70,10 @@ export function beginVerification(
 function requireVerifyNode(node: Node): void {
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${hostnameOf(node)} is down`)
   if (!hasFeature(node, BACKUP_VERIFY))
-    throw conflict('nodeTooOld', `node ${hostnameOf(node)} runs a Shoal that cannot verify backups: upgrade it`)
+    throw conflict(
+      'nodeTooOld',
+      `node ${hostnameOf(node)} runs a Shoal that cannot verify backups: upgrade it to ${versionNeededFor(BACKUP_VERIFY)}`,
+    )
 }
 
 /** The volume's node, which has restic, the target and the service's image; else the leader's. */

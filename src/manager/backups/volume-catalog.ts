@@ -8,6 +8,7 @@ import {
   VolumeOrigin,
   VolumeState,
 } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, STACK_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { desiredReplicas, hasFeature, hostnameOf, isJob, isWanted, stateOf, volumeJobId } from '../objects/index.js'
@@ -31,7 +32,10 @@ const isReady = (node: Node | null): node is Node => node?.status?.state === Nod
 export function requireBackupNode(node: Node): void {
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${hostnameOf(node)} is down`)
   if (!hasFeature(node, BACKUPS))
-    throw conflict('nodeTooOld', `node ${hostnameOf(node)} runs a Shoal without backups: upgrade it`)
+    throw conflict(
+      'nodeTooOld',
+      `node ${hostnameOf(node)} runs a Shoal without backups: upgrade it to ${versionNeededFor(BACKUPS)}`,
+    )
 }
 
 /** What backups need to know of the cluster's volumes, in one view of the store. */

@@ -11,7 +11,7 @@ import {
 import type { ClusterInit } from '../contract.js'
 import type { Admission } from '../feature/index.js'
 import { newUnlockKey } from '../keys/index.js'
-import { badSpec, objectNotFound } from '../objects/index.js'
+import { badSpec, checkSchedule, objectNotFound, parseScheduleText } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 
 const HOUR_NANOS = 3600 * 1e9
@@ -64,6 +64,7 @@ export function checkClusterSpec(spec: ClusterSpec): void {
   for (const e of spec.ca?.externalCas ?? [])
     if (e.protocol !== 'cfssl' || !/^https:\/\//.test(e.url))
       throw badSpec(`external CA ${e.url}: only the protocol cfssl at an https:// address is supported`)
+  if (spec.rebootSchedule) checkSchedule(parseScheduleText(spec.rebootSchedule), 0)
   const raft = spec.raft
   if (raft && raft.electionTick <= raft.heartbeatTick)
     throw badSpec(`election tick ${raft.electionTick} must be greater than heartbeat tick ${raft.heartbeatTick}`)
@@ -115,6 +116,7 @@ export class ClusterControl {
       const cluster = tx.get('cluster', request.id)
       if (!cluster?.rootCa) throw objectNotFound('cluster', request.id)
       const volumeHomes = spec.volumeHomes ?? cluster.spec?.volumeHomes ?? null
+      const rebootSchedule = spec.rebootSchedule ?? cluster.spec?.rebootSchedule ?? null
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
       for (const admission of this.admissions) admission.requireManagers?.(tx, request.spec!)
       const root = cluster.rootCa
@@ -125,6 +127,7 @@ export class ClusterControl {
         spec: {
           ...spec,
           volumeHomes,
+          rebootSchedule,
           autoRebalance,
           ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY },
         },

@@ -15,6 +15,7 @@ import {
   type ReportBatch,
   type UsageReport,
 } from '#proto'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../common/grpc/index.js'
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -127,7 +128,7 @@ export class Dispatcher {
     if (!session.isReachable)
       throw unavailable(
         'oldNode',
-        `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it`,
+        `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it to ${SHOAL_0_2_0}`,
       )
     session.send(ManagerMessage.create({ reach }))
   }

@@ -1,4 +1,4 @@
-import { type Domain, GatewayAssignment, GatewayUpdate, ManagerMessage, ServedDomain } from '#proto'
+import { type Domain, GatewayAssignment, GatewayUpdate, MaintenanceAction, ManagerMessage, ServedDomain } from '#proto'
 import { isGatewayNode } from '../gateway/gateway-nodes.js'
 import { gatewayAttachment } from '../gateway/network.js'
 import { DOMAINS_PER_MESSAGE } from '../gateway/options.js'
@@ -99,6 +99,7 @@ function assignmentOf(view: ReadView, nodeId: string): GatewayAssignment | null 
     trustedProxies: gateway.spec?.trustedProxies ?? [],
     accessLog: !gateway.spec?.disableAccessLog,
     healthId: healthIdOf(nodeId),
+    isDraining: node?.maintenanceRequest?.action === MaintenanceAction.MAINTENANCE_REBOOT,
   })
 }
 

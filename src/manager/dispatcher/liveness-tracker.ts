@@ -12,12 +12,13 @@ import {
 import { type Clock, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { timestamp } from '../ca/index.js'
-import { ENFORCED_MESSAGE, mayStillRun } from '../objects/index.js'
+import { ENFORCED_MESSAGE, isDrained, maintenanceDeadlineMs, mayStillRun } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import {
   BEAT_MS,
   ELECTION_SHARE,
   FAILOVER_MS,
+  MAINTENANCE_GRACE_MS,
   MANAGER_SILENT_MS,
   MISSED_HEARTBEAT_MS,
   nodeDownMs,
@@ -251,7 +252,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     let waitMs = SWEEP_MS
     for (const [id, p] of this.#nodes) {
       if (p.health === 'down') continue
-      const downAtMs = downMs + p.graceMs
+      const downAtMs = downMs + p.graceMs + (this.#isInMaintenance(id, p, now) ? MAINTENANCE_GRACE_MS : 0)
       const failoverMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS + p.graceMs : 0
       const limitMs = p.health === 'responsive' ? Math.min(downAtMs, avoidMs + failoverMs) : downAtMs
       const silentMs = silenceMs(p, now)
@@ -270,6 +271,13 @@ export class NodeLivenessTracker implements ReportReceiver {
     this.#nextSweep = now + waitMs
     this.#sweepTimer = this.clock.after(waitMs, () => this.#sweep())
     void this.#writeStatuses([...changed])
+  }
+
+  /** Whether the node is away at the leader's request, and has tasks that must not be replaced meanwhile. */
+  #isInMaintenance(nodeId: string, p: Liveness, now: number): boolean {
+    if (silenceMs(p, now) < MISSED_HEARTBEAT_MS) return false
+    const node = this.store.view().get('node', nodeId)
+    return node !== null && !isDrained(node) && maintenanceDeadlineMs(node) !== undefined
   }
 
   /** Whether the node's heartbeats may be missing only because another node, its manager, has failed. */

@@ -26,6 +26,8 @@ export const FAILOVER_MS = 3_000
 export const MANAGER_SILENT_MS = 1_250
 /** A node has missed a heartbeat after this long without one, in ms: the interval, and the delay of the report. */
 export const MISSED_HEARTBEAT_MS = 2_000
+/** How much longer a node that is being upgraded or rebooted may be silent before it is down, in ms. */
+export const MAINTENANCE_GRACE_MS = 10 * 60_000
 /**
  * The extra time before nodes are down if `silentNodes` miss heartbeats at once, in ms. The cause is then more likely a
  * manager or the network, and each of the nodes needs a new connection and session.

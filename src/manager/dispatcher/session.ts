@@ -15,6 +15,7 @@ import {
   type Task,
   type WeightedPeer,
 } from '#proto'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, type Peer, toServiceError } from '../../common/grpc/index.js'
 import { BoundedQueue, newObjectId, type ShoalError, unavailable } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
@@ -109,7 +110,7 @@ export class Session {
   #tooLarge(bytes: number): ShoalError {
     const limit = this.#acceptsParts
       ? `the limit is ${JOINED_BYTES_MAX}: give it fewer tasks, secrets and configs`
-      : `its version of Shoal accepts ${MESSAGE_BYTES_MAX}: upgrade it`
+      : `its version of Shoal accepts ${MESSAGE_BYTES_MAX}: upgrade it to ${SHOAL_0_2_0}`
     return unavailable('stateTooLarge', `node ${this.nodeId} needs a message of ${bytes} bytes, and ${limit}`)
   }
 

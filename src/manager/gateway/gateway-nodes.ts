@@ -1,4 +1,5 @@
 import { type Domain, type GatewayStatus, type Node, NodeState } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { isWildcard } from '../../common/gateway.js'
 import { hasFeature } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
@@ -46,6 +47,7 @@ export const nodeName = (node: Node): string => node.description?.hostname || no
 /** Why a selected node does not serve; "" if it does, and null while its gateway starts. */
 export function gatewayError(view: ReadView, node: Node): string | null {
   if (node.status?.state !== NodeState.NODE_READY) return 'the node is not connected to a manager'
-  if (!hasFeature(node, GATEWAY_FEATURE)) return 'its version of Shoal has no gateway: upgrade it'
+  if (!hasFeature(node, GATEWAY_FEATURE))
+    return `its version of Shoal has no gateway: upgrade it to ${versionNeededFor(GATEWAY_FEATURE)}`
   return currentStatus(view, node)?.error ?? null
 }

@@ -1,9 +1,17 @@
 import type { Domain, Node } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { timeText } from '../../common/index.js'
-import { hasFeature, holdsNode, joinsGateway, millis, usesGateway } from '../objects/index.js'
+import { hasFeature, holdsNode, joinsGateway, maintenanceDeadlineMs, millis, usesGateway } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
-import { GATEWAY_FEATURE, gatewayError, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
+import {
+  GATEWAY_FEATURE,
+  gatewayError,
+  nodeName,
+  ROUTE_OPTIONS_FEATURE,
+  selectedNodes,
+  supportsDomain,
+} from './gateway-nodes.js'
 import { secretOf } from './labels.js'
 import { EXPIRY_WARNING_MS, START_OVERDUE_MS } from './options.js'
 import { RoutingTable, serviceName } from './routing-table.js'
@@ -56,7 +64,7 @@ function versionProblems(node: Node, domains: readonly Domain[]): Problem[] {
       kind: 'gateway_outdated',
       subject: { type: 'node', name: nodeName(node) },
       cause: `does not serve domains with a wildcard, h2c or access rules, such as ${domain.id}`,
-      remedy: 'upgrade Shoal on it, or take its address out of DNS',
+      remedy: `upgrade it to ${versionNeededFor(ROUTE_OPTIONS_FEATURE)}, or take its address out of DNS`,
     },
   ]
 }
@@ -71,19 +79,21 @@ const isolationProblems = (view: ReadView): Problem[] =>
       subject: { type: 'node', name: nodeName(node) },
       cause:
         'runs tasks with domains on an older Shoal, which neither isolates them from other services nor drains them',
-      remedy: 'upgrade Shoal on it, then restart those services',
+      remedy: `upgrade it to ${versionNeededFor(GATEWAY_FEATURE)}, then restart those services`,
     }))
 
 function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
   const changedMs = Math.max(...[node, view.cluster()].map((object) => millis(object?.meta?.updatedAt ?? null)))
   const error = gatewayError(view, node) ?? (nowMs > changedMs + START_OVERDUE_MS ? 'it has not finished starting' : '')
   if (!error) return []
+  const progressMs = maintenanceDeadlineMs(node)
   return [
     {
       kind: 'gateway_not_serving',
       subject: { type: 'node', name: nodeName(node) },
       cause: `does not serve as a gateway: ${error}`,
       remedy: 'correct that, or take its address out of DNS; see: shoal gateway ls',
+      ...(progressMs === undefined ? {} : { progressMs }),
     },
   ]
 }

@@ -1,6 +1,7 @@
 // What the control API checks of services and secrets for the gateway's sake.
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
 import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
+import { versionNeededFor } from '../../common/features.js'
 import { ShoalError } from '../../common/index.js'
 import { badSpec, equal, hasFeature, networksOf, refused, requireManagers, usesGateway } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -120,7 +121,7 @@ function routeOptionWarnings(view: ReadView, { spec }: Service): string[] {
   const old = selectedNodes(view).filter((node) => node.description && !hasFeature(node, ROUTE_OPTIONS_FEATURE))
   if (old.length > 0)
     warnings.push(
-      `older gateways do not serve domains with a wildcard, h2c or access rules, nor error pages: upgrade Shoal on ${old.map(nodeName).join(', ')}`,
+      `domains with a wildcard, h2c or access rules, and error pages, need ${versionNeededFor(ROUTE_OPTIONS_FEATURE)} on the gateways: upgrade Shoal on ${old.map(nodeName).join(', ')}`,
     )
   const label = labels.allow.length > 0 ? ALLOW_LABEL : labels.authSecret ? AUTH_LABEL : null
   const port = spec.endpoint?.ports.find((p) => labels.routes.some((r) => r.port === p.targetPort))

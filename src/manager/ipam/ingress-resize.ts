@@ -1,4 +1,5 @@
 import { IPAMConfig, type Network, type Node } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { badSpec, hasFeature } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -59,7 +60,7 @@ export function resizeIngress(view: ReadView, network: Network, wanted: readonly
   if (old.length > 0)
     throw conflict(
       'nodesTooOld',
-      `resizing network ${name} needs a newer Shoal on all nodes: upgrade or remove ${old.join(', ')}`,
+      `resizing network ${name} needs ${versionNeededFor('ingress-resize')} on all nodes: upgrade or remove ${old.join(', ')}`,
     )
   const options = { ...driverState.options, [VNI_OPTION]: vnis.join(',') }
   return { ...network, ipam: { ...ipam, configs }, vnis, driverState: { ...driverState, options } }

@@ -1,4 +1,5 @@
 import type { Network } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
 import { freeIngressSubnet, nodesWithoutResize } from './ingress-resize.js'
@@ -44,6 +45,6 @@ function outdatedNodes(view: ReadView, network: Network): Problem[] {
     kind: 'ingress_subnet_unsupported',
     subject: { type: 'node', name: node.description?.hostname || node.id, id: node.id },
     cause: `runs an older Shoal: other nodes reach its tasks only in the first subnet of network ${nameOf(network)}`,
-    remedy: 'upgrade Shoal on the node, or drain it',
+    remedy: `upgrade the node to ${versionNeededFor('ingress-resize')}, or drain it`,
   }))
 }

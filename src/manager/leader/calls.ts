@@ -1,5 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
 import type { Method } from '#proto'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { conflict, isKind, unavailable } from '../../common/index.js'
 import type { LeaderConnection } from './connection.js'
@@ -26,6 +27,8 @@ export class LeaderCalls<Service extends object> {
     private readonly implementation: Implementation<Service>,
     /** The methods that may take longer than `DEADLINE_MS`, and their deadline. */
     private readonly slow?: { readonly methods: readonly (keyof Service)[]; readonly ms: number },
+    /** For the message if the leader lacks a method. A service that gets one after 0.2.0 passes `versionNeededFor` it. */
+    private readonly neededVersion: string = SHOAL_0_2_0,
   ) {}
 
   /** Runs the method here if this manager leads, and otherwise on the leader. */
@@ -53,7 +56,7 @@ export class LeaderCalls<Service extends object> {
       )
     } catch (e) {
       if (!isKind(e, 'unimplemented')) throw e
-      throw conflict('managersTooOld', 'this needs a newer Shoal on the leader: upgrade all managers')
+      throw conflict('managersTooOld', `this needs ${this.neededVersion} on the leader: upgrade all managers`)
     }
   }
 

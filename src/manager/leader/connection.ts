@@ -1,4 +1,5 @@
 import type * as grpc from '@grpc/grpc-js'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import { connected, dialGrpc, isAboveMessageLimit, type TlsIdentity, writeError } from '../../common/grpc/index.js'
 import { type Clock, Emitter, isKind, ShoalError, unavailable } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
@@ -94,7 +95,7 @@ export class LeaderConnection {
         if (!isAboveMessageLimit(e)) throw e
         throw unavailable(
           'replyTooLarge',
-          `${this.#leaderName()} runs a version of Shoal that cannot send so long a reply: upgrade it, or run the command there`,
+          `${this.#leaderName()} runs a version of Shoal that cannot send so long a reply: upgrade it to ${SHOAL_0_2_0}, or run the command there`,
           {},
           { cause: e },
         )

@@ -10,6 +10,7 @@ import {
   ReachFrame,
   TunnelEndpoint,
 } from '#proto'
+import { SHOAL_0_2_0 } from '../../common/features.js'
 import {
   callUnary,
   dialGrpc,
@@ -77,7 +78,7 @@ export class TunnelBroker {
       if (!isKind(e, 'unimplemented')) throw e
       throw unavailable(
         'oldManager',
-        `node ${nodeId} is connected to a manager of an earlier version: upgrade that manager`,
+        `node ${nodeId} is connected to a manager of an earlier version: upgrade that manager to ${SHOAL_0_2_0}`,
       )
     }
   }

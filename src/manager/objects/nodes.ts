@@ -1,4 +1,5 @@
-import { type Node, NodeRole } from '#proto'
+import { MaintenanceAction, type Node, NodeRole } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -7,10 +8,11 @@ export const hasFeature = (node: Node, feature: string): boolean =>
   node.description?.features.includes(feature) ?? false
 
 /**
- * Checks that every manager stores the state of a feature. An older one drops fields that it does not know.
+ * Checks that every manager stores the state of a feature. An older one drops fields that it does not know. So would
+ * the previous version after a rollback, which is why new features wait until an upgrade is finalized.
  *
  * @param what the request, for the message: "the gateway"
- * @throws conflict `managersTooOld`
+ * @throws conflict `managersTooOld`, `upgradeNotFinalized`
  */
 export function requireManagers(view: ReadView, feature: string, what: string): void {
   const old = view
@@ -20,7 +22,21 @@ export function requireManagers(view: ReadView, feature: string, what: string): 
     .filter((n) => n.description !== null && !hasFeature(n, feature))
     .map((n) => n.description?.hostname || n.id)
   if (old.length > 0)
-    throw conflict('managersTooOld', `${what} needs a newer Shoal on all managers: upgrade or demote ${old.join(', ')}`)
+    throw conflict(
+      'managersTooOld',
+      `${what} needs ${versionNeededFor(feature)} on all managers: upgrade or demote ${old.join(', ')}`,
+    )
+  const upgrade = view.cluster()?.maintenance?.unfinalized
+  if (upgrade && !upgrade.features.includes(feature))
+    throw conflict(
+      'upgradeNotFinalized',
+      `${what} would prevent a rollback of the upgrade to ${upgrade.version}: run shoal swarm upgrade --finalize first`,
+    )
+}
+
+/** Until when the node is expected to be away for an upgrade or a reboot, in ms since 1970; undefined if it is not. */
+export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): number | undefined {
+  return request && request.action !== MaintenanceAction.MAINTENANCE_DOWNLOAD ? request.deadlineMs : undefined
 }
 
 export const hostnameOf = (node: Node): string => node.description?.hostname || node.id

@@ -1,6 +1,5 @@
 import { Cron } from 'croner'
-import type { Schedule } from '#proto'
-import { JobResult, type JobRun, type JobStatus } from '#proto'
+import { JobResult, type JobRun, type JobStatus, Schedule } from '#proto'
 import { invalid, type ShoalError } from '../../common/index.js'
 
 const HOUR_MS = 3_600_000
@@ -46,6 +45,12 @@ function parseCron({ cron, timeZone }: Schedule): Cron {
   } catch (e) {
     throw badSchedule(`schedule "${cron}": ${(e as Error).message.replace(/^\w+: /, '')}`)
   }
+}
+
+/** Reads "0 4 * * 0" or "CRON_TZ=Europe/Berlin 0 4 * * 0". It does not check the schedule. */
+export function parseScheduleText(text: string): Schedule {
+  const [, timeZone = '', cron = ''] = /^\s*(?:CRON_TZ=(\S+)\s+)?(.*)$/s.exec(text)!
+  return Schedule.create({ cron, timeZone })
 }
 
 /** @throws invalid `badSchedule` if it is no schedule, or one that is never due */

@@ -1,5 +1,5 @@
 import { type Node, NodeState, Reachability } from '#proto'
-import { millis } from '../objects/index.js'
+import { maintenanceDeadlineMs, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
 
@@ -17,6 +17,9 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
   const subject = { type: 'node', name: nodeName(node), id: node.id } as const
   // A change of the status is the last write to a node that is gone, unless an operator has updated it since.
   const sinceMs = millis(node.meta?.updatedAt ?? null) || undefined
+  // An upgrade or a reboot is shown, but alerted only if the node does not return.
+  const progressMs = maintenanceDeadlineMs(node)
+  const times = progressMs === undefined ? { sinceMs } : { sinceMs, progressMs }
   const problems: Problem[] = []
   const state = NOT_READY[node.status?.state ?? NodeState.NODE_UNKNOWN]
   if (state) {
@@ -28,7 +31,7 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
       subject,
       cause: `is ${state}${message}${tasks > 0 ? `; ${tasks} of its tasks have no replacement` : ''}`,
       remedy: `check the host, its network and shoald; if it is gone for good: ${demote}shoal node rm ${node.id}`,
-      sinceMs,
+      ...times,
     })
   }
   if (node.managerStatus?.reachability === Reachability.UNREACHABLE)
@@ -37,7 +40,7 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
       subject,
       cause: `the other managers cannot reach it at ${node.managerStatus.address}`,
       remedy: 'check that shoald runs there, and that no firewall blocks this port',
-      sinceMs,
+      ...times,
     })
   // The last report of a node that is down is out of date.
   if (node.status?.state !== NodeState.NODE_DOWN)

@@ -1,4 +1,5 @@
 import { NodeState, type Task } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import type { NodeInfo, ServiceCounts } from '../placement/node-info.js'
@@ -57,7 +58,7 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
         }
       return {
         node: null,
-        reason: `volume ${constraint.name} needs a home, but the nodes that fit run a Shoal without volume homes: upgrade ${hostnameOf(any.node.node)}`,
+        reason: `volume ${constraint.name} needs a home, but the nodes that fit run a Shoal without volume homes: upgrade ${hostnameOf(any.node.node)} to ${versionNeededFor(VOLUME_HOMES)}`,
       }
     }
     case 'prefer':

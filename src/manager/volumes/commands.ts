@@ -1,4 +1,5 @@
 import { CopyState, type Node, type Volume, type VolumeCopy, VolumeOrigin, type VolumeRequest } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict, forbidden, notFound } from '../../common/index.js'
 import { hasFeature, hostnameOf, isIncompleteCopy, isLostNode, lookUp, refused } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -123,6 +124,6 @@ export function requireHomesFeature(view: ReadView, node: Node): void {
   if (hasHomes && node.description !== null && !hasFeature(node, VOLUME_HOMES))
     throw refused(
       'nodeTooOld',
-      `node ${node.description.hostname} runs a Shoal without volume homes, and would drop them as a manager: upgrade it first`,
+      `node ${node.description.hostname} runs a Shoal without volume homes, and would drop them as a manager: upgrade it to ${versionNeededFor(VOLUME_HOMES)} first`,
     )
 }

@@ -10,6 +10,7 @@ import {
   VolumeSpec,
   VolumeState,
 } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -124,7 +125,11 @@ export function requireVolumeNode(node: Node): void {
   const name = hostnameOf(node)
   if (node.status?.state === NodeState.NODE_DOWN) throw conflict('nodeDown', `node ${name} is down`, { node: node.id })
   if (!hasFeature(node, VOLUME_HOMES))
-    throw conflict('nodeTooOld', `node ${name} runs a Shoal without volume homes: upgrade it`, { node: node.id })
+    throw conflict(
+      'nodeTooOld',
+      `node ${name} runs a Shoal without volume homes: upgrade it to ${versionNeededFor(VOLUME_HOMES)}`,
+      { node: node.id },
+    )
 }
 
 /** @throws conflict `volumeMoving` */

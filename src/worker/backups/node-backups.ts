@@ -216,7 +216,11 @@ export class NodeBackups {
     else if (request.loadDump?.isResumed)
       throw unavailable('loadInterrupted', 'the restore command was interrupted: restore the volume again')
     else if (request.loadDump) return loadDump(ctx, request.loadDump)
-    else throw unimplemented('unknownOperation', 'this version of Shoal does not know the operation: upgrade the node')
+    else
+      throw unimplemented(
+        'unknownOperation',
+        "this version of Shoal does not know the operation: upgrade the node to the leader's version, which shoal node ls shows",
+      )
     return null
   }
 

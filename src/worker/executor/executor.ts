@@ -79,6 +79,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       features: [...FEATURES],
       cdiDevices: cdi.devices.map((d) => d.name),
       hasGpuDriver: cdi.hasGpuDriver,
+      maintenance: null,
       engineLabels: { ...options.labels },
       plugins: [
         ...['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'].map((name) => ({ type: 'Network', name })),

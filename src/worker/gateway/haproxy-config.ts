@@ -123,7 +123,7 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     'http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower',
     'http-request set-var(txn.domain) var(txn.host)',
     'http-request set-var(txn.mode) var(txn.domain),map_str(hosts.map)',
-    `http-request return status 200 content-type text/plain string "ok ${settings.healthId}\\n" if { path ${GATEWAY_HEALTH_PATH} }`,
+    `http-request return status ${settings.isDraining ? 503 : 200} content-type text/plain string "${settings.isDraining ? 'draining' : 'ok'} ${settings.healthId}\\n" if { path ${GATEWAY_HEALTH_PATH} }`,
     // Also for unknown names: the CA may ask before this gateway has received a new domain.
     `http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].${settings.accountThumbprint}" if { path_beg ${CHALLENGE_PATH} } { path_reg '^${CHALLENGE_PATH}[A-Za-z0-9_-]+$' } !{ var(txn.mode) -m str http https }`,
     `http-request set-var(txn.domain) 'var(txn.host),regsub("^[a-z0-9_-]+[.]",*.)' unless known`,

@@ -64,7 +64,9 @@ export interface Host {
 
 export interface ProxyState {
   /** These are in the configuration file, so a change is a reload. */
-  readonly settings: Pick<GatewayAssignment, 'accountThumbprint' | 'trustedProxies' | 'accessLog' | 'healthId'>
+  readonly settings: Pick<GatewayAssignment, 'accountThumbprint' | 'trustedProxies' | 'accessLog' | 'healthId'> & {
+    readonly isDraining?: true
+  }
   readonly backendCount: number
   /** A process uses each backend for one route only, so that its connections and counters are that route's. */
   readonly nextBackend: number
@@ -182,7 +184,7 @@ function toHost(domain: ServedDomain, all: readonly ServedDomain[]): Host {
 }
 
 function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: DesiredState): ProxyState {
-  const { accountThumbprint, trustedProxies, accessLog, healthId } = desired.assignment
+  const { accountThumbprint, trustedProxies, accessLog, healthId, isDraining } = desired.assignment
   const byService = new Map<string, NetworkEndpoint[]>()
   for (const e of desired.endpoints) byService.get(e.serviceId)?.push(e) ?? byService.set(e.serviceId, [e])
   const known = new Map(current.backends.map((b) => [routeKey(b), b]))
@@ -193,7 +195,7 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
     return { ...route, index: old?.index ?? nextBackend++, servers }
   })
   return {
-    settings: { accountThumbprint, trustedProxies, accessLog, healthId },
+    settings: { accountThumbprint, trustedProxies, accessLog, healthId, ...(isDraining && { isDraining }) },
     backendCount: current.backendCount,
     nextBackend,
     backends,

@@ -156,7 +156,9 @@ test('a subnet widens the ingress network or is added to it; one that cannot wor
   t.deepEqual(ingressOf(c).vnis, [4096, 4095])
 
   await c.addNode('older')
-  await t.throwsAsync(resize(c, '10.10.0.0/16'), { message: /newer Shoal on all nodes: upgrade or remove older$/ })
+  await t.throwsAsync(resize(c, '10.10.0.0/16'), {
+    message: /Shoal 0\.2\.0 or later on all nodes: upgrade or remove older$/,
+  })
   t.like(problemsOf(c), [{ kind: 'ingress_subnet_unsupported', subject: { name: 'older' } }])
   await c.stop()
 })

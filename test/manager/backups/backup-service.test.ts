@@ -127,7 +127,7 @@ test('older managers prevent a target, and an older worker fails the backup of i
   await c.store.update((tx) => tx.update('node', { ...tx.get('node', 'old')!, role: NodeRole.WORKER }))
   await c.addTarget()
   await c.backups.startBackup(StartBackupRequest.create({ volumes: ['db'], node: 'old' }))
-  t.is(c.runs()[0]!.error, 'node old runs a Shoal without backups: upgrade it')
+  t.is(c.runs()[0]!.error, 'node old runs a Shoal without backups: upgrade it to Shoal 0.2.0 or later')
 })
 
 test('a volume on a node that is down is restored elsewhere only by force', async (t) => {

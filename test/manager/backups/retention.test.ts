@@ -34,7 +34,7 @@ test('an older node is sent no counts that it would apply, and the leader applie
       operation: { applyRetention: { snapshotId: 'beef', retention: { keep: { daily: 7 }, nodeId: 'w1' } } },
     },
   )
-  t.regex(c.problems().join(), /^backup_unreliable: .*pipeline.*upgrade Shoal on the node/)
+  t.regex(c.problems().join(), /^backup_unreliable: .*pipeline.*upgrade the node to Shoal 0\.2\.0 or later/)
 })
 
 test('a backup that has shrunk is in the output, and a problem until the operator decides or the size returns', async (t) => {

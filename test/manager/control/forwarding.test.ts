@@ -147,7 +147,10 @@ test.serial('an older caller gets one message, and above 8 MiB the advice to upg
     )
   t.true(isSame(await call(), configs(2)))
   count = 9
-  await t.throwsAsync(call(), { code: 'replyTooLarge', message: /upgrade it, or use the leader/ })
+  await t.throwsAsync(call(), {
+    code: 'replyTooLarge',
+    message: /upgrade it to Shoal 0\.2\.0 or later, or use the leader/,
+  })
 })
 
 test.serial("an older leader's reply is accepted; above 8 MiB the error names that leader", async (t) => {
@@ -155,7 +158,7 @@ test.serial("an older leader's reply is accepted; above 8 MiB the error names th
   t.true(isSame(await callUnary(small.client, Control.List, request, options), configs(2)))
   const { address } = await listen(t, olderLeader(configs(9)))
   await t.throwsAsync(follower(t, address).list(request), {
-    message: `the leader m1 (${address}) runs a version of Shoal that cannot send so long a reply: upgrade it, or run the command there`,
+    message: `the leader m1 (${address}) runs a version of Shoal that cannot send so long a reply: upgrade it to Shoal 0.2.0 or later, or run the command there`,
   })
 })
 

@@ -2,6 +2,8 @@ import test from 'ava'
 import {
   Cluster,
   ClusterSpec,
+  MaintenanceAction,
+  MaintenanceRequest,
   ManagerStatus,
   Node,
   NodeDescription,
@@ -393,4 +395,22 @@ test('a status that the store refuses is written again, while the leader stays',
   await d.pass(2000)
   t.is(d.state('a'), NODE_READY)
   d.tracker.stop()
+})
+
+test('a node that installs a package is unresponsive at once, but down only after ten minutes', async (t) => {
+  const asked = (id: string, action: MaintenanceAction): Node => ({
+    ...node(id, NODE_READY),
+    maintenanceRequest: MaintenanceRequest.create({ action }),
+  })
+  const f = await startTracker([
+    asked('installs', MaintenanceAction.MAINTENANCE_INSTALL),
+    asked('downloads', MaintenanceAction.MAINTENANCE_DOWNLOAD),
+  ])
+  await f.clock.advance(9 * 60_000)
+  t.is(f.state('downloads'), NODE_DOWN)
+  t.not(f.state('installs'), NODE_DOWN)
+  t.true(f.isUnresponsive('installs'))
+  await f.clock.advance(2 * 60_000)
+  t.is(f.state('installs'), NODE_DOWN)
+  f.tracker.stop()
 })

@@ -288,7 +288,9 @@ test('auto-rebalance tries a failed move again only after a while', async (t) =>
 test('with an older manager, moves and placement labels are refused by its name', async (t) => {
   const { c } = await unbalanced({ replicas: 2 })
   await c.store.update((tx) => tx.update('node', { ...tx.get('node', 'n2')!, role: NodeRole.MANAGER }))
-  const refusal = (what: string) => ({ message: `${what} needs a newer Shoal on all managers: upgrade or demote n2` })
+  const refusal = (what: string) => ({
+    message: `${what} needs Shoal 0.2.0 or later on all managers: upgrade or demote n2`,
+  })
   await t.throwsAsync(rebalance(c), refusal('rebalancing'))
   await t.throwsAsync(setAutoRebalance(c, true), refusal('--auto-rebalance'))
   await t.throwsAsync(create(c, 'db', { 'shoal.placement.avoid': 'web' }), refusal('the label shoal.placement.avoid'))

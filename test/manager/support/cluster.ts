@@ -130,6 +130,8 @@ export class TestCluster {
   readonly checks: ((commit: Commit) => void)[] = []
   /** False if the test has nodes of its own. */
   imitatesNodes = true
+  /** The features whose loops run. These loops do not use their features' APIs. */
+  readonly features: Feature[] = [volumes, rebalance]
   #loops: Loop[] = []
   /** Nodes that do not answer: what they do is not seen, what is sent to them is lost. */
   readonly #silent = new Set<string>()
@@ -180,9 +182,10 @@ export class TestCluster {
   start(): void {
     const { store, clock, rng } = this
     const modules = { store, clock, rng, logger: nullLogger, newId: () => objectIdFrom(rng), isConnected: () => true }
-    // The loops of these features do not use their APIs.
-    const features: Feature[] = [volumes, rebalance]
-    this.#loops = [...startCoreLoops(modules), ...features.flatMap((feature) => feature.startLoops!(modules, null))]
+    this.#loops = [
+      ...startCoreLoops(modules),
+      ...this.features.flatMap((feature) => feature.startLoops!(modules, null)),
+    ]
   }
 
   async stop(): Promise<void> {

@@ -322,7 +322,7 @@ test('while a manager is older, homes and moves are refused; an older worker is 
     tx.update('node', { ...tx.get('node', 'old')!, role: NodeRole.MANAGER })
     tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() })
   })
-  const tooOld = { message: /needs a newer Shoal on all managers: upgrade or demote old$/ }
+  const tooOld = { message: /needs Shoal 0\.2\.0 or later on all managers: upgrade or demote old$/ }
   await t.throwsAsync(move('n2'), tooOld)
   t.throws(() => checkVolumeMounts(c.store.view(), c.serviceSpec('x', using([mount('x1', ONE)]))), tooOld)
   const { id, meta } = c.store.view().cluster()!

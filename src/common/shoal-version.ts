@@ -1,0 +1,18 @@
+// Shoal's own version numbers: Semantic Versioning without build metadata. Pure.
+
+const VERSION = /^(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}(-[0-9A-Za-z]+(\.[0-9A-Za-z]+)*)?$/
+const LENGTH_MAX = 64
+
+/** Whether the text is a version such as 1.2.3 or 1.2.3-rc.1. Managers send nodes no other form. */
+export const isShoalVersion = (text: string): boolean => text.length <= LENGTH_MAX && VERSION.test(text)
+
+/** Negative if `a` is older than `b`. A pre-release precedes its release, and "" precedes every version. */
+export function compareShoalVersions(a: string, b: string): number {
+  const [[coreA = '', preA], [coreB = '', preB]] = [a.split('-'), b.split('-')]
+  const byCore = compareIdentifiers(coreA, coreB)
+  if (byCore !== 0 || preA === preB) return byCore
+  if (preA === undefined || preB === undefined) return preA === undefined ? 1 : -1
+  return compareIdentifiers(preA, preB)
+}
+
+const compareIdentifiers = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true })

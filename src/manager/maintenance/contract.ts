@@ -1,0 +1,26 @@
+import type { MaintenanceOperation, MaintenanceState, StartMaintenanceRequest, UnfinalizedUpgrade } from '#proto'
+
+/** What an operation would do. */
+export interface MaintenancePlan {
+  /** Without an id. Its steps are in the expected order. */
+  readonly operation: MaintenanceOperation
+  /** Why it cannot begin, each with its remedy. */
+  readonly blockers: readonly string[]
+}
+
+/** Upgrades and reboots, on any manager. The leader carries them out. */
+export interface MaintenanceApi {
+  /** Changes nothing. @throws invalid `badVersion`; notFound `nodeNotFound`; conflict `noUpgrade` */
+  plan(request: StartMaintenanceRequest): Promise<MaintenancePlan>
+  /**
+   * Begins the operation, or resumes a paused one. If the same one is running, that is returned.
+   *
+   * @throws as `plan`; conflict `maintenanceBlocked`
+   */
+  start(request: StartMaintenanceRequest): Promise<MaintenanceOperation>
+  status(): Promise<MaintenanceState>
+  /** Stops the operation after its current node. @throws conflict `noOperation` */
+  cancel(options: { readonly isReboot: boolean }): Promise<MaintenanceOperation>
+  /** Allows the new version's features, and ends the possibility of a rollback. @throws conflict `noUpgrade`, `upgradeIncomplete` */
+  finalize(): Promise<UnfinalizedUpgrade>
+}

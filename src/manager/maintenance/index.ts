@@ -1,0 +1,2 @@
+export type { MaintenanceApi, MaintenancePlan } from './contract.js'
+export { maintenance } from './feature.js'

@@ -1,0 +1,211 @@
+// Which nodes an operation includes, in which order, and what prevents it. Pure.
+import {
+  MaintenanceKind,
+  MaintenanceOperation,
+  MaintenanceStep,
+  type Node,
+  OperationState,
+  type StartMaintenanceRequest,
+  StepPhase,
+  type UnfinalizedUpgrade,
+} from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { conflict, invalid, type ShoalError } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
+import { hasFeature, hostnameOf, lookUp } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import type { MaintenancePlan } from './contract.js'
+import { MAINTENANCE_FEATURE } from './options.js'
+import { clusterBlockers, isManager, nodeText, summary, versionOf } from './readiness.js'
+import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
+
+interface Steps {
+  readonly steps: MaintenanceStep[]
+  readonly blockers: string[]
+}
+
+/** @throws invalid `badVersion`; notFound `nodeNotFound`; conflict `noUpgrade` */
+export function planOperation(view: ReadView, request: StartMaintenanceRequest): MaintenancePlan {
+  const { kind, version, noRollback, allowDowntime } = request
+  const { steps, blockers } = PLANNERS[kind](view, request)
+  const command = commandOf(view, request)
+  const operation = MaintenanceOperation.create({ kind, version, noRollback, allowDowntime, steps, command })
+  const hasWork = steps.some((step) => step.phase === StepPhase.STEP_PENDING)
+  return {
+    operation,
+    blockers: [
+      ...oldManagers(view, request),
+      ...otherOperation(view, operation),
+      ...blockers,
+      ...(hasWork && runningOperation(view) === null ? clusterBlockers(view) : []),
+    ],
+  }
+}
+
+export function runningOperation(view: ReadView): MaintenanceOperation | null {
+  const operation = view.cluster()?.maintenance?.operation
+  return operation?.state === OperationState.OPERATION_RUNNING ? operation : null
+}
+
+/** @throws conflict `noUpgrade` */
+export function requireUnfinalized(view: ReadView, verb: string): UnfinalizedUpgrade {
+  const upgrade = view.cluster()?.maintenance?.unfinalized
+  if (upgrade) return upgrade
+  throw conflict(
+    'noUpgrade',
+    `there is no upgrade to ${verb}: none has installed a package, or it is already finalized`,
+  )
+}
+
+/** The node's position in the order. The leader is the last manager, so that leadership moves only once. */
+export function rankOf(node: Node, kind: MaintenanceKind): number {
+  if (isManager(node)) return node.managerStatus?.leader ? 2 : 1
+  // No worker is ever newer than a manager.
+  return kind === MaintenanceKind.KIND_ROLLBACK ? 0 : 3
+}
+
+const inOrder = (nodes: readonly Node[], kind: MaintenanceKind): Node[] =>
+  [...nodes].sort((a, b) => rankOf(a, kind) - rankOf(b, kind) || hostnameOf(a).localeCompare(hostnameOf(b), 'en'))
+
+const stepOf = (node: Node, fields: Partial<MaintenanceStep>): MaintenanceStep =>
+  MaintenanceStep.create({ nodeId: node.id, hostname: hostnameOf(node), fromVersion: versionOf(node), ...fields })
+
+const skipped = (node: Node, note: string): MaintenanceStep => stepOf(node, { phase: StepPhase.STEP_SKIPPED, note })
+
+const badVersion = (message: string): ShoalError => invalid('badVersion', message)
+
+function planUpgrade(view: ReadView, { version, kind, noRollback }: StartMaintenanceRequest): Steps {
+  if (!isShoalVersion(version))
+    throw badVersion(`invalid version "${printable(version, 64)}": use MAJOR.MINOR.PATCH, such as 0.2.1`)
+  const nodes = inOrder(view.list('node'), kind)
+  const unfinalized = view.cluster()?.maintenance?.unfinalized
+  const blockers: string[] = []
+  const newer = nodes.filter((node) => compareShoalVersions(versionOf(node), version) > 0)
+  if (newer.length > 0) {
+    const names = newer.map((node) => `${hostnameOf(node)} (${versionOf(node)})`)
+    const remedy = unfinalized ? 'to go back, run shoal swarm upgrade --rollback' : 'downgrades are not supported'
+    blockers.push(`${version} is older than the version of ${summary(names, ', ')}: ${remedy}`)
+  } else if (unfinalized && unfinalized.version !== version && unfinalized.finalizeMs > 0)
+    blockers.push(`the upgrade to ${unfinalized.version} is not finalized: run shoal swarm upgrade --finalize first`)
+  const steps = nodes
+    .filter((node) => !newer.includes(node) && versionOf(node) !== version)
+    .map((node) => installStep(view, node, version))
+  if (noRollback && unfinalized && steps.length === 0)
+    blockers.push(`all nodes run ${version}: to give up the rollback, run shoal swarm upgrade --finalize`)
+  return { steps, blockers }
+}
+
+function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): Steps {
+  const { previousVersions, version } = requireUnfinalized(view, 'roll back')
+  const steps = inOrder(view.list('node'), kind).flatMap((node) => {
+    const previous = previousVersions[node.id]
+    if (previous) return versionOf(node) === previous ? [] : [installStep(view, node, previous)]
+    return versionOf(node) === version ? [skipped(node, `it did not get ${version} from this upgrade`)] : []
+  })
+  return { steps, blockers: [] }
+}
+
+function installStep(view: ReadView, node: Node, toVersion: string): MaintenanceStep {
+  const unsupported = whyUnsupported(node, 'upgradeUnsupported')
+  if (unsupported !== '')
+    return stepOf(node, { toVersion, isManual: true, note: `${unsupported}: install ${toVersion} on it by hand` })
+  const note = isLockedAtStart(view, node) ? 'autolock: run shoal swarm unlock on it when its daemon has restarted' : ''
+  return stepOf(node, { toVersion, note })
+}
+
+function whyUnsupported(node: Node, field: 'upgradeUnsupported' | 'rebootUnsupported'): string {
+  const reported = node.description?.maintenance
+  return reported ? nodeText(reported[field]) : `this needs ${versionNeededFor(MAINTENANCE_FEATURE)} on the node`
+}
+
+const isLockedAtStart = (view: ReadView, node: Node): boolean =>
+  isManager(node) && view.cluster()?.spec?.autoLockManagers === true
+
+function planReboot(view: ReadView, request: StartMaintenanceRequest): Steps {
+  const named = new Set(request.nodes.map((reference) => lookUp(view, 'node', reference)))
+  const rebooted = rebootedBeforePause(view)
+  const impacts = new RebootImpacts(view)
+  const steps = inOrder(named.size > 0 ? [...named] : view.list('node'), request.kind).flatMap((node) => {
+    const reported = node.description?.maintenance
+    if (rebooted.has(node.id)) return [stepOf(node, { phase: StepPhase.STEP_DONE, note: 'rebooted before the pause' })]
+    // A node that cannot reboot itself does not know whether it has to.
+    if (request.ifRequired && reported?.rebootUnsupported === '' && reported.rebootRequiredMs === 0) return []
+    const { isSkipped, note } = assessReboot(view, node, impacts.of(node), request)
+    return [isSkipped ? skipped(node, note) : stepOf(node, { note })]
+  })
+  return { steps, blockers: [] }
+}
+
+/** Whether the node is rebooted, and what the operator should know about it. */
+export function assessReboot(
+  view: ReadView,
+  node: Node,
+  { downtime }: RebootImpact,
+  { allowDowntime }: { readonly allowDowntime: boolean },
+): { readonly isSkipped: boolean; readonly note: string } {
+  const unsupported = whyUnsupported(node, 'rebootUnsupported')
+  if (unsupported !== '') return { isSkipped: true, note: `${unsupported}: drain it and reboot it by hand` }
+  if (isLockedAtStart(view, node))
+    return { isSkipped: true, note: 'autolock would keep it locked: reboot it by hand, then run shoal swarm unlock' }
+  if (downtime.length === 0) return { isSkipped: false, note: '' }
+  if (allowDowntime) return { isSkipped: false, note: `stops ${downtime.join(', ')}` }
+  return { isSkipped: true, note: `would stop ${summary(downtime, ', ')}: use --allow-downtime to include it` }
+}
+
+/** The nodes that a paused reboot does not repeat when it is resumed. */
+function rebootedBeforePause(view: ReadView): ReadonlySet<string> {
+  const operation = view.cluster()?.maintenance?.operation
+  if (operation?.kind !== MaintenanceKind.KIND_REBOOT || operation.state !== OperationState.OPERATION_PAUSED)
+    return new Set()
+  const hasRebooted = ({ nodeId, bootId, phase }: MaintenanceStep): boolean =>
+    phase === StepPhase.STEP_DONE ||
+    (bootId !== '' && view.get('node', nodeId)?.description?.maintenance?.bootId !== bootId)
+  return new Set(operation.steps.filter(hasRebooted).map((step) => step.nodeId))
+}
+
+const PLANNERS: Readonly<Record<MaintenanceKind, (view: ReadView, request: StartMaintenanceRequest) => Steps>> = {
+  [MaintenanceKind.KIND_UPGRADE]: planUpgrade,
+  [MaintenanceKind.KIND_ROLLBACK]: planRollback,
+  [MaintenanceKind.KIND_REBOOT]: planReboot,
+}
+
+function commandOf(view: ReadView, request: StartMaintenanceRequest): string {
+  const { kind, version, noRollback, ifRequired, allowDowntime, nodes } = request
+  if (kind === MaintenanceKind.KIND_ROLLBACK) return 'shoal swarm upgrade --rollback'
+  if (kind === MaintenanceKind.KIND_UPGRADE)
+    return `shoal swarm upgrade ${noRollback ? '--no-rollback ' : ''}${version}`
+  const flags = `${ifRequired ? ' --if-required' : ''}${allowDowntime ? ' --allow-downtime' : ''}`
+  // Several nodes may have one host name.
+  const nameOf = (node: Node): string => (view.byName('node', hostnameOf(node)) === node ? hostnameOf(node) : node.id)
+  const names = new Set(nodes.map((reference) => nameOf(lookUp(view, 'node', reference))))
+  return [`shoal swarm reboot${flags}`, ...[...names].sort()].join(' ')
+}
+
+/** An older manager would drop the operation from its copy of the store. */
+function oldManagers(view: ReadView, { kind, version }: StartMaintenanceRequest): string[] {
+  const old = view.list('node').filter((n) => isManager(n) && n.description && !hasFeature(n, MAINTENANCE_FEATURE))
+  if (old.length === 0) return []
+  const steps =
+    kind === MaintenanceKind.KIND_UPGRADE
+      ? `run shoal swarm backup; then, on one after the other, install the package of ${version} (sudo apt install shoal=${version}) and wait until shoal node ls shows the node as Ready`
+      : 'see "Upgrade by hand" in the manual'
+  return [
+    `this needs ${versionNeededFor(MAINTENANCE_FEATURE)} on all managers. Upgrade ${old.map(hostnameOf).join(', ')} by hand: ${steps}`,
+  ]
+}
+
+/** A paused operation is replaced only by one of its own group, so that its alert is not lost. */
+function otherOperation(view: ReadView, wanted: MaintenanceOperation): string[] {
+  const present = view.cluster()?.maintenance?.operation
+  if (!present) return []
+  const isReboot = present.kind === MaintenanceKind.KIND_REBOOT
+  const cancel = `shoal swarm ${isReboot ? 'reboot' : 'upgrade'} --cancel`
+  if (present.state === OperationState.OPERATION_RUNNING && present.isCancelRequested)
+    return [`"${present.command}" stops after its current node: wait until it has`]
+  if (present.state === OperationState.OPERATION_RUNNING && present.command !== wanted.command)
+    return [`"${present.command}" is in progress: wait until it ends, or run ${cancel}`]
+  if (present.state === OperationState.OPERATION_PAUSED && isReboot !== (wanted.kind === MaintenanceKind.KIND_REBOOT))
+    return [`"${present.command}" is paused: run it again, or run ${cancel}`]
+  return []
+}

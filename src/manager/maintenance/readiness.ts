@@ -1,0 +1,91 @@
+// What has to be true of the cluster before and after a node's step. Pure.
+import {
+  JobResult,
+  type Node,
+  NodeRole,
+  NodeState,
+  Reachability,
+  type RunningTasks,
+  type Task,
+  TaskState,
+} from '#proto'
+import { printable } from '../../common/printable.js'
+import { isShoalVersion } from '../../common/shoal-version.js'
+import { desiredReplicas, hostnameOf, isGlobal, isJob, isLostNode, isWanted, stateOf } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { NAMES_MAX, NODE_TEXT_MAX } from './options.js'
+
+/** The version of the node's daemon; "" if it is unknown. Before 0.2.0 it is only in the engine's version. */
+export function versionOf({ description }: Node): string {
+  const version = description?.maintenance?.version ?? description?.engineVersion.split('+shoal')[1] ?? ''
+  return isShoalVersion(version) ? version : ''
+}
+
+export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
+
+/** A text that a node has reported, for a message. */
+export const nodeText = (text: string): string => printable(text, NODE_TEXT_MAX)
+
+/** "a; b; and 2 more". */
+export const summary = (texts: readonly string[], separator = '; '): string =>
+  [...texts.slice(0, NAMES_MAX), ...(texts.length > NAMES_MAX ? [`and ${texts.length - NAMES_MAX} more`] : [])].join(
+    separator,
+  )
+
+/** Null if the node is ready and, as a manager, takes part in Raft. */
+export function whyNotReady(node: Node): string | null {
+  const name = `node ${hostnameOf(node)}`
+  if (isLostNode(node)) return `${name} is down`
+  if (node.status?.state !== NodeState.NODE_READY || node.status.unresponsive) return `${name} is not ready`
+  if (isManager(node) && node.managerStatus?.reachability !== Reachability.REACHABLE)
+    return `${name} is not reachable by the other managers`
+  return null
+}
+
+/** Why no node should be interrupted now. */
+export function clusterBlockers(view: ReadView): string[] {
+  const blockers: string[] = []
+  for (const node of view.list('node')) {
+    const reason = whyNotReady(node)
+    if (reason) blockers.push(`${reason}: start it, or remove it from the swarm`)
+    else if (node.description?.maintenance?.isBusy)
+      blockers.push(`node ${hostnameOf(node)} is still busy with an earlier upgrade or reboot: wait until that ends`)
+  }
+  for (const volume of view.list('volume'))
+    if (volume.move) blockers.push(`volume ${volume.spec?.annotations?.name} is being moved: wait until that ends`)
+  for (const { id, runs } of view.list('backupJob'))
+    if (runs.some((run) => run.restore && run.nodeId !== '' && run.result === JobResult.RUN_UNDER_WAY))
+      blockers.push(`${id.replace('/', ' ')} is being restored: wait until that ends`)
+  return blockers
+}
+
+export const isRunning = (view: ReadView, task: Task): boolean =>
+  isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING && !isLostNode(view.get('node', task.nodeId))
+
+const countSlots = (tasks: readonly Task[]): number => new Set(tasks.map((task) => task.slot || task.nodeId)).size
+
+const countRunning = (view: ReadView, serviceId: string): number =>
+  countSlots(view.tasksOfService(serviceId).filter((task) => isRunning(view, task)))
+
+/** The services that run a task on the node, with their running tasks on all nodes. */
+export function servicesOn(view: ReadView, nodeId: string): RunningTasks[] {
+  const running = view.tasksOfNode(nodeId).filter((task) => isRunning(view, task))
+  return [...new Set(running.map((task) => task.serviceId))].flatMap((serviceId) => {
+    const service = view.get('service', serviceId)
+    return service && !isJob(service) ? [{ serviceId, count: countRunning(view, serviceId) }] : []
+  })
+}
+
+/** The services that run fewer tasks than `before`, unless they were scaled down, stopped or removed since. */
+export function degradedServices(view: ReadView, before: readonly RunningTasks[]): string[] {
+  return before.flatMap(({ serviceId, count }) => {
+    const service = view.get('service', serviceId)
+    if (!service || service.pendingDelete || service.halt?.all) return []
+    const desired = isGlobal(service)
+      ? countSlots(view.tasksOfService(serviceId).filter(isWanted))
+      : desiredReplicas(service) - (service.halt?.places.length ?? 0)
+    const expected = Math.min(count, desired)
+    const running = countRunning(view, serviceId)
+    return running < expected ? [`service ${service.spec?.annotations?.name} runs ${running} of ${expected} tasks`] : []
+  })
+}

@@ -1,0 +1,106 @@
+import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder } from '#proto'
+import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
+import { isGlobal, isJob } from '../objects/index.js'
+import { Explanation } from '../placement/filters.js'
+import { NodeInfo, ServiceCounts } from '../placement/index.js'
+import { PlacementPolicies } from '../placement/placement-policies.js'
+import type { ReadView } from '../store/index.js'
+import { isManager, isRunning } from './readiness.js'
+
+/** What the reboot of one node means for the cluster. */
+export interface RebootImpact {
+  /** What would be unavailable, and why. */
+  readonly downtime: readonly string[]
+  /** How each task leaves the node, by its id. */
+  readonly evictions: ReadonlyMap<string, UpdateOrder>
+  /** Whether tasks stay on the node, and stop with it. */
+  readonly keepsTasks: boolean
+}
+
+/** Predicts the impact of reboots, with the scheduler's filters. Pure. */
+export class RebootImpacts {
+  readonly #nodes: readonly NodeInfo[]
+
+  constructor(private readonly view: ReadView) {
+    const counts = new ServiceCounts(new PlacementPolicies(() => view))
+    this.#nodes = view.list('node').map((node) => {
+      const info = new NodeInfo(node, counts)
+      for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
+      return info
+    })
+  }
+
+  of(node: Node): RebootImpact {
+    const { view } = this
+    const stopped = new Set<string>()
+    const evictions = new Map<string, UpdateOrder>()
+    const placed: [NodeInfo, Task][] = []
+    for (const task of view.tasksOfNode(node.id)) {
+      const service = view.get('service', task.serviceId)
+      if (!service || isJob(service) || !isRunning(view, task)) continue
+      const stop = (reason: string): void => void stopped.add(`service ${service.spec?.annotations?.name} (${reason})`)
+      const runsElsewhere = (): boolean =>
+        view.tasksOfService(service.id).some((other) => other.nodeId !== node.id && isRunning(view, other))
+      if (isGlobal(service)) {
+        if (!runsElsewhere()) stop('it runs on no other node')
+        continue
+      }
+      const data = localDataOf(task)
+      if (data !== null) {
+        stop(data)
+        continue
+      }
+      const target = this.#findTarget(task)
+      if (target) {
+        target.updateTask({ ...task, nodeId: target.node.id })
+        placed.push([target, task])
+      }
+      if (target && !isSingleWriter(service, task)) evictions.set(task.id, UpdateOrder.START_FIRST)
+      else if (runsElsewhere()) evictions.set(task.id, UpdateOrder.STOP_FIRST)
+      else stop(target ? 'it writes to a volume, and its update order is stop-first' : 'no other node can run it')
+    }
+    for (const [target, task] of placed) target.forget(task.id)
+    return { downtime: [...stopped, ...this.#clusterDowntime(node)], evictions, keepsTasks: stopped.size > 0 }
+  }
+
+  #findTarget(task: Task): NodeInfo | undefined {
+    const unassigned = { ...task, nodeId: '' }
+    const explanation = new Explanation(unassigned)
+    return this.#nodes.find((info) => info.node.id !== task.nodeId && explanation.check(unassigned, info) === null)
+  }
+
+  #clusterDowntime(node: Node): string[] {
+    const { view } = this
+    const others = view.list('node').filter((other) => other.id !== node.id)
+    const downtime: string[] = []
+    if (isGatewayNode(view, node) && !others.some((other) => isServing(view, other)))
+      downtime.push('all domains (no other gateway serves them)')
+    const managers = others.filter(isManager)
+    const reachable = managers.filter(
+      (other) =>
+        other.managerStatus?.reachability === Reachability.REACHABLE && other.status?.state !== NodeState.NODE_DOWN,
+    )
+    if (isManager(node) && reachable.length * 2 <= managers.length + 1)
+      downtime.push('the management of the swarm (the quorum needs this manager)')
+    return downtime
+  }
+}
+
+/** Network file systems, which the local driver mounts on any node. */
+const REMOTE_TYPES = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/
+
+/** The data that the task would leave behind; null if it has none. Read-only bind mounts and sockets are no data. */
+function localDataOf(task: Task): string | null {
+  for (const { type, source, target, readonly, volumeDriver } of task.spec?.container?.mounts ?? []) {
+    if (type === MountType.BIND && !readonly && !source.endsWith('.sock')) return `it writes to ${source} on this node`
+    const isLocal =
+      ['', 'local'].includes(volumeDriver?.name ?? '') && !REMOTE_TYPES.test(volumeDriver?.options.type ?? '')
+    if (type === MountType.VOLUME && isLocal) return `its volume ${source || target} is on this node`
+  }
+  return null
+}
+
+/** Whether the task and its replacement must not run at the same time. */
+const isSingleWriter = (service: Service, task: Task): boolean =>
+  service.spec?.update?.order !== UpdateOrder.START_FIRST &&
+  (task.spec?.container?.mounts.some((mount) => mount.type === MountType.VOLUME && !mount.readonly) ?? false)

@@ -1,0 +1,40 @@
+// The parts that the steps of upgrades and reboots have in common. Pure.
+import { type MaintenanceResult, type MaintenanceStep, type Node, StepPhase } from '#proto'
+import { gatewayError, isGatewayNode } from '../gateway/gateway-nodes.js'
+import type { MaintenanceDraft } from './draft.js'
+import { PHASE_TIMEOUT_MS, STABLE_MS } from './options.js'
+import { degradedServices, summary, versionOf, whyNotReady } from './readiness.js'
+
+/** The node's answer to its present request; null if it has given none. */
+export function resultOf({ maintenanceRequest, description }: Node): MaintenanceResult | null {
+  const result = description?.maintenance?.result
+  return result && result.requestId === maintenanceRequest?.id ? result : null
+}
+
+/** Waits, or pauses the operation once the phase's deadline has passed. `failure` continues "node NAME: ". */
+export function waitOrFail(draft: MaintenanceDraft, step: MaintenanceStep, waiting: string, failure: string): void {
+  if (draft.nowMs < step.deadlineMs) draft.waitFor(waiting)
+  else draft.fail(step, `after ${PHASE_TIMEOUT_MS / 60_000} minutes, ${failure}`)
+}
+
+/** Ends the step when the node and the services that it ran have been ready for a while. */
+export function verifyStep(draft: MaintenanceDraft, step: MaintenanceStep, node: Node): void {
+  const reason = whyNotRecovered(draft, step, node)
+  if (reason !== null) {
+    if (step.stableSinceMs !== 0) draft.updateStep(step, { stableSinceMs: 0 })
+    waitOrFail(draft, step, reason, reason)
+  } else if (step.stableSinceMs === 0) {
+    draft.updateStep(step, { stableSinceMs: draft.nowMs })
+    draft.waitFor('')
+  } else if (draft.nowMs - step.stableSinceMs >= STABLE_MS) draft.endStep(step, StepPhase.STEP_DONE)
+}
+
+function whyNotRecovered({ view }: MaintenanceDraft, step: MaintenanceStep, node: Node): string | null {
+  const notReady = whyNotReady(node)
+  if (notReady) return notReady
+  if (step.toVersion !== '' && versionOf(node) !== step.toVersion)
+    return `node ${step.hostname} runs ${versionOf(node)} instead of ${step.toVersion}`
+  if (step.wasServingGateway && isGatewayNode(view, node) && gatewayError(view, node) !== '')
+    return `the gateway of node ${step.hostname} does not serve`
+  return summary(degradedServices(view, step.services)) || null
+}

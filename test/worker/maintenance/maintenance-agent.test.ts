@@ -1,0 +1,181 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { MaintenanceAction, MaintenanceRequest, Node, NodeRole } from '#proto'
+import { nullLogger } from '../../../src/common/index.js'
+import type { JobStatus, MaintenanceHost } from '../../../src/worker/maintenance/contract.js'
+import { MaintenanceAgent, SystemdHost } from '../../../src/worker/maintenance/index.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
+
+const { MAINTENANCE_DOWNLOAD: DOWNLOAD, MAINTENANCE_INSTALL: INSTALL, MAINTENANCE_REBOOT: REBOOT } = MaintenanceAction
+
+/** A host, and the daemons that run on it one after the other. */
+class TestHost implements MaintenanceHost {
+  readonly clock = new FakeClock()
+  readonly calls: string[] = []
+  dir = mkdtempSync(join(tmpdir(), 'shoal-maintenance-'))
+  bootId = 'first'
+  unsupported = ''
+  job: JobStatus = { state: 'lost' }
+  isReady = true
+  isGateway = false
+  agent!: MaintenanceAgent
+
+  constructor(t: ExecutionContext) {
+    const { dir } = this
+    t.teardown(() => rmSync(dir, { recursive: true }))
+  }
+
+  detect = async () => ({
+    bootId: this.bootId,
+    upgradeUnsupported: this.unsupported,
+    rebootUnsupported: this.unsupported,
+  })
+  rebootRequiredMs = async () => 5
+  jobStatus = async () => this.job
+  signalReady = async (version: string) => void this.calls.push(`ready ${version}`)
+  reboot = async () => void this.calls.push('reboot')
+  startJob: MaintenanceHost['startJob'] = async ({ action, version, rollbackVersion }) => {
+    this.job = { state: 'running' }
+    this.calls.push(`${action} ${version} ${rollbackVersion}`)
+  }
+
+  async startDaemon(version = '0.2.0'): Promise<void> {
+    await this.agent?.stop()
+    this.agent = new MaintenanceAgent(
+      { dir: this.dir, version },
+      {
+        clock: this.clock,
+        logger: nullLogger,
+        host: this,
+        isReady: () => this.isReady,
+        isLocked: () => false,
+        isGateway: () => this.isGateway,
+        swarmBackup: async () => [Buffer.from('the '), Buffer.from('state')],
+      },
+    )
+    await this.agent.start()
+  }
+
+  async send(fields: Partial<MaintenanceRequest> | null, role: NodeRole = NodeRole.WORKER): Promise<void> {
+    const request = { id: 'r1', version: '0.2.1', rollbackVersion: '0.2.0', bootId: 'first', ...fields }
+    this.agent.handleNodeUpdate(Node.create({ role, maintenanceRequest: fields && MaintenanceRequest.create(request) }))
+    await this.agent.idle()
+  }
+
+  async pass(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i++) {
+      await this.clock.advance(1000)
+      await this.agent.idle()
+    }
+  }
+}
+
+async function started(t: ExecutionContext, fields: Partial<TestHost> = {}): Promise<TestHost> {
+  const host = Object.assign(new TestHost(t), fields)
+  await host.startDaemon()
+  return host
+}
+
+test('the next daemon signals the installation when it is ready, and reports the result', async (t) => {
+  const host = await started(t)
+  await host.send({ action: INSTALL })
+  host.isReady = false
+  await host.startDaemon('0.2.1')
+  await host.send({ action: INSTALL })
+  await host.pass(4)
+  t.deepEqual(host.calls, ['install 0.2.1 0.2.0'])
+  t.like(host.agent.status, { isBusy: true, result: null, version: '0.2.1' })
+  host.isReady = true
+  await host.pass(2)
+  t.is(host.calls[1], 'ready 0.2.1')
+  host.job = { state: 'ended', error: '' }
+  await host.pass(2)
+  host.job = { state: 'lost' }
+  await host.startDaemon('0.2.1')
+  await host.send({ action: INSTALL })
+  t.like(host.agent.status, { isBusy: false, result: { requestId: 'r1', error: '' } })
+  t.is(host.calls.length, 2)
+})
+
+test('an installation that a power failure has interrupted is reported, and not repeated', async (t) => {
+  const host = await started(t)
+  await host.send({ action: INSTALL })
+  host.job = { state: 'lost' }
+  await host.startDaemon()
+  await host.send({ action: INSTALL })
+  t.regex(host.agent.status.result!.error, /interrupted.*dpkg --configure -a/)
+  t.is(host.calls.length, 1)
+})
+
+test('anything but a version number, and an unknown action, is refused', async (t) => {
+  const host = await started(t)
+  const requests = [
+    { version: '../shoal.deb' },
+    { version: '-o x=y' },
+    { rollbackVersion: '0.2.0 curl' },
+    { action: 9 as MaintenanceAction },
+  ]
+  for (const [i, fields] of requests.entries()) {
+    await host.send({ id: `r${i}`, action: INSTALL, ...fields })
+    t.is(host.agent.status.result!.requestId, `r${i}`)
+    t.regex(host.agent.status.result!.error, /^invalid version|does not know/)
+  }
+  t.deepEqual(host.calls, [])
+})
+
+test('a manager saves the state before it downloads, and removes the file as a worker', async (t) => {
+  const host = await started(t)
+  await host.send({ action: DOWNLOAD }, NodeRole.MANAGER)
+  const file = join(host.dir, 'swarm.backup')
+  t.is(readFileSync(file, 'utf8'), 'the state')
+  t.is(statSync(file).mode & 0o777, 0o600)
+  await host.send(null)
+  t.false(existsSync(file))
+})
+
+test('if the request cannot be recorded, nothing is installed, and the error is reported', async (t) => {
+  const host = new TestHost(t)
+  writeFileSync(join(host.dir, 'file'), '')
+  host.dir = join(host.dir, 'file/maintenance')
+  await host.startDaemon()
+  await host.send({ action: INSTALL }, NodeRole.MANAGER)
+  t.regex(host.agent.status.result!.error, /ENOTDIR/)
+  t.deepEqual(host.calls, [])
+})
+
+test('a gateway reboots after 15 seconds, and only once', async (t) => {
+  const host = await started(t, { isGateway: true })
+  await host.send({ action: REBOOT })
+  await host.pass(14)
+  t.deepEqual(host.calls, [])
+  await host.pass(10)
+  host.bootId = 'second'
+  await host.startDaemon()
+  await host.send({ action: REBOOT })
+  await host.pass(30)
+  t.deepEqual(host.calls, ['reboot'])
+  t.like(host.agent.status, { bootId: 'second', result: { error: '' } })
+})
+
+test('a reboot that is withdrawn in time does not happen', async (t) => {
+  const host = await started(t, { isGateway: true })
+  await host.send({ action: REBOOT })
+  await host.send(null)
+  await host.pass(70)
+  t.deepEqual(host.calls, [])
+  t.false(host.agent.status.isBusy)
+})
+
+test('a daemon that is not the unit shoald.service neither reboots nor installs', async (t) => {
+  const real = new SystemdHost({ top: '.', packageDir: '', execRoot: '', runDir: '', env: {} })
+  const { rebootUnsupported, upgradeUnsupported } = await real.detect()
+  t.regex(rebootUnsupported, /systemd/)
+  t.is(upgradeUnsupported, rebootUnsupported)
+  const host = await started(t, { unsupported: rebootUnsupported })
+  await host.send({ action: REBOOT })
+  await host.send({ id: 'r2', action: INSTALL })
+  t.deepEqual(host.calls, [])
+  t.like(host.agent.status, { rebootRequiredMs: 0, result: { error: rebootUnsupported } })
+})
