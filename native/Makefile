@@ -71,7 +71,8 @@ $(OBJ)/glibc/%.o: %.c $(HEADERS) $(READY)
 	@mkdir -p $(dir $@)
 	$(CC_GNU) -std=gnu11 $(OPT) -fPIC -ffunction-sections -c -o $@ $<
 VERSION := $(shell sed -n 's/^  "version": "\(.*\)",$$/\1/p' ../package.json)
-$(OBJ)/addon/module.o: ../package.json
+$(OBJ)/addon/module.o $(OBJ)/musl/runtime/cli/main.o: ../package.json
+$(OBJ)/musl/runtime/cli/main.o: MUSL += -DSHOAL_VERSION='"$(VERSION)"'
 $(OBJ)/addon/%.o: addon/%.cc $(wildcard addon/*.h) $(READY)
 	@mkdir -p $(dir $@)
 	$(CXX_GNU) -std=c++20 $(OPT) -fPIC -DSHOAL_VERSION='"$(VERSION)"' -DNAPI_VERSION=9 -DNODE_ADDON_API_DISABLE_DEPRECATED \
@@ -119,7 +120,7 @@ $(OUT)/shoal.node: $(OBJ)/glibc/tables.o $(ADDON_CC:addon/%.cc=$(OBJ)/addon/%.o)
 	  -o $@ $(filter %.o,$^) -l:libseccomp.a
 
 # Sanitizers want glibc: the same sources, compiled for it.
-SAN := gcc -std=gnu11 -O1 -g -D_GNU_SOURCE $(WARN) -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -Iruntime
+SAN := gcc -std=gnu11 -O1 -g -D_GNU_SOURCE $(WARN) -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -Iruntime -DSHOAL_VERSION='"$(VERSION)"'
 $(OUT)/fuzz: $(TABLES) fuzz/fuzz.c $(LIB_C) $(HEADERS)
 	@mkdir -p $(OUT)
 	$(SAN) -o $@ $(filter %.c,$^) -lm

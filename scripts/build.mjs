@@ -1,10 +1,11 @@
 // Builds everything that has changed: proto, native, TypeScript, the bundle of the shoal command, and the dashboard's page.
 import { spawn } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bundleCli } from './bundle.mjs'
 import { bundleDashboard } from './bundle-dashboard.mjs'
+import { buildVersion } from './version.mjs'
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..')
 process.chdir(top)
@@ -19,7 +20,6 @@ function run(cmd, args) {
   })
 }
 
-const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 mkdirSync('build', { recursive: true })
 try {
   const only = process.argv[2]
@@ -30,9 +30,10 @@ try {
     !only || only === 'ts' || only === 'dashboard' ? bundleDashboard() : null,
   ])
   if (only === 'cli') await run(process.execPath, ['node_modules/typescript/bin/tsc', '-b', 'src/cli'])
-  if (!only || only === 'ts' || only === 'cli') await bundleCli()
-  // The addon embeds the version, so that the daemon can detect a mixed installation.
-  if (!only || only === 'ts') writeFileSync('build/src/version.json', JSON.stringify({ version }))
+  if (!only || only === 'ts' || only === 'cli') {
+    writeFileSync('build/src/version.json', JSON.stringify(buildVersion()))
+    await bundleCli()
+  }
   writeFileSync('build/.built', new Date().toISOString())
 } catch (e) {
   console.error(e.message)

@@ -48,7 +48,7 @@ export async function bundleCli() {
     format: 'cjs',
     platform: 'node',
     target: 'node20',
-    external: ['*.node'],
+    external: ['*.node', '../version.json'],
     // Externals use require(): code that runs from a cache cannot import().
     supported: { 'dynamic-import': false },
     minifySyntax: true,

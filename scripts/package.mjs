@@ -1,40 +1,54 @@
-// npm run package [-- --arch arm64]: what is installed on hosts, all of it from one staged tree (packaging/README.md).
+// npm run package [-- OPTIONS]: what is installed on hosts, all of it from one staged tree (packaging/README.md).
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { fail, parseOptions } from './options.mjs'
 import { deb } from './package/deb.mjs'
 import { npmPackage } from './package/npm.mjs'
 import { DEBIAN_ARCHITECTURES, stage } from './package/stage.mjs'
 import { tarball } from './package/tarball.mjs'
+import { buildVersion, isVersion } from './version.mjs'
 
-const { values } = parseArgs({
-  options: {
-    arch: { type: 'string', default: process.arch },
-    level: { type: 'string', default: '6' },
-    node: { type: 'string' },
-  },
+const FORMATS = { deb, tar: tarball, npm: npmPackage }
+const COMPRESSIONS = ['xz', 'gzip', 'none']
+
+const values = parseOptions({
+  arch: { type: 'string', default: process.arch },
+  compression: { type: 'string', default: 'xz' },
+  format: { type: 'string', multiple: true, default: Object.keys(FORMATS) },
+  level: { type: 'string', default: '6' },
+  node: { type: 'string' },
+  out: { type: 'string', default: 'build/package' },
+  version: { type: 'string', multiple: true },
 })
+const { out, compression } = values
 const arch = { amd64: 'x64' }[values.arch] ?? values.arch
 const architecture = DEBIAN_ARCHITECTURES[arch]
-if (!architecture) {
-  console.error(`--arch ${values.arch}: packages are made for ${Object.keys(DEBIAN_ARCHITECTURES).join(' and ')}`)
-  process.exit(1)
-}
-const level = Number(values.level)
-if (!/^\d$/.test(values.level)) {
-  console.error(`--level ${values.level}: specify an xz compression level, 0 to 9`)
-  process.exit(1)
-}
-if (values.node && !existsSync(join(values.node, 'bin/node'))) {
-  console.error(`--node ${values.node}: specify the directory of an unpacked release of Node.js, with bin/node in it`)
-  process.exit(1)
-}
-const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
-const out = 'build/package'
+if (!architecture)
+  fail(`--arch ${values.arch}: packages are made for ${Object.keys(DEBIAN_ARCHITECTURES).join(' and ')}`)
+if (!/^\d$/.test(values.level)) fail(`--level ${values.level}: specify a compression level, 0 to 9`)
+if (!COMPRESSIONS.includes(compression)) fail(`--compression ${compression}: specify one of ${COMPRESSIONS.join(', ')}`)
+for (const format of values.format)
+  if (!Object.hasOwn(FORMATS, format)) fail(`--format ${format}: specify one of ${Object.keys(FORMATS).join(', ')}`)
+for (const version of values.version ?? [])
+  if (!isVersion(version)) fail(`--version ${version}: specify a version such as 1.2.3 or 1.2.3-rc.1`)
+if (values.node && !existsSync(join(values.node, 'bin/node')))
+  fail(`--node ${values.node}: specify the directory of an unpacked release of Node.js, with bin/node in it`)
+
 mkdirSync(out, { recursive: true })
 execFileSync('make', ['-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all'], { stdio: 'inherit' })
-const tree = await stage({ arch, out: `${out}/tree-${arch}`, release: values.node })
-const options = { tree, arch, version, out, level }
-const files = [deb(options), tarball(options), npmPackage(options)]
-for (const file of files) console.log(`${(statSync(file).size / 1e6).toFixed(1).padStart(6)} MB  ${file}`)
+const tree = `${out}/tree-${arch}`
+const setVersion = await stage({ arch, out: tree, release: values.node })
+
+// Development builds have a new name at each commit, so they would accumulate.
+const developmentPackage = new RegExp(`^shoal[_-].*[~-]dev\\b.*[_-](${architecture}\\.deb|${arch}\\.(tar\\.gz|tgz))$`)
+for (const name of readdirSync(out)) if (developmentPackage.test(name)) rmSync(join(out, name))
+
+const build = buildVersion()
+for (const version of values.version ?? [build.version]) {
+  await setVersion({ ...build, version })
+  for (const format of values.format) {
+    const file = FORMATS[format]({ tree, arch, version, out, compression, level: Number(values.level) })
+    console.log(`${(statSync(file).size / 1e6).toFixed(1).padStart(6)} MB  ${file}`)
+  }
+}

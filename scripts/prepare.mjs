@@ -34,7 +34,7 @@ const work = mkdtempSync(join(tmpdir(), 'shoal-build-'))
 try {
   cpSync('.', work, {
     recursive: true,
-    filter: (f) => !['node_modules', '.git', 'build', 'dist'].includes(basename(f)) || f.includes('/'),
+    filter: (f) => !['node_modules', 'build', 'dist'].includes(basename(f)) || f.includes('/'),
   })
   const env = Object.fromEntries(
     Object.entries(process.env).filter(

@@ -7,7 +7,7 @@ import { join } from 'node:path'
  * Debian's packages that native/Makefile links statically. libstdc++6 stands for GCC's runtime libraries, which also come
  * with Node.js: its copyright file has the GCC Runtime Library Exception.
  */
-const LINKED = [
+export const LINKED = [
   'libarchive-dev',
   'libssl-dev',
   'zlib1g-dev',

@@ -3,6 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
+import { FORMAT, ROLLBACK_MIN } from '../../build/src/daemon/data-root-format.js'
+import { toDebianVersion } from '../version.mjs'
 import { DEBIAN_ARCHITECTURES } from './stage.mjs'
 
 // No Recommends: apt would have to fetch them, and the package installs on hosts without a network.
@@ -15,6 +17,8 @@ Section: admin
 Priority: optional
 Depends: init-system-helpers (>= 1.54~), libc6 (>= 2.31), passwd
 Suggests: apparmor, docker-cli, git, haproxy (>= 2.6), restic
+Shoal-Data-Format: ${FORMAT}
+Shoal-Rollback-Min: ${toDebianVersion(ROLLBACK_MIN)}
 Description: containers on one host and on a cluster of hosts, with Docker's commands
  Shoal makes Linux hosts into one cluster that runs containers. Its daemon
  speaks the Docker Engine API, so that the docker command, Compose and client
@@ -22,8 +26,12 @@ Description: containers on one host and on a cluster of hosts, with Docker's com
  needs no containerd, runc, iptables or nft.
 `
 
-/** @param {{ tree: string, arch: 'x64' | 'arm64', version: string, out: string, level: number }} options */
-export function deb({ tree, arch, version, out, level }) {
+/**
+ * The default compression is xz, because dpkg of Debian 11 reads no zstd.
+ * @param {{ tree: string, arch: 'x64' | 'arm64', version: string, out: string, level: number, compression?: string }} options
+ */
+export function deb({ tree, arch, version: semanticVersion, out, level, compression = 'xz' }) {
+  const version = toDebianVersion(semanticVersion)
   const architecture = DEBIAN_ARCHITECTURES[arch]
   const root = join(out, `deb-${arch}`)
   rmSync(root, { recursive: true, force: true })
@@ -43,8 +51,8 @@ export function deb({ tree, arch, version, out, level }) {
   // At purge time the programs are already removed, so the script must be self-contained.
   writeFileSync(join(dir, 'postrm'), readFileSync('packaging/purge.sh', 'utf8').replace(/^#!.*\n/, ''), { flag: 'a' })
   const file = join(out, `shoal_${version}_${architecture}.deb`)
-  // xz: dpkg of Debian 11 reads no zstd.
-  execFileSync('dpkg-deb', ['--root-owner-group', '-Zxz', `-z${level}`, '--build', root, file], { stdio: 'ignore' })
+  const args = ['--root-owner-group', `-Z${compression}`, `-z${level}`, '--build', root, file]
+  execFileSync('dpkg-deb', args, { stdio: ['ignore', 'ignore', 'inherit'] })
   rmSync(root, { recursive: true })
   return file
 }

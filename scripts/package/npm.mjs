@@ -12,8 +12,9 @@ export function npmPackage({ tree, arch, out }) {
   execFileSync('cp', ['-al', join(tree, 'usr/lib/shoal'), root])
   rmSync(join(root, 'runtime'), { recursive: true })
   rmSync(join(root, 'bin/end'))
-  const { name, version, description, license, engines } = JSON.parse(readFileSync('package.json', 'utf8'))
-  const own = { name, version, description, license, engines, os: ['linux'], cpu: [arch], libc: ['glibc'] }
+  const { engines } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const staged = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const own = { ...staged, engines, os: ['linux'], cpu: [arch], libc: ['glibc'] }
   // A new file: the staged one is linked here.
   rmSync(join(root, 'package.json'))
   writeFileSync(
@@ -24,7 +25,7 @@ export function npmPackage({ tree, arch, out }) {
   const [packed] = JSON.parse(
     execFileSync('npm', ['pack', '--json', '--ignore-scripts'], { cwd: root, encoding: 'utf8' }),
   )
-  const file = join(out, `shoal-${version}-npm-linux-${arch}.tgz`)
+  const file = join(out, `shoal-${staged.version}-npm-linux-${arch}.tgz`)
   renameSync(join(root, packed.filename), file)
   rmSync(root, { recursive: true })
   return file

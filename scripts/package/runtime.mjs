@@ -36,7 +36,7 @@ function needs(file) {
   return [...table.matchAll(/\(NEEDED\).*\[(.+)\]/g)].map((m) => m[1])
 }
 
-/** Copies `bin/node` and those libraries of `from` that it needs; the rest are the C library's, which every host has. */
+/** Copies `bin/node` and those libraries of `from` that it needs; the rest are the C library's, which every host has. Returns the copied paths. */
 function copyProgram(from, to, strip) {
   const waiting = ['bin/node']
   const done = new Set()
@@ -50,6 +50,17 @@ function copyProgram(from, to, strip) {
     for (const name of needs(target)) if (existsSync(join(from, 'lib', name))) waiting.push(join('lib', name))
   }
   symlinkSync('bin/node', join(to, 'node'))
+  return done
+}
+
+/** The packages of a conda environment that own any of `files`, for the SBOM. */
+function packagesOf(environment, files) {
+  const dir = join(environment, 'conda-meta')
+  return readdirSync(dir)
+    .filter((name) => name.endsWith('.json'))
+    .map((name) => JSON.parse(readFileSync(join(dir, name), 'utf8')))
+    .filter((record) => record.files.some((file) => files.has(file)))
+    .map(({ name, version, build, subdir, license }) => ({ name, version, build, subdir, license }))
 }
 
 /** All files named as licences below the packages that were unpacked, in one text. */
@@ -62,13 +73,13 @@ function licences(packages) {
 }
 
 /**
- * Directory with `node`, `bin`, `lib` and `LICENSE`; kept from one packaging to the next.
+ * Directory with `node`, `bin`, `lib`, `LICENSE` and `packages.json`; kept from one packaging to the next.
  * @param {'x64' | 'arm64'} arch
  * @param {string} [release] an unpacked release of Node.js to take instead
  */
 export function runtime(arch, release) {
   const kept = join('build/package/runtime', `${VERSION}-${arch}`)
-  if (!release && existsSync(join(kept, 'node'))) return kept
+  if (!release && existsSync(join(kept, 'packages.json'))) return kept
   const work = resolve(`${kept}.new`)
   rmSync(work, { recursive: true, force: true })
   mkdirSync(work, { recursive: true })
@@ -77,6 +88,7 @@ export function runtime(arch, release) {
   if (release) {
     copyProgram(resolve(release), work, strip)
     cpSync(join(release, 'LICENSE'), join(work, 'LICENSE'))
+    writeFileSync(join(work, 'packages.json'), '[]')
     return work
   }
   const root = join(work, 'root')
@@ -86,7 +98,8 @@ export function runtime(arch, release) {
     env: { ...process.env, MAMBA_ROOT_PREFIX: root, CONDA_PKGS_DIRS: join(root, 'pkgs') },
     stdio: ['ignore', 'ignore', 'inherit'],
   })
-  copyProgram(tree, work, strip)
+  const files = copyProgram(tree, work, strip)
+  writeFileSync(join(work, 'packages.json'), JSON.stringify(packagesOf(tree, files)))
   writeFileSync(join(work, 'LICENSE'), licences(join(root, 'pkgs')))
   for (const dir of [root, tree]) rmSync(dir, { recursive: true })
   rmSync(kept, { recursive: true, force: true })

@@ -18,6 +18,7 @@ import { bundle, bundleScript, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
 import { runtime } from './runtime.mjs'
+import { SBOM_PATH, sbom } from './sbom.mjs'
 
 /** Programs of build/native that run on hosts; the others there serve tests. */
 const NATIVE = [
@@ -62,16 +63,30 @@ function runner(arch) {
   return found && existsSync(libraries) ? [found, '-L', libraries] : null
 }
 
+/** @param {import('../version.mjs').BuildVersion} build */
+function writeVersion(lib, build) {
+  const { name, description, license } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const manifest = { name, version: build.version, sourceVersion: build.sourceVersion, description, license }
+  put(join(lib, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
+  put(join(lib, 'build/src/version.json'), JSON.stringify(build))
+}
+
+/** `process.versions` of a runtime. Where nothing here can run it, only the version of Node.js, from its headers. */
+function runtimeVersions(node, release) {
+  if (node) return JSON.parse(execFileSync(node[0], [...node.slice(1), '-p', 'JSON.stringify(process.versions)']))
+  if (!release) return {}
+  const header = readFileSync(join(release, 'include/node/node_version.h'), 'utf8')
+  return { node: [...header.matchAll(/define NODE_(?:MAJOR|MINOR|PATCH)_VERSION (\d+)/g)].map((m) => m[1]).join('.') }
+}
+
 /**
  * The product alone, below `lib`: bundles, native programs, commands. `node` runs it, as a command line, or null where nothing
  * here can; V8's code is then left out, and each start takes longer.
  */
 export async function stageProgram({ arch, lib, node }) {
-  const { name, version, description, license } = JSON.parse(readFileSync('package.json', 'utf8'))
-  put(join(lib, 'package.json'), `${JSON.stringify({ name, version, description, license }, null, 2)}\n`)
+  writeVersion(lib, JSON.parse(readFileSync('build/src/version.json', 'utf8')))
   for (const command of ['certs', 'shoal', 'shoald']) copy(`bin/${command}`, join(lib, 'bin', command))
-  for (const file of ['build/.built', 'build/src/version.json', 'build/src/cli/start.cjs'])
-    if (existsSync(file)) copy(file, join(lib, file))
+  for (const file of ['build/.built', 'build/src/cli/start.cjs']) if (existsSync(file)) copy(file, join(lib, file))
   // The default settings of a lab's hosts.
   copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
   copy('packaging/upgrade.sh', join(lib, 'packaging/upgrade.sh'))
@@ -96,7 +111,11 @@ export async function stageProgram({ arch, lib, node }) {
   return modulesOf(files)
 }
 
-/** @param {{ arch: 'x64' | 'arm64', out: string, release?: string }} options `release` as runtime() takes it */
+/**
+ * Returns a function that completes the tree for a version: with the version itself, the manual pages and the SBOM.
+ * @param {{ arch: 'x64' | 'arm64', out: string, release?: string }} options `release` as runtime() takes it
+ * @returns {Promise<(build: import('../version.mjs').BuildVersion) => Promise<void>>}
+ */
 export async function stage({ arch, out, release }) {
   rmSync(out, { recursive: true, force: true })
   const lib = join(out, 'usr/lib/shoal')
@@ -105,7 +124,8 @@ export async function stage({ arch, out, release }) {
     if (existsSync(join(own, part))) copy(join(own, part), join(lib, 'runtime', part))
   const run = runner(arch)
   if (!run) console.log(`no emulator for ${arch} here (qemu-user-static): the package starts slower than it could`)
-  const modules = await stageProgram({ arch, lib, node: run && [...run, join(lib, 'runtime/node')] })
+  const node = run && [...run, join(lib, 'runtime/node')]
+  const modules = await stageProgram({ arch, lib, node })
   copy('packaging/end.sh', join(lib, 'bin/end'))
   chmodSync(join(lib, 'bin/end'), 0o755)
 
@@ -116,12 +136,17 @@ export async function stage({ arch, out, release }) {
   copy('packaging/daemon.json', join(out, 'etc/shoal/daemon.json'))
   for (const [shell, place] of Object.entries(COMPLETIONS))
     put(join(out, place), execFileSync('bin/shoal', ['completion', shell]))
-  const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
-  await writeManuals(join(out, 'usr/share/man'), version)
   copy('packaging/monitoring', join(out, 'usr/share/shoal/monitoring'))
   const doc = join(out, 'usr/share/doc/shoal')
   for (const page of ['README.md', 'LICENSE', 'NOTICE', 'docs']) copy(page, join(doc, page))
   put(join(doc, 'copyright'), copyright())
   put(join(doc, 'THIRD-PARTY-LICENSES'), thirdPartyLicenses({ modules, node: join(own, 'LICENSE') }))
-  return out
+  const packages = JSON.parse(readFileSync(join(own, 'packages.json'), 'utf8'))
+  const versions = runtimeVersions(node, release)
+  return async (build) => {
+    writeVersion(lib, build)
+    await writeManuals(join(out, 'usr/share/man'), build.version)
+    const bom = sbom({ build, architecture: DEBIAN_ARCHITECTURES[arch], modules, runtime: { packages, versions } })
+    put(join(out, SBOM_PATH), `${JSON.stringify(bom, null, 2)}\n`)
+  }
 }

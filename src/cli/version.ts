@@ -1,2 +1,4 @@
+import buildVersion from './build-version.cjs'
+
 /** The version of this command. The engine reports its own. */
-export const CLIENT_VERSION = '0.1.0'
+export const CLIENT_VERSION = buildVersion()

@@ -16,8 +16,11 @@ export const incomplete = (why: string, cause?: unknown): ShoalError =>
 
 /** Checks that the parts that are built separately have the same version. @throws the error of `incomplete` */
 export function checkInstallation(top: string): void {
-  const versionIn = (path: string): string =>
-    (JSON.parse(readFileSync(join(top, path), 'utf8')) as { version: string }).version
+  // The addon has the version of the sources, without the suffix of a development build.
+  const versionIn = (path: string): string => {
+    const file = JSON.parse(readFileSync(join(top, path), 'utf8')) as { version: string; sourceVersion?: string }
+    return file.sourceVersion ?? file.version
+  }
   const compiled = 'build/src/version.json'
   const parts = {
     'package.json': versionIn('package.json'),

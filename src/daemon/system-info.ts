@@ -13,18 +13,12 @@ import type { DaemonOptions } from './options.js'
 import { effectiveProxies } from './proxies.js'
 import { listenHost, parseHost } from './validate-options.js'
 
-/** Version and commit of this build: package.json, and git where the checkout is one. */
+/** The version and commit that the build recorded (scripts/version.mjs), or else the version in package.json. */
 export function buildInfo(top: string): { version: string; gitCommit: string; buildTime: string } {
-  const { version } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { version: string }
-  let gitCommit = ''
-  try {
-    const head = readFileSync(join(top, '.git/HEAD'), 'utf8').trim()
-    const ref = /^ref: (.*)$/.exec(head)?.[1]
-    gitCommit = (ref ? readFileSync(join(top, '.git', ref), 'utf8').trim() : head).slice(0, 12)
-  } catch {
-    // An installed copy has no .git, and a packed ref has no file of its own. The version alone then names the build.
-  }
-  return { version, gitCommit, buildTime: buildTimeOf(top) }
+  const recorded = join(top, 'build/src/version.json')
+  const file = existsSync(recorded) ? recorded : join(top, 'package.json')
+  const { version, commit = '' } = JSON.parse(readFileSync(file, 'utf8')) as { version: string; commit?: string }
+  return { version, gitCommit: commit, buildTime: buildTimeOf(top) }
 }
 
 /** A copy may lack the hidden file that the build leaves. The time of its programs serves as well. */

@@ -122,7 +122,7 @@ int main(int argc, char **argv) {
     else if (c == 'd') globals.debug = true;
     else if (c == 'R') continue;
     else if (c == 'h') return usage(stdout);
-    else if (c == 'V' || c == 'v') return puts("shoal-runtime version 0.1.0\nspec: 1.2.0"), 0;
+    else if (c == 'V' || c == 'v') return puts("shoal-runtime version " SHOAL_VERSION "\nspec: 1.2.0"), 0;
     else return usage(stderr);
   }
   if (!globals.root) globals.root = default_root();
