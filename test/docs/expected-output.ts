@@ -1,9 +1,10 @@
-/** What differs from run to run: ids, ages, sizes of spaces between columns. */
+/** What differs from run to run: ids, ages, the suffix of a development build, sizes of spaces between columns. */
 function normal(text: string): string {
   return text
     .split('\n')
     .map((line) =>
       line
+        .replace(/(?<=\d)-dev(?:\.\w+)*/g, '')
         .replace(/^( *(?:\\_ )?)[0-9a-z]{12}(?= )/, '$1ID')
         .replace(/\b(?:[0-9a-f]{64}|[0-9a-f]{12}|[0-9a-z]{25})\b/g, 'ID')
         .replace(/\b(?:less than a|about an?|\d+) (?:second|minute|hour)s?\b/gi, 'AGE')

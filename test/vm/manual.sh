@@ -31,7 +31,7 @@ host) # what the manual's readers have before they begin: a name, and an address
   has_address() { ip -4 -o address show dev eth0 | grep -q "192.0.2.1$1/"; }
   eventually 60 has_address "$1"; is "the address of m$1" $? 0 ;;
 install)
-  sees 'Setting up shoal' sudo apt install ./shoal_0.1.0_amd64.deb ;;
+  sees 'Setting up shoal' sudo apt install ./shoal_*_amd64.deb ;;
 images) # in place of Docker Hub, which these machines do not reach
   if [ -e saved.tar.gz ]; then shoal load --quiet --input saved.tar.gz; else
     shoal import --change 'CMD ["httpd", "-f", "-p", "80", "-h", "/var/www"]' --change 'ENV PATH=/bin' \
