@@ -168,9 +168,14 @@ export class Machine {
   async reboot(seconds = 900): Promise<number> {
     const began = systemClock.monotonic()
     await this.run('systemctl --no-block reboot')
-    await this.take('the reboot', READY, seconds)
+    await this.waitForBoot(seconds)
     this.reboots.push((systemClock.monotonic() - began) / 1000)
     return this.reboots.at(-1)!
+  }
+
+  /** After a reboot that the machine has begun by itself: resolves when it takes commands again. */
+  async waitForBoot(seconds = 900): Promise<void> {
+    await this.take('the reboot', READY, seconds)
   }
 
   /** Switches it off as if its plug were pulled. */
