@@ -1,4 +1,4 @@
-import { mkdir, rm } from 'node:fs/promises'
+import { mkdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { MaintenanceAction, type MaintenanceRequest, type Node, NodeMaintenance, NodeRole } from '#proto'
@@ -16,6 +16,8 @@ const POLL_MS = { busy: 2000, idle: 60_000 } as const
 const GATEWAY_DRAIN_MS = 15_000
 /** How long a shutdown that systemd has accepted may leave this daemon running, in ms. */
 const SHUTDOWN_TIMEOUT_MS = 10 * 60_000
+/** How long the copy of the swarm's state is kept, in ms. It has secrets that may be removed or rotated later. */
+const BACKUP_AGE_MAX_MS = 14 * 24 * 3_600_000
 const ERROR_LENGTH_MAX = 600
 const RECORD_FILE = 'request.json'
 const BACKUP_FILE = 'swarm.backup'
@@ -140,7 +142,7 @@ export class MaintenanceAgent {
     this.#support ??= await host.detect()
     const requiredMs = this.#support.rebootUnsupported === '' ? await host.rebootRequiredMs() : 0
     this.#rebootRequiredMs = requiredMs && (this.#rebootRequiredMs || requiredMs)
-    if (this.#node?.role === NodeRole.WORKER) await this.#removeBackup()
+    if (this.#node?.role === NodeRole.WORKER || (await this.#isBackupExpired())) await this.#removeBackup()
     if (this.#record?.error === null) await this.#followJob(this.#record)
     const request = this.#node?.maintenanceRequest ?? null
     if (request?.action !== MaintenanceAction.MAINTENANCE_REBOOT) this.#reboot = null
@@ -224,6 +226,11 @@ export class MaintenanceAgent {
   async #write(file: string, content: string | Uint8Array): Promise<void> {
     await mkdir(this.options.dir, { recursive: true, mode: 0o700 })
     await replaceFile(join(this.options.dir, file), content)
+  }
+
+  async #isBackupExpired(): Promise<boolean> {
+    const file = await stat(join(this.options.dir, BACKUP_FILE)).catch(() => null)
+    return file !== null && this.modules.clock.now() - file.mtimeMs > BACKUP_AGE_MAX_MS
   }
 
   #removeBackup(): Promise<void> {

@@ -8,6 +8,8 @@ import {
   EndpointSpec,
   type GatewaySpec,
   type GatewayUpdate,
+  MaintenanceAction,
+  MaintenanceRequest,
   NetworkAttachment,
   NetworkAttachmentConfig,
   NodeRole,
@@ -247,6 +249,11 @@ test('keys go to gateways and into snapshots, and neither to other nodes nor to 
     ],
   )
   t.regex(updatesFor(NODE_ID)[0]!.domains[0]!.pem, /PRIVATE KEY/)
+  for (const action of [MaintenanceAction.MAINTENANCE_INSTALL, MaintenanceAction.MAINTENANCE_REBOOT]) {
+    const maintenanceRequest = MaintenanceRequest.create({ action })
+    await lab.store.update((tx) => tx.update('node', { ...tx.get('node', NODE_ID)!, maintenanceRequest }))
+    t.is(updatesFor(NODE_ID)[0]!.assignment!.isDraining, action === MaintenanceAction.MAINTENANCE_REBOOT)
+  }
   t.deepEqual(
     updatesFor(worker.id).map((u) => [u.assignment, u.domains]),
     [[null, []]],

@@ -7,7 +7,7 @@ import http2 from 'node:http2'
 import { createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import * as grpc from '@grpc/grpc-js'
-import { GatewayFile, NetworkEndpoint, type ServedDomain } from '#proto'
+import { GatewayAssignment, GatewayFile, NetworkEndpoint, type ServedDomain } from '#proto'
 import { newKey } from '../../../src/manager/gateway/certificate.js'
 import { ERROR_PAGE_BYTES_MAX } from '../../../src/manager/gateway/options.js'
 import { createInternalRoot, issueInternal } from '../../../src/manager/gateway/x509.js'
@@ -23,6 +23,16 @@ async function withTls(domain: ServedDomain): Promise<ServedDomain> {
   const chain = await issueInternal({ cert: ca, key: rootKey }, { name: domain.name, key, nowMs: Date.now() })
   return { ...domain, https: true, pem: chain + key }
 }
+
+proxyTest('before a reboot the health check fails, while domains are still served', async (t, kit) => {
+  const domains = [site('a.test', { port: await kit.task('hello') })]
+  for (const isDraining of [false, true, false]) {
+    await kit.apply(domains, { assignment: GatewayAssignment.create({ isDraining }) })
+    const status = isDraining ? 503 : 200
+    await until(`the health check is ${status}`, async () => (await kit.status('any/.shoal/health')) === status)
+    t.is((await kit.get('a.test')).body, 'hello')
+  }
+})
 
 proxyTest('60 kB of headers, or 900 headers, pass in both directions; more are refused', async (t, kit) => {
   const cookies = (count: number): string[] => Array.from({ length: count }, (_, i) => `s${i}=${'0'.repeat(3995)}`)

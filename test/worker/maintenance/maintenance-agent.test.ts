@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
@@ -132,6 +132,18 @@ test('a manager saves the state before it downloads, and removes the file as a w
   t.is(readFileSync(file, 'utf8'), 'the state')
   t.is(statSync(file).mode & 0o777, 0o600)
   await host.send(null)
+  t.false(existsSync(file))
+})
+
+test('the saved state is removed after two weeks', async (t) => {
+  const host = await started(t)
+  await host.send({ action: DOWNLOAD }, NodeRole.MANAGER)
+  const file = join(host.dir, 'swarm.backup')
+  const savedAt = new Date(host.clock.now() - 14 * 24 * 3_600_000 + 5000)
+  utimesSync(file, savedAt, savedAt)
+  await host.pass(4)
+  t.true(existsSync(file))
+  await host.pass(4)
   t.false(existsSync(file))
 })
 
