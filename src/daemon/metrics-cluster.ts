@@ -33,6 +33,8 @@ const PROBLEM_KINDS = [
   'user_expiring',
   'user_disabled',
   'access_listener_failed',
+  'maintenance_paused',
+  'reboot_required',
   'gateway_missing',
   'gateway_not_serving',
   'gateway_node_unconfirmed',

@@ -4,6 +4,7 @@ import { backups } from './backups/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
 import { labels } from './labels/index.js'
+import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
 import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
@@ -20,6 +21,7 @@ const BY_NAME = {
   volumes,
   backups,
   rebalance,
+  maintenance,
   usage,
   stacks,
   stackPolicy,
