@@ -53,6 +53,8 @@ export const LABEL_RULES: ReadonlyMap<string, LabelRule> = new Map<string, Label
   [TLS_LABEL, checkFileReference],
   [GATEWAY_LABEL, 'refused'],
   ['shoal.home', 'volume'],
+  ['shoal.hostname', 'refused'],
+  ['shoal.images', 'refused'],
   ['shoal.max-concurrent', 'allowed'],
   [STRATEGY_LABEL, 'allowed'],
   [AVOID_LABEL, checkServiceNames],
