@@ -1,6 +1,6 @@
 // npm run bench -- access [SERVICES] [N]: what access control adds to a read. The same request, on an open connection, by root and by a viewer.
 import { Agent, request } from 'node:http'
-import { call, header, median, swarm, withLab } from './lib.mjs'
+import { call, header, median, SHOALD, swarm, withLab } from './lib.mjs'
 
 const count = Number(process.argv[2] ?? 20)
 const n = Number(process.argv[3] ?? 500)
@@ -21,7 +21,7 @@ function connection(socketPath) {
 }
 
 header(`reads with ${count} services in the viewer's stack, medians of ${n} pairs in turn`)
-await withLab({ name: 'baccess', subnet: '10.89.46', managers: 3 }, async (lab) => {
+await withLab({ name: 'baccess', subnet: '10.89.46', managers: 3, engine: SHOALD }, async (lab) => {
   await swarm(lab)
   const [leader, follower] = lab.plan.hosts
   const post = (path, body) => call(leader.socket, 'POST', path, { body })
