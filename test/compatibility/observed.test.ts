@@ -8,7 +8,7 @@ import { fieldEntries, metricEntries, observedEntries } from './observed.js'
 
 test('every route, response field and metric of the recorded releases still exists', async (t) => {
   t.timeout(600_000)
-  const cluster = await Cluster.up({ name: 'icompat', subnet: '10.97.7', checkout: '.', managers: 1, workers: 0 })
+  const cluster = await Cluster.up({ name: 'icompat', subnet: '10.97.61', checkout: '.', managers: 1, workers: 0 })
   t.teardown(() => cluster.down())
   t.is((await createObjects(cluster)).length, OBJECT_KINDS.length)
   let missing = recordedEntries().filter((e) => !DECLARED_KINDS.includes(kindOf(e)))

@@ -26,7 +26,7 @@ if (args.length !== 0 && (args.length !== 2 || !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test
 const [checkout = '.', version = JSON.parse(readFileSync('package.json', 'utf8')).version as string] = args
 
 const entries = await declaredEntries(checkout)
-const cluster = await Cluster.up({ name: 'irecord', subnet: '10.97.6', checkout, managers: 1, workers: 0 })
+const cluster = await Cluster.up({ name: 'irecord', subnet: '10.97.62', checkout, managers: 1, workers: 0 })
 try {
   await createObjects(cluster)
   // A field that shows only while something is in progress would make the test flaky.
