@@ -14,7 +14,7 @@ expect() {
   "$@" </dev/null 2>&1 | tee /tmp/output; status=${PIPESTATUS[0]}
   is "$here: $*" "$status $(tr -s ' \n' ' ' </tmp/output | grep -cE -- "$pattern")" "$wanted 1"
 }
-api() { curl -sf -m 60 --unix-socket /run/shoal/shoal.sock "http://localhost$1"; }
+api() { curl -sf -m 60 --unix-socket /run/shoal/shoal.sock "${@:2}" "http://localhost$1"; }
 # The ID, process and start time of each running container.
 containers() { docker ps -q | sort | xargs docker inspect --format '{{.Id}} {{.State.Pid}} {{.State.StartedAt}}'; }
 answers() { busybox wget -q -T 30 -O - "http://$1:8080/" 2>&1; }
@@ -46,7 +46,7 @@ record)
   containers >/root/containers; is "$here runs one container" "$(wc -l </root/containers)" 1 ;;
 unchanged) # VERSION
   is "$here has the package $1" "$(dpkg-query -W -f '${Version} ${db:Status-Status}' shoal)" "$1 installed"
-  is "$here runs the daemon $1" "$(api /info | grep -cF "$1")" 1
+  is "$here runs the daemon $1" "$(api /_ping --include | grep -cF "Shoal/$1 ")" 1
   is "no container has restarted on $here" "$(containers)" "$(cat /root/containers)" ;;
 start-load) # ADDRESS...
   for address in "$@"; do eventually 120 answers "$address" >/dev/null; done
