@@ -5,9 +5,12 @@ import type { Duplex, Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Caller } from '#proto'
 import { invalid, ShoalError } from '../common/index.js'
+import { Connections, guardAccess, UserListener } from './access/index.js'
+import { registerAudit } from './audit/hook.js'
 import { guardRoutes } from './authorization.js'
 import { NotJson } from './body.js'
 import { parseClientJson } from './client-json.js'
+import { guardContainerEntry } from './container-entry.js'
 import { API_VERSION, type ApiModules, MIN_API_VERSION } from './contract.js'
 import { rejectCrossOrigin } from './cross-origin.js'
 import { errorBody, explainDiskFull, httpStatus } from './errors.js'
@@ -16,6 +19,7 @@ import { registerTaskProxy } from './node-proxy/task-proxy.js'
 import { TunnelServer } from './node-proxy/tunnel-server.js'
 import { rejectPlaintextRequests } from './plaintext-on-tls.js'
 import { registerAlerts } from './routes/alerts.js'
+import { registerAuditLog } from './routes/audit.js'
 import { registerBackups } from './routes/backups.js'
 import { registerBuild } from './routes/build.js'
 import { registerBuildKit } from './routes/buildkit.js'
@@ -44,6 +48,7 @@ import { registerSecretConfigVersions } from './routes/secret-config-versions.js
 import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServices } from './routes/services.js'
+import { registerStackPolicy } from './routes/stack-policy.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
 import { registerStacks } from './routes/stacks.js'
 import { registerStatus } from './routes/status.js'
@@ -51,6 +56,7 @@ import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
 import { registerUsage } from './routes/usage.js'
+import { registerUsers } from './routes/users.js'
 import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
@@ -84,6 +90,10 @@ const LINK_NAME = /^(\/containers\/[^/?]+)\/([^/?]+)(?=\/(?!ws\b)[a-z]+(?:\?|$))
 /** One table of routes, with any number of listeners (unix sockets, TCP, TLS) in front of it. */
 export interface Api {
   listener(tls?: { readonly key: string; readonly cert: string; readonly ca: string | null }): Server
+  /** A server for the discovery socket. */
+  discoveryListener(): Server
+  /** From now on, listens for users whenever the cluster's settings say so. */
+  serveUsers(): void
   /** A call of the daemon itself, without a connection. @throws with the message of a refusal */
   post(path: string, query: Readonly<Record<string, string>>): Promise<unknown>
   /** Serves a manager's connection, as far as it concerns containers of this node's tasks. */
@@ -153,9 +163,13 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   app.addHook('onResponse', async (request) => {
     if (!request.raw.readableEnded) request.raw.unpipe().resume()
   })
+  const connections = new Connections(modules)
+  guardAccess(app, modules, connections)
   const tunnelServer = new TunnelServer(modules)
   tunnelServer.guard(app)
   guardRoutes(app, modules.authorizers)
+  registerAudit(app, modules, (request) => tunnelServer.has(request))
+  guardContainerEntry(app, modules)
   registerTaskProxy(app, modules)
   app.decorate('explained', (caught: unknown) => explainDiskFull(caught, modules.facts.dataRoot))
   app.setErrorHandler((caught, request, reply) => {
@@ -212,7 +226,10 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerChanges(app, modules)
   registerUsage(app, modules)
   registerAlerts(app, modules)
+  registerUsers(app, modules, connections)
   registerStacks(app, modules)
+  registerStackPolicy(app, modules)
+  registerAuditLog(app, modules)
   registerRebalance(app, modules)
   registerMaintenance(app, modules)
   registerStackVolumes(app, modules)
@@ -227,7 +244,18 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   // Connections that were taken over do not belong to the server any more, and would keep it from closing.
   const sockets = new Set<Socket>()
   let inner: Server | null = null
+  const userListener = new UserListener(modules, (tls) => {
+    const server = api.listener(tls)
+    connections.acceptUsers(server)
+    return server
+  })
   const api: Api = {
+    serveUsers: () => userListener.start(),
+    discoveryListener() {
+      const server = api.listener()
+      connections.acceptDiscovery(server)
+      return server
+    },
     serveTunnel(connection) {
       inner ??= api.listener()
       tunnelServer.admit(connection)
@@ -291,6 +319,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
       return server
     },
     async close() {
+      userListener.stop()
       await Promise.all(
         [...servers].map(
           (s) =>

@@ -6,6 +6,7 @@ import type {
   AlertReceiverStatus,
   AttachNetworkRequest,
   AttachNetworkResponse,
+  Caller,
   CreateRequest,
   CreateResponse,
   FindImageResponse,
@@ -40,20 +41,22 @@ import type { StatusSource } from './problems/contract.js'
 
 /**
  * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.
+ * Changes take the request's `caller`, and the leader checks a deployer's (stack-policy/authorize.ts). Without a caller
+ * they have all rights.
  * @throws unavailable `noLeader`, with Docker's message, after 10 s without a leader
  */
 export interface ControlApi {
   list(request: ListRequest): Promise<ListResponse>
   get(request: GetRequest): Promise<GetResponse>
-  create(request: CreateRequest): Promise<CreateResponse>
-  update(request: UpdateRequest): Promise<UpdateResponse>
-  remove(request: RemoveRequest): Promise<void>
+  create(request: CreateRequest, caller?: Caller | null): Promise<CreateResponse>
+  update(request: UpdateRequest, caller?: Caller | null): Promise<UpdateResponse>
+  remove(request: RemoveRequest, caller?: Caller | null): Promise<void>
   serviceStatuses(request: ServiceStatusRequest): Promise<ServiceStatusResponse>
   attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse>
   /**
    * Restarts, stops or starts a service or some of its tasks. @throws notFound `taskNotFound`; invalid `serviceStopped`
    */
-  operate(request: OperateRequest): Promise<void>
+  operate(request: OperateRequest, caller?: Caller | null): Promise<void>
   /**
    * Explains why a service's tasks are where they are, or nowhere. `place`: a slot number or, for global services, a
    * node.
@@ -92,6 +95,7 @@ export interface ClusterInit {
   /** The ranges that the first host routes, in CIDR notation. The ingress network avoids them. */
   readonly hostRoutes?: readonly string[]
   readonly dataPathPort: number
+  readonly dataPath?: import('#proto').DataPath | null
   readonly spec: import('#proto').ClusterSpec
   readonly availability: import('#proto').NodeAvailability
 }
@@ -257,6 +261,9 @@ export interface CaClient {
      * answer, is taken for the same node.
      */
     readonly key?: string
+    /** The managers check these against the cluster's data path. */
+    readonly hasWireGuard?: boolean
+    readonly isBehindNat?: boolean
   }): Promise<NodeIdentity>
   /** Renews the certificate. The answer has the role that the cluster wants now. */
   renew(options: { readonly remotes: readonly string[]; readonly identity: NodeIdentity }): Promise<NodeIdentity>

@@ -1,4 +1,4 @@
-import type { ClusterMembers, Network, NetworkUpdate } from '#proto'
+import type { ClusterMembers, DataPath, Network, NetworkUpdate } from '#proto'
 
 /** A block of a network's IPv4 or IPv6 addresses. There may be several of each family; those of IPv4 come first. */
 export interface IpamPool {
@@ -168,6 +168,21 @@ export interface InterfaceStats {
   readonly txDropped: number
 }
 
+/** Whether another node has answered a probe of the data path. */
+export interface PeerProbe {
+  readonly nodeId: string
+  /** Through the WireGuard tunnels; else by plain VXLAN. */
+  readonly isTunnel: boolean
+  readonly isReachable: boolean
+}
+
+/** An address of one of the host's interfaces, which may be down. */
+export interface HostAddress {
+  readonly address: string
+  readonly prefix: number
+  readonly dev: string
+}
+
 /** What `shoal network doctor` found on one node. */
 export interface NetworkProblem {
   readonly kind:
@@ -257,10 +272,20 @@ export interface NetworkService {
    * node cannot encrypt.
    */
   dataPathKeys(): Promise<string[]>
+  /** Whether this host has `wg`, and the kernel's WireGuard or wireguard-go. */
+  hasWireGuard(): Promise<boolean>
+  /** The cluster's data path, also while no manager answers. Null for the default, and outside a cluster. */
+  dataPath(): DataPath | null
   /** Whether overlay networks use the eBPF fast path, and if not, why: one line for `shoal info`. */
   fastPathStatus(): string
   /** The IPv4 ranges that overlay networks should avoid: the host's own routes, and subnets of its bridges. */
   hostRoutes(): Promise<string[]>
+  hostAddresses(): Promise<readonly HostAddress[]>
+  /**
+   * Probes a bounded number of the nodes that this one should exchange overlay traffic with. Null if this node can
+   * neither send nor answer probes.
+   */
+  probePeers(): Promise<readonly PeerProbe[] | null>
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */
   subnetConflicts(): readonly NetworkProblem[]
   /** @throws notFound `noSuchPlugin` if the driver is neither built in nor a plugin of this host */

@@ -60,6 +60,7 @@ const withTasks =
     ])
     return [...words, ...tasks.map((name): Completion => [name, 'task'])]
   }
+const USERS = fromEngine('/shoal/users', (r) => [[String(r.Name)]])
 const ALERT_RECEIVERS = fromEngine('/shoal/alerts', (r) => [[String(r.Name)]])
 export const SECRETS = named('/secrets')
 export const CONFIGS = named('/configs')
@@ -109,6 +110,7 @@ export const FLAG_VALUES: Readonly<Record<string, CompletionSource>> = {
   '--volume-driver': ['local'],
   '--volumes-from': CONTAINERS,
   'network --driver': ['bridge', 'overlay', 'macvlan', 'ipvlan'],
+  'user --role': ['viewer', 'deployer', 'admin'],
   'volume --driver': ['local'],
 }
 
@@ -177,6 +179,8 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'context rm': [CONTEXTS, '...'],
   'context update': [CONTEXTS],
   'context use': [CONTEXTS],
+  'user rm': [USERS, '...'],
+  'user update': [USERS],
   'image history': [IMAGES],
   'image inspect': [IMAGES, '...'],
   'image push': [IMAGES],

@@ -1,7 +1,8 @@
-import { type Cluster, Meta, NodeAvailability, NodeRole, StoreSnapshot, Version } from '#proto'
+import { type Cluster, type DataPath, Meta, NodeAvailability, NodeRole, StoreSnapshot, Version } from '#proto'
 import { type Clock, invalid, newObjectId, type Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { seedRaftState } from '../../raft/index.js'
+import { withUsersDisabled } from '../access/index.js'
 import { newNode, newSigningRequest, readIdentity, signer, signLeaf, timestamp } from '../ca/index.js'
 import type { NodeIdentity } from '../contract.js'
 import { withoutStaleRun } from './jobs.js'
@@ -28,6 +29,7 @@ export interface RestoredManager {
   readonly identity: NodeIdentity
   /** Encrypts the new data key; null if the cluster's managers are not locked. */
   readonly unlockKey: Uint8Array | null
+  readonly dataPath: DataPath | null
 }
 
 /**
@@ -57,14 +59,16 @@ export async function restoreManager(
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),
   }
   const backupJobs = state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification)
-  const encoded = StoreSnapshot.encode({ ...state, backupJobs, nodes: [...state.nodes, node] })
+  const volumes = state.volumes.map((volume) => ({ ...volume, isFromBackup: true }))
+  const clusters = state.clusters.map(withUsersDisabled)
+  const encoded = StoreSnapshot.encode({ ...state, clusters, backupJobs, volumes, nodes: [...state.nodes, node] })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },
     { ...manifest, index, term: manifest.term + 1, pieces: chunks(encoded) },
     { rng, logger },
   )
-  return { identity, unlockKey }
+  return { identity, unlockKey, dataPath: cluster.dataPath }
 }
 
 async function issue(cluster: Cluster, nodeId: string, nowMs: number): Promise<NodeIdentity> {

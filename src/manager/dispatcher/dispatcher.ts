@@ -20,8 +20,10 @@ import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../comm
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { isRemoved } from '../ca/index.js'
+import { requireDataPathSupport } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
+import { NetworkStatusLimiter } from './network-status-limiter.js'
 import {
   catchUpMs,
   HANDOVER_MANAGERS_MIN,
@@ -66,6 +68,7 @@ export class Dispatcher {
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #starts: StartQueue
   readonly #registrations = new Map<string, number[]>()
+  readonly #networkStatuses = new NetworkStatusLimiter()
   readonly #sweep: Timer
   readonly #offStalled: () => void
   /** Set while the leader is unreachable, but the sessions are still kept. */
@@ -259,6 +262,7 @@ export class Dispatcher {
     if (this.#isPartitioned()) throw cannotReport()
     const node = this.#findNode(peer.nodeId)
     if (!node) throw unavailable('stateReplaced', "this manager's state was replaced; register again")
+    requireDataPathSupport(this.modules.store.view().cluster(), register.description!.features)
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     const onEnd = (session: Session, error: ShoalError | null): void => this.#onEnd(session, error)
@@ -272,7 +276,8 @@ export class Dispatcher {
   /** Registers the node with the leader, which makes it Ready. So that must wait until it can get its tasks. */
   #report(session: Session, { description, awaitsAssignments }: Register): void {
     if (session.ended || awaitsAssignments) return
-    this.modules.reporter.register(session.nodeId, session.id, description!, this.#addressOf(session.peer))
+    const limited = this.#networkStatuses.limit(session, description!, this.modules.clock.monotonic())
+    this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer))
   }
 
   #handleMessage(session: Session, message: AgentMessage): void {

@@ -39,4 +39,7 @@ export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): nu
   return request && request.action !== MaintenanceAction.MAINTENANCE_DOWNLOAD ? request.deadlineMs : undefined
 }
 
+/** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
+export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
+
 export const hostnameOf = (node: Node): string => node.description?.hostname || node.id

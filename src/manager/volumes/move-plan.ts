@@ -8,12 +8,12 @@ import {
   VolumeOrigin,
   type VolumeTransfer,
 } from '#proto'
-import { hostnameOf, isLostNode, isWanted, timestamp } from '../objects/index.js'
+import { directAddressOf, hostnameOf, isLostNode, isWanted, timestamp } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import type { VolumeIndex } from './volume-index.js'
 
-/** How often a move begins again after a broken connection or a daemon restart. Each attempt copies everything. */
+/** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */
 export const MOVE_ATTEMPTS_MAX = 3
 
 type Write = (tx: Transaction) => void
@@ -73,7 +73,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
 
   if (move.sourcePort === null) {
     if (!volumes.every((volume) => transferOf(source, volume))) return []
-    const sourceAddress = source?.status?.address ?? ''
+    const sourceAddress = directAddressOf(source)
     return [
       update((volume, own) => ({
         ...volume,

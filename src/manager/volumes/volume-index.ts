@@ -1,7 +1,17 @@
 import { CopyState, type Node, type Service, type Task, type Volume, type VolumeCopy } from '#proto'
-import { desiredReplicas, hasFeature, holdsNode, isGlobal, isWanted } from '../objects/index.js'
+import { runAtOnce, type Steps } from '../../common/index.js'
+import {
+  desiredReplicas,
+  equal,
+  hasFeature,
+  holdsNode,
+  isGlobal,
+  isManager,
+  isWanted,
+  volumeJobId,
+} from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
 
 /** A copy of a volume, and the node that reports it. */
@@ -37,14 +47,26 @@ export class VolumeIndex {
 
   constructor(readonly view: Pick<ReadView, 'get' | 'list' | 'tasksOfService'>) {}
 
+  /** Builds the tables that grow with the cluster, for a caller that must not block the event loop. */
+  *load(): Steps {
+    yield* this.#loadCopies()
+    yield* this.#loadTasks()
+  }
+
   /** All copies by volume name, including those on nodes that are down, as these last reported them. */
   get allCopies(): ReadonlyMap<string, readonly NodeCopy[]> {
-    if (this.#copies === null) {
-      this.#copies = new Map()
-      for (const node of this.view.list('node'))
-        for (const copy of node.description?.volumes ?? []) add(this.#copies, copy.name, { node, copy })
-    }
-    return this.#copies
+    return this.#copies ?? runAtOnce(this.#loadCopies())
+  }
+
+  *#loadCopies(): Steps<ReadonlyMap<string, readonly NodeCopy[]>> {
+    const copies = new Map<string, NodeCopy[]>()
+    for (const node of this.view.list('node'))
+      for (const copy of node.description?.volumes ?? []) {
+        add(copies, copy.name, { node, copy })
+        yield
+      }
+    this.#copies = copies
+    return copies
   }
 
   copies(name: string, state: CopyState = CopyState.COPY_ACTIVE): readonly NodeCopy[] {
@@ -93,7 +115,38 @@ export class VolumeIndex {
 
   /** A label from the mount or else from a volume that was created by hand; "" if neither has it. */
   label(use: VolumeUse, key: string): string {
-    return use.labels[key] ?? this.localCopies(use.name).find(({ copy }) => key in copy.labels)?.copy.labels[key] ?? ''
+    return use.labels[key] ?? this.copyLabels(use.name)[key] ?? ''
+  }
+
+  /**
+   * The labels of the volumes of this name that were created by hand, as far as they are trusted. A worker's backup labels
+   * need confirmation. Its other labels count if it runs the volume's tasks, or is becoming its `home`.
+   */
+  copyLabels(name: string, home?: Node): Record<string, string> {
+    const local = this.localCopies(name)
+    const trusted = (local.length > 0 ? local : this.copies(name)).flatMap((reported) => {
+      const { node, copy } = reported
+      const labels = Object.entries(copy.labels)
+      if (labels.length === 0 || this.isConfirmed(reported)) return labels
+      const isUsed = node.id === home?.id || this.#taskNodes(name).has(node.id)
+      return isUsed ? labels.filter(([key]) => !isBackupLabel(key)) : []
+    })
+    // Where copies disagree, the first wins.
+    return Object.fromEntries(trusted.reverse())
+  }
+
+  /** Whether the copy is a manager's, or a manager has given or accepted the backup labels that it has now. */
+  isConfirmed({ node, copy }: NodeCopy): boolean {
+    if (isManager(node)) return true
+    const labels = backupLabels(copy.labels)
+    const isFromMount = ({ task, use }: TaskUse): boolean =>
+      task.nodeId === node.id && equal(backupLabels(use.labels), labels)
+    if (this.tasks(copy.name).some(isFromMount)) return true
+    const job = this.view.get('backupJob', volumeJobId(copy.name))
+    if (job === null) return false
+    // The schedules of an older version count until the leader has confirmed them (backups/confirmation.ts).
+    if (job.confirmed === null) return job.schedule !== null || job.error !== '' || job.lastBackup?.nodeId === node.id
+    return job.confirmed.nodeIds.includes(node.id) && equal(job.confirmed.labels, labels)
   }
 
   services(name: string): readonly ServiceUse[] {
@@ -117,16 +170,21 @@ export class VolumeIndex {
 
   /** The tasks that may have a container, by volume name. */
   get allTasks(): ReadonlyMap<string, readonly TaskUse[]> {
-    if (this.#tasks === null) {
-      this.#tasks = new Map()
-      for (const service of this.view.list('service')) {
-        if (!mountsNamedVolume(service.spec) && !mountsNamedVolume(service.previousSpec)) continue
-        for (const task of this.view.tasksOfService(service.id))
-          for (const use of holdsNode(task) ? volumeUses(task) : [])
-            add(this.#tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
+    return this.#tasks ?? runAtOnce(this.#loadTasks())
+  }
+
+  *#loadTasks(): Steps<ReadonlyMap<string, readonly TaskUse[]>> {
+    const tasks = new Map<string, TaskUse[]>()
+    for (const service of this.view.list('service')) {
+      if (!mountsNamedVolume(service.spec) && !mountsNamedVolume(service.previousSpec)) continue
+      for (const task of this.view.tasksOfService(service.id)) {
+        for (const use of holdsNode(task) ? volumeUses(task) : [])
+          add(tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
+        yield
       }
     }
-    return this.#tasks
+    this.#tasks = tasks
+    return tasks
   }
 
   tasks(name: string): readonly TaskUse[] {

@@ -16,7 +16,11 @@ export interface ExpectedNetwork {
   readonly wire: VxlanConfig
   /** The largest packet that its containers send, in bytes. */
   readonly packetMtu: number
+  /** Whether its traffic uses the WireGuard tunnels, by its own option or by the cluster's data path. */
+  readonly isEncrypted: boolean
   readonly nodeId: string
+  /** Null until the managers have sent the members. */
+  readonly self: ClusterMember | null
   /** The other nodes. */
   readonly peers: readonly ClusterMember[]
   /** The entries that there should be for these endpoints, and for the nodes themselves if the network has such. */

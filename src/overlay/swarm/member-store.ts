@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { ClusterMember, ClusterMembers } from '#proto'
+import { type ClusterMember, type ClusterMembers, type DataPath, DataPathMode } from '#proto'
 import { type Logger, newObjectId } from '../../common/index.js'
 import { RecordStore } from '../record-store.js'
 
@@ -8,9 +8,11 @@ const SHORT_LIST_MAX = 32
 /** An update of more members rewrites the list, since each record of a change needs its own fsync. */
 const CHANGES_PER_UPDATE_MAX = 8
 const LIST = 'members'
+/** The list of a cluster with the WireGuard data path. An older daemon finds no peers, and so sends no clear text. */
+const WIREGUARD_LIST = 'wireguard-members'
 const CHANGE_PREFIX = 'member-'
 
-export const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0 }
+export const NO_MEMBERS: ClusterMembers = { members: [], dataPathPort: 0, dataPath: null }
 
 interface SavedList extends ClusterMembers {
   /** Changes of another generation do not apply. Older versions write none. */
@@ -31,6 +33,7 @@ export class MemberStore {
   readonly #obsolete: RecordStore<unknown>
   #members = new Map<string, ClusterMember>()
   #dataPathPort = 0
+  #dataPath: DataPath | null = null
   /** Null if the next update has to rewrite the list. */
   #generation: string | null = null
   readonly #changeIds = new Set<string>()
@@ -42,9 +45,10 @@ export class MemberStore {
 
   /** `records`: those of the directory. */
   restore(records: ReadonlyMap<string, unknown>): ClusterMembers {
-    const list = (records.get(LIST) ?? NO_MEMBERS) as SavedList
+    const list = (records.get(WIREGUARD_LIST) ?? records.get(LIST) ?? NO_MEMBERS) as SavedList
     this.#members = byNodeId(list.members)
     this.#dataPathPort = list.dataPathPort
+    this.#dataPath = list.dataPath ?? null // older versions write none
     this.#generation = list.generation ?? null
     this.#changeIds.clear()
     for (const [id, record] of records) {
@@ -55,7 +59,7 @@ export class MemberStore {
       if (member) this.#members.set(nodeId, member)
       else this.#members.delete(nodeId)
     }
-    return { members: [...this.#members.values()], dataPathPort: this.#dataPathPort }
+    return { members: [...this.#members.values()], dataPathPort: this.#dataPathPort, dataPath: this.#dataPath }
   }
 
   async save(cluster: ClusterMembers): Promise<void> {
@@ -63,10 +67,13 @@ export class MemberStore {
     const changed = [...new Set([...before.keys(), ...after.keys()])].filter(
       (id) => !isDeepStrictEqual(before.get(id), after.get(id)),
     )
-    const generation = cluster.dataPathPort === this.#dataPathPort ? this.#generation : null
+    const isSamePath =
+      cluster.dataPathPort === this.#dataPathPort && isDeepStrictEqual(cluster.dataPath, this.#dataPath)
+    const generation = isSamePath ? this.#generation : null
     if (generation !== null && changed.length === 0) return
     this.#members = after
     this.#dataPathPort = cluster.dataPathPort
+    this.#dataPath = cluster.dataPath
     // It stays null if a write fails.
     this.#generation = null
     const isSmallChange = changed.length <= CHANGES_PER_UPDATE_MAX && after.size > SHORT_LIST_MAX
@@ -81,7 +88,8 @@ export class MemberStore {
 
   async #saveList(cluster: ClusterMembers): Promise<void> {
     const generation = newObjectId()
-    await this.#records.put(LIST, { ...cluster, generation } satisfies SavedList)
+    const name = cluster.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD ? WIREGUARD_LIST : LIST
+    await this.#records.put(name, { ...cluster, generation } satisfies SavedList)
     for (const id of this.#changeIds) await this.#obsolete.delete(id)
     this.#changeIds.clear()
     this.#generation = generation

@@ -5,6 +5,7 @@ import {
   type Network,
   type NetworkUpdate,
   NodeDescription,
+  type NodeNetworkStatus,
   type Task,
 } from '#proto'
 import { FEATURES } from '../../common/features.js'
@@ -47,12 +48,14 @@ export interface ExecutorModules extends PrunerModules {
   readonly images?: ImageDistribution
   readonly fetchSecret?: FetchSecret
   readonly stoppedForBackup?: StoppedContainers
+  readonly networkStatus?: () => NodeNetworkStatus
   /** The root CA and certificate in PEM, and the data path address; null outside a swarm. */
   readonly membership: () => {
     readonly nodeId: string
     readonly ca: string
     readonly cert: string
     readonly dataPathAddress: string
+    readonly isBehindNat?: boolean
   } | null
 }
 
@@ -92,11 +95,14 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       dataPathAddress: membership?.dataPathAddress ?? '',
       cleaned: cleaner.cleaned,
       dataPathKeys: membership ? await m.engine.networks.dataPathKeys() : [],
+      isBehindNat: membership?.isBehindNat ?? false,
+      dataPath: null,
       hostRoutes: await m.engine.networks.hostRoutes(),
       gateway: m.gateway?.status ?? null,
       volumes: [],
       volumeTransfers: [],
       disk: null,
+      networkStatus: m.networkStatus?.() ?? null,
     }
   }
   return {
