@@ -22,6 +22,7 @@ export const ENGINE_PATHS: readonly RegExp[] = [
   /^\/shoal\/backups(\/runs)?$/,
   /^\/shoal\/stacks\/[^/]+\/revisions$/,
   /^\/shoal\/usage$/,
+  /^\/shoal\/audit$/,
 ]
 
 export interface Session {
@@ -29,6 +30,15 @@ export interface Session {
   readonly engine: string
   /** No actions and no terminal. */
   readonly isReadOnly: boolean
+}
+
+/** The user of the command's context. permissions.ts has what it may do. */
+export interface UserView {
+  /** "" without a user, as on the local socket. The role is then admin. */
+  readonly name: string
+  readonly role: 'viewer' | 'deployer' | 'admin'
+  /** "*" means all. */
+  readonly stacks: readonly string[]
 }
 
 export interface NodeView {
@@ -103,6 +113,8 @@ export interface RevisionView {
   readonly Revision: number
   readonly CreatedAt: string
   readonly Description: string
+  /** The users who made it. */
+  readonly Authors?: readonly string[]
   readonly Services: readonly object[]
   /** Since the revision before. The services of the oldest one that is kept are `present`. */
   readonly Changes: readonly {
@@ -171,10 +183,20 @@ export interface Delta<T> {
 
 /** What is absent has not changed. */
 export interface ChangeMessage {
-  /** Discard all nodes, services, tasks, problems and events first. Set in the first message of a connection. */
+  /**
+   * Discard all nodes, services, tasks, problems and events first. Set in the first message of a connection, and
+   * when the user is refused or has other rights.
+   */
   readonly reset?: true
+  /** Present with `reset`. */
+  readonly user?: UserView
   /** While it is not connected, the server retries, and the last state stays valid for display. */
-  readonly engine?: { readonly isConnected: boolean; readonly error: string }
+  readonly engine?: {
+    readonly isConnected: boolean
+    readonly error: string
+    /** The engine no longer accepts the user, and `error` says why. There is no last state then. */
+    readonly isRefused?: true
+  }
   readonly nodes?: Delta<NodeView>
   readonly services?: Delta<ServiceView>
   readonly tasks?: Delta<TaskView>

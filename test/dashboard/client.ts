@@ -104,7 +104,7 @@ export class PageState {
     return this.messages.flatMap((m) => m.events ?? [])
   }
 
-  latest<K extends 'engine' | 'lab' | 'problems'>(field: K): ChangeMessage[K] | undefined {
+  latest<K extends 'engine' | 'lab' | 'problems' | 'user'>(field: K): ChangeMessage[K] | undefined {
     return this.messages.findLast((m) => m[field] !== undefined)?.[field]
   }
 

@@ -8,6 +8,7 @@ import { json } from 'node:stream/consumers'
 import { type WebSocket, WebSocketServer } from 'ws'
 import type { Action, ActionResult, ChangeMessage, LogLine } from '../../src/dashboard/protocol.js'
 import { SECURITY_HEADERS } from '../../src/dashboard/server/access.js'
+import { NO_USER } from '../../src/dashboard/server/user.js'
 
 const TOKEN = 'test-token'
 const TYPES: Readonly<Record<string, string>> = {
@@ -91,7 +92,7 @@ export class MockServer {
   #accept(socket: WebSocket, url: string): void {
     this.#sockets.set(socket, url)
     socket.on('close', () => this.#sockets.delete(socket))
-    if (url === '/api/changes') socket.send(JSON.stringify({ reset: true, ...this.script.state }))
+    if (url === '/api/changes') socket.send(JSON.stringify({ reset: true, user: NO_USER, ...this.script.state }))
     else if (url.startsWith('/api/logs')) socket.send(JSON.stringify({ lines: this.script.log ?? [] }))
     else {
       socket.send(Buffer.from('/ # '))

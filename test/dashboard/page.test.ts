@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
-import type { Action } from '../../src/dashboard/protocol.js'
+import type { Action, UserView } from '../../src/dashboard/protocol.js'
 import { until } from '../support/until.js'
 import { BrowserTab, NARROW, WIDE } from './browser-tab.js'
 import { launchChromium } from './chromium.js'
@@ -24,6 +24,7 @@ const VIEWS = {
   volumes: '[aria-label="Volumes"]',
   backups: '[aria-label="Stored backups"]',
   events: '.timeline',
+  audit: 'table[aria-label="Audit log"]',
   lab: '[aria-label="Hosts"]',
   'services/unknown': '.empty',
   '': '.columns',
@@ -213,6 +214,99 @@ pageTest(
     }
     await tab.show('tasks/task-shop_web.1/terminal', '.line')
     t.is(await page.locator('.xterm, a[href$="/terminal"]').count(), 0)
+  },
+)
+
+function shopAs(user: UserView): Script {
+  const script = shop()
+  return { ...script, state: { ...script.state, user, lab: undefined } }
+}
+
+const CONTROLS = 'main button.button, a[href$="/terminal"], a[href="#/audit"]'
+
+pageTest(
+  'a viewer sees who it is, and no actions, terminal, audit log or usage of nodes',
+  () => shopAs({ name: 'ann', role: 'viewer', stacks: ['shop', 'blog'] }),
+  async (t, { server, tab, page }) => {
+    t.is(await page.locator('.session .user').innerText(), 'ann viewer of shop, blog')
+    await tab.show('nodes/w1', '[aria-label="Tasks"]')
+    t.is(await page.locator(CONTROLS).count(), 0)
+    await tab.show('audit', ':text("Only admins")')
+    t.deepEqual(server.requests, ['/session'])
+    for (const path of ['', 'services/shop_web', 'nodes'] as const) {
+      await tab.show(path, VIEWS[path])
+      t.is(await page.locator(CONTROLS).count(), 0, path)
+    }
+    await tab.show('tasks/task-shop_web.1/terminal', '.line')
+    t.is(await page.locator('.xterm, a[href$="/terminal"]').count(), 0)
+  },
+)
+
+pageTest(
+  'a deployer has actions and terminals only in stacks, and loses them and its dialog with its role',
+  () => shopAs({ name: 'ci', role: 'deployer', stacks: ['*'] }),
+  async (t, { server, tab, page }) => {
+    for (const path of ['', 'nodes'] as const) {
+      await tab.show(path, VIEWS[path])
+      t.is(await page.locator(CONTROLS).count(), 0, path)
+    }
+    await tab.show('services/exporter', '[aria-label="Tasks"]')
+    t.is(await page.locator(CONTROLS).count(), 0)
+    await tab.show('nodes/w1', VIEWS['nodes/w1'])
+    const labels = await Promise.all((await page.locator(CONTROLS).all()).map((a) => a.getAttribute('aria-label')))
+    t.deepEqual(labels, ['Terminal in shop_db.1', 'Terminal in shop_web.3'])
+    await tab.show('services/shop_web', '[aria-label="Revisions"]')
+    t.deepEqual(await page.locator('td[data-title="Author"] bdi').allInnerTexts(), ['ci'])
+    await tab.button('Restart').click()
+    await tab.confirm('Restart')
+    t.deepEqual(server.actions, [{ type: 'restart', serviceId: 'shop_web' }])
+
+    await tab.button('Scale').click()
+    await page.getByRole('dialog').waitFor()
+    server.sendChange({ ...server.script.state, reset: true, user: { name: 'ci', role: 'viewer', stacks: ['*'] } })
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
+    await page.getByText('viewer of all stacks').waitFor()
+    t.is(await tab.button('Scale').count(), 0)
+  },
+)
+
+pageTest(
+  'a refused user sees the reason and nothing of the cluster, until it has access again',
+  () => shopAs({ name: 'ann', role: 'viewer', stacks: ['shop'] }),
+  async (t, { server, tab, page }) => {
+    const error = 'user ann is disabled: an admin can run `shoal user update ann --enable`'
+    server.sendChange({ reset: true, engine: { isConnected: false, error, isRefused: true } })
+    await page.getByText('User ann is disabled: an admin can run shoal user update ann --enable').waitFor()
+    t.notRegex(await page.locator('body').innerText(), /shop|last known/)
+    t.deepEqual(await tab.accessibilityViolations(), [])
+    server.sendChange({ ...server.script.state, engine: { isConnected: true, error: '' } })
+    await page.locator('.column').first().waitFor()
+  },
+)
+
+pageTest(
+  'an admin filters the audit log by user and stack, and its texts stay text',
+  () => shopAs({ name: 'root', role: 'admin', stacks: [] }),
+  async (t, { server, tab, page }) => {
+    const objects = (): Promise<string[]> => page.locator('td[data-title="Object"]').allInnerTexts()
+    const filter = (name: string, value: string) => page.getByRole('combobox', { name }).selectOption(value)
+    await page.getByRole('link', { name: 'Audit' }).click()
+    await page.locator(VIEWS.audit).waitFor()
+    t.is((await objects())[0], 'm2')
+    await filter('User', 'ci')
+    t.deepEqual(await objects(), ['blog_key', 'shop_debug', 'shop_web'])
+    await filter('Stack', 'shop')
+    t.deepEqual(await objects(), ['shop_debug', 'shop_web'])
+
+    const [first] = server.script.engine!['/shoal/audit'] as object[]
+    const text = '<b id="injected">x</b>\u202e'
+    server.script.engine!['/shoal/audit'] = [{ ...first, User: text, Object: text, Stack: text }]
+    await tab.button('Refresh').click()
+    await page.getByText('No entry matches').waitFor()
+    await filter('User', '')
+    await filter('Stack', '')
+    t.deepEqual(await objects(), ['<b id="injected">x</b>\\u202e'])
+    t.is(await page.locator('#injected').count(), 0)
   },
 )
 

@@ -81,6 +81,7 @@ async function serve(
 }
 
 const RESTART = JSON.stringify({ type: 'restart', serviceId: 'id-web' })
+const CONNECT_CALLS = ['GET /shoal/changes', 'GET /shoal/whoami']
 const SOCKETS = ['/api/changes', '/api/logs?task=t1', '/api/terminal?task=t1']
 
 test('the page needs no token, and may neither be framed nor load anything from elsewhere', async (t) => {
@@ -119,7 +120,7 @@ test('without the token, from another origin or with another Host, nothing reach
       await t.throwsAsync(client.open(path, { protocols }), { message: /401/ })
     for (const headers of foreign) await t.throwsAsync(client.open(path, { headers }), { message: /403/ })
   }
-  t.deepEqual(engine.calls, ['GET /shoal/changes'])
+  t.deepEqual(engine.calls, CONNECT_CALLS)
   const own = { Host: `localhost:${port}`, Origin: `http://localhost:${port}` }
   t.is((await client.request('/api/session', { headers: own })).body, '{"engine":"mock","isReadOnly":false}')
   t.is((await client.open('/api/changes', { headers: own })).ws.protocol, 'shoal')
@@ -129,9 +130,23 @@ test('with --read-only, actions and the terminal are refused, and the state is s
   const { client, engine } = await serve(t, { isReadOnly: true })
   await t.throwsAsync(client.act(JSON.parse(RESTART)), { message: '403 the dashboard was started with --read-only' })
   await t.throwsAsync(client.open('/api/terminal?task=t1'), { message: /403/ })
-  t.deepEqual(engine.calls, ['GET /shoal/changes'])
+  t.deepEqual(engine.calls, CONNECT_CALLS)
   const page = await client.follow()
   await until('the state has arrived', () => page.tasks.length === 1)
+})
+
+test('an older daemon has no users, so its client has all rights, and no audit log', async (t) => {
+  const { client } = await serve(t)
+  const page = await client.follow()
+  t.deepEqual(await until('the user has arrived', () => page.latest('user')), { name: '', role: 'admin', stacks: [] })
+  t.regex((await client.request('/api/engine/shoal/audit')).body, /no audit log: upgrade it to Shoal 0\.2\.0 or later/)
+})
+
+test('if the user cannot be read, the dashboard does not start with all rights', async (t) => {
+  const mock = new MockEngine()
+  mock.routes['GET /shoal/whoami'] = refuse(500, 'the store is closed')
+  await t.throwsAsync(serve(t, { mock }), { message: 'the store is closed' })
+  await until("the engine's stream is closed", () => mock.changes.destroyed)
 })
 
 test('invalid and oversized input is refused before it reaches the engine', async (t) => {
@@ -163,7 +178,7 @@ test('invalid and oversized input is refused before it reaches the engine', asyn
   const { ws, closed } = await client.open('/api/changes')
   ws.send(Buffer.alloc(LIMITS.messageBytes + 1))
   await closed
-  t.deepEqual(engine.calls, ['GET /shoal/changes'])
+  t.deepEqual(engine.calls, CONNECT_CALLS)
 })
 
 test('open sockets and waiting calls are limited, and a call that hangs times out', async (t) => {
@@ -172,7 +187,7 @@ test('open sockets and waiting calls are limited, and a call that hangs times ou
   await t.throwsAsync(client.open('/api/changes'), { message: /429/ })
   engine.routes['GET /shoal/domains'] = () => {}
   const hanging = Array.from({ length: LIMITS.engineCalls }, () => client.request('/api/engine/shoal/domains'))
-  await until('all calls wait', () => engine.calls.length > LIMITS.engineCalls)
+  await until('all calls wait', () => engine.calls.length === CONNECT_CALLS.length + LIMITS.engineCalls)
   t.is((await client.request('/api/engine/shoal/domains')).status, 429)
   await clock.advance(LIMITS.callTimeoutMs)
   t.deepEqual(new Set((await Promise.all(hanging)).map((answer) => answer.status)), new Set([504]))

@@ -16,8 +16,10 @@ export function registerDashboard(parent: Command, cli: Cli): void {
       const dashboard = await serveDashboard(await cli.api(), { port: f.port ?? 0, isReadOnly: f.readOnly ?? false })
       const stopped = Promise.race(['SIGINT', 'SIGTERM', 'SIGHUP'].map((signal) => once(process, signal)))
       cli.out(`${dashboard.url}\n`)
+      const { userName } = dashboard
+      const rights = userName ? `use the swarm as user ${userName}` : 'control the swarm'
       cli.err(
-        `Open this link in a browser. Anyone who has it can ${f.readOnly ? 'see' : 'control'} the swarm. Press Ctrl-C to stop.\n`,
+        `Open this link in a browser. Anyone who has it can ${f.readOnly ? 'see the swarm' : rights}. Press Ctrl-C to stop.\n`,
       )
       await stopped
       await dashboard.close()

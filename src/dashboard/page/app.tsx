@@ -7,12 +7,13 @@ import { Toasts } from './components/toasts.js'
 import { capitalized } from './format.js'
 import { Sidebar } from './sidebar.js'
 import { type Cluster, hasLostQuorum } from './state/cluster.js'
-import { clusterStore, connectionStore, staleStore } from './state/connection.js'
+import { clusterStore, connectionStore, staleStore, useUserKey } from './state/connection.js'
 import { routeStore } from './state/route.js'
 import { withProblemsApplied } from './state/status.js'
 import { useStore } from './state/store.js'
 import { useLastingProblems } from './state/use-lasting-problems.js'
-import { AccessPage } from './views/access.js'
+import { AccessPage, RefusedPage } from './views/access.js'
+import { AuditPage } from './views/audit.js'
 import { BackupsPage } from './views/backups.js'
 import { DomainsPage } from './views/domains.js'
 import { EventsPage } from './views/events.js'
@@ -31,6 +32,7 @@ export function App(): VNode {
   const cluster = withProblemsApplied({ ...received, problems: useLastingProblems(received.problems) })
   const isStale = useStore(staleStore)
   const route = useStore(routeStore)
+  const userKey = useUserKey()
   const main = useRef<HTMLElement>(null)
   // The tabs of an object are one view.
   const view = route.slice(0, 2).join('/')
@@ -43,6 +45,7 @@ export function App(): VNode {
   }, [view])
 
   if (connection === 'no-token' || connection === 'wrong-token') return <AccessPage reason={connection} />
+  if (cluster.engine.isRefused) return <RefusedPage reason={cluster.engine.error} />
   const isServerLost = connection === 'disconnected'
   const isConnected = !isServerLost && cluster.engine.isConnected
   return (
@@ -51,7 +54,8 @@ export function App(): VNode {
       <main ref={main} tabIndex={-1} class={isStale ? 'stale' : undefined}>
         {!isConnected && <Outage cluster={cluster} isServerLost={isServerLost} />}
         {isConnected && hasLostQuorum(cluster) && <NoQuorum />}
-        <ErrorBoundary key={view}>
+        {/* What a view has read is discarded when the user's rights change. */}
+        <ErrorBoundary key={`${view} ${userKey}`}>
           <View cluster={cluster} route={route} />
         </ErrorBoundary>
         <Toasts />
@@ -94,6 +98,8 @@ function View({ cluster, route }: { cluster: Cluster; route: readonly string[] }
       return <BackupsPage cluster={cluster} />
     case 'events':
       return <EventsPage cluster={cluster} />
+    case 'audit':
+      return <AuditPage />
     default:
       return <NotFound what="page" />
   }

@@ -1,10 +1,12 @@
 import type { VNode } from 'preact'
+import { isAdmin, seesAllStacks } from '../permissions.js'
+import type { UserView } from '../protocol.js'
 import { Button } from './components/controls.js'
 import { Icon, type IconName } from './components/icon.js'
 import { Badge } from './components/values.js'
 import { capitalized, counted } from './format.js'
 import type { Cluster } from './state/cluster.js'
-import { connectionStore, sessionStore, staleStore, useIsLive } from './state/connection.js'
+import { connectionStore, sessionStore, staleStore, useIsLive, userStore } from './state/connection.js'
 import { href } from './state/route.js'
 import type { Status } from './state/status.js'
 import { useStore } from './state/store.js'
@@ -18,6 +20,7 @@ const SECTIONS: readonly (readonly [path: string, icon: IconName])[] = [
   ['volumes', 'volume'],
   ['backups', 'backup'],
   ['events', 'events'],
+  ['audit', 'logs'],
   ['lab', 'lab'],
 ]
 
@@ -31,6 +34,8 @@ export function Sidebar({
   onSkip: () => void
 }): VNode {
   const session = useStore(sessionStore)
+  const user = useStore(userStore)
+  const isShown = (path: string): boolean => (path === 'lab' ? cluster.lab !== null : path !== 'audit' || isAdmin(user))
   const otherTheme = useStore(themeStore) === 'dark' ? 'light' : 'dark'
   const current = section === 'stacks' || section === 'tasks' ? 'services' : section
   const problems = cluster.problems.length
@@ -44,7 +49,7 @@ export function Sidebar({
         Shoal
       </a>
       <nav aria-label="Main">
-        {SECTIONS.filter(([path]) => path !== 'lab' || cluster.lab).map(([path, icon]) => (
+        {SECTIONS.filter(([path]) => isShown(path)).map(([path, icon]) => (
           <a key={path} href={href(path)} aria-current={path === current ? 'page' : undefined}>
             <Icon name={icon} />
             {capitalized(path || 'overview')}
@@ -67,11 +72,25 @@ export function Sidebar({
             onClick={() => chooseTheme(otherTheme)}
           />
         </div>
+        {user.name !== '' && <User user={user} />}
         <p class="muted small" title={session.engine}>
           {session.engine}
         </p>
       </div>
     </header>
+  )
+}
+
+function User({ user }: { user: UserView }): VNode {
+  const stacks = seesAllStacks(user) ? 'all stacks' : user.stacks.join(', ')
+  const rights = isAdmin(user) ? user.role : `${user.role} of ${stacks}`
+  return (
+    <p class="user small" title={`${user.name}, ${rights}`}>
+      <strong>
+        <bdi>{user.name}</bdi>
+      </strong>{' '}
+      <span class="muted">{rights}</span>
+    </p>
   )
 }
 

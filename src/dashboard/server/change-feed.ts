@@ -2,35 +2,48 @@ import { isDeepStrictEqual } from 'node:util'
 import type { WebSocket } from 'ws'
 import type { Clock, Timer } from '../../common/clock.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
-import type { ChangeMessage, LabView } from '../protocol.js'
+import type { ChangeMessage, LabView, UserView } from '../protocol.js'
 import { ClusterState } from './cluster-state.js'
 import type { DashboardModules } from './contract.js'
 import { EngineConnection } from './engine-connection.js'
 import type { ChangeLine } from './engine-json.js'
 import { LIMITS } from './options.js'
 import { Subscriber } from './subscriber.js'
+import { NO_USER } from './user.js'
 
 type List = NonNullable<ChangeMessage['stale']>[number]
 
 /** Keeps the state of cluster and lab, and sends it and its changes to the open pages. */
 export class ChangeFeed {
-  readonly state = new ClusterState()
   readonly connection: EngineConnection
   readonly #subscribers = new Set<Subscriber>()
   readonly #stale = new Set<List>()
   readonly #stops: (() => void)[] = []
+  #state = new ClusterState()
+  #user = NO_USER
   #staleTimer: Timer | null = null
   #lab: LabView | undefined
 
   constructor(private readonly modules: DashboardModules & { readonly clock: Clock }) {
     this.connection = new EngineConnection(modules, {
+      onUser: (user) => this.#setUser(user),
       onLine: (line) => this.#apply(line),
       onStatus: (engine) => {
-        this.#broadcast({ engine })
+        if (engine.isRefused) this.#discardState()
+        else this.#broadcast({ engine })
         // A daemon that crashes does not change the lab's record.
         this.checkLab()
       },
     })
+  }
+
+  get state(): ClusterState {
+    return this.#state
+  }
+
+  /** As of the latest connection. */
+  get user(): UserView {
+    return this.#user
   }
 
   /** @throws if the engine cannot be followed */
@@ -49,9 +62,7 @@ export class ChangeFeed {
   }
 
   subscribe(socket: WebSocket): void {
-    const subscriber = new Subscriber(socket, () =>
-      JSON.stringify({ ...this.state.snapshot(), engine: this.connection.status, lab: this.#lab }),
-    )
+    const subscriber = new Subscriber(socket, () => JSON.stringify(this.#snapshot()))
     this.#subscribers.add(subscriber)
     socket.once('close', () => this.#subscribers.delete(subscriber))
   }
@@ -66,8 +77,24 @@ export class ChangeFeed {
     if (!isFirst) this.connection.checkManager()
   }
 
+  #snapshot(): ChangeMessage {
+    return { ...this.#state.snapshot(), user: this.#user, engine: this.connection.status, lab: this.#lab }
+  }
+
+  #setUser(user: UserView): void {
+    if (isDeepStrictEqual(user, this.#user)) return
+    this.#user = user
+    this.#discardState()
+  }
+
+  /** The timeline has events of stacks that the user may no longer see, and would report their services as removed. */
+  #discardState(): void {
+    this.#state = new ClusterState()
+    this.#broadcast(this.#snapshot())
+  }
+
   #apply(line: ChangeLine): void {
-    const message = this.state.apply(line, this.modules.clock.now())
+    const message = this.#state.apply(line, this.modules.clock.now())
     if (Object.values(message).some((field) => field !== undefined)) this.#broadcast(message)
     // Domains count ready tasks, and nodes report their gateways and volumes.
     if (line.Services || line.Tasks || line.Nodes) this.#markStale(['domains'])

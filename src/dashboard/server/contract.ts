@@ -37,6 +37,8 @@ export interface DashboardModules {
 export interface Dashboard {
   /** The link, with the token. */
   readonly url: string
+  /** The user of the context; "" without one. */
+  readonly userName: string
   /** Closes all connections, and ends the shells of open terminals. */
   close(): Promise<void>
 }

@@ -26,6 +26,9 @@ export function statusOf(caught: unknown): number {
   return status === 0 ? 502 : status === 401 ? 403 : status < 400 ? 400 : status
 }
 
+/** Whether the engine does not accept the user: it was removed or disabled, has expired, or has a new key. */
+export const isUnauthorized = (caught: unknown): boolean => (caught as { readonly status?: number }).status === 401
+
 /** The message of an error, as the page shows it. */
 export const messageOf = (caught: unknown): string =>
   redactSecrets(caught instanceof Error ? caught.message : String(caught)).replace(/^Error response from daemon: /, '')

@@ -2,15 +2,18 @@ import type { Readable } from 'node:stream'
 import type { Clock } from '../../common/clock.js'
 import { type EngineClient, jsonObjects } from '../../common/engine-client.js'
 import { SHOAL_0_2_0 } from '../../common/features.js'
-import type { ChangeMessage } from '../protocol.js'
+import type { ChangeMessage, UserView } from '../protocol.js'
 import type { DashboardModules } from './contract.js'
-import { messageOf, statusOf, withDeadline } from './engine-calls.js'
+import { isUnauthorized, messageOf, statusOf, withDeadline } from './engine-calls.js'
 import type { ChangeLine } from './engine-json.js'
 import { LIMITS } from './options.js'
+import { readUser } from './user.js'
 
 type Status = NonNullable<ChangeMessage['engine']>
 
 export interface ConnectionListener {
+  /** Called for each connection, before its first line. */
+  onUser(user: UserView): void
   onLine(line: ChangeLine): void
   onStatus(status: Status): void
 }
@@ -73,7 +76,9 @@ export class EngineConnection {
       } catch (e) {
         const error = this.#explain(e)
         if (!hasStarted) throw new Error(error, { cause: e })
-        this.#setStatus({ isConnected: false, error })
+        if (isUnauthorized(e)) this.#setStatus({ isConnected: false, error, isRefused: true })
+        // A refusal stays until the engine accepts the user again.
+        else if (!this.#status.isRefused) this.#setStatus({ isConnected: false, error })
       }
       await this.modules.clock.sleep(waitMs, signal).catch(() => {}) // aborted: the loop ends
       waitMs = Math.min(2 * waitMs, LIMITS.reconnectMaxMs)
@@ -96,6 +101,15 @@ export class EngineConnection {
       withDeadline(opening, { clock, timeoutMs: LIMITS.connectTimeoutMs, discard }),
       aborted,
     ])
+    stream.on('error', () => {}) // reported by the next read
+    try {
+      // The engine closes the stream when the user's rights change. A user that is read after its start is never outdated.
+      const user = withDeadline(readUser(this.#engine), { clock, timeoutMs: LIMITS.connectTimeoutMs })
+      this.listener.onUser(await Promise.race([user, aborted]))
+    } catch (e) {
+      stream.destroy()
+      throw e
+    }
     const lost = `lost the connection to ${this.#engine.host}`
     let hasReceived = true
     const watchdog = clock.every(LIMITS.silenceMs, () => {

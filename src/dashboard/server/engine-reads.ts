@@ -1,7 +1,8 @@
 import type { EngineClient } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
 import { redactSecrets } from '../../common/redact.js'
 import { ENGINE_PATHS, type RevisionView } from '../protocol.js'
-import { HttpError } from './engine-calls.js'
+import { HttpError, statusOf } from './engine-calls.js'
 import type { ServiceSpecJson } from './engine-json.js'
 import { specChanges } from './spec-changes.js'
 
@@ -16,7 +17,10 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
   const unknown = [...query.keys()].find((name) => !PARAMETERS.includes(name))
   if (unknown !== undefined)
     throw new HttpError(400, `unknown parameter ${JSON.stringify(unknown)}: use ${PARAMETERS.join(', ')}`)
-  const answer = await engine.get<unknown>(path, Object.fromEntries(query))
+  const answer = await engine.get<unknown>(path, Object.fromEntries(query)).catch((e: unknown) => {
+    if (path !== '/shoal/audit' || statusOf(e) !== 404) throw e
+    throw new HttpError(501, `this daemon has no audit log: upgrade it to ${versionNeededFor('audit')}`)
+  })
   return JSON.stringify(visiblePart(path, answer), (_, value: unknown) =>
     typeof value === 'string' ? redactSecrets(value) : value,
   )
@@ -32,14 +36,20 @@ interface Revision {
   readonly Revision: number
   readonly CreatedAt: string
   readonly Description: string
+  /** Older daemons have none. */
+  readonly Authors?: readonly string[]
   readonly Services: readonly ServiceSpecJson[]
 }
 
 /** A specification can have passwords in its environment, command, health check, mounts and log options. */
-const revisionView = ({ Revision, CreatedAt, Description, Services }: Revision, before?: Revision): RevisionView => ({
+const revisionView = (
+  { Revision, CreatedAt, Description, Authors, Services }: Revision,
+  before?: Revision,
+): RevisionView => ({
   Revision,
   CreatedAt,
   Description,
+  Authors,
   Services: Services.map(({ Name, Mode, TaskTemplate }) => ({
     Name,
     Mode,

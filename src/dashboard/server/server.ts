@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { type Clock, systemClock } from '../../common/clock.js'
-import type { Session } from '../protocol.js'
+import type { Session, UserView } from '../protocol.js'
 import { checkOrigin, checkToken, SECURITY_HEADERS, SUBPROTOCOL, tokenOf } from './access.js'
 import { runAction } from './actions.js'
 import { ChangeFeed } from './change-feed.js'
@@ -17,6 +17,7 @@ import { LIMITS } from './options.js'
 import { PAGE_DIR, type PageFile, readPageFiles } from './page-files.js'
 import { ID_PATTERN, parseAction } from './parse-action.js'
 import { runTerminal } from './terminal.js'
+import { authorizeAction, authorizeRead, authorizeTerminal } from './user.js'
 
 const ADDRESS = '127.0.0.1'
 const ENGINE_PREFIX = '/api/engine'
@@ -27,7 +28,8 @@ const CLOSE_TIMEOUT_MS = 30_000
 export async function startDashboard(options: DashboardOptions, modules: DashboardModules): Promise<Dashboard> {
   const server = new DashboardServer(options, { clock: systemClock, ...modules })
   try {
-    return { url: await server.start(), close: () => server.close() }
+    const url = await server.start()
+    return { url, userName: server.userName, close: () => server.close() }
   } catch (e) {
     await server.close()
     throw e
@@ -57,6 +59,10 @@ class DashboardServer {
     this.#feed = new ChangeFeed(modules)
     this.#http.on('request', (request, response) => void this.#respond(request, response))
     this.#http.on('upgrade', (request, connection, head) => this.#upgrade(request, connection, head))
+  }
+
+  get userName(): string {
+    return this.#feed.user.name
   }
 
   /** Resolves with the link. */
@@ -113,6 +119,7 @@ class DashboardServer {
     if (request.method === 'POST' && pathname === '/api/actions') {
       this.#requireWritable()
       const action = parseAction(await readBody(request))
+      authorizeAction(this.#requireUser(), action, this.#feed.state)
       const result = await this.#callEngine(() => runAction(action, connection.engine, this.modules.lab?.control))
       this.#feed.checkLab()
       return json(JSON.stringify(result))
@@ -125,6 +132,7 @@ class DashboardServer {
     }
     if (pathname.startsWith(`${ENGINE_PREFIX}/`)) {
       const path = pathname.slice(ENGINE_PREFIX.length)
+      authorizeRead(this.#requireUser(), path, searchParams)
       return json(await this.#callEngine(() => readEngine(connection.engine, path, searchParams)))
     }
     const file = this.#files.get(pathname)
@@ -143,6 +151,13 @@ class DashboardServer {
 
   #requireWritable(): void {
     if (this.options.isReadOnly) throw new HttpError(403, 'the dashboard was started with --read-only')
+  }
+
+  /** @throws HttpError 403 while the engine refuses the user */
+  #requireUser(): UserView {
+    const { isRefused, error } = this.#feed.connection.status
+    if (isRefused) throw new HttpError(403, error)
+    return this.#feed.user
   }
 
   #upgrade(request: IncomingMessage, connection: Duplex, head: Buffer): void {
@@ -168,6 +183,7 @@ class DashboardServer {
   #routeSocket({ pathname, searchParams }: URL): (socket: WebSocket) => void {
     const modules = { engine: this.#feed.connection.engine, clock: this.modules.clock }
     if (pathname === '/api/changes') return (socket) => this.#feed.subscribe(socket)
+    const user = this.#requireUser()
     if (pathname === '/api/logs') {
       const source = this.#logSource(searchParams)
       return (socket) => void sendLog(socket, source, modules)
@@ -175,6 +191,7 @@ class DashboardServer {
     if (pathname !== '/api/terminal') throw new HttpError(404, `${pathname} not found`)
     this.#requireWritable()
     const taskId = idParameter(searchParams, 'task')
+    authorizeTerminal(user, taskId, this.#feed.state)
     return (socket) => {
       const terminal = runTerminal(socket, taskId, modules).finally(() => this.#terminals.delete(terminal))
       this.#terminals.add(terminal)

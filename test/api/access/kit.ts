@@ -70,6 +70,11 @@ export class ManagerApi {
     this.#api.serveUsers()
   }
 
+  /** The path of the socket with all rights. */
+  get socket(): string {
+    return this.#path('root')
+  }
+
   /** As by `dial-stdio --as`. */
   as(user: string): Client {
     return new Client(async () => {

@@ -7,13 +7,17 @@ import { Notice } from '../components/layout.js'
 import { showToast } from '../components/toasts.js'
 import { capitalized } from '../format.js'
 import { request } from '../state/api.js'
-import { sessionStore, useIsServerConnected } from '../state/connection.js'
+import { useIsServerConnected, useMayChange, useUserKey } from '../state/connection.js'
 import { Store, useStore } from '../state/store.js'
 
 const dialogStore = new Store<VNode | null>(null)
 
-/** The open dialog. It is outside of the views, so it stays when its button goes away. */
-export const DialogOutlet = (): VNode | null => useStore(dialogStore)
+/** The open dialog. It is outside of the views, so it stays when its button goes away, but not when the user's rights change. */
+export function DialogOutlet(): VNode | null {
+  const userKey = useUserKey()
+  useLayoutEffect(() => dialogStore.set(null), [userKey])
+  return useStore(dialogStore)
+}
 
 export const sendAction = (action: Action): Promise<ActionResult> => request('/actions', { body: action })
 
@@ -21,17 +25,19 @@ interface ActionButtonProps {
   readonly icon: IconName
   readonly variant?: 'quiet'
   readonly label?: string
+  /** The stack that the action changes. Without one, it is for admins. */
+  readonly stack?: string
   /** A dialog that asks first, or an action to send at once. */
   readonly does: VNode | Action
   readonly children?: ComponentChildren
 }
 
-/** Renders nothing in a read-only session. */
-export function ActionButton({ does, ...button }: ActionButtonProps): VNode | null {
-  const { isReadOnly } = useStore(sessionStore)
+/** Renders nothing in a read-only session, or if the user's role forbids the action. */
+export function ActionButton({ does, stack = '', ...button }: ActionButtonProps): VNode | null {
+  const mayChange = useMayChange()
   const isConnected = useIsServerConnected()
   const [isBusy, setIsBusy] = useState(false)
-  if (isReadOnly) return null
+  if (!mayChange(stack)) return null
   const send = (action: Action): void => {
     if (isBusy) return
     setIsBusy(true)

@@ -13,19 +13,23 @@ interface Props {
 export const ServiceActions = ({ service }: Props): VNode => (
   <>
     {service.replicas !== null && (
-      <ActionButton icon="scale" does={<ScaleDialog service={service} />}>
+      <ActionButton icon="scale" stack={service.stack} does={<ScaleDialog service={service} />}>
         Scale
       </ActionButton>
     )}
-    <ActionButton icon="upload" does={<ImageDialog service={service} />}>
+    <ActionButton icon="upload" stack={service.stack} does={<ImageDialog service={service} />}>
       Update image
     </ActionButton>
     {service.canRollBack && (
-      <ActionButton icon="undo" does={<RollbackDialog serviceId={service.id} name={service.name} />}>
+      <ActionButton
+        icon="undo"
+        stack={service.stack}
+        does={<RollbackDialog serviceId={service.id} name={service.name} />}
+      >
         Roll back
       </ActionButton>
     )}
-    <ActionButton icon="restart" does={<RestartDialog service={service} />}>
+    <ActionButton icon="restart" stack={service.stack} does={<RestartDialog service={service} />}>
       Restart
     </ActionButton>
   </>

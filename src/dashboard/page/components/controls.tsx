@@ -40,6 +40,27 @@ export const Filter = (props: { label: string; value: string; onChange: (value: 
   </label>
 )
 
+interface SelectProps {
+  readonly label: string
+  /** The text of the first option, whose value is "". */
+  readonly all: string
+  readonly options: readonly string[]
+  readonly value: string
+  readonly onChange: (value: string) => void
+}
+
+/** A filter for one of the options. */
+export const Select = ({ label, all, options, value, onChange }: SelectProps): VNode => (
+  <select class="select" aria-label={label} value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+    <option value="">{all}</option>
+    {options.map((option) => (
+      <option key={option} value={option}>
+        {option}
+      </option>
+    ))}
+  </select>
+)
+
 interface ToggleGroupProps<T> {
   readonly label: string
   readonly options: readonly T[]

@@ -1,6 +1,7 @@
 // Follows the change stream, and reconnects when the server goes away.
 import { printableJson } from '../../../common/printable.js'
-import type { ChangeMessage, Session } from '../../protocol.js'
+import { mayChange } from '../../permissions.js'
+import type { ChangeMessage, Session, UserView } from '../../protocol.js'
 import { ApiError, loadToken, openSocket, request } from './api.js'
 import { applyChange, type Cluster, EMPTY_CLUSTER, hasLostQuorum } from './cluster.js'
 import { Store, useStore } from './store.js'
@@ -12,6 +13,8 @@ export type ConnectionState = 'connecting' | 'connected' | 'disconnected' | 'no-
 
 export const connectionStore = new Store<ConnectionState>('connecting')
 export const sessionStore = new Store<Session>({ engine: '', isReadOnly: true })
+/** It has no rights until the server has sent the user. */
+export const userStore = new Store<UserView>({ name: '', role: 'viewer', stacks: [] })
 export const clusterStore = new Store<Cluster>(EMPTY_CLUSTER)
 
 /** Whether the page shows the last known state, and not the present one. */
@@ -28,6 +31,16 @@ export const useIsServerConnected = (): boolean => useStore(connectionStore) ===
 export function useIsLive(): boolean {
   const { engine } = useStore(clusterStore)
   return useIsServerConnected() && engine.isConnected
+}
+
+/** Changes when the user gets other rights. */
+export const useUserKey = (): string => JSON.stringify(useStore(userStore))
+
+/** Returns the test of whether a stack has actions and terminals. "" stands for everything outside of stacks. */
+export function useMayChange(): (stack: string) => boolean {
+  const { isReadOnly } = useStore(sessionStore)
+  const user = useStore(userStore)
+  return (stack) => !isReadOnly && mayChange(user, stack)
 }
 
 /** Runs until the server refuses the token. */
@@ -52,7 +65,9 @@ function readChanges(): Promise<void> {
   return new Promise((resolve) => {
     const socket = openSocket('/changes')
     socket.onmessage = ({ data }: MessageEvent<string>) => {
-      clusterStore.set(applyChange(clusterStore.value, printableJson(JSON.parse(data) as ChangeMessage)))
+      const change = printableJson(JSON.parse(data) as ChangeMessage)
+      if (change.user) userStore.set(change.user)
+      clusterStore.set(applyChange(clusterStore.value, change))
       connectionStore.set('connected')
     }
     socket.onclose = () => resolve()

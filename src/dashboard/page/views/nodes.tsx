@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { seesAllStacks } from '../../permissions.js'
 import type { NodeView } from '../../protocol.js'
 import { PowerButton } from '../actions/lab-actions.js'
 import { NodeActions, RebalanceButton } from '../actions/node-actions.js'
@@ -9,8 +10,10 @@ import { Table } from '../components/table.js'
 import { Badge, Link, labelTags, Tags } from '../components/values.js'
 import { bytesText, capitalized, counted, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
+import { userStore } from '../state/connection.js'
 import { href } from '../state/route.js'
 import { groupBy, isRunning, nodeStatus, sortedNodes } from '../state/status.js'
+import { useStore } from '../state/store.js'
 import { Problems, problemsOf } from './problems.js'
 import { TaskTable } from './task-table.js'
 import { Usage } from './usage.js'
@@ -68,6 +71,7 @@ export function NodesPage({ cluster }: { cluster: Cluster }): VNode {
 
 /** @param props.reference an ID or a hostname */
 export function NodePage({ cluster, reference }: { cluster: Cluster; reference: string }): VNode {
+  const user = useStore(userStore)
   const node = cluster.nodes.get(reference) ?? [...cluster.nodes.values()].find((n) => n.hostname === reference)
   if (!node) return <NotFound what="node" />
   const host = cluster.lab?.hosts.find(({ name }) => name === node.hostname)
@@ -86,7 +90,7 @@ export function NodePage({ cluster, reference }: { cluster: Cluster; reference: 
       }
     >
       <Problems problems={problemsOf(cluster, 'node', [node.hostname])} />
-      <Usage cluster={cluster} of="node" id={node.id} />
+      {seesAllStacks(user) && <Usage cluster={cluster} of="node" id={node.id} />}
       <TaskTable cluster={cluster} tasks={[...cluster.tasks.values()].filter((task) => task.nodeId === node.id)} />
       <Section title="Configuration">
         <Facts

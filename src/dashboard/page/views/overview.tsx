@@ -1,15 +1,18 @@
 import type { VNode } from 'preact'
+import { seesAllStacks } from '../../permissions.js'
 import { RebalanceButton } from '../actions/node-actions.js'
 import { Notice, Page } from '../components/layout.js'
 import { counted } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
-import { useIsLive } from '../state/connection.js'
+import { useIsLive, userStore } from '../state/connection.js'
 import { isActive, isRunning } from '../state/status.js'
+import { useStore } from '../state/store.js'
 import { NodeColumns } from './node-columns.js'
 import { Problems } from './problems.js'
 
 export function OverviewPage({ cluster }: { cluster: Cluster }): VNode {
   const isLive = useIsLive()
+  const scope = seesAllStacks(useStore(userStore)) ? 'the cluster' : 'your stacks'
   const ready = [...cluster.nodes.values()].filter((node) => node.state === 'ready').length
   const summary = [
     `${ready} of ${counted(cluster.nodes.size, 'node')} ready`,
@@ -23,7 +26,7 @@ export function OverviewPage({ cluster }: { cluster: Cluster }): VNode {
       <Problems problems={cluster.problems} />
       {cluster.problems.length === 0 && isLive && (
         <Notice tone="ok">
-          <strong>No problems.</strong> Nothing in the cluster needs your attention.
+          <strong>No problems.</strong> Nothing in {scope} needs your attention.
         </Notice>
       )}
       <NodeColumns cluster={cluster} />

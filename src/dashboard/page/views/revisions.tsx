@@ -17,16 +17,18 @@ export function Revisions({ cluster, stack, service }: { cluster: Cluster; stack
       {(all) => {
         const rows = all.filter((r) => service === undefined || changesOf(r).length > 0)
         if (rows.length === 0) return <Empty icon="clock" title="No revisions yet" />
+        const hasAuthors = rows.some((r) => r.Authors?.length)
         return (
           <Table
             label="Revisions"
             rows={rows.toReversed()}
             keyOf={(r) => String(r.Revision)}
-            widths={['10%', '16%', '59%', '15%']}
+            widths={hasAuthors ? ['10%', '16%', '45%', '14%', '15%'] : ['10%', '16%', '59%', '15%']}
             columns={{
               Revision: (r) => <strong>{r.Revision}</strong>,
               Description: (r) => r.Description || 'update',
               Changes: (r) => <ServiceChanges all={changesOf(r)} />,
+              ...(hasAuthors && { Author: authorsCell }),
               Created: (r) => <Time at={r.CreatedAt} />,
             }}
           />
@@ -35,6 +37,8 @@ export function Revisions({ cluster, stack, service }: { cluster: Cluster; stack
     </Result>
   )
 }
+
+const authorsCell = ({ Authors }: RevisionView): VNode => (Authors?.length ? <bdi>{Authors.join(', ')}</bdi> : <None />)
 
 const ServiceChanges = ({ all }: { all: RevisionView['Changes'] }): VNode => (
   <>

@@ -7,17 +7,16 @@ import { Empty, Section } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, NodeLink, Time } from '../components/values.js'
 import type { Cluster } from '../state/cluster.js'
-import { sessionStore } from '../state/connection.js'
+import { useMayChange } from '../state/connection.js'
 import { href } from '../state/route.js'
 import { compareNames, currentTasks, isRunning, taskName, taskStatus } from '../state/status.js'
-import { useStore } from '../state/store.js'
 
 const SCOPES = ['Current', 'With history'] as const
 
 /** @param props.tasks those of a service or a node, with their history */
 export function TaskTable({ cluster, tasks }: { cluster: Cluster; tasks: readonly TaskView[] }): VNode {
   const [scope, setScope] = useState<(typeof SCOPES)[number]>('Current')
-  const { isReadOnly } = useStore(sessionStore)
+  const mayChange = useMayChange()
   const current = new Set(currentTasks(cluster))
   const rows = tasks
     .filter((task) => scope !== 'Current' || current.has(task))
@@ -49,7 +48,7 @@ export function TaskTable({ cluster, tasks }: { cluster: Cluster; tasks: readonl
             Since: ({ task }) => <Time at={task.sinceMs} />,
             Actions: ({ task, name }) => (
               <span class="toolbar">
-                {isRunning(task) && !isReadOnly && (
+                {isRunning(task) && mayChange(cluster.services.get(task.serviceId)?.stack ?? '') && (
                   <IconLink icon="terminal" label={`Terminal in ${name}`} to={href('tasks', task.id, 'terminal')} />
                 )}
                 <IconLink icon="logs" label={`Log of ${name}`} to={href('tasks', task.id)} />

@@ -7,26 +7,26 @@ import { lazy } from '../components/lazy.js'
 import { Badge, NodeLink, Time } from '../components/values.js'
 import { capitalized } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
-import { sessionStore } from '../state/connection.js'
+import { useMayChange } from '../state/connection.js'
 import { href } from '../state/route.js'
 import { hasEnded, hasFailed, taskName, taskStatus } from '../state/status.js'
-import { useStore } from '../state/store.js'
 import { LogViewer } from './log-viewer.js'
 import { serviceParents } from './service.js'
 
 const TaskTerminal = lazy(async () => (await import('./terminal.js')).TaskTerminal)
 
 export function TaskPage({ cluster, id, tab }: { cluster: Cluster; id: string; tab: string }): VNode {
-  const { isReadOnly } = useStore(sessionStore)
+  const mayChange = useMayChange()
   // A task of a crash loop soon leaves the task history. Its log stays on the screen.
   const lastKnown = useRef<TaskView | null>(null)
   const task = cluster.tasks.get(id) ?? lastKnown.current
   lastKnown.current = task
   if (!task) return <NotFound what="task" />
   const service = cluster.services.get(task.serviceId)
-  const current = tab === 'terminal' && !isReadOnly ? 'Terminal' : 'Log'
+  const mayOpenTerminal = mayChange(service?.stack ?? '')
+  const current = tab === 'terminal' && mayOpenTerminal ? 'Terminal' : 'Log'
   // An open terminal stays when its task ends.
-  const hasTerminal = current === 'Terminal' || (!isReadOnly && task.state === 'running')
+  const hasTerminal = current === 'Terminal' || (mayOpenTerminal && task.state === 'running')
   return (
     <Page
       title={taskName(cluster, task)}
