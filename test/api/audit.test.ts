@@ -90,6 +90,36 @@ test.serial("a refused read, and what concerns only this host, are only in the d
   ])
 })
 
+test.serial('upgrades and reboots are named as their commands, and dry runs are not recorded', async (t) => {
+  const before = team.logged.length
+  for (const [method, path, body] of [
+    ['POST', '/shoal/swarm/upgrade', { Version: 'none', DryRun: true }],
+    ['POST', '/shoal/swarm/reboot', { dryrun: true }],
+    ['POST', '/shoal/rebalance', { DryRun: true }],
+    ['POST', '/shoal/volumes/absent/move?node=absent&dryRun=1'],
+    ['POST', '/shoal/backups/restore?volume=absent&dryRun=1'],
+    ['GET', '/shoal/swarm/maintenance'],
+    ['POST', '/shoal/swarm/upgrade?dryRun=1', { Version: 'none' }],
+    ['POST', '/shoal/swarm/upgrade', { Rollback: true, NoRollback: true }],
+    ['POST', '/shoal/swarm/upgrade/finalize'],
+    ['DELETE', '/shoal/swarm/upgrade'],
+    ['POST', '/shoal/swarm/reboot', { Nodes: ['absent', 'gone'], DryRun: false }],
+    ['DELETE', '/shoal/swarm/reboot'],
+  ] as const)
+    await team.ask('admin', method, path, body)
+  t.deepEqual(
+    team.logged.slice(before).map((e) => [e.action, e.object].filter(Boolean).join(' ')),
+    [
+      'swarm upgrade',
+      'swarm upgrade rollback',
+      'swarm upgrade finalize',
+      'swarm upgrade cancel',
+      'swarm reboot absent,gone',
+      'swarm reboot cancel',
+    ],
+  )
+})
+
 test.serial("without a quorum the local socket works, and a user's request does not run", async (t) => {
   t.timeout(120_000)
   await team.lab.managers.find((m) => m !== team.at)!.manager.stop()

@@ -1,5 +1,7 @@
 // Which requests are audited, and under which action.
 import type { FastifyRequest } from 'fastify'
+import { bool, type Query } from '../query.js'
+import { bodyField } from './body-field.js'
 
 /** What a request does. */
 export interface Action {
@@ -49,10 +51,24 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['POST /shoal/backups/targets/:name/update', 'backup target update'],
   ['POST /shoal/rebalance', 'swarm rebalance'],
   ['DELETE /shoal/rebalance', 'swarm rebalance cancel'],
+  ['DELETE /shoal/swarm/reboot', 'swarm reboot cancel'],
+  ['DELETE /shoal/swarm/upgrade', 'swarm upgrade cancel'],
   ['DELETE /shoal/backups/targets/:name', 'backup target remove'],
   ['POST /shoal/registries', 'registry login'],
   ['DELETE /shoal/registries', 'registry logout'],
   ['POST /shoal/stacks/:name/grants', 'stack allow'],
+])
+
+const hasDryRunField = (request: FastifyRequest): boolean => bodyField(request.body, 'DryRun') === true
+const hasDryRunParameter = (request: FastifyRequest): boolean => bool(request.query as Query, 'dryRun')
+
+/** A dry run changes nothing. Only these routes have one: any other would ignore the option, and make its change. */
+const DRY_RUNS: ReadonlyMap<string, (request: FastifyRequest) => boolean> = new Map([
+  ['POST /shoal/backups/restore', hasDryRunParameter],
+  ['POST /shoal/rebalance', hasDryRunField],
+  ['POST /shoal/swarm/reboot', hasDryRunField],
+  ['POST /shoal/swarm/upgrade', hasDryRunField],
+  ['POST /shoal/volumes/:name/move', hasDryRunParameter],
 ])
 
 const STREAMS = new Set([
@@ -71,15 +87,20 @@ export function auditedAction(request: FastifyRequest): Action | null {
   if (route === null) return null
   const isRead = request.method === 'GET' || request.method === 'HEAD'
   if (isRead ? !NAMES.has(route.key) : NOT_AUDITED.has(route.key)) return null
-  return actionOf(request)
+  return DRY_RUNS.get(route.key)?.(request) ? null : actionOf(request)
 }
 
 /** The action of any request, for one that was refused. */
 export function actionOf(request: FastifyRequest): Action {
   const { key, reference } = routeOf(request) ?? { key: `${request.method} /unknown`, reference: '' }
-  const isCompare = key === 'POST /secrets/:id/update' && (request.query as { version?: unknown }).version === '0'
-  const name = isCompare ? SECRET_COMPARE : (NAMES.get(key) ?? nameFromRoute(key))
+  const name = nameOf(request, key)
   return { name, noun: name.split(' ')[0]!, reference, isStream: STREAMS.has(key) }
+}
+
+function nameOf({ query, body }: FastifyRequest, key: string): string {
+  if (key === 'POST /secrets/:id/update' && (query as { version?: unknown }).version === '0') return SECRET_COMPARE
+  if (key === 'POST /shoal/swarm/upgrade' && bodyField(body, 'Rollback') === true) return 'swarm upgrade rollback'
+  return NAMES.get(key) ?? nameFromRoute(key)
 }
 
 /** Images and plugins have slashes in their names, so their routes end in "*", which includes the verb. */

@@ -6,6 +6,7 @@ import type { AuditedKind, AuditedObject, FeatureApis } from '../../manager/inde
 import { findContainer } from '../container-entry.js'
 import type { ApiModules } from '../contract.js'
 import type { Action } from './actions.js'
+import { bodyField } from './body-field.js'
 
 const STORED_KINDS: readonly AuditedKind[] = ['service', 'task', 'network', 'secret', 'config', 'node', 'volume']
 
@@ -26,7 +27,7 @@ export function objectOf(
   m: ApiModules,
   log: Pick<FeatureApis['audit'], 'describe'> | null,
   request: FastifyRequest,
-  { noun, reference }: Action,
+  { name: action, noun, reference }: Action,
 ): AuditedObject & { readonly isOfSwarm: boolean } {
   if (noun === 'container' || noun === 'exec') {
     const isExecId = request.routeOptions.url?.startsWith('/exec/') ?? false
@@ -40,18 +41,20 @@ export function objectOf(
     }
   }
   if (noun === 'stack') return { name: reference, stack: reference, isOfSwarm: true }
+  if (action === 'swarm reboot') return { name: nodesOfReboot(request), stack: '', isOfSwarm: true }
   const isOfSwarm = isSwarmRequest(request, noun)
   const volume = noun === 'backup' ? volumeOfBackup(request) : ''
   const kind = volume === '' ? STORED_KINDS.find((k) => k === noun) : 'volume'
   const stored = kind && (volume || reference) ? log?.describe(kind, volume || reference) : null
   if (stored) return { ...stored, isOfSwarm: isOfSwarm || kind !== 'volume' }
   if (volume || reference) return { name: volume || reference, stack: '', isOfSwarm }
-  const labels = field(request.body, 'Labels') as Record<string, unknown> | undefined
-  return { name: textOf(field(request.body, 'Name')), stack: textOf(labels?.[STACK_LABEL]), isOfSwarm }
+  const labels = bodyField(request.body, 'Labels') as Record<string, unknown> | undefined
+  return { name: textOf(bodyField(request.body, 'Name')), stack: textOf(labels?.[STACK_LABEL]), isOfSwarm }
 }
 
 function isSwarmRequest(request: FastifyRequest, noun: string): boolean {
-  if (noun === 'network') return field(request.body, 'Driver') === 'overlay' || field(request.body, 'Scope') === 'swarm'
+  if (noun === 'network')
+    return bodyField(request.body, 'Driver') === 'overlay' || bodyField(request.body, 'Scope') === 'swarm'
   if (noun === 'volume' || noun === 'image') return request.routeOptions.url?.startsWith('/shoal/') ?? false
   return noun !== 'plugin' && noun !== 'build'
 }
@@ -60,11 +63,8 @@ function isSwarmRequest(request: FastifyRequest, noun: string): boolean {
 const volumeOfBackup = (request: FastifyRequest): string =>
   [(request.query as { volume?: string | string[] }).volume ?? []].flat().join(',')
 
-/** Clients may spell the names of fields in any case. */
-function field(body: unknown, name: string): unknown {
-  if (typeof body !== 'object' || body === null) return undefined
-  const key = Object.keys(body).find((k) => k.toLowerCase() === name.toLowerCase())
-  return key === undefined ? undefined : (body as Record<string, unknown>)[key]
-}
+/** Empty for a reboot of all nodes. */
+const nodesOfReboot = (request: FastifyRequest): string =>
+  [bodyField(request.body, 'Nodes') ?? []].flat().map(textOf).join(',')
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
