@@ -71,6 +71,14 @@ export function object<T extends object>(body: unknown, shape: Shape, what: stri
   return body as T
 }
 
+/** Like `object`, and refuses unknown fields: a misspelt option must not be ignored. */
+export function strictObject<T extends object>(given: unknown, shape: Shape, what: string): T {
+  const body = object<T>(given, shape, what)
+  const [unknown] = unknownFields(body, shape)
+  if (unknown) throw invalid('unknownField', `unknown field ${unknown}: use ${Object.keys(shape).join(', ')}`)
+  return body
+}
+
 /**
  * The key in a form in which letters that Go's JSON takes for the same are equal: upper and lower case, and "ſ" for
  * "s".

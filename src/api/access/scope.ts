@@ -1,7 +1,7 @@
 import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
 import { forbidden, STACK_LABEL } from '../../common/index.js'
-import { isGrantedTo, listVolumes, type ReadView } from '../../manager/index.js'
+import { isGrantedTo, listVolumes, type ReadView, stackOf } from '../../manager/index.js'
 
 /** A service, network, secret or config. */
 interface Labelled {
@@ -13,9 +13,6 @@ interface Labelled {
 export type SharedKind = 'network' | 'secret' | 'config'
 
 const TASK_ID_LABEL = 'com.docker.swarm.task.id'
-
-/** Empty for an object outside all stacks. */
-export const stackOf = (object: Labelled): string => object.spec?.annotations?.labels[STACK_LABEL] ?? ''
 
 /** What a viewer or deployer may see, for one request. */
 export class Scope {
@@ -55,7 +52,7 @@ export class Scope {
   /** Undefined if there is no such service. */
   stackOfService(id: string): string | undefined {
     const service = this.view().get('service', id)
-    return service ? stackOf(service) : undefined
+    return service ? stackOf(service.spec) : undefined
   }
 
   /** A task follows its service into another stack. */
@@ -71,12 +68,12 @@ export class Scope {
 
   seesServiceNamed(name: string): boolean {
     const service = this.view().byName('service', name)
-    return service !== null && this.sees(stackOf(service))
+    return service !== null && this.sees(stackOf(service.spec))
   }
 
   /** Besides its own objects, a stack sees those that an admin has allowed it, or has given to its services. */
   seesShared(kind: SharedKind, object: Labelled): boolean {
-    if (this.sees(stackOf(object))) return true
+    if (this.sees(stackOf(object.spec))) return true
     const view = this.view()
     const name = object.spec?.annotations?.name ?? ''
     if (isGrantedTo(view, this.caller, kind, name)) return true
@@ -85,14 +82,14 @@ export class Scope {
       secret: 'servicesUsingSecret',
       config: 'servicesUsingConfig',
     } as const
-    return view[using[kind]](object.id).some((service) => this.sees(stackOf(service)))
+    return view[using[kind]](object.id).some((service) => this.sees(stackOf(service.spec)))
   }
 
   /** Whether one of the user's services has the domain in its labels. */
   seesDomain(name: string): boolean {
     return this.view()
       .list('service')
-      .some((service) => this.sees(stackOf(service)) && domainNames(service).includes(name))
+      .some((service) => this.sees(stackOf(service.spec)) && domainNames(service).includes(name))
   }
 
   /** Returns the test of a volume's name. A stack has the volumes with its label, and those that its services mount. */

@@ -4,10 +4,10 @@ import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
 import { isKind, notFound } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
-import { lookUp } from '../../manager/index.js'
+import { lookUp, stackOf } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
-import { type Scope, type SharedKind, stackOf } from './scope.js'
+import type { Scope, SharedKind } from './scope.js'
 
 export interface TargetContext {
   readonly modules: ApiModules
@@ -35,7 +35,7 @@ export const objectInPath =
   ({ request, scope, role }) => {
     const { id } = paramsOf(request)
     const object = lookUp(scope.view(), kind, id)
-    scope.require(role, stackOf(object), `${kind} ${id}`)
+    scope.require(role, stackOf(object.spec), `${kind} ${id}`)
     pin(request, object.id)
   }
 
@@ -66,7 +66,7 @@ export const serviceInQuery: Target = ({ request, scope, role }) => {
   const reference = text(request.query as Query, 'service')
   if (reference === '') return
   const service = lookUp(scope.view(), 'service', reference)
-  scope.require(role, stackOf(service), `service ${reference}`)
+  scope.require(role, stackOf(service.spec), `service ${reference}`)
   request.query = { ...(request.query as Query), service: service.id }
 }
 

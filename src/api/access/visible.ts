@@ -2,17 +2,17 @@
 import type { FastifyRequest } from 'fastify'
 import type { Service, Task } from '#proto'
 import type { EngineEvent } from '../../engine/index.js'
+import { stackOf } from '../../manager/index.js'
 import { isDiscoveryEvent } from './discovery.js'
 import { seesEvent } from './filters.js'
 import { filterResponse } from './guard.js'
 import { redact } from './redact.js'
-import { stackOf } from './scope.js'
 
 export const isEventVisible = ({ scope, isDiscovery }: FastifyRequest, event: EngineEvent): boolean =>
   scope ? seesEvent(event, scope) : !isDiscovery || isDiscoveryEvent(event)
 
 export const isServiceVisible = ({ scope }: FastifyRequest, service: Service): boolean =>
-  !scope || scope.sees(stackOf(service))
+  !scope || scope.sees(stackOf(service.spec))
 
 export const isTaskVisible = ({ scope }: FastifyRequest, task: Task): boolean =>
   !scope || scope.sees(scope.stackOfTask(task))

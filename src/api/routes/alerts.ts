@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { AlertFormat, AlertReceiver } from '#proto'
 import { invalid } from '../../common/index.js'
 import type { AlertApi } from '../../manager/index.js'
-import { object, type ShapeOf, unknownFields } from '../body.js'
+import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { enumNames } from '../convert/enum-names.js'
 import { monitoringOf } from '../monitoring.js'
@@ -45,9 +45,7 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
   )
 
   app.post('/shoal/alerts', async (request, reply) => {
-    const body = object<ReceiverBody>(request.body, RECEIVER_BODY, 'alert receiver')
-    const [unknown] = unknownFields(body, RECEIVER_BODY)
-    if (unknown) throw invalid('unknownField', `unknown field ${unknown}: use ${Object.keys(RECEIVER_BODY).join(', ')}`)
+    const body = strictObject<ReceiverBody>(request.body, RECEIVER_BODY, 'alert receiver')
     if (body.Format && !body.Webhook) throw invalid('noUrl', 'a format needs a webhook URL')
     await alerts().add(
       AlertReceiver.create({

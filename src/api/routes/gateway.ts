@@ -3,7 +3,7 @@ import type { GatewaySpec } from '#proto'
 import { GATEWAY_NAME } from '../../common/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
-import { object, type ShapeOf, unknownFields } from '../body.js'
+import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { forward } from '../node-proxy/forward.js'
 import { clientGone } from '../streams.js'
@@ -51,9 +51,7 @@ export function registerGateway(app: FastifyInstance, m: ApiModules): void {
 
   app.post('/shoal/gateway/enable', async (request) => {
     const control = gateway()
-    const body = object<GatewayBody>(request.body ?? {}, GATEWAY_BODY, 'gateway')
-    const [unknown] = unknownFields(body, GATEWAY_BODY)
-    if (unknown) throw invalid('badBody', `gateway: unknown field ${JSON.stringify(unknown)}`)
+    const body = strictObject<GatewayBody>(request.body ?? {}, GATEWAY_BODY, 'gateway')
     const rebind = Array.isArray(body.Constraints)
     return gatewayJson(
       await control.enable((spec) => changedSpec(spec, body), body.Subnet ?? '', body.ACMEEABHMACKey, rebind),

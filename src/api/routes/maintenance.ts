@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { MaintenanceKind, type MaintenanceOperation, OperationState, StartMaintenanceRequest, StepPhase } from '#proto'
 import { invalid, rfc3339 } from '../../common/index.js'
 import type { MaintenanceApi } from '../../manager/index.js'
-import { object, type ShapeOf, unknownFields } from '../body.js'
+import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 
 interface UpgradeBody {
@@ -66,8 +66,8 @@ export function registerMaintenance(app: FastifyInstance, m: ApiModules): void {
   }
 
   app.post('/shoal/swarm/upgrade', async (request) => {
-    const { Version, Rollback, NoRollback, DryRun } = strictBody<UpgradeBody>(
-      request.body,
+    const { Version, Rollback, NoRollback, DryRun } = strictObject<UpgradeBody>(
+      request.body ?? {},
       UPGRADE_BODY,
       'upgrade request',
     )
@@ -86,7 +86,7 @@ export function registerMaintenance(app: FastifyInstance, m: ApiModules): void {
   app.delete('/shoal/swarm/upgrade', async () => operationJson(await maintenance().cancel({ isReboot: false })))
 
   app.post('/shoal/swarm/reboot', async (request) => {
-    const body = strictBody<RebootBody>(request.body, REBOOT_BODY, 'reboot request')
+    const body = strictObject<RebootBody>(request.body ?? {}, REBOOT_BODY, 'reboot request')
     const fields = {
       kind: MaintenanceKind.KIND_REBOOT,
       nodes: body.Nodes ?? [],
@@ -107,13 +107,6 @@ export function registerMaintenance(app: FastifyInstance, m: ApiModules): void {
       NextReboot: timeJson(nextRebootMs),
     }
   })
-}
-
-function strictBody<T extends object>(given: unknown, shape: ShapeOf<T>, what: string): T {
-  const body = object<T>(given ?? {}, shape, what)
-  const [unknown] = unknownFields(body, shape)
-  if (unknown) throw invalid('unknownField', `unknown field ${unknown}: use ${Object.keys(shape).join(', ')}`)
-  return body
 }
 
 const timeJson = (ms: number): string | null => (ms === 0 ? null : rfc3339(ms))

@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { TaskMoveState } from '#proto'
 import { invalid } from '../../common/index.js'
 import { MOVES_MAX, type PlannedMove } from '../../manager/index.js'
-import { object, type ShapeOf, unknownFields } from '../body.js'
+import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
 
@@ -24,10 +24,7 @@ const STATES: Readonly<Record<TaskMoveState, string>> = {
 /** Moves of running tasks that even the load of the nodes (docs/api.md). */
 export function registerRebalance(app: FastifyInstance, m: ApiModules): void {
   app.post('/shoal/rebalance', async (request) => {
-    const body = object<RebalanceBody>(request.body ?? {}, REBALANCE_BODY, 'rebalance request')
-    const [unknown] = unknownFields(body, REBALANCE_BODY)
-    if (unknown)
-      throw invalid('unknownField', `unknown field ${unknown}: use ${Object.keys(REBALANCE_BODY).join(', ')}`)
+    const body = strictObject<RebalanceBody>(request.body ?? {}, REBALANCE_BODY, 'rebalance request')
     const maxMoves = body.MaxMoves ?? MOVES_MAX
     if (!Number.isInteger(maxMoves) || maxMoves < 1 || maxMoves > MOVES_MAX)
       throw invalid('badMaxMoves', `invalid maximum of moves ${maxMoves}: use a whole number from 1 to ${MOVES_MAX}`)

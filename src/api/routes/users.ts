@@ -3,7 +3,7 @@ import { type User, UserRequest, type UserResponse, UserRole } from '#proto'
 import { forbidden, invalid, rfc3339 } from '../../common/index.js'
 import type { AccessStatus } from '../../manager/index.js'
 import { type Connections, ROLE_NAMES } from '../access/index.js'
-import { object, type Shape, type ShapeOf, unknownFields } from '../body.js'
+import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
 
@@ -46,7 +46,7 @@ export function registerUsers(app: FastifyInstance, m: ApiModules, connections: 
   app.get('/shoal/access', async () => accessJson(await access().status()))
 
   app.post('/shoal/access/enable', async (request) => {
-    const { Names, Port, SSHOnly } = strictObject<AccessBody>(request.body, ACCESS_BODY, 'access')
+    const { Names, Port, SSHOnly } = strictObject<AccessBody>(request.body ?? {}, ACCESS_BODY, 'access')
     if (typeof Port === 'number' && (Port < 1 || Port > 65_535))
       throw invalid('badAccessSetting', `invalid port ${Port}: use 1 to 65535`)
     return accessJson(await access().enable({ names: Names ?? [], port: Port ?? 0, isSshOnly: SSHOnly ?? false }))
@@ -70,13 +70,17 @@ export function registerUsers(app: FastifyInstance, m: ApiModules, connections: 
   app.get('/shoal/users', async () => (await access().status()).users.map((user) => userJson(user, m.clock.now())))
 
   app.post('/shoal/users', async (request, reply) => {
-    const body = strictObject<UserBody & { Name?: string }>(request.body, { ...USER_BODY, Name: 'string' }, 'user')
+    const body = strictObject<UserBody & { Name?: string }>(
+      request.body ?? {},
+      { ...USER_BODY, Name: 'string' },
+      'user',
+    )
     const created = await access().create(userRequest(body.Name ?? '', body))
     return reply.code(201).send(responseJson(created, m.clock.now()))
   })
 
   app.post<Named>('/shoal/users/:name/update', async (request) => {
-    const body = strictObject<UserBody>(request.body, USER_BODY, 'user')
+    const body = strictObject<UserBody>(request.body ?? {}, USER_BODY, 'user')
     return responseJson(await access().update(userRequest(request.params.name, body)), m.clock.now())
   })
 
@@ -84,14 +88,6 @@ export function registerUsers(app: FastifyInstance, m: ApiModules, connections: 
     await access().remove(request.params.name)
     return reply.code(204).send()
   })
-}
-
-/** A misspelt field must not leave a user with more rights than were meant. */
-function strictObject<T extends object>(given: unknown, shape: Shape, what: string): T {
-  const body = object<T>(given ?? {}, shape, what)
-  const [unknown] = unknownFields(body, shape)
-  if (unknown) throw invalid('badBody', `${what}: unknown field ${JSON.stringify(unknown)}`)
-  return body
 }
 
 const userRequest = (name: string, body: UserBody): UserRequest =>

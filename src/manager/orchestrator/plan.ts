@@ -1,7 +1,7 @@
 import type { Cluster, Service } from '#proto'
 import { TaskState } from '#proto'
 import { forEachInSteps, type Steps, someInSteps } from '../../common/index.js'
-import { isLostNode, stateOf } from '../objects/index.js'
+import { isLostNode, stackOf, stateOf } from '../objects/index.js'
 import { planGlobal } from './global.js'
 import { planGlobalJob, planReplicatedJob } from './jobs.js'
 import { planReplicas } from './replicated.js'
@@ -75,13 +75,10 @@ function* planRemoval(draft: ServiceDraft, memory: UpdateProgress, stackTaskCoun
   draft.removeService()
 }
 
-/** The label by which clients find the services of a stack, to remove them and to wait for them together. */
-const STACK_LABEL = 'com.docker.stack.namespace'
-
+/** Clients remove the services of a stack, and wait for them, together. */
 function tasksOfStack(service: Service, view: PlanView): number {
-  const stackOf = (s: Service): string | undefined => s.spec?.annotations?.labels[STACK_LABEL]
-  const stack = stackOf(service)
-  if (stack === undefined) return 0
-  const leaving = view.list('service').filter((s) => s.pendingDelete && stackOf(s) === stack)
+  const stack = stackOf(service.spec)
+  if (stack === '') return 0
+  const leaving = view.list('service').filter((s) => s.pendingDelete && stackOf(s.spec) === stack)
   return leaving.reduce((sum, s) => sum + view.countTasksOfService(s.id, LINGER_TASKS_MAX - sum), 0)
 }

@@ -2,11 +2,12 @@
 // admin or without a user, and throws forbidden.
 import type { Annotations, Caller, ServiceSpec } from '#proto'
 import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { isRestricted, mayDeploy, requireStack } from './caller.js'
 import { ANNOTATIONS } from './object-fields.js'
 import { violationsOf } from './rules.js'
-import { type StackKind, StackScope, stackOf } from './scope.js'
+import { type StackKind, StackScope } from './scope.js'
 import {
   objectText,
   payloadUserViolations,

@@ -1,11 +1,11 @@
 // A service's networks, and the names that it has on them.
 import type { NetworkAttachmentConfig, Service } from '#proto'
 import { isKind } from '../../common/index.js'
-import { isNodeLocalNetwork, lookUp, networksOf } from '../objects/index.js'
+import { isNodeLocalNetwork, lookUp, networksOf, stackOf } from '../objects/index.js'
 import type { ServiceContext } from './context.js'
 import { checkDomain } from './labels.js'
 import { keysOf, type Rules, refused } from './rules.js'
-import { type Denial, denied, fixedPrefix, type StackScope, shown, stackOf } from './scope.js'
+import { type Denial, denied, fixedPrefix, type StackScope, shown } from './scope.js'
 
 /** The networks that a deployer may attach a service to. */
 export const ATTACHMENT: Rules<NetworkAttachmentConfig, ServiceContext> = {

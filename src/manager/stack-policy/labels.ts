@@ -15,11 +15,12 @@ import { GATEWAY_LABEL, isWildcard } from '../../common/gateway.js'
 import { ShoalError, STACK_LABEL } from '../../common/index.js'
 import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
+import { stackOf } from '../objects/index.js'
 import { AVOID_LABEL, REBALANCE_LABEL, STRATEGY_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
 import type { ServiceContext } from './context.js'
 import { grantedValues, isNameGranted } from './grants.js'
 import { ADMIN_ONLY, type Finding, keyPart } from './rules.js'
-import { type Denial, denied, needsGrant, type StackScope, shown, stackOf } from './scope.js'
+import { type Denial, denied, needsGrant, type StackScope, shown } from './scope.js'
 
 type Labels = Readonly<Record<string, string>>
 

@@ -2,12 +2,13 @@ import { type Mount, MountType, type ServiceSpec, type VolumeCopy } from '#proto
 import { STACK_LABEL } from '../../common/index.js'
 import { shoalLabels } from '../../common/known-labels.js'
 import { findTarget } from '../backups/targets.js'
+import { stackOf } from '../objects/index.js'
 import { backupLabels } from '../volumes/contract.js'
 import type { ServiceContext } from './context.js'
 import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
 import { at, checkLabels } from './labels.js'
 import { ADMIN_ONLY, type Finding, oneOf, type Rules, refused } from './rules.js'
-import { type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown, stackOf } from './scope.js'
+import { type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown } from './scope.js'
 
 const TARGET_LABEL = 'shoal.backup.target'
 const COMMAND_LABELS = ['shoal.backup.command', 'shoal.backup.restore-command']

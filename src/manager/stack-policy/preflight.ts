@@ -1,7 +1,8 @@
 import type { Caller } from '#proto'
+import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { requireStack } from './caller.js'
-import { StackScope, shown, stackOf } from './scope.js'
+import { StackScope, shown } from './scope.js'
 import {
   type ObjectViolation,
   objectText,

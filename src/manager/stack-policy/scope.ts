@@ -1,6 +1,6 @@
-import type { Annotations, Service, StackGrant } from '#proto'
-import { STACK_LABEL } from '../../common/index.js'
+import type { Service, StackGrant } from '#proto'
 import { printable } from '../../common/printable.js'
+import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type GrantKind, isGrantable, isNameGranted } from './grants.js'
 
@@ -13,9 +13,6 @@ export interface Denial {
   /** What would allow it; absent if only an admin may use it. */
   readonly grant?: StackGrant
 }
-
-export const stackOf = (spec: { readonly annotations: Annotations | null } | null | undefined): string =>
-  spec?.annotations?.labels[STACK_LABEL] ?? ''
 
 /** A user's text as part of a message. */
 export const shown = (text: string): string => printable(text, 200)

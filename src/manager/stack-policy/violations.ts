@@ -2,12 +2,13 @@
 import type { Annotations, Caller, ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '#proto'
 import { forbidden } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { mayDeploy } from './caller.js'
 import { allowCommand } from './grants.js'
 import { CONFIG, NETWORK, SECRET } from './object-fields.js'
 import { type Violation, violationsOf } from './rules.js'
-import { type StackKind, StackScope, shown, stackOf } from './scope.js'
+import { type StackKind, StackScope, shown } from './scope.js'
 import { serviceViolations } from './service-fields.js'
 
 /** How many settings a message lists. Its command allows all of them. */

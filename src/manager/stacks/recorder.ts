@@ -1,9 +1,9 @@
 import { type Service, StackCheckpoint, type StackCheckpointRequest } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { requireManagers } from '../objects/index.js'
+import { requireManagers, stackOf } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
-import { isRevised, type NewRevision, record, specsOf, stackOf, unrecordedAuthors } from './revisions.js'
+import { isRevised, type NewRevision, record, specsOf, unrecordedAuthors } from './revisions.js'
 
 /** Changes of different services are one revision until the stack has been unchanged for this long, in ms. */
 const QUIET_MS = 10_000
@@ -50,7 +50,10 @@ export class RevisionRecorder {
       this.#before = store.view()
     })
     // The previous leader may have left changes unrecorded, and older versions have recorded nothing.
-    const stacks = [...view.list('service').map(stackOf), ...view.list('stackRevision').map((r) => r.stack)]
+    const stacks = [
+      ...view.list('service').map((s) => stackOf(s.spec)),
+      ...view.list('stackRevision').map((r) => r.stack),
+    ]
     for (const stack of new Set(stacks)) {
       if (stack === '') continue
       this.#addAuthors(stack, unrecordedAuthors(view, stack))
@@ -100,7 +103,7 @@ export class RevisionRecorder {
         continue
       }
       const view = this.modules.store.view()
-      const isRemoved = !view.list('service').some((s) => stackOf(s) === stack && !s.pendingDelete)
+      const isRemoved = !view.list('service').some((s) => stackOf(s.spec) === stack && !s.pendingDelete)
       const isNewRevision = serviceIds.size === 0 || ids.some((id) => serviceIds.has(id))
       if (isRemoved) this.#recordLater(view, { stack, countsReplicas: false })
       // With the replica counts, since a rollback has to return to the size that the stack had.
@@ -166,7 +169,7 @@ export class RevisionRecorder {
 function revisedStacks(event: StoreEvent): string[] {
   if (event.kind !== 'service' || event.old?.pendingDelete) return []
   const { old, object } = event
-  const stacks = [...new Set([stackOf(old), stackOf(object)])].filter((stack) => stack !== '')
+  const stacks = [...new Set([stackOf(old?.spec), stackOf(object?.spec)])].filter((stack) => stack !== '')
   if (stacks.length === 0 || event.action !== 'update' || object.pendingDelete) return stacks
   return isRevised(old!.spec!, object.spec!) ? stacks : []
 }

@@ -1,13 +1,10 @@
 import { type Caller, type Service, ServiceSpec, StackRevision } from '#proto'
-import { newObjectId, STACK_LABEL } from '../../common/index.js'
-import { equal } from '../objects/index.js'
+import { newObjectId } from '../../common/index.js'
+import { equal, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
 /** How many revisions of a stack are kept. */
 const REVISIONS_MAX = 10
-
-/** The stack of a service; "" if it has none. */
-export const stackOf = (service: Service | null): string => service?.spec?.annotations?.labels[STACK_LABEL] ?? ''
 
 /** The oldest first. */
 export const revisionsOf = (view: ReadView, stack: string): StackRevision[] =>
@@ -17,7 +14,7 @@ export const revisionsOf = (view: ReadView, stack: string): StackRevision[] =>
 export function specsOf(view: ReadView, stack: string): ServiceSpec[] {
   return view
     .list('service')
-    .filter((s) => stackOf(s) === stack && !s.pendingDelete)
+    .filter((s) => stackOf(s.spec) === stack && !s.pendingDelete)
     .map((s) => storedSpec(s.spec!))
     .sort((a, b) => (a.annotations!.name < b.annotations!.name ? -1 : 1))
 }
@@ -47,7 +44,7 @@ export function withAuthor(next: Service, old: Service, caller: Caller | null): 
 export function unrecordedAuthors(view: ReadView, stack: string): string[] {
   const recorded = revisionsOf(view, stack).at(-1)?.services ?? []
   return view.list('service').flatMap((service) => {
-    if (service.author === '' || stackOf(service) !== stack) return []
+    if (service.author === '' || stackOf(service.spec) !== stack) return []
     const last = recorded.find((spec) => spec.annotations?.name === service.spec?.annotations?.name)
     const isChanged = service.pendingDelete ? last !== undefined : !last || isRevised(last, service.spec!)
     return isChanged ? [service.author] : []
