@@ -152,6 +152,8 @@ class NetworkRecord {
 export class NetworkState {
   readonly #networks = new Map<string, NetworkRecord>()
   readonly #nodes = new Map<string, Node['description']>()
+  /** The attachment tasks of standalone containers, by container id and task id. */
+  readonly #attachments = new Map<string, Map<string, Task>>()
   #loading = new LoadingVolumes()
   #availability = new TaskAvailability((task) => this.#loading.isLoading(task))
   #dirty = new Set<string>()
@@ -160,6 +162,7 @@ export class NetworkState {
   reset(view: ReadView, version: number): void {
     this.#networks.clear()
     this.#nodes.clear()
+    this.#attachments.clear()
     this.#loading = new LoadingVolumes()
     this.#availability = new TaskAvailability((task) => this.#loading.isLoading(task))
     for (const job of view.list('backupJob')) this.#loading.updateJob(job, false)
@@ -273,6 +276,21 @@ export class NetworkState {
     const others = this.#availability.updateTask(id, hasEndpoints(now) ? now : null)
     this.#endpoints(old, now)
     for (const task of others) this.#endpoints(task, task)
+    this.#attachment((now ?? old)!, hasEndpoints(now))
+  }
+
+  /**
+   * A container that starts again can get its new attachment before the old one is released. Both have its id as that of
+   * their endpoint, so the new endpoint has to be restored when the old one is removed.
+   */
+  #attachment(task: Task, isActive: boolean): void {
+    const containerId = task.spec?.attachment?.containerId
+    if (!containerId) return
+    const tasks = this.#attachments.get(containerId) ?? new Map<string, Task>()
+    if (isActive) tasks.set(task.id, task)
+    else if (tasks.delete(task.id)) for (const other of tasks.values()) this.#endpoints(other, other)
+    if (tasks.size > 0) this.#attachments.set(containerId, tasks)
+    else this.#attachments.delete(containerId)
   }
 
   #endpoints(old: Task | null, now: Task | null): void {

@@ -178,6 +178,34 @@ test("a task's host name is announced from its assignment until its shutdown", a
   t.deepEqual(announced()?.hostNames, [])
 })
 
+test('a container keeps its new endpoint when its previous attachment is released late', async (t) => {
+  const s = store()
+  const state = new NetworkState()
+  s.onCommit((commit) => {
+    for (const event of commit.events) state.handleEvent(event)
+  })
+  const net = network('n1')
+  const attachment = (address: string): Task =>
+    Task.create({
+      id: newObjectId(),
+      nodeId: 'a',
+      spec: TaskSpec.create({ attachment: NetworkAttachmentSpec.create({ containerId: 'c'.repeat(64) }) }),
+      networks: [NetworkAttachment.create({ network: net, addresses: [`${address}/24`] })],
+      status: TaskStatus.create({ state: TaskState.TASK_PENDING }),
+      desiredState: TaskState.TASK_RUNNING,
+    })
+  const [previous, current] = [attachment('10.0.0.2'), attachment('10.0.0.3')]
+  await s.update((tx) => tx.create('network', net))
+  for (const task of [previous, current]) await s.update((tx) => tx.create('task', task))
+  const addressesWithout = async (task: Task): Promise<string[]> => {
+    await s.update((tx) => tx.remove('task', task.id))
+    state.flush(s.version)
+    return state.full('n1')!.endpoints.map((e) => e.address)
+  }
+  t.deepEqual(await addressesWithout(previous), ['10.0.0.3'])
+  t.deepEqual(await addressesWithout(current), [])
+})
+
 test('property: deltas put on the first full state give the full state of now, for every network', async (t) => {
   for (let seed = 1; seed <= 6; seed++) {
     const rng = seededRng(seed)
