@@ -23,7 +23,7 @@ import { UserDirectory } from './directory.js'
 import { managerListeners } from './problems.js'
 import { findUser, newUser, updatedUser } from './users.js'
 
-export const ACCESS_FEATURE = 'users'
+const ACCESS_FEATURE = 'users'
 const DEFAULT_PORT = 2376
 const NAMES_MAX = 20
 const DNS_NAME = /^(?=.{1,253}$)(?![\d.]+$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/

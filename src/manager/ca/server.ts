@@ -15,7 +15,7 @@ import {
 import type { Peer } from '../../common/grpc/index.js'
 import { type Clock, conflict, forbidden, invalid, millisOf, newObjectId, unavailable } from '../../common/index.js'
 import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
-import { checkJoiningHost } from '../objects/index.js'
+import { checkJoiningHost, requireStoredFeatures } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
@@ -102,6 +102,7 @@ export class CertificateAuthority {
       // The token may have been replaced meanwhile.
       const now = tx.cluster()
       if (!now || roleOfToken(now, request.token) !== role) throw wrongToken()
+      if (role === NodeRole.MANAGER) requireStoredFeatures(tx, 'this node', request.features)
       const known = tx.get('node', nodeId)
       if (known) tx.update('node', { ...known, certificate: Buffer.from(certificate) })
       else tx.create('node', newNode(nodeId, role, request.availability, certificate, freeIngressIndex(tx)))

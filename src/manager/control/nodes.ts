@@ -4,7 +4,14 @@ import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../ca/index.js'
 import type { Admission } from '../feature/index.js'
 import { withConfirmedHostname } from '../node-reports/index.js'
-import { badSpec, checkPromotion, objectNotFound, refused } from '../objects/index.js'
+import {
+  badSpec,
+  checkPromotion,
+  hostnameOf,
+  objectNotFound,
+  refused,
+  requireStoredFeatures,
+} from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 
 /** A removed node's certificate is refused until a week after it has expired. */
@@ -49,6 +56,7 @@ export class NodeControl {
       }
       const isPromoted = node.spec?.desiredRole !== NodeRole.MANAGER && spec.desiredRole === NodeRole.MANAGER
       if (isPromoted) checkPromotion(node)
+      if (isPromoted && node.description) requireStoredFeatures(tx, hostnameOf(node), node.description.features)
       if (isPromoted) for (const admission of this.admissions) admission.validatePromotion?.(tx, node)
       const isDrained = spec.availability === NodeAvailability.DRAIN
       const before = node.spec?.availability === NodeAvailability.DRAIN ? node.spec.drainOrder : null

@@ -1,0 +1,42 @@
+// A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
+// exists, and this refuses such a manager once the feature is in use.
+import { versionNeededFor } from '../../common/features.js'
+import { conflict } from '../../common/index.js'
+import type { ReadView } from '../store/index.js'
+
+interface StoredFeature {
+  /** The name in `common/features.ts`. */
+  readonly feature: string
+  /** For the message. */
+  readonly what: string
+  readonly isInUse: (view: ReadView) => boolean
+}
+
+/**
+ * Only features that no version has whose join request lacks `features`: such a version may have any of the earlier ones.
+ * The audit log is left out, since every cluster has entries.
+ */
+const STORED_FEATURES: readonly StoredFeature[] = [
+  { feature: 'users', what: "the cluster's users", isInUse: (view) => Boolean(view.cluster()?.access) },
+  { feature: 'stack-policy', what: 'the grants of stacks', isInUse: (view) => view.list('stackAllowlist').length > 0 },
+  {
+    feature: 'maintenance',
+    what: 'the reboot schedule',
+    isInUse: (view) => Boolean(view.cluster()?.spec?.rebootSchedule),
+  },
+]
+
+/**
+ * Checks a node that is about to become a manager, by a join token or by promotion.
+ *
+ * @param node for the message: its host name, or "this node"
+ * @throws conflict `nodeTooOld`
+ */
+export function requireStoredFeatures(view: ReadView, node: string, features: readonly string[]): void {
+  const missing = STORED_FEATURES.find(({ feature, isInUse }) => !features.includes(feature) && isInUse(view))
+  if (!missing) return
+  throw conflict(
+    'nodeTooOld',
+    `${node} runs a version of Shoal that would drop ${missing.what} as a manager: upgrade it to ${versionNeededFor(missing.feature)} first`,
+  )
+}
