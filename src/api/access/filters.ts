@@ -72,7 +72,7 @@ export function network(json: NetworkJson, scope: Scope): object {
     return task !== null && scope.sees(scope.stackOfTask(task))
   }
   return {
-    ...json,
+    ...forRole(json, scope, stackIn(json.Labels)),
     Containers: where(json.Containers ?? {}, isOwnContainer),
     ...(json.Services && { Services: where(json.Services, (name) => scope.seesServiceNamed(name)) }),
   }
@@ -152,17 +152,38 @@ interface ProblemJson {
   readonly Subject: { readonly Type: string; readonly Name: string }
 }
 
-/** The swarm's other problems are about backup targets, alert receivers and the like. */
-const PUBLIC_SWARM_PROBLEMS = new Set(['quorum_lost', 'commits_failing', 'two_managers', 'gateway_missing'])
+/**
+ * The problems of the swarm and of nodes that every user sees. The swarm's others are about backup targets, alert
+ * receivers and the like. Those of nodes can name the services, volumes or domains of any stack.
+ */
+const PUBLIC_PROBLEMS = new Set([
+  'access_listener_failed',
+  'address_missing',
+  'commits_failing',
+  'data_path_broken',
+  'disk_nearly_full',
+  'disk_unwritable',
+  'gateway_isolation_missing',
+  'gateway_missing',
+  'gateway_node_unconfirmed',
+  'gateway_not_serving',
+  'ingress_subnet_unsupported',
+  'manager_address_changed',
+  'manager_unreachable',
+  'node_down',
+  'node_report_rejected',
+  'quorum_lost',
+  'two_managers',
+])
 
 function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
   let isVisibleVolume: ((name: string) => boolean) | undefined
   return list.filter(({ Kind, Subject: { Type, Name } }) => {
     switch (Type) {
       case 'swarm':
-        return PUBLIC_SWARM_PROBLEMS.has(Kind)
+        return PUBLIC_PROBLEMS.has(Kind)
       case 'node':
-        return true
+        return PUBLIC_PROBLEMS.has(Kind) || scope.sees(undefined)
       case 'service':
         return scope.seesServiceNamed(Name)
       case 'user':

@@ -2,6 +2,7 @@
 import { UserRole } from '#proto'
 import type { Filter } from './filters.js'
 import * as filters from './filters.js'
+import { redact } from './redact.js'
 import {
   containerInPath,
   objectInPath,
@@ -31,7 +32,8 @@ const FOR_VIEWERS: Rules = {
   'GET /_ping': {},
   'HEAD /_ping': {},
   'GET /version': {},
-  'GET /info': {},
+  // It has the options of the swarm's default log driver and external CAs.
+  'GET /info': { filter: redact },
   'GET /nodes': {},
   'GET /nodes/:id': {},
   'GET /shoal/whoami': {},

@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline'
 import test from 'ava'
 import * as filters from '../../../src/api/access/filters.js'
 import { redact } from '../../../src/api/access/redact.js'
+import { ROUTE_TABLE } from '../../../src/api/access/route-table.js'
 import { Scope } from '../../../src/api/access/scope.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { ManagerLab } from '../../manager/lab.js'
@@ -209,12 +210,41 @@ test('domains, volumes, backups, statistics and problems are filtered', (t) => {
   const Tasks = [{ ServiceID: ids.shop.service }, { ServiceID: ids.bank.service }]
   t.deepEqual(filters.stats({ Tasks }, scope), { Tasks: [Tasks[0]] })
   const problem = (Type: string, Name: string, Kind = 'k') => ({ Kind, Subject: { Type, Name } })
-  const visible = [problem('service', 'shop_web'), problem('node', 'm1'), problem('swarm', '', 'quorum_lost')]
+  const visible = [
+    problem('service', 'shop_web'),
+    problem('node', 'm1', 'node_down'),
+    problem('swarm', '', 'quorum_lost'),
+  ]
   const hidden = ['service', 'volume', 'domain', 'network', 'user', 'swarm'].map((type) => problem(type, 'bank_web'))
   t.deepEqual(filters.status({ Problems: [...visible, ...hidden], Services: [] }, scope), {
     Problems: visible,
     Services: [],
   })
+})
+
+test("problems of nodes that can name another stack's objects need all stacks", (t) => {
+  const kinds = ['backup_unconfirmed', 'node_rename_unconfirmed', 'reboot_required', 'gateway_outdated', 'a_new_kind']
+  const Problems = kinds.map((Kind) => ({ Kind, Subject: { Type: 'node', Name: 'w1' } }))
+  const ofShop = scopeOfShop()
+  const ofAll = new Scope({ ...ofShop.caller, stacks: ['*'] }, ofShop.view)
+  t.deepEqual(filters.status({ Problems, Services: [] }, ofShop), { Problems: [], Services: [] })
+  t.deepEqual(filters.status({ Problems, Services: [] }, ofAll), { Problems, Services: [] })
+  const broken = [{ Kind: 'data_path_broken', Subject: { Type: 'swarm', Name: '' } }]
+  t.deepEqual(filters.status({ Problems: broken, Services: [] }, ofShop), { Problems: broken, Services: [] })
+})
+
+test("a viewer gets no values of a network's options, or of the swarm's default log driver", async (t) => {
+  const Labels = { [STACK_LABEL]: 'shop' }
+  const Options = { token: 'hush' }
+  await api.root.ok('POST', '/networks/create', { Name: 'shop_options', Driver: 'overlay', Labels, Options })
+  for (const path of ['/networks', '/networks/shop_options']) {
+    t.regex(JSON.stringify(await deployer.ok('GET', path)), /"token":"hush"/, path)
+    t.regex(JSON.stringify(await viewer.ok('GET', path)), /"token":""/, path)
+  }
+  const info = (token: string): object => ({
+    Swarm: { Cluster: { Spec: { TaskDefaults: { LogDriver: { Name: 'splunk', Options: { token } } } } } },
+  })
+  t.deepEqual(ROUTE_TABLE.get('GET /info')!.filter?.(info('hush') as never, scopeOfShop()), info(''))
 })
 
 test('redaction keeps labels, whatever their names', (t) => {
