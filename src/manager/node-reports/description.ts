@@ -22,10 +22,11 @@ export function withDescription(view: ReadView, node: Node, reported: NodeDescri
       rejected.hostname = hostname
     }
     const { dataPathAddress } = description
-    const isProven = dataPathAddress === stored.dataPathAddress || dataPathAddress === address
-    // Sites behind different NATs use the same private addresses.
-    if (!isProven && !description.isBehindNat && isAddressTaken(view, node, dataPathAddress)) {
+    const wasChecked = dataPathAddress === stored.dataPathAddress && !hasPrivateAddress(view, stored)
+    const needsCheck = !wasChecked && dataPathAddress !== address && !hasPrivateAddress(view, description)
+    if (needsCheck && isAddressTaken(view, node, dataPathAddress)) {
       description.dataPathAddress = stored.dataPathAddress
+      description.isBehindNat = stored.isBehindNat
       rejected.conflictingFields.push('dataPathAddress')
     }
   }
@@ -38,8 +39,15 @@ export function withDescription(view: ReadView, node: Node, reported: NodeDescri
   return { ...node, description, rejected: nullIfEmpty(rejected) }
 }
 
-const isAddressTaken = (view: ReadView, { id }: Node, address: string): boolean =>
-  address !== '' && view.list('node').some((other) => other.id !== id && other.description?.dataPathAddress === address)
+/** Sites behind different NATs use the same private addresses. Only the WireGuard data path has such sites. */
+const hasPrivateAddress = (view: ReadView, { isBehindNat }: NodeDescription): boolean =>
+  isBehindNat && usesWireGuard(view.cluster())
+
+function isAddressTaken(view: ReadView, node: Node, address: string): boolean {
+  const hasIt = ({ id, description }: Node): boolean =>
+    id !== node.id && description?.dataPathAddress === address && !hasPrivateAddress(view, description)
+  return address !== '' && view.list('node').some(hasIt)
+}
 
 /** WireGuard identifies a peer by its key, so a second node with that key would replace the first on all others. */
 function isKeyTaken(view: ReadView, node: Node, keys: ReadonlySet<string>, address: string): boolean {

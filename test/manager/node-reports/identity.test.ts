@@ -1,6 +1,7 @@
 import test from 'ava'
 import {
   ContainerSpec,
+  DataPathMode,
   GatewaySpec,
   GatewayState,
   Placement,
@@ -60,11 +61,31 @@ test("a worker cannot take another node's address or key, unless it connects fro
   const c = await ReportingCluster.create(t)
   const own = c.node('w1').description!
   const { dataPathAddress, dataPathKeys } = c.node('w2').description!
-  await c.report('w1', { dataPathAddress, dataPathKeys })
+  await c.report('w1', { dataPathAddress, dataPathKeys }, own.dataPathAddress)
   t.deepEqual(c.node('w1').description, own)
   t.regex(c.problems('node_report_rejected')[0]!.cause, /dataPathAddress and dataPathKeys of another node/)
   await c.report('w1', { dataPathKeys: ['new'] }, dataPathAddress)
   t.like(c.node('w1'), { rejected: null, description: { dataPathAddress, dataPathKeys: ['new'] } })
+})
+
+test("a worker does not get another node's address by reporting that it is behind NAT", async (t) => {
+  const c = await ReportingCluster.create(t)
+  const own = c.node('w1').description!.dataPathAddress
+  const { dataPathAddress } = c.node('w2').description!
+  await c.report('w1', { dataPathAddress, isBehindNat: true })
+  t.like(c.node('w1').description, { dataPathAddress: own, isBehindNat: false })
+
+  const dataPath = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
+  await c.store.update((tx) => tx.update('cluster', { ...tx.cluster()!, dataPath }))
+  await c.report('w1', { dataPathAddress, isBehindNat: true })
+  t.like(c.node('w1'), { rejected: null, description: { dataPathAddress, isBehindNat: true } })
+  await c.report('w1', { isBehindNat: false })
+  t.like(c.node('w1'), { rejected: { conflictingFields: ['dataPathAddress'] }, description: { isBehindNat: true } })
+
+  // An address behind NAT does not keep another node from changing to it.
+  await c.report('w1', { dataPathAddress: '10.0.0.5', isBehindNat: true })
+  await c.report('w3', { dataPathAddress: '10.0.0.5' })
+  t.like(c.node('w3'), { rejected: null, description: { dataPathAddress: '10.0.0.5' } })
 })
 
 test('no worker becomes a gateway by what it reports, also not when another setting changes', async (t) => {
