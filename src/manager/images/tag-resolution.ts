@@ -5,8 +5,8 @@ import type { ReadView } from '../store/index.js'
 /** The node label by which an operator lets a worker's images count as a manager's do. Its value is `trusted`. */
 export const IMAGES_LABEL = 'shoal.images'
 
-const isTrusted = (node: Node | null): boolean =>
-  node !== null && (isManager(node) || node.spec?.annotations?.labels[IMAGES_LABEL] === 'trusted')
+const hasLabel = (node: Node): boolean => node.spec?.annotations?.labels[IMAGES_LABEL] === 'trusted'
+const isTrusted = (node: Node | null): boolean => node !== null && (isManager(node) || hasLabel(node))
 
 /** The image that nodes have under a name. */
 export interface ResolvedTag {
@@ -19,17 +19,17 @@ export interface ResolvedTag {
 
 /**
  * Decides which image a tag stands for, and so what other nodes run. Managers and trusted workers decide, and the asking
- * node for itself. Other workers' images are only a fallback after the registry, for names without a registry's host.
+ * node for itself. Other workers' images are only a fallback after the registry, and none once a node has the label.
  */
 export function resolveTag(
-  view: Pick<ReadView, 'get'>,
-  { nodeId, reference }: { readonly nodeId: string; readonly reference: string },
+  view: Pick<ReadView, 'get' | 'list'>,
+  { nodeId }: { readonly nodeId: string },
   answers: readonly NodeAnswer[],
 ): ResolvedTag | null {
   const trusted = latest(answers.filter((a) => a.nodeId === nodeId || isTrusted(view.get('node', a.nodeId))))
   if (trusted) return { digest: trusted.digest, isPublished: trusted.isPublished, isFallback: false }
   const best = latest(answers)
-  if (best === null || hasRegistryHost(reference)) return null
+  if (best === null || view.list('node').some(hasLabel)) return null
   const all = present(answers)
   // A node that has pulled the name knows that it is a registry's. No other worker overrules that.
   if (all.some((a) => a.isPublished) && all.some((a) => a.digest !== best.digest)) return null
@@ -42,7 +42,3 @@ export const latest = (answers: readonly NodeAnswer[]): ImageAnswer | null =>
 
 const present = (answers: readonly NodeAnswer[]): ImageAnswer[] =>
   answers.flatMap(({ answer }) => (answer && /^sha256:[0-9a-f]{64}$/.test(answer.digest) ? [answer] : []))
-
-/** Docker Hub's host does not count, since clients add it to short names or remove it. */
-const hasRegistryHost = (reference: string): boolean =>
-  /^([^/]*[.:][^/]*|localhost)\//.test(reference) && !/^(index\.)?docker\.io\//.test(reference)

@@ -96,8 +96,11 @@ test("a worker's image takes the place of neither a manager's nor a registry's",
     return [found.digest, found.isPublished]
   }
   has.set('b', { digest: NEW, createdMs: 9e15 })
-  t.deepEqual(await resolve('app'), [NEW, true], 'only if the registry fails')
-  for (const name of ['registry.test/app', 'localhost:5000/app']) t.deepEqual(await resolve(name), ['', false])
+  for (const name of ['app', 'registry.test/app'])
+    t.deepEqual(await resolve(name), [NEW, true], 'only if the registry fails')
+  const strict = cluster({}, ['m'])
+  strict.has.set('b', { digest: NEW })
+  t.is((await strict.find('m', 'app')).digest, '', 'and never once a node has the label')
   has.set('c', { digest: OLD, isPublished: true })
   t.deepEqual(await resolve('app'), ['', false], 'another worker has pulled the name')
   for (const isPublished of [true, false]) {
