@@ -14,6 +14,7 @@ const SINCE_0_2_0: readonly string[] = [
   'stack-policy',
   'audit',
   'maintenance',
+  'service-import',
   'backups',
   'backup-images',
   'backup-verify',

@@ -48,7 +48,7 @@ import type { StatusSource } from './problems/contract.js'
 export interface ControlApi {
   list(request: ListRequest): Promise<ListResponse>
   get(request: GetRequest): Promise<GetResponse>
-  create(request: CreateRequest, caller?: Caller | null): Promise<CreateResponse>
+  create(request: Pick<CreateRequest, 'spec'> & Partial<CreateRequest>, caller?: Caller | null): Promise<CreateResponse>
   update(request: UpdateRequest, caller?: Caller | null): Promise<UpdateResponse>
   remove(request: RemoveRequest, caller?: Caller | null): Promise<void>
   serviceStatuses(request: ServiceStatusRequest): Promise<ServiceStatusResponse>

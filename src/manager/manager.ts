@@ -64,6 +64,7 @@ import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
 import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
+import { requireManagers } from './objects/index.js'
 import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
@@ -660,7 +661,12 @@ class SwarmManager implements Manager {
     return {
       list: async (r) => at().list(r),
       get: async (r) => at().get(r),
-      create: async (r, caller) => at().create(checked(r), caller),
+      create: async (r, caller) => {
+        // An older leader would ignore these fields, and run the service.
+        if (r.dryRun || r.stopped || r.completed)
+          requireManagers(this.#store.view(), 'service-import', 'the import of a service')
+        return at().create(checked(r), caller)
+      },
       update: async (r, caller) => at().update(checked(r), caller),
       remove: async (r, caller) => at().remove(r, caller),
       serviceStatuses: async (r) => at().serviceStatuses(r),

@@ -364,6 +364,11 @@ export interface MigratedVolume {
   readonly engine: string
   /** The directory whose contents are copied; null for none, as with volumes that are mounted. */
   readonly data: string | null
+  /**
+   * `data` is a complete copy on disk, in a directory `.tmp-*` of the volume root. It is renamed instead of copied, and
+   * an existing volume of the name becomes a retired copy.
+   */
+  readonly isStaged?: boolean
   readonly signal?: AbortSignal
   readonly onBytes?: (bytes: number) => void
 }

@@ -219,6 +219,7 @@ const FOR_ADMINS: readonly string[] = [
   'DELETE /shoal/registries',
   'GET /shoal/registries',
   'POST /shoal/registries',
+  'POST /shoal/services/create',
   'POST /shoal/stacks/:name/grants',
   'GET /shoal/swarm/maintenance',
   'DELETE /shoal/swarm/reboot',

@@ -194,6 +194,7 @@ export function serviceJson(
           JobStatus: {
             JobIteration: { Index: s.jobStatus.jobIteration },
             ...(s.jobStatus.lastExecution ? { LastExecution: timeJson(s.jobStatus.lastExecution) } : {}),
+            ...(s.jobStatus.imported ? { Imported: true } : {}),
             ...runsJson(s.jobStatus),
           },
         }

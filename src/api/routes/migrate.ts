@@ -30,6 +30,8 @@ interface VolumeBody {
   Engine?: string
   /** A directory on this host. Without it there is nothing to copy. */
   Data?: string
+  /** `Data` is a copy in the volume root, which is renamed. */
+  Staged?: boolean
 }
 
 const VOLUME: Shape = {
@@ -41,6 +43,7 @@ const VOLUME: Shape = {
   IsAnonymous: 'boolean',
   Engine: 'string',
   Data: 'string',
+  Staged: 'boolean',
 }
 
 interface Inherited {
@@ -197,6 +200,7 @@ export function registerMigrate(app: FastifyInstance, m: ApiModules): void {
           isAnonymous: b.IsAnonymous ?? false,
           engine: b.Engine ?? '',
           data,
+          isStaged: b.Staged ?? false,
           signal,
           onBytes: (current) => onProgress({ status: 'Copying', id: name, progressDetail: { current } }),
         },

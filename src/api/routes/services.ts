@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { AnySpec, ObjectKind, type Service } from '#proto'
+import { AnySpec, CreateRequest, ObjectKind, type Service } from '#proto'
 import { forbidden, invalid, isKind } from '../../common/index.js'
 import { generateName } from '../../engine/index.js'
 import { object, unknownFields } from '../body.js'
@@ -82,6 +82,23 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     const image = await m.engine.images.get(spec.task?.container?.image ?? '').catch(() => null)
     const unnamed = imageVolumeWarnings(spec, Object.keys(image?.config.config?.Volumes ?? {}))
     return { ID: idOf(made.object), Warnings: warnings([...made.warnings, ...unnamed], body) }
+  })
+
+  /** For `migrate swarm`. A route of its own, since a daemon that ignored these parameters would start the service. */
+  app.post('/shoal/services/create', async (request, reply) => {
+    const q = request.query as Query
+    const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const made = await control().create(
+      CreateRequest.create({
+        spec: AnySpec.create({ service: withLabelSettings(serviceSpecFrom(body, auth(request)), null) }),
+        dryRun: bool(q, 'dryRun'),
+        stopped: bool(q, 'stopped'),
+        completed: bool(q, 'completed'),
+      }),
+      request.caller,
+    )
+    reply.code(made.object ? 201 : 200)
+    return { ID: made.object ? idOf(made.object) : '', Warnings: warnings(made.warnings, body) }
   })
 
   app.post<P>('/services/:id/update', async (request) => {

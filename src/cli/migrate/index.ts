@@ -3,6 +3,7 @@ import { withoutControls } from '../../common/printable.js'
 import type { Api, MigrateOptions, PreparedMigration, Step } from '../../migrate/index.js'
 import { type Cli, type Command, Exit, printList } from '../command.js'
 import { humanSize } from '../format/units.js'
+import { registerMigrateSwarm } from './swarm.js'
 
 interface Flags {
   readonly dryRun?: boolean
@@ -34,6 +35,7 @@ export function registerMigrate(parent: Command, cli: Cli): void {
     .option('--rename', 'migrate an object as NAME-docker if its name is in use')
     .option('--start', 'start the containers that dockerd would start, and their dependencies')
     .action((names: string[], f: Flags) => migrateDocker(cli, names, f))
+  registerMigrateSwarm(parent, cli)
 }
 
 function kinds(text: string): MigrateOptions['only'] {

@@ -75,6 +75,7 @@ export function stateOf(s: Service, upToDate: readonly Task[], isNew = true, out
 
   // A deploy does not run a scheduled job, so there is nothing to wait for.
   if (s.Spec.Schedule) return state('complete', of)
+  if (s.JobStatus?.Imported) return state('complete', of)
   if (s.Halt?.All) return state('stopped', 0, { of: 0 })
 
   const tasks = slots.flatMap((slot) => slot.tasks)

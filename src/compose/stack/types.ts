@@ -44,7 +44,8 @@ export interface Service {
   readonly UpdateStatus?: { readonly State?: string; readonly Message?: string }
   /** What `service stop` has stopped: everything, or these slots or node ids. Only Shoal's engines have it. */
   readonly Halt?: { readonly All: boolean; readonly Places: readonly string[] }
-  readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number } }
+  /** `Imported`: the job has completed in the cluster that it was imported from, and has no tasks. */
+  readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly Imported?: boolean }
 }
 
 /** A task as the Engine API lists it. */

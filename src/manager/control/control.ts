@@ -99,11 +99,17 @@ export class LeaderControl implements ControlApi {
     return GetResponse.create({ object: wrap(kind, only ?? lookUp(view, kind, request.reference)) })
   }
 
-  async create(request: CreateRequest, caller: Caller | null = null): Promise<CreateResponse> {
+  async create(
+    request: Pick<CreateRequest, 'spec'> & Partial<CreateRequest>,
+    caller: Caller | null = null,
+  ): Promise<CreateResponse> {
     const any = specOf(request.spec)
     switch (any.kind) {
-      case 'service':
-        return this.#createResponse('service', await this.#services.create(any.spec, caller))
+      case 'service': {
+        const created = await this.#services.create(any.spec, caller, request)
+        if (request.dryRun) return CreateResponse.create({ warnings: created.warnings })
+        return this.#createResponse('service', created)
+      }
       case 'network':
         return this.#createResponse('network', await this.#networks.create(any.spec, caller))
       case 'secret':

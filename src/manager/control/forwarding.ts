@@ -2,7 +2,7 @@ import {
   type AttachNetworkRequest,
   type Caller,
   Control,
-  type CreateRequest,
+  CreateRequest,
   type CreateResponse,
   Empty,
   type GetRequest,
@@ -45,7 +45,8 @@ export class ForwardingControl implements ControlApi {
   list = (request: ListRequest) => this.#read(Control.List, request, () => this.local.list(request))
   get = (request: GetRequest) => this.#read(Control.Get, request, () => this.local.get(request))
 
-  async create(request: CreateRequest, caller: Caller | null = null): Promise<CreateResponse> {
+  async create(given: Parameters<ControlApi['create']>[0], caller: Caller | null = null): Promise<CreateResponse> {
+    const request = CreateRequest.create(given)
     if (caller) return (await this.#callAsUser({ caller, create: request })).create!
     return this.#call(Control.Create, request, () => this.local.create(request))
   }

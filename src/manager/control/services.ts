@@ -1,7 +1,9 @@
 import {
   type Caller,
+  type CreateRequest,
   type CreateResponse,
   type Endpoint,
+  Halt,
   HostOptions,
   JobStatus,
   type OperateRequest,
@@ -61,25 +63,31 @@ export class ServiceControl {
   async create(
     given: ServiceSpec,
     caller: Caller | null = null,
+    options: Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'completed'>> = {},
   ): Promise<{ id: string; warnings: CreateResponse['warnings'] }> {
     checkServiceSpec(given, null, this.clock.now())
+    if (options.completed && !isJob(given.mode)) throw badSpec('only a job can be created as completed')
     const id = newObjectId()
-    const admissionWarnings = await this.store.update((tx) => {
-      const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
-      authorizeSpec(tx, caller, { kind: 'service', spec })
-      checkServiceLimits(tx, spec, null)
-      checkAgainstCluster(tx, spec, id)
-      const next = Service.create({
-        id,
-        spec,
-        author: caller?.user ?? '',
-        specVersion: Version.create(),
-        jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now()) : null,
+    const admissionWarnings = await this.store
+      .update((tx) => {
+        const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
+        authorizeSpec(tx, caller, { kind: 'service', spec })
+        checkServiceLimits(tx, spec, null)
+        checkAgainstCluster(tx, spec, id)
+        const next = Service.create({
+          id,
+          spec,
+          author: caller?.user ?? '',
+          specVersion: Version.create(),
+          jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now(), options.completed === true) : null,
+          halt: options.stopped ? Halt.create({ all: true }) : null,
+        })
+        const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
+        if (options.dryRun) throw new DryRun(admitted.warnings)
+        tx.create('service', admitted.service)
+        return admitted.warnings
       })
-      const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
-      tx.create('service', admitted.service)
-      return admitted.warnings
-    })
+      .catch(warningsOfDryRun)
     return { id, warnings: [...warningsFor(given, null), ...admissionWarnings, ...this.#featureWarnings(id)] }
   }
 
@@ -181,6 +189,18 @@ export class ServiceControl {
   }
 }
 
+/** Aborts the transaction of a dry run, since admissions may have written to it. */
+class DryRun extends Error {
+  constructor(readonly warnings: readonly string[]) {
+    super('dry run')
+  }
+}
+
+function warningsOfDryRun(caught: unknown): readonly string[] {
+  if (caught instanceof DryRun) return caught.warnings
+  throw caught
+}
+
 /** Whether `spec` only tries a failed update again. A rollback must then still return to what ran before that. */
 function retriesPausedUpdate({ spec: failed, updateStatus }: Service, spec: ServiceSpec): boolean {
   if (updateStatus?.state !== UpdateState.UPDATE_PAUSED || !failed?.task || !spec.task) return false
@@ -199,12 +219,12 @@ function warningsFor(given: ServiceSpec | null, stored: Service | null): string[
   ]
 }
 
-/** A job runs as soon as it is made, unless it has a schedule. */
-function firstIteration(view: ReadView, spec: ServiceSpec, nowMs: number): JobStatus {
+/** A job runs as soon as it is made, unless it has a schedule or has completed in another cluster. */
+function firstIteration(view: ReadView, spec: ServiceSpec, nowMs: number, imported: boolean): JobStatus {
   const { schedule } = spec
   return schedule
     ? JobStatus.create({ next: dueAfter(schedule, nowMs) })
-    : newIteration(view.list('node'), spec, 0, nowMs)
+    : { ...newIteration(view.list('node'), spec, 0, nowMs), imported }
 }
 
 /**

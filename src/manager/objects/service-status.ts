@@ -37,6 +37,8 @@ export function serviceStatus(counts: TaskCounts, service: Service): ServiceStat
     }
     if (job && state === TaskState.TASK_COMPLETE) completed += count
   }
+  if (service.jobStatus?.imported)
+    completed = mode?.replicatedJob?.totalCompletions ?? service.jobStatus.nodes?.ids.length ?? 0
   const isIdle = job && service.spec?.schedule != null && activeRun(service.jobStatus) === null
   const desired = isIdle
     ? 0

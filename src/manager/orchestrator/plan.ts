@@ -45,7 +45,7 @@ export function* planService(input: {
     const nodes = view.list('node')
     const plan = (): Steps<Outcome> => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft))
     if (service.spec?.schedule) yield* planSchedule(draft, nodes, plan)
-    else yield* plan()
+    else if (!service.jobStatus?.imported) yield* plan()
   }
   yield* planDuplicates(draft)
   yield* planPromotions(draft)

@@ -71,7 +71,7 @@ async function unsupportedObjects(root: DockerRoot): Promise<Skipped[]> {
     left.push({
       kind: 'swarm',
       name: 'services, secrets, configs',
-      reason: 'a docker swarm is not migrated: create one with "shoal swarm init" and redeploy its services',
+      reason: 'a docker swarm is not migrated by this command: see "shoal migrate swarm plan"',
     })
   const plugins = (await listIfExists(join(root.path, 'plugins'))).filter((n) => /^[0-9a-f]{64}$/.test(n))
   if (plugins.length > 0)

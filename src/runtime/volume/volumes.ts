@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
 import { mkdir, readdir, readFile, realpath, rename, rmdir, unlink, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
-import { isAbsolute, join } from 'node:path'
+import { basename, dirname, isAbsolute, join } from 'node:path'
 import {
   conflict,
   Emitter,
@@ -184,6 +184,7 @@ class Volumes implements VolumeService {
       throw invalid('badVolumeName', `create ${name}: a volume name has at most 255 characters and no dot in front`, {
         name,
       })
+    if (spec.inherited?.isStaged) await this.#retireForStaged(name, spec.inherited.data ?? '')
     return this.#locks.run(name, async () => {
       const existing = await this.#usable(name, spec.driver ? driver : null, spec.isHeld)
       if (existing && spec.inherited)
@@ -206,7 +207,9 @@ class Volumes implements VolumeService {
       await mkdir(driver === 'local' ? join(temporary, '_data') : temporary, { recursive: true, mode: 0o755 })
       try {
         const { inherited } = spec
-        if (inherited?.data) await copyTree(inherited.data, join(temporary, '_data'), { ...inherited, ...this.modules })
+        if (inherited?.data && inherited.isStaged) await rename(inherited.data, join(temporary, '_data'))
+        else if (inherited?.data)
+          await copyTree(inherited.data, join(temporary, '_data'), { ...inherited, ...this.modules })
         if (spec.isUnclaimed) await writeFile(join(temporary, UNCLAIMED), '')
         await writeSynced(join(temporary, 'volume.json'), stringifyWithChecksum(record))
         await syncDirectory(temporary)
@@ -222,6 +225,14 @@ class Volumes implements VolumeService {
       this.copies.changed.emit()
       return created
     })
+  }
+
+  /** Frees the name for a staged copy. No other directory may be renamed: it could be somebody's only copy. */
+  async #retireForStaged(name: string, data: string): Promise<void> {
+    if (!basename(data).startsWith('.tmp-') || (await realpath(dirname(data))) !== (await realpath(this.#root)))
+      throw invalid('notStaged', `create ${name}: "${data}" is not a directory .tmp-* in ${this.#root}`, { name })
+    if (this.#records.has(name) && !(await this.copies.retire(name)))
+      throw conflict('volumeInUse', `create ${name}: a container uses a volume of this name: stop it first`, { name })
   }
 
   async keep(name: string): Promise<void> {

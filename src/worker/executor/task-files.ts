@@ -6,8 +6,8 @@ import { type HostMounts, removeMount } from '../../engine/index.js'
 import type { Dependencies } from '../contract.js'
 import { payloadFor } from '../dependencies/index.js'
 
-/** mount(2): MS_NOSUID | MS_NODEV | MS_NOEXEC. */
-const MOUNT_FLAGS = 2 | 4 | 8
+/** Flags of mount(2). */
+const [MS_NOSUID, MS_NODEV, MS_NOEXEC] = [2, 4, 8]
 /** Extra tmpfs space for the file system itself, on top of one page for each file and its inode. */
 const SLACK_BYTES = 64 * 1024
 const SECRETS_DIR = '/run/secrets'
@@ -103,7 +103,9 @@ export class TaskFiles {
     await mkdir(dir, { recursive: true, mode: 0o700 })
     const bytes = files.reduce((sum, f) => sum + f.data.length + 8192, SLACK_BYTES)
     try {
-      await mountSecretTmpfs(this.calls, dir, `mode=0700,size=${bytes},nr_inodes=${files.length + 8}`)
+      // As in Docker, a config with the mode 0555 can be a container's entrypoint.
+      const allowsExec = files.some(({ mode }) => (mode & 0o111) !== 0)
+      await mountSecretTmpfs(this.calls, dir, `mode=0700,size=${bytes},nr_inodes=${files.length + 8}`, { allowsExec })
       const paths: string[] = []
       for (const [i, file] of files.entries()) {
         const path = join(dir, String(i))
@@ -147,8 +149,14 @@ export class TaskFiles {
 }
 
 /** Mounts a tmpfs for secrets. Swap is a disk too, so kernels from 6.4 on keep it in memory. */
-export async function mountSecretTmpfs(calls: MountCalls, target: string, data: string): Promise<void> {
-  const request = { source: 'tmpfs', target, type: 'tmpfs', flags: MOUNT_FLAGS }
+export async function mountSecretTmpfs(
+  calls: MountCalls,
+  target: string,
+  data: string,
+  { allowsExec = false } = {},
+): Promise<void> {
+  const flags = MS_NOSUID | MS_NODEV | (allowsExec ? 0 : MS_NOEXEC)
+  const request = { source: 'tmpfs', target, type: 'tmpfs', flags }
   try {
     await calls.mount({ ...request, data: `${data},noswap` })
   } catch (caught) {

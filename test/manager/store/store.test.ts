@@ -355,7 +355,14 @@ test('property: members agree with each other and with a map, whatever fails', a
                 tx.create(
                   'service',
                   service(name, {
-                    jobStatus: { jobIteration: 1, lastExecution: null, nodes: null, next: null, runs: [] },
+                    jobStatus: {
+                      jobIteration: 1,
+                      lastExecution: null,
+                      nodes: null,
+                      next: null,
+                      runs: [],
+                      imported: false,
+                    },
                   }),
                 )
               else if (remove) tx.remove('service', found.id)
@@ -363,6 +370,7 @@ test('property: members agree with each other and with a map, whatever fails', a
                 tx.update('service', {
                   ...found,
                   jobStatus: {
+                    imported: false,
                     jobIteration: found.jobStatus!.jobIteration + 1,
                     lastExecution: null,
                     nodes: null,

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# package.sh NAME: a package of Debian 12 that needs nothing but libc, for machines without a way to a mirror, as package-NAME.deb in the cache.
+# package.sh NAME: a package of Debian 12 without its dependencies, for machines without a way to a mirror, as package-NAME.deb in the cache.
 set -euo pipefail
 . "$(dirname "$0")/cache.sh"
 name=${1:?usage: package.sh NAME}

@@ -1,3 +1,6 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import test from 'ava'
 import {
   Config,
@@ -15,7 +18,7 @@ import {
 import { ShoalError } from '../../../src/common/index.js'
 import { DependencyStore } from '../../../src/worker/dependencies/index.js'
 import { containerBody } from '../../../src/worker/executor/container-config.js'
-import { filesOf } from '../../../src/worker/executor/task-files.js'
+import { filesOf, type MountCalls, TaskFiles } from '../../../src/worker/executor/task-files.js'
 
 const node = Node.create({ id: 'node1' })
 const target = (name: string, over: Partial<FileTarget> = {}): FileTarget =>
@@ -67,6 +70,21 @@ test('what no manager gave, and an owner that is no number, are errors that name
   )
   const named = withSpec({ secrets: [{ secretId: 's1', secretName: 'p', target: target('x', { uid: 'nginx' }) }] })
   t.regex(t.throws(() => filesOf(named.task, named.container, node, dependencies()))!.message, /UID "nginx"/)
+})
+
+test("a task's files can be executed only if one of them has such a mode", async (t) => {
+  const MS_NOEXEC = 8
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-task-files-'))
+  t.teardown(() => rmSync(dir, { recursive: true }))
+  const flags: number[] = []
+  const calls: MountCalls = {
+    mount: async (request) => void flags.push(request.flags & MS_NOEXEC),
+    umount: async () => {},
+  }
+  const file = { target: '/run.sh', data: Buffer.from('true'), uid: process.getuid!(), gid: process.getgid!() }
+  await new TaskFiles(dir, calls).write('task1', [{ ...file, mode: 0o444 }])
+  await new TaskFiles(dir, calls).write('task2', [{ ...file, mode: 0o555 }])
+  t.deepEqual(flags, [MS_NOEXEC, 0])
 })
 
 test('the container gets its files as read-only binds, and all of its security options', (t) => {

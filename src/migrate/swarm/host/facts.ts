@@ -1,0 +1,94 @@
+// Reads a host with its shell and the docker command, since `plan` installs nothing.
+import { isIP } from 'node:net'
+import { parseJson } from '../../files.js'
+import type { HostFacts } from '../contract.js'
+import type { Info, Volume } from '../objects.js'
+import { AGENT_PROTOCOL, DOCKER_SOCKET, SHOAL_SOCKET, STAGING_PREFIX } from '../options.js'
+
+const IMAGE_FORMAT = '[{{json .Id}},{{json .RepoTags}},{{json .RepoDigests}},{{json .Size}}]'
+const CONTAINER_FORMAT = '[{{json .Names}},{{json (.Label "com.docker.swarm.service.name")}},{{json .Mounts}}]'
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/
+
+/**
+ * The script, for root. It prints lines of a key and a value. A volume that cannot be inspected fails it, since the plan
+ * would leave out its data; images are removed all the time.
+ */
+export const factsScript = (volumes: readonly string[]): string => `
+set -e
+unset DOCKER_HOST DOCKER_CONTEXT DOCKER_TLS DOCKER_TLS_VERIFY SHOAL_HOST
+PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
+d() { docker -H unix://${DOCKER_SOCKET} "$@"; }
+s() { shoal -H unix://${SHOAL_SOCKET} "$@" 2>/dev/null; }
+show() { printf '%s\\n' "$2" | sed "/^$/d; s/^/$1 /"; }
+file() { [ ! -r "$2" ] || show "$1" "$(base64 <"$2" | tr -d '\\n')"; }
+out=$(d info --format '{{json .}}'); show docker "$out"
+root=$(d info --format '{{.DockerRootDir}}')
+file settings /etc/docker/daemon.json
+file state "$root/swarm/docker-state.json"
+names=$(d volume ls -q)
+[ -z "$names" ] || { out=$(d volume inspect --format '{{json .}}' $names); show volume "$out"; }
+for name in ${volumes.filter((name) => VOLUME_NAME.test(name)).join(' ')}; do
+  data=$root/volumes/$name/_data/
+  [ ! -d "$data" ] || show usage "$name $(du -skx "$data" 2>/dev/null | cut -f1) $(ls -Aq "$data" | head -n 1 | wc -l)"
+done
+show image "$(d image ls -q --no-trunc | sort -u | xargs -r docker -H unix://${DOCKER_SOCKET} image inspect --format '${IMAGE_FORMAT}' 2>/dev/null)"
+out=$(d ps --no-trunc --format '${CONTAINER_FORMAT}'); show container "$out"
+show unit "$(systemctl show --property FragmentPath --value docker.service 2>/dev/null)"
+show wg "$(command -v wg)"
+show agent "$(shoal migrate swarm agent --protocol 2>/dev/null)"
+if out=$(s info --format '{{json .}}'); then
+  show shoal "$out"
+  show shoalImage "$(s image ls -q --no-trunc)"
+  target=$(s info --format '{{.DockerRootDir}}')/volumes
+else
+  target=/var/lib/shoal
+fi
+while [ ! -d "$target" ]; do target=$(dirname "$target"); done
+show staged "$(du -sck "$target"/${STAGING_PREFIX}* 2>/dev/null | tail -n 1 | cut -f1)"
+show free "$(stat -f -c '%a %S' "$target")"
+`
+
+export function parseFacts(output: string): HostFacts {
+  const all = (key: string): string[] =>
+    output.split('\n').flatMap((line) => (line.startsWith(`${key} `) ? [line.slice(key.length + 1)] : []))
+  const objects = <T>(key: string): T[] => all(key).map((text) => JSON.parse(text) as T)
+  const file = (key: string, name: string): Record<string, unknown> => {
+    const data = Buffer.from(all(key)[0] ?? '', 'base64')
+    return data.toString().trim() === '' ? {} : parseJson(data, name)
+  }
+  const [docker] = objects<Info>('docker')
+  const [blocks, blockBytes] = all('free')[0]?.split(' ').map(Number) ?? []
+  if (!docker?.Swarm || !blockBytes) throw new Error('its answer is incomplete')
+  const state = file('state', 'docker-state.json')
+  const listenAddress = String(state.ListenAddr ?? '').replace(/^\[|\]?:\d+$/g, '')
+  return {
+    docker,
+    shoal: objects<Info>('shoal')[0] ?? null,
+    hasAgent: all('agent')[0] === AGENT_PROTOCOL,
+    hasWireGuard: all('wg').length > 0,
+    unitFile: all('unit')[0] ?? '',
+    settings: file('settings', '/etc/docker/daemon.json'),
+    listenAddress: isIP(listenAddress) ? listenAddress : '',
+    dataPathAddress: String(state.DataPathAddr ?? ''),
+    // What an interrupted switch has staged is removed before it is copied again.
+    freeBytes: blocks! * blockBytes + Number(all('staged')[0] ?? 0) * 1024,
+    volumes: objects<Volume>('volume'),
+    usage: Object.fromEntries(
+      all('usage').map((line) => {
+        const [name, kib, entries] = line.split(' ')
+        return [name, { bytes: Number(kib) * 1024, isEmpty: entries === '0' }]
+      }),
+    ),
+    images: objects<[string, string[] | null, string[] | null, number]>('image').map(([id, tags, digests, bytes]) => ({
+      id,
+      names: [id, ...(tags ?? []), ...(digests ?? [])],
+      bytes,
+    })),
+    shoalImageIds: all('shoalImage'),
+    containers: objects<[string, string, string]>('container').map(([name, service, mounts]) => ({
+      name,
+      service,
+      mounts: mounts.split(','),
+    })),
+  }
+}

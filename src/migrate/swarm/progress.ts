@@ -1,0 +1,133 @@
+import { mkdir } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { parseWithChecksum, stringifyWithChecksum } from '../../common/checksummed-json.js'
+import { replaceFile, syncDirectory } from '../../common/durable-file.js'
+import { invalid } from '../../common/errors.js'
+import { readIfExists } from '../files.js'
+import type { MigrationModules, NodeAddress, Ports } from './contract.js'
+import type { Port, ServiceSpec } from './objects.js'
+
+export const PROGRESS_FORMAT = 1
+
+/**
+ * A phase is saved before its first change, and all of its changes are idempotent.
+ *
+ *     preparing ─> prepared ─> draining ─> copying ─> starting ─> switched
+ *         └───────────┴───────────┴───────────┴──────────┴───────────┴─> reverting ─> restoring ─> reverted
+ *
+ * Shoal's tasks run only from `starting` to `reverting`, and Docker's units are masked for all of that time. Volumes are
+ * copied to Shoal only in `copying`, and back only in `reverting`.
+ */
+export type Phase =
+  | 'preparing'
+  | 'prepared'
+  | 'draining'
+  | 'copying'
+  | 'starting'
+  | 'switched'
+  | 'reverting'
+  | 'restoring'
+  | 'reverted'
+
+export interface NodeRecord extends NodeAddress {
+  readonly isManager: boolean
+  /** In Docker's swarm, before the switch. */
+  readonly availability: string
+  readonly dockerRoot: string
+}
+
+export interface Endpoint {
+  readonly address: string
+  readonly port: number
+}
+
+/** How a service is created in Shoal. */
+export interface ImportedService {
+  /** With Shoal's IDs. */
+  readonly spec: ServiceSpec
+  readonly state: 'running' | 'completed' | 'stopped'
+  /** Constraints that the service has until its first tasks run. */
+  readonly pins: readonly string[]
+  /** The ports that Docker has chosen. They are in the spec for the same time. */
+  readonly assignedPorts: readonly Port[]
+}
+
+/** A service as it was in Docker just before the switch. */
+export interface ServiceRecord {
+  readonly dockerId: string
+  readonly name: string
+  readonly runningTasks: number
+  /** Its published TCP ports that answered. */
+  readonly endpoints: readonly Endpoint[]
+  readonly stopGraceMs: number
+  /** Constraints that it has in Docker from the switch to the revert. */
+  readonly pins: readonly string[]
+  /** The value of ForceUpdate that starts its tasks again; null if its restart policy does. */
+  readonly forceUpdate: number | null
+  /** Null if it is skipped. */
+  readonly imported: ImportedService | null
+}
+
+export interface VolumeRecord {
+  readonly name: string
+  /** Docker's IDs of the nodes on which it is copied. */
+  readonly nodeIds: readonly string[]
+  readonly home: string | null
+}
+
+export interface SwitchRecord {
+  readonly id: string
+  readonly startedMs: number
+  readonly isAutolocked: boolean
+  /** By Docker's node ID. */
+  readonly shoalNodeIds: Readonly<Record<string, string>>
+  readonly services: readonly ServiceRecord[]
+  readonly volumes: readonly VolumeRecord[]
+  /** A digest of each service, secret and config in Shoal when the switch ended, by kind and name. */
+  readonly digests?: Readonly<Record<string, string>>
+}
+
+/** The progress file. It has no values of secrets and no keys. */
+export interface Progress {
+  readonly format: number
+  readonly phase: Phase
+  readonly dockerClusterId: string
+  readonly ports: Ports
+  readonly nodes: readonly NodeRecord[]
+  /** By kind and name: which version of Docker's object was created in Shoal. */
+  readonly imported: Readonly<Record<string, string>>
+  /** From the phase `draining` on. */
+  readonly switch?: SwitchRecord
+  /** From the phase `reverting` on. `data` is null if Shoal's tasks never ran; `volumes` are copied back. */
+  readonly revert?: { readonly data: 'copy' | 'old' | null; readonly volumes: readonly VolumeRecord[] }
+  /** In a revert before any switch: the IDs and host names of Shoal's nodes, which no manager lists once they leave. */
+  readonly shoalMembers?: readonly (readonly [string, string])[]
+}
+
+/** The progress of a migration whose switch has begun. */
+export type Switching = Progress & { readonly switch: SwitchRecord }
+
+export function progressFile(path: string): MigrationModules['progress'] {
+  return {
+    async load() {
+      const data = await readIfExists(path)
+      if (data === null) return null
+      let progress: Progress
+      try {
+        progress = parseWithChecksum<Progress>(data)
+      } catch (caught) {
+        throw invalid(
+          'damagedRecord',
+          `${path} is damaged (${(caught as Error).message}): see "Go back by hand" in docs/manual/from-docker.md`,
+        )
+      }
+      if (progress.format !== PROGRESS_FORMAT)
+        throw invalid('newerFormat', `${path} has format ${progress.format}: use the version of Shoal that wrote it`)
+      return progress
+    },
+    async save(progress) {
+      if (await mkdir(dirname(path), { recursive: true, mode: 0o700 })) await syncDirectory(dirname(dirname(path)))
+      await replaceFile(path, stringifyWithChecksum(progress))
+    },
+  }
+}
