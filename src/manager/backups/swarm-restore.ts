@@ -5,6 +5,7 @@ import { seedRaftState } from '../../raft/index.js'
 import { withUsersDisabled } from '../access/index.js'
 import { newNode, newSigningRequest, readIdentity, signer, signLeaf, timestamp } from '../ca/index.js'
 import type { NodeIdentity } from '../contract.js'
+import { withMaintenanceCancelled } from '../maintenance/index.js'
 import { withoutStaleRun } from './jobs.js'
 import type { Backup } from './swarm-backup-file.js'
 import { withoutPendingVerification } from './verifications.js'
@@ -45,7 +46,7 @@ export async function restoreManager(
   const { clock, rng, logger } = modules
   const { manifest } = backup
   const index = manifest.index + INDEX_GAP
-  const state = StoreSnapshot.decode(backup.state)
+  const state = withMaintenanceCancelled(StoreSnapshot.decode(backup.state))
   const cluster = state.clusters[0]
   if (!cluster)
     throw invalid('backupEmpty', 'the backup holds no cluster: it was made before its first manager was ready')
