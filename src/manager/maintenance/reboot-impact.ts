@@ -1,6 +1,6 @@
 import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder } from '#proto'
 import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
-import { isGlobal, isJob, isManager } from '../objects/index.js'
+import { holdsNode, isGlobal, isJob, isManager, isWanted } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
@@ -37,19 +37,21 @@ export class RebootImpacts {
     const placed: [NodeInfo, Task][] = []
     for (const task of view.tasksOfNode(node.id)) {
       const service = view.get('service', task.serviceId)
-      if (!service || isJob(service) || !isRunning(view, task)) continue
+      if (!service || isJob(service) || !isWanted(task) || !holdsNode(task)) continue
       const stop = (reason: string): void => void stopped.add(`service ${service.spec?.annotations?.name} (${reason})`)
       const runsElsewhere = (): boolean =>
         view.tasksOfService(service.id).some((other) => other.nodeId !== node.id && isRunning(view, other))
       if (isGlobal(service)) {
-        if (!runsElsewhere()) stop('it runs on no other node')
+        if (isRunning(view, task) && !runsElsewhere()) stop('it runs on no other node')
         continue
       }
+      // Also of a task that is starting or restarting: a drain would separate it from its data.
       const data = localDataOf(task)
       if (data !== null) {
         stop(data)
         continue
       }
+      if (!isRunning(view, task)) continue
       const target = this.#findTarget(task)
       if (target) {
         target.updateTask({ ...task, nodeId: target.node.id })
@@ -95,7 +97,8 @@ function localDataOf(task: Task): string | null {
     if (type === MountType.BIND && !readonly && !source.endsWith('.sock')) return `it writes to ${source} on this node`
     const isLocal =
       ['', 'local'].includes(volumeDriver?.name ?? '') && !REMOTE_TYPES.test(volumeDriver?.options.type ?? '')
-    if (type === MountType.VOLUME && isLocal) return `its volume ${source || target} is on this node`
+    if (type === MountType.VOLUME && isLocal)
+      return source ? `its volume ${source} is on this node` : `it loses the data of its anonymous volume ${target}`
   }
   return null
 }

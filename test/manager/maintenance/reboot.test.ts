@@ -248,3 +248,18 @@ test('a schedule needs managers that keep it', async (t) => {
     message: '--reboot-schedule needs Shoal 0.2.0 or later on all managers: upgrade or demote m2',
   })
 })
+
+test('a database that is still starting is not drained, and the loss of an anonymous volume is named', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  c.behaviours.set('nginx', { ...RUNS, startMs: DAY_MS })
+  await c.createService('db', {
+    task: { ...mounting({ type: MountType.VOLUME, source: 'data' }), placement: onlyOn('w1') },
+  })
+  await c.createService('cache', { task: { ...mounting({ type: MountType.VOLUME }), placement: onlyOn('w2') } })
+  t.deepEqual(await notes(c, reboot({ allowDowntime: true })), {
+    w1: 'stops service db (its volume data is on this node)',
+    w2: 'stops service cache (it loses the data of its anonymous volume /data)',
+  })
+  t.is(await c.run(reboot()), COMPLETED)
+  t.deepEqual(c.actions, [])
+})
