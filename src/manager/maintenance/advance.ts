@@ -13,7 +13,7 @@ import { nextDue, parseScheduleText } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
-import { clusterBlockers, servicesOn, summary } from './readiness.js'
+import { clusterBlockers, hasDataPath, servicesOn, summary } from './readiness.js'
 import { advanceDrain, advanceReboot, beginDrain } from './reboot-steps.js'
 import {
   advanceDownloads,
@@ -77,7 +77,11 @@ function beginNextStep(draft: MaintenanceDraft): void {
   const rank = (step: MaintenanceStep): number => rankOf(draft.node(step.nodeId)!, kind) * 2 + Number(step.isManual)
   const step = steps.filter((s) => s.phase < StepPhase.STEP_DONE).reduce((a, b) => (rank(b) < rank(a) ? b : a))
   const node = draft.node(step.nodeId)!
-  draft.updateStep(step, { services: servicesOn(view, node.id), wasServingGateway: isServing(view, node) })
+  draft.updateStep(step, {
+    services: servicesOn(view, node.id),
+    wasServingGateway: isServing(view, node),
+    hadDataPath: hasDataPath(node),
+  })
   if (kind === MaintenanceKind.KIND_REBOOT) beginDrain(draft, step, node)
   else beginInstallation(draft, step)
 }

@@ -40,6 +40,12 @@ export function whyNotReady(node: Node): string | null {
   return null
 }
 
+/** Whether the node has set up its data path, and its probes reach another node if it sends any. */
+export function hasDataPath({ description }: Node): boolean {
+  const status = description?.networkStatus
+  return !!status?.answersProbes && !status.reachesNoPeer
+}
+
 /** Why no node should be interrupted now. */
 export function clusterBlockers(view: ReadView): string[] {
   const blockers: string[] = []

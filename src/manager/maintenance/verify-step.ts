@@ -3,7 +3,7 @@ import { type MaintenanceResult, type MaintenanceStep, type Node, StepPhase } fr
 import { gatewayError, isGatewayNode } from '../gateway/gateway-nodes.js'
 import type { MaintenanceDraft } from './draft.js'
 import { PHASE_TIMEOUT_MS, STABLE_MS } from './options.js'
-import { degradedServices, summary, versionOf, whyNotReady } from './readiness.js'
+import { degradedServices, hasDataPath, summary, versionOf, whyNotReady } from './readiness.js'
 
 /** The node's answer to its present request; null if it has given none. */
 export function resultOf({ maintenanceRequest, description }: Node): MaintenanceResult | null {
@@ -34,6 +34,9 @@ function whyNotRecovered({ view }: MaintenanceDraft, step: MaintenanceStep, node
   if (notReady) return notReady
   if (step.toVersion !== '' && versionOf(node) !== step.toVersion)
     return `node ${step.hostname} runs ${versionOf(node)} instead of ${step.toVersion}`
+  // A drained node has no task that would show this.
+  if (step.hadDataPath && !hasDataPath(node))
+    return `node ${step.hostname} exchanges no overlay traffic (see shoal network doctor)`
   if (step.wasServingGateway && isGatewayNode(view, node) && gatewayError(view, node) !== '')
     return `the gateway of node ${step.hostname} does not serve`
   return summary(degradedServices(view, step.services)) || null

@@ -6,6 +6,7 @@ import {
   Mount,
   MountType,
   NodeAvailability,
+  NodeNetworkStatus,
   OperationState,
   Placement,
   ResourceRequirements,
@@ -263,3 +264,20 @@ test('a database that is still starting is not drained, and the loss of an anony
   t.is(await c.run(reboot()), COMPLETED)
   t.deepEqual(c.actions, [])
 })
+
+for (const after of [{ reachesNoPeer: true }, { answersProbes: false }])
+  test(`a node that returns with ${JSON.stringify(after)} pauses the reboot, unless it had no data path before`, async (t) => {
+    const c = await MaintenanceCluster.of('w1', 'w2', 'w3')
+    const report = (id: string, fields: Partial<NodeNetworkStatus>): Promise<void> =>
+      c.changeNode(id, ({ description }) => ({
+        description: { ...description!, networkStatus: NodeNetworkStatus.create({ answersProbes: true, ...fields }) },
+      }))
+    await report('w1', after)
+    await report('w2', {})
+    await c.api.start(reboot())
+    await c.until(() => c.did('reboot').includes('w2'))
+    await report('w2', after)
+    t.is(await c.finish(), PAUSED)
+    t.regex(c.operation.message, /node w2 exchanges no overlay traffic/)
+    t.deepEqual(c.did('reboot'), ['w1', 'w2'])
+  })
