@@ -80,6 +80,8 @@ export class MaintenanceDraft {
 
   fail(step: MaintenanceStep, reason: string): void {
     this.endStep(step, StepPhase.STEP_FAILED)
+    // They have to recover before the operation is resumed.
+    this.updateStep(step, { services: step.services })
     this.end(OperationState.OPERATION_PAUSED, `node ${step.hostname}: ${reason}`)
   }
 

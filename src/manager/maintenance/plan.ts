@@ -19,6 +19,7 @@ import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
 import { clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
+import { whyDegraded } from './verify-step.js'
 
 interface Steps {
   readonly steps: MaintenanceStep[]
@@ -37,6 +38,7 @@ export function planOperation(view: ReadView, request: StartMaintenanceRequest):
     blockers: [
       ...oldManagers(view, request),
       ...otherOperation(view, operation),
+      ...unresolvedFailure(view, operation),
       ...blockers,
       ...(hasWork && runningOperation(view) === null ? clusterBlockers(view) : []),
     ],
@@ -124,11 +126,12 @@ const isLockedAtStart = (view: ReadView, node: Node): boolean =>
 
 function planReboot(view: ReadView, request: StartMaintenanceRequest): Steps {
   const named = new Set(request.nodes.map((reference) => lookUp(view, 'node', reference)))
-  const rebooted = rebootedBeforePause(view)
+  const rebooted = rebootedBeforePause(view, request)
   const impacts = new RebootImpacts(view)
   const steps = inOrder(named.size > 0 ? [...named] : view.list('node'), request.kind).flatMap((node) => {
     const reported = node.description?.maintenance
-    if (rebooted.has(node.id)) return [stepOf(node, { phase: StepPhase.STEP_DONE, note: 'rebooted before the pause' })]
+    if (rebooted.has(node.id) && !reported?.rebootRequiredMs)
+      return [stepOf(node, { phase: StepPhase.STEP_DONE, note: 'rebooted before the pause' })]
     // A node that cannot reboot itself does not know whether it has to.
     if (request.ifRequired && reported?.rebootUnsupported === '' && reported.rebootRequiredMs === 0) return []
     const { isSkipped, note } = assessReboot(view, node, impacts.of(node), request)
@@ -154,10 +157,12 @@ export function assessReboot(
 }
 
 /** The nodes that a paused reboot does not repeat when it is resumed. */
-function rebootedBeforePause(view: ReadView): ReadonlySet<string> {
+function rebootedBeforePause(view: ReadView, request: StartMaintenanceRequest): ReadonlySet<string> {
   const operation = view.cluster()?.maintenance?.operation
   if (operation?.kind !== MaintenanceKind.KIND_REBOOT || operation.state !== OperationState.OPERATION_PAUSED)
     return new Set()
+  // Another command that names nodes is a new request for them.
+  if (request.nodes.length > 0 && commandOf(view, request) !== operation.command) return new Set()
   const hasRebooted = ({ nodeId, bootId, phase }: MaintenanceStep): boolean =>
     phase === StepPhase.STEP_DONE ||
     (bootId !== '' && view.get('node', nodeId)?.description?.maintenance?.bootId !== bootId)
@@ -200,7 +205,7 @@ function otherOperation(view: ReadView, wanted: MaintenanceOperation): string[] 
   const present = view.cluster()?.maintenance?.operation
   if (!present) return []
   const isReboot = present.kind === MaintenanceKind.KIND_REBOOT
-  const cancel = `shoal swarm ${isReboot ? 'reboot' : 'upgrade'} --cancel`
+  const cancel = cancelCommandOf(present)
   if (present.state === OperationState.OPERATION_RUNNING && present.isCancelRequested)
     return [`"${present.command}" stops after its current node: wait until it has`]
   if (present.state === OperationState.OPERATION_RUNNING && present.command !== wanted.command)
@@ -209,3 +214,18 @@ function otherOperation(view: ReadView, wanted: MaintenanceOperation): string[] 
     return [`"${present.command}" is paused: run it again, or run ${cancel}`]
   return []
 }
+
+/** The new plan leaves out a node that has the version or has rebooted, even if that is what has broken its services. */
+function unresolvedFailure(view: ReadView, { kind, version }: MaintenanceOperation): string[] {
+  const present = view.cluster()?.maintenance?.operation
+  if (present?.state !== OperationState.OPERATION_PAUSED || present.kind !== kind || present.version !== version)
+    return []
+  return present.steps.flatMap((step) => {
+    const node = view.get('node', step.nodeId)
+    const reason = node && step.phase === StepPhase.STEP_FAILED ? whyDegraded(view, step, node) : null
+    return reason ? [`${reason}: correct that, or run ${cancelCommandOf(present)} and begin again`] : []
+  })
+}
+
+const cancelCommandOf = ({ kind }: MaintenanceOperation): string =>
+  `shoal swarm ${kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'} --cancel`

@@ -1,6 +1,7 @@
 // The parts that the steps of upgrades and reboots have in common. Pure.
 import { type MaintenanceResult, type MaintenanceStep, type Node, StepPhase } from '#proto'
 import { gatewayError, isGatewayNode } from '../gateway/gateway-nodes.js'
+import type { ReadView } from '../store/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { PHASE_TIMEOUT_MS, STABLE_MS } from './options.js'
 import { degradedServices, hasDataPath, summary, versionOf, whyNotReady } from './readiness.js'
@@ -34,6 +35,11 @@ function whyNotRecovered({ view }: MaintenanceDraft, step: MaintenanceStep, node
   if (notReady) return notReady
   if (step.toVersion !== '' && versionOf(node) !== step.toVersion)
     return `node ${step.hostname} runs ${versionOf(node)} instead of ${step.toVersion}`
+  return whyDegraded(view, step, node)
+}
+
+/** What worked before the step, and does not now. */
+export function whyDegraded(view: ReadView, step: MaintenanceStep, node: Node): string | null {
   // A drained node has no task that would show this.
   if (step.hadDataPath && !hasDataPath(node))
     return `node ${step.hostname} exchanges no overlay traffic (see shoal network doctor)`

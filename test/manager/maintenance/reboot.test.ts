@@ -281,3 +281,13 @@ for (const after of [{ reachesNoPeer: true }, { answersProbes: false }])
     t.regex(c.operation.message, /node w2 exchanges no overlay traffic/)
     t.deepEqual(c.did('reboot'), ['w1', 'w2'])
   })
+
+test('during a pause, a node that is named or requires another reboot does not count as rebooted', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  c.failures.set('reboot w2', 'systemctl failed')
+  t.is(await c.run(reboot()), PAUSED)
+  t.deepEqual(await notes(c), { w1: 'rebooted before the pause', w2: '' })
+  t.deepEqual(await notes(c, reboot({ nodes: ['w1'] })), { w1: '' })
+  await c.reportMaintenance('w1', { rebootRequiredMs: c.clock.now() })
+  t.deepEqual(await notes(c, reboot({ ifRequired: true })), { w1: '' })
+})

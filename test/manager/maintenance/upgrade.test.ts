@@ -170,7 +170,13 @@ test('a service that does not recover on the upgraded node pauses the upgrade', 
   await c.report(c.running(web).find((task) => task.nodeId === 'm1')!.id, TaskState.TASK_FAILED)
   t.is(await c.finish(), PAUSED)
   t.regex(c.operation.message, /service web runs 1 of 2 tasks/)
+  await t.throwsAsync(c.api.start(NEXT), { message: /^service web runs 1 of 2 tasks: .*upgrade --cancel/ })
+  t.deepEqual((await c.api.plan(ROLLBACK)).blockers, [])
+  t.deepEqual((await c.api.plan(upgradeTo('0.2.2'))).blockers, [])
   t.deepEqual(c.did('install'), ['m1'])
+  c.behaviours.set('nginx', RUNS)
+  await c.until(() => c.running(web).length === 2)
+  t.is(await c.run(NEXT), COMPLETED)
 })
 
 test('a volume move, or a node that is still installing, prevents an upgrade', async (t) => {
