@@ -37,8 +37,11 @@ const ACTIVE_PHASES: Readonly<Partial<Record<StepPhase, Advance>>> = {
 
 export function advance(draft: MaintenanceDraft, newId: () => string): void {
   const { operation, unfinalized } = draft.state
+  const isRollbackPaused =
+    operation?.kind === MaintenanceKind.KIND_ROLLBACK && operation.state === OperationState.OPERATION_PAUSED
   if (operation?.state === OperationState.OPERATION_RUNNING) advanceOperation(draft)
-  else if (unfinalized?.finalizeMs && draft.nowMs >= unfinalized.finalizeMs) draft.setUnfinalized(null)
+  else if (!isRollbackPaused && unfinalized?.finalizeMs && draft.nowMs >= unfinalized.finalizeMs)
+    draft.setUnfinalized(null)
   advanceSchedule(draft, newId)
 }
 

@@ -109,7 +109,9 @@ function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): Steps 
 }
 
 function installStep(view: ReadView, node: Node, toVersion: string): MaintenanceStep {
-  const unsupported = whyUnsupported(node, 'upgradeUnsupported')
+  // The daemon of 0.1.0 does not tell the installation that it is ready, so the node would undo it.
+  const unsupported =
+    toVersion === '0.1.0' ? 'a node cannot return to 0.1.0 by itself' : whyUnsupported(node, 'upgradeUnsupported')
   if (unsupported !== '')
     return stepOf(node, { toVersion, isManual: true, note: `${unsupported}: install ${toVersion} on it by hand` })
   const note = isLockedAtStart(view, node) ? 'autolock: run shoal swarm unlock on it when its daemon has restarted' : ''

@@ -262,3 +262,28 @@ test('a node that is removed meanwhile is skipped', async (t) => {
   t.is(await c.finish(), COMPLETED)
   t.is(c.operation.steps[1]!.phase, StepPhase.STEP_SKIPPED)
 })
+
+test('an upgrade is not finalized while its rollback is paused', async (t) => {
+  const c = await MaintenanceCluster.of('m1')
+  await c.run(NEXT)
+  c.failures.set('download m1', 'the disk is full')
+  t.is(await c.run(ROLLBACK), PAUSED)
+  await c.stop()
+  await c.clock.advance(8 * DAY_MS)
+  await c.changeLeader()
+  await c.clock.advance(MINUTE_MS)
+  c.failures.clear()
+  t.is(await c.run(ROLLBACK), COMPLETED)
+  t.deepEqual(c.versions(), ['0.2.0'])
+})
+
+test('a worker that was upgraded from 0.1.0 by hand is also rolled back by hand', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await c.makeOld('w1')
+  await c.api.start(NEXT)
+  await c.until(() => c.operation.steps[1]!.phase === StepPhase.STEP_MANUAL)
+  const maintenance = NodeMaintenance.create({ version: '0.2.1' })
+  await c.changeNode('w1', ({ description }) => ({ description: { ...description!, maintenance } }))
+  t.is(await c.finish(), COMPLETED)
+  t.like((await c.api.plan(ROLLBACK)).operation.steps[0], { hostname: 'w1', toVersion: '0.1.0', isManual: true })
+})
