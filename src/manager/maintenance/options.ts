@@ -24,3 +24,5 @@ export const POLL_MS = { running: 1000, idle: 30_000 } as const
 export const NODE_TEXT_MAX = 600
 /** How many nodes or services a message names. */
 export const NAMES_MAX = 5
+/** For the boot id that a node reports, in characters. The kernel's has 36. */
+export const BOOT_ID_LENGTH_MAX = 64

@@ -17,7 +17,7 @@ import { hasFeature, hostnameOf, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
-import { clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
+import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
 import { whyDegraded } from './verify-step.js'
 
@@ -165,9 +165,10 @@ function rebootedBeforePause(view: ReadView, request: StartMaintenanceRequest): 
     return new Set()
   // Another command that names nodes is a new request for them.
   if (request.nodes.length > 0 && commandOf(view, request) !== operation.command) return new Set()
-  const hasRebooted = ({ nodeId, bootId, phase }: MaintenanceStep): boolean =>
-    phase === StepPhase.STEP_DONE ||
-    (bootId !== '' && view.get('node', nodeId)?.description?.maintenance?.bootId !== bootId)
+  const hasRebooted = ({ nodeId, bootId, phase }: MaintenanceStep): boolean => {
+    const node = view.get('node', nodeId)
+    return phase === StepPhase.STEP_DONE || (bootId !== '' && node !== null && bootIdOf(node) !== bootId)
+  }
   return new Set(operation.steps.filter(hasRebooted).map((step) => step.nodeId))
 }
 

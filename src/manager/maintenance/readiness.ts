@@ -13,13 +13,17 @@ import {
   stateOf,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { NAMES_MAX, NODE_TEXT_MAX } from './options.js'
+import { BOOT_ID_LENGTH_MAX, NAMES_MAX, NODE_TEXT_MAX } from './options.js'
 
 /** The version of the node's daemon; "" if it is unknown. Before 0.2.0 it is only in the engine's version. */
 export function versionOf({ description }: Node): string {
   const version = description?.maintenance?.version ?? description?.engineVersion.split('+shoal')[1] ?? ''
   return isShoalVersion(version) ? version : ''
 }
+
+/** Truncated, since it is copied into the cluster's object. */
+export const bootIdOf = ({ description }: Node): string =>
+  description?.maintenance?.bootId.slice(0, BOOT_ID_LENGTH_MAX) ?? ''
 
 /** A text that a node has reported, for a message. */
 export const nodeText = (text: string): string => printable(text, NODE_TEXT_MAX)

@@ -3,7 +3,7 @@ import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, S
 import { holdsNode, isDrained, isWanted } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { assessReboot } from './plan.js'
-import { nodeText, summary, whyNotReady } from './readiness.js'
+import { bootIdOf, nodeText, summary, whyNotReady } from './readiness.js'
 import { RebootImpacts } from './reboot-impact.js'
 import { resultOf, waitOrFail } from './verify-step.js'
 
@@ -16,7 +16,7 @@ export function beginDrain(draft: MaintenanceDraft, step: MaintenanceStep, node:
     draft.endStep(step, StepPhase.STEP_SKIPPED, note)
     return
   }
-  draft.enter(step, StepPhase.STEP_DRAINING, { note, bootId: node.description!.maintenance!.bootId })
+  draft.enter(step, StepPhase.STEP_DRAINING, { note, bootId: bootIdOf(node) })
   if (isDrained(node)) return
   // A drain would take the tasks that have to stay away from their data.
   if (impact.keepsTasks) draft.setAvailability(step, NodeAvailability.PAUSE, null)
@@ -59,7 +59,7 @@ function whyNoReboot({ view, operation }: MaintenanceDraft, node: Node): string 
 
 export function advanceReboot(draft: MaintenanceDraft, step: MaintenanceStep, node: Node): void {
   const result = resultOf(node)
-  const hasRebooted = node.description?.maintenance?.bootId !== step.bootId
+  const hasRebooted = bootIdOf(node) !== step.bootId
   if (result !== null && result.error !== '') draft.fail(step, nodeText(result.error))
   else if (result === null || !hasRebooted || whyNotReady(node) !== null) {
     const failure = whyNotReady(node) ? 'it has not returned. Check the host and its shoald' : 'it has not rebooted'

@@ -291,3 +291,10 @@ test('during a pause, a node that is named or requires another reboot does not c
   await c.reportMaintenance('w1', { rebootRequiredMs: c.clock.now() })
   t.deepEqual(await notes(c, reboot({ ifRequired: true })), { w1: '' })
 })
+
+test('a boot id as large as a description may be does not stop the reboot', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  await c.reportMaintenance('w1', { bootId: 'b'.repeat(1_000_000) })
+  t.is(await c.run(reboot()), COMPLETED)
+  t.is(c.operation.steps[0]!.bootId.length, 64)
+})
