@@ -13,7 +13,7 @@ import { nextDue, parseScheduleText } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
-import { clusterBlockers, servicesOn, summary } from './readiness.js'
+import { clusterBlockers, hasDataPath, servicesOn, summary } from './readiness.js'
 import { advanceDrain, advanceReboot, beginDrain } from './reboot-steps.js'
 import {
   advanceDownloads,
@@ -37,8 +37,11 @@ const ACTIVE_PHASES: Readonly<Partial<Record<StepPhase, Advance>>> = {
 
 export function advance(draft: MaintenanceDraft, newId: () => string): void {
   const { operation, unfinalized } = draft.state
+  const isRollbackPaused =
+    operation?.kind === MaintenanceKind.KIND_ROLLBACK && operation.state === OperationState.OPERATION_PAUSED
   if (operation?.state === OperationState.OPERATION_RUNNING) advanceOperation(draft)
-  else if (unfinalized?.finalizeMs && draft.nowMs >= unfinalized.finalizeMs) draft.setUnfinalized(null)
+  else if (!isRollbackPaused && unfinalized?.finalizeMs && draft.nowMs >= unfinalized.finalizeMs)
+    draft.setUnfinalized(null)
   advanceSchedule(draft, newId)
 }
 
@@ -77,7 +80,11 @@ function beginNextStep(draft: MaintenanceDraft): void {
   const rank = (step: MaintenanceStep): number => rankOf(draft.node(step.nodeId)!, kind) * 2 + Number(step.isManual)
   const step = steps.filter((s) => s.phase < StepPhase.STEP_DONE).reduce((a, b) => (rank(b) < rank(a) ? b : a))
   const node = draft.node(step.nodeId)!
-  draft.updateStep(step, { services: servicesOn(view, node.id), wasServingGateway: isServing(view, node) })
+  draft.updateStep(step, {
+    services: servicesOn(view, node.id),
+    wasServingGateway: isServing(view, node),
+    hadDataPath: hasDataPath(node),
+  })
   if (kind === MaintenanceKind.KIND_REBOOT) beginDrain(draft, step, node)
   else beginInstallation(draft, step)
 }

@@ -170,7 +170,13 @@ test('a service that does not recover on the upgraded node pauses the upgrade', 
   await c.report(c.running(web).find((task) => task.nodeId === 'm1')!.id, TaskState.TASK_FAILED)
   t.is(await c.finish(), PAUSED)
   t.regex(c.operation.message, /service web runs 1 of 2 tasks/)
+  await t.throwsAsync(c.api.start(NEXT), { message: /^service web runs 1 of 2 tasks: .*upgrade --cancel/ })
+  t.deepEqual((await c.api.plan(ROLLBACK)).blockers, [])
+  t.deepEqual((await c.api.plan(upgradeTo('0.2.2'))).blockers, [])
   t.deepEqual(c.did('install'), ['m1'])
+  c.behaviours.set('nginx', RUNS)
+  await c.until(() => c.running(web).length === 2)
+  t.is(await c.run(NEXT), COMPLETED)
 })
 
 test('a volume move, or a node that is still installing, prevents an upgrade', async (t) => {
@@ -255,4 +261,29 @@ test('a node that is removed meanwhile is skipped', async (t) => {
   await c.store.update((tx) => tx.remove('node', 'w1'))
   t.is(await c.finish(), COMPLETED)
   t.is(c.operation.steps[1]!.phase, StepPhase.STEP_SKIPPED)
+})
+
+test('an upgrade is not finalized while its rollback is paused', async (t) => {
+  const c = await MaintenanceCluster.of('m1')
+  await c.run(NEXT)
+  c.failures.set('download m1', 'the disk is full')
+  t.is(await c.run(ROLLBACK), PAUSED)
+  await c.stop()
+  await c.clock.advance(8 * DAY_MS)
+  await c.changeLeader()
+  await c.clock.advance(MINUTE_MS)
+  c.failures.clear()
+  t.is(await c.run(ROLLBACK), COMPLETED)
+  t.deepEqual(c.versions(), ['0.2.0'])
+})
+
+test('a worker that was upgraded from 0.1.0 by hand is also rolled back by hand', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await c.makeOld('w1')
+  await c.api.start(NEXT)
+  await c.until(() => c.operation.steps[1]!.phase === StepPhase.STEP_MANUAL)
+  const maintenance = NodeMaintenance.create({ version: '0.2.1' })
+  await c.changeNode('w1', ({ description }) => ({ description: { ...description!, maintenance } }))
+  t.is(await c.finish(), COMPLETED)
+  t.like((await c.api.plan(ROLLBACK)).operation.steps[0], { hostname: 'w1', toVersion: '0.1.0', isManual: true })
 })
