@@ -201,6 +201,8 @@ export interface NetworkProblem {
   readonly network: string
   /** The host name of the node at the other end; "" if the problem concerns only this node. */
   readonly peer: string
+  /** That node's id, if it is unreachable: host names are not unique. Nodes of earlier versions do not send it. */
+  readonly peerId?: string
   readonly cause: string
   /** What the operator can do about it. */
   readonly remedy: string

@@ -24,12 +24,10 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
   // A node does not learn that a network which it could not set up has been removed.
   const networks = await control.list({ kind: ObjectKind.KIND_NETWORK, filters: [] })
   const names = new Set(networks.objects.map((o) => o.network?.spec?.annotations?.name))
+  const isPeerUp = peerIsUpAmong(objects.flatMap(({ node }) => node ?? []))
   // A node that is down has a line of its own, and not one for each node that does not reach it.
-  const up = new Set(
-    objects.filter((o) => o.node?.status?.state !== NodeState.NODE_DOWN).map((o) => o.node?.description?.hostname),
-  )
   const isCurrent = (f: NetworkProblem): boolean =>
-    f.kind === 'setup' ? names.has(f.network) : f.kind !== 'unreachable' || up.has(f.peer)
+    f.kind === 'setup' ? names.has(f.network) : f.kind !== 'unreachable' || isPeerUp(f)
   const reports = new Map<string, readonly NetworkProblem[]>()
   const warnings = new Map<string, string>()
   const end = new AbortController()
@@ -61,10 +59,19 @@ async function examine(m: ApiModules, ids: readonly string[], repair: boolean): 
   )
 }
 
-function unreachableFault(node: Node, warning: string | undefined): NetworkProblem {
+/** A host that has left and joined again is two nodes of one name, so the peer's id decides where a problem has it. */
+export function peerIsUpAmong(nodes: readonly Node[]): (problem: NetworkProblem) => boolean {
+  const up = nodes.filter((n) => n.status?.state !== NodeState.NODE_DOWN)
+  const ids = new Set(up.map((n) => n.id))
+  const hostnames = new Set(up.map((n) => n.description?.hostname))
+  return ({ peer, peerId }) => (peerId ? ids.has(peerId) : hostnames.has(peer))
+}
+
+/** Why a node has sent no report. */
+export function unreachableFault(node: Node, warning: string | undefined): NetworkProblem {
   const fault = { kind: 'unreachable', network: '', peer: '' } as const
   if (node.status?.state === NodeState.NODE_DOWN)
-    return { ...fault, cause: 'the node is down', remedy: 'start it, or remove it: shoal node rm --force NODE' }
+    return { ...fault, cause: 'the node is down', remedy: `start it, or remove it: shoal node rm ${node.id}` }
   return warning
     ? { ...fault, cause: warning, remedy: 'see whether shoald runs there: journalctl -u shoald' }
     : {

@@ -79,9 +79,8 @@ async function checkPath(
   const unreachable = found.filter((f) => f.bytes === 0).map((f) => f.n)
   if (unreachable.length > 0) {
     const network = unreachable.length < networks.length ? unreachable.map((n) => n.record.name).join(', ') : ''
-    return [
-      problem({ kind: 'unreachable', network, peer: peer.hostname, ...(await diagnoseUnreachable(unreachable, peer)) }),
-    ]
+    const { cause, remedy } = await diagnoseUnreachable(unreachable, peer)
+    return [problem({ kind: 'unreachable', network, peer: peer.hostname, peerId: peer.nodeId, cause, remedy })]
   }
   return found.flatMap(({ n, bytes }) => (bytes === null || bytes >= n.packetMtu ? [] : mtuProblem(n, peer, bytes)))
 }

@@ -53,7 +53,7 @@ export class Doctor {
   }
 }
 
-const keyOf = (f: NetworkProblem): string => `${f.kind} ${f.network} ${f.peer}`
+const keyOf = (f: NetworkProblem): string => `${f.kind} ${f.network} ${f.peerId ?? f.peer}`
 
 /** Drops problems that are only symptoms of another problem on this node. Pure. */
 export function rootCauses(faults: readonly NetworkProblem[]): readonly NetworkProblem[] {

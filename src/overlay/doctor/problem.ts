@@ -4,7 +4,7 @@ import type { NetworkProblem } from '../contract.js'
 export const REPAIR_HINT = 'shoal network doctor --repair fixes it'
 
 export const problem = (
-  f: Pick<NetworkProblem, 'kind' | 'cause' | 'remedy'> & Partial<Pick<NetworkProblem, 'network' | 'peer'>>,
+  f: Pick<NetworkProblem, 'kind' | 'cause' | 'remedy'> & Partial<Pick<NetworkProblem, 'network' | 'peer' | 'peerId'>>,
 ): NetworkProblem => ({ network: '', peer: '', ...f })
 
 /** "a, b and 3 more". */
