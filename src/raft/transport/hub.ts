@@ -181,7 +181,7 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
     } catch (e) {
       throw unavailable(
         'joinerUnreachable',
-        `node ${caller.nodeId} does not answer at ${address}: ${ShoalError.from(e).message}; check its advertise address and firewall`,
+        `node ${caller.nodeId} does not answer at ${address}: ${ShoalError.from(e).message}; check its advertise address and firewall. A host behind NAT can only be a worker`,
         { address },
         { cause: e },
       )
