@@ -60,10 +60,15 @@ export class Tunnels {
   #lastError = ''
   #isUp = false
 
-  /** `onSlotChange`: called when the active slot changes. */
+  /**
+   * @param onSlotChange called when the active slot changes
+   * @param isSlotFixed whether the cluster can have no node of an earlier version. One port is used then, so that a
+   * blocked one shows at once and not at the next change.
+   */
   constructor(
     private readonly ctx: OverlayContext,
     private readonly onSlotChange: () => Promise<void>,
+    private readonly isSlotFixed: () => boolean,
   ) {
     this.#configurator = new WireGuardConfigurator(ctx.options.runDir)
   }
@@ -83,7 +88,7 @@ export class Tunnels {
   }
 
   get slot(): Slot {
-    return slotAt(this.ctx.clock.now())
+    return this.isSlotFixed() ? 0 : slotAt(this.ctx.clock.now())
   }
 
   /** The public keys by slot, for the other nodes; empty if this host cannot encrypt. */
@@ -138,7 +143,7 @@ export class Tunnels {
       ])
     }
     this.#appliedConfig = wanted
-    if (this.#wanted) this.#scheduleSlotChange()
+    if (this.#wanted && !this.isSlotFixed()) this.#scheduleSlotChange()
   }
 
   /** Creates the tunnels again if an interface is gone, or the last attempt has failed. */

@@ -97,7 +97,11 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     private readonly local: LocalNetworkProvider,
     private readonly mesh: IngressMesh,
   ) {
-    this.tunnels = new Tunnels(ctx, () => this.#reconcileAll())
+    this.tunnels = new Tunnels(
+      ctx,
+      () => this.#reconcileAll(),
+      () => this.#membership.usesWireGuard,
+    )
     this.#store = new NetworkStore(join(ctx.options.root, 'cluster'), ctx.log)
     this.#membership = new Membership(ctx)
     this.#provisioner = new SandboxProvisioner(ctx, {

@@ -208,9 +208,12 @@ const WIREGUARD = { mode: DataPathMode.DATA_PATH_WIREGUARD, mtu: 1400 }
 run(
   'with the WireGuard data path, a plain network uses the tunnels, also after a restart without managers',
   async (t) => {
-    const { a, b, clock, distributeKeys } = await cluster(t, { dataPath: WIREGUARD })
-    const tunnel = tunnelAddress(b.index, slotAt(clock.now()))
-    t.is(a.destination, tunnel)
+    const { a, b, nextHour, distributeKeys } = await cluster(t, { dataPath: WIREGUARD })
+    const tunnel = tunnelAddress(b.index, 0)
+    for (let hour = 0; hour < 13; hour++) {
+      t.is(a.destination, tunnel, 'the port does not change with the time of day')
+      await nextHour()
+    }
     t.deepEqual([...a.links.values()], [1340, 1340])
     await distributeKeys(null) // as a manager that was downgraded does
     a.destination = ''
