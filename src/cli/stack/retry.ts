@@ -10,16 +10,21 @@ type OnWait = (why: string) => void
 
 const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
 
-/**
- * Retries a call while it fails with one of these statuses. Tasks take time to stop, and hold their resources until
- * then.
- */
-async function retryOnStatus<T>(act: () => Promise<T>, statuses: readonly number[], onWait: OnWait): Promise<T> {
+type Failure = Error & { readonly status?: number }
+
+const isNameTaken = ({ status }: Failure): boolean => status === 409
+
+/** Status 403 is also that of a user without the right, for whom waiting changes nothing. */
+const isInUse = ({ status, message }: Failure): boolean =>
+  status === 400 || status === 409 || (status === 403 && /active endpoints|in use/.test(message))
+
+/** Retries a call while its failure is temporary. Tasks take time to stop, and hold their resources until then. */
+async function retry<T>(act: () => Promise<T>, isTemporary: (e: Failure) => boolean, onWait: OnWait): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await act()
     } catch (e) {
-      if (!statuses.includes((e as { status?: number }).status ?? 0) || attempt === ATTEMPTS) throw e
+      if (!isTemporary(e as Failure) || attempt === ATTEMPTS) throw e
       if (attempt === NOTICE_ATTEMPTS) onWait((e as Error).message)
       await pause()
     }
@@ -33,14 +38,14 @@ export const createService = (
   headers: Record<string, string>,
   onWait: OnWait,
 ): Promise<{ ID: string; Warnings?: string[] | null }> =>
-  retryOnStatus(() => api.post('/services/create', { body: spec, headers }), [409], onWait)
+  retry(() => api.post('/services/create', { body: spec, headers }), isNameTaken, onWait)
 
 /** Removes a network, secret, config or service. Waits until a network is no longer listed. */
 export async function remove(api: Api, path: string, onWait: OnWait): Promise<void> {
   const ignoreNotFound = (e: unknown): void => {
     if ((e as { status?: number }).status !== 404) throw e
   }
-  await retryOnStatus(() => api.delete(path).then(() => {}, ignoreNotFound), [400, 403, 409], onWait)
+  await retry(() => api.delete(path).then(() => {}, ignoreNotFound), isInUse, onWait)
   if (!path.startsWith('/networks/')) return
   const reference = decodeURIComponent(path.slice('/networks/'.length))
   // dockerd and older versions of Shoal list a removed network until its last task on this host has stopped.
