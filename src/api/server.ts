@@ -143,11 +143,6 @@ export async function createApi(modules: ApiModules): Promise<Api> {
           `client version ${v} is too old. Minimum supported API version is ${MIN_API_VERSION}, please upgrade your client to a newer version`,
         )
       }
-      if (!atLeast(API_VERSION, v))
-        throw invalid(
-          'versionTooNew',
-          `client version ${v} is too new. Maximum supported API version is ${API_VERSION}`,
-        )
       request.apiVersion = v
       request.hasVersionInPath = true
     }
@@ -165,6 +160,14 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   })
   const connections = new Connections(modules)
   guardAccess(app, modules, connections)
+  // After authentication: docker does not negotiate a version if its ping is refused, and would report only this error.
+  app.addHook('onRequest', async ({ apiVersion }) => {
+    if (!atLeast(API_VERSION, apiVersion))
+      throw invalid(
+        'versionTooNew',
+        `client version ${apiVersion} is too new. Maximum supported API version is ${API_VERSION}`,
+      )
+  })
   const tunnelServer = new TunnelServer(modules)
   tunnelServer.guard(app)
   guardRoutes(app, modules.authorizers)

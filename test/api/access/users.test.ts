@@ -107,6 +107,14 @@ test.serial('a removed name that is used again does not admit the old key', asyn
   t.regex(await refusal(old), /^401/)
 })
 
+test.serial('a client that is newer than the daemon is told why its user is refused', async (t) => {
+  const client = await leader.withKey('/shoal/users', viewerOf('dan'))
+  t.regex((await client.call('GET', '/v1.99/services')).text, /client version 1.99 is too new/)
+  await leader.root.ok('DELETE', '/shoal/users/dan')
+  t.regex(await refusal(client), /^401/)
+  t.regex((await client.call('GET', '/v1.99/services')).text, /this certificate was revoked/)
+})
+
 test.serial('a bound connection cannot change its user, and an unknown user is refused', async (t) => {
   await leader.root.ok('POST', '/shoal/users', { Name: 'boss', Role: 'admin' })
   await follower.as('boss').ok('GET', '/shoal/users')
