@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import type { Socket } from 'node:net'
@@ -296,23 +297,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
         : createServer(options)
       if (tls) rejectPlaintextRequests(server)
       server.on('request', handler!)
-      server.on('upgrade', (req: UpgradedMessage, stream: Duplex, head: Buffer) => {
-        const { socket } = req
-        // Node.js has removed its own listener. A client that goes away before its response must not end the daemon.
-        stream.on('error', () => socket.destroy())
-        readUpgradeBody(req, { stream, head, bytesMax: MAX_JSON_BYTES }).then(
-          (body) => {
-            req.upgradeBody = body
-            req.isUpgraded = true
-            const res = new ServerResponse(req)
-            res.shouldKeepAlive = false
-            res.assignSocket(socket)
-            res.once('finish', () => socket.end())
-            handler!(req, res)
-          },
-          () => socket.destroy(),
-        )
-      })
+      serveUpgrades(server, handler!)
       server.on('clientError', rejectMalformedRequest)
       server.on('connection', (socket: Socket) => {
         sockets.add(socket)
@@ -337,6 +322,30 @@ export async function createApi(modules: ApiModules): Promise<Api> {
     },
   }
   return api
+}
+
+/** Passes requests for an upgrade to the handler, like any other request. */
+function serveUpgrades(server: Server, handler: (req: IncomingMessage, res: ServerResponse) => void): void {
+  const lastResponses = new WeakMap<Socket, ServerResponse>()
+  server.on('request', (req, res) => lastResponses.set(req.socket, res))
+  const serve = async (req: UpgradedMessage, stream: Duplex, head: Buffer): Promise<void> => {
+    const { socket } = req
+    req.upgradeBody = await readUpgradeBody(req, { stream, head, bytesMax: MAX_JSON_BYTES })
+    req.isUpgraded = true
+    // A client can have read the previous response, or not wait for it, while that still owns the socket.
+    const previous = lastResponses.get(socket)
+    if (previous && !previous.closed) await once(previous, 'close')
+    const res = new ServerResponse(req)
+    res.shouldKeepAlive = false
+    res.assignSocket(socket)
+    res.once('finish', () => socket.end())
+    handler(req, res)
+  }
+  server.on('upgrade', (req: UpgradedMessage, stream: Duplex, head: Buffer) => {
+    // Node.js has removed its own listener. A client that goes away before its response must not end the daemon.
+    stream.on('error', () => req.socket.destroy())
+    serve(req, stream, head).catch(() => req.socket.destroy())
+  })
 }
 
 /** Before API 1.24, errors were plain text. */

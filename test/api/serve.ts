@@ -45,6 +45,7 @@ export async function listen(
       endpoints: () => [],
       subnetConflicts: () => [],
       fastPathStatus: () => 'enabled',
+      dataPath: () => null,
       requireDriver: async () => {},
       ...parts.networks,
     },
