@@ -36,6 +36,8 @@ interface Route {
 interface StagedCopy {
   readonly path: string
   readonly tree: TreeCopy
+  /** The device and inode of the directory that the sender has open. */
+  readonly sourceId: string
 }
 
 const DISCARDED = '.discarded'
@@ -73,11 +75,16 @@ export class VolumeCopier {
   }
 
   async #begin({ source, stagingPrefix }: Route): Promise<StagedCopy> {
+    const { dev, ino } = await stat(source, { bigint: true })
+    const sourceId = `${dev}:${ino}`
     let copy = this.#copies.get(stagingPrefix)
-    if (copy === undefined) {
+    // The volume may have been created again, or restored by a rename, since the first copy.
+    if (copy?.sourceId !== sourceId) {
+      await copy?.tree.abort()
       await discardStaged(stagingPrefix)
       const path = await mkdtemp(stagingPrefix)
-      copy = { path, tree: new TreeCopy(this.modules.clock, { tool: this.modules.layerTool, from: source, to: path }) }
+      const tree = new TreeCopy(this.modules.clock, { tool: this.modules.layerTool, from: source, to: path })
+      copy = { path, tree, sourceId }
       this.#copies.set(stagingPrefix, copy)
     }
     return copy

@@ -1,0 +1,42 @@
+// The operations of `migrate swarm` on one host that need no daemon.
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { systemClock as clock } from '../../src/common/clock.js'
+import { EngineApi } from '../../src/migrate/swarm/engine-api.js'
+import { VolumeCopier } from '../../src/migrate/swarm/host/volumes.js'
+
+function directory(t: ExecutionContext): string {
+  const path = mkdtempSync(join(tmpdir(), 'shoal-swarm-host-'))
+  t.teardown(() => rmSync(path, { recursive: true }))
+  return path
+}
+
+test('a volume whose directory was replaced after the first copy gets the new data', async (t) => {
+  const dockerRoot = directory(t)
+  const Mountpoint = join(directory(t), '_data')
+  const create = (file: string): void => {
+    mkdirSync(Mountpoint)
+    writeFileSync(join(Mountpoint, file), file)
+  }
+  const shoal = new EngineApi(
+    {
+      request: async (_engine, _method, path) => ({
+        status: 200,
+        body: path === '/volumes/data' ? { Mountpoint } : [],
+      }),
+    },
+    'shoal',
+  )
+  const copier = new VolumeCopier({ clock, shoal, layerTool: resolve('build/native/shoal-layer') })
+  t.teardown(() => copier.close())
+  const copy = { name: 'data', to: 'docker', dockerRoot, switchId: 'one' } as const
+  create('old')
+  await copier.precopy(copy)
+  renameSync(Mountpoint, `${Mountpoint}.old`)
+  create('new')
+  await copier.finish(copy)
+  t.deepEqual(readdirSync(join(dockerRoot, 'volumes/data/_data')), ['new'])
+  t.deepEqual(readdirSync(join(dockerRoot, 'volumes/data')).sort(), ['_data', '_data.before-revert-one'])
+})
