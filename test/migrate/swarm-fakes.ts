@@ -47,6 +47,7 @@ export class FakeHost {
   readonly finished = new Set<string>()
   readonly nodeIds = { docker: '', shoal: '' }
   dockerRuns = true
+  hasDocker = true
   isMasked = false
   isLocked = false
   isInstalled = false
@@ -324,6 +325,10 @@ export class FakeWorld {
       precopyVolume: (copy) => on(`precopy ${copy.name}`, () => {}),
       finishVolume: (copy) => on(`finish ${copy.name}`, () => finishCopy(host, copy)),
       isDockerRunning: () => on(null, () => host.dockerRuns),
+      checkDocker: (_, unitFile) =>
+        on(null, () => {
+          if (!host.hasDocker) throw new Error(`${unitFile} is missing`)
+        }),
       stopDocker: () => on('mask', () => void Object.assign(host, { isMasked: true })),
       replaceDocker: () => on('stop', () => void Object.assign(host, { dockerRuns: false })),
       startDocker: () =>

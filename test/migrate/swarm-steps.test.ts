@@ -366,6 +366,16 @@ test('revert fails if Docker has started a task away from its volume', async (t)
   await t.throwsAsync(world.run(revert('copy')), { message: /^\/db runs on h[13], but volume data is on h2\n/ })
 })
 
+test("revert keeps Shoal's cluster if a dockerd could not start again", async (t) => {
+  const world = await after([prepare(), switchOver()])
+  world.hosts[2].hasDocker = false
+  world.changes.length = 0
+  await t.throwsAsync(world.run(revert('copy')), {
+    message: 'h3: /lib/systemd/system/docker.service is missing\nNothing was changed.',
+  })
+  t.deepEqual(world.changes, [])
+})
+
 test("revert works without a quorum of Shoal's managers", async (t) => {
   const world = await after([prepare(), switchOver()])
   world.shoal.hasQuorum = false

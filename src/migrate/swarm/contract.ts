@@ -67,6 +67,8 @@ export interface HostOperations {
   /** Copies the rest, verifies the copy, and makes it the engine's volume. What had the name before is kept. */
   finishVolume(copy: VolumeCopy): Promise<void>
   isDockerRunning(dockerRoot: string): Promise<boolean>
+  /** Rejects if the stopped dockerd could not start and rejoin its swarm. */
+  checkDocker(dockerRoot: string, unitFile: string): Promise<void>
   /** Masks Docker's units, so that they stay stopped after a reboot, and begins to stop them. */
   stopDocker(): Promise<void>
   /** Waits until dockerd and its containers have exited. Then its socket and its published ports belong to Shoal. */

@@ -17,6 +17,8 @@ export const FREE_BYTES_MIN = 256 * 1024 * 1024
 export const POLL_MS = 200
 /** How long daemons may take to start, to stop, or to report a change to their managers, in ms. */
 export const DAEMON_TIMEOUT_MS = 180_000
+/** For how long Docker's node certificates have to stay valid when a revert begins, in ms. */
+export const CERTIFICATE_MARGIN_MS = 600_000
 /** How long services may take to run and to answer, unless `--wait-timeout` is given, in ms. */
 export const SERVICE_TIMEOUT_MS = 300_000
 /** For how long the same tasks have to keep running before that counts as success, in ms. Swarm's update monitor. */

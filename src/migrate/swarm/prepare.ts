@@ -78,6 +78,7 @@ export async function synchronize(
       isManager: spec.Role === 'manager',
       availability: spec.Availability,
       dockerRoot: facts.docker.DockerRootDir,
+      unitFile: facts.unitFile,
     })),
     imported: before?.imported ?? {},
   }

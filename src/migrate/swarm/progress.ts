@@ -34,6 +34,8 @@ export interface NodeRecord extends NodeAddress {
   /** In Docker's swarm, before the switch. */
   readonly availability: string
   readonly dockerRoot: string
+  /** The unit file of docker.service. systemd does not show it while the unit is masked. */
+  readonly unitFile: string
 }
 
 export interface Endpoint {

@@ -18,6 +18,7 @@ import {
 } from './objects.js'
 import { SOURCE_LABEL } from './options.js'
 import { isAnonymousVolume } from './plan-volumes.js'
+import { refusal } from './prepare.js'
 import type { NodeRecord, Progress, Switching, VolumeRecord } from './progress.js'
 import { verifyServices } from './verify.js'
 
@@ -49,7 +50,8 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
       `Shoal's tasks may have written to volumes: use ${FLAGS.copy} to take their present data to Docker, or ${FLAGS.old} for the data as it was at the switch`,
     )
   const { nodes, switch: record } = progress
-  const [running] = await nodesWithDocker(modules, progress)
+  const withDocker = await nodesWithDocker(modules, progress)
+  const [running] = withDocker
   if (running && (hasRun ? options.volumes === 'copy' : progress.phase === 'reverting' && chosen === 'copy'))
     throw conflict(
       'dockerRuns',
@@ -60,6 +62,11 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
 
   const copy = { nodes, to: 'docker', switchId: record.id } as const
   if (!progress.revert) {
+    // Shoal's cluster is removed before dockerd starts.
+    const stopped = nodes.filter((node) => !withDocker.includes(node))
+    await onNodes(stopped, (node) => modules.host(node).checkDocker(node.dockerRoot, node.unitFile)).catch(
+      (caught: Error) => Promise.reject(refusal([caught.message], 'Nothing was changed.')),
+    )
     await checkShoal(modules, progress)
     const data = hasRun ? options.volumes : null
     const volumes = data === 'copy' ? await volumesToCopy(modules, progress) : []

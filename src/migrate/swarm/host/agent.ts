@@ -89,6 +89,7 @@ export function remoteSession(start: () => ChildProcessWithoutNullStreams): Sess
       precopyVolume: call('precopyVolume'),
       finishVolume: call('finishVolume'),
       isDockerRunning: call('isDockerRunning'),
+      checkDocker: call('checkDocker'),
       stopDocker: call('stopDocker'),
       replaceDocker: call('replaceDocker'),
       startDocker: call('startDocker'),

@@ -1,20 +1,21 @@
 // Stops, starts and configures the two daemons of this host with systemd.
 import { execFile } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { cp, mkdir, readlink, rename, rm, symlink } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Clock } from '../../../common/clock.js'
 import { replaceFile, syncDirectory } from '../../../common/durable-file.js'
-import { invalid, unavailable } from '../../../common/errors.js'
+import { conflict, invalid, unavailable } from '../../../common/errors.js'
 import { findDockerRoot } from '../../docker/data-root.js'
 import { readDocker } from '../../docker/inventory.js'
 import { dockerdOf, isContainerProcess } from '../../docker/processes.js'
-import { readJson } from '../../files.js'
+import { readIfExists, readJson } from '../../files.js'
 import type { Settings } from '../contract.js'
 import { type EngineApi, poll } from '../engine-api.js'
 import type { Info } from '../objects.js'
-import { DOCKER_SOCKET, SHOAL_SOCKET, STATE_DIRECTORY } from '../options.js'
+import { CERTIFICATE_MARGIN_MS, DOCKER_SOCKET, SHOAL_SOCKET, STATE_DIRECTORY } from '../options.js'
 
 const DOCKER_UNITS = ['docker.socket', 'docker.service']
 const UNIT_DIRECTORY = '/etc/systemd/system'
@@ -103,6 +104,20 @@ export class Daemons {
   #waitForShoal(): Promise<void> {
     return poll(this.modules.clock, () => this.modules.shoal.get('/info').then(() => null))
   }
+}
+
+/** A stopped dockerd does not renew its node certificate, and cannot rejoin its swarm once that has expired. */
+export async function checkDocker(clock: Pick<Clock, 'now'>, dockerRoot: string, unitFile: string): Promise<void> {
+  if (!existsSync(unitFile)) throw conflict('noDocker', `${unitFile} is missing: install Docker's package again`)
+  const path = join(dockerRoot, 'swarm/certificates/swarm-node.crt')
+  const pem = await readIfExists(path)
+  if (pem === null) throw conflict('noDocker', `${path} is missing: restore Docker's data root from a backup`)
+  const expiry = new Date(new X509Certificate(pem).validTo)
+  if (expiry.getTime() < clock.now() + CERTIFICATE_MARGIN_MS)
+    throw conflict(
+      'certificateExpired',
+      `Docker's node certificate is valid only until ${expiry.toISOString()}, so dockerd cannot rejoin its swarm: to return to Docker, create a new swarm`,
+    )
 }
 
 /** Those of Docker's units that are not inactive. Some installations have no socket unit, and a stop of it would fail. */

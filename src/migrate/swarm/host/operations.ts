@@ -4,7 +4,7 @@ import type { Api } from '../../daemon-api.js'
 import { dockerdOf } from '../../docker/processes.js'
 import type { HostOperations } from '../contract.js'
 import { EngineApi } from '../engine-api.js'
-import { Daemons } from './daemons.js'
+import { checkDocker, Daemons } from './daemons.js'
 import { requestEngine } from './engine-socket.js'
 import { importImages } from './images.js'
 import { answerUdp, probeTcp, probeUdp } from './probes.js'
@@ -44,6 +44,7 @@ export function localSession({ clock, api, layerTool }: LocalModules): Session {
     precopyVolume: (copy) => copier.precopy(copy),
     finishVolume: (copy) => copier.finish(copy),
     isDockerRunning: async (dockerRoot) => (await dockerdOf(dockerRoot)) !== null,
+    checkDocker: (dockerRoot, unitFile) => checkDocker(clock, dockerRoot, unitFile),
     stopDocker: () => daemons.stopDocker(),
     replaceDocker: (dockerRoot) => daemons.replaceDocker(dockerRoot),
     startDocker: (dockerRoot) => daemons.startDocker(dockerRoot),
