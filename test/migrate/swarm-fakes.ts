@@ -46,6 +46,8 @@ export class FakeHost {
   readonly kept: number[][] = []
   readonly finished = new Set<string>()
   readonly nodeIds = { docker: '', shoal: '' }
+  /** By engine: the names of the running containers that are no tasks. */
+  readonly containers = { docker: [] as string[], shoal: [] as string[] }
   dockerRuns = true
   hasDocker = true
   isMasked = false
@@ -364,7 +366,7 @@ export class FakeWorld {
       usage: Object.fromEntries(volumes.map(([name, rows]) => [name, { bytes: 1e9, isEmpty: rows.length === 0 }])),
       images: [],
       shoalImageIds: [],
-      containers: [],
+      containers: host.containers.docker.map((name) => ({ name, service: '', mounts: [] })),
     }
   }
 
@@ -384,6 +386,7 @@ export class FakeWorld {
           .filter((task) => isRunning(task) && swarm.hostOf(task) === host)
           .map(({ ServiceID }) => swarm.services.find(({ ID }) => ID === ServiceID)!.Spec)
           .map((spec) => ({ Names: [`/${spec.Name}`], Mounts: mountsOf(spec).map(({ Source }) => ({ Name: Source })) }))
+          .concat(url.search ? [] : host.containers[swarm.engine].map((name) => ({ Names: [`/${name}`], Mounts: [] })))
       case '/shoal/containers/check':
         if (JSON.stringify(body).includes('splunk'))
           throw new Refusal(400, "no log driver named 'splunk' is registered")

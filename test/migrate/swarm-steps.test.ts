@@ -376,6 +376,20 @@ test("revert keeps Shoal's cluster if a dockerd could not start again", async (t
   t.deepEqual(world.changes, [])
 })
 
+test('revert refuses while Shoal runs a container that Docker has too', async (t) => {
+  const world = new FakeWorld()
+  const { containers } = world.hosts[1]
+  containers.docker.push('wiki')
+  await after([prepare(), switchOver()], world)
+  containers.shoal.push('other', 'wiki')
+  world.changes.length = 0
+  await t.throwsAsync(world.run(revert('copy')), { message: /^h2: .*"shoal stop wiki" there\nNothing was changed/ })
+  t.deepEqual(world.changes, [])
+  containers.shoal.pop()
+  await world.run(revert('copy'))
+  assertRunsIn(t, world, 'docker')
+})
+
 test("revert works without a quorum of Shoal's managers", async (t) => {
   const world = await after([prepare(), switchOver()])
   world.shoal.hasQuorum = false

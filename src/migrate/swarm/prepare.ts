@@ -79,6 +79,7 @@ export async function synchronize(
       availability: spec.Availability,
       dockerRoot: facts.docker.DockerRootDir,
       unitFile: facts.unitFile,
+      containers: facts.containers.filter(({ service }) => service === '').flatMap(({ name }) => name.split(',')),
     })),
     imported: before?.imported ?? {},
   }

@@ -36,6 +36,8 @@ export interface NodeRecord extends NodeAddress {
   readonly dockerRoot: string
   /** The unit file of docker.service. systemd does not show it while the unit is masked. */
   readonly unitFile: string
+  /** The names of the containers that are no tasks, and ran in Docker. */
+  readonly containers: readonly string[]
 }
 
 export interface Endpoint {

@@ -64,9 +64,10 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
   if (!progress.revert) {
     // Shoal's cluster is removed before dockerd starts.
     const stopped = nodes.filter((node) => !withDocker.includes(node))
-    await onNodes(stopped, (node) => modules.host(node).checkDocker(node.dockerRoot, node.unitFile)).catch(
-      (caught: Error) => Promise.reject(refusal([caught.message], 'Nothing was changed.')),
-    )
+    await onNodes(stopped, async (node) => {
+      await modules.host(node).checkDocker(node.dockerRoot, node.unitFile)
+      await requireNoMigratedContainers(shoalOf(modules.host(node)), node)
+    }).catch((caught: Error) => Promise.reject(refusal([caught.message], 'Nothing was changed.')))
     await checkShoal(modules, progress)
     const data = hasRun ? options.volumes : null
     const volumes = data === 'copy' ? await volumesToCopy(modules, progress) : []
@@ -129,6 +130,17 @@ async function undoPrepare(modules: MigrationModules, stored: Progress): Promise
   })
   await modules.progress.save({ ...progress, phase: 'reverted' })
   modules.log("Shoal's cluster is removed. Docker was not changed.")
+}
+
+/** dockerd starts its own copies by their restart policy, with the same bind mounts and ports. */
+async function requireNoMigratedContainers(shoal: EngineApi, { containers }: NodeRecord): Promise<void> {
+  const running = (await shoal.get<Container[]>('/containers/json')).flatMap(({ Names }) => Names)
+  const names = containers.filter((name) => running.includes(`/${name}`)).join(' ')
+  if (names !== '')
+    throw conflict(
+      'containerRuns',
+      `Shoal runs containers that dockerd may start too: run "shoal update --restart no ${names}" and "shoal stop ${names}" there`,
+    )
 }
 
 /** Lists what is not carried back. @throws conflict if a node would go on running Shoal's tasks */
