@@ -306,6 +306,16 @@ test('a service that does not start fails the switch with its error, and a repea
   t.deepEqual(world.rows(world.shoal), world.acknowledged)
 })
 
+test('--skip of a service that a failed switch has created warns, and removes its temporary constraints', async (t) => {
+  const world = await after([prepare()])
+  world.shoal.failing.add('proxy')
+  await t.throwsAsync(world.run(switchOver()))
+  await world.run(switchOver({ skip: ['proxy'] }))
+  t.true(world.output.some((line) => line.startsWith('service proxy was created already, and stays in Shoal')))
+  const proxy = world.shoal.services.find(({ Spec }) => Spec.Name === 'proxy')!
+  t.deepEqual(proxy.Spec.TaskTemplate.Placement?.Constraints, [])
+})
+
 test('a port that does not answer fails the switch', async (t) => {
   const world = await after([prepare()])
   const closed: Command = (modules) => {

@@ -5,14 +5,14 @@ import { membersOf, showUnlockKey } from './cluster.js'
 import type { MigrationModules, MigrationOptions } from './contract.js'
 import { copyVolumes } from './copy-volumes.js'
 import { drainDocker, drainedNodes, nodesWithDocker, resumeDocker, setPins } from './docker-tasks.js'
-import { dockerOf, onNodes, poll, shoalOf } from './engine-api.js'
+import { dockerOf, type EngineApi, onNodes, poll, shoalOf } from './engine-api.js'
 import { type Survey, survey } from './inventory.js'
 import { restartsAlways, type Service, type ServiceSpec } from './objects.js'
 import { STOP_GRACE_MS } from './options.js'
 import { problemLines } from './plan.js'
 import type { ServicePlan } from './plan-services.js'
 import { type Prepared, refusal, synchronize } from './prepare.js'
-import type { Endpoint, Phase, Progress, ServiceRecord, Switching } from './progress.js'
+import type { Endpoint, ImportedService, Phase, Progress, ServiceRecord, Switching } from './progress.js'
 import { assignedPortsOf, pinsFor, withAssignedPorts, withPins } from './translate.js'
 import { answering, verifyServices } from './verify.js'
 
@@ -177,6 +177,12 @@ async function resume(modules: MigrationModules, options: MigrationOptions, stor
       throw conflict('switchHasBegun', `--home ${name}=${node}: the switch has begun with another choice`)
   }
   modules.log('continuing the interrupted switch')
+  const shoal = shoalOf(modules.local)
+  for (const { name, imported } of services) {
+    if (!imported || !options.skip.includes(name) || !(await shoal.find(`/services/${name}`))) continue
+    modules.warn(`service ${name} was created already, and stays in Shoal: the switch only does not wait for it`)
+    if (isPinned(imported)) await unpin(shoal, name, imported)
+  }
   return {
     ...stored,
     switch: {
@@ -224,14 +230,17 @@ async function startServices(modules: MigrationModules, progress: Switching, tim
   modules.log('waiting for the tasks and their ports')
   const runningSinceMs = await verifyServices(modules, shoal, services, timeoutMs)
 
-  // An update would run a job.
-  const pinned = services.filter(
-    ({ imported }) => imported.state === 'running' && imported.pins.length + imported.assignedPorts.length > 0,
-  )
-  for (const { name, imported } of pinned)
-    await shoal.update<ServiceSpec>(`/services/${name}`, (spec) =>
-      withAssignedPorts(withPins(spec, imported.pins, false), imported.assignedPorts, false),
-    )
+  const pinned = services.filter(({ imported }) => isPinned(imported))
+  for (const { name, imported } of pinned) await unpin(shoal, name, imported)
   await verifyServices(modules, shoal, pinned, timeoutMs)
   return runningSinceMs
 }
+
+/** Jobs keep their spec, since an update would run them. */
+const isPinned = ({ state, pins, assignedPorts }: ImportedService): boolean =>
+  state === 'running' && pins.length + assignedPorts.length > 0
+
+const unpin = (shoal: EngineApi, name: string, { pins, assignedPorts }: ImportedService): Promise<void> =>
+  shoal.update<ServiceSpec>(`/services/${name}`, (spec) =>
+    withAssignedPorts(withPins(spec, pins, false), assignedPorts, false),
+  )
