@@ -292,6 +292,26 @@ test('what changed in Docker after prepare is imported by switch', async (t) => 
   t.is(hostsOf(world, 'shoal', 'late'), 'h1')
 })
 
+test('what changed in Docker during an interrupted switch is listed', async (t) => {
+  const world = await after([prepare()])
+  const interrupted: Command = (modules) => {
+    const save: typeof modules.progress.save = (progress) =>
+      progress.phase === 'copying' ? Promise.reject(new Error('interrupted')) : modules.progress.save(progress)
+    return switchSwarm({ ...modules, progress: { ...modules.progress, save } }, OPTIONS)
+  }
+  await t.throwsAsync(world.run(interrupted), { message: /^interrupted/ })
+  const db = world.docker.services[0]!
+  db.Spec = { ...db.Spec, Labels: { a: 'b' } }
+  world.deploy('late', {}, [])
+  await world.run(switchOver())
+  t.deepEqual(
+    world.output.filter((line) => line.includes('does not get')),
+    ['db was changed', 'late was created'].map(
+      (change) => `service ${change} in Docker after the switch had begun; Shoal does not get that change`,
+    ),
+  )
+})
+
 test('a service that does not start fails the switch with its error, and a repeat copies nothing again', async (t) => {
   const world = await after([prepare()])
   world.shoal.failing.add('proxy')

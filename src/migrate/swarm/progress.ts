@@ -87,6 +87,8 @@ export interface SwitchRecord {
   readonly shoalNodeIds: Readonly<Record<string, string>>
   readonly services: readonly ServiceRecord[]
   readonly volumes: readonly VolumeRecord[]
+  /** A digest of each service, secret and config in Docker when the switch began, by kind and name. */
+  readonly dockerDigests: Readonly<Record<string, string>>
   /** A digest of each service, secret and config in Shoal when the switch ended, by kind and name. */
   readonly digests?: Readonly<Record<string, string>>
 }

@@ -1,6 +1,6 @@
 // `switch`: the phases `draining`, `copying` and `starting` (progress.ts).
 import { conflict, invalid, unavailable } from '../../common/errors.js'
-import { digestsOf } from './changes.js'
+import { changesBetween, digestsOf, digestsOfDocker, readObjects } from './changes.js'
 import { membersOf, showUnlockKey } from './cluster.js'
 import type { MigrationModules, MigrationOptions } from './contract.js'
 import { copyVolumes } from './copy-volumes.js'
@@ -37,6 +37,9 @@ export async function switchSwarm(modules: MigrationModules, options: MigrationO
     if (progress.phase === 'draining') {
       modules.log("stopping Docker's tasks")
       await drainDocker(modules, progress)
+      const present = digestsOfDocker(await readObjects(dockerOf(modules.local)))
+      for (const change of changesBetween(progress.switch.dockerDigests, present))
+        modules.warn(`${change} in Docker after the switch had begun; Shoal does not get that change`)
       await enter('copying')
     }
     await stopDocker(modules, progress)
@@ -91,6 +94,11 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
     switch: {
       id,
       isAutolocked: found.inventory.cluster.Spec.EncryptionConfig?.AutoLockManagers === true,
+      dockerDigests: digestsOfDocker({
+        ...found.inventory,
+        // Docker lists plugins only with a filter.
+        services: found.inventory.services.filter(({ Spec }) => Spec.TaskTemplate.ContainerSpec),
+      }),
       shoalNodeIds: Object.fromEntries(prepared.shoalNodeIds),
       services: await Promise.all(found.plan.services.map((plan) => recordOf(modules, plan, prepared))),
       volumes: found.plan.volumes
