@@ -1,11 +1,11 @@
 // The operations of `migrate swarm` on one host that need no daemon.
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { systemClock as clock } from '../../src/common/clock.js'
 import { EngineApi } from '../../src/migrate/swarm/engine-api.js'
-import { checkDocker } from '../../src/migrate/swarm/host/daemons.js'
+import { checkDocker, settingsMode } from '../../src/migrate/swarm/host/daemons.js'
 import { VolumeCopier } from '../../src/migrate/swarm/host/volumes.js'
 import { TestCertificates } from '../support/certificates.js'
 
@@ -58,4 +58,14 @@ test('dockerd can rejoin its swarm only with its unit file and a valid node cert
   writeFileSync(join(root, 'swarm/certificates/swarm-node.crt'), cert + issuer.cert)
   await checkInDays(19)
   await t.throwsAsync(checkInDays(21), { message: /node certificate is valid only until/ })
+})
+
+test('settings from a private file stay private', (t) => {
+  const [missing, file] = [join(directory(t), 'daemon.json'), join(directory(t), 'daemon.json')]
+  writeFileSync(file, '{}')
+  chmodSync(file, 0o644)
+  t.is(settingsMode({ labels: [] }, [missing, file]), 0o644)
+  t.is(settingsMode({ proxies: {} }, [missing, file]), 0o600)
+  chmodSync(file, 0o640)
+  t.is(settingsMode({ labels: [] }, [missing, file]), 0o600)
 })

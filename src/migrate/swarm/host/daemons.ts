@@ -1,7 +1,7 @@
 // Stops, starts and configures the two daemons of this host with systemd.
 import { execFile } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { cp, mkdir, readlink, rename, rm, symlink } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -19,6 +19,7 @@ import { CERTIFICATE_MARGIN_MS, DOCKER_SOCKET, SHOAL_SOCKET, STATE_DIRECTORY } f
 
 const DOCKER_UNITS = ['docker.socket', 'docker.service']
 const UNIT_DIRECTORY = '/etc/systemd/system'
+const DOCKER_SETTINGS = '/etc/docker/daemon.json'
 const SHOAL_SETTINGS = '/etc/shoal/daemon.json'
 /** Docker's nodes gossip on this port, and Shoal's send images. */
 const GOSSIP_PORT = 7946
@@ -33,8 +34,7 @@ export class Daemons {
       const merged = `${JSON.stringify({ ...(await readJson(SHOAL_SETTINGS)), ...settings }, null, 2)}\n`
       const candidate = `${SHOAL_SETTINGS}.imported`
       await mkdir(dirname(SHOAL_SETTINGS), { recursive: true })
-      // The address of a proxy may have a password.
-      await replaceFile(candidate, merged, { mode: 'proxies' in settings ? 0o600 : 0o644 })
+      await replaceFile(candidate, merged, { mode: settingsMode(settings, [DOCKER_SETTINGS, SHOAL_SETTINGS]) })
       try {
         await run('shoald', '--validate', '--config-file', candidate)
       } catch (caught) {
@@ -104,6 +104,12 @@ export class Daemons {
   #waitForShoal(): Promise<void> {
     return poll(this.modules.clock, () => this.modules.shoal.get('/info').then(() => null))
   }
+}
+
+/** Proxies, mirrors and log options may have passwords. The merged file is public only if its sources are. */
+export function settingsMode(settings: Settings, sources: readonly string[]): number {
+  const isPublic = (path: string): boolean => !existsSync(path) || (statSync(path).mode & 0o004) !== 0
+  return 'proxies' in settings || !sources.every(isPublic) ? 0o600 : 0o644
 }
 
 /** A stopped dockerd does not renew its node certificate, and cannot rejoin its swarm once that has expired. */
