@@ -3,6 +3,7 @@ import type { swarm } from '../../migrate/index.js'
 import { type Cli, type Command, collect, Exit, pairs, printList, unsigned } from '../command.js'
 import { humanSize } from '../format/units.js'
 import { checkPackage } from '../node/ssh.js'
+import { withInterruptMessage } from './interrupt.js'
 import { type HostFlags, runAgent, withHosts } from './swarm-hosts.js'
 
 interface Flags extends HostFlags {
@@ -18,6 +19,9 @@ interface Flags extends HostFlags {
 
 const COLUMNS = { Kind: 'KIND', Name: 'NAME', Size: 'SIZE', Action: 'ACTION', Note: 'NOTE' }
 const WAIT_TIMEOUT = ['--wait-timeout <seconds>', 'how long services may take to run (default: 300)', unsigned] as const
+const SWITCH_INTERRUPTED =
+  'The switch has not finished, and services may be down. Repeat "shoal migrate swarm switch", or return to Docker with "shoal migrate swarm revert".'
+const REVERT_INTERRUPTED = 'The revert has not finished, and services may be down. Repeat the command.'
 
 export function registerMigrateSwarm(parent: Command, cli: Cli): void {
   const group = parent.command('swarm').description('Take over a Docker Swarm on the same hosts, or return to it')
@@ -53,7 +57,11 @@ export function registerMigrateSwarm(parent: Command, cli: Cli): void {
     })
   importing('switch', 'Stop Docker, copy its volumes, and start its services in Shoal')
     .option(...WAIT_TIMEOUT)
-    .action((f: Flags) => withHosts(cli, f, (library, modules) => library.switchSwarm(modules, optionsOf(library, f))))
+    .action((f: Flags) =>
+      withHosts(cli, f, (library, modules) =>
+        withInterruptMessage(cli, SWITCH_INTERRUPTED, () => library.switchSwarm(modules, optionsOf(library, f))),
+      ),
+    )
   command('revert', "Remove Shoal's cluster, and start the services in Docker again")
     .option('--copy-volumes', "copy the present data of volumes to Docker; Docker's old data is kept beside it")
     .option('--use-old-volumes', "use Docker's volumes as they were at the switch; Shoal's are kept")
@@ -63,7 +71,9 @@ export function registerMigrateSwarm(parent: Command, cli: Cli): void {
         throw new Exit(1, 'conflicting options: either specify --copy-volumes or --use-old-volumes, not both')
       const volumes = f.copyVolumes ? 'copy' : f.useOldVolumes ? 'old' : null
       return withHosts(cli, f, (library, modules) =>
-        library.revertSwarm(modules, { volumes, waitTimeoutMs: optionsOf(library, f).waitTimeoutMs }),
+        withInterruptMessage(cli, REVERT_INTERRUPTED, () =>
+          library.revertSwarm(modules, { volumes, waitTimeoutMs: optionsOf(library, f).waitTimeoutMs }),
+        ),
       )
     })
   group

@@ -21,7 +21,10 @@ const NOTHING_STOPPED = 'Nothing was stopped.'
 export async function switchSwarm(modules: MigrationModules, options: MigrationOptions): Promise<void> {
   const stored = await modules.progress.load()
   if (stored === null || stored.phase === 'preparing' || stored.phase === 'reverted')
-    throw conflict('notPrepared', 'the switch is not prepared on this host: run "shoal migrate swarm prepare" first')
+    throw conflict(
+      'notPrepared',
+      'the switch is not prepared on this host: run "shoal migrate swarm prepare" first, and every step on the same Docker manager',
+    )
   if (stored.revert) throw conflict('reverting', 'a revert was interrupted: repeat "shoal migrate swarm revert"')
   if (stored.phase === 'switched') return modules.log('The switch has finished already: see "shoal status".')
 
