@@ -292,6 +292,26 @@ test('what changed in Docker after prepare is imported by switch', async (t) => 
   t.is(hostsOf(world, 'shoal', 'late'), 'h1')
 })
 
+test('what changed in Docker during an interrupted switch is listed', async (t) => {
+  const world = await after([prepare()])
+  const interrupted: Command = (modules) => {
+    const save: typeof modules.progress.save = (progress) =>
+      progress.phase === 'copying' ? Promise.reject(new Error('interrupted')) : modules.progress.save(progress)
+    return switchSwarm({ ...modules, progress: { ...modules.progress, save } }, OPTIONS)
+  }
+  await t.throwsAsync(world.run(interrupted), { message: /^interrupted/ })
+  const db = world.docker.services[0]!
+  db.Spec = { ...db.Spec, Labels: { a: 'b' } }
+  world.deploy('late', {}, [])
+  await world.run(switchOver())
+  t.deepEqual(
+    world.output.filter((line) => line.includes('does not get')),
+    ['db was changed', 'late was created'].map(
+      (change) => `service ${change} in Docker after the switch had begun; Shoal does not get that change`,
+    ),
+  )
+})
+
 test('a service that does not start fails the switch with its error, and a repeat copies nothing again', async (t) => {
   const world = await after([prepare()])
   world.shoal.failing.add('proxy')
@@ -304,6 +324,16 @@ test('a service that does not start fails the switch with its error, and a repea
   await world.run(switchOver({ skip: ['proxy'] }))
   t.false(world.changes.some((change) => /finish|precopy/.test(change)))
   t.deepEqual(world.rows(world.shoal), world.acknowledged)
+})
+
+test('--skip of a service that a failed switch has created warns, and removes its temporary constraints', async (t) => {
+  const world = await after([prepare()])
+  world.shoal.failing.add('proxy')
+  await t.throwsAsync(world.run(switchOver()))
+  await world.run(switchOver({ skip: ['proxy'] }))
+  t.true(world.output.some((line) => line.startsWith('service proxy was created already, and stays in Shoal')))
+  const proxy = world.shoal.services.find(({ Spec }) => Spec.Name === 'proxy')!
+  t.deepEqual(proxy.Spec.TaskTemplate.Placement?.Constraints, [])
 })
 
 test('a port that does not answer fails the switch', async (t) => {
@@ -364,6 +394,30 @@ test('revert fails if Docker has started a task away from its volume', async (t)
   const db = world.docker.services[0]!
   db.Spec = { ...db.Spec, TaskTemplate: { ...db.Spec.TaskTemplate, Placement: {} } }
   await t.throwsAsync(world.run(revert('copy')), { message: /^\/db runs on h[13], but volume data is on h2\n/ })
+})
+
+test("revert keeps Shoal's cluster if a dockerd could not start again", async (t) => {
+  const world = await after([prepare(), switchOver()])
+  world.hosts[2].hasDocker = false
+  world.changes.length = 0
+  await t.throwsAsync(world.run(revert('copy')), {
+    message: 'h3: /lib/systemd/system/docker.service is missing\nNothing was changed.',
+  })
+  t.deepEqual(world.changes, [])
+})
+
+test('revert refuses while Shoal runs a container that Docker has too', async (t) => {
+  const world = new FakeWorld()
+  const { containers } = world.hosts[1]
+  containers.docker.push('wiki')
+  await after([prepare(), switchOver()], world)
+  containers.shoal.push('other', 'wiki')
+  world.changes.length = 0
+  await t.throwsAsync(world.run(revert('copy')), { message: /^h2: .*"shoal stop wiki" there\nNothing was changed/ })
+  t.deepEqual(world.changes, [])
+  containers.shoal.pop()
+  await world.run(revert('copy'))
+  assertRunsIn(t, world, 'docker')
 })
 
 test("revert works without a quorum of Shoal's managers", async (t) => {

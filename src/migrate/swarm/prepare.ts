@@ -78,6 +78,8 @@ export async function synchronize(
       isManager: spec.Role === 'manager',
       availability: spec.Availability,
       dockerRoot: facts.docker.DockerRootDir,
+      unitFile: facts.unitFile,
+      containers: facts.containers.filter(({ service }) => service === '').flatMap(({ name }) => name.split(',')),
     })),
     imported: before?.imported ?? {},
   }

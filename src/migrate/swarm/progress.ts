@@ -34,6 +34,10 @@ export interface NodeRecord extends NodeAddress {
   /** In Docker's swarm, before the switch. */
   readonly availability: string
   readonly dockerRoot: string
+  /** The unit file of docker.service. systemd does not show it while the unit is masked. */
+  readonly unitFile: string
+  /** The names of the containers that are no tasks, and ran in Docker. */
+  readonly containers: readonly string[]
 }
 
 export interface Endpoint {
@@ -83,6 +87,8 @@ export interface SwitchRecord {
   readonly shoalNodeIds: Readonly<Record<string, string>>
   readonly services: readonly ServiceRecord[]
   readonly volumes: readonly VolumeRecord[]
+  /** A digest of each service, secret and config in Docker when the switch began, by kind and name. */
+  readonly dockerDigests: Readonly<Record<string, string>>
   /** A digest of each service, secret and config in Shoal when the switch ended, by kind and name. */
   readonly digests?: Readonly<Record<string, string>>
 }

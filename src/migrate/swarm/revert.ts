@@ -18,6 +18,7 @@ import {
 } from './objects.js'
 import { SOURCE_LABEL } from './options.js'
 import { isAnonymousVolume } from './plan-volumes.js'
+import { refusal } from './prepare.js'
 import type { NodeRecord, Progress, Switching, VolumeRecord } from './progress.js'
 import { verifyServices } from './verify.js'
 
@@ -49,7 +50,8 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
       `Shoal's tasks may have written to volumes: use ${FLAGS.copy} to take their present data to Docker, or ${FLAGS.old} for the data as it was at the switch`,
     )
   const { nodes, switch: record } = progress
-  const [running] = await nodesWithDocker(modules, progress)
+  const withDocker = await nodesWithDocker(modules, progress)
+  const [running] = withDocker
   if (running && (hasRun ? options.volumes === 'copy' : progress.phase === 'reverting' && chosen === 'copy'))
     throw conflict(
       'dockerRuns',
@@ -60,6 +62,12 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
 
   const copy = { nodes, to: 'docker', switchId: record.id } as const
   if (!progress.revert) {
+    // Shoal's cluster is removed before dockerd starts.
+    const stopped = nodes.filter((node) => !withDocker.includes(node))
+    await onNodes(stopped, async (node) => {
+      await modules.host(node).checkDocker(node.dockerRoot, node.unitFile)
+      await requireNoMigratedContainers(shoalOf(modules.host(node)), node)
+    }).catch((caught: Error) => Promise.reject(refusal([caught.message], 'Nothing was changed.')))
     await checkShoal(modules, progress)
     const data = hasRun ? options.volumes : null
     const volumes = data === 'copy' ? await volumesToCopy(modules, progress) : []
@@ -122,6 +130,17 @@ async function undoPrepare(modules: MigrationModules, stored: Progress): Promise
   })
   await modules.progress.save({ ...progress, phase: 'reverted' })
   modules.log("Shoal's cluster is removed. Docker was not changed.")
+}
+
+/** dockerd starts its own copies by their restart policy, with the same bind mounts and ports. */
+async function requireNoMigratedContainers(shoal: EngineApi, { containers }: NodeRecord): Promise<void> {
+  const running = (await shoal.get<Container[]>('/containers/json')).flatMap(({ Names }) => Names)
+  const names = containers.filter((name) => running.includes(`/${name}`)).join(' ')
+  if (names !== '')
+    throw conflict(
+      'containerRuns',
+      `Shoal runs containers that dockerd may start too: run "shoal update --restart no ${names}" and "shoal stop ${names}" there`,
+    )
 }
 
 /** Lists what is not carried back. @throws conflict if a node would go on running Shoal's tasks */
