@@ -122,6 +122,9 @@ export class FakeSwarm {
       const active = own.filter((task) => !hasEnded(task))
       const free = this.nodes.filter((node) => this.#fits(Spec, node) && !active.some((t) => t.NodeID === node.ID))
       const missing = (Spec.Mode.Global ? this.nodes.length : (Spec.Mode.Replicated?.Replicas ?? 1)) - active.length
+      // A home takes all replicas.
+      const home = mountsOf(Spec).map(({ Source }) => this.homes.get(Source!))[0]
+      if (home && free.length > 0) free.push(...Array.from({ length: missing }, () => free[0]!))
       for (const node of free.reverse().slice(0, Math.max(0, missing))) this.start(service, node.ID)
     }
   }

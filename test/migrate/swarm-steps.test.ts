@@ -389,6 +389,18 @@ test('revert lists changes since the switch, and refuses a moved volume or a new
   t.is(shoal.running('db').length, 1)
 })
 
+test('replicas that shared a home return to their own copies, with a warning', async (t) => {
+  const world = new FakeWorld()
+  const Mounts = [volumeMount('uploads', { VolumeOptions: { Labels: { 'shoal.home': 'one' } } })]
+  world.deploy('web', { Mounts }, [0, 2], { Mode: { Replicated: { Replicas: 2 } } })
+  world.hosts[2].volumes.docker.set('uploads', [1])
+  await after([prepare(), switchOver()], world)
+  t.is(hostsOf(world, 'shoal', 'web'), 'h3,h3')
+  await world.run(revert('copy'))
+  t.is(hostsOf(world, 'docker', 'web'), 'h1,h3')
+  t.true(world.output.includes('volume uploads is copied on h3; tasks on h1 return to their own old copy'))
+})
+
 test('revert fails if Docker has started a task away from its volume', async (t) => {
   const world = await after([prepare(), switchOver()])
   const db = world.docker.services[0]!

@@ -162,6 +162,7 @@ export const TASK_LABEL = 'com.docker.swarm.task.id'
 const TERMINAL_STATES = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']
 
 export const hasEnded = (task: Task): boolean => TERMINAL_STATES.includes(task.Status.State)
+export const isActive = (task: Task): boolean => !hasEnded(task) && task.DesiredState === 'running'
 export const isRunning = (task: Task): boolean => task.Status.State === 'running' && task.DesiredState === 'running'
 export const isJob = ({ Mode }: ServiceSpec): boolean => Boolean(Mode.ReplicatedJob || Mode.GlobalJob)
 export const isGlobal = ({ Mode }: ServiceSpec): boolean => Boolean(Mode.Global || Mode.GlobalJob)

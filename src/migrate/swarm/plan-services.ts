@@ -3,6 +3,7 @@ import type { HostFacts } from './contract.js'
 import {
   hasEnded,
   hostnameOf,
+  isActive,
   isGlobal,
   isJob,
   isRunning,
@@ -39,7 +40,7 @@ export function planService(
   const { Name, TaskTemplate } = service.Spec
   const tasks = inventory.tasks.filter((task) => task.ServiceID === service.ID)
   const running = tasks.filter(isRunning)
-  const assigned = tasks.filter((task) => !hasEnded(task) && task.DesiredState === 'running' && task.NodeID)
+  const assigned = tasks.filter((task) => isActive(task) && task.NodeID)
   const nodeIds = dependsOnNode(service) ? [...new Set(assigned.map((task) => task.NodeID!))] : []
   const hasHome = volumes.some((volume) => volume.home !== null && volume.serviceIds.includes(service.ID))
   const plan = { service, running, nodeIds, hasHome }

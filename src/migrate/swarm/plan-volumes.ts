@@ -1,9 +1,9 @@
 // Decides which copies of each volume are imported, and which node becomes its home. No I/O.
 import { expandTemplate } from '../../common/swarm-template.js'
 import {
-  hasEnded,
   hasLocalData,
   hostnameOf,
+  isActive,
   isGlobal,
   type Mount,
   mountsOf,
@@ -118,6 +118,7 @@ export function planVolumes(
         name,
         nodeIds: copied.map(({ node }) => node.ID),
         home: home?.node.ID ?? null,
+        usedOn: [...new Set(own.flatMap(({ task }) => (task && isActive(task) ? [task.NodeID!] : [])))],
         serviceIds: [...new Set(own.map(({ service }) => service.ID))],
         external: external.map(({ node, volume }) => ({ nodeId: node.ID, volume })),
         item: {
@@ -171,7 +172,7 @@ function choose(name: string, uses: readonly Use[], copies: readonly Copy[], cho
   if (isPerNode || copies.length === 0) return onEachNode
 
   const tasks = shared.flatMap(({ task }) => task ?? [])
-  const active = tasks.filter((task) => !hasEnded(task) && task.DesiredState === 'running')
+  const active = tasks.filter(isActive)
   const inUse = copies.filter(({ node }) => active.some((task) => task.NodeID === node.ID))
   if (inUse.length === 1) return withHome(inUse[0]!)
   const needsOneCopy =

@@ -77,6 +77,8 @@ export interface VolumeRecord {
   /** Docker's IDs of the nodes on which it is copied. */
   readonly nodeIds: readonly string[]
   readonly home: string | null
+  /** The nodes on which Docker's tasks had it mounted. Replicas on other nodes than the home had copies of their own. */
+  readonly usedOn: readonly string[]
 }
 
 export interface SwitchRecord {

@@ -176,7 +176,7 @@ async function volumesToCopy(modules: MigrationModules, { nodes, switch: record 
   for (const name of new Set(namesOn.flat()))
     if (!record.volumes.some((volume) => volume.name === name) && !isAnonymousVolume(name))
       modules.warn(`volume ${name} was not imported from Docker, and stays in Shoal's directory`)
-  return record.volumes.map(({ name, home }) => {
+  return record.volumes.map(({ name, home, usedOn }) => {
     const holders = nodes.filter((_, i) => namesOn[i]!.includes(name))
     const origin = nodes.find(({ id }) => id === home)
     const present = cluster.Volumes.find(({ Name }) => Name === name)?.Home?.Hostname
@@ -187,7 +187,11 @@ async function volumesToCopy(modules: MigrationModules, { nodes, switch: record 
         `volume ${name} has moved, but Docker's tasks return to ${origin.hostname}: run "shoal volume move ${name} ${origin.hostname}" first`,
       )
     if (origin && holders.length === 0) modules.warn(`volume ${name} was removed in Shoal: Docker keeps its old data`)
-    return { name, home, nodeIds: holders.map(({ id }) => id) }
+    for (const node of nodes.filter((other) => origin && usedOn.includes(other.id) && !holders.includes(other)))
+      modules.warn(
+        `volume ${name} is copied on ${origin!.hostname}; tasks on ${node.hostname} return to their own old copy`,
+      )
+    return { name, home, usedOn, nodeIds: holders.map(({ id }) => id) }
   })
 }
 
@@ -258,14 +262,21 @@ async function startDockerTasks(modules: MigrationModules, progress: Switching, 
 
 /** Constraints cannot tie a slot to a node, so a task with a volume for its slot may have started without its data. */
 async function misplacedTasks(modules: MigrationModules, { nodes, switch: record }: Switching): Promise<string[]> {
-  const found = await onNodes(nodes, async (node) => {
-    const containers = await dockerOf(modules.host(node)).get<Container[]>(TASK_CONTAINERS)
-    return record.volumes.flatMap(({ name, nodeIds, home }) => {
-      const user = containers.find(({ Mounts }) => Mounts?.some((mount) => mount.Name === name))
-      const origin = nodes.find(({ id }) => id === home)
-      if (!user || !origin || nodeIds.includes(node.id)) return []
-      return [`${user.Names[0]} runs on ${node.hostname}, but volume ${name} is on ${origin.hostname}`]
+  const containers = await onNodes(nodes, (node) => dockerOf(modules.host(node)).get<Container[]>(TASK_CONTAINERS))
+  return record.volumes.flatMap(({ name, nodeIds, home, usedOn }) => {
+    const users = nodes.flatMap((node, i) => {
+      const container = containers[i]!.find(({ Mounts }) => Mounts?.some((mount) => mount.Name === name))
+      return container ? [{ node, container }] : []
     })
+    const origin = nodes.find(({ id }) => id === home)
+    if (!origin) return []
+    // Replicas may return to copies of their own, as long as one of them has the data.
+    const allowed = users.some(({ node }) => node === origin) ? [...nodeIds, ...usedOn] : nodeIds
+    return users
+      .filter(({ node }) => !allowed.includes(node.id))
+      .map(
+        ({ node, container }) =>
+          `${container.Names[0]} runs on ${node.hostname}, but volume ${name} is on ${origin.hostname}`,
+      )
   })
-  return found.flat()
 }

@@ -106,7 +106,7 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
       services: await Promise.all(found.plan.services.map((plan) => recordOf(modules, plan, prepared))),
       volumes: found.plan.volumes
         .filter(({ serviceIds }) => serviceIds.length > 0)
-        .map(({ name, nodeIds, home }) => ({ name, nodeIds, home })),
+        .map(({ name, nodeIds, home, usedOn }) => ({ name, nodeIds, home, usedOn })),
       startedMs: modules.clock.now(),
     },
   }
