@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import test from 'ava'
 import { readUpgradeBody } from '../../src/api/upgrade-body.js'
+import { listen } from './serve.js'
 
 const HEADERS = 'POST / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n'
 
@@ -29,3 +30,13 @@ for (const [title, body, first, later] of [
     client.write(`${HEADERS}Content-Length: ${body.length}\r\n\r\n${first}`)
     t.is(Buffer.concat(await client.toArray()).toString(), `${body}|input`)
   })
+
+test('an upgrade waits for the response that still owns the connection', async (t) => {
+  const server = await listen(t, {}, { host: '127.0.0.1', port: 0 })
+  const client = connect({ port: (server.address() as AddressInfo).port, host: '127.0.0.1' })
+  t.teardown(() => void client.destroy())
+  const ping = 'GET /_ping HTTP/1.1\r\nHost: 127.0.0.1\r\n'
+  client.write(`${ping}\r\n${ping}Connection: Upgrade\r\nUpgrade: tcp\r\n\r\n`)
+  const responses = Buffer.concat(await client.toArray()).toString()
+  t.deepEqual(responses.match(/HTTP\/1.1 \d+/g), ['HTTP/1.1 200', 'HTTP/1.1 200'])
+})
