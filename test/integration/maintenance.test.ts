@@ -39,5 +39,5 @@ test.serial('a node without systemd is skipped by a reboot, and an upgrade waits
     /^shoal swarm upgrade 99\.0\.0: running\n.*\n.* manual .*can be rolled back.*Next scheduled reboot/s,
   )
   await run(0, 'upgrade --cancel', /^The upgrade is cancelled/)
-  await run(0, 'upgrade --rollback', /^Rolled back 0 nodes\.\n$/)
+  await run(1, 'upgrade --rollback', /there is no upgrade to roll back/)
 })

@@ -13,7 +13,7 @@ import { nextDue, parseScheduleText } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
-import { clusterBlockers, hasDataPath, servicesOn, summary } from './readiness.js'
+import { clusterBlockers, hasDataPath, servicesOn, summary, versionOf } from './readiness.js'
 import { advanceDrain, advanceReboot, beginDrain } from './reboot-steps.js'
 import {
   advanceDownloads,
@@ -63,8 +63,25 @@ export function advanceOperation(draft: MaintenanceDraft): void {
   else if (steps.every((step) => step.phase >= StepPhase.STEP_DONE)) {
     if (isUpgrade) completeUpgrade(draft)
     draft.end(OperationState.OPERATION_COMPLETED)
-  } else if (isCancelRequested) draft.end(OperationState.OPERATION_CANCELLED)
+  } else if (isCancelRequested) endCancelled(draft)
   else if (!isUpgrade || !advanceDownloads(draft)) beginNextStep(draft)
+}
+
+/** An upgrade that has changed no node leaves nothing to roll back or to finalize. */
+export function endCancelled(draft: MaintenanceDraft): void {
+  draft.end(OperationState.OPERATION_CANCELLED)
+  const { kind, steps } = draft.operation
+  const { unfinalized } = draft.state
+  if (kind !== MaintenanceKind.KIND_UPGRADE || unfinalized?.finalizeMs !== 0) return
+  const hasChanged = (nodeId: string, previous: string): boolean => {
+    const node = draft.node(nodeId)
+    return node !== null && versionOf(node) !== previous
+  }
+  // After a failed installation, a node may have the new package without reporting its version.
+  const mayHaveInstalled = (step: MaintenanceStep): boolean =>
+    hasChanged(step.nodeId, step.fromVersion) || (!step.isManual && step.phase === StepPhase.STEP_FAILED)
+  const hasInstalledEarlier = Object.entries(unfinalized.previousVersions).some(([id, from]) => hasChanged(id, from))
+  if (!hasInstalledEarlier && !steps.some(mayHaveInstalled)) draft.setUnfinalized(null)
 }
 
 function beginNextStep(draft: MaintenanceDraft): void {

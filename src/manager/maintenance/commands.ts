@@ -9,7 +9,7 @@ import {
 import { conflict } from '../../common/index.js'
 import { compareShoalVersions } from '../../common/shoal-version.js'
 import { hostnameOf } from '../objects/index.js'
-import { advanceOperation, begin } from './advance.js'
+import { advanceOperation, begin, endCancelled } from './advance.js'
 import type { MaintenancePlan } from './contract.js'
 import type { MaintenanceDraft } from './draft.js'
 import { planOperation, requireUnfinalized, runningOperation } from './plan.js'
@@ -33,7 +33,7 @@ export function cancel(draft: MaintenanceDraft, isReboot: boolean): MaintenanceO
   const isUnfinished = operation !== null && operation.state <= OperationState.OPERATION_PAUSED
   if (!isUnfinished || isReboot !== (operation.kind === MaintenanceKind.KIND_REBOOT))
     throw conflict('noOperation', `no ${isReboot ? 'reboot' : 'upgrade'} is in progress or paused`)
-  if (operation.state === OperationState.OPERATION_PAUSED) draft.end(OperationState.OPERATION_CANCELLED)
+  if (operation.state === OperationState.OPERATION_PAUSED) endCancelled(draft)
   else {
     draft.updateOperation({ isCancelRequested: true })
     advanceOperation(draft)

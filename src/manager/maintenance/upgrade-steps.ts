@@ -68,12 +68,17 @@ export function advanceInstallation(draft: MaintenanceDraft, step: MaintenanceSt
   } else if (result.error !== '') draft.fail(step, nodeText(result.error))
   else {
     draft.clearRequest(step)
-    draft.enter(step, StepPhase.STEP_VERIFYING)
+    beginVerification(draft, step)
   }
 }
 
+/** The note told the operator what to do for the installation, so it no longer applies. */
+function beginVerification(draft: MaintenanceDraft, step: MaintenanceStep): void {
+  draft.enter(step, StepPhase.STEP_VERIFYING, { note: '' })
+}
+
 export function advanceManualStep(draft: MaintenanceDraft, step: MaintenanceStep, node: Node): void {
-  if (versionOf(node) === step.toVersion) draft.enter(step, StepPhase.STEP_VERIFYING)
+  if (versionOf(node) === step.toVersion) beginVerification(draft, step)
   else waitOrFail(draft, step, '', `it still runs ${versionOf(node) || 'another version'}, and ${step.note}`)
 }
 

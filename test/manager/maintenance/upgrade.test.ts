@@ -203,6 +203,35 @@ test('a cancelled upgrade stops after the current node, and a second command joi
   t.deepEqual(c.problems(), [])
 })
 
+for (const state of ['running', 'paused'])
+  test(`cancelling a ${state} upgrade that has changed no node leaves nothing to finalize`, async (t) => {
+    const c = await MaintenanceCluster.of('m1')
+    await c.reportMaintenance('m1', { upgradeUnsupported: 'the host does not run systemd' })
+    await c.api.start(upgradeTo('9.9.9'))
+    await c.until(() => c.operation.steps[0]!.phase === StepPhase.STEP_MANUAL)
+    if (state === 'paused') t.is(await c.finish(), PAUSED)
+    t.is((await c.api.cancel({ isReboot: false })).state, CANCELLED)
+    t.is((await c.api.status()).unfinalized, null)
+  })
+
+test('a cancelled upgrade can be rolled back if an earlier run has changed a node', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await c.reportMaintenance('w1', { upgradeUnsupported: 'the host does not run systemd' })
+  t.is(await c.run(NEXT), PAUSED)
+  await c.api.start(NEXT)
+  await c.api.cancel({ isReboot: false })
+  t.is(await c.run(ROLLBACK), COMPLETED)
+  t.deepEqual(c.versions(), ['0.2.0', '0.2.0'])
+})
+
+test('a cancelled upgrade stays unfinalized if a node has not returned from its installation', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'm2', 'm3')
+  c.failures.set('install m2', null)
+  t.is(await c.run(NEXT), PAUSED)
+  await c.api.cancel({ isReboot: false })
+  t.is((await c.api.status()).unfinalized?.version, '0.2.1')
+})
+
 for (const how of ['the command', 'the end of a week'] as const)
   test(`new features are refused until ${how} finalizes the upgrade`, async (t) => {
     const c = await MaintenanceCluster.of('m1')
@@ -285,5 +314,6 @@ test('a worker that was upgraded from 0.1.0 by hand is also rolled back by hand'
   const maintenance = NodeMaintenance.create({ version: '0.2.1' })
   await c.changeNode('w1', ({ description }) => ({ description: { ...description!, maintenance } }))
   t.is(await c.finish(), COMPLETED)
+  t.like(c.operation.steps[1], { hostname: 'w1', note: '' })
   t.like((await c.api.plan(ROLLBACK)).operation.steps[0], { hostname: 'w1', toVersion: '0.1.0', isManual: true })
 })
