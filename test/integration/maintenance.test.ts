@@ -20,11 +20,12 @@ test.serial('a node without systemd is skipped by a reboot, and an upgrade waits
     run(1, 'upgrade latest', /invalid version "latest": use MAJOR.MINOR.PATCH/),
     run(1, 'upgrade --dry-run 0.0.1', /cannot begin:\n- 0\.0\.1 is older than the version of /),
     run(1, 'upgrade --finalize', /there is no upgrade to finalize/),
+    run(1, 'reboot --dry-run', /would reboot 0 nodes, and skip /),
     run(1, 'reboot nobody', /node nobody not found/),
     run(
       0,
       'upgrade --dry-run 99.0.0',
-      /-> 99\.0\.0 \(manual\) .*systemd.*: install 99\.0\.0 on it by hand\nWould upgrade 1 node/,
+      /-> 99\.0\.0 \(manual\) .*systemd.*: install 99\.0\.0 on it by hand\nWould upgrade 1 node\.(?! The packages)/,
     ),
     run(1, 'update --reboot-schedule weekly', /schedule "weekly": give minute, hour/),
   ])

@@ -108,7 +108,8 @@ async function upgrade(cli: Cli, version: string | undefined, f: UpgradeFlags): 
   if (f.dryRun) {
     requireUnblocked(started)
     const count = namesIn(started, 'pending').length
-    const check = count > 0 ? ' The packages were not checked: every node downloads them before any is installed.' : ''
+    const downloads = started.Steps.some((step) => step.Phase === 'pending' && !step.Manual)
+    const check = downloads ? ' The packages were not checked: every node downloads them before any is installed.' : ''
     return cli.out(`Would ${f.rollback ? 'roll back' : 'upgrade'} ${countNodes(count)}.${check}\n`)
   }
   if (f.detach && started.State === 'running') return showDetached(cli, started)
@@ -124,12 +125,19 @@ async function reboot(cli: Cli, nodes: readonly string[], f: RebootFlags): Promi
     throw new Exit(1, '--cancel stops the whole reboot: use it without nodes and other options')
   const api = await cli.api()
   if (f.cancel) return showCancelled(cli, await api.delete<Operation>('/shoal/swarm/reboot'))
+  const isFailure = (rebooted: number, skipped: readonly string[]): boolean =>
+    skipped.length > 0 && (nodes.length > 0 || rebooted === 0)
   const body = { Nodes: nodes, IfRequired: f.ifRequired, AllowDowntime: f.allowDowntime, DryRun: f.dryRun }
   const started = await api.post<Operation>('/shoal/swarm/reboot', { body })
   showPlan(cli, started)
   if (f.dryRun) requireUnblocked(started)
   if (started.Steps.length === 0) return cli.out('No node requires a reboot.\n')
-  if (f.dryRun) return cli.out(`Would reboot ${countNodes(namesIn(started, 'pending').length)}.\n`)
+  if (f.dryRun) {
+    const count = namesIn(started, 'pending').length
+    const skipped = namesIn(started, 'skipped')
+    if (isFailure(count, skipped)) throw new Exit(1, `would reboot ${countNodes(count)}, and skip ${nameList(skipped)}`)
+    return cli.out(`Would reboot ${countNodes(count)}.\n`)
+  }
   if (started.State === 'running') {
     if (f.detach) return showDetached(cli, started)
     cli.out('The reboot continues if this command ends. To see its state, run: shoal swarm maintenance\n')
@@ -137,7 +145,7 @@ async function reboot(cli: Cli, nodes: readonly string[], f: RebootFlags): Promi
   const { Operation: ended } = await waitForOperation(pollerOf(api, cli), cli, started)
   const [done, skipped] = [namesIn(ended, 'done'), namesIn(ended, 'skipped')]
   const result = `${countNodes(done.length)}${skipped.length > 0 ? `, and skipped ${nameList(skipped)}` : ''}`
-  if (skipped.length > 0 && (nodes.length > 0 || done.length === 0)) throw new Exit(1, `rebooted ${result}`)
+  if (isFailure(done.length, skipped)) throw new Exit(1, `rebooted ${result}`)
   cli.out(`Rebooted ${result}.\n`)
 }
 
