@@ -58,6 +58,16 @@ function* walk(before: unknown, after: unknown, path: readonly string[]): Genera
     yield* walk(before[key], after[key], [...path, key])
 }
 
+type ContainerSpec = ServiceSpec['TaskTemplate']['ContainerSpec']
+
+/** `docker stack deploy` sends the targets of one secret or config in a random order, which has no meaning. */
+function withSortedFiles(container: ContainerSpec): ContainerSpec {
+  const targetOf = (reference: Json): string => String((reference.File as Json | undefined)?.Name ?? '')
+  const sorted = (all: unknown): Json[] =>
+    [...((all ?? []) as Json[])].sort((a, b) => (targetOf(a) < targetOf(b) ? -1 : 1))
+  return { ...container, Secrets: sorted(container?.Secrets), Configs: sorted(container?.Configs) }
+}
+
 /** Replaces network ids by names: specs are sent with names and read back with ids. */
 const named = (spec: ServiceSpec, networks: ReadonlyMap<string, string>): ServiceSpec => ({
   ...spec,
@@ -65,6 +75,7 @@ const named = (spec: ServiceSpec, networks: ReadonlyMap<string, string>): Servic
   Schedule: undefined,
   TaskTemplate: {
     ...spec.TaskTemplate,
+    ContainerSpec: withSortedFiles(spec.TaskTemplate.ContainerSpec),
     // This number grows each time somebody restarts the service.
     ForceUpdate: 0,
     Networks: (spec.TaskTemplate.Networks ?? [])
