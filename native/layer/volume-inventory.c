@@ -105,7 +105,7 @@ static void read_blocks(struct line *l, struct inode_state *file)
 	for (read_line(l); l->kind == 'B'; read_line(l)) {
 		uint64_t n = l->size / sizeof *file->blocks;
 		require(file->type == S_IFREG && n > 0 && l->size % sizeof *file->blocks == 0);
-		if (file->n_blocks + n > capacity)
+		if (!file->blocks || file->n_blocks + n > capacity)
 			file->blocks = xrealloc(file->blocks, (capacity = file->n_blocks * 2 + n) * sizeof *file->blocks);
 		memcpy(file->blocks + file->n_blocks, l->data, l->size);
 		file->n_blocks += n;
