@@ -66,7 +66,7 @@ test.serial(
 
 test.serial('a member that was downgraded gets no session, and so no peers', async (t) => {
   const agent = await connect({ features: [] })
-  t.regex((await until('it is refused', () => agent.error)).message, /upgrade Shoal on this node/)
+  t.regex((await until('it is refused', () => agent.error)).message, /upgrade this node to Shoal 0\.2\.0 or later/)
   t.is(agent.members, null)
 })
 

@@ -49,6 +49,8 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['POST /shoal/backups/targets/:name/update', 'backup target update'],
   ['POST /shoal/rebalance', 'swarm rebalance'],
   ['DELETE /shoal/rebalance', 'swarm rebalance cancel'],
+  ['DELETE /shoal/swarm/upgrade', 'swarm upgrade cancel'],
+  ['DELETE /shoal/swarm/reboot', 'swarm reboot cancel'],
   ['DELETE /shoal/backups/targets/:name', 'backup target remove'],
   ['POST /shoal/registries', 'registry login'],
   ['DELETE /shoal/registries', 'registry logout'],

@@ -1,3 +1,4 @@
+import { versionNeededFor } from '../../common/features.js'
 import { ApiError } from '../api.js'
 import { Exit } from '../command.js'
 
@@ -5,5 +6,8 @@ import { Exit } from '../command.js'
 export const supported = <T>(call: Promise<T>): Promise<T> =>
   call.catch((e: unknown) => {
     if (!(e instanceof ApiError) || !e.message.endsWith('page not found')) throw e
-    throw new Exit(1, 'this daemon has no users: it is an older shoald, or dockerd. Upgrade and restart it')
+    throw new Exit(
+      1,
+      `this daemon has no users: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('users')}`,
+    )
   })

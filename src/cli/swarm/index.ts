@@ -103,7 +103,10 @@ async function joinCommand(cli: Cli, role: 'worker' | 'manager', token: string):
 
 /** The error when an older daemon has entered a swarm without an option that it does not know. */
 const ignoredBy = (option: string): Exit =>
-  new Exit(1, `the daemon does not support ${option}, and has ignored it: upgrade it, leave the swarm, and try again`)
+  new Exit(
+    1,
+    `the daemon does not support ${option}, and has ignored it: upgrade it to ${versionNeededFor('wireguard-data-path')}, leave the swarm, and try again`,
+  )
 
 export function registerSwarm(parent: Command, cli: Cli): void {
   specFlags(parent.command('init').description('Initialize a swarm'))

@@ -1,3 +1,4 @@
+import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
@@ -40,7 +41,10 @@ export function registerAudit(parent: Command, cli: Cli): void {
       const query = { user: f.user, stack: f.stack, since: timestamp(f.since) }
       const entries = await (await cli.api()).get<EntryJson[]>('/shoal/audit', query).catch((e: unknown) => {
         if (!(e instanceof ApiError) || e.status !== 404) throw e
-        throw new Exit(1, 'this daemon lacks this command: it is an older shoald, or dockerd. Upgrade and restart it')
+        throw new Exit(
+          1,
+          `this daemon lacks this command: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('audit')}`,
+        )
       })
       const rows = entries.map((e) => ({
         ...e,

@@ -1,6 +1,7 @@
 // The page's actions. Each makes the calls of the command with the same name.
 import { isDeepStrictEqual } from 'node:util'
 import type { CallOptions, EngineClient } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
 import { pinImage, scaleSpec } from '../../common/service-updates.js'
 import type { Action, ActionResult } from '../protocol.js'
 import type { LabControl } from './contract.js'
@@ -145,7 +146,9 @@ async function rebalance(engine: EngineClient, isDryRun: boolean): Promise<Actio
   const { Moves, Skipped, Remaining } = await engine
     .post<RebalanceJson>('/shoal/rebalance', { body: { DryRun: isDryRun } })
     .catch((e: unknown) => {
-      throw statusOf(e) === 404 ? new HttpError(501, 'this daemon cannot rebalance: upgrade and restart it') : e
+      throw statusOf(e) === 404
+        ? new HttpError(501, `this daemon cannot rebalance: upgrade it to ${versionNeededFor('placement')}`)
+        : e
     })
   const tasks = `${Moves.length} task${Moves.length === 1 ? '' : 's'}`
   const summary = result(

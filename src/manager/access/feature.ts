@@ -1,4 +1,5 @@
 import { Users } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import type { Feature } from '../feature/index.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
@@ -12,7 +13,7 @@ export const access: Feature<AccessControl> = {
       if (view.cluster()?.access && node.description && !hasFeature(node, ACCESS_FEATURE))
         throw conflict(
           'nodeTooOld',
-          `${hostnameOf(node)} runs a version of Shoal that would drop the cluster's users: upgrade it first`,
+          `${hostnameOf(node)} runs a version of Shoal that would drop the cluster's users: upgrade it to ${versionNeededFor(ACCESS_FEATURE)} first`,
         )
     },
   },

@@ -21,6 +21,7 @@ import {
   type WatchEvent,
   type WatchRequest,
 } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
 import { callUnary, openServerStream } from '../../common/grpc/index.js'
 import { conflict, ShoalError } from '../../common/index.js'
 import type { ControlApi } from '../contract.js'
@@ -104,7 +105,10 @@ export class ForwardingControl implements ControlApi {
       const isUnknownCall =
         e instanceof ShoalError && e.kind === 'unimplemented' && !UNSUPPORTED_CHANGES.includes(e.code)
       if (!isUnknownCall) throw e
-      throw conflict('managersTooOld', 'changes by users need a newer Shoal on the leader: upgrade all managers')
+      throw conflict(
+        'managersTooOld',
+        `changes by users need ${versionNeededFor('users')} on the leader: upgrade all managers`,
+      )
     }
   }
 

@@ -13,11 +13,11 @@ import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
-import { hasFeature, hostnameOf, lookUp } from '../objects/index.js'
+import { hasFeature, hostnameOf, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
-import { clusterBlockers, isManager, nodeText, summary, versionOf } from './readiness.js'
+import { clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
 
 interface Steps {

@@ -31,7 +31,7 @@ export const rebootProblems: ProblemRule = (view, nowMs) => {
   const steps = operation?.kind === MaintenanceKind.KIND_REBOOT ? operation.steps : []
   return view.list('node').flatMap((node): Problem[] => {
     const sinceMs = node.description?.maintenance?.rebootRequiredMs ?? 0
-    if (sinceMs === 0 || nowMs - sinceMs < REBOOT_OVERDUE_MS || isLostNode(node)) return []
+    if (sinceMs <= 0 || nowMs - sinceMs < REBOOT_OVERDUE_MS || isLostNode(node)) return []
     const name = hostnameOf(node)
     const skipped = steps.find((step) => step.nodeId === node.id && step.phase === StepPhase.STEP_SKIPPED)
     return [

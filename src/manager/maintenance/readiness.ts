@@ -1,17 +1,17 @@
 // What has to be true of the cluster before and after a node's step. Pure.
-import {
-  JobResult,
-  type Node,
-  NodeRole,
-  NodeState,
-  Reachability,
-  type RunningTasks,
-  type Task,
-  TaskState,
-} from '#proto'
+import { JobResult, type Node, NodeState, Reachability, type RunningTasks, type Task, TaskState } from '#proto'
 import { printable } from '../../common/printable.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
-import { desiredReplicas, hostnameOf, isGlobal, isJob, isLostNode, isWanted, stateOf } from '../objects/index.js'
+import {
+  desiredReplicas,
+  hostnameOf,
+  isGlobal,
+  isJob,
+  isLostNode,
+  isManager,
+  isWanted,
+  stateOf,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { NAMES_MAX, NODE_TEXT_MAX } from './options.js'
 
@@ -20,8 +20,6 @@ export function versionOf({ description }: Node): string {
   const version = description?.maintenance?.version ?? description?.engineVersion.split('+shoal')[1] ?? ''
   return isShoalVersion(version) ? version : ''
 }
-
-export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
 
 /** A text that a node has reported, for a message. */
 export const nodeText = (text: string): string => printable(text, NODE_TEXT_MAX)

@@ -1,11 +1,11 @@
 import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder } from '#proto'
 import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
-import { isGlobal, isJob } from '../objects/index.js'
+import { isGlobal, isJob, isManager } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
-import { isManager, isRunning } from './readiness.js'
+import { isRunning } from './readiness.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {

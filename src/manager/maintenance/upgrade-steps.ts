@@ -8,9 +8,10 @@ import {
   StepPhase,
   UnfinalizedUpgrade,
 } from '#proto'
+import { isManager } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { DOWNLOADS_MAX, FINALIZE_DELAY_MS } from './options.js'
-import { isManager, nodeText, versionOf, whyNotReady } from './readiness.js'
+import { nodeText, versionOf, whyNotReady } from './readiness.js'
 import { resultOf, waitOrFail } from './verify-step.js'
 
 /** Has every node download its packages. Returns whether that is still going on, or has failed. */

@@ -1,19 +1,15 @@
 // The rules for nodes that follow from the cluster's data path (docs/internals/overlay-networks.md, "The data path").
-import {
-  type Cluster,
-  DataPathMode,
-  type IssueNodeCertificateRequest,
-  type Node,
-  NodeRole,
-} from '#proto'
+import { type Cluster, DataPathMode, type IssueNodeCertificateRequest, type Node, NodeRole } from '#proto'
 import { INSTALL_WIREGUARD } from '../../common/data-path.js'
+import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { hostnameOf } from './nodes.js'
 
 /** A node without this feature would send overlay traffic in clear text. */
 const WIREGUARD_DATA_PATH = 'wireguard-data-path'
 
-export const usesWireGuard = (cluster: Cluster | null): boolean => cluster?.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD
+export const usesWireGuard = (cluster: Cluster | null): boolean =>
+  cluster?.dataPath?.mode === DataPathMode.DATA_PATH_WIREGUARD
 
 /** @throws conflict `nodeTooOld` if a node with these features would ignore the cluster's data path */
 export function requireDataPathSupport(cluster: Cluster | null, features: readonly string[]): void {
@@ -21,7 +17,7 @@ export function requireDataPathSupport(cluster: Cluster | null, features: readon
   const option = usesWireGuard(cluster) ? '--data-path wireguard' : '--data-path-mtu'
   throw conflict(
     'nodeTooOld',
-    `this swarm was created with ${option}, which this node's version of Shoal does not support: upgrade Shoal on this node`,
+    `this swarm was created with ${option}, which this node's version of Shoal does not support: upgrade this node to ${versionNeededFor(WIREGUARD_DATA_PATH)}`,
   )
 }
 
