@@ -133,7 +133,7 @@ async function soak(): Promise<void> {
       await lab.lab.respecify({ ...lab.host('pc2'), engine: old })
       await lab.ok('start', 'pc2')
       await until('the managers refuse it', 60, async () =>
-        /upgrade Shoal on this node/.test(await lab.ok('logs', 'pc2')),
+        /upgrade this node to Shoal/.test(await lab.ok('logs', 'pc2')),
       )
       await assert.rejects(lab.request('pc2', 'm1', 'port'))
       await lab.ok('restart', 'pc2', '--engine', SHOALD)

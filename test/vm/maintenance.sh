@@ -17,7 +17,7 @@ expect() {
 api() { curl -sf -m 60 --unix-socket /run/shoal/shoal.sock "${@:2}" "http://localhost$1"; }
 # The ID, process and start time of each running container.
 containers() { docker ps -q | sort | xargs docker inspect --format '{{.Id}} {{.State.Pid}} {{.State.StartedAt}}'; }
-answers() { busybox wget -q -T 30 -O - "http://$1:8080/" 2>&1; }
+answers() { curl -sS -m 30 "http://$1:8080/" 2>&1; }
 has_replicas() { [ "$(docker service ls --format '{{.Replicas}}')" = 2/2 ]; }
 
 case $part in
@@ -49,7 +49,7 @@ unchanged) # VERSION
   is "$here runs the daemon $1" "$(api /_ping --include | grep -cF "Shoal/$1 ")" 1
   is "no container has restarted on $here" "$(containers)" "$(cat /root/containers)" ;;
 start-load) # ADDRESS...
-  for address in "$@"; do eventually 120 answers "$address" >/dev/null; done
+  for address in "$@"; do eventually 120 answers "$address" >/dev/null || exit 1; done
   : >/run/load; rm -f /run/stop-load
   systemd-run --quiet --collect --unit=load --working-directory=/run/vm /run/vm/maintenance.sh load "$@" ;;
 load)

@@ -132,7 +132,7 @@ export class MaintenanceAgent {
         logger.warn('failed to check the state of maintenance, retrying', { error: ShoalError.from(e).message })
       }
       this.#publish()
-      const isBusy = this.#status.isBusy || this.#node?.maintenanceRequest
+      const isBusy = this.#record?.error === null || this.#node?.maintenanceRequest
       this.#timer = clock.after(isBusy ? POLL_MS.busy : POLL_MS.idle, () => void this.#poll())
     })
   }
@@ -244,7 +244,9 @@ export class MaintenanceAgent {
       ...this.#support,
       rebootRequiredMs: this.#rebootRequiredMs,
       result: record && record.error !== null ? { requestId: record.id, error: record.error } : null,
-      isBusy: record?.error === null || this.#reboot !== null,
+      // An abandoned download does not prevent the next operation, whose request waits for it.
+      isBusy:
+        (record?.error === null && record.action === MaintenanceAction.MAINTENANCE_INSTALL) || this.#reboot !== null,
     })
     if (isDeepStrictEqual(status, this.#status)) return
     this.#status = status

@@ -99,6 +99,18 @@ test('the next daemon signals the installation when it is ready, and reports the
   t.is(host.calls.length, 2)
 })
 
+test('an abandoned download does not make the node busy, and the next request waits for it', async (t) => {
+  const host = await started(t)
+  await host.send({ action: DOWNLOAD })
+  await host.send(null)
+  t.false(host.agent.status.isBusy)
+  await host.send({ id: 'r2', action: DOWNLOAD, version: '0.2.2' })
+  t.is(host.calls.length, 1)
+  host.job = { state: 'ended', error: '' }
+  await host.pass(2)
+  t.deepEqual(host.calls, ['download 0.2.1 0.2.0', 'download 0.2.2 0.2.0'])
+})
+
 test('an installation that a power failure has interrupted is reported, and not repeated', async (t) => {
   const host = await started(t)
   await host.send({ action: INSTALL })
