@@ -159,7 +159,9 @@ function showCancelled(cli: Cli, { Kind, State }: Operation): void {
 
 function showUnfinalized(cli: Cli, { Unfinalized }: MaintenanceStatus): void {
   if (!Unfinalized) return
-  const automatic = Unfinalized.FinalizeAt ? `, or ${Unfinalized.FinalizeAt.slice(0, 10)} at the latest` : ''
+  const automatic = Unfinalized.FinalizeAt
+    ? `. It is finalized automatically on ${Unfinalized.FinalizeAt.slice(0, 10)}`
+    : ''
   cli.out(
     `The upgrade to ${Unfinalized.Version} can be rolled back, and its new features are disabled, until you run shoal swarm upgrade --finalize${automatic}.\n`,
   )
