@@ -13,7 +13,7 @@ import { nextDue, parseScheduleText } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
-import { clusterBlockers, servicesOn, summary } from './readiness.js'
+import { clusterBlockers, hasDataPath, servicesOn, summary, versionOf } from './readiness.js'
 import { advanceDrain, advanceReboot, beginDrain } from './reboot-steps.js'
 import {
   advanceDownloads,
@@ -37,8 +37,11 @@ const ACTIVE_PHASES: Readonly<Partial<Record<StepPhase, Advance>>> = {
 
 export function advance(draft: MaintenanceDraft, newId: () => string): void {
   const { operation, unfinalized } = draft.state
+  const isRollbackPaused =
+    operation?.kind === MaintenanceKind.KIND_ROLLBACK && operation.state === OperationState.OPERATION_PAUSED
   if (operation?.state === OperationState.OPERATION_RUNNING) advanceOperation(draft)
-  else if (unfinalized?.finalizeMs && draft.nowMs >= unfinalized.finalizeMs) draft.setUnfinalized(null)
+  else if (!isRollbackPaused && unfinalized?.finalizeMs && draft.nowMs >= unfinalized.finalizeMs)
+    draft.setUnfinalized(null)
   advanceSchedule(draft, newId)
 }
 
@@ -60,8 +63,25 @@ export function advanceOperation(draft: MaintenanceDraft): void {
   else if (steps.every((step) => step.phase >= StepPhase.STEP_DONE)) {
     if (isUpgrade) completeUpgrade(draft)
     draft.end(OperationState.OPERATION_COMPLETED)
-  } else if (isCancelRequested) draft.end(OperationState.OPERATION_CANCELLED)
+  } else if (isCancelRequested) endCancelled(draft)
   else if (!isUpgrade || !advanceDownloads(draft)) beginNextStep(draft)
+}
+
+/** An upgrade that has changed no node leaves nothing to roll back or to finalize. */
+export function endCancelled(draft: MaintenanceDraft): void {
+  draft.end(OperationState.OPERATION_CANCELLED)
+  const { kind, steps } = draft.operation
+  const { unfinalized } = draft.state
+  if (kind !== MaintenanceKind.KIND_UPGRADE || unfinalized?.finalizeMs !== 0) return
+  const hasChanged = (nodeId: string, previous: string): boolean => {
+    const node = draft.node(nodeId)
+    return node !== null && versionOf(node) !== previous
+  }
+  // After a failed installation, a node may have the new package without reporting its version.
+  const mayHaveInstalled = (step: MaintenanceStep): boolean =>
+    hasChanged(step.nodeId, step.fromVersion) || (!step.isManual && step.phase === StepPhase.STEP_FAILED)
+  const hasInstalledEarlier = Object.entries(unfinalized.previousVersions).some(([id, from]) => hasChanged(id, from))
+  if (!hasInstalledEarlier && !steps.some(mayHaveInstalled)) draft.setUnfinalized(null)
 }
 
 function beginNextStep(draft: MaintenanceDraft): void {
@@ -77,7 +97,11 @@ function beginNextStep(draft: MaintenanceDraft): void {
   const rank = (step: MaintenanceStep): number => rankOf(draft.node(step.nodeId)!, kind) * 2 + Number(step.isManual)
   const step = steps.filter((s) => s.phase < StepPhase.STEP_DONE).reduce((a, b) => (rank(b) < rank(a) ? b : a))
   const node = draft.node(step.nodeId)!
-  draft.updateStep(step, { services: servicesOn(view, node.id), wasServingGateway: isServing(view, node) })
+  draft.updateStep(step, {
+    services: servicesOn(view, node.id),
+    wasServingGateway: isServing(view, node),
+    hadDataPath: hasDataPath(node),
+  })
   if (kind === MaintenanceKind.KIND_REBOOT) beginDrain(draft, step, node)
   else beginInstallation(draft, step)
 }

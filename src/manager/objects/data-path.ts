@@ -17,7 +17,7 @@ export function requireDataPathSupport(cluster: Cluster | null, features: readon
   const option = usesWireGuard(cluster) ? '--data-path wireguard' : '--data-path-mtu'
   throw conflict(
     'nodeTooOld',
-    `this swarm was created with ${option}, which this node's version of Shoal does not support: upgrade this node to ${versionNeededFor(WIREGUARD_DATA_PATH)}`,
+    `this swarm was created with ${option}, which this node's version of Shoal does not support: upgrade Shoal on this node. It needs ${versionNeededFor(WIREGUARD_DATA_PATH)}`,
   )
 }
 

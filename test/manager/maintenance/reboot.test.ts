@@ -6,6 +6,7 @@ import {
   Mount,
   MountType,
   NodeAvailability,
+  NodeNetworkStatus,
   OperationState,
   Placement,
   ResourceRequirements,
@@ -247,4 +248,53 @@ test('a schedule needs managers that keep it', async (t) => {
   await t.throwsAsync(setSchedule(c, '0 4 * * 0'), {
     message: '--reboot-schedule needs Shoal 0.2.0 or later on all managers: upgrade or demote m2',
   })
+})
+
+test('a database that is still starting is not drained, and the loss of an anonymous volume is named', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  c.behaviours.set('nginx', { ...RUNS, startMs: DAY_MS })
+  await c.createService('db', {
+    task: { ...mounting({ type: MountType.VOLUME, source: 'data' }), placement: onlyOn('w1') },
+  })
+  await c.createService('cache', { task: { ...mounting({ type: MountType.VOLUME }), placement: onlyOn('w2') } })
+  t.deepEqual(await notes(c, reboot({ allowDowntime: true })), {
+    w1: 'stops service db (its volume data is on this node)',
+    w2: 'stops service cache (it loses the data of its anonymous volume /data)',
+  })
+  t.is(await c.run(reboot()), COMPLETED)
+  t.deepEqual(c.actions, [])
+})
+
+for (const after of [{ reachesNoPeer: true }, { answersProbes: false }])
+  test(`a node that returns with ${JSON.stringify(after)} pauses the reboot, unless it had no data path before`, async (t) => {
+    const c = await MaintenanceCluster.of('w1', 'w2', 'w3')
+    const report = (id: string, fields: Partial<NodeNetworkStatus>): Promise<void> =>
+      c.changeNode(id, ({ description }) => ({
+        description: { ...description!, networkStatus: NodeNetworkStatus.create({ answersProbes: true, ...fields }) },
+      }))
+    await report('w1', after)
+    await report('w2', {})
+    await c.api.start(reboot())
+    await c.until(() => c.did('reboot').includes('w2'))
+    await report('w2', after)
+    t.is(await c.finish(), PAUSED)
+    t.regex(c.operation.message, /node w2 exchanges no overlay traffic/)
+    t.deepEqual(c.did('reboot'), ['w1', 'w2'])
+  })
+
+test('during a pause, a node that is named or requires another reboot does not count as rebooted', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  c.failures.set('reboot w2', 'systemctl failed')
+  t.is(await c.run(reboot()), PAUSED)
+  t.deepEqual(await notes(c), { w1: 'rebooted before the pause', w2: '' })
+  t.deepEqual(await notes(c, reboot({ nodes: ['w1'] })), { w1: '' })
+  await c.reportMaintenance('w1', { rebootRequiredMs: c.clock.now() })
+  t.deepEqual(await notes(c, reboot({ ifRequired: true })), { w1: '' })
+})
+
+test('a boot id as large as a description may be does not stop the reboot', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  await c.reportMaintenance('w1', { bootId: 'b'.repeat(1_000_000) })
+  t.is(await c.run(reboot()), COMPLETED)
+  t.is(c.operation.steps[0]!.bootId.length, 64)
 })

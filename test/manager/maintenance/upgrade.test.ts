@@ -170,7 +170,13 @@ test('a service that does not recover on the upgraded node pauses the upgrade', 
   await c.report(c.running(web).find((task) => task.nodeId === 'm1')!.id, TaskState.TASK_FAILED)
   t.is(await c.finish(), PAUSED)
   t.regex(c.operation.message, /service web runs 1 of 2 tasks/)
+  await t.throwsAsync(c.api.start(NEXT), { message: /^service web runs 1 of 2 tasks: .*upgrade --cancel/ })
+  t.deepEqual((await c.api.plan(ROLLBACK)).blockers, [])
+  t.deepEqual((await c.api.plan(upgradeTo('0.2.2'))).blockers, [])
   t.deepEqual(c.did('install'), ['m1'])
+  c.behaviours.set('nginx', RUNS)
+  await c.until(() => c.running(web).length === 2)
+  t.is(await c.run(NEXT), COMPLETED)
 })
 
 test('a volume move, or a node that is still installing, prevents an upgrade', async (t) => {
@@ -195,6 +201,35 @@ test('a cancelled upgrade stops after the current node, and a second command joi
   t.is(await c.finish(), CANCELLED)
   t.deepEqual(c.versions(), ['0.2.1', '0.2.0'])
   t.deepEqual(c.problems(), [])
+})
+
+for (const state of ['running', 'paused'])
+  test(`cancelling a ${state} upgrade that has changed no node leaves nothing to finalize`, async (t) => {
+    const c = await MaintenanceCluster.of('m1')
+    await c.reportMaintenance('m1', { upgradeUnsupported: 'the host does not run systemd' })
+    await c.api.start(upgradeTo('9.9.9'))
+    await c.until(() => c.operation.steps[0]!.phase === StepPhase.STEP_MANUAL)
+    if (state === 'paused') t.is(await c.finish(), PAUSED)
+    t.is((await c.api.cancel({ isReboot: false })).state, CANCELLED)
+    t.is((await c.api.status()).unfinalized, null)
+  })
+
+test('a cancelled upgrade can be rolled back if an earlier run has changed a node', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await c.reportMaintenance('w1', { upgradeUnsupported: 'the host does not run systemd' })
+  t.is(await c.run(NEXT), PAUSED)
+  await c.api.start(NEXT)
+  await c.api.cancel({ isReboot: false })
+  t.is(await c.run(ROLLBACK), COMPLETED)
+  t.deepEqual(c.versions(), ['0.2.0', '0.2.0'])
+})
+
+test('a cancelled upgrade stays unfinalized if a node has not returned from its installation', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'm2', 'm3')
+  c.failures.set('install m2', null)
+  t.is(await c.run(NEXT), PAUSED)
+  await c.api.cancel({ isReboot: false })
+  t.is((await c.api.status()).unfinalized?.version, '0.2.1')
 })
 
 for (const how of ['the command', 'the end of a week'] as const)
@@ -255,4 +290,30 @@ test('a node that is removed meanwhile is skipped', async (t) => {
   await c.store.update((tx) => tx.remove('node', 'w1'))
   t.is(await c.finish(), COMPLETED)
   t.is(c.operation.steps[1]!.phase, StepPhase.STEP_SKIPPED)
+})
+
+test('an upgrade is not finalized while its rollback is paused', async (t) => {
+  const c = await MaintenanceCluster.of('m1')
+  await c.run(NEXT)
+  c.failures.set('download m1', 'the disk is full')
+  t.is(await c.run(ROLLBACK), PAUSED)
+  await c.stop()
+  await c.clock.advance(8 * DAY_MS)
+  await c.changeLeader()
+  await c.clock.advance(MINUTE_MS)
+  c.failures.clear()
+  t.is(await c.run(ROLLBACK), COMPLETED)
+  t.deepEqual(c.versions(), ['0.2.0'])
+})
+
+test('a worker that was upgraded from 0.1.0 by hand is also rolled back by hand', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await c.makeOld('w1')
+  await c.api.start(NEXT)
+  await c.until(() => c.operation.steps[1]!.phase === StepPhase.STEP_MANUAL)
+  const maintenance = NodeMaintenance.create({ version: '0.2.1' })
+  await c.changeNode('w1', ({ description }) => ({ description: { ...description!, maintenance } }))
+  t.is(await c.finish(), COMPLETED)
+  t.like(c.operation.steps[1], { hostname: 'w1', note: '' })
+  t.like((await c.api.plan(ROLLBACK)).operation.steps[0], { hostname: 'w1', toVersion: '0.1.0', isManual: true })
 })
