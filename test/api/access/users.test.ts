@@ -17,12 +17,14 @@ const DAY_MS = 86_400_000
 let lab: ManagerLab
 let leader: ManagerApi
 let follower: ManagerApi
+let followerManager: LabManager
 let port: number
 
 test.before(async () => {
   lab = await ManagerLab.create(3)
   leader = await ManagerApi.start(lab.leader()!)
-  follower = await ManagerApi.start(lab.followers()[0]!)
+  followerManager = lab.followers()[0]!
+  follower = await ManagerApi.start(followerManager)
   port = await freePort()
 })
 test.after.always(async () => {
@@ -45,7 +47,7 @@ test.serial('a manager reports a port that is in use, and listens when it is fre
   // The managers share one network namespace, so only one of them can listen.
   follower.serveUsers()
   await leader.root.ok('POST', '/shoal/access/enable', { SSHOnly: true })
-  const reports = lab.managers.filter((m) => m !== lab.followers()[0]).map(reportListener)
+  const reports = lab.managers.filter((m) => m !== followerManager).map(reportListener)
   const { Managers } = await leader.root.ok('POST', '/shoal/access/enable', { Names: ['127.0.0.1'], Port: port })
   await Promise.all(reports)
   t.deepEqual(Managers.map((m: { Error: string }) => m.Error).filter(Boolean), [`port ${port} is in use`])
