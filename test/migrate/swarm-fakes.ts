@@ -81,6 +81,8 @@ export class FakeSwarm {
   /** Services whose tasks fail. */
   readonly failing = new Set<string>()
   hasQuorum = true
+  /** How many more inspections of the overlay network show no other node. */
+  inspectionsWithoutPeers = 0
   jobRuns = 0
   #ids = 0
 
@@ -388,8 +390,16 @@ export class FakeWorld {
         return swarm.tasks
           .filter((task) => isRunning(task) && swarm.hostOf(task) === host)
           .map(({ ServiceID }) => swarm.services.find(({ ID }) => ID === ServiceID)!.Spec)
-          .map((spec) => ({ Names: [`/${spec.Name}`], Mounts: mountsOf(spec).map(({ Source }) => ({ Name: Source })) }))
+          .map((spec): object => ({
+            Names: [`/${spec.Name}`],
+            Mounts: mountsOf(spec).map(({ Source }) => ({ Name: Source })),
+            NetworkSettings: { Networks: { back: { NetworkID: 'network1' } } },
+          }))
           .concat(url.search ? [] : host.containers[swarm.engine].map((name) => ({ Names: [`/${name}`], Mounts: [] })))
+      case '/networks/network1': {
+        const peers = swarm.inspectionsWithoutPeers-- > 0 ? [host] : swarm.nodes.map((node) => node.host)
+        return { ...swarm.networks[0], Peers: peers.map(({ name, address }) => ({ Name: name, IP: address })) }
+      }
       case '/shoal/containers/check':
         if (JSON.stringify(body).includes('splunk'))
           throw new Refusal(400, "no log driver named 'splunk' is registered")

@@ -373,6 +373,17 @@ test("revert needs a choice and the right key, and --use-old-volumes keeps Shoal
   t.deepEqual(world.rows(world.docker), [...atSwitch, ...world.acknowledged.slice(inShoal.length)])
 })
 
+test("revert waits until Docker's nodes have found each other, and fails if they do not", async (t) => {
+  const late = await after([prepare(), switchOver()])
+  late.docker.inspectionsWithoutPeers = 30
+  await late.run(revert('copy'))
+  t.true(late.docker.inspectionsWithoutPeers < 0)
+
+  const never = await after([prepare(), switchOver()])
+  never.docker.inspectionsWithoutPeers = Number.POSITIVE_INFINITY
+  await t.throwsAsync(never.run(revert('copy')), { message: /has found 1 of \d nodes on network back.*port 7946/s })
+})
+
 test('revert lists changes since the switch, and refuses a moved volume or a new node', async (t) => {
   const world = await after([prepare(), switchOver()])
   const { shoal, hosts } = world

@@ -133,6 +133,7 @@ export interface Network {
   readonly ConfigOnly?: boolean
   readonly ConfigFrom?: { readonly Network?: string }
   readonly IPAM?: object
+  readonly Peers?: readonly object[]
   readonly Options?: Labels | null
   readonly Labels?: Labels | null
 }
@@ -154,6 +155,7 @@ export interface Container {
   readonly Names: readonly string[]
   readonly Labels?: Labels | null
   readonly Mounts?: readonly { readonly Name?: string }[] | null
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, { readonly NetworkID: string }>> | null }
 }
 
 /** The label that the containers of tasks have in both engines. */

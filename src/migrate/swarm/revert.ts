@@ -3,6 +3,7 @@ import { conflict, invalid, unavailable } from '../../common/errors.js'
 import { changesBetween, digestsOf } from './changes.js'
 import type { MigrationModules } from './contract.js'
 import { copyVolumes } from './copy-volumes.js'
+import { waitForPeers } from './docker-peers.js'
 import { nodesWithDocker, resumeDocker, setPins, stopTimeoutMs } from './docker-tasks.js'
 import { dockerOf, type EngineApi, filterQuery, onNodes, poll, shoalOf } from './engine-api.js'
 import {
@@ -76,6 +77,7 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
     await modules.progress.save(progress)
   }
   let misplaced: string[]
+  let missingPeers: string | null
   try {
     if (progress.phase === 'reverting') {
       await stopShoal(modules, progress)
@@ -85,6 +87,7 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
     }
     await startDocker(modules, progress, unlockKey)
     await startDockerTasks(modules, progress, options.waitTimeoutMs)
+    missingPeers = await waitForPeers(modules, nodes)
     misplaced = await misplacedTasks(modules, progress)
     await modules.progress.save({ ...progress, phase: 'reverted' })
   } catch (caught) {
@@ -100,6 +103,11 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
         ...misplaced,
         'The revert has finished, but these tasks lack their data: stop them, and copy the volumes to their nodes.',
       ].join('\n'),
+    )
+  if (missingPeers !== null)
+    throw unavailable(
+      'peersMissing',
+      `${missingPeers}\nThe revert has finished, but these networks do not work across nodes: open port 7946 (TCP and UDP) between the hosts, and restart dockerd there.`,
     )
   modules.log("Docker runs the services, and their ports answer. Shoal's volumes and images are kept.")
 }
