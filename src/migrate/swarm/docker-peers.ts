@@ -6,6 +6,8 @@ import type { NodeRecord } from './progress.js'
 
 /** dockerd repeats a failed join of its gossip cluster once a minute. */
 const PEERS_TIMEOUT_MS = 150_000
+/** A node that joins late gets the earlier endpoints with dockerd's next full synchronization. */
+const SYNC_INTERVAL_MS = 30_000
 
 /**
  * Tasks run and their ports answer before the nodes have found each other. Until then, service names do not resolve
@@ -14,18 +16,20 @@ const PEERS_TIMEOUT_MS = 150_000
  * @returns null, or what is still missing at the timeout
  */
 export async function waitForPeers(modules: MigrationModules, nodes: readonly NodeRecord[]): Promise<string | null> {
-  let hasLogged = false
+  let wasLate = false
   const check = async (): Promise<string | null> => {
     const lines = await missingPeers(modules, nodes)
     if (lines.length === 0) return null
-    if (!hasLogged) modules.log("waiting until Docker's nodes find each other on their overlay networks")
-    hasLogged = true
+    if (!wasLate) modules.log("waiting until Docker's nodes find each other on their overlay networks")
+    wasLate = true
     return lines.join('\n')
   }
-  return poll(modules.clock, check, PEERS_TIMEOUT_MS).then(
+  const missing = await poll(modules.clock, check, PEERS_TIMEOUT_MS).then(
     () => null,
     (caught: Error) => caught.message,
   )
+  if (missing === null && wasLate) await modules.clock.sleep(SYNC_INTERVAL_MS)
+  return missing
 }
 
 async function missingPeers(modules: MigrationModules, nodes: readonly NodeRecord[]): Promise<string[]> {
