@@ -8,7 +8,7 @@ import { requireProgram } from '../support/skip.js'
 import { clock, Lab, until } from './support.js'
 import { shoal } from './updates.js'
 
-const FILE = `subnet: 10.97.5
+const FILE = `subnet: 10.97.25
 data-path: wireguard
 hosts:
   m1: {}
@@ -20,7 +20,7 @@ sites:
 `
 
 for (const program of ['wg', 'wireguard-go']) requireProgram(program)
-const command = new LabCommand('stunnel', '10.97.5')
+const command = new LabCommand('stunnel', '10.97.25')
 try {
   writeFileSync(join(command.dir, 'lab.yaml'), FILE)
   await command.ok('up', '--file', 'lab.yaml')
