@@ -168,7 +168,9 @@ export class ClusterNode implements ClusterBackend {
     this.#addresses.stop()
     this.#dataPath.stop()
     this.#supervisor.abortStart()
-    await this.#node.exclusive(() => this.#runner.stop()).catch(() => {})
+    await this.#node
+      .exclusive(() => this.#runner.stop())
+      .catch((e: unknown) => this.deps.logger.error('failed to stop the swarm node', { error: String(e) }))
   }
 
   // ---------------------------------------------------------------------------------------------- state

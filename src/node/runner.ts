@@ -159,8 +159,11 @@ export class NodeRunner {
 
   /** Stops agent and manager. Tasks keep running. */
   async stop(): Promise<void> {
-    await this.#stopAgent((agent) => agent.stop())
-    await this.deps.supervisor.stop()
+    try {
+      await this.#stopAgent((agent) => agent.stop())
+    } finally {
+      await this.deps.supervisor.stop()
+    }
   }
 
   /** Leaves the swarm, even after a partial join. `graceful`: the node's tasks are stopped first. */
