@@ -26,7 +26,7 @@ test('a node that died between its certificate as a manager and its log joins th
 
   const node = new ClusterNode({ dir, scratchDir: lab.dir, defaultAdvertiseAddr: '', tickMs: 50 }, {
     ...{ clock: systemClock, rng: systemRng, logger: nullLogger, ca: lab.ca, createManager, createAgent },
-    networks: { clusterJoined: async () => {}, clusterLeft: async () => {} },
+    networks: { clusterJoined: async () => {}, clusterLeft: async () => {}, memberCount: () => 0 },
     ...{ disconnect: async () => {}, executor: new FakeExecutor(), publish: () => {} },
   } as unknown as ClusterNodeModules)
   t.teardown(() => node.stop())

@@ -43,6 +43,7 @@ test.serial('a manager reports a port that is in use, and listens when it is fre
   t.regex((await leader.root.call('POST', '/shoal/access/enable', {})).text, /--name/)
   t.regex((await leader.root.call('POST', '/shoal/access/enable', { Names: ['tcp://a'] })).text, /without scheme/)
   const other = createServer().listen(port)
+  t.teardown(() => other.close())
   await once(other, 'listening')
   // The managers share one network namespace, so only one of them can listen.
   follower.serveUsers()

@@ -26,7 +26,8 @@ test('a network of the cluster that no container has joined in time is forgotten
     },
   }
   const options = overlayOptions({ root: dir, runDir: dir })
-  const ctx = { options, native: { netAddresses: async () => [] }, log: nullLogger, locks: new KeyedMutex(), clock }
+  const native = { netAddresses: async () => [], netLinks: async () => [] }
+  const ctx = { options, native, log: nullLogger, locks: new KeyedMutex(), clock }
   const here = new Set<string>()
   const local = {
     byName: () => null,
