@@ -40,7 +40,7 @@ test('the target alone brings back a service with its images, and it serves only
   const labels = {
     'shoal.backup.command': 'cat /data/page',
     'shoal.backup.restore-command': 'echo empty >/data/page; until [ -e /go ]; do sleep 0.1; done; cat >/data/page',
-    'shoal.backup.verify-command': 'cat dump | grep -q saved || { echo "no rows" >&2; exit 3; }',
+    'shoal.backup.verify-command': 'grep -q saved dump || { echo "no rows" >&2; exit 3; }',
   }
   const services = {
     web: {
