@@ -1,9 +1,11 @@
 // npm run bench -- stats [CONTAINERS] [N]: resource figures of running containers; ours and dockerd in turn.
+import { request } from 'node:http'
 import { call, clock, cpuSeconds, docker, header, image, row, withEngines } from './lib.mjs'
 
 const count = Number(process.argv[2] ?? 20)
 const n = Number(process.argv[3] ?? 15)
 const STREAM_SECONDS = 10
+const STREAM_ROUNDS = 3
 header(`stats of ${count} running containers, ${n} pairs in turn`)
 
 await withEngines({ managers: 1, workers: 0 }, async (engines) => {
@@ -24,8 +26,7 @@ await withEngines({ managers: 1, workers: 0 }, async (engines) => {
 
   // The same figures as streams, one a second for each container: what that costs the engine.
   const streamed = Object.fromEntries(engines.map((e) => [e.name, []]))
-  for (const e of engines) {
-    const { request } = await import('node:http')
+  for (const e of Array(STREAM_ROUNDS).fill(engines).flat()) {
     const open = e.ids.map((id) =>
       request({ socketPath: e.host.socket, path: `/containers/${id}/stats?stream=1` }, (res) => res.resume()).end(),
     )

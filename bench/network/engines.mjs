@@ -1,5 +1,6 @@
 // Real engines: two hosts each, ours and dockerd's beside it.
 import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { docker, image, swarm, until, withEngines } from '../lib.mjs'
 import { withBareHosts } from './bare.mjs'
 import { answersASecond, compare, gigabits, list, PORT, serve, withLock } from './traffic.mjs'
@@ -142,6 +143,26 @@ export async function paths(pairs) {
     compare(figures, 'mesh / host to host', ['mesh', 'host to host'])
     compare(figures, 'encrypted overlay / overlay', ['encrypted overlay', 'overlay'])
     compare(figures, "overlay / dockerd's overlay", ['overlay', "dockerd's overlay"], 1)
+  })
+}
+
+/** From outside to a published port of the host that has no task. dockerd takes part where the kernel has IPVS. */
+export async function mesh(pairs) {
+  await withEngines({ managers: 1, workers: 1 }, async (engines) => {
+    const measures = {}
+    for (const e of engines.filter(({ name }) => name === 'shoal' || existsSync('/proc/net/ip_vs'))) {
+      await prepare(e)
+      const flags = ['--name', 'svc', '--constraint', `node.hostname==${e.host.name}`, '-p', `${PORT}:${PORT}`]
+      docker(e.host, 'service', 'create', '-d', ...flags, e.image, 'sleep', '1d')
+      const id = await until('the task runs', 180, async () => docker(e.host, 'ps', '-q', '--filter', 'name=svc'))
+      await serve(netnsOf(e.host, id))
+      const send = () => gigabits(`/run/netns/${e.lab.plan.switchNetns}`, e.other.address, 2 * STREAM_MS)
+      await until('the published port answers', 120, send)
+      measures[`mesh of ${e.name}`] = send
+    }
+    const figures = await withLock(pairs, measures)
+    list(figures, 'Gbit/s')
+    compare(figures, "mesh / dockerd's", Object.keys(figures), 1)
   })
 }
 

@@ -8,8 +8,9 @@ import { promisify } from 'node:util'
 import { median } from '../lib.mjs'
 
 const folder = mkdtempSync(join(tmpdir(), 'bench-network-'))
-const program = join(folder, 'traffic')
-execFileSync('cc', ['-O2', '-o', program, 'bench/network/traffic.c'])
+/** TRAFFIC names a compiled one, for machines without a compiler. */
+export const program = process.env.TRAFFIC ?? join(folder, 'traffic')
+if (!process.env.TRAFFIC) execFileSync('cc', ['-O2', '-o', program, 'bench/network/traffic.c'])
 const servers = []
 
 export const PORT = 5201
