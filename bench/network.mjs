@@ -1,12 +1,12 @@
-// npm run bench -- network [paths|mesh|bridge|names|services|tables|node] [PAIRS]: what a packet, a connection and a name cost on each way, ours, by hand and
+// npm run bench -- network [paths|bridge|names|services|tables|node] [PAIRS]: what a packet, a connection and a name cost on each way, ours, by hand and
 // dockerd's in turn; and what a node's daemon needs for a large network. Without a part all of them.
 
 import { header } from './lib.mjs'
-import { bridges, mesh, names, paths } from './network/engines.mjs'
+import { bridges, names, paths } from './network/engines.mjs'
 import { node, services, tables } from './network/large.mjs'
 import { end } from './network/traffic.mjs'
 
-const PARTS = { paths, mesh, bridge: bridges, names, services, tables, node }
+const PARTS = { paths, bridge: bridges, names, services, tables, node }
 const [part, pairs] = process.argv.slice(2)
 const named = part !== undefined && Number.isNaN(Number(part))
 if (named && !PARTS[part]) {

@@ -3,7 +3,7 @@
 import { Machine, make } from '../build/test/vm/machine.js'
 import { end, program } from './network/traffic.mjs'
 
-const PARTS = { mesh: 'network.mjs mesh 12', stats: 'stats.mjs 20 15' }
+const PARTS = { mesh: 'mesh.mjs 12', stats: 'stats.mjs 20 15' }
 const PACKAGES = ['docker.io', 'containerd', 'runc', 'tini', 'docker-registry']
 const SETUP = `for deb in package-*.deb; do dpkg -x $deb packages; done
 cp -a packages/usr/. /usr/

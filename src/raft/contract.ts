@@ -24,6 +24,8 @@ export interface StateMachine {
    * applied meanwhile.
    */
   restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void>
+  /** How many objects the state holds in memory. The election timeout grows with it. */
+  objectCount?(): number
 }
 
 /** One proposal of a committed entry. */

@@ -22,7 +22,7 @@ export class TimerDelay {
   }
 
   /** @param nowMs of the monotonic clock */
-  fired(nowMs: number): void {
+  fired(nowMs: number, extraElectionTicks = 0): void {
     const { tickMs, electionTick } = this.options
     const delayMs = Math.max(0, nowMs - (this.#firedMs ?? nowMs) - tickMs)
     this.#firedMs = nowMs
@@ -31,7 +31,7 @@ export class TimerDelay {
       this.#longestMs = { current: 0, previous: this.#longestMs.current }
     }
     this.#longestMs.current = Math.max(this.#longestMs.current, delayMs)
-    if (delayMs < tickMs * electionTick || nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return
+    if (delayMs < tickMs * (electionTick + extraElectionTicks) || nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return
     this.#warnedMs = nowMs
     this.logger.warn('this manager was unresponsive for longer than the election timeout: check its CPU and memory', {
       ms: Math.round(delayMs),

@@ -50,9 +50,11 @@ import {
   INFLIGHT_MESSAGES,
   LOOP_BUDGET_MS,
   NO_LEADER_GRACE_MS,
+  OBJECTS_PER_ELECTION_TICK,
   READ_RETRY_FACTOR,
   RETAINED_LOG_BYTES,
   RETAINED_LOG_BYTES_WHILE_SENDING,
+  SIZED_ELECTION_TICKS_MAX,
   snapshotLogBytes,
   UNCOMMITTED_BYTES_MAX,
 } from './options.js'
@@ -373,13 +375,18 @@ export class Member implements RaftNode {
   #onTimer(): void {
     const { tickMs, electionTick, heartbeatTick } = this.options
     const now = this.modules.clock.monotonic()
-    this.#timerDelay.fired(now)
+    this.#timerDelay.fired(now, this.#extraElectionTicks())
     const due = Math.floor((now - this.#lastTickAt + tickMs / 4) / tickMs)
     if (due <= 0) return
     if (due >= electionTick) this.#lastTickAt = now
     else this.#lastTickAt += due * tickMs
     this.#ticks = Math.min(this.#ticks + due, heartbeatTick + 1, electionTick - 1)
     this.#wake()
+  }
+
+  #extraElectionTicks(): number {
+    const sized = Math.floor((this.modules.stateMachine.objectCount?.() ?? 0) / OBJECTS_PER_ELECTION_TICK)
+    return Math.max(0, Math.min(sized, SIZED_ELECTION_TICKS_MAX) - this.options.electionTick)
   }
 
   #iterate(): void {
@@ -398,7 +405,7 @@ export class Member implements RaftNode {
     this.#unreachable.clear()
     const ticks = this.#ticks
     this.#ticks = 0
-    for (let i = 0; i < ticks; i++) core.tick()
+    for (let i = 0; i < ticks; i++) core.tick(this.#extraElectionTicks())
     this.#drain()
     if (ticks > 0) this.#everyTick(ticks)
     this.#flushProposals()

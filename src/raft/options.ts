@@ -20,6 +20,14 @@ export const ENTRY_BYTES_TARGET = 256 * KIB
 /** After this time, a proposal without a deadline of its own ends as unknown. */
 export const PROPOSAL_DEADLINE_MS = 30_000
 
+/**
+ * The election timeout has at least one tick for so many objects. A full garbage collection blocks the leader for a time
+ * that grows with its state: with 20,000 tasks for up to 0.8 s of CPU time, which is several seconds on a busy host.
+ */
+export const OBJECTS_PER_ELECTION_TICK = 500
+/** The state's size raises it to no more than this, so that a failover ends within the 10 s for which calls are retried. */
+export const SIZED_ELECTION_TICKS_MAX = 40
+
 /** How many entries are written together. */
 export const APPEND_ENTRIES_MAX = 1024
 /** How many bytes are written together. */

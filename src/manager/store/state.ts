@@ -38,6 +38,10 @@ class TableState<K extends Kind> {
     return new TableState(kind, Tree.empty(), Tree.empty(), Tree.empty(), 1)
   }
 
+  get size(): number {
+    return this.rows.size
+  }
+
   get(id: string): Tables[K] | null {
     return this.rows.get(id)?.object ?? null
   }
@@ -165,6 +169,10 @@ export class State implements ReadView {
 
   static empty(): State {
     return new State(Object.fromEntries(KINDS.map((k) => [k, TableState.empty(k)])) as unknown as AllTables, 0, 0, 0)
+  }
+
+  get objectCount(): number {
+    return KINDS.reduce((sum, kind) => sum + this.tables[kind].size, 0)
   }
 
   at(version: number, chain: number): State {

@@ -330,6 +330,10 @@ class RaftStore implements ReplicatedStore {
     this.#head = head
   }
 
+  objectCount(): number {
+    return this.#applied.objectCount
+  }
+
   snapshot(): Iterable<Uint8Array> {
     return encodeState(this.#applied)
   }

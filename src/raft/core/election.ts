@@ -88,7 +88,8 @@ export function campaign(r: Raft, kind: CampaignKind): void {
  */
 export function ignoredByLease(r: Raft, m: Message): boolean {
   if (isTransferContext(m.context)) return false
-  const { checkQuorum, electionTick } = r.config
+  const { checkQuorum } = r.config
+  const electionTick = r.config.electionTick + r.addedTicks
   if (!checkQuorum || r.lead === NONE || r.electionElapsed >= electionTick) return false
   r.logger.info(
     `${describeVoter(r)} ignored ${describeRequest(m)} at term ${r.term}: lease is not expired (remaining ticks: ${electionTick - r.electionElapsed})`,

@@ -54,6 +54,8 @@ export class Raft {
   heartbeatElapsed = 0
   /** A number in [electionTick, 2·electionTick), drawn again at every change of role or term. */
   randomizedElectionTimeout = 0
+  /** As given with the last tick. */
+  extraElectionTicks = 0
 
   constructor(readonly config: CoreConfig) {
     this.id = config.id
@@ -64,6 +66,11 @@ export class Raft {
 
   get logger() {
     return this.config.logger
+  }
+
+  /** What is added to the election timeout now. Campaigns and leadership transfers are not prolonged. */
+  get addedTicks(): number {
+    return this.lead === NONE || this.leadTransferee !== NONE ? 0 : this.extraElectionTicks
   }
 
   softState(): SoftState {

@@ -75,7 +75,8 @@ export class RawNode implements RaftCore {
     return this.raft.id
   }
 
-  tick(): void {
+  tick(extraElectionTicks = 0): void {
+    this.raft.extraElectionTicks = extraElectionTicks
     tick(this.raft)
   }
 

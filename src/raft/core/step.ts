@@ -85,7 +85,7 @@ export function tick(r: Raft): void {
 
 function tickElection(r: Raft): void {
   r.electionElapsed++
-  if (!r.isPromotable() || r.electionElapsed < r.randomizedElectionTimeout) return
+  if (!r.isPromotable() || r.electionElapsed < r.randomizedElectionTimeout + r.addedTicks) return
   r.electionElapsed = 0
   step(r, local(r, 'MsgHup'))
 }
@@ -93,7 +93,7 @@ function tickElection(r: Raft): void {
 function tickLeader(r: Raft): void {
   r.heartbeatElapsed++
   r.electionElapsed++
-  if (r.electionElapsed >= r.config.electionTick) {
+  if (r.electionElapsed >= r.config.electionTick + r.addedTicks) {
     r.electionElapsed = 0
     if (r.config.checkQuorum) step(r, local(r, 'MsgCheckQuorum'))
     // The member that was to take over has had its time, so proposals are accepted again.

@@ -257,7 +257,11 @@ export interface RaftCore {
   readonly id: RaftId
   /** On a leader: there is no change of the configuration after this index in its log. On others 0. */
   readonly pendingConfIndex: number
-  tick(): void
+  /**
+   * `extraElectionTicks` lengthens the time for which an established leader may be silent, and that of the leader's quorum
+   * check. Members need not agree on it.
+   */
+  tick(extraElectionTicks?: number): void
   step(m: Message): StepError | null
   propose(data: Uint8Array): StepError | null
   /** Several entries proposed as one message: all of them are appended, or none. */

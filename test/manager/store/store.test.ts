@@ -46,6 +46,16 @@ const codeOf = async (promise: Promise<unknown>): Promise<string | null> =>
     (e: ShoalError) => e.code,
   )
 
+test('every member counts its objects, for the election timeout', async (t) => {
+  const { store, follower } = leader()
+  const web = service('web')
+  await store.update((tx) => {
+    tx.create('service', web)
+    tx.create('task', Task.create({ id: newObjectId(), serviceId: web.id }))
+  })
+  t.deepEqual([store.objectCount?.(), follower.objectCount?.()], [2, 2])
+})
+
 test('a write is seen once applied, on every member, with the raft index as its version', async (t) => {
   const { store, follower, log } = leader()
   const web = service('web')

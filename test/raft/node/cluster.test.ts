@@ -6,7 +6,7 @@ import { callUnary, dialGrpc } from '../../../src/common/grpc/index.js'
 import type { ShoalError } from '../../../src/common/index.js'
 import { forgetRaftState, type LeadershipEvent } from '../../../src/raft/index.js'
 import { until } from '../../support/until.js'
-import { has, Lab, leading, type TestManager, voters, write, writeAll } from './lab.js'
+import { has, Lab, leading, QUICK, type TestManager, voters, write, writeAll } from './lab.js'
 import { put } from './register.js'
 
 async function inLab(t: ExecutionContext, run: (lab: Lab) => Promise<void>): Promise<void> {
@@ -85,6 +85,30 @@ test.serial('a read barrier on any manager sees every write acknowledged before 
     }
     const aborted = leader.node.readBarrier(AbortSignal.abort(new Error('enough')))
     await t.throwsAsync(aborted)
+  }),
+)
+
+test.serial('the leader of a large state may be silent for longer before it is replaced', (t) =>
+  inLab(t, async (lab) => {
+    const all = await lab.cluster(3)
+    const objects = names('n', 20_000)
+    t.is(
+      (
+        await writeAll(
+          await lab.leader(),
+          objects.map((n) => put(n)),
+        )
+      ).result,
+      'applied',
+    )
+    await until('all have applied them', () => all.every((m) => has(m, objects)))
+    const old = await lab.leader()
+    const cutMs = performance.now()
+    old.cut = true
+    await lab.leader(all.filter((m) => m !== old))
+    // 40 ticks, less those since the last heartbeat. Without the objects it takes 10 to 20.
+    t.true(performance.now() - cutMs > 25 * QUICK.tickMs)
+    await until('the old leader gave up', () => !old.node.status().leading)
   }),
 )
 

@@ -29,6 +29,10 @@ export class Register implements StateMachine {
     for (const w of [...this.#watchers]) w()
   }
 
+  objectCount(): number {
+    return this.names.length
+  }
+
   snapshot(): Iterable<Uint8Array> {
     return pieces(this.names.map((n) => `${n} ${this.at.get(n)}\n`))
   }
