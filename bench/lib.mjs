@@ -107,15 +107,17 @@ export async function withLab(options, fn) {
 
 /** Both engines at once, or ours alone where there is no dockerd. fn gets [{name, lab}...]. */
 export async function withEngines(size, fn, { lab = 'b', net = '10.89', shoald = SHOALD } = {}) {
-  const engines = [{ name: 'shoal', engine: shoald, lab: `${lab}s`, subnet: `${net}.1` }]
-  if (DOCKERD) engines.push({ name: 'dockerd', engine: DOCKERD, lab: `${lab}d`, subnet: `${net}.2` })
+  const engines = [{ name: 'shoal', engine: shoald, lab: `${lab}s`, subnet: `${net}.1`, flags: [] }]
+  // Under systemd, dockerd's default driver refuses the lab's cgroup parent.
+  const flags = ['--exec-opt', 'native.cgroupdriver=cgroupfs']
+  if (DOCKERD) engines.push({ name: 'dockerd', engine: DOCKERD, lab: `${lab}d`, subnet: `${net}.2`, flags })
   const up = []
   try {
     for (const e of engines)
       up.push({
         name: e.name,
         lab: await Lab.up(
-          { name: e.lab, subnet: e.subnet, engine: e.engine, engineFlags: [], ...size },
+          { name: e.lab, subnet: e.subnet, engine: e.engine, engineFlags: e.flags, ...size },
           systemClock,
           () => {},
         ),
