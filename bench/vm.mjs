@@ -12,7 +12,9 @@ mount -o ro /dev/vdd /mnt/build
 mount --bind /mnt/build/usr/lib/shoal /usr/lib/shoal
 ln -s /usr/lib/shoal/build build
 ln -s /usr/lib/shoal/runtime/node /usr/local/bin/node
-modprobe -a ip_vs ip_vs_rr br_netfilter overlay`
+modprobe -a ip_vs ip_vs_rr br_netfilter overlay
+# dockerd's ingress sandbox needs it, and inherits it from the machine's first network namespace.
+sysctl -w net.ipv4.ip_forward=1`
 /** The tests' machines run Node.js without its compilers, which would slow down only Shoal. */
 const WITH_COMPILERS = 'mount --bind /usr/lib/shoal/runtime/node-program /usr/lib/shoal/runtime/node'
 
