@@ -8,7 +8,6 @@ export const SAMPLE_SLOTS = 500
 
 /** A slot number or, for global services, a node id. */
 type SlotKey = number | string
-const slotOf = (task: Task): SlotKey => task.slot || task.nodeId
 
 const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING
 const isHealthy = (task: Task): boolean =>
@@ -28,6 +27,9 @@ export class RecentTasks {
   /** The slots that changed last, of those that are unhealthy or have an earlier task. */
   readonly #changed = new Set<SlotKey>()
 
+  /** The slots of a replicated job count from 0, which is also the slot of all global tasks. */
+  constructor(private readonly isReplicatedJob = false) {}
+
   /** The slots, each with its oldest task first. Of a large service, a sample of those that may have a problem. */
   slots(): (readonly Task[])[] {
     if (this.#slots.size <= SAMPLE_SLOTS) return [...this.#slots.values()]
@@ -42,29 +44,33 @@ export class RecentTasks {
 
   /** The newest indexed task in the slot of `task`. */
   newestInSlot(task: Task): Task | undefined {
-    return this.#slots.get(slotOf(task))?.at(-1)
+    return this.#slots.get(this.#slotOf(task))?.at(-1)
   }
 
   add(task: Task): void {
     this.#count(task, 1)
-    const slot = this.#slots.get(slotOf(task))
-    if (slot === undefined) this.#slots.set(slotOf(task), [task])
+    const slot = this.#slots.get(this.#slotOf(task))
+    if (slot === undefined) this.#slots.set(this.#slotOf(task), [task])
     else {
       slot.splice(slot.findLastIndex((t) => byCreation(t, task) < 0) + 1, 0, task)
       const replaced = slot.length > REPLACED_MAX ? slot.filter((t) => !isWanted(t)) : []
       if (replaced.length > REPLACED_MAX) slot.splice(slot.indexOf(replaced[0]!), 1)
     }
-    this.#classify(slotOf(task))
+    this.#classify(this.#slotOf(task))
   }
 
   remove(task: Task): void {
     this.#count(task, -1)
-    const slot = this.#slots.get(slotOf(task))
+    const slot = this.#slots.get(this.#slotOf(task))
     const index = slot?.findIndex((t) => t.id === task.id) ?? -1
     if (!slot || index < 0) return
     slot.splice(index, 1)
-    if (slot.length === 0) this.#slots.delete(slotOf(task))
-    this.#classify(slotOf(task))
+    if (slot.length === 0) this.#slots.delete(this.#slotOf(task))
+    this.#classify(this.#slotOf(task))
+  }
+
+  #slotOf(task: Task): SlotKey {
+    return this.isReplicatedJob ? task.slot : task.slot || task.nodeId
   }
 
   #count(task: Task, by: 1 | -1): void {

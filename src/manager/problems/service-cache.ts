@@ -108,7 +108,8 @@ export class ServiceCache {
 
   /** Null if there is no such service. */
   #tasksOf(serviceId: string, view: ReadView): RecentTasks | null {
-    if (!this.#tasks.has(serviceId) && view.get('service', serviceId)) this.#tasks.set(serviceId, new RecentTasks())
+    const service = this.#tasks.has(serviceId) ? null : view.get('service', serviceId)
+    if (service) this.#tasks.set(serviceId, new RecentTasks(service.spec?.mode?.replicatedJob != null))
     return this.#tasks.get(serviceId) ?? null
   }
 

@@ -1,5 +1,23 @@
-import { JobResult, type Service, type ServiceStatus, type Task, TaskState, UpdateState } from '#proto'
-import { createdMs, ENFORCER_MESSAGE, isHalted, isJob, isWanted, millis, stateOf, statusMs } from '../objects/index.js'
+import {
+  JobResult,
+  RestartCondition,
+  type Service,
+  type ServiceStatus,
+  type Task,
+  TaskState,
+  UpdateState,
+} from '#proto'
+import {
+  createdMs,
+  ENFORCER_MESSAGE,
+  isGlobal,
+  isHalted,
+  isJob,
+  isWanted,
+  millis,
+  stateOf,
+  statusMs,
+} from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { type Cause, type HistoryContext, TaskHistory } from './task-history.js'
 
@@ -36,7 +54,12 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
     ...pausedUpdate(service, history),
     ...(service.halt?.all
       ? []
-      : [...blockedUpdate(service), ...failedRun(service), ...taskFindings(state, history, context)]),
+      : [
+          ...blockedUpdate(service),
+          ...failedRun(service),
+          ...failedJob(state, context),
+          ...taskFindings(state, history, context),
+        ]),
   ]
   const subject = { type: 'service', name: nameOf(service) } as const
   // Only a task with a container has a log, and each log is shown once.
@@ -83,6 +106,40 @@ function failedRun(service: Service): Finding[] {
   ]
 }
 
+/** A job without a schedule has no runs, so only its tasks show that it has failed. */
+function failedJob({ service, slots }: ServiceState, context: HistoryContext): Finding[] {
+  if (!isJob(service) || service.spec?.schedule) return []
+  const failed = slots.filter((slot) => hasFailedPermanently(service, slot))
+  if (failed.length === 0) return []
+  const name = nameOf(service)
+  const exit = new TaskHistory(failed, true, context).lastExit()
+  return [
+    {
+      kind: 'job_failed',
+      cause: `the job has failed: ${exit?.text ?? 'a task was stopped before it completed, and is not restarted'}`,
+      remedy: `see shoal service logs ${name}; to run it again: shoal service restart ${name}; or remove it`,
+      task: exit?.task,
+    },
+  ]
+}
+
+/** Whether a job's slot has not completed, and gets no further task. A restart is written with the end of its predecessor. */
+function hasFailedPermanently(service: Service, slot: readonly Task[]): boolean {
+  const task = slot.at(-1)!
+  const isCurrent = (task.jobIteration?.index ?? 0) === (service.jobStatus?.jobIteration ?? 0)
+  if (!isCurrent || task.desiredState !== TaskState.TASK_SHUTDOWN || task.replace !== null) return false
+  if (stateOf(task) === TaskState.TASK_COMPLETE) return false
+  if (isHalted(service, isGlobal(service) ? task.nodeId : String(task.slot))) return false
+  const { condition, maxAttempts } = task.spec?.restart ?? {}
+  if (condition !== RestartCondition.RESTART_NONE && !maxAttempts) return false
+  // A global job does not have to complete on a node that is no longer eligible.
+  return !isGlobal(service) || hasFailedByItself(task)
+}
+
+const hasFailedByItself = (task: Task): boolean =>
+  [TaskState.TASK_FAILED, TaskState.TASK_REJECTED].some((state) => state === stateOf(task)) &&
+  !task.status?.message.startsWith(ENFORCER_MESSAGE)
+
 function taskFindings(state: ServiceState, history: TaskHistory, context: HistoryContext): Finding[] {
   const { service, status, slots } = state
   const name = nameOf(service)
@@ -123,9 +180,8 @@ function taskFindings(state: ServiceState, history: TaskHistory, context: Histor
 function wantedTasks({ service, status, slots }: ServiceState, context: HistoryContext): number {
   if (!service.spec?.mode?.global) return status.desiredTasks - (service.halt?.places.length ?? 0)
   const hasFailed = (task: Task): boolean =>
-    [TaskState.TASK_FAILED, TaskState.TASK_REJECTED].some((state) => state === stateOf(task)) &&
+    hasFailedByItself(task) &&
     task.desiredState === TaskState.TASK_SHUTDOWN &&
-    !task.status?.message.startsWith(ENFORCER_MESSAGE) &&
     !isHalted(service, task.nodeId) &&
     context.isEligible(task.nodeId)
   return status.desiredTasks + slots.filter((slot) => !slot.some(isWanted) && hasFailed(slot.at(-1)!)).length

@@ -182,3 +182,40 @@ test('many changed services are evaluated in slices, and the result includes com
   await c.clock.advance(100)
   t.deepEqual(evaluations[0], ids.sort())
 })
+
+const REPLICATED_JOB = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } }
+
+test('a job without a schedule is a problem from when it gives up until it is run again', async (t) => {
+  for (const mode of [REPLICATED_JOB, { globalJob: {} }])
+    for (const policy of [{ condition: RestartCondition.RESTART_NONE }, { maxAttempts: 1 }]) {
+      const c = await startCluster(2, { behaviours })
+      const monitor = startMonitor(c)
+      const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_ANY, ...policy })
+      const id = await c.createService('migrate', { image: 'crash', mode, task: { restart } })
+      await c.clock.advance(policy.maxAttempts ? 5000 : 1000)
+      t.deepEqual(lines(monitor), [])
+      await c.clock.advance(20_000)
+      t.regex(
+        lines(monitor).join('\n'),
+        /^job_failed migrate: the job has failed: a task failed on n\d.*not restarted.*$/,
+      )
+      c.behaviours.set('crash', { ...RUNS, runMs: 2000 })
+      await c.operate(id, ServiceAction.SERVICE_RESTART)
+      await c.clock.advance(20_000)
+      t.deepEqual(lines(monitor), [])
+    }
+})
+
+test('a job that loses its node has failed only if it is not restarted', async (t) => {
+  for (const condition of [RestartCondition.RESTART_NONE, RestartCondition.RESTART_ANY]) {
+    const c = await startCluster(2)
+    const monitor = startMonitor(c)
+    const restart = RestartPolicy.create({ condition, maxAttempts: 3 })
+    const id = await c.createService('migrate', { mode: REPLICATED_JOB, task: { restart } })
+    await c.clock.advance(1000)
+    await c.lose(c.running(id)[0]!.nodeId)
+    await c.clock.advance(20_000)
+    const hasFailed = lines(monitor).some((line) => line.startsWith('job_failed'))
+    t.is(hasFailed, condition === RestartCondition.RESTART_NONE)
+  }
+})
