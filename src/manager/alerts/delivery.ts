@@ -1,10 +1,16 @@
 import type { AlertReceiver } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { eventsInMessage, type Notification, shortened, webhookRequest } from './message.js'
+import { AMBIGUOUS_FAILURES_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { REFUSED_STATUSES } from './webhook.js'
 
+/** These may concern the receiver, or only this message: firewalls answer 403, and some servers 500 to a long body. */
+const AMBIGUOUS_STATUSES: ReadonlySet<number> = new Set([403, 500])
+
 const statusOf = (e: unknown): number => Number(ShoalError.from(e).fields.status ?? 0)
+
+type RefusalTest = (e: unknown) => boolean
 
 /**
  * Sends a receiver as many of its pending events as it accepts in one message. Receivers have limits that their format
@@ -13,11 +19,26 @@ const statusOf = (e: unknown): number => Number(ShoalError.from(e).fields.status
 export class Delivery {
   /** By receiver id: how many events its next message may have, while it has a backlog after a failure. */
   readonly #eventsMax = new Map<string, number>()
+  /** By receiver id: how many attempts in a row have ended with an ambiguous status. */
+  readonly #failures = new Map<string, number>()
 
   constructor(private readonly sender: Pick<Sender, 'send'>) {}
 
   /** Resolves with the number of events, from the first on, that are not to be sent again. It is at least 1. */
   async send(receiver: AlertReceiver, notification: Notification): Promise<number> {
+    const failures = this.#failures.get(receiver.id) ?? 0
+    this.#failures.delete(receiver.id)
+    const isRefusal = (e: unknown): boolean =>
+      REFUSED_STATUSES.has(statusOf(e)) || (AMBIGUOUS_STATUSES.has(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
+    try {
+      return await this.#sendFirst(receiver, notification, isRefusal)
+    } catch (e) {
+      if (AMBIGUOUS_STATUSES.has(statusOf(e))) this.#failures.set(receiver.id, failures + 1)
+      throw e
+    }
+  }
+
+  async #sendFirst(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<number> {
     const { events } = notification
     let count = Math.min(eventsInMessage(receiver, notification), this.#eventsMax.get(receiver.id) ?? events.length)
     for (;;) {
@@ -25,14 +46,13 @@ export class Delivery {
         await this.sender.send(webhookRequest(receiver, { ...notification, events: events.slice(0, count) }))
         break
       } catch (e) {
-        const isRefused = REFUSED_STATUSES.has(statusOf(e))
+        const isRefused = isRefusal(e)
         if (isRefused && count === 1) {
-          await this.#sendShortened(receiver, notification)
+          await this.#sendShortened(receiver, notification, isRefusal)
           break
         }
         count = Math.ceil(count / 2)
-        // Some servers answer a long body with 500.
-        if (isRefused || statusOf(e) === 500) this.#eventsMax.set(receiver.id, count)
+        if (isRefused || AMBIGUOUS_STATUSES.has(statusOf(e))) this.#eventsMax.set(receiver.id, count)
         if (!isRefused) throw e
       }
     }
@@ -45,13 +65,16 @@ export class Delivery {
    * The first event is dropped only if the receiver refuses it and accepts the notice of that. One that refuses every
    * message keeps its events.
    */
-  async #sendShortened(receiver: AlertReceiver, notification: Notification): Promise<void> {
+  async #sendShortened(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<void> {
     const { events, dropped } = notification
+    const request = webhookRequest(receiver, { ...notification, events: [shortened(events[0]!)] })
     try {
-      await this.sender.send(webhookRequest(receiver, { ...notification, events: [shortened(events[0]!)] }))
+      await this.sender.send(request)
     } catch (e) {
-      if (!REFUSED_STATUSES.has(statusOf(e))) throw e
+      if (!isRefusal(e)) throw e
       await this.sender.send(webhookRequest(receiver, { ...notification, events: [], dropped: dropped + 1 }))
+      // The receiver may have been out of order until just now. If it refuses again, the notice was right.
+      if (AMBIGUOUS_STATUSES.has(statusOf(e))) await this.sender.send(request).catch(() => {})
     }
   }
 }

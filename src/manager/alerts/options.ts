@@ -11,6 +11,8 @@ export const NEW_LEADER_DELAY_MS = REQUEST_TIMEOUT_MS + 2000
 /** The delay after a failed request, in ms. It doubles up to the maximum. */
 export const RETRY_MIN_MS = 2000
 export const RETRY_MAX_MS = 60_000
+/** After this many attempts with status 403 or 500, which take a minute, the message itself counts as refused. */
+export const AMBIGUOUS_FAILURES_MAX = 5
 /** The pause between two messages to one receiver, in ms. Slack allows one a second. */
 export const MESSAGE_INTERVAL_MS = 1000
 export const HEARTBEAT_INTERVAL_MS = 60_000

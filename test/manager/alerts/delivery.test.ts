@@ -50,7 +50,7 @@ test("many events are split into messages within Discord's limit, each event onc
 })
 
 test('a receiver with a lower limit gets smaller messages, whichever status it refuses with', async (t) => {
-  for (const status of [400, 413, 422, 500]) {
+  for (const status of [400, 403, 413, 422, 500]) {
     const events = eventsOf(30)
     const { names } = await deliver(AlertFormat.ALERT_NTFY, events, (body) => (body.length > 700 ? status : 200))
     t.deepEqual(names, namesOf(events), String(status))
@@ -64,15 +64,25 @@ test('a single event that is too long is shortened', async (t) => {
 })
 
 test('an event that is refused in any form is reported as dropped, and blocks no later one', async (t) => {
-  const result = await deliver(AlertFormat.ALERT_SLACK, eventsOf(4), (body) =>
-    /service s[12]:/.test(body) ? 400 : 200,
-  )
-  t.deepEqual(result.names, ['s0', 's3'])
-  t.is(result.accepted.filter((body) => body.includes('[DROPPED:1]')).length, 2)
+  for (const status of [400, 403, 500]) {
+    const result = await deliver(AlertFormat.ALERT_SLACK, eventsOf(4), (body) =>
+      /service s[12]:/.test(body) ? status : 200,
+    )
+    t.deepEqual(result.names, ['s0', 's3'])
+    t.is(result.accepted.filter((body) => body.includes('[DROPPED:1]')).length, 2)
+  }
+})
+
+test('a receiver that recovers from status 500 loses no event, whichever request is the first to succeed', async (t) => {
+  for (let failing = 1; failing < 20; failing++) {
+    let requests = 0
+    const { names } = await deliver(AlertFormat.ALERT_SLACK, eventsOf(3), () => (requests++ < failing ? 500 : 200))
+    t.deepEqual(names, ['s0', 's1', 's2'], String(failing))
+  }
 })
 
 test('a receiver that refuses every message loses no event', async (t) => {
-  for (const status of [400, 404, 429])
+  for (const status of [400, 403, 404, 429, 500])
     t.like(await deliver(AlertFormat.ALERT_JSON, eventsOf(5), () => status), { failures: 100, pending: 5 })
 })
 
