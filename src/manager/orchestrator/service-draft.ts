@@ -20,7 +20,7 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { asOfTask, isDirty, newTask } from './new-task.js'
-import { hasDependencies, isPaused, isServing, lastWorkingTask } from './paused-update.js'
+import { hasDependencies, isPaused, isServing, lastWorkingTask, needsRetry } from './paused-update.js'
 import { restartHistory } from './restart-history.js'
 import { rulesFor, type UpdateRules } from './update-config.js'
 
@@ -101,7 +101,7 @@ export class ServiceDraft {
   }
 
   isDirty(task: Task): boolean {
-    return isDirty(task, this.service, this.node(task.nodeId))
+    return isDirty(task, this.service, this.node(task.nodeId)) || needsRetry(task, this.service)
   }
 
   isHalted(key: string): boolean {
@@ -229,6 +229,7 @@ export class ServiceDraft {
         message,
         startedAt: options.started ? now : (service.updateStatus?.startedAt ?? null),
         completedAt: options.completed ? now : null,
+        isRetry: service.updateStatus?.state === state && service.updateStatus.isRetry,
       }),
     }))
   }

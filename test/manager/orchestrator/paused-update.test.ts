@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import {
+  AnySpec,
   ContainerSpec,
   EndpointSpec,
   NodeAvailability,
@@ -13,8 +14,10 @@ import {
   TaskState,
   UpdateConfig,
   UpdateOrder,
+  UpdateRequest,
   UpdateState,
 } from '#proto'
+import { ServiceControl } from '../../../src/manager/control/services.js'
 import { isWanted } from '../../../src/manager/objects/index.js'
 import { RUNS, type ServiceOptions, startCluster, type TestCluster } from '../support/cluster.js'
 
@@ -127,4 +130,47 @@ test('an old task whose secret was removed is replaced by the new version', asyn
   await c.report(c.running(id)[0]!.id, TaskState.TASK_FAILED)
   await c.clock.advance(1000)
   t.deepEqual(c.tasks(id).filter(isWanted).map(imageOf), ['bad'])
+})
+
+/** Sends an update through the control API. */
+async function submit(c: TestCluster, id: string, change = (spec: ServiceSpec) => spec): Promise<void> {
+  const { meta, spec } = c.service(id)
+  const request = UpdateRequest.create({ id, version: meta!.version, spec: AnySpec.create({ service: change(spec!) }) })
+  await new ServiceControl(c.store, c.clock, []).update(request)
+}
+
+test('a broken update that is repeated pauses again, stops no other task, and completes once its cause is gone', async (t) => {
+  for (const order of [STOP_FIRST, START_FIRST])
+    for (const options of [{ replicas: 1 }, { replicas: 3 }, GLOBAL]) {
+      const { c, id } = await paused(t, options, withImage('bad', order))
+      const old = c.running(id).map((task) => task.id)
+      for (const requests of [1, 2]) {
+        for (let i = 0; i < requests; i++) await submit(c, id)
+        t.is(c.updateState(id), UpdateState.UPDATE_UPDATING)
+        await c.clock.advance(20_000)
+        t.is(c.updateState(id), UpdateState.UPDATE_PAUSED)
+      }
+      t.deepEqual(
+        c.running(id).map((task) => task.id),
+        old,
+      )
+      t.is(c.service(id).previousSpec!.task!.container!.image, 'nginx')
+      c.behaviours.set('bad', RUNS)
+      await submit(c, id)
+      await c.clock.advance(60_000)
+      t.is(c.updateState(id), UpdateState.UPDATE_COMPLETED)
+      t.deepEqual(c.running(id).map(imageOf), Array('replicas' in options ? options.replicas : 2).fill('bad'))
+    }
+})
+
+test('scaling, or a repeat while the failing task runs for a moment, does not hide a paused update', async (t) => {
+  const scale = (spec: ServiceSpec): ServiceSpec => ({ ...spec, mode: { ...spec.mode!, replicated: { replicas: 2 } } })
+  for (const change of [scale, undefined]) {
+    const { c, id } = await paused(t, {}, withImage('bad', STOP_FIRST))
+    c.behaviours.set('bad', { ...RUNS, runMs: 2000, end: TaskState.TASK_FAILED })
+    while (c.running(id).length === 0) await c.clock.advance(500)
+    await submit(c, id, change)
+    await c.clock.advance(20_000)
+    t.is(c.updateState(id), UpdateState.UPDATE_PAUSED)
+  }
 })

@@ -7,6 +7,7 @@ import {
   ServiceAction,
   TaskState,
   UpdateState,
+  UpdateStatus,
 } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { serviceStatuses } from '../../../src/manager/objects/index.js'
@@ -46,7 +47,7 @@ test('lost nodes and managers, missing tasks and paused updates are problems; st
   await c.operate(off, ServiceAction.SERVICE_STOP)
   await c.operate(partly, ServiceAction.SERVICE_STOP, '2')
   await c.store.update((tx) => {
-    const updateStatus = { state: UpdateState.UPDATE_PAUSED, message: 'paused', startedAt: null, completedAt: null }
+    const updateStatus = UpdateStatus.create({ state: UpdateState.UPDATE_PAUSED, message: 'paused' })
     tx.update('service', { ...tx.get('service', api)!, updateStatus })
   })
   await c.clock.advance(1000)
