@@ -18,7 +18,8 @@ import { parseRoutes, routedBy } from '../ipam/host-routes.js'
 import { resizeIngress, suggestion } from '../ipam/ingress-resize.js'
 import { parseSubnet, resizeSubnets } from '../ipam/network-resize.js'
 import { SubnetPool } from '../ipam/subnet-pool.js'
-import { badSpec, objectNotFound, refused, usesGateway } from '../objects/index.js'
+import { badSpec, networksOf, objectNotFound, refused, usesGateway } from '../objects/index.js'
+import { findPausedUser } from '../orchestrator/index.js'
 import { authorizeObject, authorizeSpec } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkName } from './validate-common.js'
@@ -199,6 +200,8 @@ function userOf(view: ReadView, network: Network): string | null {
     const service = view.list('service').find((s) => !s.pendingDelete && usesGateway(s))
     if (service) return `service ${service.id}`
   }
+  const paused = findPausedUser(view, (spec) => networksOf(spec).some((n) => n.target === network.id))
+  if (paused) return `the old version of service ${paused.id}, whose update is paused`
   // A task whose service was removed is about to end: `stack rm` removes services, and their network immediately
   // afterwards.
   const isLeaving = (task: Task): boolean =>

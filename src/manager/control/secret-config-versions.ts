@@ -1,6 +1,7 @@
 import { Config, type ConfigSpec, Secret, type SecretSpec, type Service, type ServiceSpec, UpdateState } from '#proto'
 import { newObjectId } from '../../common/index.js'
 import { refused } from '../objects/index.js'
+import { findPausedUser } from '../orchestrator/index.js'
 import type { Transaction } from '../store/index.js'
 
 /** Kinds that have versions. */
@@ -127,12 +128,13 @@ function prune(tx: Transaction, kind: PayloadKind, name: string): void {
 
 const isNeeded = (tx: Transaction, kind: PayloadKind, id: string): boolean =>
   usersOf(tx, kind, id).length > 0 ||
-  tx.list('service').some((s) => {
-    const before = s.previousSpec?.task?.container
-    return kind === 'secret'
-      ? before?.secrets.some((r) => r.secretId === id)
-      : before?.configs.some((r) => r.configId === id)
-  })
+  tx.list('service').some((s) => refersTo(s.previousSpec, kind, id)) ||
+  findPausedUser(tx, (spec) => refersTo(spec, kind, id)) !== null
+
+function refersTo(spec: ServiceSpec | null, kind: PayloadKind, id: string): boolean {
+  const { secrets = [], configs = [] } = spec?.task?.container ?? {}
+  return kind === 'secret' ? secrets.some((r) => r.secretId === id) : configs.some((r) => r.configId === id)
+}
 
 /** Refuses to remove a secret or config that services use, since that would remove all its versions. @throws invalid */
 export function checkUnused(tx: Transaction, kind: PayloadKind, versions: readonly Payload[]): void {
@@ -141,7 +143,15 @@ export function checkUnused(tx: Transaction, kind: PayloadKind, versions: readon
   if (kind === 'secret' && target && versions.some((v) => v.replaced === ''))
     throw refused('secretInUse', `secret '${name}' is in use by the backup target ${target.id}`)
   const users = [...new Map(versions.flatMap((v) => usersOf(tx, kind, v.id)).map((s) => [s.id, s])).values()]
-  if (users.length === 0) return
+  if (users.length === 0) {
+    const paused = findPausedUser(tx, (spec) => versions.some((v) => refersTo(spec, kind, v.id)))
+    if (!paused) return
+    throw refused(
+      `${kind}InUse`,
+      `${kind} '${name}' is in use by the old version of service ${paused.spec?.annotations?.name}, whose update is paused: correct the service first, or remove it`,
+      { id: versions[0]!.id, services: [paused.id] },
+    )
+  }
   const names = users.map((s) => s.spec?.annotations?.name ?? s.id).join(', ')
   throw refused(
     `${kind}InUse`,

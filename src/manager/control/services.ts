@@ -38,7 +38,7 @@ import {
   refused,
   requireManagers,
 } from '../objects/index.js'
-import { beginRun, isPaused, newIteration } from '../orchestrator/index.js'
+import { beginRun, isPaused, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
 import { withAuthor } from '../stacks/index.js'
@@ -273,6 +273,12 @@ function rolledBack(view: ReadView, service: Service, nowMs: number, caller: Cal
     )
   authorizeSpec(view, caller, { kind: 'service', spec: service.previousSpec }, service.spec)
   checkPortConflicts(view, service.previousSpec, service.id)
+  const missing = missingDependencies(service.previousSpec, view)
+  if (missing.length > 0)
+    throw refused(
+      'dependencyRemoved',
+      `service ${service.spec?.annotations?.name} cannot be rolled back, since its previous spec needs what has been removed: ${missing.join(', ')}. Create that again, and update the service instead`,
+    )
   return {
     ...service,
     spec: service.previousSpec,

@@ -1,6 +1,6 @@
 export { isDirty, newTask, objectIdFrom } from './new-task.js'
 export { Orchestrator } from './orchestrator.js'
-export { isPaused } from './paused-update.js'
+export { findPausedUser, isPaused, missingDependencies } from './paused-update.js'
 export { planService } from './plan.js'
 export { beginRun, newIteration } from './scheduled-jobs.js'
 export { replacementOrder } from './update-config.js'

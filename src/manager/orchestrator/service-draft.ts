@@ -20,7 +20,14 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { asOfTask, isDirty, newTask } from './new-task.js'
-import { hasDependencies, isPaused, isServing, lastWorkingTask, needsRetry } from './paused-update.js'
+import {
+  hasDependencies,
+  isPaused,
+  isServing,
+  lastWorkingTask,
+  missingDependencies,
+  needsRetry,
+} from './paused-update.js'
 import { restartHistory } from './restart-history.js'
 import { rulesFor, type UpdateRules } from './update-config.js'
 
@@ -126,6 +133,11 @@ export class ServiceDraft {
   updateRules(isRollback: boolean): UpdateRules {
     const rules = rulesFor(this.service, isRollback)
     return this.#hasWriterAtHome ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+  }
+
+  /** The secrets, configs and networks that a rollback needs, and that have been removed. */
+  missingForRollback(): string[] {
+    return missingDependencies(this.service.previousSpec, this.view)
   }
 
   /** Whether the service's networks have free addresses for so many new tasks. */

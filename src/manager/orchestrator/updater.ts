@@ -273,7 +273,13 @@ function applyFailureAction(
   failure: Failure,
 ): void {
   const cause = failureCause(failure.taskId, failure.error)
+  const missing = action === UpdateFailureAction.FAILURE_ROLLBACK ? draft.missingForRollback().join(', ') : ''
   if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_PAUSED, `rollback paused ${cause}`)
+  else if (missing !== '')
+    draft.setUpdateStatus(
+      UpdateState.UPDATE_PAUSED,
+      `update paused ${cause}; it is not rolled back, since this has been removed: ${missing}`,
+    )
   else if (action === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {
     const startedAt = timestamp(draft.nowMs)
     draft.changeService((service) => ({

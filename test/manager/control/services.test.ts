@@ -32,7 +32,9 @@ import {
   type Service,
   ServiceMode,
   type ServiceSpec,
+  Task,
   type TaskSpec,
+  TaskState,
   UpdateConfig,
   UpdateOrder,
   UpdateRequest,
@@ -282,6 +284,45 @@ test('a paused update that is tried again still rolls back to the spec before it
   t.is(back.specVersion?.index, s.specVersion?.index)
   await failWith('bad', 0)
   t.is(await failWith('other', 0), 'bad')
+})
+
+test("a paused update keeps the old version's secret, config and network, and a rollback without them is refused", async (t) => {
+  const lab = await ControlLab.create()
+  const data = Buffer.from('x')
+  const secret = (await lab.create({ secret: SecretSpec.create({ annotations: named('key'), data }) })).object!.secret!
+  const config = (await lab.create({ config: ConfigSpec.create({ annotations: named('ini'), data }) })).object!.config!
+  const network = (await lab.create({ network: NetworkSpec.create({ annotations: named('back') }) })).object!.network!
+  const configs = [
+    ConfigReference.create({ configId: config.id, configName: 'ini', target: FileTarget.create({ name: 'ini' }) }),
+  ]
+  const networks = [NetworkAttachmentConfig.create({ target: network.id })]
+  const s = await lab.service(task({ networks }, { secrets: [secretRef(secret.id, 'key')], configs }))
+  const updateTo = async (image: string, state: UpdateState): Promise<void> => {
+    await lab.update(KIND, s.id, { service: spec({}, { image }) })
+    const updateStatus = UpdateStatus.create({ state })
+    await lab.store.update((tx) => tx.update('service', { ...tx.get('service', s.id)!, updateStatus }))
+  }
+  const removals = [
+    () => lab.remove(ObjectKind.KIND_SECRET, secret.id),
+    () => lab.remove(ObjectKind.KIND_CONFIG, config.id),
+    () => lab.remove(ObjectKind.KIND_NETWORK, network.id),
+  ]
+  const message = /in use by the old version of service \w+, whose update is paused/
+  await updateTo('bad', UpdateState.UPDATE_PAUSED)
+  for (const remove of removals) await t.throwsAsync(remove(), { message })
+
+  await updateTo('bad', UpdateState.UPDATE_COMPLETED)
+  await removals[0]!()
+  await t.throwsAsync(lab.update(KIND, s.id, { service: null }, { rollback: true }), {
+    message: /cannot be rolled back, since its previous spec needs what has been removed: secret key\./,
+  })
+
+  // After a second broken update, only an old task needs them.
+  await lab.task(Task.create({ id: 't', serviceId: s.id, spec: s.spec!.task, desiredState: TaskState.TASK_RUNNING }))
+  await updateTo('worse', UpdateState.UPDATE_PAUSED)
+  await t.throwsAsync(removals[1]!(), { message })
+  await lab.remove(KIND, s.id)
+  await t.notThrowsAsync(removals[1]!())
 })
 
 test('registry credentials are kept where the update brings none, never shown, and may come from the previous spec', async (t) => {

@@ -13,6 +13,7 @@ import {
   type Task,
   TaskState,
   UpdateConfig,
+  UpdateFailureAction,
   UpdateOrder,
   UpdateRequest,
   UpdateState,
@@ -173,4 +174,12 @@ test('scaling, or a repeat while the failing task runs for a moment, does not hi
     await c.clock.advance(20_000)
     t.is(c.updateState(id), UpdateState.UPDATE_PAUSED)
   }
+})
+
+test('an update pauses instead of rolling back to a version whose secret is gone', async (t) => {
+  const secrets = [SecretReference.create({ secretId: 'removed', secretName: 'key' })]
+  const update = UpdateConfig.create({ parallelism: 1, failureAction: UpdateFailureAction.FAILURE_ROLLBACK })
+  const options = { task: { container: ContainerSpec.create({ image: 'nginx', secrets }) } }
+  const { c, id } = await paused(t, options, (spec) => ({ ...withImage('bad')(spec), update }))
+  t.regex(c.service(id).updateStatus!.message, /not rolled back, since this has been removed: secret key$/)
 })
