@@ -21,6 +21,7 @@ import { replaceUnstartedTasks } from './full-disk.js'
 import { objectIdFrom } from './new-task.js'
 import { planService } from './plan.js'
 import { isDeletable, type Unit } from './service-draft.js'
+import { isBlocked } from './update-messages.js'
 import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
 /** Longest pause between two passes, in ms. */
@@ -176,7 +177,8 @@ export class Orchestrator {
     const units: { readonly unit: Unit; readonly again: () => void }[] = []
 
     if (this.#dirtyNodes.size > 0)
-      for (const service of view.list('service')) if (isGlobal(service)) this.#dirtyServices.add(service.id)
+      for (const service of view.list('service'))
+        if (isGlobal(service) || isBlocked(service)) this.#dirtyServices.add(service.id)
     let nodeBudget = TASKS_PER_PASS
     for (const id of this.#dirtyNodes) {
       if (nodeBudget <= 0) break

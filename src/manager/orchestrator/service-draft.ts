@@ -1,9 +1,10 @@
 import type { Cluster, Node, Service, Task, TaskState, UpdateState } from '#proto'
-import { TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
+import { NodeAvailability, TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
 import type { Steps } from '../../common/index.js'
 import { hasAddressesFor, type UsageView } from '../ipam/usage.js'
 import {
   byCreation,
+  hasFullDisk,
   holdsNode,
   isDrained,
   isGlobal,
@@ -58,6 +59,8 @@ export class ServiceDraft {
   #hasWriterAtHome = false
   /** While an update is paused: a running task of the old version. */
   #oldTask: Task | undefined
+  /** Whether a node takes new tasks and meets the service's constraints. Set when it is first needed. */
+  #hasAvailableNode: boolean | undefined
   /** How many tasks the store has. */
   storedCount = 0
   /** The earliest wall-clock time (ms) at which the plan could change; Infinity if never. */
@@ -133,6 +136,20 @@ export class ServiceDraft {
   updateRules(isRollback: boolean): UpdateRules {
     const rules = rulesFor(this.service, isRollback)
     return this.#hasWriterAtHome ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+  }
+
+  /** The task's node if that takes no new tasks, and a replacement could run on no other; otherwise null. */
+  blockingNode(task: Task): Node | null {
+    const node = this.node(task.nodeId)
+    if (node === null || !(hasFullDisk(node) || node.spec?.availability === NodeAvailability.PAUSE)) return null
+    if (isGlobal(this.service)) return node
+    const spec = this.service.spec?.task ?? null
+    if (usesAtHome(this.view, { ...task, spec }).length > 0) return node
+    const isEligible = (n: Node): boolean => matchesConstraints(spec?.placement?.constraints ?? [], n)
+    const isAvailable = (n: Node): boolean =>
+      !isLostNode(n) && !hasFullDisk(n) && n.spec?.availability === NodeAvailability.ACTIVE
+    this.#hasAvailableNode ??= this.view.list('node').some((n) => isAvailable(n) && isEligible(n))
+    return !this.#hasAvailableNode && isEligible(node) ? node : null
   }
 
   /** The secrets, configs and networks that a rollback needs, and that have been removed. */

@@ -1,10 +1,13 @@
-import type { Task } from '#proto'
+import type { Node, Service, Task } from '#proto'
 import { TaskState } from '#proto'
-import { stateOf } from '../objects/index.js'
+import { hasFullDisk, hostnameOf, stateOf } from '../objects/index.js'
 import type { ServiceDraft } from './service-draft.js'
 
 /** Separates an update's message from the reason why it cannot proceed. Clients look for it (docs/internals/orchestration.md). */
 const BLOCKED = '; blocked: '
+
+/** Whether the service's update cannot proceed. A change of any node may end that. */
+export const isBlocked = ({ updateStatus }: Service): boolean => updateStatus?.message.includes(BLOCKED) ?? false
 
 /** Why a new task ended. */
 export const errorOf = (task: Task): string =>
@@ -33,6 +36,14 @@ export function pendingReason(task: Task, keepsOld: boolean): string {
 /** The reason for a slot whose new tasks keep failing beside the old one. */
 export const failingReason = (error: string): string =>
   `new tasks keep failing${error === '' ? '' : `: ${error}`}; the old task keeps running: fix the service, or roll back`
+
+/** The reason for a slot whose new task could run only on a node that takes none. */
+export function unavailableNodeReason(node: Node): string {
+  const name = hostnameOf(node)
+  return hasFullDisk(node)
+    ? `the disk of node ${name} is full or read-only; the old task keeps running: free space there, or roll back`
+    : `node ${name} is paused; the old task keeps running: run shoal node update --availability active ${name}, or roll back`
+}
 
 /** Adds the reason why the update in progress cannot proceed to its status message. With null it is removed. */
 export function reportBlocked(draft: ServiceDraft, reason: string | null): void {

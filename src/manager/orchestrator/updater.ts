@@ -1,4 +1,4 @@
-import type { Task } from '#proto'
+import type { Node, Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
 import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
@@ -12,6 +12,7 @@ import {
   pendingReason,
   reportBlocked,
   rollbackCompleted,
+  unavailableNodeReason,
 } from './update-messages.js'
 
 /**
@@ -102,7 +103,8 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
 
   const overlapping = yield* filterInSteps(mixed, (slot) => !finishSlot(draft, slot, memory, rules))
   // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
-  const todo = yield* filterInSteps(dirty, (s) => !memory.failed.has(s.key))
+  const remaining = yield* filterInSteps(dirty, (s) => !memory.failed.has(s.key))
+  const todo = yield* filterInSteps(remaining, (s) => blockingNode(draft, s) === null)
   const isOverlapping = new Set(overlapping)
   let busy = 0
   for (const slot of slots) {
@@ -125,14 +127,22 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
     yield
   }
   if (!isActive) return
-  if (todo.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
+  if (remaining.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
     applyFailureAction(draft, UpdateFailureAction.FAILURE_PAUSE, isRollback, failure)
     return
   }
   // A task that is stopping may be about to free what a pending one needs.
-  if (!(yield* someInSteps(keys, (key) => draft.isStopping(key))))
-    reportBlocked(draft, yield* blockedReason(slots, overlapping, memory))
+  if (!(yield* someInSteps(keys, (key) => draft.isStopping(key)))) {
+    const node = todo.length === 0 && remaining[0] ? blockingNode(draft, remaining[0]) : null
+    reportBlocked(draft, (yield* blockedReason(slots, overlapping, memory)) ?? (node && unavailableNodeReason(node)))
+  }
   if (dirty.length + mixed.length + busy === 0) yield* complete(draft, slots, memory, rules, isRollback)
+}
+
+/** A running task is not stopped for a replacement that its node would refuse. The other slots are updated meanwhile. */
+function blockingNode(draft: ServiceDraft, slot: SlotView): Node | null {
+  const serving = slot.stale.find(isServing)
+  return serving ? draft.blockingNode(serving) : null
 }
 
 /** Why the update cannot proceed: a new task has no address or node, or keeps failing beside the old one. */

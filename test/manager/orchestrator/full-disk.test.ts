@@ -1,5 +1,13 @@
 import test from 'ava'
-import { DiskStatus, RestartCondition, RestartPolicy, TaskState } from '#proto'
+import {
+  DiskStatus,
+  NodeAvailability,
+  Placement,
+  RestartCondition,
+  RestartPolicy,
+  TaskState,
+  UpdateState,
+} from '#proto'
 import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'
 import { startMonitor } from '../support/monitor.js'
 
@@ -64,4 +72,37 @@ test('a disk that is nearly full, full or read-only is a problem of its node', a
       'disk_unwritable n4: gets no new tasks, since the disk of /var/lib/shoal is read-only',
     ],
   )
+})
+
+test('an update keeps a task that only a full or paused node could replace, and continues when it can', async (t) => {
+  const pinned = { task: { placement: Placement.create({ constraints: ['node.hostname==n1'] }) } }
+  for (const isPaused of [false, true]) {
+    const c = await startCluster(2)
+    const ids = [
+      await c.createService('agent', { mode: { global: {} } }),
+      await c.createService('db', pinned),
+      await c.createService('web', { replicas: 2 }),
+    ]
+    const versions = (): string[] =>
+      ids.map((id) =>
+        c
+          .running(id)
+          .map((x) => `${x.nodeId} v${x.spec!.forceUpdate}`)
+          .sort()
+          .join(),
+      )
+    await c.clock.advance(1000)
+    if (isPaused) await c.setNode('n1', { availability: NodeAvailability.PAUSE })
+    else await reportDisk(c, 'n1', FULL)
+    for (const id of ids) await c.updateService(id, (s) => ({ ...s, task: { ...s.task!, forceUpdate: 1 } }))
+    await c.clock.advance(60_000)
+    t.deepEqual(versions(), ['n1 v0,n2 v1', 'n1 v0', 'n2 v1,n2 v1'])
+    for (const id of ids.slice(0, 2))
+      t.regex(c.service(id).updateStatus!.message, /; blocked: .*node n1 is (full|paused).*the old task keeps running/)
+    await c.setNode('n1', { availability: NodeAvailability.ACTIVE })
+    await reportDisk(c, 'n1', {})
+    await c.clock.advance(60_000)
+    t.deepEqual(versions(), ['n1 v1,n2 v1', 'n1 v1', 'n2 v1,n2 v1'])
+    for (const id of ids) t.is(c.updateState(id), UpdateState.UPDATE_COMPLETED)
+  }
 })
