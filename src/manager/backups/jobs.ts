@@ -4,7 +4,7 @@ import { printable } from '../../common/printable.js'
 import { equal, millis, timestamp, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { afterRestore } from './failed-restores.js'
-import { ATTEMPTS_MAX, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
+import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
 
 const STATE = 'swarm/'
 
@@ -43,6 +43,10 @@ export const withRun = (job: BackupJob, run: BackupRun): BackupJob => ({
   ...job,
   runs: [...job.runs, run].slice(-RUNS_KEPT),
 })
+
+/** Whether the hosts that a rebuild has replaced may have left locks that have not expired yet. */
+export const mayHaveStaleLocks = ({ rebuiltMs, lastBackup }: BackupJob, nowMs: number): boolean =>
+  nowMs < rebuiltMs + LOCK_EXPIRY_MS && millis(lastBackup?.ended ?? null) < rebuiltMs
 
 /** Changes a run that is in progress. Returns null if it has ended meanwhile. */
 export function updateRun(tx: Transaction, jobId: string, runId: string, change: Partial<BackupRun>): BackupRun | null {

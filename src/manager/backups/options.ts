@@ -60,3 +60,5 @@ export const STATE_VERIFY_INTERVAL_MS = 23 * 3_600_000
 export const RESULT_BYTES_MAX = 64 * 1024
 /** Longer texts in it are truncated. */
 export const RESULT_TEXT_LENGTH_MAX = 2_000
+/** After this long, in ms, restic itself takes a lock for stale. */
+export const LOCK_EXPIRY_MS = 30 * 60_000

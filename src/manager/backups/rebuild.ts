@@ -116,7 +116,10 @@ export function planRebuild(
       restore,
     })
     restores.push({ jobId: job.id, run })
-    return withRun({ ...job, runs: job.runs.filter((r) => r !== activeRun(job)) }, run)
+    return withRun(
+      { ...job, runs: job.runs.filter((r) => r !== activeRun(job)), rebuiltMs: Math.floor(options.nowMs) },
+      run,
+    )
   })
   return {
     state: { ...state, backupJobs, volumes: [...volumes.values()], nodes: state.nodes.map(asDown) },
@@ -125,7 +128,7 @@ export function planRebuild(
 }
 
 /** The state with the target's location and credentials of today. No backup is due for the time that the swarm was gone. */
-function withAccess(state: StoreSnapshot, { access, isReadOnly }: RebuildOptions): StoreSnapshot {
+function withAccess(state: StoreSnapshot, { access, isReadOnly, nowMs }: RebuildOptions): StoreSnapshot {
   const own = state.backupTargets.find((t) => t.key === access.key)
   if (!own)
     throw conflict('unknownTarget', "the saved state does not have this target: it was copied from another target's")
@@ -147,7 +150,10 @@ function withAccess(state: StoreSnapshot, { access, isReadOnly }: RebuildOptions
       ? { ...secret, spec: { ...secret.spec, data } }
       : secret,
   )
-  return { ...state, backupTargets, secrets, backupJobs: state.backupJobs.map((job) => ({ ...job, next: null })) }
+  // The old managers are gone. The nodes with volumes may still run restic, unless the volumes are restored too.
+  const rebuiltMs = (job: BackupJob): number => (volumeOfJob(job.id) === null ? Math.floor(nowMs) : 0)
+  const backupJobs = state.backupJobs.map((job) => ({ ...job, next: null, rebuiltMs: rebuiltMs(job) }))
+  return { ...state, backupTargets, secrets, backupJobs }
 }
 
 /** Services may use the same secret, so its text is kept if it is still valid. */

@@ -24,7 +24,16 @@ import { desiredReplicas, hostnameOf, isLostNode, isWanted } from '../objects/in
 import type { ReadView, Store } from '../store/index.js'
 import { findVolume, switchToStagedCopy } from '../volumes/homes.js'
 import { copyIdFor } from '../volumes/volume-index.js'
-import { activeRun, chooseSnapshot, isMadeUpTo, type Outcome, updateRun, volumeOfJob } from './jobs.js'
+import {
+  activeRun,
+  chooseSnapshot,
+  isMadeUpTo,
+  jobOf,
+  mayHaveStaleLocks,
+  type Outcome,
+  updateRun,
+  volumeOfJob,
+} from './jobs.js'
 import { callNode, type NodeAccess } from './node-client.js'
 import { STATE_KEEP, SWITCH_TIMEOUT_MS, TASK_START_TIMEOUT_MS } from './options.js'
 import { type Policy, widestKeep } from './policy.js'
@@ -95,9 +104,15 @@ export class RunExecutor {
     return `${this.run.id}-load`
   }
 
+  #removesLocks(): boolean {
+    const { store, clock } = this.modules
+    return this.run.removeLocks || mayHaveStaleLocks(jobOf(store.view(), this.jobId), clock.now())
+  }
+
   async #backUpVolume(volume: string): Promise<BackupResult> {
     const { store, clock } = this.modules
-    const { nodeId, removeLocks, due } = this.run
+    const { nodeId, due } = this.run
+    const removeLocks = this.#removesLocks()
     const view = store.view()
     // An older leader may have begun the run.
     requireComplete(view, volume)
@@ -141,7 +156,7 @@ export class RunExecutor {
     const causes = jobs.flatMap((job) =>
       volumeOfJob(job.id) && isAfter(job.lastBackup!, this.run) ? job.lastBackup! : [],
     )
-    const removeLocks = this.run.removeLocks || causes.some((backup) => backup.removeLocks)
+    const removeLocks = this.#removesLocks() || causes.some((backup) => backup.removeLocks)
     const isManual = !this.run.due || (causes.length > 0 && causes.every((backup) => !backup.due))
     // Its size follows the number of tasks, so it is not checked.
     const retention = BackupRetention.create({

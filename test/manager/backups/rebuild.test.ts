@@ -6,7 +6,7 @@ import { newObjectId } from '../../../src/common/index.js'
 import { withoutStaleRun } from '../../../src/manager/backups/jobs.js'
 import { checkOtherClusters } from '../../../src/manager/backups/other-clusters.js'
 import { planRebuild } from '../../../src/manager/backups/rebuild.js'
-import { Cluster, SNAPSHOT } from './cluster.js'
+import { Cluster, MINUTE, SNAPSHOT } from './cluster.js'
 
 function rebuild(old: Cluster, key: string): ReturnType<typeof planRebuild> {
   const saved = StoreSnapshot.decode(Buffer.concat([...old.store.snapshot()]))
@@ -61,4 +61,34 @@ test('the empty state of a new cluster that was given the target is not rebuilt 
   t.deepEqual(checkOtherClusters(all, all[2]!, { atMs: Date.UTC(2026, 0, 3), hasServices: false }), warnings)
   t.deepEqual(checkOtherClusters(all, all[1]!, { atMs: Date.UTC(2026, 0, 2), hasServices: true }), [])
   t.deepEqual(checkOtherClusters(all.slice(2), all[2]!, { atMs: 0, hasServices: false }), [])
+})
+
+test('only the first backups after a rebuild remove locks, and none of a volume whose node may still run', async (t) => {
+  for (const [restoresVolumes, delayMs, expected] of [
+    [true, MINUTE, ['volume', 'state']],
+    [false, MINUTE, ['state']],
+    [true, 31 * MINUTE, []],
+  ] as const) {
+    const c = await Cluster.create(t)
+    const access = { url: '/mnt/b', key: await c.addTarget(), credentials: {} }
+    await c.deploy({})
+    await c.backUp()
+    await c.wait(MINUTE)
+    const saved = StoreSnapshot.decode(Buffer.concat([...c.store.snapshot()]))
+    const options = { access, atMs: 0, isReadOnly: false, restoresVolumes, nowMs: c.clock.now(), newId: newObjectId }
+    const { state } = planRebuild(saved, options)
+    await c.store.update((tx) => {
+      for (const { id, rebuiltMs } of state.backupJobs)
+        tx.update('backupJob', { ...tx.get('backupJob', id)!, rebuiltMs })
+    })
+    await c.wait(delayMs)
+    for (const _ of ['first', 'second']) {
+      await c.backUp()
+      await c.wait(MINUTE)
+    }
+    const unlocked = c.received.flatMap(({ operation: { backupVolume, backupState } }) =>
+      backupVolume?.removeLocks ? ['volume'] : backupState?.removeLocks ? ['state'] : [],
+    )
+    t.deepEqual(unlocked, [...expected])
+  }
 })
