@@ -1,5 +1,5 @@
 import { type BackupJob, type BackupRun, type BackupSnapshot, JobResult } from '#proto'
-import { copyKey } from '../objects/index.js'
+import { copyKey, partlyLoadedCopyId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, saveVolume } from '../volumes/homes.js'
 import { withMoveEnded } from '../volumes/move-plan.js'
@@ -7,13 +7,6 @@ import { INCOMPLETE_COPIES_MAX } from './options.js'
 
 /** Whether a restore has left the volume empty or with a part of its data. Such a volume is not backed up. */
 export const isPartlyLoaded = (job: BackupJob): boolean => partlyLoadedCopyId(job) !== ''
-
-/** The copy that a failed restore has left; "" if there is none. An older leader records it in the run alone. */
-export function partlyLoadedCopyId({ partlyLoadedCopyId: recorded, runs }: BackupJob): string {
-  const last = runs.at(-1)
-  const hasFailed = last?.result === JobResult.RUN_FAILED && last.restore?.isEmptied === true
-  return recorded || (hasFailed ? last.id : '')
-}
 
 /** Why a partly loaded volume is not backed up, with the remedy. */
 export const partlyLoadedMessage = (volume: string): string =>

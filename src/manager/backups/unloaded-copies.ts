@@ -1,5 +1,5 @@
 import type { BackupJob } from '#proto'
-import { partlyLoadedCopyId } from './failed-restores.js'
+import { partlyLoadedCopyId } from '../objects/index.js'
 import { activeRun } from './jobs.js'
 
 /** The copies of the job's volume that a restore command has yet to fill, or has failed to fill. */

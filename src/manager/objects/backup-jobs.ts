@@ -1,4 +1,4 @@
-import type { BackupRun, VolumeCopy } from '#proto'
+import { type BackupJob, type BackupRun, JobResult, type VolumeCopy } from '#proto'
 import type { ReadView } from '../store/index.js'
 
 export const VOLUME_JOB = 'volume/'
@@ -12,6 +12,13 @@ export const lastBackupOf = (view: Pick<ReadView, 'get'>, volume: string): Backu
 /** The time of the data in that backup, in ms since 1970; null if there is none. */
 export const lastBackupMs = (view: Pick<ReadView, 'get'>, volume: string): number | null =>
   lastBackupOf(view, volume)?.snapshot?.timeMs ?? null
+
+/** The copy that a failed restore has left; "" if there is none. An older leader records it in the run alone. */
+export function partlyLoadedCopyId({ partlyLoadedCopyId: recorded, runs }: BackupJob): string {
+  const last = runs.at(-1)
+  const hasFailed = last?.result === JobResult.RUN_FAILED && last.restore?.isEmptied === true
+  return recorded || (hasFailed ? last.id : '')
+}
 
 /** Names a copy in `BackupJob.incompleteCopies`. */
 export const copyKey = (volumeId: string, generation: number): string => `${volumeId}/${generation}`

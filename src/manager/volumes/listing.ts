@@ -1,5 +1,5 @@
-import { CopyState, MovePhase, type Volume } from '#proto'
-import { hostnameOf, lastBackupMs } from '../objects/index.js'
+import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
+import { hostnameOf, lastBackupMs, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
 import { findVolume, mountLabels } from './homes.js'
@@ -52,5 +52,9 @@ function statusOf(index: VolumeIndex, volume: Volume): string {
   if (target) return `being copied to ${hostnameOf(target)}`
   const unavailable = unavailability(index, volume)
   if (unavailable) return unavailable.cause.replace(/^is /, '')
-  return volume.home === '' ? 'empty until a task starts' : 'ready'
+  if (volume.home === '') return 'empty until a task starts'
+  const job = index.view.get('backupJob', volumeJobId(volumeName(volume)))
+  const run = job?.runs.at(-1)
+  if (run?.result === JobResult.RUN_UNDER_WAY && run.restore) return 'being restored'
+  return job && partlyLoadedCopyId(job) !== '' ? 'incomplete after a failed restore' : 'ready'
 }

@@ -5,6 +5,7 @@ import { newObjectId } from '../../../src/common/index.js'
 import { backupProblems } from '../../../src/manager/backups/problems.js'
 import { adoptVolume } from '../../../src/manager/volumes/commands.js'
 import { ensureHome, findVolume } from '../../../src/manager/volumes/homes.js'
+import { listVolumes } from '../../../src/manager/volumes/listing.js'
 import { planVolumes } from '../../../src/manager/volumes/plan.js'
 import { Cluster, HOURLY, MINUTE, SNAPSHOT } from './cluster.js'
 
@@ -221,4 +222,18 @@ test('after two failed restores, going back skips the copy that the first one ha
   const request = VolumeRequest.create({ name: 'db', nodeId: 'w1', retired: true })
   await c.store.update((tx) => adoptVolume(tx, request, newObjectId))
   t.is(volumeOf(c)!.copyId, '1-former')
+})
+
+test('a volume is not listed as ready while its dump is loaded, nor after that has failed', async (t) => {
+  const c = await setUp(t, DUMPED)
+  const status = (): string => listVolumes(c.store.view())[0]!.status
+  t.is(status(), 'ready')
+  await c.restore()
+  await stageAndSwitch(c)
+  t.is(status(), 'being restored')
+  await c.backups.cancelRun({ name: 'db' })
+  await c.wait(0)
+  t.is(status(), 'incomplete after a failed restore')
+  await c.backUp({ volumes: ['db'], resume: true })
+  t.is(status(), 'ready')
 })
