@@ -95,6 +95,31 @@ test.serial('a rollback of a stack, and a missing external object, are checked f
   t.regex((await deploy(file(external))).stderr, /allow shop --secret key --network proxy\n/)
 })
 
+test.serial('a service that is renamed or changes its mode stays if the managers refuse its replacement', async (t) => {
+  t.timeout(240_000)
+  const deploy = (name: string, more = ''): Promise<Result> =>
+    team.shoal(
+      'writer',
+      [...DEPLOY, '--prune', '-c', '-', 'blog'],
+      `services:\n  ${name}:\n    image: registry.invalid/a:1\n    ports: ["8100:80"]\n    ${more}\n`,
+    )
+  const services = async (): Promise<string[]> => (await names()).filter((name) => /^blog_(old|new)$/.test(name))
+  await team.shoal('admin', ['stack', 'allow', 'blog', '--port', '8100'])
+  succeeds(t, await deploy('old'))
+  for (const [name, mode] of [
+    ['new', 'replicated'],
+    ['old', 'global'],
+  ] as const) {
+    const refused = await deploy(name, `deploy: {mode: ${mode}, placement: {constraints: [nonsense]}}`)
+    t.regex(refused.stderr, new RegExp(`service blog_${name}: constraint .*\\nNo service was removed`))
+    t.is(refused.status, 1)
+    t.deepEqual(await services(), ['blog_old'])
+  }
+  succeeds(t, await deploy('new'))
+  t.deepEqual(await services(), ['blog_new'])
+  succeeds(t, await team.shoal('writer', ['stack', 'rm', '--detach', 'blog']))
+})
+
 test.serial("no request changes an object outside the caller's stacks, or takes one out of its stack", async (t) => {
   const data = { Data: btoa('x') }
   for (const [Name, Labels] of [

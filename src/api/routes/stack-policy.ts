@@ -1,11 +1,12 @@
 import type { FastifyInstance } from 'fastify'
-import type { StackGrant } from '#proto'
-import { invalid } from '../../common/index.js'
+import { AnySpec, type Caller, CreateRequest, type StackGrant } from '#proto'
+import { invalid, ShoalError } from '../../common/index.js'
 import { isRestricted, type PlannedStack } from '../../manager/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { serviceSpecFrom } from '../convert/service.js'
 import type { ServiceSpecJson } from '../convert/service-json.js'
+import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
 import { CREATE, type CreateBody, swarmSpec } from './networks.js'
@@ -19,6 +20,7 @@ interface CheckBody {
   readonly Networks?: readonly CreateBody[] | null
   readonly Secrets?: readonly DataSpecJson[] | null
   readonly Configs?: readonly DataSpecJson[] | null
+  readonly Replaces?: readonly string[] | null
 }
 
 const CHECK = {
@@ -26,7 +28,9 @@ const CHECK = {
   Networks: [CREATE],
   Secrets: [DATA_SPEC_BODY],
   Configs: [DATA_SPEC_BODY],
+  Replaces: 'string[]',
 } as const
+const NO_DRY_RUN: ReadonlySet<string> = new Set(['managersTooOld', 'upgradeNotFinalized'])
 const GRANT = { Kind: 'string', Value: 'string' } as const
 /** Each object is compared with all services, without a pause. */
 const CHECKED_OBJECTS_MAX = 2000
@@ -52,8 +56,10 @@ export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
   })
 
   app.post<P>('/shoal/stacks/:name/check', async (request, reply) => {
+    const body = object<CheckBody>(request.body, CHECK, 'check')
     if (isRestricted(request.caller))
-      await policy().check({ stack: request.params.name, objects: plannedObjects(request.body) }, request.caller)
+      await policy().check({ stack: request.params.name, objects: plannedObjects(body) }, request.caller)
+    if (body.Replaces) await validateServices(m, body, request.caller)
     return reply.code(204).send()
   })
 }
@@ -61,8 +67,25 @@ export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
 const grantsFrom = (all: GrantsJson | undefined): StackGrant[] =>
   (all ?? []).map((grant) => ({ kind: grant?.Kind ?? '', value: grant?.Value ?? '' }))
 
-function plannedObjects(given: unknown): PlannedStack['objects'] {
-  const body = object<CheckBody>(given, CHECK, 'check')
+/** Has the leader check the services as if they were created after the removal of those in `Replaces`. */
+async function validateServices(
+  m: ApiModules,
+  { Services, Replaces }: CheckBody,
+  caller: Caller | null,
+): Promise<void> {
+  for (const service of (Services ?? []).filter(Boolean))
+    try {
+      const spec = AnySpec.create({ service: withLabelSettings(serviceSpecFrom(service, ''), null) })
+      await m.cluster.control().create(CreateRequest.create({ spec, dryRun: true, replaces: [...Replaces!] }), caller)
+    } catch (caught) {
+      const { kind, code, message } = ShoalError.from(caught)
+      // Older managers have no dry run, and a deploy has to work with them.
+      if (NO_DRY_RUN.has(code)) return
+      throw new ShoalError(kind, code, `service ${service.Name}: ${message}`, {}, { cause: caught })
+    }
+}
+
+function plannedObjects(body: CheckBody): PlannedStack['objects'] {
   const all = <T>(list: readonly T[] | null | undefined): T[] => (list ?? []).filter(Boolean)
   const objects = [
     ...all(body.Networks).map((n) => ({

@@ -25,7 +25,7 @@ import { labelWarnings } from './label-warnings.js'
 import { Moves } from './moves.js'
 import { removeOutdated } from './outdated.js'
 import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
-import { checkDefinitions } from './preflight.js'
+import { checkDefinitions, checkReplacements } from './preflight.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
 import { createService } from './retry.js'
 import { type Undo, undo } from './rollback.js'
@@ -85,14 +85,20 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   const undos: Undo[] = []
   await asOneRevision(api, p.name, 'deploy', async () => {
     try {
-      if (f.prune) await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, undos)))
       await Promise.all([
         ...plan.networks.map((key) => createStackNetwork(api, p, key, progress, undos)),
         ...files.filter((s) => s.id === null).map((s) => createStackFile(api, s, progress, undos)),
       ])
       if (files.some((s) => s.isUpdate)) existing = await withCurrentVersions(api, p.name, existing)
       // The plan is made again, now that everything that it refers to has an id.
-      await deployServices({ api, p, watch, progress, undos, flags: f, warn }, planned().services)
+      const { services } = planned()
+      const pruned = f.prune ? plan.orphans : []
+      await checkReplacements(api, p.name, services, pruned)
+      await Promise.all(pruned.map((s) => removeService(api, s, progress, undos)))
+      // A renamed service has the volumes of its predecessor.
+      if (pruned.some(hasMounts) && services.some((s) => s.do === 'create'))
+        await waitForPredecessors(api, p.name, progress)
+      await deployServices({ api, p, watch, progress, undos, flags: f, warn }, services)
     } catch (e) {
       if (!f.rollbackOnFailure) throw e
       context.warn(`${(e as Error).message}\nRolling back the stack.`)
@@ -122,6 +128,9 @@ async function waitForPredecessors(api: Api, stack: string, progress: Progress):
   if (isShown) progress.report(row, warning ? 'Skipped' : 'Stopped')
   if (warning) progress.warn(`deploying although ${warning}`)
 }
+
+const hasMounts = ({ Spec }: Service): boolean =>
+  ((Spec.TaskTemplate.ContainerSpec?.Mounts ?? []) as readonly object[]).length > 0
 
 const once = (warn: (text: string) => void): ((text: string) => void) => {
   const messages = new Set<string>()

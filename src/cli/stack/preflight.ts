@@ -1,8 +1,16 @@
 // What `stack deploy` checks before it changes anything.
 import type { Project } from '../../compose/index.js'
-import { type Existing, findConflicts, type NodeVolume, volumesOf } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
+import {
+  type Existing,
+  findConflicts,
+  type NodeVolume,
+  type Service,
+  type ServiceStep,
+  volumesOf,
+} from '../../compose/stack/index.js'
+import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
+import { stackPath } from './history.js'
 
 /** @throws Exit if a network or volume exists with another definition than the file's */
 export async function checkDefinitions(
@@ -16,6 +24,30 @@ export async function checkDefinitions(
   const { errors, warnings } = findConflicts(p, existing.networks, volumes)
   for (const warning of warnings) warn(warning)
   if (errors.length > 0) throw new Exit(1, [...errors, 'Nothing was deployed.'].join('\n'))
+}
+
+/**
+ * A service that is renamed or changes its mode is removed before its replacement is created, which needs its ports and
+ * domains. So the managers validate the new services first.
+ *
+ * @throws Exit if they would refuse one
+ */
+export async function checkReplacements(
+  api: Api,
+  stack: string,
+  steps: readonly ServiceStep[],
+  pruned: readonly Service[],
+): Promise<void> {
+  const created = steps.filter((s) => s.do === 'create' || s.do === 'replace')
+  if (created.length === 0 || (pruned.length === 0 && !steps.some((s) => s.do === 'replace'))) return
+  // Ports and domains may also move from the services that are updated.
+  const changed = [...pruned, ...steps.flatMap((s) => (s.do !== 'keep' && s.old ? s.old : []))]
+  const body = { Services: created.map((s) => s.spec), Replaces: changed.map((s) => s.ID) }
+  await api.post(`${stackPath(stack)}/check`, { body }).catch((e: Error) => {
+    // dockerd and older versions of Shoal do not have this route.
+    if (e instanceof ApiError && e.status === 404 && e.message.endsWith('page not found')) return
+    throw new Exit(1, `${e.message}\nNo service was removed.`)
+  })
 }
 
 async function stackVolumes(api: Api, stack: string, { services }: Existing): Promise<NodeVolume[]> {

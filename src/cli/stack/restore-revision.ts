@@ -8,6 +8,7 @@ import { Poller } from '../polling.js'
 import { deployServices, removeService } from './deploy.js'
 import { asOneRevision, fetchRevisions, type Revision } from './history.js'
 import { changedSpecs, checkPermissions } from './permissions.js'
+import { checkReplacements } from './preflight.js'
 import { StackWatcher, stackFilter, tasksOf } from './watch.js'
 
 /** The networks that every host has. Services refer to them by name. */
@@ -37,6 +38,7 @@ export async function restoreRevision(
   const plan = planRollback(services, revision.Services)
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
+  await checkReplacements(api, stack, plan.services, plan.orphans)
   if (f.dryRun) return context.cli.out(planText(plan))
 
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')

@@ -63,13 +63,14 @@ export class ServiceControl {
   async create(
     given: ServiceSpec,
     caller: Caller | null = null,
-    options: Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'completed'>> = {},
+    options: Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'completed' | 'replaces'>> = {},
   ): Promise<{ id: string; warnings: CreateResponse['warnings'] }> {
     checkServiceSpec(given, null, this.clock.now())
     if (options.completed && !isJob(given.mode)) throw badSpec('only a job can be created as completed')
     const id = newObjectId()
     const admissionWarnings = await this.store
       .update((tx) => {
+        if (options.dryRun) for (const other of options.replaces ?? []) markRemoved(tx, other, caller)
         const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
         authorizeSpec(tx, caller, { kind: 'service', spec })
         checkServiceLimits(tx, spec, null)
@@ -182,13 +183,15 @@ export class ServiceControl {
    * not reallocated too early.
    */
   async remove(id: string, caller: Caller | null = null): Promise<void> {
-    await this.store.update((tx) => {
-      const service = tx.get('service', id)
-      if (!service || service.pendingDelete) throw objectNotFound('service', id)
-      authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
-      tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
-    })
+    await this.store.update((tx) => markRemoved(tx, id, caller))
   }
+}
+
+function markRemoved(tx: Transaction, id: string, caller: Caller | null): void {
+  const service = tx.get('service', id)
+  if (!service || service.pendingDelete) throw objectNotFound('service', id)
+  authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
+  tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
 }
 
 /** Aborts the transaction of a dry run, since admissions may have written to it. */
