@@ -113,6 +113,14 @@ test.serial('a forced SSH command has the rights of its user', async (t) => {
   t.regex((await client(DOCKER, ...ssh, 'swarm', 'join-token', 'manager')).stderr, /needs the role admin/)
 })
 
+test.serial("shoal refuses another team's stack instead of finding nothing in it", async (t) => {
+  for (const verb of ['rm', 'ps', 'services']) {
+    const { status, stderr } = await client(SHOAL, '--context', 'ci0', 'stack', verb, 'bank')
+    t.is(status, 1)
+    t.regex(stderr, /stack bank does not belong to the stacks of user ci/)
+  }
+})
+
 test.serial('a container reaches the discovery socket again after a restart of the daemon', async (t) => {
   const mount = `${m2.execRoot}/discovery:/run/discovery:ro`
   const id = await ok(m2, 'run', '-d', '--stop-signal', 'KILL', '-v', mount, image, 'sleep', '1d')

@@ -21,6 +21,7 @@ import { type DeployFlags, deploy } from './deploy.js'
 import { registerGrants } from './grants.js'
 import { printHistory } from './history.js'
 import { type LogFlags, printStackLogs } from './logs.js'
+import { requireVisible } from './permissions.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
 import { removeStacks, stackRows } from './remove.js'
 import { type RollbackFlags, restoreRevision } from './restore-revision.js'
@@ -85,7 +86,7 @@ export function registerStack(parent: Command, cli: Cli): void {
       const found = await (await cli.api()).get<object[]>('/services', {
         filters: filters([...(f.filter ?? []), label]),
       })
-      if (found.length === 0) return cli.err(`Nothing found in stack: ${stack}\n`)
+      if (found.length === 0) return reportEmpty(cli, stack)
       const { registerService } = await import('../service/index.js')
       const words = [...(f.filter ?? []), label].flatMap((x) => ['--filter', x])
       await runSubcommand(cli, registerService, [
@@ -105,7 +106,7 @@ export function registerStack(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const label = `label=${STACK.namespace}=${stack}`
       const tasks = await api.get<(TaskJson & Task)[]>('/tasks', { filters: filters([...(f.filter ?? []), label]) })
-      if (tasks.length === 0) return cli.err(`Nothing found in stack: ${stack}\n`)
+      if (tasks.length === 0) return reportEmpty(cli, stack)
       await printCurrentTasks(cli, tasks, f)
     })
   registerOperations(parent, cli)
@@ -164,4 +165,9 @@ function registerOperations(parent: Command, cli: Cli): void {
         }
       },
     )
+}
+
+async function reportEmpty(cli: Cli, stack: string): Promise<void> {
+  await requireVisible(await cli.api(), stack)
+  cli.err(`Nothing found in stack: ${stack}\n`)
 }

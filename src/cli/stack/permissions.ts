@@ -27,6 +27,14 @@ export async function checkPermissions(api: Api, stack: string, body: Changes): 
   }
 }
 
+/** Lists have nothing of another team's stack, so an empty one proves nothing. @throws ApiError 403 for such a stack */
+export async function requireVisible(api: Api, stack: string): Promise<void> {
+  await api.get(`${stackPath(stack)}/grants`).catch((e: unknown) => {
+    // Other errors come from daemons without users, or from names that no stack can have.
+    if (e instanceof ApiError && e.status === 403) throw e
+  })
+}
+
 export const changedSpecs = (steps: readonly ServiceStep[]): object[] =>
   steps.filter((step) => step.do !== 'keep').map((step) => step.spec)
 

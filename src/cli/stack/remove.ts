@@ -2,6 +2,7 @@ import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { pollerFor } from '../polling.js'
+import { requireVisible } from './permissions.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
 import { remove } from './retry.js'
 import type { Stored } from './secrets-configs.js'
@@ -30,7 +31,10 @@ export async function removeStacks(cli: Cli, stacks: readonly string[], isDetach
     const query = { filters: stackFilter(stack) }
     const [services, secrets, configs, networks] = await listResources(api, query)
     if (services.length + secrets.length + configs.length + networks.length === 0) {
-      cli.err(`Nothing found in stack: ${stack}\n`)
+      await requireVisible(api, stack).then(
+        () => cli.err(`Nothing found in stack: ${stack}\n`),
+        (e: Error) => failures.push(e.message),
+      )
       continue
     }
     const removeResource = async (kind: string, name: string, id: string): Promise<void> => {
