@@ -90,6 +90,12 @@ test.serial("a refused read, and what concerns only this host, are only in the d
   ])
 })
 
+test.serial('reading the join tokens is recorded once for each user, however often they poll', async (t) => {
+  const before = (await stored()).length
+  for (const user of ['admin', 'admin', 'local', 'local', 'admin'] as const) await team.ask(user, 'GET', '/v1.41/swarm')
+  t.deepEqual((await stored()).slice(before), ['admin swarm read ok', '@local swarm read ok'])
+})
+
 test.serial('upgrades and reboots are named as their commands, and dry runs are not recorded', async (t) => {
   const before = team.logged.length
   for (const [method, path, body] of [

@@ -90,6 +90,10 @@ export function auditedAction(request: FastifyRequest): Action | null {
   return DRY_RUNS.get(route.key)?.(request) ? null : actionOf(request)
 }
 
+/** Whether it reads the join tokens. Clients poll that route, so not every request is recorded. */
+export const isPolledRead = ({ method, routeOptions }: FastifyRequest): boolean =>
+  method === 'GET' && routeOptions.url === '/swarm'
+
 /** The action of any request, for one that was refused. */
 export function actionOf(request: FastifyRequest): Action {
   const { key, reference } = routeOf(request) ?? { key: `${request.method} /unknown`, reference: '' }

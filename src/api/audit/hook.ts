@@ -6,10 +6,12 @@ import { printable } from '../../common/printable.js'
 import type { FeatureApis } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { hasFailedInStream } from '../progress.js'
-import { type Action, actionOf, auditedAction, SECRET_COMPARE } from './actions.js'
+import { type Action, actionOf, auditedAction, isPolledRead, SECRET_COMPARE } from './actions.js'
 import { clientOf, objectOf } from './subject.js'
 
 const NAME_LENGTH_MAX = 255
+/** How long a polled read of the same client is not recorded again, in ms. */
+const POLL_INTERVAL_MS = 3_600_000
 
 type AuditLog = FeatureApis['audit']
 
@@ -32,6 +34,8 @@ export function registerAudit(
 ): void {
   /** Null once the result is recorded. */
   const requests = new WeakMap<FastifyRequest, Pending | null>()
+  /** From a user and address to its last recorded polled read, in ms of the monotonic clock. */
+  const polledMs = new Map<string, number>()
 
   const begin = (request: FastifyRequest, action: Action): Pending => {
     const log = auditLogOf(m)
@@ -64,6 +68,15 @@ export function registerAudit(
     store?.enqueue(ended)
   }
 
+  const recordPolledRead = (request: FastifyRequest, status: number): void => {
+    const nowMs = m.clock.monotonic()
+    for (const [client, atMs] of polledMs) if (nowMs - atMs >= POLL_INTERVAL_MS) polledMs.delete(client)
+    const { user, address } = clientOf(request, isTunnel(request))
+    if (polledMs.has(`${user} ${address}`)) return
+    polledMs.set(`${user} ${address}`, nowMs)
+    end(request, begin(request, actionOf(request)), status)
+  }
+
   app.addHook('preHandler', async (request, reply) => {
     const action = auditedAction(request)
     if (action === null) return
@@ -88,6 +101,7 @@ export function registerAudit(
     const status = reply.raw.statusCode
     const pending = requests.get(request)
     if (pending) return end(request, pending, status)
+    if (status < 400 && isPolledRead(request)) return recordPolledRead(request, status)
     if (pending === null || status < 400 || !(isRefusal(status) || auditedAction(request))) return
     // It was refused before it began. Anybody can cause that, so it must not push entries out of the store.
     const refused = begin(request, { ...actionOf(request), isStream: false })
