@@ -8,6 +8,8 @@ import type { NodeIdentity } from './contract.js'
 
 /** How long a new member may take to find the leader and be accepted, in ms. */
 const JOIN_DEADLINE_MS = 60_000
+/** How long the leader may keep failing to connect to this node, in ms. It is then behind NAT or a firewall. */
+const UNREACHABLE_MAX_MS = 10_000
 const JOIN_CALL_MS = 15_000
 const JOIN_RETRY_MS = 300
 const ADDRESS_RETRY_MS = 500
@@ -42,6 +44,7 @@ export class RaftJoinClient {
     const deadlineMs = this.options.clock.monotonic() + JOIN_DEADLINE_MS
     const incarnation = newObjectId()
     let address = remotes[0]!
+    let unreachableSinceMs: number | undefined
     for (let asked = 1; ; ) {
       this.options.signal.throwIfAborted()
       try {
@@ -51,7 +54,12 @@ export class RaftJoinClient {
         const error = ShoalError.from(e)
         const leader = leaderIn(e)
         const moved = leader !== null && leader !== address
-        if (!isKind(e, 'unavailable') || this.options.clock.monotonic() > deadlineMs) throw e
+        const nowMs = this.options.clock.monotonic()
+        if (!isKind(e, 'unavailable') || nowMs > deadlineMs) throw e
+        if (error.code === 'joinerUnreachable') {
+          unreachableSinceMs ??= nowMs
+          if (nowMs - unreachableSinceMs >= UNREACHABLE_MAX_MS) throw e
+        }
         address = moved ? leader : remotes[asked++ % remotes.length]!
         this.options.logger.debug('failed to join raft cluster, retrying', { address, error: error.message })
         if (!moved) await this.options.clock.sleep(JOIN_RETRY_MS, this.options.signal)

@@ -1,3 +1,4 @@
+import { isIPv4 } from 'node:net'
 import { type Node, NodeState } from '#proto'
 import { udpPortsText } from '../../common/data-path-probes.js'
 import type { Problem, ProblemRule } from './contract.js'
@@ -35,7 +36,7 @@ export const dataPathProblems: ProblemRule = (view) => {
   const among = `${affected.length} nodes (${nodeNames(affected)})`
   const what = isTotal ? `no overlay traffic passes between ${among}` : `overlay traffic fails between some of ${among}`
   const { cause, remedy } = explain(pairs, port)
-  return [{ kind: KIND, subject: { type: 'swarm', name: '' }, cause: `${what}${cause}`, remedy }]
+  return [{ kind: KIND, subject: { type: 'swarm', name: '' }, cause: `${what}${cause}${natHint(affected)}`, remedy }]
 }
 
 const reachesNoPeer = (node: Node): boolean => node.description?.networkStatus?.reachesNoPeer ?? false
@@ -83,7 +84,7 @@ function nodeProblem(node: Node, pairs: readonly BrokenPair[], port: number): Pr
   return {
     kind: KIND,
     subject: { type: 'node', name: nodeName(node), id: node.id },
-    cause: `cannot exchange overlay traffic with ${whom}${cause}`,
+    cause: `cannot exchange overlay traffic with ${whom}${cause}${natHint([node, ...peers])}`,
     remedy,
   }
 }
@@ -108,6 +109,21 @@ function explain(pairs: readonly BrokenPair[], port: number): { cause: string; r
       : `open ${ports} between the nodes, in both directions; ${DOCTOR}`,
   }
 }
+
+/**
+ * Points to a forgotten `--behind-nat`. It is no problem by itself: a host with several interfaces, or a VPN, looks the same
+ * and works.
+ */
+function natHint(nodes: readonly Node[]): string {
+  const node = nodes.find((n) => !n.managerStatus && !isBehindNat(n) && hasOtherSourceAddress(n))
+  if (!node) return ''
+  return `; ${nodeName(node)} connects from ${node.status!.address}, not from ${node.description!.dataPathAddress}: if it is behind NAT, it has to join again with --behind-nat, which needs --data-path wireguard`
+}
+
+const hasOtherSourceAddress = ({ status, description }: Node): boolean =>
+  isIPv4(status?.address ?? '') &&
+  isIPv4(description?.dataPathAddress ?? '') &&
+  status!.address !== description!.dataPathAddress
 
 /** The managers see a node behind NAT at the NAT's outside address. */
 const isBetweenNats = ({ nodes: [a, b] }: BrokenPair): boolean =>

@@ -57,6 +57,18 @@ test('a pair that both nodes report is one problem, with the ports of its transp
   t.regex(problems(node('a', ['b'], tunnel), node('b', ['a'], tunnel)).join(), /with b on UDP ports 4790, 4791;/)
 })
 
+test('a broken data path names --behind-nat for a worker that connects from another address than its own', (t) => {
+  const found = (dataPathAddress: string, isBehindNat = false): string => {
+    const w1 = node('w1', ['a'], { nat: '203.0.113.9' })
+    return problems(node('a', ['w1']), {
+      ...w1,
+      description: { ...w1.description!, dataPathAddress, isBehindNat },
+    }).join()
+  }
+  t.regex(found('192.168.1.5'), /w1 connects from 203.0.113.9, not from 192.168.1.5: .* --behind-nat/)
+  t.notRegex(found('203.0.113.9') + found('192.168.1.5', true), /connects from/)
+})
+
 test("one node's report is no problem, nor is a node that is not ready", (t) => {
   t.deepEqual(problems(node('a', ['a', 'a', 'b', 'b', 'c', 'unknown'], nobody), node('b'), node('c')), [])
   t.deepEqual(problems(node('a', ['b'], { isTunnel: true }), node('b', ['a'])), [])
