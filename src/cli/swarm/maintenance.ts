@@ -115,6 +115,11 @@ async function upgrade(cli: Cli, version: string | undefined, f: UpgradeFlags): 
   if (f.detach && started.State === 'running') return showDetached(cli, started)
   const status = await waitForOperation(pollerOf(api, cli), cli, started)
   const count = namesIn(status.Operation, 'done').length
+  if (f.rollback && status.Unfinalized)
+    throw new Exit(
+      1,
+      `rolled back ${countNodes(count)}, and skipped ${nameList(namesIn(status.Operation, 'skipped'))}: when the nodes that are down are back or removed, run shoal swarm upgrade --rollback again`,
+    )
   if (f.rollback) cli.out(`Rolled back ${countNodes(count)}.\n`)
   else cli.out(count > 0 ? `Upgraded ${countNodes(count)} to ${version}.\n` : `All nodes run ${version}.\n`)
   showUnfinalized(cli, status)
@@ -136,7 +141,9 @@ async function reboot(cli: Cli, nodes: readonly string[], f: RebootFlags): Promi
     const count = namesIn(started, 'pending').length
     const skipped = namesIn(started, 'skipped')
     if (isFailure(count, skipped)) throw new Exit(1, `would reboot ${countNodes(count)}, and skip ${nameList(skipped)}`)
-    return cli.out(`Would reboot ${countNodes(count)}.\n`)
+    return cli.out(
+      `Would reboot ${countNodes(count)}. Containers that belong to no service are not checked, and stop with their host.\n`,
+    )
   }
   if (started.State === 'running') {
     if (f.detach) return showDetached(cli, started)

@@ -87,7 +87,7 @@ export function endCancelled(draft: MaintenanceDraft): void {
 function beginNextStep(draft: MaintenanceDraft): void {
   const { view, nowMs } = draft
   const { steps, kind, changedMs } = draft.operation
-  const blockers = summary(clusterBlockers(view))
+  const blockers = summary(clusterBlockers(view, draft.operation))
   if (blockers !== '') {
     if (nowMs - changedMs < READY_TIMEOUT_MS) draft.waitFor(blockers)
     else draft.end(OperationState.OPERATION_PAUSED, blockers)

@@ -17,7 +17,7 @@ import { hasFeature, hostnameOf, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
-import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
+import { bootIdOf, clusterBlockers, isDownWorker, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
 import { whyDegraded } from './verify-step.js'
 
@@ -40,7 +40,7 @@ export function planOperation(view: ReadView, request: StartMaintenanceRequest):
       ...otherOperation(view, operation),
       ...unresolvedFailure(view, operation),
       ...blockers,
-      ...(hasWork && runningOperation(view) === null ? clusterBlockers(view) : []),
+      ...(hasWork && runningOperation(view) === null ? clusterBlockers(view, operation) : []),
     ],
   }
 }
@@ -102,6 +102,8 @@ function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): Steps 
   const { previousVersions, version } = requireUnfinalized(view, 'roll back')
   const steps = inOrder(view.list('node'), kind).flatMap((node) => {
     const previous = previousVersions[node.id]
+    // It may have the new package without having reported its version.
+    if (previous && isDownWorker(node)) return [skipped(node, 'it is down')]
     if (previous) return versionOf(node) === previous ? [] : [installStep(view, node, previous)]
     return versionOf(node) === version ? [skipped(node, `it did not get ${version} from this upgrade`)] : []
   })

@@ -1,5 +1,16 @@
 // What has to be true of the cluster before and after a node's step. Pure.
-import { JobResult, type Node, NodeState, Reachability, type RunningTasks, type Task, TaskState } from '#proto'
+import {
+  JobResult,
+  MaintenanceKind,
+  type MaintenanceOperation,
+  type Node,
+  NodeState,
+  Reachability,
+  type RunningTasks,
+  StepPhase,
+  type Task,
+  TaskState,
+} from '#proto'
 import { printable } from '../../common/printable.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
 import {
@@ -50,10 +61,18 @@ export function hasDataPath({ description }: Node): boolean {
   return !!status?.answersProbes && !status.reachesNoPeer
 }
 
+/** A rollback does not wait for such a node, whose failure may be the reason for it. The quorum needs every manager. */
+export const isDownWorker = (node: Node): boolean => isLostNode(node) && !isManager(node)
+
 /** Why no node should be interrupted now. */
-export function clusterBlockers(view: ReadView): string[] {
+export function clusterBlockers(view: ReadView, operation: MaintenanceOperation | null = null): string[] {
   const blockers: string[] = []
+  const isLeftOut = (node: Node): boolean =>
+    operation?.kind === MaintenanceKind.KIND_ROLLBACK &&
+    isDownWorker(node) &&
+    !operation.steps.some((step) => step.nodeId === node.id && step.phase < StepPhase.STEP_DONE)
   for (const node of view.list('node')) {
+    if (isLeftOut(node)) continue
     const reason = whyNotReady(node)
     if (reason) blockers.push(`${reason}: start it, or remove it from the swarm`)
     else if (node.description?.maintenance?.isBusy)

@@ -85,8 +85,12 @@ export function advanceManualStep(draft: MaintenanceDraft, step: MaintenanceStep
 /** Called when all steps have ended. */
 export function completeUpgrade(draft: MaintenanceDraft): void {
   const { unfinalized } = draft.state
-  const { kind, version } = draft.operation
-  if (kind === MaintenanceKind.KIND_ROLLBACK) draft.setUnfinalized(null)
-  else if (unfinalized?.version === version && unfinalized.finalizeMs === 0)
+  const { kind, version, steps } = draft.operation
+  if (kind === MaintenanceKind.KIND_ROLLBACK) {
+    // The rollback can be repeated for a worker that was down.
+    const isLeft = ({ nodeId, phase }: MaintenanceStep): boolean =>
+      phase === StepPhase.STEP_SKIPPED && draft.node(nodeId) !== null && !!unfinalized?.previousVersions[nodeId]
+    draft.setUnfinalized(steps.some(isLeft) ? { ...unfinalized!, finalizeMs: 0 } : null)
+  } else if (unfinalized?.version === version && unfinalized.finalizeMs === 0)
     draft.setUnfinalized({ ...unfinalized, finalizeMs: draft.nowMs + FINALIZE_DELAY_MS })
 }
