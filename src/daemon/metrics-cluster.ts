@@ -35,6 +35,7 @@ const PROBLEM_KINDS = [
   'access_listener_failed',
   'maintenance_paused',
   'reboot_required',
+  'migration_unfinished',
   'gateway_missing',
   'gateway_not_serving',
   'gateway_node_unconfirmed',

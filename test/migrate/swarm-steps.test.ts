@@ -1,6 +1,6 @@
 // The steps of `migrate swarm` on simulated hosts.
 import test, { type ExecutionContext } from 'ava'
-import { invalid } from '../../src/common/index.js'
+import { invalid, UNFINISHED_SWITCH_LABEL } from '../../src/common/index.js'
 import type { MigrationModules, MigrationOptions } from '../../src/migrate/swarm/contract.js'
 import {
   type Item,
@@ -334,6 +334,17 @@ test('--skip of a service that a failed switch has created warns, and removes it
   t.true(world.output.some((line) => line.startsWith('service proxy was created already, and stays in Shoal')))
   const proxy = world.shoal.services.find(({ Spec }) => Spec.Name === 'proxy')!
   t.deepEqual(proxy.Spec.TaskTemplate.Placement?.Constraints, [])
+})
+
+test('the manager that runs a switch has a label until it has finished', async (t) => {
+  const world = await after([prepare()])
+  const labelled = (): string[] =>
+    world.shoal.nodes.filter(({ Spec }) => Spec.Labels?.[UNFINISHED_SWITCH_LABEL]).map(({ host }) => host.name)
+  world.shoal.failing.add('proxy')
+  await t.throwsAsync(world.run(switchOver()))
+  t.deepEqual(labelled(), ['h1'])
+  await world.run(switchOver({ skip: ['proxy'] }))
+  t.deepEqual(labelled(), [])
 })
 
 test('a port that does not answer fails the switch', async (t) => {

@@ -1,4 +1,5 @@
 import { type Node, NodeState, Reachability } from '#proto'
+import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
 import { maintenanceDeadlineMs, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
@@ -41,6 +42,13 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
       cause: `the other managers cannot reach it at ${node.managerStatus.address}`,
       remedy: 'check that shoald runs there, and that no firewall blocks this port',
       ...times,
+    })
+  if (node.spec?.annotations?.labels[UNFINISHED_SWITCH_LABEL] !== undefined)
+    problems.push({
+      kind: 'migration_unfinished',
+      subject,
+      cause: 'the switch from Docker has begun there and has not finished, so services may be down',
+      remedy: 'unless it still runs, repeat shoal migrate swarm switch on that host, or run shoal migrate swarm revert',
     })
   // The last report of a node that is down is out of date.
   if (node.status?.state !== NodeState.NODE_DOWN)

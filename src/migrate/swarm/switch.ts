@@ -1,5 +1,6 @@
 // `switch`: the phases `draining`, `copying` and `starting` (progress.ts).
 import { conflict, invalid, unavailable } from '../../common/errors.js'
+import { UNFINISHED_SWITCH_LABEL } from '../../common/switch-label.js'
 import { changesBetween, digestsOf, digestsOfDocker, readObjects } from './changes.js'
 import { membersOf, showUnlockKey } from './cluster.js'
 import type { MigrationModules, MigrationOptions } from './contract.js'
@@ -7,7 +8,7 @@ import { copyVolumes } from './copy-volumes.js'
 import { drainDocker, drainedNodes, nodesWithDocker, resumeDocker, setPins } from './docker-tasks.js'
 import { dockerOf, type EngineApi, onNodes, poll, shoalOf } from './engine-api.js'
 import { type Survey, survey } from './inventory.js'
-import { restartsAlways, type Service, type ServiceSpec } from './objects.js'
+import { type NodeSpec, restartsAlways, type Service, type ServiceSpec } from './objects.js'
 import { STOP_GRACE_MS } from './options.js'
 import { problemLines } from './plan.js'
 import type { ServicePlan } from './plan-services.js'
@@ -37,6 +38,7 @@ export async function switchSwarm(modules: MigrationModules, options: MigrationO
   }
   try {
     await enter(progress.phase)
+    await setUnfinished(modules, progress, true)
     if (progress.phase === 'draining') {
       modules.log("stopping Docker's tasks")
       await drainDocker(modules, progress)
@@ -55,6 +57,7 @@ export async function switchSwarm(modules: MigrationModules, options: MigrationO
     const runningSinceMs = await startServices(modules, progress, options.waitTimeoutMs)
     progress = { ...progress, switch: { ...progress.switch, digests: await digestsOf(shoalOf(modules.local)) } }
     await showUnlockKey(modules)
+    await setUnfinished(modules, progress, false)
     await enter('switched')
     const seconds = Math.max(0, runningSinceMs - progress.switch.startedMs) / 1000
     modules.log(`Shoal runs the services, and their ports answer. Downtime: ${seconds.toFixed(1)}s`)
@@ -64,6 +67,21 @@ export async function switchSwarm(modules: MigrationModules, options: MigrationO
       `${(caught as Error).message}\nThe switch has not finished, and services may be down. Repeat "shoal migrate swarm switch", or return to Docker with "shoal migrate swarm revert".`,
     )
   }
+}
+
+/** Makes `shoal status` report the switch. Without services, Shoal's cluster would look healthy. */
+function setUnfinished(modules: MigrationModules, progress: Switching, isUnfinished: boolean): Promise<void> {
+  const nodeId = progress.switch.shoalNodeIds[progress.nodes.find((node) => node.isLocal)!.id]
+  const change = (spec: NodeSpec): NodeSpec => {
+    const { [UNFINISHED_SWITCH_LABEL]: _, ...others } = spec.Labels ?? {}
+    return { ...spec, Labels: isUnfinished ? { ...others, [UNFINISHED_SWITCH_LABEL]: 'true' } : others }
+  }
+  // After a reboot, the managers may still be electing a leader.
+  return poll(modules.clock, () =>
+    shoalOf(modules.local)
+      .update(`/nodes/${nodeId}`, change)
+      .then(() => null),
+  )
 }
 
 /** Checks everything and copies most of the data, while Docker runs. */
@@ -164,6 +182,7 @@ async function resume(modules: MigrationModules, options: MigrationOptions, stor
     // No task was stopped, so Docker may have run for any time since.
     await resumeDocker(modules, stored)
     await setPins(docker, stored, false)
+    await setUnfinished(modules, stored, false)
     const prepared: Progress = { ...stored, phase: 'prepared', switch: undefined }
     await modules.progress.save(prepared)
     return begin(modules, options, prepared)

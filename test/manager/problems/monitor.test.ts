@@ -9,7 +9,7 @@ import {
   UpdateState,
   UpdateStatus,
 } from '#proto'
-import { runAtOnce } from '../../../src/common/index.js'
+import { runAtOnce, UNFINISHED_SWITCH_LABEL } from '../../../src/common/index.js'
 import { serviceStatuses } from '../../../src/manager/objects/index.js'
 import type { ProblemRule, StatusSource } from '../../../src/manager/problems/index.js'
 import { RecentTasks } from '../../../src/manager/problems/recent-tasks.js'
@@ -219,4 +219,12 @@ test('a job that loses its node has failed only if it is not restarted', async (
     const hasFailed = lines(monitor).some((line) => line.startsWith('job_failed'))
     t.is(hasFailed, condition === RestartCondition.RESTART_NONE)
   }
+})
+
+test('an unfinished switch from Docker is a problem of the node that runs it', async (t) => {
+  const c = await startCluster(2)
+  const monitor = startMonitor(c)
+  await c.setNode('n2', { labels: { [UNFINISHED_SWITCH_LABEL]: 'true' } })
+  await c.clock.advance(1000)
+  t.regex(lines(monitor).join('\n'), /^migration_unfinished n2: .*services may be down$/)
 })
