@@ -1,3 +1,4 @@
+import { scryptSync } from 'node:crypto'
 import { posix } from 'node:path'
 import type { ContainerRequest } from './container.js'
 import type { FileObject, Service } from './model.js'
@@ -51,6 +52,18 @@ export function injectedFiles(p: Project, s: Service): InjectedFile[] {
       { path, content: file.content, uid: Number(use.uid) || 0, gid: Number(use.gid) || 0, mode: use.mode ?? 0o444 },
     ]
   })
+}
+
+/**
+ * The value of the label by which a container is replaced when the content of a copied file changes. Undefined if there
+ * is no such file, or if its variable is not set. The hash is slow, since whoever inspects the container can read it.
+ */
+export function injectedFilesHash(p: Project, s: Service): string | undefined {
+  const contents = [...files(p, s)].flatMap(({ file, path }) =>
+    file.file || file.external ? [] : [[path, file.content]],
+  )
+  if (contents.length === 0 || contents.some(([, content]) => content === undefined)) return undefined
+  return scryptSync(JSON.stringify(contents), p.name, 16).toString('hex')
 }
 
 /**

@@ -1,6 +1,6 @@
 import { parseJsonText } from '../common/json-file.js'
 import { configHash } from './config-hash.js'
-import { type Body, mounts } from './container-mounts.js'
+import { type Body, injectedFilesHash, mounts } from './container-mounts.js'
 import { resources } from './container-resources.js'
 import { imageMountsLabel } from './image-mounts.js'
 import { LABEL } from './labels.js'
@@ -117,6 +117,7 @@ const exposed = (port: string): string => (port.includes('/') ? port : `${port}/
 
 function labels(p: Project, s: Service, r: ContainerRequest): Record<string, string> {
   const imageMounts = imageMountsLabel(s, r.imageIds ?? {})
+  const filesHash = injectedFilesHash(p, s)
   return {
     ...s.labels,
     [LABEL.project]: p.name,
@@ -127,6 +128,7 @@ function labels(p: Project, s: Service, r: ContainerRequest): Record<string, str
     [LABEL.isOneOff]: r.oneOff ? 'True' : 'False',
     [LABEL.image]: r.image.id,
     ...(imageMounts ? { [LABEL.imageMounts]: imageMounts } : {}),
+    ...(filesHash ? { [LABEL.injectedFiles]: filesHash } : {}),
     [LABEL.hash]: configHash(s, r.version, r.imageIds),
     [LABEL.dependencies]: Object.entries(s.depends_on ?? {})
       .map(([d, c]) => `${d}:${c.condition}:${c.restart ?? false}`)

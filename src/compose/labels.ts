@@ -13,6 +13,8 @@ export const LABEL = {
   slug: 'com.docker.compose.slug',
   image: 'com.docker.compose.image',
   imageMounts: 'com.docker.compose.image-volume-digest',
+  /** Only Shoal sets this one. */
+  injectedFiles: 'shoal.compose.files-hash',
   dependencies: 'com.docker.compose.depends_on',
   version: 'com.docker.compose.version',
   replaces: 'com.docker.compose.replace',

@@ -1,4 +1,5 @@
 import { compareVersions, configHash, HASH_VERSIONS } from './config-hash.js'
+import { injectedFilesHash } from './container-mounts.js'
 import { imageMountsLabel } from './image-mounts.js'
 import { COMPOSE_VERSION, LABEL } from './labels.js'
 import type { Service } from './model.js'
@@ -59,13 +60,15 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
           HASH_VERSIONS.slice(0, 2).some((v) => configHash(withLabelledDependencies(resolved, c), v) === text))
       )
     }
-    const images = Object.entries({
+    const filesHash = injectedFilesHash(p, s)
+    const contents = Object.entries({
       [LABEL.image]: existing.images[imageOf(p, name)],
       [LABEL.imageMounts]: imageMountsLabel(s, existing.images),
+      ...(filesHash && { [LABEL.injectedFiles]: filesHash }),
     })
     const isCurrent = (c: Container): boolean =>
       policy === 'never' ||
-      (policy === 'changed' && hasHash(c) && images.every(([label, ids]) => (c.Labels[label] ?? ids) === ids))
+      (policy === 'changed' && hasHash(c) && contents.every(([label, value]) => (c.Labels[label] ?? value) === value))
     const present = own
       .filter((c) => c.Labels[LABEL.service] === name)
       // If there are too many, the last ones are removed: outdated containers, then those with the highest numbers.

@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava'
 import {
   type Container,
   configHash,
+  containerBody,
   type Existing,
   hashVersion,
   imageOf,
@@ -228,4 +229,33 @@ configs: {c: {content: text}}
   t.deepEqual(copied('secrets: [f]'), [])
   t.throws(() => copied('secrets: [f, e]'), { message: /the secret e cannot be copied .* give it a "file"/ })
   t.throws(() => copied('configs: [c]'), { message: /the config c cannot be copied/ })
+})
+
+test('a container is recreated when the content of a secret or config that was copied into it has changed', (t) => {
+  const project = (content: string, environment: Record<string, string>): Project =>
+    projectOf(
+      `services: {app: {image: a, secrets: [s], configs: [c]}}\nsecrets: {s: {environment: WORD}}\nconfigs: {c: {content: ${content}}}`,
+      {},
+      { environment },
+    )
+  const first = project('one', { WORD: 'one' })
+  const { Labels } = containerBody(first, {
+    service: 'app',
+    number: 1,
+    name: 'app',
+    image: { name: 'a', id: 'sha256:1', volumes: [] },
+    replaces: null,
+    containers: () => [],
+    oneOff: null,
+    version: hashVersion([]),
+    envFiles: [],
+    readFile: () => '',
+  }) as Pick<Container, 'Labels'>
+  const isKept = (p: Project, more: Partial<Container> = { Labels }): boolean =>
+    planUp(p, existing(p, [container(first, 'app', 1, more)]), OPTIONS).steps.length === 0
+  t.true(isKept(first))
+  t.false(isKept(project('two', { WORD: 'one' })))
+  t.false(isKept(project('one', { WORD: 'two' })))
+  t.true(isKept(project('one', {})), 'the variable is only needed to create a container')
+  t.true(isKept(project('two', { WORD: 'two' }), {}), 'docker compose sets no such label')
 })
