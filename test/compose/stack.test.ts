@@ -149,3 +149,17 @@ test('extra_hosts have the order that docker stack deploy gives them, and anothe
   t.deepEqual(hostsOf(reordered.spec), hostsOf(stored))
   t.deepEqual(step('["a:2.2.2.2", "a:1.1.1.1", "z:3.3.3.3"]').changes, ['Hosts'])
 })
+
+test('a service of a profile that is not active is no orphan', (t) => {
+  const deployed = planStack(stackOf('services: {web: {image: a}, admin: {image: a}, old: {image: a}}'), none, find)
+  const existing = { ...none, services: deployed.services.map((s) => service(s.spec)) }
+  const { orphans } = planStack(
+    stackOf('services: {web: {image: a}, admin: {image: a, profiles: [x]}}'),
+    existing,
+    find,
+  )
+  t.deepEqual(
+    orphans.map((s) => s.Spec.Name),
+    ['s_old'],
+  )
+})

@@ -29,7 +29,7 @@ export interface StackPlan {
   /** The keys of the networks that must be created. */
   readonly networks: readonly string[]
   readonly services: readonly ServiceStep[]
-  /** Services of the stack that the files no longer have. */
+  /** Services of the stack that the files no longer have, not even in a profile that is not active. */
   readonly orphans: readonly Service[]
 }
 
@@ -67,12 +67,13 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     return { service, do: 'keep', spec: kept, old, changes }
   })
   const used = [...new Set(Object.values(p.services).flatMap(networksOf))].sort()
+  const declared = new Set(Object.keys({ ...p.services, ...p.disabled }).map((name) => `${p.name}_${name}`))
   return {
     networks: used.filter(
       (key) => !p.networks[key]?.external && !existing.networks.some((n) => n.Name === networkName(p, key)),
     ),
     services,
-    orphans: existing.services.filter((s) => !services.some((w) => w.spec.Name === s.Spec.Name)),
+    orphans: existing.services.filter((s) => !declared.has(s.Spec.Name)),
   }
 }
 
