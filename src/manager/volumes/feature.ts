@@ -3,7 +3,7 @@ import { type Feature, forComponent, started } from '../feature/index.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
-import { checkVolumeMounts, requireManagersFor, volumeWarnings } from './service-checks.js'
+import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
 import { VolumeControl } from './volume-control.js'
 
 /** The homes of volumes, and their moves. */
@@ -13,7 +13,7 @@ export const volumes: Feature<VolumeControl> = {
     validateService(tx, { next, isRollback }) {
       if (!isRollback) checkVolumeMounts(tx, next.spec!)
     },
-    serviceWarnings: volumeWarnings,
+    serviceWarnings: (view, service) => [...missingVolumeWarnings(view, service), ...volumeWarnings(view, service)],
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },

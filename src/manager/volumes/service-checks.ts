@@ -43,6 +43,23 @@ export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
     requireManagers(view, VOLUME_HOMES, `the volume label ${HOME_LABEL}=one`)
 }
 
+/** Warns of a stack's external volumes that do not exist. Unlike the stack's own, their mounts lack its label. */
+export function missingVolumeWarnings(view: ReadView, service: Service): string[] {
+  if (service.spec?.annotations?.labels[STACK_LABEL] === undefined) return []
+  const index = new VolumeIndex(view)
+  const usedBefore = volumeUses(sampleTask({ ...service, spec: service.previousSpec })).map((use) => use.name)
+  const isMissing = (name: string): boolean =>
+    findVolume(view, name) === null &&
+    !view.list('node').some((n) => index.mayHave(n, name)) &&
+    index.copies(name).length === 0
+  return volumeUses(sampleTask(service))
+    .filter(({ name, labels }) => !(STACK_LABEL in labels) && !usedBefore.includes(name) && isMissing(name))
+    .map(
+      ({ name }) =>
+        `volume ${name} is declared as external, but no node has it, so the service gets an empty one: compare the name with \`shoal volume ls --cluster\``,
+    )
+}
+
 /** Warns of volumes that do not behave as a user may expect. A plain update repeats only what concerns the update. */
 export function volumeWarnings(view: ReadView, service: Service): string[] {
   const uses = volumeUses(sampleTask(service)).filter((use) => use.isWritable)

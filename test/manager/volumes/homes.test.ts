@@ -15,6 +15,7 @@ import {
   RestartCondition,
   RestartPolicy,
   RootCA,
+  Service,
   type ServiceSpec,
   type Task,
   TaskState,
@@ -33,7 +34,11 @@ import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { abandonVolume, adoptVolume } from '../../../src/manager/volumes/commands.js'
 import { findVolume, switchToStagedCopy } from '../../../src/manager/volumes/index.js'
 import { volumeProblems } from '../../../src/manager/volumes/problems.js'
-import { checkVolumeMounts, volumeWarnings } from '../../../src/manager/volumes/service-checks.js'
+import {
+  checkVolumeMounts,
+  missingVolumeWarnings,
+  volumeWarnings,
+} from '../../../src/manager/volumes/service-checks.js'
 import { type ServiceOptions, startCluster, type TestCluster } from '../support/cluster.js'
 
 const mount = (source: string, more: Partial<Mount> = {}): Mount =>
@@ -447,4 +452,17 @@ test('a home that has the volume without its identity is advised to adopt it', a
   await report(c, nodeId, { name: 'data' })
   await c.updateService(db, forced)
   t.regex((await settled(c, db)).status!.err, new RegExp(`shoal volume adopt data ${nodeId}`))
+})
+
+test("a stack's external volume that no node has gets a warning", async (t) => {
+  const c = await cluster(t, false)
+  await report(c, 'n2', { name: 'local' }, { name: 'nfs', isExternal: true })
+  const labels = { 'com.docker.stack.namespace': 's' }
+  const mounts = [mount('local'), mount('nfs'), mount('own', { volumeLabels: labels }), mount('misspelt')]
+  const spec = c.serviceSpec('db', using(mounts))
+  const inStack = { ...spec, annotations: { name: 's_db', labels } }
+  const warnings = (service: Partial<Service>): string[] =>
+    missingVolumeWarnings(c.store.view(), Service.create(service)).map((warning) => warning.split(',')[0]!)
+  t.deepEqual(warnings({ spec: inStack }), ['volume misspelt is declared as external'])
+  t.deepEqual(warnings({ spec }), [])
 })
