@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import type { BackupResult, BackupSnapshot, BackupVolumeOperation } from '#proto'
+import { hiddenPaths, hiddenPathText } from '../../common/hidden-paths.js'
 import {
   type Clock,
   conflict,
@@ -104,7 +105,8 @@ class FileBackup {
         throw conflict('volumeReplaced', 'the volume was moved or removed during the backup: run it again')
       // Without this, the next backup would miss further writes to pages that are dirty now.
       await this.#mapped.touch()
-      return { ...saved, warnings: await checkLinksToSave(this.ctx.repository, this.dir, this.ctx.signal) }
+      const linkWarnings = await checkLinksToSave(this.ctx.repository, this.dir, this.ctx.signal)
+      return { ...saved, warnings: [...this.#hiddenPathWarnings(), ...linkWarnings] }
     } finally {
       await this.#mapped.close()
     }
@@ -193,6 +195,14 @@ class FileBackup {
 
   #writers(): ContainerView[] {
     return this.#users().filter((c) => c.state.status === 'running')
+  }
+
+  #hiddenPathWarnings(): string[] {
+    const hidden = this.#writers().flatMap(({ mounts, hostConfig }) => {
+      const binds = (hostConfig.Binds ?? []).map((bind) => bind.split(':')[1] ?? bind)
+      return hiddenPaths(mounts, [...binds, ...(hostConfig.Mounts ?? []).map((m) => m.Target ?? '')])
+    })
+    return [...new Set(hidden.filter(({ volume }) => volume === this.operation.volume).map(hiddenPathText))]
   }
 
   #hasWritten(sinceMs: number): boolean {

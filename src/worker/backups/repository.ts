@@ -236,7 +236,10 @@ export class Repository {
     const { requiredFile, targetUrl } = this.location
     if (requiredFile === '') return
     await access(requiredFile).catch(() => {
-      throw notFound('targetNotMounted', `${targetUrl} is not the backup target on this node: mount it there`)
+      throw notFound(
+        'targetNotMounted',
+        `${targetUrl} is not the backup target on this node: mount it there, or, if its contents were deleted, remove the target and add it again`,
+      )
     })
   }
 

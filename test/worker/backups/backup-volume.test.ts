@@ -16,6 +16,7 @@ const container = (id: string, rw = true) => ({
   config: { Labels: { 'com.docker.swarm.task.id': `task-${id}` } },
   state: { status: 'running', pid: 0, startedAtMs: 0 },
   mounts: [{ type: 'volume', name: 'db', rw, destination: '/d' }],
+  hostConfig: { Mounts: [{ Target: '/d/' }] },
 })
 
 function setUp(t: ExecutionContext) {
@@ -136,4 +137,17 @@ test('a task that is shut down during the backup does not start again', async (t
   await suspensions.forget('writer')
   await suspensions.start('writer')
   t.is(states(), 'exited running running')
+})
+
+test("a backup warns if the image's VOLUME keeps a directory out of the volume, but not of a mount that was asked for", async (t) => {
+  const { begin, pass, all } = setUp(t)
+  for (const destination of ['/d/data', '/d/cache', '/data'])
+    all[0]!.mounts.push({ type: 'volume', name: 'anonymous', rw: true, destination })
+  all[0]!.hostConfig.Mounts.push({ Target: '/d/cache' })
+  const done = begin('live')
+  ;(await pass(1)).succeed()
+  t.deepEqual(
+    (await done).dataWarnings.map((warning) => warning.split(':')[0]),
+    ['/d/data is not in volume db'],
+  )
 })
