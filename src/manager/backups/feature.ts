@@ -2,6 +2,7 @@ import { Backups, TunnelEndpoint } from '#proto'
 import { type Feature, forComponent } from '../feature/index.js'
 import { requireManagers } from '../objects/index.js'
 import { BackupService } from './backup-service.js'
+import { commandWarnings } from './command-service.js'
 import { unconfirmedBackupProblems } from './confirmation.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, hasRetentionLabels, restoreCommandWarnings } from './policy.js'
@@ -21,7 +22,7 @@ export const backups: Feature<BackupService> = {
         requireManagers(tx, BACKUP_RETENTION, 'shoal.backup.max-shrink, or manual in shoal.backup.keep,')
       if (hasVerifyLabels(spec)) requireManagers(tx, BACKUP_VERIFY, 'the label shoal.backup.verify')
     },
-    serviceWarnings: (_, { spec }) => restoreCommandWarnings(spec),
+    serviceWarnings: (view, service) => [...restoreCommandWarnings(service.spec), ...commandWarnings(view, service)],
   },
   problems: [backupProblems, unconfirmedBackupProblems, imageBackupProblems, verificationProblems],
   api: {

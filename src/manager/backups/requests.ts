@@ -15,6 +15,7 @@ import { printable } from '../../common/printable.js'
 import { hostnameOf, lastBackupOf, lookUp, requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
+import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
 import { activeRun, backupId, endRun, jobOf, saveJob, stateJobId, volumeOfJob, withRun } from './jobs.js'
@@ -124,7 +125,12 @@ export function startRestore(
   const known = findVolume(tx, name)
   if (known) requireNoMove(tx, known)
   else requireHomeAllowed(tx, catalog.index, name)
-  if (snapshot.mode === 'command' && newName === '') requireRestoreCommand(catalog, name, ctx.nowMs)
+  if (snapshot.mode === 'command' && newName === '') {
+    requireRestoreCommand(catalog, name, ctx.nowMs)
+    // In the wrong container, the command may succeed and leave the volume empty.
+    const ambiguity = commandAmbiguity(catalog.index, name, RESTORE_COMMAND_LABEL)
+    if (ambiguity !== null) throw conflict('commandAmbiguous', `volume ${name}: ${ambiguity}`)
+  }
 
   const current = catalog.dataNodes(name).flatMap((id) => tx.get('node', id) ?? [])
   if (current.length > 1 && request.node === '')

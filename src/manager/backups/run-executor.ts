@@ -20,10 +20,12 @@ import { SHOAL_0_2_0 } from '../../common/features.js'
 import { conflict, newObjectId, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
+import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { findVolume, switchToStagedCopy } from '../volumes/homes.js'
 import { copyIdFor } from '../volumes/volume-index.js'
+import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import {
   activeRun,
   chooseSnapshot,
@@ -128,17 +130,22 @@ export class RunExecutor {
       maxShrinkPercent,
       verifiedId,
     })
-    const tasks = catalog.runningTasks(volume, nodeId, mode === 'command' ? 'shoal.backup.command' : '')
+    const tasks = catalog.runningTasks(volume, nodeId, mode === 'command' ? COMMAND_LABEL : '')
+    const ambiguity = mode === 'command' ? commandAmbiguity(catalog.index, volume, COMMAND_LABEL) : null
     const backupVolume = BackupVolumeOperation.create({
       ...{ volume, mode, retention, command: [...command], suspendMaxMs, removeLocks },
       taskIds: tasks.map((t) => t.id),
       stopTimeoutSeconds: Math.ceil(stopGraceMs(tasks) / 1000),
     })
     const repository = volumeRepository(this.#access(), volume)
-    const result = await this.#call(() => ({ repository, backupVolume }))
-    if (!isOfOlderNode(result)) return result
+    const result = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
+      const { code, message } = ShoalError.from(e)
+      throw ambiguity !== null && code === 'commandFailed' ? unavailable(code, `${message}; ${ambiguity}`) : e
+    })
+    const warnings = ambiguity === null ? [] : [ambiguity]
+    if (!isOfOlderNode(result)) return { ...result, dataWarnings: [...result.dataWarnings, ...warnings] }
     const { scriptIndex, hasNested } = findPipelines(command)
-    const dataWarnings = scriptIndex !== null || hasNested ? [OLD_PIPELINE_WARNING] : []
+    const dataWarnings = scriptIndex !== null || hasNested ? [OLD_PIPELINE_WARNING, ...warnings] : warnings
     return { ...(await this.#applyRetention(repository, result, retention)), dataWarnings }
   }
 
@@ -301,7 +308,7 @@ export class RunExecutor {
   #tasksToLoad(view: ReadView, name: string): Task[] | null {
     const { id, nodeId } = this.run
     const catalog = new VolumeCatalog(view)
-    const running = catalog.runningTasks(name, nodeId, 'shoal.backup.restore-command')
+    const running = catalog.runningTasks(name, nodeId, RESTORE_COMMAND_LABEL)
     const tasks = running.filter((task) => copyIdFor(task, name) === id)
     if (tasks.length > 0) return tasks
     if (isLostNode(view.get('node', nodeId)))
@@ -309,8 +316,8 @@ export class RunExecutor {
     const [use] = catalog.index.services(name)
     if (!use) throw conflict('noRunningTask', 'the service was removed before the restore command could run')
     const { service } = use
-    const waiting = view.tasksOfService(service.id).find((task) => isWanted(task) && task.status?.err)
-    const cause = desiredReplicas(service) === 0 ? 'it has 0 replicas' : printable(waiting?.status?.err ?? '', 200)
+    const cause =
+      desiredReplicas(service) === 0 ? 'it has 0 replicas' : startError(view.tasksOfService(service.id), name, id)
     this.#step(`Waiting for a task of ${service.spec?.annotations?.name} to start${cause && `: ${cause}`}`)
     return null
   }
@@ -323,7 +330,10 @@ export class RunExecutor {
     const tasks = await this.#until((view) => this.#tasksToLoad(view, name), {
       ms: TASK_START_TIMEOUT_MS,
       error: () =>
-        unavailable('noRunningTask', 'no task has started for the restore command: fix the service, and restore again'),
+        unavailable(
+          'noRunningTask',
+          `no task has started for the restore command: fix the service, and restore again (${this.progress?.step})`,
+        ),
     })
     const wasSent = this.run.restore!.isLoading
     await this.#save({ restore: { ...this.run.restore!, isEmptied: true, isLoading: true } })
@@ -396,6 +406,16 @@ export class RunExecutor {
       for (const stop of stops) stop()
     }
   }
+}
+
+/** Why no task runs on a copy of the volume: one is pending, or has failed. "" if that is not known. */
+function startError(tasks: readonly Task[], volume: string, copyId: string): string {
+  const failing = tasks.filter((task) => task.status?.err && (isWanted(task) || copyIdFor(task, volume) === copyId))
+  const error = (failing.find(isWanted) ?? failing.at(-1))?.status?.err ?? ''
+  const remedy = error.startsWith(UNHEALTHY_ERROR)
+    ? '; the volume is empty until the restore command has run, so update the service with a health check that passes without data'
+    : ''
+  return printable(error, 200) + remedy
 }
 
 const stopGraceMs = (tasks: readonly Task[]): number =>

@@ -1,7 +1,20 @@
 // Restores that are refused, are cancelled or fail, together with the plan that switches a volume to its new copy.
 import test, { type ExecutionContext } from 'ava'
-import { CopyState, JobResult, type Volume, VolumeRequest, VolumeState } from '#proto'
+import {
+  CopyState,
+  JobResult,
+  type Mount,
+  Service,
+  TaskState,
+  TaskStatus,
+  TaskVolume,
+  type Volume,
+  VolumeRequest,
+  VolumeState,
+} from '#proto'
 import { newObjectId } from '../../../src/common/index.js'
+import { UNHEALTHY_ERROR } from '../../../src/common/unhealthy.js'
+import { commandWarnings } from '../../../src/manager/backups/command-service.js'
 import { backupProblems } from '../../../src/manager/backups/problems.js'
 import { adoptVolume } from '../../../src/manager/volumes/commands.js'
 import { ensureHome, findVolume } from '../../../src/manager/volumes/homes.js'
@@ -236,4 +249,52 @@ test('a volume is not listed as ready while its dump is loaded, nor after that h
   t.is(status(), 'incomplete after a failed restore')
   await c.backUp({ volumes: ['db'], resume: true })
   t.is(status(), 'ready')
+})
+
+test('a restore command that waits for a healthy task says that the health check fails on the empty volume', async (t) => {
+  const c = await setUp(t, DUMPED)
+  await c.restore()
+  await stageAndSwitch(c)
+  await c.runTask('w1')
+  await c.store.update((tx) =>
+    tx.update('task', {
+      ...tx.get('task', 't')!,
+      desiredState: TaskState.TASK_SHUTDOWN,
+      status: TaskStatus.create({ state: TaskState.TASK_FAILED, err: UNHEALTHY_ERROR }),
+      volumes: [TaskVolume.create({ name: 'db', copyId: volumeOf(c)!.copyId })],
+    }),
+  )
+  await c.wait(0)
+  const remedy = /unhealthy container; .* a health check that passes without data/
+  t.regex((await stepOf(c))!, remedy)
+  await c.wait(31 * MINUTE)
+  t.regex(c.runs()[0]!.error, remedy)
+})
+
+test('a command that could run in two different services is reported by deploys and backups, and restores refuse it', async (t) => {
+  const c = await setUp(t, DUMPED)
+  const setSecond = async (mount: Partial<Mount>): Promise<string> => {
+    const { spec } = c.store.view().get('service', 's')!
+    const container = spec!.task!.container!
+    const task = { ...spec!.task!, container: { ...container, mounts: [{ ...container.mounts[0]!, ...mount }] } }
+    const second = Service.create({
+      id: 'second',
+      spec: { ...spec!, annotations: { name: 'agent', labels: {} }, task },
+    })
+    await c.store.update((tx) => {
+      const stored = tx.get('service', second.id)
+      if (stored) tx.update('service', { ...stored, spec: second.spec })
+      else tx.create('service', second)
+    })
+    return commandWarnings(c.store.view(), c.store.view().get('service', 's')!).join()
+  }
+  for (const mount of [{}, { target: '/other', readonly: true }, { target: '/other', volumeLabels: {} }]) {
+    t.is(await setSecond(mount), '')
+    await t.notThrowsAsync(c.restore({ dryRun: true }))
+  }
+  const message = /command may run in any of the services agent and db: give the label only to/
+  t.regex(await setSecond({ target: '/other' }), message)
+  await t.throwsAsync(c.restore(), { code: 'commandAmbiguous', message })
+  await c.backUp()
+  t.regex(c.problems().join(), message)
 })

@@ -1,0 +1,36 @@
+import type { Service } from '#proto'
+import { printable } from '../../common/printable.js'
+import { isJob } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { listOf } from '../volumes/homes.js'
+import { sampleTask, volumeUses } from '../volumes/uses.js'
+import { VolumeIndex } from '../volumes/volume-index.js'
+
+export const COMMAND_LABEL = 'shoal.backup.command'
+export const RESTORE_COMMAND_LABEL = 'shoal.backup.restore-command'
+
+/**
+ * Says so if the command of a label could run in services that differ in their image, or in where they mount the volume.
+ * Labels of a stack's volume are on every mount of it, so they do not choose one. Null if there is no doubt.
+ */
+export function commandAmbiguity(index: VolumeIndex, volume: string, label: string): string | null {
+  const writers = index.services(volume).filter(({ service, use }) => use.isWritable && !isJob(service))
+  const labelled = writers.filter(({ use }) => label in use.labels)
+  const services = (labelled.length > 0 ? labelled : writers).map(({ service }) => service)
+  const environmentOf = ({ spec }: Service): string => {
+    const { image, mounts = [] } = spec?.task?.container ?? {}
+    return [image, ...mounts.filter((m) => m.source === volume).map((m) => m.target)].join(' ')
+  }
+  if (new Set(services.map(environmentOf)).size < 2) return null
+  const names = listOf(services.map((s) => printable(s.spec?.annotations?.name ?? '')).sort())
+  return `${label} may run in any of the services ${names}: give the label only to the mount of the right one (volume.labels in a stack file), or make the other mounts read-only`
+}
+
+/** The same for the volumes of a service that was created or updated. */
+export function commandWarnings(view: ReadView, service: Service): string[] {
+  const index = new VolumeIndex(view)
+  return volumeUses(sampleTask(service)).flatMap(({ name, labels }) => {
+    const ambiguity = COMMAND_LABEL in labels ? commandAmbiguity(index, name, COMMAND_LABEL) : null
+    return ambiguity === null ? [] : [`volume ${printable(name)}: ${ambiguity}`]
+  })
+}
