@@ -33,6 +33,7 @@ export function update(
     spec,
     rollback: false,
     registryAuthFrom: '',
+    onlyRegistryAuth: false,
     rotateWorkerToken: false,
     rotateManagerToken: false,
     rotateUnlockKey: false,

@@ -118,6 +118,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
       update(ObjectKind.KIND_SERVICE, id, q, AnySpec.create({ service: spec }), {
         rollback: rollback === 'previous',
         registryAuthFrom: from,
+        onlyRegistryAuth: bool(q, 'onlyRegistryAuth'),
       }),
       request.caller,
     )

@@ -93,6 +93,7 @@ export class ServiceControl {
   }
 
   async update(request: UpdateRequest, caller: Caller | null = null): Promise<{ warnings: string[] }> {
+    if (request.onlyRegistryAuth) return this.#storeRegistryAuth(request, caller)
     const given = request.spec?.service ?? null
     // If the stored spec changes before the transaction, the version in the request no longer matches.
     const before = this.store.view().get('service', request.id)?.spec ?? null
@@ -112,6 +113,27 @@ export class ServiceControl {
     const stored = this.store.view().get('service', request.id)
     const warnings = warningsFor(request.rollback ? null : given, stored)
     return { warnings: [...warnings, ...specWarnings, ...admissionWarnings, ...this.#featureWarnings(request.id)] }
+  }
+
+  /** Tasks that are created from now on get the credentials, also after a rollback to an image of the same registry. */
+  async #storeRegistryAuth(request: UpdateRequest, caller: Caller | null): Promise<{ warnings: string[] }> {
+    const pullOptions = request.spec?.service?.task?.container?.pullOptions
+    if (!pullOptions?.registryAuth || request.rollback)
+      throw badSpec('onlyRegistryAuth needs the header X-Registry-Auth, and cannot be combined with a rollback')
+    await this.store.update((tx) => {
+      const service = tx.get('service', request.id)
+      if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
+      authorizeService(tx, caller, service.spec!, 'update')
+      const { spec, previousSpec } = service
+      const isSameRegistry = previousSpec !== null && imageRegistry(previousSpec) === imageRegistry(spec)
+      const next = {
+        ...service,
+        spec: withAuth(spec!, pullOptions),
+        previousSpec: isSameRegistry ? withAuth(previousSpec, pullOptions) : previousSpec,
+      }
+      tx.updateAsRead('service', next, request.version)
+    })
+    return { warnings: [] }
   }
 
   #admit(tx: Transaction, change: ServiceChange): AdmittedService {
@@ -414,9 +436,10 @@ function preserveRegistryAuth(
   if (from === 'previous-spec' && !source)
     throw badSpec('service has no previous spec to take registry credentials from')
   const pullOptions: PullOptions | null = source?.task?.container?.pullOptions ?? null
-  const registry = (of: ServiceSpec | null): string => registryOf(of?.task?.container?.image ?? '')
-  return withAuth(spec, isForAnyRegistry || registry(source) === registry(spec) ? pullOptions : null)
+  return withAuth(spec, isForAnyRegistry || imageRegistry(source) === imageRegistry(spec) ? pullOptions : null)
 }
+
+const imageRegistry = (spec: ServiceSpec | null): string => registryOf(spec?.task?.container?.image ?? '')
 
 const withAuth = (spec: ServiceSpec, pullOptions: PullOptions | null): ServiceSpec =>
   spec.task?.container ? { ...spec, task: { ...spec.task, container: { ...spec.task.container, pullOptions } } } : spec

@@ -10,6 +10,7 @@ import {
 } from '#proto'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { hasLogin } from '../../common/registry-login.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, TaskController } from '../contract.js'
@@ -155,7 +156,7 @@ export class ContainerController implements TaskController {
     const registryAuth = this.#task.spec?.container?.pullOptions?.registryAuth
     const fromRegistry = async () => {
       const own = registryAuth && JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8'))
-      return this.engine.images.pull(image, { auth: own || (await images?.credentials(image)), signal })
+      return this.engine.images.pull(image, { auth: hasLogin(own) ? own : await images?.credentials(image), signal })
     }
     try {
       await (images && !local ? images.fetch(image, { signal }, fromRegistry) : fromRegistry())

@@ -340,6 +340,31 @@ test('registry credentials are kept where the update brings none, never shown, a
   t.is(stored(), 'two')
 })
 
+test('new registry credentials alone change neither the version of the spec nor what a rollback returns to', async (t) => {
+  const lab = await ControlLab.create()
+  const pulling = (image: string, registryAuth: string) => ({
+    service: spec({}, { image, pullOptions: PullOptions.create({ registryAuth }) }),
+  })
+  for (const [before, previousAuth] of [
+    ['a.test/app:1', 'new'],
+    ['b.test/app:1', 'old'],
+  ] as const) {
+    const { id } = lab.store.view().list('service')[0] ?? (await lab.service(spec()))
+    await lab.update(KIND, id, pulling(before, 'old'))
+    await lab.update(KIND, id, pulling('a.test/app:2', 'old'))
+    const { specVersion } = lab.store.view().get('service', id)!
+    await lab.update(KIND, id, pulling('ignored', 'new'), { onlyRegistryAuth: true })
+    t.like(lab.store.view().get('service', id), {
+      specVersion,
+      spec: { task: { container: { image: 'a.test/app:2', pullOptions: { registryAuth: 'new' } } } },
+      previousSpec: { task: { container: { image: before, pullOptions: { registryAuth: previousAuth } } } },
+    })
+    await t.throwsAsync(lab.update(KIND, id, pulling('x', ''), { onlyRegistryAuth: true }), {
+      message: /needs the header/,
+    })
+  }
+})
+
 test('networks by name become ids, also in the old place, where they stay until they change; the mesh cannot be named', async (t) => {
   const lab = await ControlLab.create()
   const net = (await lab.create({ network: NetworkSpec.create({ annotations: named('back') }) })).object!.network!

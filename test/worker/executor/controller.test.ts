@@ -113,3 +113,26 @@ test('start tells a container that became healthy from one that exited first', a
   t.true(await started({ status: 'running', health: { status: 'healthy' } }))
   t.false(await started({ status: 'exited', health: { status: 'starting' } }))
 })
+
+test("a service whose client was not logged in pulls with the cluster's login", async (t) => {
+  const loginFor = async (own: object): Promise<unknown> => {
+    let used: unknown
+    const pullOptions = { registryAuth: Buffer.from(JSON.stringify(own)).toString('base64url') }
+    const spec = TaskSpec.create({ container: ContainerSpec.create({ image: 'web:1', pullOptions }) })
+    const pull = async (_: string, { auth }: { auth: unknown }) => {
+      used = auth
+    }
+    await new ContainerController(Task.create({ id: 't1', spec }), {
+      engine: { images: { get: async () => ({}), pull }, containers: { list: () => [], create: async () => {} } },
+      images: { isBuilt: async () => false, credentials: async () => ({ username: 'cluster' }) },
+      logger: nullLogger,
+      dependencies: new DependencyStore(),
+      files: { write: async () => [] },
+      pulls: new SingleFlight(),
+      node: async () => Node.create({ id: 'n1' }),
+    } as unknown as ControllerModules).prepare(new AbortController().signal)
+    return used
+  }
+  t.deepEqual(await loginFor({ username: 'ann' }), { username: 'ann' })
+  for (const own of [{}, { serveraddress: 'a.test' }]) t.deepEqual(await loginFor(own), { username: 'cluster' })
+})
