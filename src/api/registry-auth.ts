@@ -11,7 +11,8 @@ export function registryAuth(request: FastifyRequest): RegistryAuth {
   return { ...(typeof header === 'string' ? decodedAuth(header) : {}), ...clientAgent(request) }
 }
 
-function decodedAuth(header: string): RegistryAuth {
+/** Decodes the header's value, which is also what a service stores. */
+export function decodedAuth(header: string): RegistryAuth {
   try {
     const auth: unknown = parseClientJson(Buffer.from(header, 'base64url').toString('utf8'))
     return auth !== null && typeof auth === 'object' ? auth : {}

@@ -1,4 +1,5 @@
-import { isKind } from '../common/index.js'
+import { FindImageResponse } from '#proto'
+import { isKind, ShoalError, unlessAborted } from '../common/index.js'
 import type { Descriptor, Image, RemoteImage } from '../runtime/index.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../runtime/index.js'
 import type { ApiModules } from './contract.js'
@@ -6,26 +7,41 @@ import type { ApiModules } from './contract.js'
 /** Clients look only at the digest. */
 const ANY_MANIFEST = 'application/vnd.oci.image.manifest.v1+json'
 
+/** How long a registry may take to say whether it has another image than the one that was built, in ms. */
+const COMPARE_TIMEOUT_MS = 2_000
+
+/** The image that a name stands for. */
+export interface ResolvedImage extends RemoteImage {
+  /** Why this may not be the image that the registry has under the name. */
+  readonly warning?: string
+  /** The registry has failed, and this is what a node has pulled earlier. */
+  readonly isCached?: true
+}
+
 /**
  * Finds the digest that an image's name stands for. `docker service create` asks for it before it sends a service, so
  * that all tasks run the same image. On a manager, an image that was built on a node, and that no registry has, takes
  * precedence. If the registry fails, an image that nodes have is used.
  */
 export async function resolveImage(
-  m: Pick<ApiModules, 'cluster' | 'engine' | 'logger'>,
+  m: Pick<ApiModules, 'cluster' | 'engine' | 'logger' | 'clock'>,
   name: string,
-  fromRegistry: () => Promise<RemoteImage>,
-): Promise<RemoteImage> {
+  fromRegistry: (signal?: AbortSignal) => Promise<RemoteImage>,
+): Promise<ResolvedImage> {
   const proxy = m.cluster.nodeProxy()
   if (!proxy || name.includes('@')) return fromRegistry()
-  const lookUp = (): Promise<{ digest: string; isPublished: boolean }> =>
-    proxy.queryImage(name).catch((e: unknown) => {
-      // Without a leader, the service will be refused in a moment, with the reason.
-      m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
-      return { digest: '', isPublished: false }
-    })
-  const found = await lookUp()
-  if (found.digest !== '' && !found.isPublished) return withPlatform(m, name, found.digest)
+  const found = await proxy.queryImage(name).catch((e: unknown) => {
+    // Without a leader, the service will be refused in a moment, with the reason.
+    m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
+    return FindImageResponse.create()
+  })
+  if (found.digest !== '' && !found.isPublished) {
+    const built = await withPlatform(m, name, found.digest)
+    const inRegistry = namesRegistry(name) ? await digestInRegistry(m, fromRegistry) : null
+    if (inRegistry === null || inRegistry === found.digest) return built
+    const warning = `${name} was built or loaded on a node, and is used instead of the different image in the registry: push it, or remove it from that node with "shoal rmi"`
+    return { ...built, warning }
+  }
   try {
     return await fromRegistry()
   } catch (e) {
@@ -35,7 +51,29 @@ export async function resolveImage(
       digest: found.digest,
       error: String(e),
     })
-    return withPlatform(m, name, found.digest)
+    const onNodes = await withPlatform(m, name, found.digest)
+    if (!found.isFromRegistry) return onNodes
+    const warning = `failed to ask the registry for ${name}, so an image from an earlier pull is used, which may be outdated: ${ShoalError.from(e).message}`
+    return { ...onNodes, warning, isCached: true }
+  }
+}
+
+/** A name without a registry is not looked up for a comparison: Docker Hub's image of that name is usually unrelated. */
+const namesRegistry = (name: string): boolean => parseReference(name).domain !== 'docker.io'
+
+/** Null if the registry does not have the image, or does not answer quickly. */
+async function digestInRegistry(
+  m: Pick<ApiModules, 'clock'>,
+  fromRegistry: (signal: AbortSignal) => Promise<RemoteImage>,
+): Promise<string | null> {
+  const timeout = new AbortController()
+  const timer = m.clock.after(COMPARE_TIMEOUT_MS, () => timeout.abort())
+  try {
+    return (await unlessAborted(fromRegistry(timeout.signal), timeout.signal)).descriptor.digest
+  } catch {
+    return null
+  } finally {
+    timer.cancel()
   }
 }
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import test from 'ava'
-import { CleanUp, Node, Service } from '#proto'
+import { CleanUp, Node, Service, StackRevision } from '#proto'
 import { nullLogger, systemClock } from '../../src/common/index.js'
 import { serviceImages } from '../../src/daemon/service-images.js'
 import { imagesOfServices } from '../../src/manager/images/service-images.js'
@@ -23,7 +23,13 @@ test('clean-up keeps the images of current and previous specifications; without 
     Service.create({ spec: spec('elsewhere') }),
     Service.create({ spec: spec('other'), pendingDelete: true }),
   ]
-  t.deepEqual(await kept(async () => imagesOfServices({ list: () => services } as never)), ['new', 'old'])
+  const images = (revisions: StackRevision[]) => async () =>
+    imagesOfServices({ list: (kind: string) => (kind === 'service' ? services : revisions) } as never)
+  t.deepEqual(await kept(images([])), ['new', 'old'])
+  const revisions = ['pulled', 'other', 'new'].map((image, i) =>
+    StackRevision.create({ stack: 's', number: i + 1, services: [spec(image)] }),
+  )
+  t.deepEqual(await kept(images(revisions)), ['new', 'old', 'other'], "also those of a stack's previous revision")
   const noManager = () => Promise.reject(new Error('no manager'))
   t.deepEqual(await kept(noManager), ['new', 'old', 'other'])
   t.deepEqual(await kept(noManager, false), [])

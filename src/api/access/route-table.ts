@@ -84,6 +84,7 @@ const FOR_VIEWERS: Rules = {
 /** The leader checks the stack and the fields of each specification, in the transaction that stores it. */
 const FOR_DEPLOYERS: Rules = {
   'GET /distribution/*': {},
+  'GET /shoal/stacks/:name/image': { target: stackInPath },
   'POST /services/create': {},
   'POST /services/:id/update': { target: service },
   'DELETE /services/:id': { target: service },

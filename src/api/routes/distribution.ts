@@ -1,25 +1,49 @@
 import type { FastifyInstance } from 'fastify'
 import type { RegistryLogin } from '#proto'
+import { ShoalError } from '../../common/index.js'
+import { hasLogin } from '../../common/registry-login.js'
+import type { RegistryAuth } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
-import { registryAuth } from '../registry-auth.js'
+import { type Query, text } from '../query.js'
+import { decodedAuth, registryAuth } from '../registry-auth.js'
 import { resolveImage } from '../resolve-image.js'
 import { clientGone } from '../streams.js'
 import { split } from './images.js'
 import { authOf } from './registries.js'
 
-/** What a registry says of an image, without pulling it. */
+/** What registries and nodes say of an image, without pulling it. */
 export function registerDistribution(app: FastifyInstance, m: ApiModules): void {
   app.get<{ Params: { '*': string } }>('/distribution/*', async (request) => {
     const { name } = split(request.params['*'], ['json'])
-    const own = registryAuth(request)
-    const isNamed = own.username || own.identitytoken || own.registrytoken || own.auth
-    const login = isNamed ? null : await clusterLogin(m, name)
-    const auth = login ? { ...own, ...authOf(login) } : own
-    const remote = await resolveImage(m, name, () =>
-      m.engine.images.resolveRemote(name, { auth, signal: clientGone(request) }),
+    const auth = await chooseLogin(m, name, registryAuth(request))
+    const gone = clientGone(request)
+    const image = await resolveImage(m, name, (signal) =>
+      m.engine.images.resolveRemote(name, { auth, signal: signal ? AbortSignal.any([signal, gone]) : gone }),
     )
-    return { Descriptor: remote.descriptor, Platforms: remote.platforms }
+    return { Descriptor: image.descriptor, Platforms: image.platforms, Warning: image.warning, Cached: image.isCached }
   })
+
+  app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {
+    const reference = text(request.query as Query, 'reference')
+    const stored = m.cluster
+      .features()
+      .registries.ofStack(request.params.name, reference)
+      .map(decodedAuth)
+      .find(hasLogin)
+    if ((await m.cluster.nodeProxy()!.queryImage(reference)).digest !== '') return { Error: '' }
+    const own = registryAuth(request)
+    const auth = await chooseLogin(m, reference, hasLogin(own) ? own : { ...own, ...stored })
+    return m.engine.images.resolveRemote(reference, { auth, signal: clientGone(request) }).then(
+      () => ({ Error: '' }),
+      (e: unknown) => ({ Error: ShoalError.from(e).message }),
+    )
+  })
+}
+
+/** The given login, or else the cluster's. */
+async function chooseLogin(m: ApiModules, name: string, given: RegistryAuth): Promise<RegistryAuth> {
+  const login = hasLogin(given) ? null : await clusterLogin(m, name)
+  return login ? { ...given, ...authOf(login) } : given
 }
 
 /**

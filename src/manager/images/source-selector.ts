@@ -104,7 +104,7 @@ export class ImageSourceSelector {
     const nodes = this.modules.store.view().list('node')
     const responsive = nodes.filter((node) => !node.status?.unresponsive).map((node) => node.id)
     const query = ImageQuery.create({ reference, digest })
-    const answers = await this.modules.ask(responsive, query, RESOLVE_TIMEOUT_MS)
+    let answers = await this.modules.ask(responsive, query, RESOLVE_TIMEOUT_MS)
     const resolve = (all: readonly NodeAnswer[]): Partial<ResolvedTag> | null =>
       digest === '' ? resolveTag(this.modules.store.view(), lookup, all) : latest(all)
     let best = resolve(answers)
@@ -113,9 +113,12 @@ export class ImageSourceSelector {
     const isRegistryImage = best?.isFallback ? latest(answers)?.isPublished : best?.isPublished
     if (!isRegistryImage && silent.length > 0) {
       const waitMs = QUERY_TIMEOUT_MS + BUSY_NODE_TIMEOUT_MS - RESOLVE_TIMEOUT_MS
-      best = resolve([...answers, ...(await this.modules.ask(silent, query, waitMs))])
+      answers = [...answers, ...(await this.modules.ask(silent, query, waitMs))]
+      best = resolve(answers)
     }
-    return FindImageResponse.create({ digest: best?.digest ?? '', isPublished: best?.isPublished ?? false })
+    const isPublished = best?.isPublished ?? false
+    const isFromRegistry = best?.isFallback ? (latest(answers)?.isPublished ?? false) : isPublished
+    return FindImageResponse.create({ digest: best?.digest ?? '', isPublished, isFromRegistry })
   }
 
   done({ nodeId, digest }: ImageLookup, hasIt: boolean): void {

@@ -4,6 +4,7 @@ import { peerOf, unary } from '../../common/grpc/index.js'
 import { forbidden, invalid, notFound, unavailable } from '../../common/index.js'
 import { needsImage } from '../images/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
+import { stackOf } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { checkHelper, runCredentialHelper } from './credential-helper.js'
 
@@ -64,6 +65,16 @@ export class RegistryLogins {
       ?.registryLogins.find((l) => l.registry === registry)
     if (!login) return null
     return login.helper === '' ? login : runCredentialHelper(login)
+  }
+
+  /** The logins at an image's registry that the stack's services have from `--with-registry-auth`, as they were sent. */
+  ofStack(stack: string, reference: string): string[] {
+    return this.modules.store
+      .view()
+      .list('service')
+      .flatMap(({ spec }) => (stackOf(spec) === stack && spec?.task?.container) || [])
+      .filter(({ image }) => registryOf(image) === registryOf(reference))
+      .flatMap(({ pullOptions }) => pullOptions?.registryAuth || [])
   }
 
   async #save(login: RegistryLogin): Promise<Empty> {

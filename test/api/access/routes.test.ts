@@ -35,7 +35,7 @@ const FOR_VIEWERS = [
 ]
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
-  ...withMethod('GET', '/distribution/* /exec/:id/json'),
+  ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /exec/:id/json'),
   ...withMethod('DELETE', '/services/:id /networks/:id /secrets/:id /configs/:id'),
   ...withMethod(
     'POST',

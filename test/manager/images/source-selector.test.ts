@@ -93,6 +93,8 @@ test("a worker's image takes the place of neither a manager's nor a registry's",
     const found = await find('m', reference)
     const queried = await directory.query({ nodeId: 'm', reference, avoid: [], digest: '' })
     t.deepEqual([queried.digest, queried.isPublished], [found.digest, found.isPublished])
+    const isPulled = [...has.values()].some((answer) => answer.digest === found.digest && answer.isPublished)
+    t.is(queried.isFromRegistry, isPulled)
     return [found.digest, found.isPublished]
   }
   has.set('b', { digest: NEW, createdMs: 9e15 })
