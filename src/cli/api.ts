@@ -49,11 +49,11 @@ export class Api implements EngineClient {
     return new Api(target, HttpHeaders)
   }
 
-  async get<T>(path: string, query?: CallOptions['query']): Promise<T> {
+  async get<T>(path: string, query?: CallOptions['query'], headers?: CallOptions['headers']): Promise<T> {
     const socket = socketOf(this.target)
     const full = requestTarget(path, query)
-    if (socket === null || !isPlainPath(full) || Object.keys(this.headers).length > 0)
-      return (await this.#call('GET', path, { query })) as T
+    if (socket === null || !isPlainPath(full) || Object.keys({ ...this.headers, ...headers }).length > 0)
+      return (await this.#call('GET', path, { query, ...(headers && { headers }) })) as T
     const what = `GET ${path}`
     const { status, body } = await getOnce(socket, full).catch((e: Error) => {
       throw this.#explain(e, what)

@@ -29,7 +29,7 @@ export class ApiError extends Error {
 /** A client of one engine's API. Calls reject with `ApiError`. */
 export interface EngineClient {
   readonly host: string
-  get<T>(path: string, query?: CallOptions['query']): Promise<T>
+  get<T>(path: string, query?: CallOptions['query'], headers?: CallOptions['headers']): Promise<T>
   post<T>(path: string, options?: CallOptions): Promise<T>
   put(path: string, options: CallOptions): Promise<unknown>
   delete<T>(path: string, query?: CallOptions['query']): Promise<T>

@@ -1,27 +1,52 @@
 // Changes of a service's specification that the commands and the dashboard both make.
-import type { EngineClient } from './engine-client.js'
+import type { CallOptions, EngineClient } from './engine-client.js'
 import { Exit } from './exit.js'
 
 /** Adds the tag `latest` to a reference without a tag or digest. */
 export const tagged = (image: string): string =>
   image.includes('@') || image.lastIndexOf(':') > image.lastIndexOf('/') ? image : `${image}:latest`
 
+/** What the engine has resolved an image's name to. */
+export interface ImageDigest {
+  readonly digest: string
+  readonly platforms: { Architecture: string; OS: string }[]
+  /** Why it may not be the image that the registry has under the name. */
+  readonly warning: string | undefined
+  /** The registry has failed, and this is what a node has pulled earlier. */
+  readonly isCached: boolean
+}
+
+/** `headers` have the login for a private image. @throws ApiError if neither a registry nor a node has the image */
+export async function imageDigest(
+  engine: Pick<EngineClient, 'get'>,
+  name: string,
+  headers: CallOptions['headers'],
+): Promise<ImageDigest> {
+  const d = await engine.get<{
+    Descriptor: { digest: string }
+    Platforms: { architecture: string; os: string }[] | null
+    Warning?: string
+    Cached?: boolean
+  }>(`/distribution/${name}/json`, undefined, headers)
+  return {
+    digest: d.Descriptor.digest,
+    platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
+    warning: d.Warning,
+    isCached: d.Cached ?? false,
+  }
+}
+
 /** Pins the image to its digest, so that all nodes run the same one. Falls back to the tag, with a warning. */
 export async function pinImage(
   engine: EngineClient,
   image: string,
+  headers?: CallOptions['headers'],
 ): Promise<{ image: string; platforms: object[]; warning?: string }> {
   if (image.includes('@')) return { image, platforms: [] }
   const name = tagged(image)
   try {
-    const d = await engine.get<{
-      Descriptor: { digest: string }
-      Platforms: { architecture: string; os: string }[] | null
-    }>(`/distribution/${name}/json`)
-    return {
-      image: `${name}@${d.Descriptor.digest}`,
-      platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
-    }
+    const { digest, platforms, warning } = await imageDigest(engine, name, headers)
+    return { image: `${name}@${digest}`, platforms, ...(warning && { warning }) }
   } catch {
     const warning = `image ${name} could not be accessed on a registry to record\nits digest. Each node will access ${name} independently,\npossibly leading to different nodes running different\nversions of the image.`
     return { image: name, platforms: [], warning }

@@ -16,6 +16,7 @@ import { pollerFor } from '../polling.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
+import { anonymousVolumeWarnings } from './anonymous-volumes.js'
 import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
@@ -80,8 +81,13 @@ function replicasOf(s: ServiceJson): string {
 }
 
 /** Pins the image to its digest, and prints the warning if that fails. */
-async function pinned(api: Api, cli: Cli, image: string): Promise<{ image: string; platforms: object[] }> {
-  const { warning, ...resolved } = await pinImage(api, image)
+async function pinned(
+  api: Api,
+  cli: Cli,
+  image: string,
+  auth: Record<string, string>,
+): Promise<{ image: string; platforms: object[] }> {
+  const { warning, ...resolved } = await pinImage(api, image, auth)
   if (warning) cli.err(`${warning}\n\n`)
   return resolved
 }
@@ -118,7 +124,7 @@ export function registerService(parent: Command, cli: Cli): void {
       await checkAutoscaleSupport(api, f)
       await resolveReferences(api, spec, f)
       const resolved =
-        f.resolveImage === false ? { image: tagged(image), platforms: [] } : await pinned(api, cli, image)
+        f.resolveImage === false ? { image: tagged(image), platforms: [] } : await pinned(api, cli, image, auth)
       ;(spec.TaskTemplate as { ContainerSpec: { Image: string } }).ContainerSpec.Image = resolved.image
       if (resolved.platforms.length > 0) {
         const template = spec.TaskTemplate as { Placement?: object }
@@ -130,7 +136,10 @@ export function registerService(parent: Command, cli: Cli): void {
       })
       for (const w of created.Warnings ?? []) cli.err(`${w}\n`)
       cli.out(`${created.ID}\n`)
-      if (!detached(f)) await waitForConvergence(pollerFor(api, cli), cli, created.ID, { quiet: f.quiet === true })
+      if (detached(f)) return
+      await waitForConvergence(pollerFor(api, cli), cli, created.ID, { quiet: f.quiet === true })
+      const { Name = created.ID, TaskTemplate } = spec as { Name?: string; TaskTemplate: { ContainerSpec: object } }
+      for (const w of await anonymousVolumeWarnings(api, { Name, TaskTemplate })) cli.err(`${w}\n`)
     })
 
   updateFlags(parent.command('update').description('Update a service'))
@@ -142,15 +151,18 @@ export function registerService(parent: Command, cli: Cli): void {
       const s = await getService(api, name)
       if (f.rollback) await rollBack(api, cli, s)
       else {
+        const wanted = (f.image as string | undefined) ?? s.Spec.TaskTemplate.ContainerSpec?.Image ?? ''
+        const auth = f.withRegistryAuth ? registryAuthHeader(wanted) : {}
         const image =
-          typeof f.image === 'string' && f.resolveImage !== false ? (await pinned(api, cli, f.image)).image : f.image
+          typeof f.image === 'string' && f.resolveImage !== false
+            ? (await pinned(api, cli, f.image, auth)).image
+            : f.image
         const body = updateSpec(s.Spec, { ...(await resolveRemoved(api, f)), image })
         await resolveReferences(api, body, f)
-        const wanted = (f.image as string | undefined) ?? s.Spec.TaskTemplate.ContainerSpec?.Image ?? ''
         const done = await api.post<{ Warnings: string[] | null }>(`/services/${s.ID}/update`, {
           query: { version: s.Version.Index, registryAuthFrom: 'spec' },
           body,
-          headers: f.withRegistryAuth ? registryAuthHeader(wanted) : {},
+          headers: auth,
         })
         for (const w of done.Warnings ?? []) cli.err(`${w}\n`)
       }

@@ -17,10 +17,11 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
+import { anonymousVolumeWarnings } from '../service/anonymous-volumes.js'
 import { buildMissingImages } from './build.js'
 import { convergeService } from './converge.js'
 import { asOneRevision } from './history.js'
-import { authHeader, ImageResolver, type Resolve } from './images.js'
+import { authHeader, ImageResolver, type Resolve, refreshLogin } from './images.js'
 import { labelWarnings } from './label-warnings.js'
 import { Moves } from './moves.js'
 import { removeOutdated } from './outdated.js'
@@ -65,7 +66,7 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
     throw new Exit(1, missing)
   }
   await checkDefinitions(api, p, existing, context.warn)
-  const images = new ImageResolver(api, f.resolveImage, once(context.warn))
+  const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
   await images.resolveAll(p, existing.services)
   await buildMissingImages(context, api, p, images, f, progress)
   const planned = (): StackPlan => planStack(p, existing, finder(files), images.pin)
@@ -259,6 +260,7 @@ export async function deployServices(d: DeployContext, steps: readonly ServiceSt
     await submitted.get(s.service)
     if (d.flags.detach) return
     const state = await convergeService(d, s)
+    if (s.do !== 'keep') for (const warning of await anonymousVolumeWarnings(d.api, s.spec)) d.warn(warning)
     progress.report(
       `Service ${s.spec.Name}`,
       state === 'stopped' ? 'Stopped' : s.do === 'keep' ? 'Unchanged' : 'Converged',
@@ -280,7 +282,12 @@ export async function deployServices(d: DeployContext, steps: readonly ServiceSt
 async function perform(d: DeployContext, s: ServiceStep): Promise<void> {
   const { api, progress, undos } = d
   const resource = `Service ${s.spec.Name}`
-  if (s.do === 'keep') return
+  if (s.do === 'keep') {
+    if (!d.flags.withRegistryAuth) return
+    return refreshLogin(api, s.old!).catch((e: Error) => {
+      throw new Exit(1, `service ${s.spec.Name}: failed to store the registry login: ${e.message}`)
+    })
+  }
   const headers = authHeader(s.spec, d.flags.withRegistryAuth ?? false)
   progress.report(resource, s.do === 'create' ? 'Creating' : s.do === 'update' ? 'Updating' : 'Replacing')
   try {

@@ -1,15 +1,11 @@
+import { type ImageDigest, imageDigest } from '../../common/service-updates.js'
 import { LABEL, type Project } from '../../compose/index.js'
-import { type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
+import { isJob, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
-import { registryAuthHeader } from '../registry-auth.js'
+import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
 
 /** Whether the images of services are resolved to digests: always, only if the name has changed, or never. */
 export type Resolve = 'always' | 'changed' | 'never'
-
-interface Digest {
-  readonly digest: string
-  readonly platforms: readonly { Architecture: string; OS: string }[]
-}
 
 const hasTag = (image: string): boolean => image.includes('@') || image.lastIndexOf(':') > image.lastIndexOf('/')
 /** An image's name as docker writes it into a service: without docker.io and library, and with a tag. */
@@ -18,23 +14,11 @@ const plain = (image: string): string => {
   return hasTag(short) ? short : `${short}:latest`
 }
 
-async function digestOf(api: Api, image: string): Promise<Digest | null> {
-  if (image.includes('@')) return null
-  try {
-    const d = await api.get<{
-      Descriptor: { digest: string }
-      Platforms: { architecture: string; os: string }[] | null
-    }>(`/distribution/${plain(image)}/json`)
-    const platforms = (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os }))
-    return { digest: d.Descriptor.digest, platforms }
-  } catch {
-    return null // no registry has it, or none answers; this is reported where it matters
-  }
-}
-
 /** What is known about the images of the services. */
 export class ImageResolver {
-  readonly #digests = new Map<string, Digest | null>()
+  readonly #digests = new Map<string, ImageDigest | null>()
+  /** Why names could not be resolved. */
+  readonly #errors = new Map<string, string>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
 
@@ -42,6 +26,8 @@ export class ImageResolver {
     readonly api: Api,
     readonly resolve: Resolve,
     readonly warn: (text: string) => void,
+    /** Whether registries are asked with the user's login. */
+    readonly sendsLogin = false,
   ) {}
 
   /** Asks registries for digests, so that all nodes run the same image. */
@@ -56,7 +42,14 @@ export class ImageResolver {
 
   /** Resolves a name to its digest, from the registry or from the nodes that have the image. */
   async resolveDigest(image: string): Promise<void> {
-    this.#digests.set(image, await digestOf(this.api, image))
+    this.#digests.set(image, null)
+    if (image.includes('@')) return
+    try {
+      const headers = this.sendsLogin ? registryAuthHeader(image) : {}
+      this.#digests.set(image, await imageDigest(this.api, plain(image), headers))
+    } catch (e) {
+      this.#errors.set(image, (e as Error).message)
+    }
   }
 
   isKnown(image: string): boolean {
@@ -77,23 +70,29 @@ export class ImageResolver {
         Placement: { ...Placement, Platforms },
       },
     })
-    if (found) return withImage(`${plain(image)}@${found.digest}`, found.platforms)
-    const id = this.built.get(image)
     const before = old?.Spec
     const isSame = before?.Labels?.[STACK.image] === image
+    if (found?.warning) this.warn(found.warning)
+    // What a node has pulled under the name may be older than what the service runs.
+    if (found && !(found.isCached && isSame)) return withImage(`${plain(image)}@${found.digest}`, found.platforms)
+    const id = this.built.get(image)
     if (id) {
       // The name does not say that the content changed, so a label does.
       const isAnother = isSame && before?.Labels?.[LABEL.image] !== id
       const pinned = withImage(plain(image), undefined, isAnother ? { ForceUpdate: 1 } : {})
       return { ...pinned, Labels: { ...pinned.Labels, [LABEL.image]: id } }
     }
+    const error = found ? undefined : this.#errors.get(image)
     // An unreachable registry is no reason to replace tasks.
-    if (before && isSame)
+    if (before && isSame) {
+      if (error)
+        this.warn(`failed to resolve the digest of ${plain(image)}, so a newer image is not deployed: ${error}`)
       return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
+    }
     if (this.resolve === 'never') return spec
     if (!image.includes('@'))
       this.warn(
-        `failed to resolve the digest of ${plain(image)}: each node pulls it by name, and may get a different version`,
+        `failed to resolve the digest of ${plain(image)}: each node pulls it by name, and may get a different version${error ? ` (${error})` : ''}`,
       )
     return withImage(plain(image), undefined)
   }
@@ -105,3 +104,18 @@ export class ImageResolver {
  */
 export const authHeader = (spec: ServiceSpec, isSent: boolean): Record<string, string> =>
   isSent ? registryAuthHeader(spec.Labels[STACK.image] ?? '') : {}
+
+/**
+ * Gives the user's present login to a service that a deploy leaves as it is. The stored one may have expired. A job without
+ * a schedule pulls nothing more, and an older manager would run it again.
+ */
+export async function refreshLogin(api: Pick<Api, 'get' | 'post'>, { ID, Spec }: Service): Promise<void> {
+  const image = Spec.Labels[STACK.image] ?? ''
+  if ((isJob(Spec.Mode) && !Spec.Schedule) || credentials(registryOf(image)) === null) return
+  const current = await api.get<Service>(`/services/${ID}`)
+  await api.post(`/services/${ID}/update`, {
+    query: { version: current.Version.Index, onlyRegistryAuth: true },
+    body: current.Spec,
+    headers: registryAuthHeader(image),
+  })
+}

@@ -6,7 +6,8 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { deployServices, removeService } from './deploy.js'
-import { asOneRevision, fetchRevisions, type Revision } from './history.js'
+import { asOneRevision, fetchRevisions, type Revision, stackPath } from './history.js'
+import { authHeader } from './images.js'
 import { changedSpecs, checkPermissions } from './permissions.js'
 import { checkReplacements } from './preflight.js'
 import { StackWatcher, stackFilter, tasksOf } from './watch.js'
@@ -39,6 +40,7 @@ export async function restoreRevision(
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
   await checkReplacements(api, stack, plan.services, plan.orphans)
+  await checkImages(api, stack, plan, f)
   if (f.dryRun) return context.cli.out(planText(plan))
 
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
@@ -92,6 +94,31 @@ async function checkReferences(api: Api, plan: RollbackPlan, revision: Revision)
       1,
       `cannot roll back to revision ${revision.Revision}, which needs what has been removed since: ${names}. Nothing was changed; deploy the earlier file instead`,
     )
+}
+
+/** Refuses a rollback before it stops any task if it needs an image that neither a node nor a registry has. */
+export async function checkImages(
+  api: Pick<Api, 'get'>,
+  stack: string,
+  plan: RollbackPlan,
+  { withRegistryAuth = false }: RollbackFlags,
+): Promise<void> {
+  const check = async ({ spec, old }: RollbackPlan['services'][number]): Promise<string[]> => {
+    const reference = spec.TaskTemplate.ContainerSpec.Image
+    if (reference === old?.Spec.TaskTemplate.ContainerSpec.Image) return []
+    try {
+      const path = `${stackPath(stack)}/image`
+      const { Error: why } = await api.get<{ Error: string }>(path, { reference }, authHeader(spec, withRegistryAuth))
+      return why ? [printable(`service ${spec.Name}: no node has ${reference}, and it cannot be pulled: ${why}`)] : []
+    } catch (e) {
+      // Older versions do not have this route.
+      if (e instanceof ApiError && e.status === 404) return []
+      throw e
+    }
+  }
+  const errors = (await Promise.all(plan.services.map(check))).flat()
+  const remedy = 'Nothing was changed; build or load the image again, and deploy the earlier file'
+  if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
 }
 
 const planText = ({ services, orphans, skipped }: RollbackPlan): string =>

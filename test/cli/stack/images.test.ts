@@ -1,0 +1,90 @@
+import test from 'ava'
+import { type Api, ApiError } from '../../../src/cli/api.js'
+import { anonymousVolumeWarnings } from '../../../src/cli/service/anonymous-volumes.js'
+import { ImageResolver, refreshLogin } from '../../../src/cli/stack/images.js'
+import { checkImages } from '../../../src/cli/stack/restore-revision.js'
+import { planRollback, type Service, type ServiceSpec, serviceSpec } from '../../../src/compose/stack/index.js'
+import { stackOf } from '../../compose/support.js'
+
+process.env.DOCKER_CONFIG = '/nonexistent'
+process.env.DOCKER_AUTH_CONFIG = JSON.stringify({ auths: { 'a.test': { auth: btoa('ann:one') } } })
+
+const IMAGE = 'a.test/app:latest'
+type Headers = Readonly<Record<string, string>> | undefined
+
+const specOf = (keys: string): ServiceSpec =>
+  serviceSpec(stackOf(`services: {web: {${keys}}}`), 'web', () => ({ id: '', name: '' }))
+const userOf = (headers: Headers): string | undefined =>
+  JSON.parse(Buffer.from(headers?.['X-Registry-Auth'] ?? 'e30', 'base64url').toString()).username
+
+function deployed(digest: string, spec = specOf(`image: '${IMAGE}'`)): Service {
+  const ContainerSpec = { ...spec.TaskTemplate.ContainerSpec, Image: `${IMAGE}@${digest}` }
+  return { ID: 'id', Version: { Index: 1 }, Spec: { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } } }
+}
+
+/** The digest that a deploy gives a service which runs "old", and its warnings. */
+async function redeploy(answer: (headers: Headers) => object, sendsLogin: boolean): Promise<string[]> {
+  const warnings: string[] = []
+  const api = { get: async (_path: string, _query: unknown, headers: Headers) => answer(headers) } as unknown as Api
+  const images = new ImageResolver(api, 'always', (text) => warnings.push(text), sendsLogin)
+  await images.resolveDigest(IMAGE)
+  const { Image } = images.pin(specOf(`image: '${IMAGE}'`), deployed('old')).TaskTemplate.ContainerSpec
+  return [Image.split('@')[1]!, ...warnings]
+}
+
+test('with --with-registry-auth a private tag is resolved with the login; a failure is reported', async (t) => {
+  const registry = (headers: Headers): object => {
+    if (userOf(headers) !== 'ann') throw new ApiError('unauthorized', 401)
+    return { Descriptor: { digest: 'new' } }
+  }
+  t.deepEqual(await redeploy(registry, true), ['new'])
+  t.regex((await redeploy(registry, false)).join(), /^old,.* a newer image is not deployed: unauthorized$/)
+})
+
+test('an image from an earlier pull does not replace the one that a service runs', async (t) => {
+  const found = { Descriptor: { digest: 'other' }, Warning: 'why' }
+  t.deepEqual(await redeploy(() => ({ ...found, Cached: true }), false), ['old', 'why'])
+  t.deepEqual(await redeploy(() => found, false), ['other', 'why'])
+})
+
+test('an unchanged service gets the present login, unless there is none or it is a job that runs once', async (t) => {
+  const sent = async (keys: string): Promise<unknown[]> => {
+    const service = deployed('old', specOf(keys))
+    const calls: unknown[] = []
+    const post = async (_: string, { query, headers }: { query: object; headers: Headers }) =>
+      calls.push(query, userOf(headers))
+    await refreshLogin({ get: async () => service, post } as unknown as Api, service)
+    return calls
+  }
+  t.deepEqual(await sent(`image: '${IMAGE}'`), [{ version: 1, onlyRegistryAuth: true }, 'ann'])
+  t.deepEqual(await sent('image: b.test/app'), [])
+  t.deepEqual(await sent(`image: '${IMAGE}', deploy: {mode: replicated-job}`), [])
+})
+
+test('a rollback to an image that is nowhere is refused', async (t) => {
+  const rollBack = (digest: string, get: () => Promise<object>): Promise<void> =>
+    checkImages({ get } as unknown as Api, 's', planRollback([deployed('new')], [deployed(digest).Spec]), {})
+  await t.throwsAsync(
+    rollBack('old', async () => ({ Error: 'manifest unknown' })),
+    {
+      message: /^service s_web: no node has a.test\/app:latest@old, .*: manifest unknown\nNothing was changed/,
+    },
+  )
+  await t.notThrowsAsync(rollBack('old', async () => ({ Error: '' })))
+  await t.notThrowsAsync(rollBack('old', () => Promise.reject(new ApiError('page not found', 404))))
+})
+
+test("a deploy warns if the image's VOLUME is below a mounted volume", async (t) => {
+  const warnings = (target: string): Promise<string[]> => {
+    const Mounts = [
+      { Type: 'volume', Name: 's_db', Destination: target },
+      ...(target === '/pg/data' ? [] : [{ Type: 'volume', Name: 'anonymous', Destination: '/pg/data' }]),
+    ]
+    const tasks = [{ Status: { State: 'running', ContainerStatus: { ContainerID: 'c' } } }]
+    const api = { get: async (path: string) => (path === '/tasks' ? tasks : { Mounts }) } as unknown as Api
+    const ContainerSpec = { Mounts: [{ Type: 'volume', Target: target }] }
+    return anonymousVolumeWarnings(api, { Name: 's_web', TaskTemplate: { ContainerSpec } })
+  }
+  t.regex((await warnings('/pg')).join(), /^s_web: \/pg\/data is not in volume s_db: /)
+  for (const target of ['/pg/data', '/pg/data/wal', '/p']) t.deepEqual(await warnings(target), [])
+})
