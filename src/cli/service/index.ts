@@ -16,7 +16,6 @@ import { pollerFor } from '../polling.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
-import { anonymousVolumeWarnings } from './anonymous-volumes.js'
 import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
@@ -136,10 +135,7 @@ export function registerService(parent: Command, cli: Cli): void {
       })
       for (const w of created.Warnings ?? []) cli.err(`${w}\n`)
       cli.out(`${created.ID}\n`)
-      if (detached(f)) return
-      await waitForConvergence(pollerFor(api, cli), cli, created.ID, { quiet: f.quiet === true })
-      const { Name = created.ID, TaskTemplate } = spec as { Name?: string; TaskTemplate: { ContainerSpec: object } }
-      for (const w of await anonymousVolumeWarnings(api, { Name, TaskTemplate })) cli.err(`${w}\n`)
+      if (!detached(f)) await waitForConvergence(pollerFor(api, cli), cli, created.ID, { quiet: f.quiet === true })
     })
 
   updateFlags(parent.command('update').description('Update a service'))

@@ -17,7 +17,6 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
-import { anonymousVolumeWarnings } from '../service/anonymous-volumes.js'
 import { buildMissingImages } from './build.js'
 import { convergeService } from './converge.js'
 import { asOneRevision } from './history.js'
@@ -260,7 +259,6 @@ export async function deployServices(d: DeployContext, steps: readonly ServiceSt
     await submitted.get(s.service)
     if (d.flags.detach) return
     const state = await convergeService(d, s)
-    if (s.do !== 'keep') for (const warning of await anonymousVolumeWarnings(d.api, s.spec)) d.warn(warning)
     progress.report(
       `Service ${s.spec.Name}`,
       state === 'stopped' ? 'Stopped' : s.do === 'keep' ? 'Unchanged' : 'Converged',

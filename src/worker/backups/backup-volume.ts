@@ -1,7 +1,6 @@
 import { stat } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import type { BackupResult, BackupSnapshot, BackupVolumeOperation } from '#proto'
-import { hiddenPaths, hiddenPathText } from '../../common/hidden-paths.js'
 import {
   type Clock,
   conflict,
@@ -17,6 +16,7 @@ import {
 import type { ContainerView, Engine } from '../../engine/index.js'
 import { TASK_LABEL } from '../executor/container-config.js'
 import { commitBackup, retentionOf } from './commit-backup.js'
+import { hiddenPaths, hiddenPathText } from './hidden-paths.js'
 import { checkLinksToSave } from './link-targets.js'
 import { MappedFiles } from './mapped-files.js'
 import { withPipefail } from './pipefail.js'

@@ -1,6 +1,5 @@
 import test from 'ava'
 import { type Api, ApiError } from '../../../src/cli/api.js'
-import { anonymousVolumeWarnings } from '../../../src/cli/service/anonymous-volumes.js'
 import { ImageResolver, refreshLogin } from '../../../src/cli/stack/images.js'
 import { checkImages } from '../../../src/cli/stack/restore-revision.js'
 import { planRollback, type Service, type ServiceSpec, serviceSpec } from '../../../src/compose/stack/index.js'
@@ -72,19 +71,4 @@ test('a rollback to an image that is nowhere is refused', async (t) => {
   )
   await t.notThrowsAsync(rollBack('old', async () => ({ Error: '' })))
   await t.notThrowsAsync(rollBack('old', () => Promise.reject(new ApiError('page not found', 404))))
-})
-
-test("a deploy warns if the image's VOLUME is below a mounted volume", async (t) => {
-  const warnings = (target: string): Promise<string[]> => {
-    const Mounts = [
-      { Type: 'volume', Name: 's_db', Destination: target },
-      ...(target === '/pg/data' ? [] : [{ Type: 'volume', Name: 'anonymous', Destination: '/pg/data' }]),
-    ]
-    const tasks = [{ Status: { State: 'running', ContainerStatus: { ContainerID: 'c' } } }]
-    const api = { get: async (path: string) => (path === '/tasks' ? tasks : { Mounts }) } as unknown as Api
-    const ContainerSpec = { Mounts: [{ Type: 'volume', Target: target }] }
-    return anonymousVolumeWarnings(api, { Name: 's_web', TaskTemplate: { ContainerSpec } })
-  }
-  t.regex((await warnings('/pg')).join(), /^s_web: \/pg\/data is not in volume s_db: /)
-  for (const target of ['/pg/data', '/pg/data/wal', '/p']) t.deepEqual(await warnings(target), [])
 })
