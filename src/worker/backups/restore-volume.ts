@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { BackupResult, type BackupSnapshot, type LoadDumpOperation, type StageVolumeOperation } from '#proto'
-import { humanSize, isOutOfSpace, unavailable } from '../../common/index.js'
+import { conflict, humanSize, isOutOfSpace, unavailable } from '../../common/index.js'
+import { TASK_LABEL } from '../executor/container-config.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { DUMP_FILE, type OperationContext } from './backup-volume.js'
 import { checkRestoredLinks } from './link-targets.js'
@@ -21,6 +22,7 @@ export async function stageVolume(
   copyId: string,
   { volume, snapshot, dump, labels }: StageVolumeOperation,
 ): Promise<BackupResult> {
+  requireNoStandaloneUser(ctx, volume)
   // The restore command runs only after the volume has been emptied, which is too late to find damage.
   if (dump) await readAll(ctx, ctx.repository, dump, { name: DUMP_FILE, shown: 'the backup' })
   const copy = await volumes.stage(volume, copyId)
@@ -28,6 +30,7 @@ export async function stageVolume(
     if (snapshot) await fill(ctx, copy.path, snapshot)
     const dataWarnings = await checkRestoredLinks(copy.path, ctx.signal)
     ctx.signal.throwIfAborted()
+    requireNoStandaloneUser(ctx, volume)
     const replaced = await ctx.engine.volumes.get(volume).catch(() => null)
     await copy.complete({ ...replaced?.labels, ...labels })
     return BackupResult.create({ dataWarnings })
@@ -37,6 +40,19 @@ export async function stageVolume(
       ? unavailable('diskFull', "no space left in this node's data root: free some, or use another node")
       : e
   }
+}
+
+/** The data is replaced when no container has it mounted, and the managers stop only tasks. */
+function requireNoStandaloneUser({ engine }: OperationContext, volume: string): void {
+  const user = engine.containers
+    .list()
+    .filter((c) => ['running', 'paused', 'restarting'].includes(c.state.status) && !c.config.Labels?.[TASK_LABEL])
+    .find((c) => c.mounts.some((m) => m.type === 'volume' && m.name === volume))
+  if (user)
+    throw conflict(
+      'volumeInUse',
+      `volume ${volume} is in use by container ${user.name}, which is not a task: stop it first`,
+    )
 }
 
 async function fill(ctx: OperationContext, path: string, snapshot: BackupSnapshot): Promise<void> {

@@ -163,7 +163,8 @@ test("a command's damaged output fails the restore before an empty copy is made 
   await repository.init()
   const saved = await repository.save({ name: DUMP_FILE, content: [noise(100_000)] }, onProgress)
   const operation = StageVolumeOperation.create({ volume: 'db', dump: BackupSnapshot.create(saved) })
-  const ctx = { repository, signal, onProgress } as unknown as OperationContext
+  const engine = { containers: { list: () => [] } }
+  const ctx = { engine, repository, signal, onProgress } as unknown as OperationContext
   const volumes = { stage: () => Promise.reject(new Error('staging')) }
 
   await t.throwsAsync(stageVolume(ctx, volumes, 'copy', operation), { message: 'staging' })
