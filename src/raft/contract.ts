@@ -163,8 +163,13 @@ export interface RaftNodeModules {
   readonly transport: RaftTransportFactory
 }
 
-/** A message between members. Heartbeats and their responses say if the sender has too little disk space to lead. */
-export type PeerMessage = Message & { readonly isDiskFull?: true }
+/** A message between members. */
+export type PeerMessage = Message & {
+  /** In heartbeats and their responses: the sender has too little disk space to lead. */
+  readonly isDiskFull?: true
+  /** In responses to heartbeats: the sender's log lacks entries that it has acknowledged. */
+  readonly hasLostEntries?: true
+}
 
 /** Sends and receives messages. The gRPC transport is in transport/; simulations have their own. */
 export interface RaftTransport {

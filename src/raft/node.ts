@@ -33,6 +33,7 @@ import { DiskSpaceMonitor } from './node-disk-space.js'
 import { ElectionRetry, type RoleState } from './node-election-retry.js'
 import { Leadership } from './node-leadership.js'
 import { LeadershipTransfer } from './node-leadership-transfer.js'
+import { LostEntriesRecovery } from './node-lost-entries.js'
 import { Members } from './node-membership.js'
 import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
@@ -91,6 +92,7 @@ export class Member implements RaftNode {
   #electionRetry!: ElectionRetry
   #transfer!: LeadershipTransfer
   #diskSpace!: DiskSpaceMonitor
+  #lostEntries!: LostEntriesRecovery
 
   #inbox: PeerMessage[] = []
   #inboxBytes = 0
@@ -194,6 +196,7 @@ export class Member implements RaftNode {
       random: () => modules.rng.random(),
       logger: coreLogger(this.#logger, log.raftId),
     })
+    this.#lostEntries = new LostEntriesRecovery(this.#core, this.#logger)
     this.#proposals = new Proposals(log.raftId, log.boots, clock)
     this.#reads = new Reads(log.raftId, log.boots, options.electionTick * READ_RETRY_FACTOR)
     this.#changes = new MembershipChanges({
@@ -399,7 +402,7 @@ export class Member implements RaftNode {
       this.#transfer.recordMessage(m.from)
       this.#diskSpace.observe(m)
       this.#electionRetry.observe(m, this.#leadership.role, this.#leadership.term)
-      this.#step(m)
+      this.#step(this.#lostEntries.receive(m))
     }
     for (const id of this.#unreachable) core.reportUnreachable(id)
     this.#unreachable.clear()
@@ -468,8 +471,12 @@ export class Member implements RaftNode {
       // The sender retries.
       else if (m.from === this.#log.raftId) out.push(m)
     }
-    if (out.length > 0) this.#transport.send(out.map((m) => this.#diskSpace.annotate(this.#withDurableCommit(m))))
+    if (out.length > 0) this.#transport.send(out.map((m) => this.#annotate(this.#withDurableCommit(m))))
     for (const m of writes) this.#appends.push(m, out.length > 0)
+  }
+
+  #annotate(m: Message): PeerMessage {
+    return this.#lostEntries.annotate(this.#diskSpace.annotate(m))
   }
 
   /**

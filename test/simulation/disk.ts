@@ -46,6 +46,19 @@ export class SimulatedDisk {
     this.#staleWitness = null
   }
 
+  /** Copies the disk, as a hypervisor's snapshot does. The result restores that copy; call it while the member is down. */
+  copy(): () => void {
+    const { stores, files, directories } = this.#image
+    const image: Image = {
+      stores: new Map([...stores].map(([path, store]) => [path, new Map(store)])),
+      files: new Map(files),
+      directories: new Set(directories),
+    }
+    return () => {
+      this.#image = image
+    }
+  }
+
   /** The process ends; with `power` also what the machine had in memory only. */
   crash(power: boolean): void {
     if (this.faults.lies) this.#lastBatch?.()

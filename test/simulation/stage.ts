@@ -1,6 +1,7 @@
-import { nullLogger, type Rng, seededRng } from '../../src/common/index.js'
+import { type Rng, seededRng } from '../../src/common/index.js'
 import type { Logger } from '../../src/common/log.js'
 import type { Message, MessageType } from '../../src/raft/core/index.js'
+import { LOST_ENTRIES_WARNING } from '../../src/raft/node-lost-entries.js'
 import { Checker } from './checker.js'
 import { mix } from './machine.js'
 import { SimulatedNetwork } from './network.js'
@@ -31,7 +32,7 @@ export class Stage {
     const drawn = FAULT_KINDS.filter(() => this.rng.random() < 0.5)
     this.enabled = new Set(options.faults ?? drawn)
     this.#plant()
-    this.logger = options.trace ? this.#traceLogger('') : nullLogger
+    this.logger = this.#traceLogger('')
   }
 
   #plant(): void {
@@ -73,7 +74,11 @@ export class Stage {
     return {
       debug: line,
       info: line,
-      warn: line,
+      warn: (text, fields) => {
+        line(text, fields)
+        // No disk is restored in these runs, so the recovery would hide a lost write.
+        if (text === LOST_ENTRIES_WARNING) this.error ??= new Error(`${name}: ${text}`)
+      },
       error: line,
       child: (f) => this.#traceLogger(`${name} ${Object.values(f).join(' ')}`),
     }

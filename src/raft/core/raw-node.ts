@@ -71,6 +71,10 @@ export class RawNode implements RaftCore {
     return this.raft.pendingConfIndex
   }
 
+  get lastIndex(): number {
+    return this.raft.log.lastIndex()
+  }
+
   get id(): RaftId {
     return this.raft.id
   }
@@ -213,6 +217,14 @@ export class RawNode implements RaftCore {
 
   reportSnapshot(id: RaftId, ok: boolean): void {
     this.local('MsgSnapStatus', id, !ok)
+  }
+
+  resetProgress(id: RaftId): void {
+    const r = this.raft
+    const progress = r.role === 'leader' && id !== r.id ? r.tracker.progress.get(id) : undefined
+    // Either the member is being probed already, or a snapshot is about to replace its log.
+    if (!progress || progress.match === 0 || progress.state === 'snapshot') return
+    progress.reset(r.log.lastIndex() + 1, 0)
   }
 
   private local(

@@ -257,6 +257,8 @@ export interface RaftCore {
   readonly id: RaftId
   /** On a leader: there is no change of the configuration after this index in its log. On others 0. */
   readonly pendingConfIndex: number
+  /** Including entries that are not durable yet. */
+  readonly lastIndex: number
   /**
    * `extraElectionTicks` lengthens the time for which an established leader may be silent, and that of the leader's quorum
    * check. Members need not agree on it.
@@ -291,6 +293,8 @@ export interface RaftCore {
   campaign(): StepError | null
   reportUnreachable(id: RaftId): void
   reportSnapshot(id: RaftId, ok: boolean): void
+  /** On a leader: forgets what the member has acknowledged, and probes its log as after an election. Not in etcd. */
+  resetProgress(id: RaftId): void
   status(): CoreStatus
 }
 

@@ -79,6 +79,7 @@ export function toWire(m: PeerMessage): RaftMessage {
     rejectHint: m.rejectHint,
     context: m.context,
     isDiskFull: m.isDiskFull ?? false,
+    hasLostEntries: m.hasLostEntries ?? false,
   }
 }
 
@@ -117,6 +118,7 @@ export function fromWire(m: RaftMessage): PeerMessage | null {
     context: m.context,
     responses: NO_MESSAGES,
     ...(m.isDiskFull && { isDiskFull: true }),
+    ...(m.hasLostEntries && { hasLostEntries: true }),
   }
 }
 

@@ -10,3 +10,10 @@ test('the flag of a full disk is sent with a message, and is absent from those o
   const bytes = RaftMessage.encode(toWire({ ...older, isDiskFull: true }))
   t.like(fromWire(RaftMessage.decode(bytes)), { type: 'MsgHeartbeatResp', isDiskFull: true })
 })
+
+test('the flag of lost entries survives the wire, and is absent otherwise', (t) => {
+  const plain = fromWire(RaftMessage.create({ type: HEARTBEAT_RESPONSE }))!
+  t.false('hasLostEntries' in plain)
+  const bytes = RaftMessage.encode(toWire({ ...plain, hasLostEntries: true }))
+  t.like(fromWire(RaftMessage.decode(bytes)), { hasLostEntries: true })
+})
