@@ -2,6 +2,7 @@ import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { forEachInSteps, mapInSteps, type Steps } from '../../common/index.js'
 import { desiredReplicas, isWanted, REPLICAS_MAX, stateOf } from '../objects/index.js'
+import { preferenceValue } from '../placement/index.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { restartsExhausted } from './restart.js'
 import { currentTasks, NEW_SLOTS_PER_PLAN, type ServiceDraft } from './service-draft.js'
@@ -12,8 +13,8 @@ interface Slot {
 }
 
 /**
- * Makes the number of slots right. New slots get the lowest free numbers. If there are too many, those on the fullest
- * nodes go first, and those that do not run before those that do; with a volume for each slot, the highest go first.
+ * Makes the number of slots right. New slots get the lowest free numbers. If there are too many, those that do not run
+ * go first, then those in the fullest zones and nodes; with a volume for each slot, the highest go first.
  * Returns the slots that stay, in order of their number.
  */
 export function* planReplicas(draft: ServiceDraft): Steps<readonly string[]> {
@@ -36,7 +37,7 @@ export function* planReplicas(draft: ServiceDraft): Steps<readonly string[]> {
     const hasSlotVolumes = volumeUses(sampleTask(draft.service)).some((use) => use.isPerSlot)
     const ordered = hasSlotVolumes
       ? occupiedSlots.sort((a, b) => Number(a.key) - Number(b.key))
-      : yield* sortForScaleDown(occupiedSlots)
+      : yield* sortForScaleDown(draft, occupiedSlots)
     retained = ordered.slice(0, replicas).map((s) => s.key)
     yield* forEachInSteps(ordered.slice(replicas), ({ key }) => removeSlot(draft, key))
   }
@@ -69,22 +70,31 @@ function removeSlot(draft: ServiceDraft, key: string): void {
 }
 
 /**
- * Sorts slots: running ones come first, then those that share their node with the fewest of the kept ones. So the last
- * slots are on the fullest nodes.
+ * Sorts slots so that the first ones are spread as the scheduler would spread them: over the values of each placement
+ * preference, and then over nodes. Slots that do not run come last.
  */
-function* sortForScaleDown(slots: readonly Slot[]): Steps<readonly Slot[]> {
-  const rank = yield* mapInSteps(slots, (slot) => {
+function* sortForScaleDown(draft: ServiceDraft, slots: readonly Slot[]): Steps<readonly Slot[]> {
+  const preferences = draft.service.spec?.task?.placement?.preferences ?? []
+  const ranked = yield* mapInSteps(slots, (slot) => {
     const running = slot.tasks.find((t) => isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING)
-    const task = running ?? slot.tasks.at(-1)
-    return { slot, number: Number(slot.key), isRunning: running !== undefined, nodeId: task?.nodeId ?? '', onNode: 0 }
+    const nodeId = (running ?? slot.tasks.at(-1))?.nodeId ?? ''
+    const node = draft.node(nodeId)
+    const path = [...preferences.map((p) => (node ? preferenceValue({ node }, p.spreadOver) : '')), nodeId]
+    return { slot, isRunning: running !== undefined, path, position: Number(slot.key) }
   })
-  rank.sort((a, b) => Number(b.isRunning) - Number(a.isRunning) || a.number - b.number)
-  const counts = new Map<string, number>()
-  for (const r of rank) {
-    r.onNode = counts.get(r.nodeId) ?? 0
-    counts.set(r.nodeId, r.onNode + 1)
-    yield
+  // The sort is stable, so each pass interleaves the groups of one level, and keeps the order within them.
+  const sort = (): unknown =>
+    ranked.sort((a, b) => Number(b.isRunning) - Number(a.isRunning) || a.position - b.position)
+  sort()
+  for (let depth = preferences.length + 1; depth > 0; depth--) {
+    const counts = new Map<string, number>()
+    for (const r of ranked) {
+      const group = r.path.slice(0, depth).join('\0')
+      r.position = counts.get(group) ?? 0
+      counts.set(group, r.position + 1)
+      yield
+    }
+    sort()
   }
-  rank.sort((a, b) => Number(b.isRunning) - Number(a.isRunning) || a.onNode - b.onNode || a.number - b.number)
-  return rank.map((r) => r.slot)
+  return ranked.map((r) => r.slot)
 }

@@ -151,7 +151,7 @@ function buildTree(candidates: Candidates, positions: Int32Array, preferences: r
 }
 
 /** The node's value for a spread preference. Nodes without the label are one more branch. */
-export function preferenceValue({ node }: NodeInfo, descriptor: string): string {
+export function preferenceValue({ node }: Pick<NodeInfo, 'node'>, descriptor: string): string {
   const word = descriptor.toLowerCase()
   if (word.startsWith('node.labels.')) return node.spec?.annotations?.labels[descriptor.slice(12)] ?? ''
   if (word.startsWith('engine.labels.')) return node.description?.engineLabels[descriptor.slice(14)] ?? ''

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Annotations, NodeAvailability, NodeState, PortConfig, RestartCondition, TaskState } from '#proto'
+import { Annotations, NodeAvailability, NodeState, Placement, PortConfig, RestartCondition, TaskState } from '#proto'
 import { isTerminal, isWanted, stateOf } from '../../../src/manager/objects/index.js'
 import { MS, RUNS, startCluster } from '../support/cluster.js'
 
@@ -48,6 +48,28 @@ test('a service scaled from six to three keeps one on each node', async (t) => {
   await c.clock.advance(1_000)
   t.deepEqual(c.spread(web), { n1: 1, n2: 1, n3: 1 })
   t.is(c.tasks(web).length, 3, 'tasks told to go are gone when their node reported them stopped')
+  await c.stop()
+})
+
+test('a service that is scaled down stays spread over each level of its placement preferences', async (t) => {
+  const c = await startCluster(0)
+  const places = { a1: 'a 1', a2: 'a 1', a3: 'a 1', a4: 'a 2', b1: 'b 1' }
+  for (const [id, place] of Object.entries(places)) {
+    const [zone = '', rack = ''] = place.split(' ')
+    await c.addNode(id, {}, { zone, rack })
+  }
+  const preferences = ['zone', 'rack'].map((label) => ({ spreadOver: `node.labels.${label}` }))
+  const web = await c.createService('web', { replicas: 12, task: { placement: Placement.create({ preferences }) } })
+  await c.clock.advance(1_000)
+  const counts = async (replicas: number): Promise<number[]> => {
+    await c.updateService(web, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas } } }))
+    await c.clock.advance(1_000)
+    const { a1 = 0, a2 = 0, a3 = 0, a4 = 0, b1 = 0 } = c.spread(web)
+    return [a1 + a2 + a3, a4, b1]
+  }
+  t.deepEqual(await counts(12), [3, 3, 6])
+  t.deepEqual(await counts(8), [2, 2, 4])
+  t.deepEqual(await counts(4), [1, 1, 2])
   await c.stop()
 })
 
