@@ -12,6 +12,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
+import { endpointWithDefaults, withDefaults } from './spec-defaults.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
 
@@ -85,7 +86,7 @@ const compared = new WeakMap<TaskSpec, { readonly to: TaskSpec; readonly isSame:
 function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   const known = compared.get(have)
   if (known?.to === want) return known.isSame
-  const isSame = equal(want, have)
+  const isSame = equal(withDefaults(want), withDefaults(have))
   compared.set(have, { to: want, isSame })
   return isSame
 }
@@ -100,8 +101,8 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   const want = service.spec?.task ?? null
   const have = task.spec
   if (want === null || have === null) return want !== have
-  const endpointWant = service.spec?.endpoint ?? null
-  if (task.endpoint !== null && !equal(task.endpoint.spec, endpointWant)) return true
+  const endpointWant = endpointWithDefaults(service.spec?.endpoint ?? null)
+  if (task.endpoint !== null && !equal(endpointWithDefaults(task.endpoint.spec), endpointWant)) return true
   // The first domain adds a network.
   if (usesGateway(service) && !joinsGateway(task)) return true
   if (isSameSpec(want, have)) return false
@@ -109,12 +110,11 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   const hasImage = state >= TaskState.TASK_READY && state <= TaskState.TASK_RUNNING
   const withoutAuth = (spec: typeof want) =>
     hasImage && spec.container ? { ...spec, container: { ...spec.container, pullOptions: null } } : spec
-  const left = withoutAuth(want)
-  const right = withoutAuth(have)
+  const left = withoutAuth(withDefaults(want))
+  const right = withoutAuth(withDefaults(have))
   if (equal(left, right)) return false
   const onlyConstraints =
-    left.placement !== null &&
     equal({ ...left, placement: null }, { ...right, placement: null }) &&
-    equal({ ...left.placement, constraints: [] }, { ...(right.placement ?? left.placement), constraints: [] })
+    equal({ ...left.placement, constraints: [] }, { ...(have.placement ?? left.placement), constraints: [] })
   return !(onlyConstraints && node !== null && matchesConstraints(left.placement?.constraints ?? [], node))
 }

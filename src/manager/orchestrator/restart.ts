@@ -16,17 +16,14 @@ import {
 import { isPaused } from './paused-update.js'
 import { attemptsBefore, endedByItself } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
+import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from './spec-defaults.js'
 import { rulesFor } from './update-config.js'
 
-/** The delay that Docker's clients show as default, in ms. */
-export const DEFAULT_RESTART_DELAY_MS = 5_000
 /**
  * How long a replacement waits for its predecessor beyond that one's stop grace period, in ms. A node that hangs must
  * not hold a slot for ever.
  */
 export const PREDECESSOR_TIMEOUT_MS = 60_000
-/** The engine's stop timeout for a task without a grace period, in ms. */
-const DEFAULT_STOP_GRACE_MS = 10_000
 
 /** A restart policy, with its defaults filled in. */
 export interface RestartRules {
