@@ -21,6 +21,8 @@ const IPV6_INTERFACES = '/proc/sys/net/ipv6/conf'
 export class Forwarding {
   readonly #store: RecordStore<{ readonly closed: readonly Family[] }>
   #closed: readonly Family[] = []
+  /** The families that containers need, and whether the last check found them off. */
+  readonly #wasOff = new Map<Family, boolean>()
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -37,7 +39,9 @@ export class Forwarding {
 
   /** Switches forwarding on. Idempotent. Resolves when the kernel forwards. */
   async enable(family: Family): Promise<void> {
-    if (!this.ctx.options.forwarding || (await isOn(family))) return
+    if (!this.ctx.options.forwarding) return
+    this.#wasOff.set(family, false)
+    if (await isOn(family)) return
     if (!this.#closed.includes(family)) {
       this.#closed = [...this.#closed, family]
       await this.#store.put('host', { closed: this.#closed })
@@ -46,6 +50,22 @@ export class Forwarding {
     }
     const sysctls = family === 'ipv6' ? await acceptRaSysctls() : {}
     await this.ctx.native.netSysctl(null, { ...sysctls, [FORWARDING_SYSCTL[family].key]: '1' })
+  }
+
+  /**
+   * Enables forwarding again if another program has disabled it, as a reload of sysctl.d can. It must be off in two calls
+   * in a row: a restart of the host's network disables it for a moment, and a router must stay one.
+   */
+  async restore(): Promise<void> {
+    for (const [family, wasOff] of [...this.#wasOff]) {
+      const isOff = !(await isOn(family))
+      this.#wasOff.set(family, isOff)
+      if (!isOff || !wasOff) continue
+      this.ctx.log.warn('IP forwarding was disabled, and containers need it: enabling it; check /etc/sysctl.d', {
+        sysctl: FORWARDING_SYSCTL[family].key,
+      })
+      await this.enable(family)
+    }
   }
 }
 

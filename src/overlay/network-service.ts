@@ -13,6 +13,7 @@ import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import { HostFirewall } from './firewall/host-firewall.js'
 import { PortReservations } from './firewall/port-reservations.js'
 import { FirewallReconciler } from './firewall/reconciler.js'
+import { HostReconciler } from './host-reconciler.js'
 import { HostRoutes } from './host-routes.js'
 import { IngressMesh } from './ingress/mesh.js'
 import { Forwarding } from './ip-forwarding.js'
@@ -74,6 +75,11 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     checkSubnetConflicts: () => local.checkSubnetConflicts(),
   })
 
+  const hostReconciler = new HostReconciler(ctx, {
+    'IP forwarding': () => forwarding.restore(),
+    'link to the routing mesh': () => cluster.restoreIngressLink(),
+  })
+
   const setup = new NetworkSetup(ctx, cluster)
   const probes = new DataPathProbes(ctx, () => cluster.view())
   const doctor = new Doctor(ctx, {
@@ -122,12 +128,14 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await cluster.resume()
       await sweep()
       await reconciler.start()
+      hostReconciler.start()
       // Plugins are not waited for, since nothing on this host depends on one that does not answer.
       releases.open(new Set([...networks().map((n) => n.id), ...sandboxes.endpointIds()]))
       void local.replay((id) => sandboxes.endpoints(id).flatMap(addressesIn))
     },
     async stop() {
       calls.stop()
+      await hostReconciler.stop()
       await probes.stop()
       await ctx.locks.idle()
       await reconciler.stop(sandboxes.resourcesInUse().netns.size === 0)
@@ -212,6 +220,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     },
     hostAddresses: () => native.netAddresses(null),
     probePeers: () => probes.probe(),
+    unservedPorts: () => [...mesh.refused.keys()],
     subnetConflicts: () => routes.conflicts(cluster.list()),
     async requireDriver(driver) {
       if (!BUILT_IN_DRIVERS.includes(driver))

@@ -38,6 +38,8 @@ export interface OverlayOptions {
   readonly masquerade: boolean
   /** Whether forwarding is switched on at the start. */
   readonly forwarding: boolean
+  /** How often IP forwarding and the host's link to the routing mesh are checked and restored, in ms. */
+  readonly hostCheckIntervalMs: number
   /** Whether to write the host table: published ports, masquerading and isolation of local networks. */
   readonly packetRules: boolean
   /** Whether that table has rules for IPv6. */
@@ -88,6 +90,7 @@ const DEFAULTS = {
   icc: true,
   masquerade: true,
   forwarding: true,
+  hostCheckIntervalMs: 5000,
   packetRules: true,
   packetRules6: true,
   fastPath: true,

@@ -33,6 +33,7 @@ export function unmappingTable(instance: string, subnets: readonly string[]): st
 /** The host's routes into the ingress sandbox. */
 export class IngressRoutes {
   #subnets: readonly string[] = []
+  #routes: LinkOperation[] = []
   #hasDirectRoute = false
 
   constructor(private readonly ctx: OverlayContext) {}
@@ -52,13 +53,25 @@ export class IngressRoutes {
     const { native, options } = this.ctx
     const { link, via, subnets } = to
     await native.netNft(to.netns, unmappingTable(options.instance, subnets))
-    await native.netLink(
-      null,
-      subnets.map((s) => ({ op: 'routeReplace', to: mappedSubnet(s), via, dev: link, metric: OWN_ROUTE_METRIC })),
-    )
+    this.#routes = subnets.map((s) => ({
+      op: 'routeReplace',
+      to: mappedSubnet(s),
+      via,
+      dev: link,
+      metric: OWN_ROUTE_METRIC,
+    }))
+    await this.restore()
     this.#subnets = subnets
     this.#hasDirectRoute = false
     for (const subnet of subnets) if (await this.#keepDirectRoute(subnet, link)) this.#hasDirectRoute = true
+  }
+
+  /**
+   * Writes the routes of the last `ensure` again. That changes nothing if they exist, and is cheaper than reading the
+   * host's table. @throws if the link is gone, down or without its address
+   */
+  async restore(): Promise<void> {
+    await this.ctx.native.netLink(null, this.#routes)
   }
 
   /**

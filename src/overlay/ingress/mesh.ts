@@ -123,6 +123,19 @@ export class IngressMesh {
     await native.netSysctl(null, { [`net.ipv4.conf.${this.link}.route_localnet`]: '1' })
   }
 
+  /** Restores the host's link and routes into the sandbox, if a network manager or an operator has removed them. */
+  async restoreLink(sandbox: OverlaySandbox, g: Gateways): Promise<void> {
+    try {
+      await this.#routes.restore()
+    } catch (error) {
+      await this.ensure(sandbox, g)
+      this.ctx.log.warn('restored the link to the routing mesh, which another program changed', {
+        link: this.link,
+        error: String(error),
+      })
+    }
+  }
+
   /** Updates the sandbox's tables with the cluster's nodes. */
   async updateNodes(
     sandbox: OverlaySandbox,

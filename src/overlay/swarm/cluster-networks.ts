@@ -470,6 +470,15 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     })
   }
 
+  /** Restores the host's link to the routing mesh. Cheap while that is intact. */
+  async restoreIngressLink(): Promise<void> {
+    for (const e of [...this.#entries.values()].filter(({ record }) => record.ingress))
+      await this.#locked(e, async () => {
+        if (e.sandbox && !e.withdrawn && this.#entries.get(e.record.id) === e)
+          await this.mesh.restoreLink(e.sandbox, this.#provisioner.gateways)
+      })
+  }
+
   // ------------------------------------------------------------ creating and removing
 
   /** To be called when the members have changed, or this node's place among them. */

@@ -34,7 +34,8 @@ async function handle({ method, args }: Call): Promise<unknown> {
     const clock = { ...systemClock, now: () => systemClock.now() + aheadMs }
     const modules = { clock, rng: seededRng(1), logger: createLogger(level) }
     const plugins = new Plugins({ sockets: [join(options.runDir, '..', 'plugins')], specs: [] }, modules)
-    service = createNetworkService(options, { ...modules, plugins })
+    // Faults that a test plants must stay until it has seen them.
+    service = createNetworkService({ hostCheckIntervalMs: 3_600_000, ...options }, { ...modules, plugins })
     return service.start(new Set(args[1] as string[]))
   }
   if (method === 'ahead') {
