@@ -44,6 +44,7 @@ import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '
 import { withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
+import { checkManagerPorts } from './manager-ports.js'
 import { presentIngress } from './networks.js'
 import { applyServiceAction } from './service-actions.js'
 import { checkServiceLimits } from './service-limits.js'
@@ -348,6 +349,7 @@ function resolveNetworks(tx: Transaction, spec: ServiceSpec, old: ServiceSpec | 
 
 function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): void {
   checkPortConflicts(view, spec, ownId)
+  checkManagerPorts(view, spec, view.get('service', ownId)?.spec ?? null)
   checkAlternativeSyntax(view, spec, view.get('service', ownId)?.spec ?? null)
   if (spec.task?.container?.host?.deviceRequests.length)
     requireManagers(view, 'device-requests', 'a request for all or named GPUs')
