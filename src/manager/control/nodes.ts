@@ -1,4 +1,13 @@
-import { NodeAvailability, NodeRole, NodeState, RemovedNode, TaskState, TaskStatus, type UpdateRequest } from '#proto'
+import {
+  type Node,
+  NodeAvailability,
+  NodeRole,
+  NodeState,
+  RemovedNode,
+  TaskState,
+  TaskStatus,
+  type UpdateRequest,
+} from '#proto'
 import type { Clock } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../ca/index.js'
@@ -17,6 +26,7 @@ import type { Store, Transaction } from '../store/index.js'
 /** A removed node's certificate is refused until a week after it has expired. */
 const FORGET_AFTER_EXPIRY_MS = 7 * 24 * 3_600_000
 const NANOS_PER_MS = 1e6
+const QUORUM_LOSS = "can't remove member from the raft: this would result in a loss of quorum"
 
 type RaftView = Pick<RaftNode, 'canRemove' | 'status'>
 
@@ -50,9 +60,7 @@ export class NodeControl {
           throw refused('lastManager', 'attempting to demote the last manager of the swarm')
         const member = this.raft.status().members.find((m) => m.nodeId === node.id)
         if (member && !this.raft.canRemove(member.raftId))
-          throw refused('quorumLoss', "can't remove member from the raft: this would result in a loss of quorum", {
-            node: node.id,
-          })
+          throw refused('quorumLoss', `${QUORUM_LOSS}${this.#quorumRemedy(managers)}`, { node: node.id })
       }
       const isPromoted = node.spec?.desiredRole !== NodeRole.MANAGER && spec.desiredRole === NodeRole.MANAGER
       if (isPromoted) checkPromotion(node)
@@ -64,6 +72,14 @@ export class NodeControl {
       const drainOrder = isDrained ? (spec.drainOrder ?? before) : null
       tx.updateAsRead('node', withConfirmedHostname(tx, { ...node, spec: { ...spec, drainOrder } }), request.version)
     })
+  }
+
+  /** Names the managers that do not count towards the quorum now. */
+  #quorumRemedy(managers: readonly Node[]): string {
+    const voters = this.raft.status().members.filter((m) => m.reachable && !m.learner)
+    const missing = managers.filter((n) => !voters.some((m) => m.nodeId === n.id)).map(hostnameOf)
+    if (missing.length === 0) return ''
+    return `; first wait until "shoal node ls" shows ${missing.join(', ')} as Reachable, or demote the managers that are lost`
   }
 
   /** Removes a node. From then on every node refuses its certificate. */

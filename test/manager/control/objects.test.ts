@@ -299,12 +299,13 @@ test('a demotion that would lose the quorum is refused when asked for', async (t
     role: NodeRole.MANAGER,
     spec: NodeSpec.create({ annotations: Annotations.create(), desiredRole: NodeRole.MANAGER }),
   }
-  const [a] = [await lab.node(manager), await lab.node(manager)]
+  const [a] = [await lab.node(manager), await lab.node(manager, { hostname: 'joining' })]
   lab.members = [{ raftId: 2, nodeId: a!.id, address: 'x:1', reachable: true, learner: false }]
   lab.canRemove = false
   const demoted = NodeSpec.create({ annotations: Annotations.create() })
   await t.throwsAsync(lab.update(KIND_NODE, a!.id, { node: demoted }), {
-    message: "can't remove member from the raft: this would result in a loss of quorum",
+    message:
+      /^can't remove member from the raft: this would result in a loss of quorum; first wait .* shows joining as/,
   })
   lab.canRemove = true
   await lab.update(KIND_NODE, a!.id, { node: demoted })
