@@ -10,7 +10,7 @@ import type { Monitoring, NodeIdentity } from './contract.js'
 import { FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
-import { addressProblems, dataPathProblems, nodeName, StatusMonitor } from './problems/index.js'
+import { addressProblems, dataPathProblems, nodeName, publishedPortProblems, StatusMonitor } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
 import type { Store } from './store/index.js'
 
@@ -61,6 +61,7 @@ export class MonitoringComponents implements Monitoring {
     const rules = [
       addressProblems,
       dataPathProblems,
+      publishedPortProblems,
       ...FEATURES.flatMap(([, feature]) => feature.problems ?? []),
       networkProblems,
       receiverProblems,

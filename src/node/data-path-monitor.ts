@@ -9,24 +9,27 @@ import type { Membership } from './membership.js'
 const FAILURES_MIN = 3
 
 /** The part of a node's network status that the probes give. */
-export type DataPathStatus = Pick<NodeNetworkStatus, 'answersProbes' | 'unreachablePeers' | 'reachesNoPeer'>
+type ProbeStatus = Pick<NodeNetworkStatus, 'answersProbes' | 'unreachablePeers' | 'reachesNoPeer'>
+export type DataPathStatus = ProbeStatus & Pick<NodeNetworkStatus, 'unservedPorts'>
 
-const HEALTHY: DataPathStatus = { answersProbes: true, unreachablePeers: [], reachesNoPeer: false }
+const HEALTHY: ProbeStatus = { answersProbes: true, unreachablePeers: [], reachesNoPeer: false }
 
 export interface DataPathMonitorModules {
   readonly clock: Clock
   readonly logger: Logger
-  readonly networks: Pick<NetworkService, 'probePeers'>
+  readonly networks: Pick<NetworkService, 'probePeers' | 'unservedPorts'>
   readonly node: Pick<Membership, 'agent' | 'state'>
 }
 
 const keyOf = ({ nodeId, isTunnel }: PeerProbe): string => `${nodeId} ${isTunnel}`
 
-/** Probes other nodes through the data path, and keeps the list of those that do not answer for the managers. */
+/** Tracks for the managers which nodes do not answer probes of the data path, and which published ports this node cannot serve. */
 export class DataPathMonitor {
   /** The number of consecutive failures, by peer and transport. */
   #failures = new Map<string, number>()
-  #status = HEALTHY
+  /** As of the last round. */
+  #unservedPorts: ReadonlySet<string> = new Set()
+  #status: DataPathStatus = { ...HEALTHY, unservedPorts: [] }
   #timer: Timer | null = null
   #isProbing = false
   readonly #changed = new Emitter<void>()
@@ -56,7 +59,8 @@ export class DataPathMonitor {
     this.#isProbing = true
     try {
       const probes = node.state ? await networks.probePeers() : []
-      this.#update(probes ? this.#evaluate(probes) : { ...HEALTHY, answersProbes: false })
+      const status = probes ? this.#evaluate(probes) : { ...HEALTHY, answersProbes: false }
+      this.#update({ ...status, unservedPorts: this.#checkPorts() })
     } catch (error) {
       logger.debug('failed to probe the data path', { error: String(error) })
     } finally {
@@ -64,7 +68,14 @@ export class DataPathMonitor {
     }
   }
 
-  #evaluate(probes: readonly PeerProbe[]): DataPathStatus {
+  /** The ports that are unserved for the second round in a row. A task that is stopping may keep a port for a moment. */
+  #checkPorts(): string[] {
+    const before = this.#unservedPorts
+    this.#unservedPorts = new Set(this.modules.networks.unservedPorts())
+    return [...this.#unservedPorts].filter((port) => before.has(port)).sort()
+  }
+
+  #evaluate(probes: readonly PeerProbe[]): ProbeStatus {
     // Without a session the whole network may be down. A report about that time would be out of date when it arrives.
     const increment = this.modules.node.agent?.connected ? 1 : 0
     const failed = probes.filter((probe) => !probe.isReachable)

@@ -8,11 +8,13 @@ function start() {
   const clock = new FakeClock()
   const agent = { connected: true }
   let silent: readonly string[] | null = []
+  const unserved: string[] = []
   const monitor = new DataPathMonitor({
     clock,
     logger: nullLogger,
     node: { agent, state: {} } as DataPathMonitorModules['node'],
     networks: {
+      unservedPorts: () => unserved,
       probePeers: async () =>
         silent && ['a', 'b'].map((nodeId) => ({ nodeId, isTunnel: false, isReachable: !silent!.includes(nodeId) })),
     },
@@ -24,7 +26,7 @@ function start() {
     await clock.advance(count * PROBE_INTERVAL_MS)
     return monitor.status.unreachablePeers.map((peer) => peer.nodeId)
   }
-  return { monitor, agent, rounds }
+  return { monitor, agent, rounds, unserved }
 }
 
 test('a peer is reported once, after three failures in a row, until it answers', async (t) => {
@@ -53,4 +55,16 @@ test('a node that cannot probe says so, and reports no peer', async (t) => {
   await rounds(3, ['a'])
   t.deepEqual(await rounds(1, null), [])
   t.false(monitor.status.answersProbes)
+})
+
+test('a published port is reported from its second round in use, until it is free', async (t) => {
+  const { monitor, rounds, unserved } = start()
+  unserved.push('tcp/22')
+  await rounds(1, [])
+  t.deepEqual(monitor.status.unservedPorts, [])
+  await rounds(1, null)
+  t.deepEqual(monitor.status.unservedPorts, ['tcp/22'])
+  unserved.pop()
+  await rounds(1, [])
+  t.deepEqual(monitor.status.unservedPorts, [])
 })

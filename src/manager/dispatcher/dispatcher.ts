@@ -274,10 +274,10 @@ export class Dispatcher {
   }
 
   /** Registers the node with the leader, which makes it Ready. So that must wait until it can get its tasks. */
-  #report(session: Session, { description, awaitsAssignments }: Register): void {
+  #report(session: Session, { description, awaitsAssignments, instanceId }: Register): void {
     if (session.ended || awaitsAssignments) return
     const limited = this.#networkStatuses.limit(session, description!, this.modules.clock.monotonic())
-    this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer))
+    this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer), instanceId)
   }
 
   #handleMessage(session: Session, message: AgentMessage): void {

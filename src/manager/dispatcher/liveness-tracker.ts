@@ -23,6 +23,7 @@ import {
 } from '../node-reports/index.js'
 import { ENFORCED_MESSAGE, isDrained, maintenanceDeadlineMs, mayStillRun, stateOf } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
+import { DuplicateDetector } from './duplicate-detector.js'
 import {
   BEAT_MS,
   ELECTION_SHARE,
@@ -81,6 +82,7 @@ export class NodeLivenessTracker implements ReportReceiver {
   readonly #reportedMs = new Map<string, number>()
   /** The nodes whose last status write failed. Each sweep writes them again. */
   readonly #unwritten = new Set<string>()
+  readonly #duplicates = new DuplicateDetector()
   readonly #descriptionLimiter: WriteLimiter
   readonly #statusLimiter: WriteLimiter
   readonly #orphans: Timer
@@ -159,6 +161,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     const { nodeId, sessionId, description, silentMs } = report
     const now = this.clock.monotonic()
     const heartbeatMs = now - silentMs
+    this.#duplicates.observe(report, heartbeatMs)
     const old = this.#nodes.get(nodeId)
     const isRegistered = old !== undefined && old.sessionId !== ''
     if (!isRegistered && !description) return
@@ -212,7 +215,8 @@ export class NodeLivenessTracker implements ReportReceiver {
     const p = this.#nodes.get(node.id)
     const stored = node.status ?? NodeStatus.create()
     if (!p) return stored
-    const status = { ...stored, unresponsive: p.health !== 'responsive' }
+    const duplicateAddresses = [...this.#duplicates.addressesOf(node.id)]
+    const status = { ...stored, duplicateAddresses, unresponsive: p.health !== 'responsive' }
     if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: HEARTBEAT_FAILURE }
     if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
     return stored.state === NodeState.NODE_READY
@@ -294,7 +298,7 @@ export class NodeLivenessTracker implements ReportReceiver {
       (p) => p.health !== 'down' && silenceMs(p, now) >= MISSED_HEARTBEAT_MS,
     )
     for (const p of silent) p.graceMs = Math.max(p.graceMs, reconnectGraceMs(silent.length))
-    const changed = new Set(this.#unwritten)
+    const changed = new Set([...this.#unwritten, ...this.#duplicates.sweep(now)])
     this.#unwritten.clear()
     const view = this.store.view()
     const downMs = nodeDownMs(view.cluster())
@@ -344,6 +348,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (removed) {
       this.#nodes.delete(node.id)
       this.#reportedMs.delete(node.id)
+      this.#duplicates.forget(node.id)
     } else if (!this.#nodes.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
       this.#nodes.set(node.id, unregistered(this.clock.monotonic(), 'responsive'))
   }

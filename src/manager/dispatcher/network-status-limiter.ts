@@ -6,6 +6,8 @@ import { equal } from '../objects/index.js'
 /** Longer than a node id, an interface name and an IPv6 address. */
 const TEXT_MAX = 48
 const ADDRESSES_MAX = 4
+const PORTS_MAX = 32
+const PORT_PATTERN = /^[a-z]{3,4}\/\d{1,5}$/
 const WINDOW_MS = 60_000
 /** Twice as many as an agent's probes can cause. */
 const CHANGES_MAX = (2 * WINDOW_MS) / PROBE_INTERVAL_MS
@@ -41,6 +43,7 @@ function truncate(status: NodeNetworkStatus): NodeNetworkStatus {
     unreachablePeers: status.unreachablePeers
       .slice(0, 2 * PROBED_PEERS_MAX)
       .map(({ nodeId, isTunnel }) => ({ nodeId: text(nodeId), isTunnel })),
+    unservedPorts: status.unservedPorts.slice(0, PORTS_MAX).filter((port) => PORT_PATTERN.test(port)),
     missingAddress: missing && {
       use: missing.use,
       address: text(missing.address),

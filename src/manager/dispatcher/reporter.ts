@@ -34,6 +34,7 @@ interface PendingStatus {
 interface LiveNode {
   readonly sessionId: string
   readonly address: string
+  readonly instanceId: number
   description: NodeDescription
   /** The node is not registered with the current leader yet. */
   unregistered: boolean
@@ -95,7 +96,7 @@ export class Reporter {
     return this.#stalled.on(listener)
   }
 
-  register(nodeId: string, sessionId: string, description: NodeDescription, address: string): void {
+  register(nodeId: string, sessionId: string, description: NodeDescription, address: string, instanceId = 0): void {
     const old = this.#nodes.get(nodeId)
     if (old && old.sessionId === sessionId) {
       old.description = description
@@ -105,6 +106,7 @@ export class Reporter {
       this.#nodes.set(nodeId, {
         sessionId,
         address,
+        instanceId,
         description,
         unregistered: true,
         heard: true,
@@ -328,6 +330,7 @@ export class Reporter {
           sessionId: node.sessionId,
           description: registered ? node.description : null,
           address: registered ? node.address : '',
+          instanceId: registered ? node.instanceId : 0,
           statuses: taken.map((w) => w.update),
           silentMs: this.#silentMs(node),
         }),

@@ -1,4 +1,4 @@
-import { type Node, NodeState, Reachability } from '#proto'
+import { type Node, NodeRole, NodeState, Reachability } from '#proto'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
 import { maintenanceDeadlineMs, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
@@ -49,6 +49,21 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
       subject,
       cause: 'the switch from Docker has begun there and has not finished, so services may be down',
       remedy: 'unless it still runs, repeat shoal migrate swarm switch on that host, or run shoal migrate swarm revert',
+    })
+  if (!state && node.spec?.desiredRole === NodeRole.MANAGER && node.managerStatus === null)
+    problems.push({
+      kind: 'manager_not_joined',
+      subject,
+      cause: 'is to be a manager, but has not joined the other managers, and does not count towards the quorum',
+      remedy: `open its port 2377/tcp to the managers, and see the log of shoald there; or: shoal node demote ${node.id}`,
+    })
+  const duplicates = node.status?.duplicateAddresses ?? []
+  if (duplicates.length > 0)
+    problems.push({
+      kind: 'node_duplicated',
+      subject,
+      cause: `several hosts have its identity (${duplicates.join(', ')}), as after cloning a disk: each runs its tasks, and their traffic can go to the wrong one`,
+      remedy: 'on the copy, run shoal swarm leave --force and join again; then restart shoald on the original',
     })
   // The last report of a node that is down is out of date.
   if (node.status?.state !== NodeState.NODE_DOWN)

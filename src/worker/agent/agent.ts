@@ -38,13 +38,7 @@ export function createAgent(options: AgentOptions, modules: AgentModules & Trans
 class SessionAgent implements Agent {
   readonly #tasks: TaskSet
   readonly #reporter: StatusReporter
-  readonly #memory: SessionState = {
-    sessionId: '',
-    node: null,
-    resyncMs: Number.NEGATIVE_INFINITY,
-    members: new MemberList(),
-    awaitsAssignments: false,
-  }
+  readonly #memory: SessionState
   readonly #dial: Dial
   readonly #selector: ManagerSelector
   /** The manager of the current session. */
@@ -65,6 +59,14 @@ class SessionAgent implements Agent {
     options: AgentOptions,
     private readonly modules: AgentModules & Transport,
   ) {
+    this.#memory = {
+      instanceId: 1 + Math.floor(modules.rng.random() * 0xffff_fffe),
+      sessionId: '',
+      node: null,
+      resyncMs: Number.NEGATIVE_INFINITY,
+      members: new MemberList(),
+      awaitsAssignments: false,
+    }
     this.#reporter = new StatusReporter(modules.clock, () => this.#tasks.isStarting)
     this.#dial = modules.dial ?? dialDispatcher
     this.#selector = new ManagerSelector(options.nodeId, () => modules.managers())

@@ -27,6 +27,8 @@ import type { AgentStream } from './stream.js'
 
 /** What the next session needs to know about this one. */
 export interface SessionState {
+  /** Tells this agent apart from one on a clone of this host. */
+  readonly instanceId: number
   sessionId: string
   node: Node | null
   /** When the complete network state was last requested again, in ms of the monotonic clock. */
@@ -161,6 +163,7 @@ export class Session {
       const register = Register.create({
         description,
         sessionId: memory.sessionId,
+        instanceId: memory.instanceId,
         isReachable,
         acceptsParts: true,
         acceptsMemberChanges: true,

@@ -9,12 +9,13 @@ import {
   NodeNetworkStatus,
   NodeState,
   NodeStatus,
+  PortConfig,
 } from '#proto'
 import { FIRING_DELAY_MS, REMEDY_LENGTH_MAX } from '../../../src/manager/alerts/options.js'
 import { TransitionTracker } from '../../../src/manager/alerts/transition-tracker.js'
 import { NetworkStatusLimiter } from '../../../src/manager/dispatcher/network-status-limiter.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
-import { addressProblems, dataPathProblems } from '../../../src/manager/problems/index.js'
+import { addressProblems, dataPathProblems, publishedPortProblems } from '../../../src/manager/problems/index.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 import { startCluster } from '../support/cluster.js'
 import { FakeRaft, startMonitor } from '../support/monitor.js'
@@ -147,4 +148,28 @@ test("a node's report is bounded in size and rate", (t) => {
   const stored = new Set(ids(1000).map((id, ms) => report([id], ms).unreachablePeers[0]!.nodeId))
   t.is(stored.size, 23)
   t.deepEqual(report([], 61_000).unreachablePeers, [])
+})
+
+test('a port of the routing mesh that is in use on ready nodes is one problem of its service', async (t) => {
+  const c = await startCluster(0, { ingress: true })
+  const ports = [PortConfig.create({ targetPort: 22, publishedPort: 22 })]
+  const git = await c.createService('git', { endpoint: { ports } })
+  const using = (...unservedPorts: string[]) => ({ networkStatus: NodeNetworkStatus.create({ unservedPorts }) })
+  await c.addNode('w1', using('tcp/22'))
+  await c.addNode('w2', using('tcp/22', 'tcp/80'))
+  await c.addNode('w3', using('udp/22', 'xyz/22'))
+  await c.addNode('lost', using('tcp/22'))
+  await c.lose('lost')
+  await c.clock.advance(1000)
+  const found = (): string[] => publishedPortProblems(c.store.view(), 0).map((p) => `${p.subject.name} ${p.cause}`)
+  t.deepEqual(found(), ['git is not reachable on port 22/tcp of w1, w2: in use by another program or container'])
+  await c.removeService(git)
+  t.deepEqual(found(), [])
+  await c.stop()
+})
+
+test('the unserved ports that a node reports are bounded, and are only ports', (t) => {
+  const unservedPorts = ['tcp/22\n', ...Array(5000).fill('tcp/22')]
+  const { networkStatus } = new NetworkStatusLimiter().limit({}, node('a', [], { unservedPorts }).description!, 0)
+  t.deepEqual(networkStatus?.unservedPorts, Array(31).fill('tcp/22'))
 })
