@@ -34,6 +34,8 @@ export const OVERDUE_MS = 900_000
 export const FAILURE_SHOWN_MS = 24 * 3_600_000
 /** The longest sleep between two checks of the schedules, in ms. The wall clock may be set meanwhile. */
 export const SCHEDULE_POLL_MS = 60_000
+/** A leader whose clock is behind the last one's by less than this repeats no backup or verification, in ms. */
+export const CLOCK_SKEW_MS = 30_000
 /** After how much silence a tunnel to a node is opened again, in ms. Nodes report progress twice a second. */
 export const NODE_SILENCE_MS = 30_000
 /** How long a node may be out of reach before its operation fails, in ms: enough for a restart of its daemon. */

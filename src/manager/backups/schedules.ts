@@ -1,6 +1,14 @@
-import { type BackupJob, BackupRun, type BackupTarget, JobResult, type Node } from '#proto'
+import {
+  type BackupJob,
+  BackupRun,
+  type BackupTarget,
+  JobResult,
+  type Node,
+  type Schedule,
+  type Timestamp,
+} from '#proto'
 import { conflict, ShoalError } from '../../common/index.js'
-import { equal, hostnameOf, millis, nextDue, timestamp, volumeJobId } from '../objects/index.js'
+import { correctedDue, equal, hostnameOf, millis, nextDue, timestamp, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { BACKUP_LABEL } from '../volumes/contract.js'
 import { withConfirmedCopies } from './confirmation.js'
@@ -17,6 +25,7 @@ import {
   withRun,
 } from './jobs.js'
 import {
+  CLOCK_SKEW_MS,
   STATE_DELAY_MAX_MS,
   STATE_FIRST_DELAY_MS,
   STATE_INTERVAL_MS,
@@ -128,13 +137,17 @@ function followSchedule(tx: Transaction, catalog: VolumeCatalog, ctx: PlanContex
   }
   const following = nextDue(schedule, ctx.nowMs)
   const next = following === null ? null : timestamp(following)
-  const due = equal(schedule, job.schedule) ? (job.next ?? next) : next
+  const due = equal(schedule, job.schedule) && job.next ? storedDue(schedule, job.next, ctx.nowMs) : next
   const isBlocked = (): boolean =>
     activeRun(job) !== null || isPartlyLoaded(job) || catalog.isMoving(volume) || isRestoreSource(tx, volume)
   const begins = due !== null && millis(due) <= ctx.nowMs && !isBlocked()
   saveJob(tx, { ...job, schedule, next: begins ? next : due, error })
   if (begins) beginBackup(tx, catalog, ctx, { volume, node: null, target: target.id, due })
 }
+
+/** A stored due time, corrected if a leader's clock was ahead. */
+export const storedDue = (schedule: Schedule, next: Timestamp, nowMs: number): Timestamp =>
+  timestamp(correctedDue(schedule, millis(next), nowMs, CLOCK_SKEW_MS))
 
 /** The volume keeps its labels when its service is removed, so the job has to record where they came from. */
 function withService(catalog: VolumeCatalog, volume: string, job: BackupJob): BackupJob {
@@ -157,7 +170,9 @@ function placeRestore(tx: Transaction, catalog: VolumeCatalog, volume: string): 
 /** The swarm's state is due a day after it was last saved, if no volume's backup makes it due before. */
 function scheduleStateBackup(tx: Transaction, ctx: PlanContext, target: BackupTarget): void {
   const job = jobOf(tx, stateJobId(target.id))
-  if (target.isReadOnly || job.next !== null || activeRun(job)) return
+  // A later time comes from a clock that was ahead.
+  const isScheduled = job.next !== null && millis(job.next) <= ctx.nowMs + STATE_INTERVAL_MS
+  if (target.isReadOnly || isScheduled || activeRun(job)) return
   const last = job.runs.at(-1)
   const hasFailed = last?.result === JobResult.RUN_FAILED || Boolean(last?.imageErrors.length)
   const intervalMs = hasFailed ? STATE_RETRY_MS : STATE_INTERVAL_MS

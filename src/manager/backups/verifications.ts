@@ -6,7 +6,7 @@ import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../ob
 import type { ReadView, Transaction } from '../store/index.js'
 import { activeRun, backupId, jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
 import { RUNS_KEPT, STATE_VERIFY_INTERVAL_MS, VERIFY_ATTEMPTS_MAX } from './options.js'
-import { newRun, type PlanContext } from './schedules.js'
+import { newRun, type PlanContext, storedDue } from './schedules.js'
 import { BACKUP_VERIFY } from './verification-policy.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
@@ -96,7 +96,8 @@ export function reconcileVerifications(tx: Transaction, ctx: PlanContext): void 
     }
     const following = nextDue(schedule, ctx.nowMs)
     const next = following === null ? null : timestamp(following)
-    const due = equal(schedule, job.verification?.schedule) ? (job.verification?.next ?? next) : next
+    const stored = equal(schedule, job.verification?.schedule) ? job.verification?.next : null
+    const due = stored ? storedDue(schedule, stored, ctx.nowMs) : next
     // One that is due before the first backup waits for it.
     const begins = due !== null && millis(due) <= ctx.nowMs && job.lastBackup !== null && !activeVerification(job)
     save(tx, job.id, { schedule, next: begins ? next : due })

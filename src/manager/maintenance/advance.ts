@@ -9,7 +9,7 @@ import {
   StepPhase,
 } from '#proto'
 import { isServing } from '../gateway/gateway-nodes.js'
-import { nextDue, parseScheduleText } from '../objects/index.js'
+import { CLOCK_CORRECTION_MS, correctedDue, nextDue, parseScheduleText } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
@@ -111,7 +111,12 @@ function advanceSchedule(draft: MaintenanceDraft, newId: () => string): void {
   const rebootSchedule = view.cluster()?.spec?.rebootSchedule ?? ''
   const { nextRebootMs: dueMs, operation } = draft.state
   const isChanged = rebootSchedule !== draft.state.rebootSchedule
-  if (!isChanged && (dueMs === 0 || nowMs < dueMs)) return
+  if (!isChanged && dueMs === 0) return
+  if (!isChanged && nowMs < dueMs) {
+    const correctedMs = correctedDue(parseScheduleText(rebootSchedule), dueMs, nowMs, CLOCK_CORRECTION_MS)
+    if (correctedMs !== dueMs) draft.state = { ...draft.state, nextRebootMs: correctedMs }
+    return
+  }
   const nextRebootMs = rebootSchedule === '' ? 0 : (nextDue(parseScheduleText(rebootSchedule), nowMs) ?? 0)
   draft.state = { ...draft.state, rebootSchedule, nextRebootMs }
   const isBusy = operation !== null && operation.state <= OperationState.OPERATION_PAUSED

@@ -15,6 +15,9 @@ const LOOKBACK_WINDOWS_MS = [HOUR_MS, DAY_MS, 32 * DAY_MS, 400 * DAY_MS, Number.
  */
 const FORM = /^(@[a-z]+|\S+(\s+\S+){4})$/i
 
+/** As in cron, a clock that is set back by less than this repeats no job, in ms. */
+export const CLOCK_CORRECTION_MS = 3 * HOUR_MS
+
 const badSchedule = (message: string): ShoalError => invalid('badSchedule', message)
 
 /** The last minute, hour, day of month, month and day of week. */
@@ -68,6 +71,16 @@ export function checkSchedule(schedule: Schedule, nowMs: number): void {
 /** The first due time after `afterMs`, in ms of the wall clock; null if there is none any more. */
 export const nextDue = (schedule: Schedule, afterMs: number): number | null =>
   parseCron(schedule).nextRun(new Date(afterMs))?.getTime() ?? null
+
+/**
+ * A stored due time, or an earlier one if the stored one comes from a clock that was ahead. The schedule would otherwise
+ * stop until then. If the clock was ahead by less than `toleranceMs`, the due times that it has passed do not come again.
+ */
+export function correctedDue(schedule: Schedule, storedMs: number, nowMs: number, toleranceMs: number): number {
+  const limitMs = nowMs + toleranceMs
+  if (storedMs <= limitMs || storedMs <= (nextDue(schedule, limitMs) ?? storedMs)) return storedMs
+  return nextDue(schedule, nowMs) ?? storedMs
+}
 
 /** The last due time between `firstMs`, which is a due time itself, and `nowMs`. */
 export function lastDue(schedule: Schedule, firstMs: number, nowMs: number): number {

@@ -1,6 +1,15 @@
 import { JobResult, JobRun, JobStatus, type Node, NodeAvailability, NodeState, Overlap, type ServiceSpec } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { activeRun, lastDue, millis, NANOS_PER_MS, nextDue, timestamp } from '../objects/index.js'
+import {
+  activeRun,
+  CLOCK_CORRECTION_MS,
+  correctedDue,
+  lastDue,
+  millis,
+  NANOS_PER_MS,
+  nextDue,
+  timestamp,
+} from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
 import type { ServiceDraft } from './service-draft.js'
 
@@ -71,7 +80,8 @@ export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan:
   const schedule = spec.schedule!
   const before = service.jobStatus ?? JobStatus.create()
   let status = before
-  const nextMs = millis(status.next)
+  const nextMs = correctedDue(schedule, millis(status.next), nowMs, CLOCK_CORRECTION_MS)
+  if (nextMs !== millis(status.next)) status = { ...status, next: timestamp(nextMs) }
   const isDue = status.next !== null && nextMs <= nowMs
   const isReplaced = isDue && schedule.overlap === Overlap.OVERLAP_REPLACE
   if (activeRun(status) !== null && !isReplaced) {

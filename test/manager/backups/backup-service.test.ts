@@ -40,6 +40,21 @@ test("at the scheduled time the volume's node backs it up, and then the leader s
   t.is(c.runs().length, 1)
 })
 
+test("backups and verifications go on when the leader's clock has been ahead", async (t) => {
+  const c = await Cluster.create(t)
+  await c.addTarget()
+  await c.deploy({ ...HOURLY, 'shoal.backup.verify': '@hourly' })
+  c.clock.offsetMs = 30 * 24 * 60 * MINUTE
+  await c.wait(3 * MINUTE)
+  c.clock.offsetMs = 0
+  await c.wait(2 * MINUTE)
+  const { jobs } = await c.backups.status()
+  const dues = jobs.flatMap((job) => [job.next, job.verification?.next ?? []].flat())
+  t.deepEqual(dues.map((due) => Math.ceil((due!.seconds - c.clock.now() / 1000) / 3600)).sort(), [1, 1, 24])
+  await c.wait(30 * MINUTE)
+  t.is(c.runs().length, 2)
+})
+
 test('a schedule without a target is a problem until one is added', async (t) => {
   const c = await Cluster.create(t)
   await c.deploy(HOURLY)

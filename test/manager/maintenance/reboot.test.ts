@@ -242,6 +242,15 @@ test('the schedule reboots the nodes that require it, at its time and not hours 
   t.is((await c.api.status()).nextRebootMs, 0)
 })
 
+test("the next reboot is on time when the leader's clock has been ahead", async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  c.clock.offsetMs = 30 * DAY_MS
+  await setSchedule(c, '0 4 * * *')
+  c.clock.offsetMs = 0
+  await c.changeLeader()
+  t.is(new Date((await c.api.status()).nextRebootMs).toISOString(), '2023-11-15T04:00:00.000Z')
+})
+
 test('a schedule needs managers that keep it', async (t) => {
   const c = await MaintenanceCluster.of('m1', 'm2')
   await c.makeOld('m2')

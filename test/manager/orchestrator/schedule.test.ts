@@ -45,6 +45,19 @@ test('a job with a schedule runs when it is due and not when it is made, and onc
   await c.stop()
 })
 
+test('a clock that is set back a little repeats no run, and after a large correction the schedule goes on', async (t) => {
+  const { c, runs } = await scheduled(MINUTE)
+  await c.clock.advance(5 * MINUTE)
+  c.clock.offsetMs = -10 * MINUTE
+  await c.changeLeader()
+  await c.clock.advance(15 * MINUTE)
+  t.deepEqual(runs(), ['22:15 COMPLETE'])
+  c.clock.offsetMs = -48 * HOUR
+  await c.clock.advance(2 * HOUR)
+  t.deepEqual(runs(), ['22:15 COMPLETE', '00:15 COMPLETE'])
+  await c.stop()
+})
+
 test('a run that fails for good is recorded; the next one comes all the same', async (t) => {
   const { c, runs } = await scheduled(MINUTE, {}, TaskState.TASK_FAILED)
   await c.clock.advance(2 * HOUR)

@@ -9,6 +9,8 @@ interface Entry {
 
 /** Time that moves only when told to. Everything awaited in between has run before the next timer is called. */
 export class FakeClock implements Clock {
+  /** How far the wall clock is ahead of the monotonic one. */
+  offsetMs = 0
   #nowMs: number
   #order = 0
   readonly #entries = new Set<Entry>()
@@ -18,7 +20,7 @@ export class FakeClock implements Clock {
   }
 
   now(): number {
-    return this.#nowMs
+    return this.#nowMs + this.offsetMs
   }
 
   monotonic(): number {
