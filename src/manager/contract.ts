@@ -137,6 +137,8 @@ export interface ManagerModules {
   readonly accept?: Accept
   /** Where the managers of one process, one after another, keep the alerts that they have sent without a commit. */
   readonly announcedAlerts?: Map<string, Alert>
+  /** The listener is called when this node has been demoted. This manager has stopped by then, maybe long before. */
+  readonly onDemoted?: (listener: () => void) => void
 }
 
 /** The request to a secret driver plugin. The field names are those of the plugin API. */

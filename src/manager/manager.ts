@@ -543,6 +543,7 @@ class SwarmManager implements Manager {
       dir: this.options.dir,
       announcedAlerts: this.modules.announcedAlerts,
     })
+    this.modules.onDemoted?.(() => monitoring.resolveOwnAlerts())
     store.connect(monitoring.commits)
     this.#components = {
       raft,

@@ -105,6 +105,12 @@ export class MonitoringComponents implements Monitoring {
     await this.#quorumAlert.load()
   }
 
+  /** Sends the end of the alerts that only this manager knows of, in the background. Call it after `stop`. */
+  resolveOwnAlerts(): void {
+    const { clock, logger } = this.modules
+    void this.#quorumAlert.resolveAll(new Sender({ clock, logger }))
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true
     for (const stop of this.#stops.splice(0)) stop()

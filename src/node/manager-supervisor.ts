@@ -69,6 +69,8 @@ export class ManagerSupervisor {
   /** Ends the wait for space; null while no space is waited for. */
   #waiting: AbortController | null = null
   #failure = ''
+  /** Of the last manager, which may have stopped. */
+  #onDemoted: (() => void) | null = null
 
   constructor(
     private readonly options: ManagerSupervisorOptions,
@@ -112,9 +114,12 @@ export class ManagerSupervisor {
   async #start(bootstrap: ManagerOptions['bootstrap'], unlockKey: Uint8Array | null): Promise<void> {
     const { identity, listenAddress, advertiseAddress } = this.deps.place()
     const { clock, rng, logger, sealNodeKey, secretDriver } = this.deps
+    const onDemoted = (listener: () => void): void => {
+      this.#onDemoted = listener
+    }
     const manager = this.deps.createManager(
       { ...this.options, identity, listenAddress, advertiseAddress, bootstrap, unlockKey },
-      { clock, rng, logger: logger.child({ component: 'manager' }), sealNodeKey, secretDriver },
+      { clock, rng, logger: logger.child({ component: 'manager' }), sealNodeKey, secretDriver, onDemoted },
     )
     manager.onRemoved(() => {
       logger.warn('this manager was removed from the raft cluster')
@@ -226,8 +231,10 @@ export class ManagerSupervisor {
   }
 
   /** Stops the manager for good, and removes its log and keys. */
-  async remove(): Promise<void> {
+  async remove({ isDemoted = false } = {}): Promise<void> {
     await this.stop()
+    if (isDemoted) this.#onDemoted?.()
+    this.#onDemoted = null
     await forgetRaftState(join(this.options.dir, 'raft'))
   }
 

@@ -72,7 +72,7 @@ export class RoleManager {
   async removeManager(): Promise<void> {
     const { node, supervisor, certificate } = this.deps
     await node.store.sealWith(null)
-    await supervisor.remove()
+    await supervisor.remove({ isDemoted: true })
     if (node.identity?.role === 'manager') void certificate.renewSoon()
   }
 }

@@ -10,12 +10,14 @@ import { type ActiveProblem, type ClusterStatus, COMMITS_FAILING, problemKey, QU
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
 import type { Notification } from './message.js'
-import { FIRING_DELAY_MS, RESOLVE_DELAY_MS } from './options.js'
+import { FIRING_DELAY_MS, RESOLVE_DELAY_MS, RETRY_MAX_MS } from './options.js'
 import type { Channel, Sender } from './sender.js'
 import { alertOf, alertState } from './state.js'
 
 const FILE = 'quorum-alert.json'
 const MANAGER_STOPPED = 'manager_stopped'
+/** How often a demoted manager tries to send the end of an alert. */
+const FINAL_ATTEMPTS_MAX = 60
 
 /** The kinds of problems that are announced here, with their channels. */
 const CHANNELS: Readonly<Record<string, Channel>> = {
@@ -100,6 +102,34 @@ export class QuorumAlert {
       sinceMs: clock.now(),
       observedMs: clock.monotonic(),
     })
+  }
+
+  /**
+   * For a manager that was demoted, and evaluates no problems any more. The demotion was committed, so those that it has
+   * announced are over. Never rejects.
+   */
+  async resolveAll(sender: Pick<Sender, 'send'>): Promise<void> {
+    const { origin, clock, logger } = this.modules
+    const [delivery, resolvedAt] = [new Delivery(sender), timestamp(clock.now())]
+    const pending = this.#receivers().flatMap((receiver) =>
+      Object.keys(CHANNELS).flatMap((kind) => {
+        const alert = this.#announced.get(entryKey(receiver, kind))
+        return alert ? { receiver, alert } : []
+      }),
+    )
+    if (pending.length === 0) return
+    this.#announced.clear()
+    const resolve = async ({ receiver, alert }: (typeof pending)[number]): Promise<void> => {
+      for (let attempt = 1; ; attempt++)
+        try {
+          return void (await delivery.send(receiver, { ...origin(), events: [{ alert, resolvedAt }], dropped: 0 }))
+        } catch (e) {
+          if (attempt === FINAL_ATTEMPTS_MAX)
+            return logger.warn('failed to resolve alert', { receiver: receiver.name, error: String(e) })
+          await clock.sleep(RETRY_MAX_MS)
+        }
+    }
+    await Promise.all([this.#writes.run(() => this.#save()), ...pending.map(resolve)])
   }
 
   /** One manager reports: the leader or, of the managers that reach each other, the one with the lowest Raft id. */

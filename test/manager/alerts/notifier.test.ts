@@ -79,7 +79,7 @@ class Alerting {
     const { store, clock } = this.c
     const raft = new FakeRaft(raftId)
     const monitor = startMonitor(this.c, raft)
-    const sender = new Sender({ clock, logger: nullLogger, transport: this.#transport })
+    const sender = new Sender({ clock, logger: nullLogger, transport: this.transport })
     const origin = () => ({ clusterId: 'cluster', manager: `n${raftId}` })
     const shared = { store, clock, logger: nullLogger, sender, origin }
     const notifier = new AlertNotifier({
@@ -101,7 +101,7 @@ class Alerting {
     this.managers[raftId - 1] = { raft, sender, quorum, stop }
   }
 
-  readonly #transport: Transport = async ({ url, body }, signal) => {
+  readonly transport: Transport = async ({ url, body }, signal) => {
     this.attempts++
     const fault = this.faults.get(url)
     if (fault === 'fail') throw new Error('HTTP status 500')
@@ -238,6 +238,22 @@ test('of the managers without a quorum one reports it, and its end even after a 
   await a.c.clock.advance(60_000)
   t.deepEqual(a.received.ops, [['firing quorum_lost'], ['resolved quorum_lost']])
   await until('the file is removed', async () => files().length === 0)
+})
+
+test('a manager that is demoted resolves the alerts that it has sent on its own, when the receiver answers', async (t) => {
+  const a = await Alerting.start(t, 'ops')
+  const { raft, quorum, stop } = a.managers[2]!
+  raft.set(0, [3])
+  await a.c.clock.advance(60_000)
+  await stop()
+  a.faults.set('ops', 'fail')
+  const resolved = quorum.resolveAll(new Sender({ clock: a.c.clock, logger: nullLogger, transport: a.transport }))
+  await a.c.clock.advance(90_000)
+  a.faults.clear()
+  await a.c.clock.advance(60_000)
+  await resolved
+  t.deepEqual(a.received.ops, [['firing quorum_lost'], ['resolved quorum_lost']])
+  t.deepEqual(readdirSync(join(a.dir, '3')), [])
 })
 
 test('the state stays within a Raft entry however many problems there are, and drops are counted', async (t) => {
