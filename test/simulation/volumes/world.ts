@@ -16,6 +16,7 @@ import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { cancelMove } from '../../../src/manager/volumes/commands.js'
 import { MS, TestCluster } from '../../manager/support/cluster.js'
 import type { Directories } from './disk.js'
+import { FalseReporter } from './false-reporter.js'
 import { SimulatedHost } from './host.js'
 import { SimulatedNetwork } from './network.js'
 
@@ -30,6 +31,7 @@ export class World {
   readonly directories: Directories = new Map()
   readonly network = new SimulatedNetwork(this)
   readonly hosts: SimulatedHost[] = []
+  readonly falseReporter = new FalseReporter(this)
   readonly violations = new Set<string>()
   /** The highest acknowledged number, by volume. */
   readonly acknowledged = new Map<string, number>()
@@ -43,6 +45,13 @@ export class World {
       for (const { kind, old, object } of events)
         if (kind === 'volume' && old?.move && !object.move)
           this.moves[object.lastMove?.error ? 'failed' : 'succeeded']++
+      if (
+        this.store
+          .view()
+          .list('volume')
+          .some((volume) => volume.home === FalseReporter.ID)
+      )
+        this.violations.add('false reports have made a node the home of a volume')
     })
   }
 
@@ -86,6 +95,7 @@ export class World {
       await cluster.addNode(id, { features: [...FEATURES] })
       this.hosts.push(new SimulatedHost(id, this))
     }
+    await this.falseReporter.join()
     cluster.start()
     clock.every(250, () => this.write())
     for (const name of ['db', 'kv'] as const) await this.#create(name)
@@ -167,6 +177,10 @@ export class World {
       () => [host.cutOff(), later(() => Object.assign(host, { isCutOff: false }))],
       () => host.exit(this.pick([...host.containers.keys()])),
       () => cluster.log.late++,
+      // The leader cannot write: it refuses changes as with a full disk, or its disk stalls.
+      () => [Object.assign(cluster.log, { refuse: true }), later(() => Object.assign(cluster.log, { refuse: false }))],
+      () => [cluster.log.hold(), later(() => cluster.log.release())],
+      () => [this.falseReporter.report(), later(() => this.falseReporter.retract())],
       () => {
         if (this.#isChangingLeader) return
         this.#isChangingLeader = true
@@ -184,6 +198,7 @@ export class World {
     const { cluster, clock, store } = this
     await clock.advance(25_000)
     cluster.log.late = 0
+    this.falseReporter.retract()
     for (const { id } of this.hosts) await cluster.setNode(id, { availability: NodeAvailability.ACTIVE })
     for (const name of ['db', 'kv'] as const)
       if (store.view().byName('service', name) === null) await this.#create(name)
