@@ -3,11 +3,12 @@
 // cut off (also one way), run out of disk, and have their wall clocks jump. Each fault is seen to have its effect before it
 // ends. At the end the history is checked: no acknowledged write lost, no stale read.
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { intBetween, seededRng } from '../../src/common/index.js'
+import { enableClockJumps, setClock } from './clock-jump.js'
 import { checkHistory, type Operation } from './history.js'
 import { call, clock, type Lab, type LabHost, lab, nodes, ok, swarm, until } from './support.js'
 
@@ -118,15 +119,6 @@ async function fillDisk(h: LabHost): Promise<boolean> {
   } finally {
     rmSync(file, { force: true })
   }
-}
-
-/** Wall clocks of daemons jump by what is written here (native/clock-jump.c). */
-const clockFile = (h: LabHost): string => join(dirname(h.socket), 'clock')
-function setClock(h: LabHost, offsetMs: number): void {
-  const ns = Buffer.alloc(8)
-  ns.writeBigInt64LE(BigInt(Math.round(offsetMs)) * 1_000_000n)
-  // In place: daemons have it mapped, and would be ended by a page that is cut off.
-  writeFileSync(clockFile(h), ns, { flag: existsSync(clockFile(h)) ? 'r+' : 'w' })
 }
 
 /** How far the daemon's wall clock is from ours. */
@@ -240,8 +232,6 @@ async function fault(l: Lab, managers: readonly LabHost[], full: LabHost): Promi
   }
 }
 
-const preload = join(mkdtempSync(join(tmpdir(), 'chaos-')), 'clock-jump.so')
-execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', preload, 'test/integration/native/clock-jump.c'])
 const l = await lab('rchaos', '10.92.80', 5, 0)
 let failed = true
 try {
@@ -249,8 +239,7 @@ try {
   const full = managers[4]!
   say(`five managers, ${minutes} minutes, seed ${seed}`)
   // From here on daemons start with a clock that can be moved; the first has to be started again for it.
-  for (const h of managers) setClock(h, 0)
-  process.env['LD_PRELOAD'] = preload
+  enableClockJumps(l)
   for (const h of managers) {
     await l.killDaemon(h)
     await l.startDaemon(h)
@@ -310,6 +299,5 @@ try {
   failed = idle.length > 0 || lost.length + stale.length + torn.length > 0 || writes('acknowledged') === 0
 } finally {
   await l.down()
-  rmSync(dirname(preload), { recursive: true })
 }
 process.exit(failed ? 1 : 0)

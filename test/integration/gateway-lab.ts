@@ -7,6 +7,7 @@ import { netnsPath } from '../../src/lab/kernel.js'
 import { type Result, run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
 import type { LoadReport } from './gateway-programs.js'
+import type { Teardowns } from './monitoring.js'
 import { call, type Lab, type LabHost, lab, swarm, until, webImage } from './support.js'
 import { shoal } from './updates.js'
 
@@ -59,9 +60,21 @@ export class GatewayLab {
     }
   }
 
+  /** Starts only the CA and its DNS server, on a lab that the caller takes down. */
+  static async on(l: Lab, t: Teardowns): Promise<GatewayLab> {
+    const g = new GatewayLab(l)
+    t.teardown(() => g.#killPrograms())
+    await g.#startCa()
+    return g
+  }
+
   async down(): Promise<void> {
-    for (const { child } of this.#programs) child.kill('SIGKILL')
+    this.#killPrograms()
     await this.lab.down()
+  }
+
+  #killPrograms(): void {
+    for (const { child } of this.#programs) child.kill('SIGKILL')
   }
 
   async startDaemon(host: LabHost): Promise<void> {

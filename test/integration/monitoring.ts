@@ -12,8 +12,9 @@ export interface Teardowns {
 }
 
 const WEBHOOK = `require('node:http').createServer(async (request, response) => {
-  const body = await require('node:stream/consumers').text(request)
-  console.log(JSON.stringify({ path: request.url, body }))
+  const body = await require('node:stream/consumers').text(request).catch(() => null)
+  if (body === null) return
+  console.log(JSON.stringify({ path: request.url, body, atMs: Date.now() }))
   if (request.url !== '/hang') response.end()
 }).listen(8080, () => console.log('{}'))`
 
@@ -33,21 +34,26 @@ export function background(t: Teardowns, command: readonly string[], env = proce
 export const atSwitch = (t: Teardowns, l: Lab, ...command: string[]): (() => string) =>
   background(t, ['nsenter', `--net=${netnsPath(l.plan.switchNetns)}`, ...command])
 
+export interface Webhook {
+  readonly url: string
+  requests(path: string): { readonly body: string; readonly atMs: number }[]
+  bodies(path: string): string[]
+}
+
 /** A server that accepts every request but those to /hang. */
-export async function startWebhook(
-  t: Teardowns,
-  l: Lab,
-): Promise<{ readonly url: string; bodies(path: string): string[] }> {
+export async function startWebhook(t: Teardowns, l: Lab): Promise<Webhook> {
   const output = atSwitch(t, l, process.execPath, '-e', WEBHOOK)
   await until('the webhook listens', 60, async () => output() !== '')
-  const requests = (): { path?: string; body: string }[] =>
+  const requests: Webhook['requests'] = (path) =>
     output()
       .split('\n')
       .slice(0, -1)
       .map((line) => JSON.parse(line))
+      .filter((request) => request.path === path)
   return {
     url: `http://${l.plan.subnet}.254:8080`,
-    bodies: (path) => requests().flatMap((r) => (r.path === path ? r.body : [])),
+    requests,
+    bodies: (path) => requests(path).map(({ body }) => body),
   }
 }
 

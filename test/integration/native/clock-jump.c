@@ -1,5 +1,5 @@
 /*
- * LD_PRELOAD for the chaos soak: the wall clock of a daemon is off by the nanoseconds in the file `clock` beside its pid
+ * LD_PRELOAD for soaks: the wall clock of a daemon is off by the nanoseconds in the file `clock` beside its pid
  * file (--pidfile PATH on the command line), an int64 in host order that may change at any time. Monotonic clocks stay.
  */
 #define _GNU_SOURCE

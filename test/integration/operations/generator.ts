@@ -1,0 +1,95 @@
+// Draws what happens in a run. Pure: the same seed gives the same steps, though not the same timing in the cluster.
+import { intBetween, type Rng, seededRng } from '../../../src/common/index.js'
+
+export const ACTIONS = [
+  'deploy',
+  'bad deploy',
+  'rollback',
+  'scale',
+  'drain',
+  'rebalance',
+  'move',
+  'backup',
+  'restore',
+  'cancel',
+  'prune',
+  'prune copies',
+  'update secret',
+  'update certificate',
+  'renew certificate',
+  'change users',
+  'swap roles',
+  'replace host',
+  'restart daemon',
+] as const
+export type ActionName = (typeof ACTIONS)[number]
+
+export const FAULTS = [
+  'power-off',
+  'daemon crash',
+  'freeze',
+  'isolation',
+  'partition',
+  'one-way partition',
+  'packet loss',
+  'full disk',
+  'full target',
+  'clock jump',
+  'dead registry',
+  'dead CA',
+  'dead receiver',
+  'killed command',
+] as const
+export type FaultName = (typeof FAULTS)[number]
+
+/** The host that a step is about: the leader, the one that runs the task of a volume, or any. */
+export type Victim = 'leader' | 'db' | 'files' | 'any'
+
+export interface Step {
+  readonly name: ActionName | FaultName
+  /** From the start of its round. */
+  readonly atS: number
+  /** How long a fault lasts. */
+  readonly durationS: number
+  readonly victim: Victim
+  /** For its other choices, so that these do not depend on the order in which steps run. */
+  readonly seed: number
+}
+
+/** Steps begin in this part of a round. Then the faults end, and the cluster is checked. */
+export const ROUND_S = 150
+/** The faults that cause most outages are drawn more often. */
+const FREQUENT_FAULTS = ['power-off', 'power-off', 'daemon crash', 'isolation', 'full disk', 'killed command'] as const
+
+export const pick = <T>(rng: Rng, all: readonly T[]): T => all[intBetween(rng, 0, all.length - 1)]!
+
+export function shuffled<T>(rng: Rng, all: readonly T[]): T[] {
+  const rest = [...all]
+  return all.map(() => rest.splice(intBetween(rng, 0, rest.length - 1), 1)[0]!)
+}
+
+/** The steps of each round, by their time. Actions and faults are drawn independently, so they overlap in any way. */
+export function* rounds(seed: number): Generator<Step[], never> {
+  const rng = seededRng(seed)
+  const actions = endlessly(rng, ACTIONS)
+  const faults = endlessly(rng, [...FAULTS, ...FREQUENT_FAULTS])
+  const draw = (names: Iterator<Step['name'], never>, gapMaxS: number): Step[] => {
+    const steps: Step[] = []
+    for (let atS = intBetween(rng, 0, 10); atS < ROUND_S; atS += intBetween(rng, 1, gapMaxS))
+      steps.push({
+        name: names.next().value,
+        atS,
+        // Shorter than a node takes to be down, longer than that, or long enough for an outage that needs an alert.
+        durationS: pick(rng, [intBetween(rng, 1, 8), intBetween(rng, 10, 35), intBetween(rng, 65, 90)]),
+        victim: pick(rng, ['leader', 'leader', 'db', 'files', 'any', 'any']),
+        seed: intBetween(rng, 0, 2 ** 31 - 1),
+      })
+    return steps
+  }
+  for (;;) yield [...draw(actions, 24), ...draw(faults, 45)].sort((a, b) => a.atS - b.atS)
+}
+
+/** Every item comes once before any comes again. */
+function* endlessly<T>(rng: Rng, all: readonly T[]): Generator<T, never> {
+  for (;;) yield* shuffled(rng, all)
+}
