@@ -153,7 +153,8 @@ export function startRestore(
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)
 
   const target = sourceTarget(tx, volume, request.target).id
-  const run = newRun(ctx, node, { target, snapshot, restore: RestoreSource.create({ volume }) })
+  const restore = RestoreSource.create({ volume, needsHome: !request.force && current.length > 0 })
+  const run = newRun(ctx, node, { target, snapshot, restore })
   if (!request.dryRun) {
     const waiting = activeRun(jobOf(tx, jobId))
     if (waiting) endRun(tx, jobId, waiting.id, { error: 'replaced by another restore' }, ctx.nowMs)

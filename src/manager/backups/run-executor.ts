@@ -260,7 +260,8 @@ export class RunExecutor {
       // The task's volumes may have been moved since the restore began.
       if (node && !stored?.move && stored?.copyId !== copyId)
         checkRestorePlacement(tx, new VolumeCatalog(tx), name, node)
-      if (stored?.copyId !== copyId) switchToStagedCopy(tx, { name, labels, nodeId, copyId }, newObjectId)
+      const { needsHome } = this.run.restore!
+      if (stored?.copyId !== copyId) switchToStagedCopy(tx, { name, labels, nodeId, copyId, needsHome }, newObjectId)
       // From the switch on, the volume is empty until the command has run.
       if (isLoaded) updateRun(tx, this.jobId, copyId, { restore: { ...this.run.restore!, isEmptied: true } })
     })

@@ -52,4 +52,6 @@ export interface StagedCopyReference {
   readonly nodeId: string
   /** Also becomes the id of the move, and so of `Volume.lastMove`. */
   readonly copyId: string
+  /** The switch fails if the volume's home goes down before its tasks have stopped. */
+  readonly needsHome?: boolean
 }

@@ -166,7 +166,7 @@ export function replaceTask(tx: Transaction, { id }: Task): void {
  * @throws conflict `volumeMoving`, `nodeDown`, `nodeTooOld`, `volumeWithoutHome`; notFound `nodeNotFound`
  */
 export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference, newId: () => string): void {
-  const { name, copyId, nodeId } = staged
+  const { name, copyId, nodeId, needsHome = false } = staged
   const node = tx.get('node', nodeId)
   if (node === null) throw notFound('nodeNotFound', `node ${nodeId} not found`)
   const known = findVolume(tx, name)
@@ -177,7 +177,7 @@ export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference,
   else requireNoMove(tx, known)
   requireNoExternalVolume(index, name, node)
   const phase = MovePhase.MOVE_SWITCHING
-  const move = VolumeMove.create({ id: copyId, copyId, target: nodeId, phase, isStaged: true, attempt: 1 })
+  const move = VolumeMove.create({ id: copyId, copyId, target: nodeId, phase, isStaged: true, needsHome, attempt: 1 })
   saveVolume(tx, { ...(known ?? newVolume(newId(), name, staged.labels)), move })
 }
 

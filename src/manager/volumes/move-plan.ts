@@ -33,6 +33,9 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
 
   if (target === null) return fail('the target was removed from the swarm')
   if (isLostNode(target)) return fail(`node ${hostnameOf(target)} went down`)
+  const { home, homeHostname } = volumes[0]!
+  if (move.needsHome && home !== '' && isLostNode(index.view.get('node', home)))
+    return fail(`node ${homeHostname} went down, and may still take writes: use --force to restore elsewhere`)
   const users = volumes.flatMap((volume) => index.users(volume))
   const stopUsers = users
     .filter(
@@ -54,7 +57,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
       ),
     ]
   }
-  if (!move.isStaged && isLostNode(source)) return fail(`node ${volumes[0]!.homeHostname} went down`)
+  if (!move.isStaged && isLostNode(source)) return fail(`node ${homeHostname} went down`)
 
   const failures = [source, target].flatMap((node) =>
     volumes.flatMap((volume) => {

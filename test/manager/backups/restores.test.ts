@@ -105,6 +105,17 @@ test('after the loss of a node, the first restore names the volume that is missi
   t.like(await c.restore({ volume: 'files', force: true }), { runs: [{ run: { nodeId: 'w2' } }], warnings: [] })
 })
 
+for (const force of [false, true])
+  test(`a restore on another node ${force ? 'that is forced goes on' : 'fails'} if the home goes down meanwhile`, async (t) => {
+    const c = await setUp(t, {})
+    await c.restore({ node: 'm1', force })
+    await c.setDown('w1')
+    await c.report('m1', [{ name: 'db', id: c.runs()[0]!.id, state: CopyState.COPY_STAGED }])
+    await reconcileVolumes(c)
+    t.like(volumeOf(c), { home: force ? 'm1' : 'w1', move: null })
+    t.regex(c.runs()[0]!.error, force ? /^$/ : /node w1 went down, and may still take writes: use --force/)
+  })
+
 for (const [mode, labels] of Object.entries({ pause: HOURLY, command: DUMPED }))
   test(`${mode}: a restore that is cancelled before the switch leaves the data, and its backups go on`, async (t) => {
     const c = await setUp(t, labels)
