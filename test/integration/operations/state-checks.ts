@@ -47,12 +47,13 @@ export function releaseDifferences(
   })
 }
 
-/** The containers that belong to no task, or run although their task has ended. */
+/** The containers that belong to no task or gateway, or run although their task has ended. */
 export function leakedContainers({ hosts, tasks }: Pick<ClusterState, 'hosts' | 'tasks'>): string[] {
   return hosts.flatMap((host) =>
     host.containers.flatMap(({ Id, State, Labels }) => {
       const task = tasks.find((t) => t.ID === Labels[TASK_LABEL] && t.NodeID === host.nodeId)
       const what = `${host.name}: container ${Id.slice(0, 12)} is ${State}`
+      if ('shoal.gateway' in Labels && State === 'running') return []
       if (!task) return [`${what}, and has no task`]
       return hasEnded(task) && ['running', 'paused'].includes(State) ? [`${what}, but its task has ended`] : []
     }),
