@@ -86,8 +86,10 @@ async function rowsIn(dataDir: string): Promise<string[]> {
   await rm(join(dataDir, 'postmaster.pid'), { force: true })
   const args = ['--single', '-D', dataDir, '-c', 'fsync=off', '-c', 'shared_buffers=8MB', 'postgres']
   const input = `copy (select id, md5(body) from orders) to '${file}' (delimiter ' ')\n`
-  const { stderr } = await run(join(postgresBin(), 'postgres'), args, { uid: NOBODY, gid: NOBODY, cwd: '/', input })
-  if (!existsSync(file) || /ERROR|FATAL|PANIC/.test(stderr)) throw new Error(stderr.trim().slice(-500))
+  const options = { uid: NOBODY, gid: NOBODY, cwd: '/', env: {}, input }
+  const { stderr } = await run(join(postgresBin(), 'postgres'), args, options)
+  const error = /(ERROR|FATAL|PANIC).*/.exec(stderr)?.[0]
+  if (error || !existsSync(file)) throw new Error(error ?? stderr.trim())
   return readFileSync(file, 'utf8').split('\n')
 }
 

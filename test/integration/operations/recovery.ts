@@ -9,7 +9,7 @@ import type { ClusterState, ContainerJson, HostState, ProblemJson, VolumeJson } 
 import { type Check, type Violation, VOLUMES } from './observations.js'
 import type { Site } from './site.js'
 import { DOMAINS, inStack, STACK } from './stack.js'
-import { differences, leakedContainers, leakedTraces } from './state-checks.js'
+import { comparableTraces, differences, leakedContainers, leakedTraces } from './state-checks.js'
 import type { RunModules } from './step-context.js'
 
 const CONVERGENCE_MS = 120_000
@@ -53,13 +53,14 @@ export async function verifyBackups({ auditor, operator }: RunModules): Promise<
 }
 
 export async function takeBaseline(site: Site, manager: LabHost): Promise<Baseline> {
-  const processes = (host: LabHost): string[] => processesIn(`${host.cgroup}/daemon`).flatMap(programOf)
-  return [
-    ...site.lab.plan.hosts.flatMap((host) =>
-      [...traces(host), ...processes(host)].map((line) => `${host.name}: ${line}`),
-    ),
-    `ingress has ${await usedAddresses(manager, 'ingress')} addresses in use`,
-  ]
+  const lines = [`ingress has ${await usedAddresses(manager, 'ingress')} addresses in use`]
+  for (const host of site.lab.plan.hosts) {
+    const networks = await get<{ Name: string; IPAM: { Config: { Subnet: string }[] } }[]>(host, '/networks')
+    const subnet = networks.find(({ Name }) => Name === 'docker_gwbridge')?.IPAM.Config[0]?.Subnet
+    const all = [...traces(host), ...processesIn(`${host.cgroup}/daemon`).flatMap(programOf)]
+    lines.push(...comparableTraces(all, subnet).map((line) => `${host.name}: ${line}`))
+  }
+  return lines
 }
 
 /** Removes the application and the gateway. Then the hosts may have nothing that they did not have before. */

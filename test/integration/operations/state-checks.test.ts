@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { ClusterState, Declared, TaskJson } from './cluster-state.js'
 import { VOLUMES } from './observations.js'
-import { differences, leakedContainers, leakedTraces } from './state-checks.js'
+import { comparableTraces, differences, leakedContainers, leakedTraces } from './state-checks.js'
 
 const DECLARED: Declared = {
   release: { version: 2, revision: 3, replicas: 1 },
@@ -106,4 +106,9 @@ test('a container without a task, or that outlives its task, has leaked, and so 
   const [known, gone] = ['a', 'b'].map((digit) => digit.repeat(64)) as [string, string]
   const traces = [`cgroup /docker/${known}`, `mount /run/containers/${gone}/shm`, 'link eth0']
   t.deepEqual(leakedTraces(traces, [known]), [traces[1]])
+})
+
+test("a set's elements are compared one by one, without those that expire or belong to the bridge", (t) => {
+  const traces = ['rule elements = { 10.0.0.2, 10.1.0.0/22,', 'rule 10.0.0.3 }', 'rule 10.0.0.4 timeout 5m }', 'link veth1']
+  t.deepEqual(comparableTraces(traces, '10.1.0.0/22'), ['10.0.0.2', '10.0.0.3', 'link veth1'])
 })

@@ -5,6 +5,7 @@ import { BACKUP_INTERVAL_MINUTES, inStack } from './stack.js'
 
 const TASK_LABEL = 'com.docker.swarm.task.id'
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']
+const PERMANENT_TRACES = / timeout \d|shoal-resolver|^chain outf |^type filter hook output |shoal_gwbridge/
 /** Requests are sent every 2 s. */
 const REQUEST_AGE_MAX_MS = 10_000
 
@@ -67,6 +68,15 @@ export function leakedTraces(traces: readonly string[], containerIds: readonly s
     return id !== undefined && !containerIds.includes(id)
   })
 }
+
+/**
+ * A host's traces with a line for each element of a set. Left out are elements that expire, and what the daemon creates
+ * for its first task and keeps: the resolver, the chain for resets, and the bridge for outgoing traffic with its subnet.
+ */
+export const comparableTraces = (traces: readonly string[], bridgeSubnet: string | undefined): string[] =>
+  traces
+    .flatMap((line) => (line.startsWith('rule ') ? line.replace(/^rule (elements = \{ )?|,$| \}$/g, '').split(', ') : line))
+    .filter((line) => !PERMANENT_TRACES.test(line) && !(bridgeSubnet && line.includes(bridgeSubnet)))
 
 function nodeDifferences({ roles }: Declared, { hosts, nodes }: ClusterState): string[] {
   const surplus = nodes.filter((node) => !hosts.some((host) => host.nodeId === node.ID))
