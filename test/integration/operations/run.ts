@@ -41,9 +41,10 @@ export class Run {
   }
 
   async #runRounds(): Promise<Violation[]> {
-    const { rounds, baseline, stopLoad, print } = this.options
+    const { rounds, baseline, onlyCheck, stopLoad, print } = this.options
     const { operator, timeline, observations } = this.modules
-    const first = await checkRecovery(this.modules)
+    // A planted bug may keep the cluster from converging, before the steps that show its own violation.
+    const first = onlyCheck ? [] : await checkRecovery(this.modules)
     if (first.length > 0) return first
     await operator.repeat(['backup', 'run'])
     let number = 0

@@ -109,6 +109,11 @@ test('a container without a task, or that outlives its task, has leaked, and so 
 })
 
 test("a set's elements are compared one by one, without those that expire or belong to the bridge", (t) => {
-  const traces = ['rule elements = { 10.0.0.2, 10.1.0.0/22,', 'rule 10.0.0.3 }', 'rule 10.0.0.4 timeout 5m }', 'link veth1']
+  const traces = [
+    'rule elements = { 10.0.0.2, 10.1.0.0/22,',
+    'rule 10.0.0.3 }',
+    'rule 10.0.0.4 timeout 5m }',
+    'link veth1',
+  ]
   t.deepEqual(comparableTraces(traces, '10.1.0.0/22'), ['10.0.0.2', '10.0.0.3', 'link veth1'])
 })

@@ -75,7 +75,9 @@ export function leakedTraces(traces: readonly string[], containerIds: readonly s
  */
 export const comparableTraces = (traces: readonly string[], bridgeSubnet: string | undefined): string[] =>
   traces
-    .flatMap((line) => (line.startsWith('rule ') ? line.replace(/^rule (elements = \{ )?|,$| \}$/g, '').split(', ') : line))
+    .flatMap((line) =>
+      line.startsWith('rule ') ? line.replace(/^rule (elements = \{ )?|,$| \}$/g, '').split(', ') : line,
+    )
     .filter((line) => !PERMANENT_TRACES.test(line) && !(bridgeSubnet && line.includes(bridgeSubnet)))
 
 function nodeDifferences({ roles }: Declared, { hosts, nodes }: ClusterState): string[] {
