@@ -87,16 +87,24 @@ export class AllocationState {
       // After a leader change, recently released ids are not reused at once either.
       if (vni >= this.#nextVni) this.#nextVni = vni >= VNI_MAX ? VNI_MIN : vni + 1
     }
+    const pools = configs.map((c) => new AddressPool(c))
+    for (const old of known?.pools ?? []) for (const pool of pools) pool.seek(old.next, 0)
     this.#networks.set(network.id, {
       name: nameOf(network),
       isIngress: network.spec?.ingress ?? false,
-      pools: configs.map((c) => new AddressPool(c)),
+      pools,
       subnets: configs.map((c) => c.subnet),
       vnis: network.vnis,
     })
     if (!known) return
     for (const [owner, held] of this.#addresses)
       for (const [address, networkId] of held) if (networkId === network.id) this.#claim(owner, networkId, address)
+  }
+
+  /** Lets allocation continue after these addresses, as it did on the leader that allocated them. */
+  continueAfter(addresses: readonly (readonly [networkId: string, address: string])[]): void {
+    for (const [networkId, address] of addresses)
+      for (const pool of this.#networks.get(networkId)?.pools ?? []) pool.seek(address, 1)
   }
 
   removeNetwork(id: string): void {

@@ -86,7 +86,11 @@ export class Allocator {
     for (const node of view.list('node')) this.#observeNode(node)
     for (const network of view.list('network')) this.#observeNetwork(network)
     yield* forEachInSteps(view.iterate('service'), (service) => this.#observeService(service))
-    yield* forEachInSteps(view.iterate('task'), (task) => this.#observeTask(task))
+    yield* forEachInSteps(view.iterate('task'), (task) => {
+      this.#observeTask(task)
+      // Tasks come in the order of their creation. A standalone container may have chosen its address.
+      if (task.serviceId !== '') allocations.continueAfter(addressesOf(task))
+    })
     this.#kick()
   }
 

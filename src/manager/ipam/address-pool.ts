@@ -7,7 +7,7 @@ const OFFSET_MAX = 0xffff_ffff
 
 /**
  * The addresses of one subnet and their owners. Allocation is serial, so that a released address is reused as late as
- * possible: peers may still have it in their neighbour tables.
+ * possible: a node that is cut off or frozen still sends the former owner's requests to it.
  */
 export class AddressPool {
   readonly subnet: Cidr
@@ -60,6 +60,18 @@ export class AddressPool {
       return this.#cidr(offset)
     }
     return null
+  }
+
+  /** The address from which the next allocation searches. */
+  get next(): string {
+    return this.#format(this.#next)
+  }
+
+  /** Lets the next allocation search from `distance` after this address. One outside of the pool's range is ignored. */
+  seek(address: string, distance: 0 | 1): void {
+    const offset = this.#offsetOf(address.split('/')[0]!)
+    if (offset === null || offset < this.#lowest || offset > this.#highest) return
+    this.#next = offset + distance > this.#highest ? this.#lowest : offset + distance
   }
 
   /**

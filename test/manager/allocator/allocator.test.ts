@@ -36,6 +36,21 @@ test('networks get a /24 each from the pool, a gateway and a VXLAN id from 4096'
   await c.stop()
 })
 
+test("a new leader does not give a task's former address to the next task", async (t) => {
+  const c = await startCluster(1)
+  await c.addNetwork('net', ipam('10.7.0.0/24'))
+  const files = await c.createService('files', { replicas: 1, networks: ['net'] })
+  await c.clock.advance(1_000)
+  t.deepEqual(addresses(c, files), ['10.7.0.3/24'])
+  await c.report(c.running(files)[0]!.id, TaskState.TASK_FAILED)
+  await c.clock.advance(10_000)
+  await c.changeLeader()
+  await c.report(c.running(files)[0]!.id, TaskState.TASK_FAILED)
+  await c.clock.advance(10_000)
+  t.deepEqual(addresses(c, files), ['10.7.0.5/24'])
+  await c.stop()
+})
+
 test("a user's subnet is never cut again by the allocator, and an overlapping one is refused", async (t) => {
   const c = await startCluster(1)
   const a = await c.addNetwork('a', ipam('10.0.0.0/22'))
