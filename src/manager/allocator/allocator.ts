@@ -2,7 +2,8 @@ import { Endpoint, type Network, type Node, type Service, type Task, TaskState }
 import type { Clock, Steps } from '../../common/index.js'
 import { forEachInSteps } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { addressesOfVip, isOverlay } from '../ipam/networks.js'
+import { overlaps } from '../ipam/cidr.js'
+import { addressesOfVip, isOverlay, subnetsOf } from '../ipam/networks.js'
 import {
   equal,
   isWanted,
@@ -268,9 +269,11 @@ export class Allocator {
 
   #planNetworks(view: ReadView, writes: Write[]): Map<string, Network> {
     const planned = new Map<string, Network>()
-    for (const id of this.#networks) {
-      const network = view.get('network', id)
-      if (network === null || network.driverState !== null) continue
+    const pending = [...this.#networks].flatMap((id) => view.get('network', id) ?? [])
+    // Requested subnets go first, so that no automatic subnet overlaps them.
+    for (const network of pending.sort((a, b) => subnetsOf(b).length - subnetsOf(a).length)) {
+      if (network.driverState !== null) continue
+      const { id } = network
       const result = this.#allocations.allocateNetwork(network, isOverlay(network))
       if (!result.ok) {
         if (this.#waitingNetworks.get(id) !== result.reason)
@@ -283,7 +286,10 @@ export class Allocator {
       planned.set(id, result.value)
       const { driverState, ipam, vnis } = result.value
       const write = change('network', id, {
-        to: (present) => (present.driverState === null ? { ...present, driverState, ipam, vnis } : null),
+        to: (present, tx) =>
+          present.driverState === null && !overlapsNewerNetwork(result.value, view, tx)
+            ? { ...present, driverState, ipam, vnis }
+            : null,
         undo: (present) => {
           this.#allocations.removeNetwork(id)
           this.#allocations.releaseNetwork(result.value)
@@ -413,18 +419,24 @@ const change = <K extends Kind>(
   kind: K,
   id: string,
   how: {
-    readonly to: (present: Tables[K]) => Tables[K] | null
+    readonly to: (present: Tables[K], tx: ReadView) => Tables[K] | null
     readonly undo: (present: Tables[K] | null) => void
   },
 ): Write => ({
   write: (tx) => {
     const present = tx.get(kind, id)
-    const changed = present && how.to(present)
+    const changed = present && how.to(present, tx)
     if (changed !== null) tx.update(kind, changed)
     return changed !== null
   },
   undo: (after) => how.undo(after.get(kind, id)),
 })
+
+/** Whether a network that was created after the plan's view asks for a part of the planned subnets. */
+function overlapsNewerNetwork(planned: Network, view: ReadView, tx: ReadView): boolean {
+  const newer = tx.list('network').filter((network) => view.get('network', network.id) === null)
+  return newer.flatMap(subnetsOf).some((theirs) => subnetsOf(planned).some((own) => overlaps(own, theirs)))
+}
 
 const isUnused = (networkId: string, view: Pick<ReadView, 'servicesUsingNetwork' | 'tasksUsingNetwork'>): boolean =>
   view.servicesUsingNetwork(networkId).length === 0 &&

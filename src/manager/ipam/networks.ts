@@ -2,6 +2,7 @@ import type { Network, VirtualIP } from '#proto'
 import { Annotations, NetworkSpec, Network as NetworkType } from '#proto'
 import { isNodeLocalNetwork } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { type Cidr, parseCidr } from './cidr.js'
 
 /** The VXLAN ids of overlay networks: from Swarm's lowest to the highest that 24 bits hold. */
 export const VNI_MIN = 4096
@@ -13,6 +14,10 @@ export const VNI_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'
 
 /** The network's name for messages, or its id if it has none. */
 export const nameOf = (network: Network): string => network.spec?.annotations?.name || network.id
+
+/** The subnets that the network has, or else those that it asks for. */
+export const subnetsOf = (network: Network): Cidr[] =>
+  ((network.ipam ?? network.spec?.ipam)?.configs ?? []).flatMap(({ subnet }) => parseCidr(subnet) ?? [])
 
 export type NetworkReads = Pick<ReadView, 'get' | 'byName' | 'list'>
 

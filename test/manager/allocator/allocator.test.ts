@@ -1,5 +1,5 @@
 import test from 'ava'
-import { type Network, PublishMode, TaskState } from '#proto'
+import { Annotations, Network, NetworkSpec, PublishMode, TaskState } from '#proto'
 import { resizeSubnets } from '../../../src/manager/ipam/network-resize.js'
 import { networkUsage } from '../../../src/manager/ipam/usage.js'
 import { isTerminal, isWanted, stateOf } from '../../../src/manager/objects/index.js'
@@ -63,6 +63,29 @@ test("a user's subnet is never cut again by the allocator, and an overlapping on
   await c.clock.settle()
   t.is(subnetOf(network(c, d)), '10.0.3.128/25', 'allocated when the other one is gone')
   await c.stop()
+})
+
+test('an automatic subnet avoids that of a network which is created at the same time', async (t) => {
+  let races = 0
+  for (let turns = 0; turns < 40; turns++) {
+    const c = await startCluster(1)
+    await c.clock.settle()
+    const automatic = c.addNetwork('automatic')
+    for (let i = 0; i < turns; i++) await (i % 10 === 9 ? c.clock.advance(0) : Promise.resolve())
+    const spec = NetworkSpec.create({ annotations: Annotations.create({ name: 'own' }), ...ipam('10.0.0.0/19') })
+    // Like the API, it asks for a subnet only if the store shows it as free.
+    await c.store.update((tx) => {
+      if (tx.list('network').every((n) => !n.ipam)) tx.create('network', Network.create({ id: 'own', spec }))
+    })
+    await c.clock.advance(1_000)
+    if (network(c, 'own')) {
+      races++
+      t.is(network(c, 'own').ipam?.configs[0]?.subnet, '10.0.0.0/19', `after ${turns} turns`)
+      t.is(subnetOf(network(c, await automatic)), '10.0.32.0/24')
+    }
+    await c.stop()
+  }
+  t.true(races > 0)
 })
 
 test('services get a virtual address a network, tasks an address each, and nodes none', async (t) => {
