@@ -219,6 +219,8 @@ export class Haproxy implements GatewayProxy {
 
   /** The old worker keeps its open connections, and the listening sockets are passed on. */
   async #reload(signal: AbortSignal): Promise<void> {
+    // After it has started a worker, the master executes itself again, and drops the commands that it got meanwhile.
+    await this.#waitUntil(() => this.#doesMasterAnswer(), signal)
     const before = await this.#workerPid()
     // HAProxy 2.6 resets the connection instead of answering.
     await this.#send(MASTER_SOCKET, { line: 'reload' }).catch(() => {})
@@ -226,16 +228,22 @@ export class Haproxy implements GatewayProxy {
     this.modules.logger.info('gateway reloaded')
   }
 
-  async #waitForWorker(oldPid: string | null, signal: AbortSignal): Promise<void> {
+  #waitForWorker(oldPid: string | null, signal: AbortSignal): Promise<void> {
+    return this.#waitUntil(async () => ![null, oldPid].includes(await this.#workerPid()), signal)
+  }
+
+  async #waitUntil(isReady: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const { clock, container } = this.modules
     const deadlineMs = clock.monotonic() + LOAD_TIMEOUT_MS
-    for (;;) {
-      const pid = await this.#workerPid()
-      if (pid !== null && pid !== oldPid) return
+    while (!(await isReady())) {
       if (!this.isRunning || clock.monotonic() > deadlineMs)
         throw unavailable('proxyFailed', `HAProxy did not load its configuration: ${await container.lastErrors()}`)
       await clock.sleep(LOAD_POLL_MS, signal)
     }
+  }
+
+  async #doesMasterAnswer(): Promise<boolean> {
+    return (await this.#send(MASTER_SOCKET, { line: 'show proc' }).catch(() => '')).includes('master')
   }
 
   /** Null while no worker answers. */
