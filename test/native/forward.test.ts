@@ -268,7 +268,8 @@ run(
     await eventually(() => text.includes('first'), 'the first line')
     t.regex(text, /^\d+ <30>1 \S+ host1 tag1 \d+ tag1 - first\n$/)
     t.is(Number(/^\d+/.exec(text)![0]), text.length - /^\d+ /.exec(text)![0].length)
-    for (const s of sockets) s.destroy()
+    // The server has closed once the client has: a line that is sent before that is lost with the connection.
+    for (const s of sockets) s.end()
     await new Promise((resolve) => server.close(resolve))
     server = await serve()
     writeFileSync(`/proc/${c.json('state.json')['pid']}/root/go`, 'on\n')
