@@ -116,5 +116,6 @@ export class MonitoringComponents implements Monitoring {
     for (const stop of this.#stops.splice(0)) stop()
     this.status.stop()
     await this.#sender.stop(this.#hasLogFailed ? LOG_ALERT_GRACE_MS : undefined)
+    await this.#quorumAlert.flush()
   }
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { Alert, type AlertReceiver } from '#proto'
 import { type Clock, isOutOfSpace, Mutex } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { readIfPresent, writeDurable } from '../../common/state-files.js'
+import { readIfPresent } from '../../common/state-files.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../objects/index.js'
 import { type ActiveProblem, type ClusterStatus, COMMITS_FAILING, problemKey, QUORUM_LOST } from '../problems/index.js'
@@ -11,10 +11,13 @@ import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
 import type { Notification } from './message.js'
 import { FIRING_DELAY_MS, RESOLVE_DELAY_MS, RETRY_MAX_MS } from './options.js'
+import { writePreallocated } from './preallocated-file.js'
 import type { Channel, Sender } from './sender.js'
 import { alertOf, alertState } from './state.js'
 
 const FILE = 'quorum-alert.json'
+/** The file keeps this much space, since a full disk is a common cause of its alerts. */
+const BYTES_PER_RECEIVER = 4096
 const MANAGER_STOPPED = 'manager_stopped'
 /** How often a demoted manager tries to send the end of an alert. */
 const FINAL_ATTEMPTS_MAX = 60
@@ -52,6 +55,8 @@ export class QuorumAlert {
   /** By `entryKey`: the alerts whose end has not been sent yet. */
   readonly #announced: Map<string, Alert>
   #isLoaded = false
+  /** How many receivers the file has space for. */
+  #receiverCount = 0
   /** By kind: since when there is a leader and no such problem, by both clocks. */
   readonly #recovered = new Map<string, { readonly wallMs: number; readonly monotonicMs: number }>()
   readonly #delivery: Delivery
@@ -78,6 +83,7 @@ export class QuorumAlert {
     if (!this.#isLoaded) return
     const { clock } = this.modules
     const nowMs = clock.monotonic()
+    this.#preallocate(this.#receivers().length)
     for (const kind of Object.keys(CHANNELS)) {
       const problem = status.problems.find((p) => p.kind === kind)
       if (problem || !status.hasLeader || !status.isCurrent) this.#recovered.delete(kind)
@@ -117,8 +123,8 @@ export class QuorumAlert {
         return alert ? { receiver, alert } : []
       }),
     )
-    if (pending.length === 0) return
     this.#announced.clear()
+    this.#receiverCount = 0
     const resolve = async ({ receiver, alert }: (typeof pending)[number]): Promise<void> => {
       for (let attempt = 1; ; attempt++)
         try {
@@ -130,6 +136,17 @@ export class QuorumAlert {
         }
     }
     await Promise.all([this.#writes.run(() => this.#save()), ...pending.map(resolve)])
+  }
+
+  /** Resolves when no write of the file is under way. */
+  async flush(): Promise<void> {
+    await this.#writes.idle()
+  }
+
+  #preallocate(receiverCount: number): void {
+    if (receiverCount === this.#receiverCount) return
+    this.#receiverCount = receiverCount
+    void this.#writes.run(() => this.#save())
   }
 
   /** One manager reports: the leader or, of the managers that reach each other, the one with the lowest Raft id. */
@@ -173,11 +190,12 @@ export class QuorumAlert {
     const { dir, store, logger } = this.modules
     const { receivers } = alertState(store.view())
     const entries = [...this.#announced].filter(([key]) => receivers.some((r) => r.id === key.split('/')[0]))
+    const [path, size] = [join(dir, FILE), this.#receiverCount * BYTES_PER_RECEIVER]
     try {
-      if (entries.length === 0) await rm(join(dir, FILE), { force: true })
-      else await writeDurable(join(dir, FILE), JSON.stringify(Object.fromEntries(entries)))
+      if (entries.length === 0 && size === 0) await rm(path, { force: true })
+      else await writePreallocated(path, JSON.stringify(Object.fromEntries(entries)), size)
     } catch (e) {
-      // The disk may be full. The state in memory serves until the daemon stops.
+      // The state in memory serves until the daemon stops.
       logger.warn('failed to save the quorum alert', { error: String(e) })
     }
   }

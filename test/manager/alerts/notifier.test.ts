@@ -15,6 +15,7 @@ import {
   UpdateState,
 } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
+import { readIfPresent } from '../../../src/common/state-files.js'
 import { AlertNotifier, QuorumAlert, Sender } from '../../../src/manager/alerts/index.js'
 import { QUEUE_MAX } from '../../../src/manager/alerts/options.js'
 import { receiverProblems } from '../../../src/manager/alerts/problems.js'
@@ -59,7 +60,10 @@ class Alerting {
 
   static async start(t: ExecutionContext, ...receivers: string[]): Promise<Alerting> {
     const a = new Alerting(await startCluster(3, { behaviours }), mkdtempSync(join(tmpdir(), 'shoal-alerts-')))
-    t.teardown(() => rmSync(a.dir, { recursive: true, force: true }))
+    t.teardown(async () => {
+      for (const { quorum } of a.managers) await quorum.flush()
+      rmSync(a.dir, { recursive: true, force: true })
+    })
     for (const raftId of [1, 2, 3]) await a.startManager(raftId)
     for (const name of receivers) await a.add(name)
     return a
@@ -94,9 +98,10 @@ class Alerting {
       notifier.observe(status)
       quorum.observe(status)
     })
-    const stop = (): Promise<void> => {
+    const stop = async (): Promise<void> => {
       monitor.stop()
-      return sender.stop()
+      await sender.stop()
+      await quorum.flush()
     }
     this.managers[raftId - 1] = { raft, sender, quorum, stop }
   }
@@ -228,8 +233,8 @@ test('of the managers without a quorum one reports it, and its end even after a 
   t.deepEqual(a.received.ops, [])
   await a.c.clock.advance(60_000)
   t.deepEqual(a.received.ops, [['firing quorum_lost']])
-  const files = (): string[] => readdirSync(join(a.dir, '2'))
-  await until('the alert is saved', async () => readdirSync(a.dir).length > 0 && files().includes('quorum-alert.json'))
+  const saved = async (): Promise<string> => (await readIfPresent(join(a.dir, '2/quorum-alert.json'))) ?? ''
+  await until('the alert is saved', async () => (await saved()).includes('quorum_lost'))
   await a.managers[1]!.stop()
   await a.startManager(2)
   a.elect(0, [2, 3])
@@ -237,7 +242,7 @@ test('of the managers without a quorum one reports it, and its end even after a 
   a.elect(3)
   await a.c.clock.advance(60_000)
   t.deepEqual(a.received.ops, [['firing quorum_lost'], ['resolved quorum_lost']])
-  await until('the file is removed', async () => files().length === 0)
+  await until('only the space for the next alert is left', async () => (await saved()) === '{}'.padEnd(4096))
 })
 
 test('a manager that is demoted resolves the alerts that it has sent on its own, when the receiver answers', async (t) => {
