@@ -188,6 +188,8 @@ export interface ContainerState {
   readonly pid: number
   readonly exitCode: number
   readonly oomKilled: boolean
+  /** The last run was ended by a shutdown of the daemon or the host, or by a power failure. */
+  readonly isInterrupted?: true
   readonly error: string
   readonly startedAtMs: number
   readonly finishedAtMs: number

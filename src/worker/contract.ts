@@ -31,6 +31,14 @@ export interface Dependencies {
   config(id: string): Config | null
 }
 
+/** How a task's container has ended. */
+export interface TaskExit {
+  readonly exitCode: number
+  readonly message: string
+  /** Its host or daemon went down. The exit code then says nothing about the task. */
+  readonly isInterrupted?: boolean
+}
+
 /**
  * Drives one task's container for the task's state machine. Calls never overlap, except those of `status` and `logs`.
  * If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
@@ -48,7 +56,7 @@ export interface TaskController {
    */
   start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean>
   /** Resolves when the container has ended by itself. @throws `unhealthy` if its health check failed */
-  wait(signal: AbortSignal): Promise<{ readonly exitCode: number; readonly message: string }>
+  wait(signal: AbortSignal): Promise<TaskExit>
   /** Before a running task is stopped: waits until it has finished the requests that gateways sent it. */
   drain?(signal: AbortSignal): Promise<void>
   /** Sends the stop signal, and SIGKILL after the grace period. */

@@ -138,7 +138,8 @@ export class Container {
   #state(): ContainerState {
     const { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs } = this.record
     const health = this.health?.view() ?? null
-    return { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs, health }
+    const state = { status, pid, exitCode, oomKilled, error, startedAtMs, finishedAtMs, health }
+    return this.record.isInterrupted ? { ...state, isInterrupted: true } : state
   }
 
   view(): ContainerView {

@@ -49,6 +49,8 @@ export interface ContainerRecord {
   restartCount: number
   hasBeenStartedBefore: boolean
   hasBeenManuallyStopped: boolean
+  /** The last run was ended by a shutdown of the daemon or the host, or by a power failure. */
+  isInterrupted?: boolean
   /** `docker restart` has begun, and has not started the container again yet. */
   isStartAsked?: boolean
   /** Whether the removal under way also removes volumes without a name. Absent in older records. */

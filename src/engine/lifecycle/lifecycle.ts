@@ -68,6 +68,7 @@ async function runLocked(ctx: EngineContext, container: Container): Promise<void
   record.exitCode = 0
   record.error = ''
   record.oomKilled = false
+  delete record.isInterrupted
   record.hasBeenStartedBefore = true
   // The shim records that it runs. Only containers that restart after a power failure need an fsync now.
   await (policyOf(record).name === 'no' ? ctx.store.putNoSync(record) : ctx.store.putState(record))

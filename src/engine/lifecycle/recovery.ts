@@ -206,6 +206,7 @@ async function recoverOne(
   if (!exit && wasRunning) await removeEmptyCgroup(cgroupPath(ctx, container))
   if (exit || wasRunning) {
     // The container exited while no daemon was running. Without a trace of a shim, the host went down while it ran.
+    if (!exit) record.isInterrupted = true
     record.startedAtMs ||= ctx.clock.now()
     record.hasBeenStartedBefore = true
     await container.lock.run(() =>

@@ -31,6 +31,7 @@ async function stopAll(ctx: EngineContext): Promise<void> {
       // A start under way is completed first. Otherwise the new process would outlive the daemon.
       await container.lock.run(async () => {})
       if (!container.isRunning) return
+      container.record.isInterrupted = true // written with the exit
       try {
         await stopContainer(ctx, container, {
           isManual: false,

@@ -1,6 +1,6 @@
 import type { RestartHistory, RestartRecord, Task } from '#proto'
 import { TaskState } from '#proto'
-import { millis, NANOS_PER_MS, stateOf, statusMs, timestamp } from '../objects/index.js'
+import { ENFORCER_MESSAGE, millis, NANOS_PER_MS, stateOf, statusMs, timestamp } from '../objects/index.js'
 
 /**
  * Up to this many failures within the restart window are stored one by one. Beyond that, those in the same fraction of
@@ -14,6 +14,10 @@ export const endedByItself = (task: Task): boolean => {
   return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED
 }
 
+/** Whether the task's end counts as a restart attempt. It does not if its node went down, or stopped being eligible. */
+export const usesAttempt = (task: Task): boolean =>
+  endedByItself(task) && !task.status?.isInterrupted && !task.status?.message.startsWith(ENFORCER_MESSAGE)
+
 /** How many restart attempts the slot had used, within the restart window, when this task of it ended. */
 export function attemptsBefore(task: Task, slot: readonly Task[]): number {
   const position = slot.findIndex((t) => t.id === task.id)
@@ -23,7 +27,7 @@ export function attemptsBefore(task: Task, slot: readonly Task[]): number {
 
 /**
  * The history that a task inherits from the `earlier` tasks of its slot, oldest first: those of the same version that
- * ended by themselves. Since each task carries it, old tasks can be deleted and a new leader counts the same.
+ * used an attempt. Since each task carries it, old tasks can be deleted and a new leader counts the same.
  */
 export function restartHistory(task: Task, earlier: readonly Task[]): RestartHistory {
   const ends: number[] = []
@@ -32,7 +36,7 @@ export function restartHistory(task: Task, earlier: readonly Task[]): RestartHis
     if (t.specVersion?.index !== task.specVersion?.index || t.jobIteration?.index !== task.jobIteration?.index) break
     // The task was restarted by hand, so earlier attempts do not count.
     if (t.replace !== null) break
-    if (endedByItself(t)) ends.push(statusMs(t))
+    if (usesAttempt(t)) ends.push(statusMs(t))
     if (t.restartHistory !== null) {
       records = t.restartHistory.records
       break

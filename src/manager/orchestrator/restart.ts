@@ -14,7 +14,7 @@ import {
   statusMs,
 } from '../objects/index.js'
 import { isPaused } from './paused-update.js'
-import { attemptsBefore, endedByItself } from './restart-history.js'
+import { attemptsBefore, endedByItself, usesAttempt } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
 import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from './spec-defaults.js'
 import { rulesFor } from './update-config.js'
@@ -48,7 +48,7 @@ export function restartRules(spec: TaskSpec | null, job: boolean): RestartRules 
 export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRules): boolean {
   if (rules.condition === RestartCondition.RESTART_NONE) return false
   if (rules.condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE) return false
-  return rules.maxAttempts === 0 || attemptsBefore(task, slot) < rules.maxAttempts
+  return rules.maxAttempts === 0 || !usesAttempt(task) || attemptsBefore(task, slot) < rules.maxAttempts
 }
 
 /** Whether a slot's restarts are exhausted: its newest task is terminal, and the policy forbids another one. */

@@ -13,7 +13,7 @@ import type { Logger } from '../../common/log.js'
 import { hasLogin } from '../../common/registry-login.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
-import type { Dependencies, TaskController } from '../contract.js'
+import type { Dependencies, TaskController, TaskExit } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
 import { drainTask } from '../gateway/drain.js'
 import type { ImageDistribution } from '../images/index.js'
@@ -208,7 +208,7 @@ export class ContainerController implements TaskController {
     await this.prepare(signal)
   }
 
-  async wait(signal: AbortSignal): Promise<{ exitCode: number; message: string }> {
+  async wait(signal: AbortSignal): Promise<TaskExit> {
     const c = this.#requireContainer()
     const both = new AbortController()
     const stop = (): void => both.abort(signal.reason)
@@ -223,11 +223,15 @@ export class ContainerController implements TaskController {
     }
   }
 
-  async #untilExit(id: string, signal: AbortSignal): Promise<{ exitCode: number; message: string }> {
+  async #untilExit(id: string, signal: AbortSignal): Promise<TaskExit> {
     const { exitCode, error } = await this.engine.containers.wait(id, 'not-running', signal)
     const start = (): Promise<void> => this.#ensureNetworks().then(() => this.engine.containers.start(id))
     if (await this.modules.stoppedForBackup?.restart(id, start, signal)) return this.#untilExit(id, signal)
-    const oomKilled = this.#container()?.state.oomKilled ?? false
+    const state = this.#container()?.state
+    // The start of a task's container is not fsynced, so a power failure can leave it "created".
+    if (state?.isInterrupted || state?.status === 'created')
+      return { exitCode, message: 'its host or daemon went down', isInterrupted: true }
+    const oomKilled = state?.oomKilled ?? false
     const oom = oomMessage({ oomKilled, exitCode }, this.#task.spec?.resources?.limits?.memoryBytes ?? 0)
     return { exitCode, message: oom || error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
   }

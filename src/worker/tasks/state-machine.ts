@@ -41,11 +41,14 @@ const MESSAGES: Readonly<Partial<Record<TaskState, string>>> = {
   [TaskState.TASK_SHUTDOWN]: 'shutdown',
 }
 
+/** What changes in a task's status beside its state. */
+export type StatusChange = Partial<Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted'>>
+
 /** The task with a new observed state; null if that would be a step back. */
 export function withState(
   task: Task,
   state: TaskState,
-  change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>>,
+  change: StatusChange,
   nowMs: number,
 ): Task | null {
   const before = task.status ?? TaskStatus.create({ state: TaskState.TASK_ASSIGNED })

@@ -2,9 +2,9 @@ import { type ContainerStatus, Task, TaskState, type TaskStatus, UpdateOrder } f
 import type { Clock, Timer } from '../../common/index.js'
 import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { TaskController } from '../contract.js'
+import type { TaskController, TaskExit } from '../contract.js'
 import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
-import { nextStep, withState } from './state-machine.js'
+import { nextStep, type StatusChange, withState } from './state-machine.js'
 
 /** What a runner needs of the set of tasks. */
 export interface RunnerModules {
@@ -167,6 +167,7 @@ export class TaskRunner {
         if (this.observed >= TaskState.TASK_STARTING && !this.hasContainer)
           return this.#transition(TaskState.TASK_FAILED, {
             err: 'its container is gone: it was removed while the daemon was down',
+            isInterrupted: true,
           })
         if (await this.#call((c, signal) => c.prepare(signal))) this.#isAdopted = true
         return
@@ -204,13 +205,13 @@ export class TaskRunner {
   }
 
   /** Handles a container that exited by itself. */
-  async #handleExit({ exitCode, message }: { readonly exitCode: number; readonly message: string }): Promise<void> {
+  async #handleExit({ exitCode, message, isInterrupted = false }: TaskExit): Promise<void> {
     const seen = await this.#containerStatus()
     const container = { ...(seen.container ?? { containerId: '', pid: 0 }), pid: 0, exitCode }
-    if (exitCode === 0) return this.#transition(TaskState.TASK_COMPLETE, { ...seen, container })
-    const base = `task: non-zero exit (${exitCode})`
+    if (exitCode === 0 && !isInterrupted) return this.#transition(TaskState.TASK_COMPLETE, { ...seen, container })
+    const base = exitCode === 0 ? 'task: stopped' : `task: non-zero exit (${exitCode})`
     const err = message === '' ? base : message.startsWith(base) ? message : `${base}: ${message}`
-    return this.#transition(TaskState.TASK_FAILED, { ...seen, container, err })
+    return this.#transition(TaskState.TASK_FAILED, { ...seen, container, err, isInterrupted })
   }
 
   /** Runs an interruptible call. False if it was interrupted, or failed and ended the task. */
@@ -327,7 +328,7 @@ export class TaskRunner {
    */
   async #transition(
     state: TaskState,
-    change: Partial<Pick<TaskStatus, 'err' | 'container' | 'ports'>> = {},
+    change: StatusChange = {},
   ): Promise<void> {
     const next = withState(this.#task, state, change, this.modules.clock.now())
     if (next === null || (this.observed === state && this.#task.status !== null && Object.keys(change).length === 0))
