@@ -91,7 +91,7 @@ run('what ended while no daemon was there is adopted with its exit code, by its 
   await until('all ended', () => pids.every((pid) => !alive(pid)))
   await lab.startDaemon()
   const { state } = await lab.call('get', plain)
-  t.like(state, { status: 'exited', exitCode: 3, pid: 0 })
+  t.like(state, { status: 'exited', exitCode: 3, pid: 0, isInterrupted: undefined })
   t.true(state.finishedAtMs >= endedAfterMs - 50 && state.finishedAtMs <= Date.now())
   t.is((await lab.call('logs', plain, {}, 60_000)).at(-1).text, 'last\n')
   await until('removed', () =>
@@ -124,6 +124,8 @@ run('a daemon that stops ends containers in order, and its return starts those w
     t.is(await status(name), 'running', `${name}: the start waits for it`)
   t.is(await status('no'), 'exited')
   t.is(await status('stopped'), 'exited')
+  const isInterrupted = async (name: string) => (await lab.call('get', ids[name])).state.isInterrupted ?? false
+  t.deepEqual(await Promise.all(['no', 'stopped', 'always'].map(isInterrupted)), [true, false, false])
 })
 
 run('a daemon that stops ends what is being started, and one that is deaf after its own time-out', async (t) => {

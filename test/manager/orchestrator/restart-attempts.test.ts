@@ -1,0 +1,49 @@
+// Only a task's own failures use restart attempts.
+import test from 'ava'
+import { NodeAvailability, Placement, RestartCondition, RestartPolicy, type Task, TaskState } from '#proto'
+import { startCluster, type TestCluster } from '../support/cluster.js'
+
+const NODE_EVENTS: Record<string, (c: TestCluster, task: Task) => Promise<void>> = {
+  reboots: (c, { id }) =>
+    c.store.update((tx) => {
+      const task = tx.get('task', id)!
+      tx.update('task', { ...task, status: { ...task.status!, state: TaskState.TASK_FAILED, isInterrupted: true } })
+    }),
+  drains: async (c, { nodeId }) => {
+    await c.setNode(nodeId, { availability: NodeAvailability.DRAIN })
+    await c.clock.advance(1_000)
+    await c.setNode(nodeId, { availability: NodeAvailability.ACTIVE })
+  },
+  'lost nodes': async (c, { nodeId }) => {
+    await c.lose(nodeId)
+    await c.clock.advance(1_000)
+    await c.comeBack(nodeId)
+  },
+  'changed node labels': async (c, { nodeId }) => {
+    await c.setNode(nodeId, { labels: { closed: 'yes' } })
+    await c.clock.advance(1_000)
+    await c.setNode(nodeId, { labels: {} })
+  },
+}
+
+for (const [name, event] of Object.entries(NODE_EVENTS))
+  test(`${name} neither use restart attempts nor reset them, and need none`, async (t) => {
+    const c = await startCluster(2)
+    const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_ON_FAILURE, delay: 0, maxAttempts: 2 })
+    const placement = Placement.create({ constraints: ['node.labels.closed!=yes'] })
+    const id = await c.createService('web', { task: { restart, placement } })
+    await c.clock.advance(1_000)
+    for (const runningAfterCrash of [1, 1, 0]) {
+      for (let i = 0; i < 3; i++) {
+        const task = c.running(id)[0]!
+        await event(c, task)
+        await c.clock.advance(1_000)
+        t.is(c.running(id).length, 1)
+        t.not(c.running(id)[0]!.id, task.id)
+      }
+      await c.report(c.running(id)[0]!.id, TaskState.TASK_FAILED)
+      await c.clock.advance(1_000)
+      t.is(c.running(id).length, runningAfterCrash)
+    }
+    await c.stop()
+  })
