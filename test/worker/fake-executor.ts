@@ -6,6 +6,7 @@ import type { Dependencies, Executor, TaskController } from '../../src/worker/in
 interface Container {
   state: 'created' | 'running' | 'exited'
   exitCode: number
+  isInterrupted?: boolean
   starts: number
   waiters: (() => void)[]
 }
@@ -96,7 +97,7 @@ export class FakeExecutor implements Executor {
               c.waiters.push(resolve)
               signal.addEventListener('abort', () => reject(signal.reason), { once: true })
             })
-          return { exitCode: c.exitCode, message: '' }
+          return { exitCode: c.exitCode, message: '', isInterrupted: c.isInterrupted ?? false }
         }),
       shutdown: () =>
         exclusively('shutdown', async () => {

@@ -248,6 +248,8 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   if (state === TaskState.TASK_PENDING) return error || 'waits for the scheduler'
   if (state === TaskState.TASK_RUNNING) return `runs on ${node}`
   const startMs = millis(task.startAfter)
+  if (task.predecessorId !== '' && startMs <= nowMs && state < TaskState.TASK_READY)
+    return `on ${node}; pulling the image and creating the container, before the old task is stopped`
   if (task.desiredState === TaskState.TASK_READY)
     return startMs > nowMs
       ? `on ${node}; starts in ${Math.ceil((startMs - nowMs) / 1000)} s, when the restart delay is over`

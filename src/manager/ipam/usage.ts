@@ -1,9 +1,9 @@
-import type { Network, Service } from '#proto'
-import { gatewayNetwork, keepsAddresses, networksOf, usesGateway, usesIngress } from '../objects/index.js'
+import type { Network } from '#proto'
+import { keepsAddresses } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { AddressPool } from './address-pool.js'
 import { formatCidr, parseCidr } from './cidr.js'
-import { addressesOfVip, ingressNetwork, isOverlay, resolveNetwork } from './networks.js'
+import { addressesOfVip, isOverlay } from './networks.js'
 
 /** How many addresses of one subnet services and tasks can have, and how many they do. */
 export interface SubnetUsage {
@@ -29,7 +29,7 @@ export function networkUsage(
 }
 
 /** What counting addresses reads of the store. */
-export type UsageView = Pick<ReadView, 'get' | 'list' | 'byName' | 'servicesUsingNetwork' | 'countTasksWithAddresses'>
+type UsageView = Pick<ReadView, 'servicesUsingNetwork' | 'countTasksWithAddresses'>
 
 /** Objects of the store never change. */
 const capacities = new WeakMap<Network, number>()
@@ -56,14 +56,4 @@ export function usedAbove(network: Network, view: UsageView, threshold: number):
   const services = view.servicesUsingNetwork(id).filter((s) => s.endpoint?.virtualIps.some((v) => v.networkId === id))
   const used = services.length + view.countTasksWithAddresses(id)
   return used > threshold ? used : null
-}
-
-/** Whether each network of the service has addresses for `count` more tasks, and for the service itself. */
-export function hasAddressesFor(service: Service, view: UsageView, count: number): boolean {
-  const networks = [
-    ...networksOf(service.spec).map(({ target }) => resolveNetwork(target, view)),
-    usesIngress(service) ? ingressNetwork(view) : null,
-    usesGateway(service) ? gatewayNetwork(view) : null,
-  ]
-  return networks.every((n) => n === null || usedAbove(n, view, capacityOf(n) - count - 1) === null)
 }

@@ -1,7 +1,15 @@
 import type { Node, Service, Task, TaskStatus } from '#proto'
 import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
 import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, timestamp } from '../objects/index.js'
-import { fits, matchesConstraints, reservationsOf, subtractResources, totalsOf } from '../placement/index.js'
+import {
+  fits,
+  matchesConstraints,
+  type Reservation,
+  reservationsOf,
+  reservedBeyond,
+  subtractResources,
+  totalsOf,
+} from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unit } from './service-draft.js'
 import { replacementOrder } from './update-config.js'
@@ -18,20 +26,24 @@ export function unfitTasks(node: Node, view: Pick<ReadView, 'get' | 'tasksOfNode
   if (node.spec?.availability === NodeAvailability.DRAIN) return []
   const left = totalsOf(node)
   const unfit: Task[] = []
+  const kept = new Map<string, Reservation>()
   for (const task of view
     .tasksOfNode(node.id)
     .filter((t) => holdsNode(t) && isWanted(t))
     .sort(byCreation)) {
     const service = task.serviceId === '' ? null : view.get('service', task.serviceId)
     const placement = service?.spec?.task?.placement ?? task.spec?.placement ?? null
-    const wants = reservationsOf(task)
+    const wants = reservedBeyond(reservationsOf(task), kept.get(task.predecessorId))
     // A node that never described itself has no totals to compare with.
     const isShort = node.description?.resources != null && !fits(wants, left)
     const isAllowed =
       matchesConstraints(placement?.constraints ?? [], node) ||
       (isLeftToUpdate(service) && matchesConstraints(task.spec?.placement?.constraints ?? [], node))
     if (isShort || !isAllowed) unfit.push(task)
-    else subtractResources(left, wants)
+    else {
+      subtractResources(left, wants)
+      kept.set(task.id, reservationsOf(task))
+    }
   }
   return unfit
 }

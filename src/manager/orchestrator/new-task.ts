@@ -43,6 +43,7 @@ export function newTask(options: {
   readonly nowMs: number
   /** Without it, the task may start at once. */
   readonly startAfterMs?: number
+  readonly predecessorId?: string
 }): Task {
   const { service } = options
   const now = timestamp(options.nowMs)
@@ -62,6 +63,7 @@ export function newTask(options: {
     logDriver: service.spec?.task?.logDriver ?? options.cluster?.spec?.taskDefaultsLogDriver ?? null,
     jobIteration: isJob(service) ? { index: service.jobStatus?.jobIteration ?? 0 } : null,
     startAfter: options.startAfterMs === undefined ? null : timestamp(options.startAfterMs),
+    predecessorId: options.predecessorId ?? '',
   })
 }
 

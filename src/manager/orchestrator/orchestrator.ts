@@ -294,11 +294,12 @@ function sizeOf(view: ReadView, serviceId: string, limit: number): number {
   return wanted >= limit ? wanted : Math.max(wanted, view.countTasksOfService(serviceId, limit))
 }
 
-/** Whether a changed task can change a plan. The states between "assigned" and "running" cannot. */
+/** Whether a changed task can change a plan. Most states between "assigned" and "running" cannot. */
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
-  // A stop-first update may be waiting for this task's addresses.
-  if (task.desiredState === TaskState.TASK_READY && stateOf(old) === TaskState.TASK_NEW) return true
+  // A stop-first update waits until this task is prepared.
+  if (task.predecessorId !== '' && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY)
+    return true
   // An update reports why a new task has no address or node.
   if (stateOf(old) < TaskState.TASK_ASSIGNED && old.status?.err !== task.status?.err) return true
   return stateOf(old) !== stateOf(task) && stateOf(task) >= TaskState.TASK_RUNNING

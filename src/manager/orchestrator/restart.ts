@@ -1,5 +1,5 @@
 import type { Task, TaskSpec } from '#proto'
-import { RestartCondition, TaskState, UpdateOrder, UpdateState } from '#proto'
+import { RestartCondition, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
 import {
   createdMs,
@@ -92,10 +92,12 @@ export function* planRestarts(draft: ServiceDraft): Steps {
       const hasSuccessor = slot.slice(position + 1).some(isWanted)
       if (hasSuccessor || !isReplaced || draft.slot(key).some(isMoving)) continue
       const delayMs = ended && !isInvalidNode(node) ? rules.delayMs : 0
-      const mustWait = draft.isStopping(key)
+      const predecessor = draft.predecessorOf(task)
+      const mustWait = predecessor !== undefined || draft.isStopping(key)
       draft.create({
         key,
         replaces: task,
+        predecessor,
         desiredState: delayMs > 0 || mustWait ? TaskState.TASK_READY : wantedState,
         ...(delayMs > 0 ? { startAfterMs: draft.nowMs + delayMs } : {}),
       })
@@ -136,23 +138,20 @@ export function* planPromotions(draft: ServiceDraft): Steps {
         draft.wakeAt(startAfterMs)
         continue
       }
-      if (awaitsUpdate(draft, task, slot)) continue
+      const predecessor = draft.predecessorOf(task)
+      // No update stops a predecessor that has become up to date.
+      if (predecessor && !draft.isDirty(predecessor)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+      if (predecessor) continue
       const stopping = draft.stopping(key)
       // A second writer is worse than a slot that waits.
       if (stopping.some((t) => draft.writesAtHome(t))) continue
-      const giveUpMs = createdMs(task) + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
+      // A predecessor is stopped only after the pull, however long that took.
+      const sinceMs = Math.max(createdMs(task), ...stopping.map((t) => millis(t.meta?.updatedAt ?? null)))
+      const giveUpMs = sinceMs + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
       if (stopping.length > 0 && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
       else draft.setDesired(task, wantedState)
     }
   }
-}
-
-/** Whether a stop-first update keeps the slot's old task running, because this one had no addresses yet. */
-function awaitsUpdate(draft: ServiceDraft, task: Task, slot: readonly Task[]): boolean {
-  const isKept = (t: Task): boolean =>
-    t !== task && isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING && draft.evictionOrder(t) === null
-  const isRollback = draft.service.updateStatus?.state === UpdateState.ROLLBACK_STARTED
-  return slot.some(isKept) && draft.updateRules(isRollback).order === UpdateOrder.STOP_FIRST
 }
 
 const graceMs = (task: Task): number => {

@@ -1,7 +1,6 @@
 import type { Cluster, Node, Service, Task, TaskState, UpdateState } from '#proto'
 import { NodeAvailability, TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hasAddressesFor, type UsageView } from '../ipam/usage.js'
 import {
   byCreation,
   hasFullDisk,
@@ -33,8 +32,10 @@ import { restartHistory } from './restart-history.js'
 import { rulesFor, type UpdateRules } from './update-config.js'
 
 /** What a plan reads. */
-export type PlanView = UsageView &
-  Pick<ReadView, 'tasksOfService' | 'iterateTasksOfService' | 'countTasksOfService' | 'tasksOfNode'>
+export type PlanView = Pick<
+  ReadView,
+  'get' | 'list' | 'byName' | 'tasksOfService' | 'iterateTasksOfService' | 'countTasksOfService' | 'tasksOfNode'
+>
 
 /** The most empty slots that one plan fills. Its writes cause the next plan, so the others follow. */
 export const NEW_SLOTS_PER_PLAN = 10_000
@@ -157,9 +158,10 @@ export class ServiceDraft {
     return missingDependencies(this.service.previousSpec, this.view)
   }
 
-  /** Whether the service's networks have free addresses for so many new tasks. */
-  hasAddressesFor(count: number): boolean {
-    return hasAddressesFor(this.service, this.view, count)
+  /** The task that keeps running while this one is prepared; undefined once it is being stopped. */
+  predecessorOf(task: Task): Task | undefined {
+    if (task.predecessorId === '') return undefined
+    return this.slot(this.#keyOf(task)).find((t) => t.id === task.predecessorId && isWanted(t))
   }
 
   /** Gives an empty slot of a service a task. With stop-first, it waits for an earlier one that is still stopping. */
@@ -198,8 +200,14 @@ export class ServiceDraft {
     this.#handingOver.add(task.id)
   }
 
-  /** Makes a new task in the slot; it is the latest one there. */
-  create(options: { key: string; desiredState: TaskState; startAfterMs?: number; replaces?: Task | undefined }): Task {
+  /** Makes a new task in the slot; it is the latest one there. With a `predecessor`, its desired state has to be READY. */
+  create(options: {
+    key: string
+    desiredState: TaskState
+    startAfterMs?: number
+    replaces?: Task | undefined
+    predecessor?: Task | undefined
+  }): Task {
     const global = isGlobal(this.service)
     const old = this.#oldVersionFor(options.key, options.replaces)
     const service = old ? asOfTask(this.service, old) : this.service
@@ -211,13 +219,15 @@ export class ServiceDraft {
       nodeId: global ? options.key : '',
       desiredState: options.desiredState,
       nowMs: this.nowMs,
+      predecessorId: options.predecessor?.id ?? '',
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
     const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
     const slot = this.slot(options.key).filter((t) => !old || t.specVersion?.index === old.specVersion?.index)
     const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot) } : bare
     const followsData = !global && mountsNamedVolume(service.spec)
-    const task = followsData ? { ...limited, ...inheritedLocation(slot.at(-1)) } : limited
+    const previous = options.predecessor ?? options.replaces ?? slot.at(-1)
+    const task = followsData ? { ...limited, ...inheritedLocation(previous) } : limited
     this.#created.add(task.id)
     this.#add(options.key, task)
     return task
@@ -237,7 +247,8 @@ export class ServiceDraft {
     const slot = this.#slots.get(key)
     const index = slot?.findIndex((t) => t.id === task.id) ?? -1
     if (!slot || index < 0 || slot[index]!.desiredState >= desiredState) return
-    slot[index] = { ...slot[index]!, desiredState }
+    const { meta } = slot[index]!
+    slot[index] = { ...slot[index]!, desiredState, meta: meta && { ...meta, updatedAt: timestamp(this.nowMs) } }
     this.#desired.set(task.id, desiredState)
   }
 

@@ -29,7 +29,9 @@ export function pendingReason(task: Task, keepsOld: boolean): string {
     ? 'make room, change the service, or roll back'
     : stateOf(task) === TaskState.TASK_NEW
       ? 'the old task keeps running: resize the network, change the service, or roll back'
-      : 'the old task keeps running: make room, set the update order to stop-first, or roll back'
+      : task.predecessorId !== ''
+        ? 'the old task keeps running: make room, change the service, or roll back'
+        : 'the old task keeps running: make room, set the update order to stop-first, or roll back'
   return `a new task cannot start: ${task.status?.err}; ${remedy}`
 }
 

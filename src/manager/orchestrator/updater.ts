@@ -101,7 +101,13 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
       return
     }
 
-  const overlapping = yield* filterInSteps(mixed, (slot) => !finishSlot(draft, slot, memory, rules))
+  // Failed slots do not count as busy. When their tasks are retried, they must not all stop their old tasks at once.
+  let down = (yield* filterInSteps(slots, (slot) => isSwitching(draft, slot))).length
+  const overlapping = yield* filterInSteps(mixed, (slot) =>
+    rules.order === UpdateOrder.STOP_FIRST
+      ? !finishStopFirst(draft, slot, () => down++ < rules.parallelism)
+      : !finishStartFirst(draft, slot, memory, rules),
+  )
   // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
   const remaining = yield* filterInSteps(dirty, (s) => !memory.failed.has(s.key))
   const todo = yield* filterInSteps(remaining, (s) => blockingNode(draft, s) === null)
@@ -116,14 +122,9 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
       busy++
   }
   const batch = todo.slice(0, Math.max(0, rules.parallelism - busy))
-  const lacksAddresses =
-    batch.length > 0 && rules.order === UpdateOrder.STOP_FIRST && !draft.hasAddressesFor(batch.length)
   for (const slot of batch) {
     memory.updated.add(slot.key)
-    // The old task's address could go to another task that waits for one, and leave the slot empty.
-    if (lacksAddresses && slot.stale.some(isServing))
-      draft.create({ key: slot.key, desiredState: TaskState.TASK_READY })
-    else replace(draft, slot, rules)
+    replace(draft, slot, rules)
     yield
   }
   if (!isActive) return
@@ -151,6 +152,9 @@ function* blockedReason(
   overlapping: readonly SlotView[],
   memory: UpdateProgress,
 ): Steps<string | null> {
+  // The old task of a slot that is being prepared may be about to free what a pending one needs.
+  const isPreparing = (t: Task): boolean => t.predecessorId !== '' && holdsNode(t)
+  if (yield* someInSteps(overlapping, (s) => !memory.failed.has(s.key) && s.clean.some(isPreparing))) return null
   for (const slot of slots) {
     yield
     if (!memory.updated.has(slot.key)) continue
@@ -166,6 +170,7 @@ function* blockedReason(
  * restarted beside it for ever, and get requests each time.
  */
 function keepOldTask(draft: ServiceDraft, key: string): void {
+  for (const task of draft.slot(key)) if (draft.predecessorOf(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   const wanted = draft.slot(key).filter(isWanted)
   const [old, ...successors] = wanted
   if (old === undefined || successors.length === 0 || !isRunning(old) || draft.evictionOrder(old) !== null) return
@@ -181,7 +186,7 @@ function retire(draft: ServiceDraft, task: Task): void {
 }
 
 /**
- * If an update interrupts a start-first one, a slot can have an old task and a half-started new one, and both are out
+ * If an update interrupts another one, a slot can have an old task and a half-started new one, and both are out
  * of date now. Only the one that has got further stays until it is the slot's turn.
  */
 function keepOneStale(draft: ServiceDraft, key: string): void {
@@ -307,21 +312,40 @@ function applyFailureAction(
   } else draft.setUpdateStatus(UpdateState.UPDATE_PAUSED, `update paused ${cause}`)
 }
 
+/** Whether the slot's old task was stopped for a new one that does not run yet. */
+const isSwitching = (draft: ServiceDraft, slot: SlotView): boolean =>
+  slot.clean.some(
+    (t) => t.predecessorId !== '' && isWanted(t) && stateOf(t) < TaskState.TASK_RUNNING && !draft.predecessorOf(t),
+  )
+
 /**
- * Stops the old task of a slot that has a new one: with start-first when the new one has run for the monitor period,
- * otherwise as soon as the new one has its addresses. Returns false if the old task stays for now.
+ * Stops the old task of a slot when the new one is prepared: it has a node, its image and its container. `mayStop` is
+ * asked then. Returns false if the old task stays for now.
  */
-function finishSlot(draft: ServiceDraft, slot: SlotView, memory: UpdateProgress, rules: UpdateRules): boolean {
-  if (rules.order === UpdateOrder.STOP_FIRST) {
-    if (slot.clean.every((t) => stateOf(t) === TaskState.TASK_NEW) && slot.stale.some(isServing)) return false
-    for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
-    // The order was changed while a successor waited for room. It would start while the old task is stopping.
-    const isEager = (t: Task): boolean => t.desiredState === TaskState.TASK_RUNNING && !holdsNode(t)
-    if (slot.clean.every(isEager) && draft.isStopping(slot.key)) {
-      for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
-      draft.create({ key: slot.key, desiredState: TaskState.TASK_READY })
-    }
-    return true
+function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: () => boolean): boolean {
+  const successor = slot.clean.find((t) => draft.predecessorOf(t))
+  if (successor !== undefined) {
+    // `planPromotions` sets the timer for a restart delay.
+    if (stateOf(successor) !== TaskState.TASK_READY || millis(successor.startAfter) > draft.nowMs) return false
+    if (!mayStop()) return false
+  } else if (!slot.clean.some(holdsNode)) {
+    // The order was changed while a successor waited for room. It would start beside the old task.
+    for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+    replaceStopFirst(draft, slot)
+    return !slot.stale.some(isServing)
+  }
+  for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+  return true
+}
+
+/** Stops the old task of a slot when the new one has run for the monitor period. Returns false if it stays for now. */
+function finishStartFirst(draft: ServiceDraft, slot: SlotView, memory: UpdateProgress, rules: UpdateRules): boolean {
+  const prepared = slot.clean.find((t) => draft.predecessorOf(t))
+  if (prepared !== undefined) {
+    // The order was changed. This task may have been placed where there is no room for both.
+    draft.setDesired(prepared, TaskState.TASK_SHUTDOWN)
+    draft.create({ key: slot.key, desiredState: TaskState.TASK_RUNNING })
+    return false
   }
   const successor = slot.clean.find(isRunning)
   if (successor === undefined) return false
@@ -356,8 +380,16 @@ function isBusy(
 
 function replace(draft: ServiceDraft, slot: SlotView, rules: UpdateRules): void {
   const running = slot.stale.filter((t) => isWanted(t) && !isTerminal(t))
-  if (rules.order === UpdateOrder.START_FIRST && running.length > 0) {
+  if (rules.order === UpdateOrder.START_FIRST && running.length > 0)
     draft.create({ key: slot.key, desiredState: TaskState.TASK_RUNNING })
+  else replaceStopFirst(draft, slot)
+}
+
+/** An old task that runs stays until the new one is prepared. Any other is stopped at once. */
+function replaceStopFirst(draft: ServiceDraft, slot: SlotView): void {
+  const predecessor = slot.stale.find(isServing)
+  if (predecessor !== undefined) {
+    draft.create({ key: slot.key, desiredState: TaskState.TASK_READY, predecessor })
     return
   }
   for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)

@@ -3,4 +3,12 @@ export { FILTERS } from './filters.js'
 export { NodeInfo, ServiceCounts } from './node-info.js'
 export { placeGroup, preferenceValue } from './placement.js'
 export { checkPlacement, placementWarnings, requirePlacementManagers } from './placement-checks.js'
-export { addResources, fits, reservationsOf, subtractResources, totalsOf } from './resources.js'
+export {
+  addResources,
+  fits,
+  type Reservation,
+  reservationsOf,
+  reservedBeyond,
+  subtractResources,
+  totalsOf,
+} from './resources.js'

@@ -4,9 +4,11 @@ import { holdsNode, isWanted, statusMs } from '../objects/index.js'
 import type { PlacementPolicies, PlacementPolicy } from './placement-policies.js'
 import {
   addResources,
+  isEmptyReservation,
   type Reservation,
   type ResourcePool,
   reservationsOf,
+  reservedBeyond,
   subtractResources,
   totalsOf,
 } from './resources.js'
@@ -16,12 +18,18 @@ export const FAILURES_MAX = 5
 /** The length of that window, in ms. */
 export const FAILURE_WINDOW_MS = 5 * 60_000
 
+/**
+ * A `wanted` task counts for spreading and for limits. A `replaced` one runs until its successor is prepared, which may
+ * fail: it counts for limits only. A `stopping` one only holds its resources and ports.
+ */
+type Role = 'wanted' | 'replaced' | 'stopping'
+
 interface TaskUsage {
   readonly serviceId: string
   readonly reservation: Reservation
   readonly hostPorts: readonly string[]
-  /** Whether the task's desired state is to run, so that it counts for spreading and for replicas per node. */
-  readonly isCounted: boolean
+  readonly predecessorId: string
+  readonly role: Role
 }
 
 /**
@@ -65,6 +73,10 @@ export class NodeInfo {
   readonly available: ResourcePool
   readonly #held = new Map<string, TaskUsage>()
   readonly #ports = new Map<string, number>()
+  /** From a task to how many of its successors are on this node. */
+  readonly #successors = new Map<string, number>()
+  /** From the tasks with the role `replaced` to their services. */
+  readonly #replaced = new Map<string, string>()
   /** From a service's version to the times of failures, in ms of the wall clock, the oldest first. */
   readonly #failures = new Map<string, number[]>()
   #total = 0
@@ -85,19 +97,32 @@ export class NodeInfo {
   setNode(node: Node): void {
     this.node = node
     this.isReady = isSchedulable(node)
-    const totals = totalsOf(node)
+    this.#recountResources()
+  }
+
+  #recountResources(): void {
+    const totals = totalsOf(this.node)
     this.available.nanoCpus = totals.nanoCpus
     this.available.memoryBytes = totals.memoryBytes
     this.available.generic.clear()
     for (const [kind, g] of totals.generic) this.available.generic.set(kind, g)
-    for (const held of this.#held.values()) subtractResources(this.available, held.reservation)
+    for (const { reservation, predecessorId } of this.#held.values())
+      subtractResources(this.available, reservedBeyond(reservation, this.#held.get(predecessorId)?.reservation))
   }
 
   get totalTasks(): number {
     return this.#total
   }
 
+  /** How many tasks of the service run here or are to. A task and its successor are one. */
   tasksOfService(serviceId: string): number {
+    let count = this.tasksToSpread(serviceId)
+    for (const [id, ofService] of this.#replaced) if (ofService === serviceId && !this.#successors.has(id)) count++
+    return count
+  }
+
+  /** The same without the tasks that an update is about to stop. */
+  tasksToSpread(serviceId: string): number {
     return this.services.of(serviceId).get(this) ?? 0
   }
 
@@ -110,26 +135,24 @@ export class NodeInfo {
   }
 
   /** Records the task's current usage, which may be none. Idempotent. Returns whether that freed something. */
-  updateTask(task: Task): boolean {
+  updateTask(task: Task, hasSuccessor = false): boolean {
     const before = this.#held.get(task.id)
     if (task.nodeId !== this.node.id || !holdsNode(task)) return this.forget(task.id)
-    const isCounted = isWanted(task)
-    if (before?.isCounted === isCounted) return false
+    const role = !isWanted(task) ? 'stopping' : hasSuccessor ? 'replaced' : 'wanted'
+    if (before?.role === role) return false
     if (before !== undefined) this.#drop(task.id, before)
     const held: TaskUsage = {
       serviceId: task.serviceId,
       reservation: reservationsOf(task),
       hostPorts: hostPortsOf(task),
-      isCounted,
+      predecessorId: task.predecessorId,
+      role,
     }
     this.#held.set(task.id, held)
-    subtractResources(this.available, held.reservation)
-    for (const p of held.hostPorts) this.#ports.set(p, (this.#ports.get(p) ?? 0) + 1)
-    if (isCounted) {
-      this.#total++
-      this.services.add(held.serviceId, this, 1)
-    }
-    return before?.isCounted === true && !isCounted
+    if (this.#sharesResources(task.id, held)) this.#recountResources()
+    else subtractResources(this.available, held.reservation)
+    this.#count(task.id, held, 1)
+    return before !== undefined && role === 'stopping'
   }
 
   forget(taskId: string): boolean {
@@ -159,16 +182,30 @@ export class NodeInfo {
 
   #drop(taskId: string, held: TaskUsage): void {
     this.#held.delete(taskId)
-    addResources(this.available, held.reservation)
-    for (const p of held.hostPorts) {
-      const left = (this.#ports.get(p) ?? 1) - 1
-      if (left > 0) this.#ports.set(p, left)
-      else this.#ports.delete(p)
-    }
-    if (!held.isCounted) return
-    this.#total--
-    this.services.add(held.serviceId, this, -1)
+    if (this.#sharesResources(taskId, held)) this.#recountResources()
+    else addResources(this.available, held.reservation)
+    this.#count(taskId, held, -1)
   }
+
+  #sharesResources(taskId: string, { reservation, predecessorId }: TaskUsage): boolean {
+    return !isEmptyReservation(reservation) && (this.#held.has(predecessorId) || this.#successors.has(taskId))
+  }
+
+  #count(taskId: string, held: TaskUsage, by: 1 | -1): void {
+    for (const port of held.hostPorts) addCount(this.#ports, port, by)
+    if (held.predecessorId !== '') addCount(this.#successors, held.predecessorId, by)
+    if (held.role === 'replaced' && by > 0) this.#replaced.set(taskId, held.serviceId)
+    else this.#replaced.delete(taskId)
+    if (held.role !== 'wanted') return
+    this.#total += by
+    this.services.add(held.serviceId, this, by)
+  }
+}
+
+function addCount(counts: Map<string, number>, key: string, by: 1 | -1): void {
+  const count = (counts.get(key) ?? 0) + by
+  if (count > 0) counts.set(key, count)
+  else counts.delete(key)
 }
 
 const isSchedulable = (node: Node): boolean =>

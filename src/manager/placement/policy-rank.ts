@@ -24,7 +24,7 @@ export function policyRank(
 ): number {
   const has = (serviceId: string): boolean => node.tasksOfService(serviceId) > 0
   const penalty = (node.isFailing(task, nowMs) ? FAILING : 0) + (policy.avoidedBy.some(has) ? AVOIDED : 0)
-  const ofService = node.tasksOfService(task.serviceId) + placed
+  const ofService = node.tasksToSpread(task.serviceId) + placed
   const total = node.totalTasks + placed
   const isRequired = ofService === 0 && policy.requiredBy.some(has)
   const reserved = policy.strategy === null ? 0 : reservedShare(task, node, placed + 1)

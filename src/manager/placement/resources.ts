@@ -52,6 +52,21 @@ export function reservationsOf(task: Task): Reservation {
   }
 }
 
+/** What a task reserves in addition to its predecessor on the same node. They never run together. */
+export function reservedBeyond(wants: Reservation, predecessor: Reservation | undefined): Reservation {
+  if (predecessor === undefined) return wants
+  const generic = wants.generic.flatMap((r) => {
+    const shared = predecessor.generic.find((p) => p.kind === r.kind && p.value === r.value)
+    if (shared === undefined) return r
+    return r.count > shared.count ? { ...r, count: r.count - shared.count } : []
+  })
+  return {
+    nanoCpus: Math.max(0, wants.nanoCpus - predecessor.nanoCpus),
+    memoryBytes: Math.max(0, wants.memoryBytes - predecessor.memoryBytes),
+    generic,
+  }
+}
+
 /** Whether the resources suffice. */
 export function fits(wants: Reservation, pool: ResourcePool): boolean {
   if (wants.nanoCpus > pool.nanoCpus || wants.memoryBytes > pool.memoryBytes) return false

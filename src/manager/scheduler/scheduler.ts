@@ -4,6 +4,7 @@ import { type Clock, newObjectId, type Steps, type Timer } from '../../common/in
 import type { Logger } from '../../common/log.js'
 import {
   equal,
+  isTerminal,
   isWanted,
   type PlannedWrite,
   stateOf,
@@ -56,6 +57,8 @@ export class Scheduler {
   #pending = new TaskQueue(groupOf)
   /** Tasks whose assignment is being written. */
   readonly #inFlight = new Set<string>()
+  /** From a task that a stop-first update is about to stop to its successor. */
+  readonly #successors = new Map<string, string>()
   #retry: Timer | null = null
   #burst: Timer | null = null
   /** When the present burst is placed at the latest, in ms of the monotonic clock. */
@@ -89,6 +92,7 @@ export class Scheduler {
     this.#counts = new ServiceCounts(new PlacementPolicies(() => this.#modules.store.view()))
     this.#pending = new TaskQueue(groupOf)
     this.#inFlight.clear()
+    this.#successors.clear()
     for (const node of view.list('node')) this.#nodes.set(node.id, new NodeInfo(node, this.#counts))
     for (const task of view.iterate('task')) {
       yield
@@ -123,6 +127,7 @@ export class Scheduler {
     if (event.kind === 'task') {
       if (event.action === 'remove') {
         this.#pending.delete(event.object)
+        this.#noteSuccessor(event.object, false)
         if (this.#nodes.get(event.object.nodeId)?.forget(event.object.id)) this.#retryUnschedulable()
         return
       }
@@ -146,7 +151,7 @@ export class Scheduler {
     if (nodeInfo === undefined) {
       const fresh = new NodeInfo(node, this.#counts)
       this.#nodes.set(node.id, fresh)
-      for (const task of this.#modules.store.view().tasksOfNode(node.id)) fresh.updateTask(task)
+      for (const task of this.#modules.store.view().tasksOfNode(node.id)) this.#updateNode(task)
     } else {
       const before = nodeInfo.node
       nodeInfo.setNode(node)
@@ -162,8 +167,22 @@ export class Scheduler {
     this.#retryUnschedulable()
   }
 
+  /** Returns whether the change freed something on the task's node. */
+  #updateNode(task: Task): boolean {
+    return this.#nodes.get(task.nodeId)?.updateTask(task, this.#successors.has(task.id)) ?? false
+  }
+
+  #noteSuccessor({ id, predecessorId }: Task, isWaiting: boolean): void {
+    if (predecessorId === '' || isWaiting === (this.#successors.get(predecessorId) === id)) return
+    if (isWaiting) this.#successors.set(predecessorId, id)
+    else this.#successors.delete(predecessorId)
+    const predecessor = this.#modules.store.view().get('task', predecessorId)
+    if (predecessor !== null && this.#updateNode(predecessor)) this.#retryUnschedulable()
+  }
+
   #noteTask(task: Task): void {
-    if (task.nodeId !== '' && this.#nodes.get(task.nodeId)?.updateTask(task)) this.#retryUnschedulable()
+    this.#noteSuccessor(task, task.desiredState === TaskState.TASK_READY && !isTerminal(task))
+    if (this.#updateNode(task)) this.#retryUnschedulable()
     if (this.#inFlight.has(task.id)) return
     // The container of an attachment is on its node already. All that it waits for is its address.
     if (stateOf(task) !== TaskState.TASK_PENDING || !isWanted(task) || task.spec?.attachment != null) {
@@ -204,14 +223,19 @@ export class Scheduler {
     const { clock } = this.#modules
     const endMs = clock.monotonic() + PASS_MS
     for (const batch of this.#pending.batches(() => clock.monotonic() >= endMs)) {
-      // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them.
+      // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them. So are
+      // successors, each as if its predecessor had stopped.
       const tasks: Task[] = []
       for (const task of batch.tasks) {
         const constraint = volumes.constraintOf(task)
-        const choice = constraint.kind === 'none' ? null : chooseNode(task, constraint, state)
+        const isSuccessor = this.#successors.get(task.predecessorId) === task.id
+        const predecessor = isSuccessor ? state.view.get('task', task.predecessorId) : null
+        if (predecessor !== null) this.#nodes.get(predecessor.nodeId)?.forget(predecessor.id)
+        const choice = constraint.kind === 'none' && predecessor === null ? null : chooseNode(task, constraint, state)
         if (choice === null) tasks.push(task)
         else if (choice.node === null) leavePending(task, choice.reason)
         else place(task, choice.node)
+        if (predecessor !== null) this.#updateNode(predecessor)
       }
       const { unplaced, reason } = tasks[0]?.nodeId
         ? this.#placePreassigned(tasks, place)

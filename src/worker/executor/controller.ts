@@ -2,6 +2,7 @@ import {
   type ContainerStatus,
   type LogLine,
   type LogRequest,
+  MountType,
   type Node,
   type PortConfig,
   PortProtocol,
@@ -93,15 +94,37 @@ export class ContainerController implements TaskController {
     return c
   }
 
-  async prepare(signal: AbortSignal): Promise<void> {
+  prepare(signal: AbortSignal): Promise<void> {
+    return this.#prepare(signal, this.#task.predecessorId !== '')
+  }
+
+  async #prepare(signal: AbortSignal, mayPredecessorRun: boolean): Promise<void> {
     if (this.#container()) return
     await this.#ensureNetworks()
     await this.#sharedPull(signal)
     try {
-      await this.#create()
+      if (!mayPredecessorRun || !(await this.#hasExclusiveVolume())) await this.#create()
     } catch (e) {
       throw rejected(e)
     }
+  }
+
+  /**
+   * Whether the task mounts a volume that may be attachable to one host only: a plugin's, or a block device. Creating a
+   * container mounts its volumes, so that is left to `start`.
+   */
+  async #hasExclusiveVolume(): Promise<boolean> {
+    const { mounts } = expandContainerSpec(this.#task, await this.modules.node())
+    for (const { type, source, volumeDriver } of mounts) {
+      if (type !== MountType.VOLUME || source === '') continue
+      const existing = await this.engine.volumes.get(source).catch((e: unknown) => {
+        if (isKind(e, 'notFound')) return null
+        throw e
+      })
+      const driver = existing?.driver ?? (volumeDriver?.name || 'local')
+      if (driver !== 'local' || (existing ?? volumeDriver)?.options?.device?.startsWith('/dev/')) return true
+    }
+    return false
   }
 
   async #ensureNetworks(): Promise<void> {
@@ -201,11 +224,11 @@ export class ContainerController implements TaskController {
     }
   }
 
-  /** The container was removed while the task waited for its start. */
+  /** The container was removed while the task waited for its start, or `prepare` has not created it. */
   async #createAgain(signal: AbortSignal): Promise<void> {
     this.#containerId = ''
     await this.modules.files.remove(this.#task.id)
-    await this.prepare(signal)
+    await this.#prepare(signal, false)
   }
 
   async wait(signal: AbortSignal): Promise<TaskExit> {

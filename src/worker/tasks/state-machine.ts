@@ -45,12 +45,7 @@ const MESSAGES: Readonly<Partial<Record<TaskState, string>>> = {
 export type StatusChange = Partial<Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted'>>
 
 /** The task with a new observed state; null if that would be a step back. */
-export function withState(
-  task: Task,
-  state: TaskState,
-  change: StatusChange,
-  nowMs: number,
-): Task | null {
+export function withState(task: Task, state: TaskState, change: StatusChange, nowMs: number): Task | null {
   const before = task.status ?? TaskStatus.create({ state: TaskState.TASK_ASSIGNED })
   if (state < before.state) return null
   return {

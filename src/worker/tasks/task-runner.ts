@@ -326,10 +326,7 @@ export class TaskRunner {
    * States before STARTING are not persisted, since their steps are idempotent. Transient states are reported only if a
    * task is slow, since each report is a Raft write.
    */
-  async #transition(
-    state: TaskState,
-    change: StatusChange = {},
-  ): Promise<void> {
+  async #transition(state: TaskState, change: StatusChange = {}): Promise<void> {
     const next = withState(this.#task, state, change, this.modules.clock.now())
     if (next === null || (this.observed === state && this.#task.status !== null && Object.keys(change).length === 0))
       return
@@ -341,7 +338,9 @@ export class TaskRunner {
       this.#task = { ...this.#task, status: before }
       throw error
     }
-    if (state >= TaskState.TASK_RUNNING) this.#reportStatus()
+    // A stop-first update waits for READY before it stops the predecessor.
+    const isAwaited = state === TaskState.TASK_READY && next.predecessorId !== ''
+    if (state >= TaskState.TASK_RUNNING || isAwaited) this.#reportStatus()
     else if (!this.#isReleased)
       this.#reportTimer ??= this.modules.clock.after(TRANSIENT_STATUS_DELAY_MS, () => this.#reportTransientStatus())
   }

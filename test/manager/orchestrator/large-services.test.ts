@@ -182,8 +182,6 @@ test('each step of a plan reads one task at most, and a plan fills a limited num
       get: (kind, id) => view.get(kind, id),
       list: (kind) => view.list(kind),
       byName: (kind, name) => view.byName(kind, name),
-      servicesUsingNetwork: () => [],
-      countTasksWithAddresses: () => 0,
       countTasksOfService: () => 0,
       tasksOfService: () => watched,
       tasksOfNode: () => [],

@@ -21,6 +21,7 @@ export async function badHour(seed: number, byHand = false): Promise<readonly st
   const pick = <T>(items: readonly T[]): T => items[Math.floor(c.rng.random() * items.length)]!
   for (const image of ['v1', 'v2', 'v3']) c.behaviours.set(image, { ...RUNS, stopMs: 500, prepareMs: 200 })
   c.behaviours.set('flaky', { ...RUNS, runMs: 3_000, end: TaskState.TASK_FAILED })
+  c.behaviours.set('missing', { ...RUNS, prepareMs: 2_000, failsIn: TaskState.TASK_PREPARING })
   await c.init(5)
   const problems: string[] = []
   /** Services that ever were updated start-first: what that began may outlast its spec for a while. */
@@ -51,6 +52,11 @@ export async function badHour(seed: number, byHand = false): Promise<readonly st
       if (orders.includes(UpdateOrder.START_FIRST)) startedFirst.add(id)
       const bySlot = new Map<string, Task[]>()
       for (const task of c.tasks(id).filter(isWanted)) {
+        const predecessor = c.store.view().get('task', task.predecessorId)
+        if (predecessor !== null && isWanted(predecessor)) {
+          check(task.desiredState === TaskState.TASK_READY, `${task.id} may start beside its predecessor`)
+          continue
+        }
         const key = service?.spec?.mode?.global ? task.nodeId : String(task.slot)
         bySlot.set(key, [...(bySlot.get(key) ?? []), task])
       }
@@ -74,7 +80,7 @@ export async function badHour(seed: number, byHand = false): Promise<readonly st
     if (byHand) await operateAtRandom(c, id, pick)
     const dice = c.rng.random()
     if (dice < 0.25) {
-      const image = pick(['v1', 'v2', 'v3', 'flaky'])
+      const image = pick(['v1', 'v2', 'v3', 'flaky', 'missing'])
       const update = UpdateConfig.create({
         parallelism: pick([0, 1, 2]),
         order: pick([UpdateOrder.STOP_FIRST, UpdateOrder.START_FIRST]),

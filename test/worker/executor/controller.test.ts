@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
-import { ContainerSpec, Node, Task, TaskSpec } from '#proto'
+import { ContainerSpec, Mount, MountType, Node, Task, TaskSpec } from '#proto'
 import { notFound, nullLogger, SingleFlight, unauthorized } from '../../../src/common/index.js'
 import { DependencyStore } from '../../../src/worker/dependencies/index.js'
 import { ContainerController, type ControllerModules } from '../../../src/worker/executor/controller.js'
@@ -135,4 +135,48 @@ test("a service whose client was not logged in pulls with the cluster's login", 
   }
   t.deepEqual(await loginFor({ username: 'ann' }), { username: 'ann' })
   for (const own of [{}, { serveraddress: 'a.test' }]) t.deepEqual(await loginFor(own), { username: 'cluster' })
+})
+
+test("a successor's container is not created early if that would attach a volume that its predecessor has", async (t) => {
+  const isCreated = async (predecessorId: string, volume: { driver: string; options?: object }): Promise<boolean> => {
+    let created = false
+    const create = async () => {
+      created = true
+    }
+    const mounts = [Mount.create({ type: MountType.VOLUME, source: 'data', target: '/data' })]
+    const spec = TaskSpec.create({ container: ContainerSpec.create({ image: 'web:1', mounts }) })
+    await new ContainerController(Task.create({ id: 't1', spec, predecessorId }), {
+      engine: {
+        images: { get: async () => ({}) },
+        containers: { list: () => [], create },
+        volumes: { get: async () => volume },
+      },
+      dependencies: new DependencyStore(),
+      files: { write: async () => [] },
+      preferLocalImages: true,
+      pulls: new SingleFlight(),
+      node: async () => Node.create({ id: 'n1' }),
+    } as unknown as ControllerModules).prepare(new AbortController().signal)
+    return created
+  }
+  t.false(await isCreated('t0', { driver: 'ebs' }))
+  t.false(await isCreated('t0', { driver: 'local', options: { device: '/dev/sdb' } }))
+  t.true(await isCreated('t0', { driver: 'local' }))
+  t.true(await isCreated('', { driver: 'ebs' }))
+})
+
+test('a container that ended with its host is told from one that exited by itself', async (t) => {
+  const isInterrupted = async (state: object): Promise<boolean> => {
+    const container = { id: 'c1', config: { Labels: { 'com.docker.swarm.task.id': 't1' } }, state }
+    const engine = {
+      containers: { list: () => [container], get: () => container, wait: async () => ({ exitCode: 255, error: '' }) },
+      events: { async *subscribe() {} },
+    }
+    const modules = { engine, files: { remove: async () => {} } } as unknown as ControllerModules
+    const exit = await new ContainerController(Task.create({ id: 't1' }), modules).wait(new AbortController().signal)
+    return exit.isInterrupted ?? false
+  }
+  t.true(await isInterrupted({ status: 'exited', isInterrupted: true }))
+  t.true(await isInterrupted({ status: 'created' }))
+  t.false(await isInterrupted({ status: 'exited' }))
 })

@@ -82,6 +82,23 @@ test("a container that ends with another code makes the task failed, with docker
   t.is(last('t1')!.container!.exitCode, 3)
 })
 
+test('a container that ended with its host makes the task failed and interrupted, even with exit code 0', async (t) => {
+  const { set, executor, states, last } = await setup(t)
+  await set.apply(full(task('t1')))
+  await until('waited for', () => executor.calls.includes('wait t1'))
+  executor.host.containers.get('t1')!.isInterrupted = true
+  executor.host.exit('t1', 0)
+  await until('failed', () => states('t1').includes(S.TASK_FAILED))
+  t.true(last('t1')!.isInterrupted)
+})
+
+test('a task whose predecessor still runs is reported as ready without delay', async (t) => {
+  const { set, states } = await setup(t, { clock: clockOf(false) })
+  await set.apply(full({ ...task('t1'), desiredState: S.TASK_READY, predecessorId: 't0' }))
+  await until('reported', () => states('t1').length > 0)
+  t.deepEqual(states('t1'), [S.TASK_READY])
+})
+
 test('a container that exits before it is healthy is never reported as running', async (t) => {
   const { set, executor, states, last } = await setup(t)
   executor.scripts.set('typo', { start: async () => executor.host.exit('t1', 1) })
