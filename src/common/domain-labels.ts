@@ -4,7 +4,7 @@ export const DOMAIN_LABEL = 'shoal.domain'
 export const TLS_LABEL = `${DOMAIN_LABEL}.tls`
 /** Names that redirect to the service's first domain. */
 export const REDIRECT_LABEL = `${DOMAIN_LABEL}.redirect`
-/** How the gateway talks to tasks: http or h2c. */
+/** How the gateway talks to tasks: http, h2c or h2c-only. */
 export const PROTOCOL_LABEL = `${DOMAIN_LABEL}.protocol`
 /** The addresses and subnets of the clients that may use the service's routes. */
 export const ALLOW_LABEL = `${DOMAIN_LABEL}.allow`

@@ -31,7 +31,7 @@ export const domainRow = (d: DomainJson, nowMs: number): Row => ({
 
 function routeLines(r: RouteJson): string[] {
   const options = {
-    protocol: r.Protocol === 'h2c' ? r.Protocol : '',
+    protocol: r.Protocol === 'http' ? '' : r.Protocol,
     allow: r.Allow?.join(', '),
     auth: r.AuthSecret && `secret ${r.AuthSecret}`,
     'error page': r.ErrorPageConfig && `config ${r.ErrorPageConfig}`,

@@ -30,6 +30,8 @@ export interface DomainLabels {
   /** "acme", "internal", "none" or "secret:NAME"; "" if it depends on the name. */
   readonly tls: string
   readonly isH2c: boolean
+  /** With `isH2c`: WebSockets use HTTP/2 too. */
+  readonly isH2cOnly: boolean
   /** CIDRs; none if any client may use the routes. */
   readonly allow: readonly string[]
   /** The names of the secret with the users, and of the config with the error page; "" for none. */
@@ -67,11 +69,13 @@ export function parseDomainLabels(spec: ServiceSpec): DomainLabels | null {
   }
   if (entries.length + redirects.length > ROUTES_PER_SERVICE_MAX)
     throw badLabel(DOMAIN_LABEL, `a service can have at most ${ROUTES_PER_SERVICE_MAX} domains and redirects`)
+  const protocol = parseProtocol(labels[PROTOCOL_LABEL]?.trim() ?? '')
   const parsed: DomainLabels = {
     routes: entries.map(parseRoute),
     redirects: redirects.map((r) => parseName(REDIRECT_LABEL, r)),
     tls,
-    isH2c: parseProtocol(labels[PROTOCOL_LABEL]?.trim() ?? '') === 'h2c',
+    isH2c: protocol === 'h2c' || protocol === 'h2c-only',
+    isH2cOnly: protocol === 'h2c-only',
     allow: parseAllow(labels[ALLOW_LABEL], entries.length),
     authSecret: parseReference(AUTH_LABEL, labels[AUTH_LABEL], 'secret:NAME'),
     errorPageConfig: parseReference(ERROR_PAGE_LABEL, labels[ERROR_PAGE_LABEL] || undefined, 'config:NAME'),
@@ -113,8 +117,8 @@ function parseTls(text: string): string {
 }
 
 function parseProtocol(text: string): string {
-  if (['', 'http', 'h2c'].includes(text.toLowerCase())) return text.toLowerCase()
-  throw badLabel(PROTOCOL_LABEL, `${quoted(text)} is not one of http, h2c (for gRPC)`)
+  if (['', 'http', 'h2c', 'h2c-only'].includes(text.toLowerCase())) return text.toLowerCase()
+  throw badLabel(PROTOCOL_LABEL, `${quoted(text)} is not one of http, h2c (for gRPC), h2c-only`)
 }
 
 /** An empty list is refused: it is usually a variable that was not set, and must not open the site. */

@@ -73,7 +73,7 @@ export class RoutingTable {
     const users = labels.authSecret ? findFile(this.view, spec, 'secret', labels.authSecret) : null
     if (page instanceof ShoalError) this.pageErrors.set(id, page.message)
     const errorPageId = page instanceof ShoalError ? '' : (page?.id ?? '')
-    const route = DomainRoute.create({ serviceId: id, h2c: labels.isH2c, errorPageId })
+    const route = DomainRoute.create({ serviceId: id, h2c: labels.isH2c, h2cOnly: labels.isH2cOnly, errorPageId })
     if (!users && labels.allow.length === 0) return route
     const auth = users instanceof ShoalError ? { error: users.message } : { usersId: users?.id ?? '' }
     const access = RouteAccess.create({ serviceId: id, allow: [...labels.allow], ...auth })

@@ -38,7 +38,7 @@ export interface RouteSummary {
   readonly service: string
   readonly port: number
   readonly readyTasks: number
-  readonly protocol: 'http' | 'h2c'
+  readonly protocol: 'http' | 'h2c' | 'h2c-only'
   readonly allow: readonly string[]
   /** The names of the secret with the users, and of the config with the error page; "" for none. */
   readonly authSecret: string
@@ -140,7 +140,7 @@ const isFailingOn = (node: Node, { id }: Domain, { path }: DomainRoute): boolean
   (node.description?.gateway?.failingRoutes.some((r) => r.domain === id && r.path === path) ?? false)
 
 function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 'failingOn'> {
-  const { path, port, h2c, access, errorPageId } = route
+  const { path, port, h2c, h2cOnly, access, errorPageId } = route
   return {
     path,
     port,
@@ -149,7 +149,7 @@ function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 
       .tasksOfService(serviceIdOf(route))
       .filter((t) => isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING)
       .filter((t) => t.networks.some((n) => n.network?.spec?.gateway)).length,
-    protocol: h2c ? 'h2c' : 'http',
+    protocol: h2cOnly ? 'h2c-only' : h2c ? 'h2c' : 'http',
     allow: access?.allow ?? [],
     authSecret: view.get('secret', access?.usersId ?? '')?.spec?.annotations?.name ?? '',
     errorPageConfig: view.get('config', errorPageId)?.spec?.annotations?.name ?? '',

@@ -28,10 +28,11 @@ const DEFAULT_ERROR_PAGE = `<!DOCTYPE html>
 
 /**
  * Idle connections are closed before servers do so (2 s for Gunicorn), and do not hold up a task's drain. Before
- * HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn` is given.
+ * HAProxy 3.0, a server that is added at runtime keeps none unless `pool-max-conn` is given. Few servers take WebSockets by
+ * HTTP/2, and HAProxy cannot fall back from one version to the other.
  */
-export const serverOptions = ({ isH2c }: Pick<Route, 'isH2c'>): string =>
-  `pool-purge-delay 1s pool-max-conn -1${isH2c ? ' proto h2' : ''}`
+export const serverOptions = ({ isH2c, isH2cOnly }: Pick<Route, 'isH2c' | 'isH2cOnly'>): string =>
+  `pool-purge-delay 1s pool-max-conn -1${isH2c ? ` proto h2 ws ${isH2cOnly ? 'h2' : 'h1'}` : ''}`
 
 /** Named by a hash, since a domain can be longer than a file name. */
 export const certificateFile = (name: string): string =>

@@ -38,6 +38,8 @@ export interface Route {
   readonly serviceId: string
   readonly port: number
   readonly isH2c?: boolean
+  /** With `isH2c`: WebSockets use HTTP/2 too. */
+  readonly isH2cOnly?: boolean
   /** The clients' CIDRs. */
   readonly allow?: readonly string[]
   /** Ids in `files`. */
@@ -126,7 +128,8 @@ export function backendsWithOldRules(state: ProxyState, desired: DesiredState): 
   return state.backends.filter((b) => (wanted.get(b.domain + b.path) ?? rules(b)) !== rules(b))
 }
 
-const routeKey = (r: Route): string => `${r.domain}${r.path} ${r.serviceId}:${r.port} ${r.isH2c ? 'h2c' : 'http'}`
+const routeKey = (r: Route): string =>
+  `${r.domain}${r.path} ${r.serviceId}:${r.port} ${r.isH2cOnly ? 'h2c-only' : r.isH2c ? 'h2c' : 'http'}`
 
 function routesOf({ domains, files = [] }: DesiredState): Route[] {
   const fileIds = new Set(files.map((file) => file.id))
@@ -134,13 +137,14 @@ function routesOf({ domains, files = [] }: DesiredState): Route[] {
 }
 
 function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string>): Route {
-  const { path, serviceId, port, h2c, access, errorPageId } = given
+  const { path, serviceId, port, h2c, h2cOnly, access, errorPageId } = given
   const route: Route = {
     domain,
     path,
     serviceId,
     port,
     ...(h2c ? { isH2c: true } : {}),
+    ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),
   }
   if (!access) return route

@@ -50,6 +50,7 @@ test('names are normalized, and entries may be on several lines', (t) => {
       redirects: [],
       tls: 'none',
       isH2c: false,
+      isH2cOnly: false,
       allow: [],
       authSecret: '',
       errorPageConfig: '',

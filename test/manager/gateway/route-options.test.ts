@@ -48,6 +48,7 @@ test('options are normalized, and an empty or wrong one is refused', (t) => {
     allow: ['10.0.0.0/8', '192.0.2.1/32', '2001:db8::/32'],
     authSecret: 'users',
   })
+  t.like(parse({ protocol: 'h2c-only' }), { isH2c: true, isH2cOnly: true })
   const cases: [Record<string, string>, RegExp][] = [
     [{ protocol: 'grpc' }, /"grpc" is not one of http, h2c/],
     [{ allow: '' }, /allow: it is empty/],

@@ -4,9 +4,10 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import http2 from 'node:http2'
-import { createServer, type Socket } from 'node:net'
+import { connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import * as grpc from '@grpc/grpc-js'
+import { WebSocket, WebSocketServer } from 'ws'
 import { GatewayAssignment, GatewayFile, NetworkEndpoint, type ServedDomain } from '#proto'
 import { newKey } from '../../../src/manager/gateway/certificate.js'
 import { ERROR_PAGE_BYTES_MAX } from '../../../src/manager/gateway/options.js'
@@ -194,6 +195,41 @@ proxyTest('with h2c, gRPC streams in both directions, and its status and trailer
       [error.code, error.details, error.metadata.get('x-trailer')],
       [grpc.status.NOT_FOUND, 'no more', ['last']],
     )
+  }
+})
+
+proxyTest('WebSockets reach an h2c task by HTTP/1.1, and an h2c-only task by HTTP/2', async (t, kit) => {
+  const h1 = http.createServer()
+  new WebSocketServer({ server: h1 }).on('connection', (socket) => socket.on('error', () => {}).send('h1'))
+  const h2 = http2.createServer({ settings: { enableConnectProtocol: true } }).on('stream', (stream, headers) => {
+    stream.on('error', () => {}).respond({ ':status': 200 })
+    // A text frame of two bytes.
+    if (headers[':protocol'] === 'websocket') stream.write(Buffer.from('\x81\x02h2', 'latin1'))
+    else stream.end('h2')
+  })
+  const [h1Port, h2Port] = [await kit.listen(h1), await kit.listen(h2)]
+  // One port for both versions, told apart by HTTP/2's preface.
+  const both = createServer((client) =>
+    client.once('data', (first) => {
+      const server = connect(first.toString().startsWith('PRI ') ? h2Port : h1Port, '127.0.0.1')
+      server.write(first)
+      client.on('error', () => server.destroy()).pipe(server)
+      server.on('error', () => client.destroy()).pipe(client)
+    }),
+  )
+  const port = await kit.listen(both)
+  const greeting = async (): Promise<string> => {
+    const socket = new WebSocket(`ws://127.0.0.1:${kit.ports.http}`, { headers: { host: 'a.test' } })
+    const [message] = await once(socket, 'message')
+    socket.terminate()
+    return String(message)
+  }
+  // The first is in the configuration file, the others are added at runtime.
+  for (const h2cOnly of [false, true, false]) {
+    await kit.apply([site('a.test', { port, h2c: true, h2cOnly })])
+    t.is((await kit.get('a.test')).body, 'h2')
+    t.is(await greeting(), h2cOnly ? 'h2' : 'h1')
+    t.is((await kit.get('a.test')).body, 'h2')
   }
 })
 
