@@ -133,9 +133,10 @@ export class World {
         name: this.pick(VOLUMES),
         nodeId: this.pick(['', this.pick(this.hosts).id]),
       })
-      // Without its service, one of the database's volumes would move alone, and the next task would rightly wait.
-      if (store.view().byName('service', 'db') === null) return Promise.resolve()
-      return store.update((tx) => beginMove(tx, request, () => cluster.id('copy')))
+      return store.update((tx) => {
+        // Without its service, one of the database's volumes would move alone, and the next task would rightly wait.
+        if (tx.byName('service', 'db')?.pendingDelete === false) beginMove(tx, request, () => cluster.id('copy'))
+      })
     }
     const node = this.pick(this.hosts).id
     await this.pick<() => Promise<unknown>>([
