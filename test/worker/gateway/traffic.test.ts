@@ -198,6 +198,18 @@ proxyTest('with h2c, gRPC streams in both directions, and its status and trailer
   }
 })
 
+proxyTest('an early 413 arrives during the upload if the task discards the rest', async (t, kit) => {
+  const refusal = 'HTTP/1.1 413 Content Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig'
+  const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.write(refusal)))
+  await kit.apply([site('a.test', { port: await kit.listen(server) })])
+  const headers = { host: 'a.test', 'content-length': 1 << 30 }
+  const request = http.request({ host: '127.0.0.1', port: kit.ports.http, method: 'PUT', headers, agent: false })
+  t.teardown(() => request.on('error', () => {}).destroy())
+  request.write(Buffer.alloc(4 << 20))
+  const [response] = (await once(request, 'response')) as [http.IncomingMessage]
+  t.deepEqual([response.statusCode, (await response.toArray()).join('')], [413, 'big'])
+})
+
 proxyTest('WebSockets reach an h2c task by HTTP/1.1, and an h2c-only task by HTTP/2', async (t, kit) => {
   const h1 = http.createServer()
   new WebSocketServer({ server: h1 }).on('connection', (socket) => socket.on('error', () => {}).send('h1'))
