@@ -97,6 +97,7 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   const total = memory.updated.size + (yield* filterInSteps(dirty, (s) => !memory.updated.has(s.key))).length
   if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
     if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
+      yield* forEachInSteps(mixed, ({ key }) => cancelPreparation(draft, key))
       applyFailureAction(draft, rules.onFailure, isRollback, failure)
       return
     }
@@ -170,11 +171,20 @@ function* blockedReason(
  * restarted beside it for ever, and get requests each time.
  */
 function keepOldTask(draft: ServiceDraft, key: string): void {
-  for (const task of draft.slot(key)) if (draft.predecessorOf(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+  cancelPreparation(draft, key)
   const wanted = draft.slot(key).filter(isWanted)
   const [old, ...successors] = wanted
   if (old === undefined || successors.length === 0 || !isRunning(old) || draft.evictionOrder(old) !== null) return
   if (wanted.some((t) => draft.isDirty(t))) for (const task of successors) retire(draft, task)
+}
+
+/** Stops a stop-first successor whose old task still runs. One without a node is deleted, to keep it out of the history. */
+function cancelPreparation(draft: ServiceDraft, key: string): void {
+  for (const task of draft.slot(key)) {
+    if (!isWanted(task) || !draft.predecessorOf(task)) continue
+    if (stateOf(task) < TaskState.TASK_ASSIGNED) draft.remove(task)
+    else draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+  }
 }
 
 const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING

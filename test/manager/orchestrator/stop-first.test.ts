@@ -110,7 +110,7 @@ for (const [name, options] of Object.entries(SERVICES)) {
       await advanceWithElections(c, 40_000)
       t.deepEqual(ids(c.running(id)), old)
       t.is(c.updateState(id), end)
-      if (failureAction !== FAILURE_CONTINUE) t.deepEqual(ids(c.tasks(id).filter(isWanted)), old)
+      if (failureAction !== FAILURE_CONTINUE) t.is(c.tasks(id).length, 3, 'the rejected task is not restarted')
       await c.updateService(id, changed('v2'))
       await c.clock.advance(20_000)
       t.is(c.updateState(id), UpdateState.UPDATE_COMPLETED)
