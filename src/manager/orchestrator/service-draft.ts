@@ -153,6 +153,11 @@ export class ServiceDraft {
     return !this.#hasAvailableNode && isEligible(node) ? node : null
   }
 
+  /** Whether any node meets the constraints. */
+  hasNodeFor(constraints: readonly string[]): boolean {
+    return this.view.list('node').some((node) => matchesConstraints(constraints, node))
+  }
+
   /** The secrets, configs and networks that a rollback needs, and that have been removed. */
   missingForRollback(): string[] {
     return missingDependencies(this.service.previousSpec, this.view)

@@ -2,6 +2,7 @@ import type { Node, Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
 import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
+import { mayBeDeadlocked } from './deadlock.js'
 import { isPaused, isServing } from './paused-update.js'
 import type { ServiceDraft } from './service-draft.js'
 import type { UpdateRules } from './update-config.js'
@@ -336,8 +337,8 @@ function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: () => boo
   const successor = slot.clean.find((t) => draft.predecessorOf(t))
   if (successor !== undefined) {
     // `planPromotions` sets the timer for a restart delay.
-    if (stateOf(successor) !== TaskState.TASK_READY || millis(successor.startAfter) > draft.nowMs) return false
-    if (!mayStop()) return false
+    const isPrepared = stateOf(successor) === TaskState.TASK_READY && millis(successor.startAfter) <= draft.nowMs
+    if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop()) return false
   } else if (!slot.clean.some(holdsNode)) {
     // The order was changed while a successor waited for room. It would start beside the old task.
     for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)

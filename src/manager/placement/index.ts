@@ -1,6 +1,6 @@
 export { matchesConstraints, parseConstraint } from './constraints.js'
 export { FILTERS } from './filters.js'
-export { NodeInfo, ServiceCounts } from './node-info.js'
+export { hostPortsOf, NodeInfo, ServiceCounts } from './node-info.js'
 export { placeGroup, preferenceValue } from './placement.js'
 export { checkPlacement, placementWarnings, requirePlacementManagers } from './placement-checks.js'
 export {

@@ -148,6 +148,38 @@ test('a new task that fits nowhere blocks the update and stops no old one', asyn
   }
 })
 
+test('two services can exchange host ports, nodes or reservations', async (t) => {
+  const port = (publishedPort: number) => ({ ports: [{ ...HOST_PORT.ports[0]!, publishedPort }] })
+  const on = (node: string) => ({ placement: Placement.create({ constraints: [`node.id==${node}`] }) })
+  const GIB = 2 ** 30
+  const exchanges: [ServiceOptions, ServiceOptions][] = [
+    [
+      { mode: { global: {} }, endpoint: port(80) },
+      { mode: { global: {} }, endpoint: port(81) },
+    ],
+    [
+      { task: on('n1'), endpoint: HOST_PORT },
+      { task: on('n2'), endpoint: HOST_PORT },
+    ],
+    [
+      { replicas: 2, task: reserving({ nanoCpus: 6e9, memoryBytes: 4 * GIB }) },
+      { replicas: 2, task: reserving({ nanoCpus: 2e9, memoryBytes: 12 * GIB }) },
+    ],
+  ]
+  for (const [first, second] of exchanges) {
+    const { c, id } = await serving(first)
+    const other = await c.createService('other', second)
+    await c.clock.advance(1_000)
+    await Promise.all([
+      c.updateService(id, () => c.serviceSpec('web', second)),
+      c.updateService(other, () => c.serviceSpec('other', first)),
+    ])
+    await c.clock.advance(20_000)
+    for (const service of [id, other]) t.is(c.updateState(service), UpdateState.UPDATE_COMPLETED, JSON.stringify(first))
+    await c.stop()
+  }
+})
+
 test('an update spreads tasks over nodes that were added, whatever its parallelism', async (t) => {
   for (const parallelism of [0, 1, 2, 3]) {
     const { c, id } = await serving({ replicas: 6 }, 1)
