@@ -13,9 +13,10 @@ import {
 } from '#proto'
 import { forEachInSteps, runAtOnce, STACK_LABEL, type Steps } from '../../common/index.js'
 import { taskHostname } from '../../common/task-template.js'
-import { isWanted, taskName } from '../objects/index.js'
+import { equal, isWanted, taskName } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 import { LoadingVolumes } from './loading-volumes.js'
+import { TargetPorts } from './target-ports.js'
 import { type Availability, TaskAvailability } from './task-availability.js'
 
 /** Settings of the mesh are labels of the service, so that Docker's own clients and stack files can set them. */
@@ -49,7 +50,12 @@ function hostNamesOf(task: Task, nodes: Descriptions): string[] {
 }
 
 /** The task's endpoint on each network, by network id. */
-function endpointsOf(task: Task | null, nodes: Descriptions, availability: Availability): Map<string, NetworkEndpoint> {
+function endpointsOf(
+  task: Task | null,
+  nodes: Descriptions,
+  availability: Availability,
+  targetPorts: Record<string, number> = {},
+): Map<string, NetworkEndpoint> {
   const found = new Map<string, NetworkEndpoint>()
   if (!hasEndpoints(task) || availability === 'removed') return found
   const attachment = task.spec?.attachment ?? null
@@ -71,6 +77,7 @@ function endpointsOf(task: Task | null, nodes: Descriptions, availability: Avail
         name: taskName(task),
         aliases: n.aliases,
         ready: availability === 'ready',
+        targetPorts: n.network.spec?.ingress ? targetPorts : {},
         // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
         ...(n.network.spec?.ingress || n.network.spec?.gateway ? {} : { hostNames, stack }),
       }),
@@ -155,6 +162,7 @@ export class NetworkState {
   /** The attachment tasks of standalone containers, by container id and task id. */
   readonly #attachments = new Map<string, Map<string, Task>>()
   #loading = new LoadingVolumes()
+  #targetPorts = new TargetPorts()
   #availability = new TaskAvailability((task) => this.#loading.isLoading(task))
   #dirty = new Set<string>()
 
@@ -169,6 +177,7 @@ export class NetworkState {
     this.#nodes.clear()
     this.#attachments.clear()
     this.#loading = new LoadingVolumes()
+    this.#targetPorts = new TargetPorts()
     this.#availability = new TaskAvailability((task) => this.#loading.isLoading(task))
     for (const job of view.list('backupJob')) this.#loading.updateJob(job, false)
     for (const node of view.list('node')) this.#node(node, false)
@@ -278,6 +287,7 @@ export class NetworkState {
   #task(old: Task | null, now: Task | null): void {
     const id = (now ?? old)!.id
     this.#loading.updateTask(id, hasEndpoints(now) ? now : null)
+    this.#targetPorts.updateTask((now ?? old)!, hasEndpoints(now))
     const others = this.#availability.updateTask(id, hasEndpoints(now) ? now : null)
     this.#endpoints(old, now)
     for (const task of others) this.#endpoints(task, task)
@@ -300,7 +310,8 @@ export class NetworkState {
 
   #endpoints(old: Task | null, now: Task | null): void {
     const before = endpointsOf(old, this.#nodes, 'notReady')
-    const after = endpointsOf(now, this.#nodes, now ? this.#availability.availabilityOf(now.id) : 'removed')
+    const availability = now ? this.#availability.availabilityOf(now.id) : 'removed'
+    const after = endpointsOf(now, this.#nodes, availability, now ? this.#targetPorts.of(now) : {})
     for (const [networkId, endpoint] of after) {
       const was = this.#networks.get(networkId)?.endpoints.get(endpoint.id)
       if (was && sameEndpoint(was, endpoint)) continue
@@ -320,6 +331,7 @@ export class NetworkState {
     }
     for (const [networkId, entry] of before)
       if (!after.has(networkId)) this.#touch(networkId, (r) => r.services.delete(entry.serviceId))
+    for (const task of this.#targetPorts.updateService((now ?? old)!.id, now)) this.#endpoints(task, task)
   }
 
   #touch(networkId: string, change: (record: NetworkRecord) => void): void {
@@ -339,5 +351,6 @@ const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.name === b.name &&
   a.serviceId === b.serviceId &&
   a.stack === b.stack &&
+  equal(a.targetPorts, b.targetPorts) &&
   a.hostNames.join('\0') === b.hostNames.join('\0') &&
   a.aliases.join('\0') === b.aliases.join('\0')

@@ -3,7 +3,7 @@ import type { NetworkProblem } from '../contract.js'
 import { TYPES } from '../firewall/data-types.js'
 import { TableReader } from '../firewall/table-reader.js'
 import { mappedAddress } from '../ingress/host-route.js'
-import { type MeshPort, meshPorts } from '../ingress/mesh-rules.js'
+import { type MeshPort, meshPorts, targetPortOf } from '../ingress/mesh-rules.js'
 import type { ExpectedNetwork } from './expected-state.js'
 import { problem, REPAIR_HINT } from './problem.js'
 import { probeTcp } from './tcp-probe.js'
@@ -72,7 +72,7 @@ async function tasksNotListening(
   const found = await Promise.all(
     asked.map(async (a) => ({
       ...a,
-      answer: await probeTcp(mappedAddress(a.address), a.p.targetPort, CONNECT_TIMEOUT_MS),
+      answer: await probeTcp(mappedAddress(a.address), targetPortOf(a.p, a.address), CONNECT_TIMEOUT_MS),
     })),
   )
   return found
@@ -80,7 +80,7 @@ async function tasksNotListening(
     .map(({ p, address }) => {
       const name = n.containers.find((c) => c.attachment.record.ipv4Address === address)!.attachment.record.name
       return {
-        cause: `port ${p.publishedPort}/tcp forwards to port ${p.targetPort} of ${name}, where nothing listens`,
+        cause: `port ${p.publishedPort}/tcp forwards to port ${targetPortOf(p, address)} of ${name}, where nothing listens`,
         remedy: 'have the program listen there, on 0.0.0.0 and not 127.0.0.1, or publish the port that it listens on',
       }
     })

@@ -1,4 +1,4 @@
-import type { ClusterMember, NetworkServiceEntry } from '#proto'
+import type { ClusterMember, NetworkServiceEntry, PortConfig } from '#proto'
 import { PortProtocol, PublishMode } from '#proto'
 import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
@@ -189,9 +189,14 @@ export interface MeshPort {
   readonly targetPort: number
   /** The addresses of ready tasks on the ingress network, sorted. */
   readonly backends: readonly string[]
+  /** By address: the backends that an update has not replaced yet, if they have another target port. */
+  readonly backendPorts?: Readonly<Record<string, number>>
   /** Whether a client keeps to one of them. */
   readonly affinity?: boolean
 }
+
+/** The port of the backend that connections are forwarded to. */
+export const targetPortOf = (p: MeshPort, backend: string): number => p.backendPorts?.[backend] ?? p.targetPort
 
 const PROTOCOLS = { [PortProtocol.TCP]: 'tcp', [PortProtocol.UDP]: 'udp', [PortProtocol.SCTP]: 'sctp' } as const
 
@@ -207,6 +212,17 @@ export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
     const near = v.preferLocal ? all.filter((a) => nodes.get(a) === nodeId) : []
     return near.length > 0 ? near : all
   }
+  const backendPorts = new Map<string, Record<string, number>>()
+  // States that an earlier version saved have no target ports.
+  for (const { serviceId, address, targetPorts = {} } of Object.values(s.endpoints))
+    for (const [published, target] of Object.entries(targetPorts)) {
+      const key = `${serviceId} ${published}`
+      backendPorts.set(key, Object.assign(backendPorts.get(key) ?? {}, { [address]: target }))
+    }
+  const backendPortsOf = (v: NetworkServiceEntry, p: PortConfig): Pick<MeshPort, 'backendPorts'> => {
+    const found = backendPorts.get(`${v.serviceId} ${PROTOCOLS[p.protocol]}/${p.publishedPort}`)
+    return found ? { backendPorts: found } : {}
+  }
   return Object.values(s.services).flatMap((v) =>
     v.ports
       .filter((p) => p.publishMode === PublishMode.INGRESS && p.publishedPort > 0)
@@ -216,6 +232,7 @@ export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
         publishedPort: p.publishedPort,
         targetPort: p.targetPort,
         backends: backendsOf(v),
+        ...backendPortsOf(v, p),
         ...(v.affinity ? { affinity: true } : {}),
       })),
   )
@@ -319,7 +336,7 @@ export function clusterTable(
     if (chain === '') continue
     verdicts.set(`${p.protocol} . ${p.publishedPort}`, `goto ${chain}`)
     for (const [i, b] of backends.entries())
-      be.set(`${PICK_BASE + i} . ${p.protocol} . ${p.publishedPort}`, `${mappedAddress(b)} . ${p.targetPort}`)
+      be.set(`${PICK_BASE + i} . ${p.protocol} . ${p.publishedPort}`, `${mappedAddress(b)} . ${targetPortOf(p, b)}`)
     chains[chain] ??= [
       slotStatement(chain, 'ip', PICK_BASE),
       'meta l4proto { tcp, udp, sctp } dnat ip to meta mark . meta l4proto . th dport map @be',
