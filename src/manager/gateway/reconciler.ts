@@ -16,6 +16,7 @@ import { secretOf } from './labels.js'
 import { ensureGatewayNetwork, reconcileAttachments } from './network.js'
 import { DAY_MS, HOUR_MS } from './options.js'
 import { type DesiredDomain, RoutingTable } from './routing-table.js'
+import { withTaskPorts } from './task-ports.js'
 
 /** Keeps the store's domains in line with services and secrets, and the gateways' attachments with the nodes. */
 export class DomainReconciler {
@@ -103,6 +104,7 @@ function nextDomain(view: ReadView, name: string, desired: DesiredDomain | null,
   const domain = {
     ...stored,
     ...desired,
+    routes: desired.routes.map((route) => withTaskPorts(view, route, stored.routes)),
     ...(isSameMode ? {} : { order: null, failure: null, renewalRequested: false }),
   }
   const secretName = secretOf(domain.tls)

@@ -40,17 +40,17 @@ function serverCommands(from: ProxyState, to: ProxyState) {
   for (const backend of to.backends) {
     const before = old.get(backend.index)?.servers ?? []
     old.delete(backend.index)
-    for (const [slot, { address, isReady }] of backend.servers.entries()) {
+    for (const [slot, { address, isReady, port = backend.port }] of backend.servers.entries()) {
       const [was, server] = [before[slot], path(backend, slot)]
-      const isMoved = was !== undefined && was.address !== address
+      const isMoved = was !== undefined && (was.address !== address || (was.port ?? backend.port) !== port)
       if (!was)
         added.push({
-          line: `add server ${server} ${address}:${backend.port} ${serverOptions(backend)}`,
+          line: `add server ${server} ${address}:${port} ${serverOptions(backend)}`,
           success: /New server registered/,
         })
       // Maintenance closes the idle connections to the old address.
       if (isMoved && was.isReady) added.push(silent(`set server ${server} state maint`))
-      if (isMoved) added.push({ line: `set server ${server} addr ${address}`, success: /changed|^\s*$/ })
+      if (isMoved) added.push({ line: `set server ${server} addr ${address} port ${port}`, success: /changed|^\s*$/ })
       if (isReady && (isMoved || !was?.isReady)) added.push(silent(`set server ${server} state ready`))
       if (!isReady && was?.isReady) removed.push(silent(`set server ${server} state maint`))
     }

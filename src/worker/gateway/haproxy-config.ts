@@ -154,7 +154,7 @@ function backendSections({ backendCount, backends, files = [] }: ProxyState): st
     const backend = byIndex.get(index)
     const lines = backend?.servers.map(
       (s, slot) =>
-        `  server s${slot} ${s.address}:${backend.port} ${serverOptions(backend)}${s.isReady ? '' : ' disabled'}`,
+        `  server s${slot} ${s.address}:${s.port ?? backend.port} ${serverOptions(backend)}${s.isReady ? '' : ' disabled'}`,
     )
     const defaults = backend?.errorPageId ? `page-${backend.errorPageId}` : 'base'
     return [`backend ${backendName(index)} from ${defaults}`, ...(lines ?? [])].join('\n')

@@ -28,6 +28,8 @@ export interface Server {
   readonly taskId: string
   readonly address: string
   readonly isReady: boolean
+  /** Absent if it is the route's. */
+  readonly port?: number
 }
 
 /** The optional fields of the state are absent if they do not apply, and in the state of an older daemon. */
@@ -37,6 +39,7 @@ export interface Route {
   /** RESTRICTED_SERVICE_ID, which has no tasks, if the route's access rules cannot be applied. */
   readonly serviceId: string
   readonly port: number
+  readonly taskPorts?: Readonly<Record<string, number>>
   readonly isH2c?: boolean
   /** With `isH2c`: WebSockets use HTTP/2 too. */
   readonly isH2cOnly?: boolean
@@ -137,12 +140,13 @@ function routesOf({ domains, files = [] }: DesiredState): Route[] {
 }
 
 function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string>): Route {
-  const { path, serviceId, port, h2c, h2cOnly, access, errorPageId } = given
+  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId } = given
   const route: Route = {
     domain,
     path,
     serviceId,
     port,
+    ...(Object.keys(taskPorts).length > 0 ? { taskPorts } : {}),
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),
@@ -196,7 +200,7 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
   const backends = routesOf(desired).map((route): Backend => {
     const old = known.get(routeKey(route))
     const servers = assignServers(old?.servers ?? [], byService.get(route.serviceId) ?? [])
-    return { ...route, index: old?.index ?? nextBackend++, servers }
+    return { ...route, index: old?.index ?? nextBackend++, servers: servers.map((s) => withPort(s, route)) }
   })
   return {
     settings: { accountThumbprint, trustedProxies, accessLog, healthId, ...(isDraining && { isDraining }) },
@@ -206,6 +210,11 @@ function advance(current: Omit<ProxyState, 'settings' | 'hosts'>, desired: Desir
     hosts: desired.domains.map((domain) => toHost(domain, desired.domains)),
     files: desired.files ?? [],
   }
+}
+
+function withPort(server: Server, { taskPorts }: Route): Server {
+  const port = taskPorts?.[server.taskId]
+  return port === undefined ? server : { ...server, port }
 }
 
 /** A task that is not ready any more keeps its slot, so that its connections are never taken for another task's. */

@@ -25,6 +25,21 @@ async function withTls(domain: ServedDomain): Promise<ServedDomain> {
   return { ...domain, https: true, pem: chain + key }
 }
 
+proxyTest("a task with a port of its own gets its requests there, and then on the route's", async (t, kit) => {
+  const [old, port] = [await kit.task('old'), await kit.task('new')]
+  const pinned = site('a.test', { port, taskPorts: { web: old } })
+  for (const [domain, body] of [
+    [pinned, 'old'],
+    [site('a.test', { port }), 'new'],
+    [pinned, 'old'],
+    [site('a.test', { port: old }), 'old'],
+    [pinned, 'old'],
+  ] as const) {
+    await kit.apply([domain])
+    t.is((await kit.get('a.test')).body, body)
+  }
+})
+
 proxyTest('before a reboot the health check fails, while domains are still served', async (t, kit) => {
   const domains = [site('a.test', { port: await kit.task('hello') })]
   for (const isDraining of [false, true, false]) {
