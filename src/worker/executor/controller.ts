@@ -17,6 +17,8 @@ import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, TaskController, TaskExit } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
 import { drainTask } from '../gateway/drain.js'
+import { waitForListener } from '../gateway/readiness.js'
+import { readSockets } from '../gateway/task-sockets.js'
 import type { ImageDistribution } from '../images/index.js'
 import { containerBody, TASK_LABEL } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
@@ -210,6 +212,11 @@ export class ContainerController implements TaskController {
         const health = this.#requireContainer().state.health?.status ?? 'none'
         if (health === 'unhealthy') throw unhealthy(this.#requireContainer())
         return health !== 'starting'
+      }
+      const { health, pid } = this.#requireContainer().state
+      if ((health?.status ?? 'none') === 'none') {
+        const sockets = async (): Promise<string> => (isRunning() ? readSockets(pid) : '')
+        await waitForListener(this.#task, { clock: this.modules.clock, signal, sockets, onWaiting: runs })
       }
       if (settled()) return isRunning()
       await runs()

@@ -28,6 +28,10 @@ export const UPGRADE_CHECK_MS = 60_000
 export const STATUS_INTERVAL_MS = 250
 /** How long open requests may take when a node stops being a gateway, in seconds. */
 export const STOP_TIMEOUT_SECONDS = 5
+/** How long a task without a health check may take to listen, before it counts as running anyway, in ms. */
+export const LISTEN_TIMEOUT_MS = 30_000
+/** How often its sockets are checked meanwhile, in ms. */
+export const LISTEN_POLL_MS = 100
 /** How often a stopping task's connections are counted, in ms. */
 export const DRAIN_POLL_MS = 100
 /** How long a task is drained if its service has no stop grace period, in ms. */

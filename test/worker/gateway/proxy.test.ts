@@ -14,7 +14,7 @@ import {
 } from '#proto'
 import { withDomains } from '../../../src/cli/service/domain-flags.js'
 import { nullLogger } from '../../../src/common/index.js'
-import { hasConnections } from '../../../src/worker/gateway/drain.js'
+import { hasConnections } from '../../../src/worker/gateway/task-sockets.js'
 import { runtimeCommands } from '../../../src/worker/gateway/haproxy-commands.js'
 import { findProgram } from '../../../src/worker/gateway/haproxy-program.js'
 import { SPARE_BACKENDS } from '../../../src/worker/gateway/options.js'

@@ -1,0 +1,41 @@
+// The TCP sockets that a task has on the gateway network.
+import { readFile } from 'node:fs/promises'
+import { endianness } from 'node:os'
+import type { Task } from '#proto'
+
+/** ESTABLISHED, SYN_RECV, and FIN_WAIT1, in which the end of a response may not have been sent yet. */
+const OPEN_STATES = new Set(['01', '03', '04'])
+const LISTEN_STATE = '0A'
+
+/** Undefined if the task has no domain. */
+export const gatewayAddressOf = (task: Task): string | undefined =>
+  task.networks.find((n) => n.network?.spec?.gateway)?.addresses[0]?.split('/')[0]
+
+/** The list of TCP sockets in the network namespace of a process; "" if it has exited. */
+export async function readSockets(pid: number): Promise<string> {
+  const read = (file: string): Promise<string> => readFile(`/proc/${pid}/net/${file}`, 'utf8').catch(() => '')
+  return (await read('tcp')) + (await read('tcp6'))
+}
+
+/** Whether the list has an open connection from another host to the IPv4 address. Pure. */
+export function hasConnections(list: string, address: string): boolean {
+  const own = listedForm(address)
+  return parse(list).some((s) => OPEN_STATES.has(s.state) && s.local.includes(own) && !s.remote.includes(own))
+}
+
+/** Whether the list has a socket that listens on the IPv4 address, or on all addresses. Pure. */
+export function hasListener(list: string, address: string): boolean {
+  const own = listedForm(address)
+  return parse(list).some((s) => s.state === LISTEN_STATE && (s.local.includes(own) || /^0+:/.test(s.local)))
+}
+
+function listedForm(address: string): string {
+  const bytes = Buffer.from(address.split('.').map(Number))
+  return `${(endianness() === 'LE' ? bytes.reverse() : bytes).toString('hex').toUpperCase()}:`
+}
+
+const parse = (list: string): { local: string; remote: string; state: string }[] =>
+  list.split('\n').map((line) => {
+    const [, local = '', remote = '', state = ''] = line.trim().split(/\s+/)
+    return { local, remote, state }
+  })

@@ -1,0 +1,39 @@
+import test from 'ava'
+import { Network, NetworkAttachment, NetworkSpec, Task } from '#proto'
+import { LISTEN_POLL_MS, LISTEN_TIMEOUT_MS } from '../../../src/worker/gateway/options.js'
+import { waitForListener } from '../../../src/worker/gateway/readiness.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
+
+const HEADER = '  sl  local_address rem_address   st\n'
+const socket = (local: string, state = '0A'): string => `   0: ${local} 00000000:0000 ${state} 00000000:00000000\n`
+/** The embedded DNS server, a debugger on ::1, and a connection to a database. */
+const STARTING = HEADER + socket('0B00007F:9C75') + socket(`${'0'.repeat(24)}01000000:2409`) + socket('0A01010A:A000', '01')
+
+/** How long the wait takes if the task has these sockets from its second 4 on. */
+async function waitedMs(later: string, gateway = true): Promise<number> {
+  const clock = new FakeClock()
+  const startMs = clock.monotonic()
+  const elapsedMs = (): number => clock.monotonic() - startMs
+  const network = Network.create({ spec: NetworkSpec.create({ gateway }) })
+  const task = Task.create({ networks: [NetworkAttachment.create({ network, addresses: ['10.1.1.10/19'] })] })
+  const waited = waitForListener(task, {
+    clock,
+    signal: new AbortController().signal,
+    sockets: async () => (elapsedMs() < 4000 ? STARTING : later),
+    onWaiting: async () => {},
+  }).then(elapsedMs)
+  await new Promise(setImmediate)
+  await clock.advance(LISTEN_TIMEOUT_MS + LISTEN_POLL_MS)
+  return waited
+}
+
+test('a task with a domain is ready when gateways can connect to it, or when it has exited', async (t) => {
+  for (const local of ['00000000:0050', `${'0'.repeat(32)}:0BB8`, '0A01010A:0050'])
+    t.is(await waitedMs(STARTING + socket(local)), 4000, local)
+  t.is(await waitedMs(''), 4000)
+})
+
+test('a task that never listens is ready after the timeout, and one without a domain at once', async (t) => {
+  t.is(await waitedMs(STARTING), LISTEN_TIMEOUT_MS)
+  t.is(await waitedMs(STARTING, false), 0)
+})
