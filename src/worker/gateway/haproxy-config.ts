@@ -131,6 +131,11 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     'http-request set-var(txn.mode) var(txn.domain),map_str(hosts.map) unless known',
     'http-request return status 404 content-type text/plain string "unknown domain\\n" unless known',
     'http-request set-var(txn.redirect) var(txn.domain),map_str(redirects.map)',
+    // Behind a forwarded port, such as 8443, the other name is on that port too, unless the scheme changes.
+    `http-request set-var(txn.port) req.hdr(host),field(2,:) if { var(txn.redirect) -m found } { req.hdr(host) -m reg '^[^:]+:[0-9]+$' } !{ req.hdr(host) -m end :80 :443 }`,
+    'acl keeps_scheme ssl_fc',
+    'acl keeps_scheme var(txn.mode) -m str http',
+    'http-request redirect prefix %[var(txn.redirect)]:%[var(txn.port)] code 308 if { var(txn.port) -m found } keeps_scheme || { var(txn.port) -m found } forwarded_https',
     'http-request redirect prefix %[var(txn.redirect)] code 308 if { var(txn.redirect) -m found }',
     'http-request redirect prefix https://%[var(txn.host)] code 308 if !{ ssl_fc } !forwarded_https !{ var(txn.mode) -m str http }',
     'http-request set-var(txn.path) path',

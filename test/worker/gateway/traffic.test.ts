@@ -40,6 +40,19 @@ proxyTest("a task with a port of its own gets its requests there, and then on th
   }
 })
 
+proxyTest('a redirect to another name keeps a forwarded port, unless the scheme changes', async (t, kit) => {
+  const secure = await withTls({ ...site('www.a.test'), redirectTo: 'https://a.test' })
+  await kit.apply([secure, { ...site('www.b.test'), redirectTo: 'http://b.test' }])
+  const byTls = async (host: string): Promise<string | undefined> =>
+    (await kit.getH2(host, { ':path': '/x?y' }, { servername: 'www.a.test', ca })).headers.location
+  t.is(await byTls('www.a.test:8443'), 'https://a.test:8443/x?y')
+  t.is(await byTls('www.a.test:443'), 'https://a.test/x?y')
+  t.is(await byTls('www.a.test'), 'https://a.test/x?y')
+  t.is((await kit.get('www.a.test:8080/x')).headers.location, 'https://a.test/x')
+  t.is((await kit.get('www.b.test:8080/x')).headers.location, 'http://b.test:8080/x')
+  t.is((await kit.get('www.b.test:x@c.test:1/x')).headers.location?.includes('c.test') ?? false, false)
+})
+
 proxyTest('before a reboot the health check fails, while domains are still served', async (t, kit) => {
   const domains = [site('a.test', { port: await kit.task('hello') })]
   for (const isDraining of [false, true, false]) {
