@@ -13,6 +13,8 @@ const NONCES_MAX = 16
 /** Other nonces have to be ignored (RFC 8555, 6.5.1). */
 const VALID_NONCE = /^[\w-]+$/
 
+const PRIVATE_NAME_REMEDY = 'for a private name, use the internal CA: shoal gateway enable --internal-suffix SUFFIX'
+
 /** A successful response. */
 export interface AcmeResponse {
   readonly status: number
@@ -92,8 +94,18 @@ export class AcmeClient {
 
   /** Sends a request of the account, which is registered first if necessary. A null payload is a POST-as-GET. */
   async post(url: string, payload: object | null): Promise<AcmeResponse> {
-    this.#account ??= this.#register()
-    return this.#signAndSend(url, payload, { kid: await this.#account })
+    for (let isFirst = true; ; isFirst = false) {
+      this.#account ??= this.#register()
+      const account = this.#account
+      const kid = await account
+      try {
+        return await this.#signAndSend(url, payload, { kid })
+      } catch (caught) {
+        // A private CA that was set up anew has lost the account. The key is registered again, once for all requests.
+        if (!isFirst || !isRefusal(caught) || caught.fields.type !== 'accountDoesNotExist') throw caught
+        if (this.#account === account) this.#account = null
+      }
+    }
   }
 
   async #fetchDirectory(): Promise<AcmeDirectory> {
@@ -179,7 +191,8 @@ export class AcmeClient {
     const isTransient = status >= 500 || status === 429 || type === 'badNonce' || type === ''
     const reason = type === '' && !problem.detail ? `status ${status}` : problemText(problem)
     const what = type === 'rateLimited' ? 'is rate-limiting requests' : isTransient ? 'failed' : 'refused the request'
-    const message = `the CA at ${new URL(url).host} ${what}: ${reason}`
+    const remedy = type === 'rejectedIdentifier' ? `; ${PRIVATE_NAME_REMEDY}` : ''
+    const message = `the CA at ${new URL(url).host} ${what}: ${reason}${remedy}`
     const kind = isTransient && status !== 404 ? 'unavailable' : 'refused'
     throw new AcmeError(kind, message, { type, status, retryAtMs })
   }

@@ -138,6 +138,23 @@ test('while the CA is down the old certificate stays, and its expiry becomes a p
   t.deepEqual(problemKinds(lab), [])
 })
 
+test('a CA that has lost the account renews at the first attempt', async (t) => {
+  const lab = await setUp(t)
+  const first = await certificate(lab)
+  lab.ca.accounts.length = 0
+  await lab.gateway.renew(NAME)
+  await lab.until(NAME, (d) => d.failure || d.certificate?.serial !== first.serial || null)
+  t.is(lab.domain(NAME)!.failure, null)
+  t.is(lab.ca.accounts.length, 1)
+})
+
+test('the refusal of a name that is not public names the internal CA', async (t) => {
+  const lab = await setUp(t, (l) => {
+    l.ca.intercept = (resource) => (resource === 'newOrder' ? problem(400, 'rejectedIdentifier') : null)
+  })
+  t.regex((await failure(lab, 1)).error, /\(rejectedIdentifier\); .* shoal gateway enable --internal-suffix SUFFIX$/)
+})
+
 test('rejected nonces are retried, up to a limit', async (t) => {
   let left = 3
   const lab = await setUp(t, (l) => {
