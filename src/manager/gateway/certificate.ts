@@ -101,6 +101,25 @@ function checkValidity([leaf, ...others]: KeyPair['chain'], nowMs: number): void
     throw badCertificate(`its intermediate certificate ${whyInvalid(issuers[0]!)}: use the CA's current chain`)
 }
 
+/**
+ * Whether the secret lacks its leaf's issuer, although the leaf refers clients to a download of it. Browsers fetch it,
+ * most other clients fail. Certificates that a private root has signed directly rarely have such a reference.
+ */
+export function secretLacksIssuer(secret: Secret): boolean {
+  try {
+    const { chain } = keyPairOf(secret)
+    return /^CA Issuers /m.test(chain[0]!.infoAccess ?? '') && !chain.some((c) => chain[0]!.checkIssued(c))
+  } catch {
+    return false // `certificateOfSecret` says what is wrong with it
+  }
+}
+
+/** Whether a stored chain has the intermediate certificate that issued its leaf. */
+export function hasIntermediate({ chain }: Pick<DomainCertificate, 'chain'>): boolean {
+  const [leaf, ...others] = parseCertificates(chain)
+  return others.some((c) => leaf!.checkIssued(c) && c.subject !== c.issuer)
+}
+
 /** Whether the certificate is valid for the name, by the rules of browsers. */
 export const coversName = (leaf: X509Certificate, name: string): boolean =>
   leaf.checkHost(name, { subject: 'never', partialWildcards: false }) !== undefined
@@ -136,12 +155,17 @@ export function toDomainCertificate(
 
 const secretPairs = new WeakMap<Secret, KeyPair>()
 
+function keyPairOf(secret: Secret): KeyPair {
+  if (secret.spec?.driver) throw badCertificate('its data is kept by a driver')
+  const pair = secretPairs.get(secret) ?? parseKeyPair(fileText(secret.spec?.data ?? new Uint8Array()))
+  secretPairs.set(secret, pair)
+  return pair
+}
+
 /** The certificate in a secret. @throws invalid `badCertificate`, with the names of secret and domain */
 export function certificateOfSecret(secret: Secret, name: string, nowMs: number): DomainCertificate {
   try {
-    if (secret.spec?.driver) throw badCertificate('its data is kept by a driver')
-    const pair = secretPairs.get(secret) ?? parseKeyPair(fileText(secret.spec?.data ?? new Uint8Array()))
-    secretPairs.set(secret, pair)
+    const pair = keyPairOf(secret)
     checkValidity(pair.chain, nowMs)
     return toDomainCertificate(pair, { name, source: `secret:${secret.id}`, nowMs })
   } catch (caught) {

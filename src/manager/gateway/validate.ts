@@ -2,10 +2,10 @@
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
 import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
 import { versionNeededFor } from '../../common/features.js'
-import { ShoalError } from '../../common/index.js'
+import { invalid, ShoalError } from '../../common/index.js'
 import { badSpec, equal, hasFeature, networksOf, refused, requireManagers, usesGateway } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { certificateOfSecret } from './certificate.js'
+import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
 import { GATEWAY_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
 import {
   type DomainLabels,
@@ -95,7 +95,7 @@ export function domainWarnings(view: ReadView, serviceId: string): string[] {
   const gateway = view.cluster()?.gateway
   if (!gateway?.enabled)
     return ['the gateway is not enabled, so the domains are not served: shoal gateway enable --email ADDRESS']
-  const warnings = routeOptionWarnings(view, service)
+  const warnings = [...routeOptionWarnings(view, service), ...chainWarnings(view, service)]
   if (gateway.spec?.acmeDirectory) return warnings
   const needsAcme = [...new RoutingTable(view).domains].find(
     ([, d]) => d.tls === 'acme' && d.serviceIds.includes(serviceId),
@@ -112,6 +112,13 @@ function removedRuleWarnings({ previousSpec }: Service): string[] {
     (label) =>
       `label ${label} was removed with the last domain: set it again with the next one, or that is not protected`,
   )
+}
+
+function chainWarnings(view: ReadView, { spec }: Service): string[] {
+  const labels = spec && storedDomainLabels(spec)
+  const given = !labels || labels instanceof ShoalError ? null : secretOf(labels.tls)
+  const secret = given === null ? null : view.byName('secret', scopedName(view, spec, 'secret', given))
+  return secret && secretLacksIssuer(secret) ? [`secret ${secret.spec?.annotations?.name} ${NO_INTERMEDIATE}`] : []
 }
 
 function routeOptionWarnings(view: ReadView, { spec }: Service): string[] {
@@ -161,13 +168,21 @@ export function checkFileRemoval(view: ReadView, kind: FileKind, name: string): 
 /** Why a public name gets no certificate, and the remedy. */
 export const NO_ACME = 'the gateway has no ACME account: shoal gateway enable --email ADDRESS'
 
+const NO_INTERMEDIATE =
+  "lacks the certificate's issuer, so clients other than browsers fail: use the full chain, such as fullchain.pem"
+
 const domainsOfSecret = (view: ReadView, secretName: string) =>
   [...new RoutingTable(view).domains].filter(([, d]) => secretOf(d.tls)?.toLowerCase() === secretName.toLowerCase())
 
 /** @throws invalid if the secret's new value is no certificate for the domains that use it */
 export function checkSecretForDomains(view: ReadView, secret: Secret, nowMs: number): void {
-  for (const [name] of domainsOfSecret(view, secret.spec?.annotations?.name ?? ''))
+  const secretName = secret.spec?.annotations?.name ?? ''
+  for (const [name] of domainsOfSecret(view, secretName)) {
     certificateOfSecret(secret, name, nowMs)
+    const served = view.get('domain', name)?.certificate
+    if (served && secretLacksIssuer(secret) && hasIntermediate(served))
+      throw invalid('badCertificate', `secret ${secretName} cannot be used for domain ${name}: it ${NO_INTERMEDIATE}`)
+  }
 }
 
 /** @throws invalid `secretInUse` if the secret is a domain's certificate */

@@ -2,6 +2,7 @@
 import test from 'ava'
 import { ObjectKind, SecretSpec } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
+import { domainWarnings } from '../../../src/manager/gateway/validate.js'
 import { type CertificateOptions, type TestCertificate, TestCertificates } from '../../support/certificates.js'
 import { named, spec } from '../control/lab.js'
 import { DomainLab } from './lab.js'
@@ -52,6 +53,24 @@ test('a certificate that would break its domain is refused by every request, and
     await t.throwsAsync(relabel(lab, service.id, { ...labels, 'shoal.domain.tls': `secret:bad${i}` }), { message })
   }
   t.deepEqual(lab.domain('a.test')!.certificate, served)
+})
+
+test('a leaf without its intermediate certificate causes a warning, and does not replace a full chain', async (t) => {
+  const [lab, certificates] = [await DomainLab.create(t), new TestCertificates(t)]
+  await lab.enable()
+  const root = certificates.issue()
+  const issuer = certificates.issue({ issuer: root })
+  const extension = 'authorityInfoAccess=caIssuers;URI:http://ca.test/issuer.der'
+  const leaf = certificates.issue({ altName, issuer, extension })
+  await lab.control.create(secretSpec('tls', pemOf(leaf)))
+  const { id } = await lab.service('web', LABELS)
+  const message = /secret tls .*lacks the certificate's issuer.*fullchain\.pem$/
+  t.regex(domainWarnings(lab.store.view(), id).join(), message)
+  await updateSecret(lab, pemOf(leaf, issuer))
+  t.deepEqual(domainWarnings(lab.store.view(), id), [])
+  await lab.until('a.test', (d) => d.certificate?.chain.includes(issuer.cert) || null)
+  await t.throwsAsync(updateSecret(lab, pemOf(leaf)), { message })
+  await t.notThrowsAsync(updateSecret(lab, pemOf(certificates.issue({ altName, issuer: root }))), 'of a private root')
 })
 
 test('a root signed with SHA-1, an expired cross-certificate and the usual key types are accepted', async (t) => {
