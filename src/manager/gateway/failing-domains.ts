@@ -24,21 +24,36 @@ export const failingDomainProblems: ProblemRule = (view) => {
   return [...failures.values()].flatMap((failure) => problemOf(view, failure) ?? [])
 }
 
-function problemOf(view: ReadView, { route: { domain, path, hasConnectErrors }, gateways }: Failure): Problem | null {
+function problemOf(view: ReadView, { route: failure, gateways }: Failure): Problem | null {
+  const { domain, path } = failure
   const route = view.get('domain', domain)?.routes.find((r) => r.path === path)
   const service = route && view.get('service', serviceIdOf(route))
   if (!route || !service || isStopped(service)) return null
   const name = service.spec?.annotations?.name ?? service.id
   const errors = `answers only with errors${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
+  const { cause, remedy } = diagnose(failure, name, route.port)
   return {
     kind: 'domain_failing',
     subject: { type: 'domain', name: domain, ...(path && { id: domain + path }) },
-    cause: hasConnectErrors
-      ? `${errors}: the gateway cannot connect to port ${route.port} of service ${name}`
-      : `${errors}: all requests for service ${name} get a status 5xx`,
-    remedy: hasConnectErrors
-      ? `check that the service listens on 0.0.0.0:${route.port}; see shoal domain explain ${domain}`
-      : `see shoal service ps ${name}, and shoal service logs ${name}`,
+    cause: `${errors}: ${cause}`,
+    remedy,
+  }
+}
+
+function diagnose(failure: FailingRoute, service: string, port: number): Pick<Problem, 'cause' | 'remedy'> {
+  if (failure.hasConnectErrors)
+    return {
+      cause: `the gateway cannot connect to port ${port} of service ${service}`,
+      remedy: `check that the service listens on 0.0.0.0:${port}; see shoal domain explain ${failure.domain}`,
+    }
+  if (failure.hasResponseErrors)
+    return {
+      cause: `port ${port} of service ${service} sends invalid HTTP, or no response`,
+      remedy: `check that it speaks HTTP without TLS, and sends no malformed header or second Transfer-Encoding; see shoal gateway logs, and shoal service logs ${service}`,
+    }
+  return {
+    cause: `all requests for service ${service} get a status 5xx`,
+    remedy: `see shoal service ps ${service}, and shoal service logs ${service}`,
   }
 }
 

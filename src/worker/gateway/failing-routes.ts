@@ -19,6 +19,7 @@ interface ErrorStreak {
   readonly firstMs: number
   readonly lastMs: number
   readonly hasConnectErrors: boolean
+  readonly hasResponseErrors: boolean
 }
 
 interface RouteState {
@@ -72,8 +73,9 @@ export class FailingRouteMonitor {
       const { domain, path } = stats
       const streak = nextStreak(this.#states.get(domain + path), stats, nowMs)
       states.set(domain + path, { stats, streak })
-      if (streak && isFailing(streak) && routes.length < ROUTES_MAX)
-        routes.push(FailingRoute.create({ domain, path, hasConnectErrors: streak.hasConnectErrors }))
+      if (!streak || !isFailing(streak) || routes.length >= ROUTES_MAX) continue
+      const { hasConnectErrors, hasResponseErrors } = streak
+      routes.push(FailingRoute.create({ domain, path, hasConnectErrors, hasResponseErrors }))
     }
     this.#states = states
     if (JSON.stringify(routes) === JSON.stringify(this.#routes)) return
@@ -90,7 +92,7 @@ function nextStreak(previous: RouteState | undefined, stats: RouteStats, nowMs: 
   // The counters start again when the proxy is reloaded, or the route gets another service or port.
   const isContinued =
     previous && errorsOf(stats) >= errorsOf(previous.stats) && othersOf(stats) >= othersOf(previous.stats)
-  const before = isContinued ? previous.stats : { ...stats, responses: {}, connectErrors: 0 }
+  const before = isContinued ? previous.stats : { ...stats, responses: {}, connectErrors: 0, responseErrors: 0 }
   const streak = isContinued ? previous.streak : null
   if (othersOf(stats) > othersOf(before)) return null
   // The errors of the time without a task say nothing about the one that is ready now.
@@ -102,6 +104,7 @@ function nextStreak(previous: RouteState | undefined, stats: RouteStats, nowMs: 
     firstMs: streak?.firstMs ?? nowMs,
     lastMs: nowMs,
     hasConnectErrors: (streak?.hasConnectErrors ?? false) || stats.connectErrors > before.connectErrors,
+    hasResponseErrors: (streak?.hasResponseErrors ?? false) || stats.responseErrors > before.responseErrors,
   }
 }
 

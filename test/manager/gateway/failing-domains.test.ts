@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Domain, DomainRoute, GatewaySpec, GatewayState, GatewayStatus, RouteAccess, ServiceAction } from '#proto'
+import { Domain, DomainRoute, FailingRoute, GatewaySpec, GatewayState, GatewayStatus, RouteAccess, ServiceAction } from '#proto'
 import { domainStatus } from '../../../src/common/domain-status.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
@@ -9,7 +9,7 @@ import { startCluster } from '../support/cluster.js'
 test('a domain that gateways report as failing is one problem, unless its service was stopped', async (t) => {
   const c = await startCluster(4)
   const serviceId = await c.createService('web')
-  const failingRoutes = ['shop.test', 'removed.test'].map((domain) => ({ domain, path: '', hasConnectErrors: true }))
+  const failingRoutes = ['shop.test', 'removed.test'].map((domain) => FailingRoute.create({ domain, hasConnectErrors: true }))
   await c.store.update((tx) => {
     // A route with access rules has its service's id there.
     const access = RouteAccess.create({ serviceId, allow: ['192.0.2.0/24'] })
@@ -32,6 +32,12 @@ test('a domain that gateways report as failing is one problem, unless its servic
   t.deepEqual(failingOn, ['n1', 'n2'])
   const json = { Gateways: 3, TLS: 'none', ServedBy: ['n1'], Routes: [{ ReadyTasks: 1, FailingOn: failingOn }] }
   t.is(domainStatus(json as never, 0), 'failing')
+  await c.store.update((tx) => {
+    const route = FailingRoute.create({ domain: 'shop.test', hasResponseErrors: true })
+    const gateway = GatewayStatus.create({ failingRoutes: [route] })
+    for (const node of tx.list('node')) tx.update('node', { ...node, description: { ...node.description!, gateway } })
+  })
+  t.regex(lines().join(), /: port 81 of service web sends invalid HTTP, or no response$/)
   await c.operate(serviceId, ServiceAction.SERVICE_STOP)
   t.deepEqual(lines(), [])
 })
