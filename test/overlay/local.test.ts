@@ -83,6 +83,23 @@ run('on a user-defined network names, aliases and short ids resolve; other quest
   t.not((await lab.dns(b.netns, 'a2')).answers[0], a.endpoint.ipv4Address)
 })
 
+run("--dns may name a container that only the client's own network reaches", async (t) => {
+  const lab = await labFor(t, 1)
+  const h = lab.hosts[0] as Host
+  await lab.program(lab.outside, 'nameserver', '10.88.0.100', '192.0.2.7').until('ready')
+  await h.start()
+  const inner = await h.network('inner', { internal: true })
+  const { netns, endpoint } = await h.container('server', inner.id)
+  await lab.program(netns, 'nameserver', endpoint.ipv4Address, '192.0.2.8').until('ready')
+  const asking = (...servers: string[]) => ({ spec: { dns: { servers, search: [], options: [] } } })
+  const isolated = await h.container('isolated', inner.id, asking('10.88.0.100', endpoint.ipv4Address))
+  t.deepEqual((await lab.dns(isolated.netns, 'somewhere.test')).answers, ['192.0.2.8'], 'the outside is not asked')
+  const front = await h.network('front')
+  const later = await h.container('later', front.id, asking(endpoint.ipv4Address))
+  await h.service.join(later.id, inner.id, {})
+  t.deepEqual((await lab.dns(later.netns, 'somewhere.test')).answers, ['192.0.2.8'])
+})
+
 run('networks are isolated from each other, internal ones from the outside too', async (t) => {
   const lab = await labFor(t, 1)
   const h = lab.hosts[0] as Host

@@ -11,7 +11,7 @@ export interface SandboxDnsConfig {
   }[]
   /** The container's stack, whose names are tried first. */
   readonly stack?: string | undefined
-  /** The upstream servers; null if queries must not be forwarded. `home`: a server inside the container. */
+  /** The upstream servers; null if queries must not be forwarded. `home`: asked from the container's namespace. */
   readonly servers: null | 'host' | readonly { readonly address: string; readonly home: boolean }[]
 }
 

@@ -210,7 +210,7 @@ export class ResolverSupervisor {
     try {
       for (const [id, entry] of boxes) {
         const line = entry.line
-        const sockets = entry.sentLine === null ? await this.#open(id, entry, fds) : []
+        const sockets = await this.#open(id, entry, fds)
         if (sockets === null) continue
         const [first, ...rest] = line.split('\n')
         text.push(first!, ...sockets, ...rest)
@@ -225,33 +225,34 @@ export class ResolverSupervisor {
   }
 
   /**
-   * The line that hands over the container's sockets; null if its namespace is gone, or if a program in it has the
-   * port.
+   * The line that hands over the sockets that the resolver lacks of the container; null if its namespace is gone, or if
+   * a program in it has the port.
    */
-  async #open(id: string, { netns, box }: SandboxEntry, fds: number[]): Promise<string[] | null> {
+  async #open(id: string, entry: SandboxEntry, fds: number[]): Promise<string[] | null> {
+    const { netns, box, sentLine } = entry
     const at = { address: DNS_ADDRESS, port: DNS_PORT }
-    const homes = (box.servers === null || box.servers === 'host' ? [] : box.servers).filter((s) => s.home)
-    const home = (address: string, isWanted: boolean) =>
-      isWanted ? [{ protocol: 'udp' as const, address, port: 0 }] : []
-    const wanted = [
+    const listeners = [
       { protocol: 'udp' as const, ...at },
       { protocol: 'tcp' as const, listen: true, reuseAddress: true, ...at },
-      ...home(
-        '0.0.0.0',
-        homes.some((s) => !isV6(s.address)),
-      ),
-      ...home(
-        '::',
-        homes.some((s) => isV6(s.address)),
-      ),
     ]
+    const homes = (box.servers === null || box.servers === 'host' ? [] : box.servers).filter((s) => s.home)
+    // A network that is connected later can bring such a server. New sockets replace those that the resolver has.
+    const clients = [...new Set(homes.map((s) => (isV6(s.address) ? '::' : '0.0.0.0')))]
+    const wanted = [
+      ...(sentLine === null ? listeners : []),
+      ...clients.map((address) => ({ protocol: 'udp' as const, address, port: 0 })),
+    ]
+    if (wanted.length === 0) return []
     try {
       const opened = await this.ctx.native.netSockets(netns, wanted)
       const first = fds.length
       fds.push(...opened)
-      const numbers = wanted.map((w, i) => ({ w, n: String(first + i) }))
-      const fdIndexOf = (address: string): string => numbers.find(({ w }) => w.address === address)?.n ?? '-'
-      return [`sockets\t${numbers[0]!.n}\t${numbers[1]!.n}\t${fdIndexOf('0.0.0.0')}\t${fdIndexOf('::')}`]
+      const fdIndexOf = (address: string, protocol = 'udp'): string => {
+        const i = wanted.findIndex((w) => w.address === address && w.protocol === protocol)
+        return i < 0 ? '-' : String(first + i)
+      }
+      const indexes = [fdIndexOf(DNS_ADDRESS), fdIndexOf(DNS_ADDRESS, 'tcp'), fdIndexOf('0.0.0.0'), fdIndexOf('::')]
+      return [['sockets', ...indexes].join('\t')]
     } catch (e) {
       this.ctx.log.error('failed to open DNS sockets of container', { sandbox: id, error: String(e) })
       return null

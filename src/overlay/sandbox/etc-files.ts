@@ -6,6 +6,7 @@ import type { OverlayContext } from '../context.js'
 import type { SandboxLink, SandboxSpec } from '../contract.js'
 import type { SandboxDnsConfig } from '../dns/resolver-protocol.js'
 import { DNS_ADDRESS } from '../dns/resolver-supervisor.js'
+import { contains, parseCidr, parseIp } from '../ipam/ip.js'
 import {
   editHosts,
   type HostsEntry,
@@ -107,13 +108,20 @@ export class SandboxFiles {
   }
 
   /**
-   * The servers for names outside. A loopback address that the container's user has named means a server inside the
-   * container.
+   * The servers for names outside. Those that the container's user has named are asked from the container's namespace
+   * if they are on its loopback, or in one of the `subnets`: those of its networks that the host cannot reach.
    */
-  upstreams(spec: SandboxSpec): Exclude<SandboxDnsConfig['servers'], null> {
+  upstreams(spec: SandboxSpec, subnets: readonly string[]): Exclude<SandboxDnsConfig['servers'], null> {
     const named = this.#namedServers(spec)
-    const isOwn = (s: string): boolean => spec.dns.servers.length > 0 && (s.startsWith('127.') || s === '::1')
-    return named.length > 0 ? named.map((address) => ({ address, home: isOwn(address) })) : 'host'
+    if (named.length === 0) return 'host'
+    if (spec.dns.servers.length === 0) return named.map((address) => ({ address, home: false }))
+    return named.flatMap((address) => {
+      if (address.startsWith('127.') || address === '::1') return [{ address, home: true }]
+      const ip = parseIp(address)
+      const isNeighbour = subnets.map(parseCidr).some((subnet) => ip && subnet && contains(subnet, ip))
+      // The host asks next, since a server of its own network may have an address in an overlay network's subnet.
+      return (isNeighbour ? [true, false] : [false]).map((home) => ({ address, home }))
+    })
   }
 
   /**

@@ -191,12 +191,23 @@ export class Discovery {
         .filter((a) => !a.hidden)
         .map(({ record, links }) => ({ network: record.networkId, aliases: links ?? {} })),
       stack: s.spec.stack,
-      servers: this.#hasExternalAccess(s) ? this.deps.files.upstreams(s.spec) : null,
+      servers: this.#upstreams(s),
     }
   }
 
+  #upstreams(s: SandboxState): SandboxDnsConfig['servers'] {
+    const networks = networksOf(s).flatMap((id) => this.deps.networkOf(id) ?? [])
+    const unrouted = networks.filter((n) => hasNames(n) && (n.driver !== 'bridge' || n.internal))
+    const subnets = unrouted.flatMap((n) => n.ipam.pools.map((pool) => pool.subnet))
+    const servers = this.deps.files.upstreams(s.spec, subnets)
+    if (this.#hasExternalAccess(s)) return servers
+    // From the container's namespace, a query reaches only what the container itself does.
+    const inside = servers === 'host' ? [] : servers.filter((server) => server.home)
+    return inside.length > 0 ? inside : null
+  }
+
   /**
-   * Whether queries may be forwarded. A container on internal networks could exfiltrate data in them (CVE-2024-29018).
+   * Whether the host may forward queries. A container on internal networks could exfiltrate data in them (CVE-2024-29018).
    */
   #hasExternalAccess = (s: SandboxState): boolean =>
     s.attachments.some((a) => !a.hidden && this.deps.networkOf(a.record.networkId)?.internal === false)
