@@ -209,12 +209,13 @@ export async function startWithDaemon(ctx: EngineContext, container: Container, 
   })
 }
 
-/** Errors of a start that disappear once another container runs. */
-const DEPENDENCY_ERRORS: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning'])
+/** Errors of a start that disappear once another container runs, or the host has an address from DHCP or a VPN. */
+const DEPENDENCY_ERRORS: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning', 'noSuchHostAddress'])
 
 /**
  * Starts a container by its restart policy. It retries while a dependency is unavailable: a swarm network until a
- * manager responds, or a container whose namespace it joins. Any other error is final, as in dockerd.
+ * manager responds, a container whose namespace it joins, or the address of a published port. Any other error is final,
+ * as in dockerd.
  */
 async function startByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container

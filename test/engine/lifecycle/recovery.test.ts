@@ -1,4 +1,5 @@
 // The daemon is killed, stopped and started again under its containers.
+import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
@@ -126,6 +127,23 @@ run('a daemon that stops ends containers in order, and its return starts those w
   t.is(await status('stopped'), 'exited')
   const isInterrupted = async (name: string) => (await lab.call('get', ids[name])).state.isInterrupted ?? false
   t.deepEqual(await Promise.all(['no', 'stopped', 'always'].map(isInterrupted)), [true, false, false])
+})
+
+run('a container with a restart policy waits for the address of its published port', async (t) => {
+  const lab = await open()
+  t.teardown(() => lab.close())
+  const address = (verb: string) =>
+    execFileSync('nsenter', [`--net=/proc/${lab.daemonPid}/ns/net`, 'ip', 'address', verb, '192.0.2.9/32', 'dev', 'lo'])
+  const PortBindings = { '80/tcp': [{ HostIp: '192.0.2.9', HostPort: '8080' }] }
+  const HostConfig = { RestartPolicy: { Name: 'always' }, PortBindings }
+  address('add')
+  const id = await started(lab, sh('sleep 600', { StopSignal: 'SIGKILL', HostConfig }), 'vpn-only')
+  address('del')
+  await lab.stopDaemon()
+  await lab.startDaemon()
+  t.like((await lab.call('get', id)).state, { status: 'restarting' })
+  address('add')
+  await until('it runs', async () => (await lab.call('get', id)).state.status === 'running')
 })
 
 run('a daemon that stops ends what is being started, and one that is deaf after its own time-out', async (t) => {
