@@ -3,7 +3,7 @@ import { closeSync, openSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import test from 'ava'
 import { sandboxLines } from '../../../src/overlay/dns/resolver-protocol.js'
-import { nativeProgram } from '../../../src/overlay/native.js'
+import { loadNetNative, nativeProgram } from '../../../src/overlay/native.js'
 import { addressQuery, type DnsHabit, startNameServers } from '../../support/mock-dns.js'
 import { isRoot } from '../../support/root.js'
 import { running } from '../support/resolver.js'
@@ -91,6 +91,17 @@ root(
     t.deepEqual(asked, ['127.0.0.2'])
   },
 )
+
+root("a truncated answer by the container's own socket is not final for a client by TCP", async (t) => {
+  const { port } = await startNameServers(t, { '127.0.0.4': 'cut' })
+  const r = await running(t, [], port)
+  const servers = [true, false].map((home) => ({ address: '127.0.0.4', home }))
+  const fd = await loadNetNative().netSocket(null, { protocol: 'udp', address: '127.0.0.1', port: 0 })
+  t.is(await r.tell(`${sandboxLines('c', { memberships: [], servers })}\nsockets\t-\t-\t0\t-\n`, [fd]), 'ok\n')
+  closeSync(fd)
+  const whole = await r.ask(addressQuery('foo.example'), 'tcp')
+  t.deepEqual([whole[2]! & 2, count(whole)], [0, 1])
+})
 
 root('where all servers refuse, the first refusal is handed on; a silent one is asked last from then on', async (t) => {
   const { port, asked } = await startNameServers(t, {
