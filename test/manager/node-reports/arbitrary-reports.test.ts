@@ -2,7 +2,7 @@
 import test from 'ava'
 import {
   DiskStatus,
-  GatewayStatus,
+  FailingRoute, GatewayStatus,
   NodeDescription,
   TaskStatus,
   TaskStatusUpdate,
@@ -40,7 +40,7 @@ class ArbitraryWorker {
 
   description(): NodeDescription {
     const other = this.cluster.node(this.pick(['m1', 'w1', 'w2'])).description!
-    const failingRoutes = this.some(() => ({ domain: this.text(), path: '', hasConnectErrors: this.flag() }))
+    const failingRoutes = this.some(() => FailingRoute.create({ domain: this.text(), hasConnectErrors: this.flag() }))
     return NodeDescription.create({
       hostname: this.pick([other.hostname, other.hostname.toUpperCase(), 'vault', this.text()]),
       platform: this.pick([other.platform, null]),

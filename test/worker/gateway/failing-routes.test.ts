@@ -8,17 +8,18 @@ class Route {
   readonly reports: string[] = []
   responses = { '2xx': 0, '4xx': 0, '5xx': 0 }
   connectErrors = 0
+  responseErrors = 0
   readyServers = 1
 
   constructor() {
     const monitor = new FailingRouteMonitor({
       clock: this.clock,
       stats: async () => {
-        const { connectErrors, readyServers } = this
-        const counters = { responses: { ...this.responses }, connectErrors, readyServers }
-        return [{ domain: 'a.test', path: '', responseErrors: 0, responseMs: 0, ...counters }]
+        const { connectErrors, responseErrors, readyServers } = this
+        const counters = { responses: { ...this.responses }, connectErrors, responseErrors, readyServers }
+        return [{ domain: 'a.test', path: '', responseMs: 0, ...counters }]
       },
-      onChange: () => this.reports.push(monitor.routes.map((r) => (r.hasConnectErrors ? 'connect' : '5xx')).join()),
+      onChange: () => this.reports.push(monitor.routes.map((r) => (r.hasConnectErrors ? 'connect' : r.hasResponseErrors ? 'invalid' : '5xx')).join()),
     })
     monitor.start()
   }
@@ -40,6 +41,13 @@ test('a route that answers only with errors is reported once, until its first ot
   t.deepEqual(route.reports, ['5xx'])
   await route.serve(5, '4xx')
   t.deepEqual(route.reports, ['5xx', ''])
+})
+
+test('invalid responses are told apart from those with a status 5xx', async (t) => {
+  const route = new Route()
+  route.responseErrors++
+  await route.serve(30, '5xx')
+  t.deepEqual(route.reports, ['invalid'])
 })
 
 test('three failed connects are enough, and are forgotten after a long time without requests', async (t) => {
