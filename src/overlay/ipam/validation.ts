@@ -1,6 +1,6 @@
 import type { IpamPool } from '../contract.js'
 import { BRIDGE_OPTION } from '../drivers/bridge-options.js'
-import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
+import { IPV6_MTU_MIN, VXLAN_OVERHEAD } from '../swarm/mtu.js'
 import { type Cidr, contains, formatCidr, isV6, overlaps, parseCidr, parseIp } from './ip.js'
 
 /** Addresses that no container can have, with the reason. */
@@ -60,7 +60,7 @@ function addressError(text: string, subnet: string, block: Cidr): string | null 
 }
 
 /** The smallest packet that every link has to carry (RFC 791, RFC 8200). */
-const MIN_MTU = { 4: 68, 6: 1280 }
+const MIN_MTU = { 4: 68, 6: IPV6_MTU_MIN }
 
 /** What is wrong with the MTU that a network is to have; null if nothing is, or if none is asked for. Pure. */
 export function validateMtu(

@@ -1,8 +1,12 @@
+import { invalid } from '../../common/index.js'
 import type { NetworkRecord } from '../contract.js'
-import { mtuOf } from '../drivers/bridge-options.js'
+import { BRIDGE_OPTION, mtuOf } from '../drivers/bridge-options.js'
 
 /** How many bytes VXLAN over IPv4 adds to a packet. */
 export const VXLAN_OVERHEAD = 50
+
+/** The kernel removes IPv6 from an interface with a smaller MTU (RFC 8200, 5). */
+export const IPV6_MTU_MIN = 1280
 
 /** The MTUs of an overlay network, in bytes. */
 export interface OverlayMtus {
@@ -24,4 +28,14 @@ export function overlayMtus(n: Pick<NetworkRecord, 'options'>, linkMtu: number, 
   const path = asked || Math.min(65535, linkMtu)
   const containers = Math.max(68, path - VXLAN_OVERHEAD - tunnelOverhead)
   return { devices: asked || containers, containers }
+}
+
+/** @throws invalid `mtuTooSmall` if the network has IPv6, and its containers' MTU is too small for that */
+export function checkIpv6Mtu(n: Pick<NetworkRecord, 'name' | 'ipam'>, containersMtu: number, tunnelOverhead = 0): void {
+  if (containersMtu >= IPV6_MTU_MIN || !n.ipam.pools.some((pool) => pool.subnet.includes(':'))) return
+  const needed = IPV6_MTU_MIN + VXLAN_OVERHEAD + tunnelOverhead
+  throw invalid(
+    'mtuTooSmall',
+    `cannot set up overlay network ${n.name} on this node: its containers would have an MTU of ${containersMtu}, and IPv6 needs ${IPV6_MTU_MIN}: create it without --ipv6, or with --opt ${BRIDGE_OPTION.mtu}=${needed}, which fragments packets on a smaller path`,
+  )
 }
