@@ -9,3 +9,7 @@ export const PROBE_INTERVAL_MS = 5000
 /** The UDP ports that the problem of a broken path names: "UDP port 4789". */
 export const udpPortsText = (ports: readonly number[]): string =>
   `UDP port${ports.length > 1 ? 's' : ''} ${ports.join(', ')}`
+
+/** What to do on a host that routes packets for its own containers to another interface. */
+export const DIVERTED_ROUTES_REMEDY =
+  "see ip rule; turn off the VPN's exit node, or let the host's own routes come first: ip rule add priority 5200 lookup main suppress_prefixlength 0"

@@ -19,6 +19,7 @@ const PROBLEM_KINDS = [
   'manager_address_changed',
   'data_path_broken',
   'published_port_in_use',
+  'routes_diverted',
   'tasks_missing',
   'crash_loop',
   'update_paused',

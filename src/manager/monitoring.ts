@@ -10,7 +10,7 @@ import type { Monitoring, NodeIdentity } from './contract.js'
 import { FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
-import { addressProblems, dataPathProblems, nodeName, publishedPortProblems, StatusMonitor } from './problems/index.js'
+import { addressProblems, dataPathProblems, divertedRouteProblems, nodeName, publishedPortProblems, StatusMonitor } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
 import type { Store } from './store/index.js'
 
@@ -62,6 +62,7 @@ export class MonitoringComponents implements Monitoring {
       addressProblems,
       dataPathProblems,
       publishedPortProblems,
+      divertedRouteProblems,
       ...FEATURES.flatMap(([, feature]) => feature.problems ?? []),
       networkProblems,
       receiverProblems,

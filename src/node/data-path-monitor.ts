@@ -10,14 +10,14 @@ const FAILURES_MIN = 3
 
 /** The part of a node's network status that the probes give. */
 type ProbeStatus = Pick<NodeNetworkStatus, 'answersProbes' | 'unreachablePeers' | 'reachesNoPeer'>
-export type DataPathStatus = ProbeStatus & Pick<NodeNetworkStatus, 'unservedPorts'>
+export type DataPathStatus = ProbeStatus & Pick<NodeNetworkStatus, 'unservedPorts' | 'divertingInterface'>
 
 const HEALTHY: ProbeStatus = { answersProbes: true, unreachablePeers: [], reachesNoPeer: false }
 
 export interface DataPathMonitorModules {
   readonly clock: Clock
   readonly logger: Logger
-  readonly networks: Pick<NetworkService, 'probePeers' | 'unservedPorts'>
+  readonly networks: Pick<NetworkService, 'probePeers' | 'unservedPorts' | 'divertingInterface'>
   readonly node: Pick<Membership, 'agent' | 'state'>
 }
 
@@ -29,7 +29,8 @@ export class DataPathMonitor {
   #failures = new Map<string, number>()
   /** As of the last round. */
   #unservedPorts: ReadonlySet<string> = new Set()
-  #status: DataPathStatus = { ...HEALTHY, unservedPorts: [] }
+  #divertingInterface = ''
+  #status: DataPathStatus = { ...HEALTHY, unservedPorts: [], divertingInterface: '' }
   #timer: Timer | null = null
   #isProbing = false
   readonly #changed = new Emitter<void>()
@@ -60,7 +61,8 @@ export class DataPathMonitor {
     try {
       const probes = node.state ? await networks.probePeers() : []
       const status = probes ? this.#evaluate(probes) : { ...HEALTHY, answersProbes: false }
-      this.#update({ ...status, unservedPorts: this.#checkPorts() })
+      const divertingInterface = node.state ? await this.#checkRoutes() : ''
+      this.#update({ ...status, unservedPorts: this.#checkPorts(), divertingInterface })
     } catch (error) {
       logger.debug('failed to probe the data path', { error: String(error) })
     } finally {
@@ -73,6 +75,13 @@ export class DataPathMonitor {
     const before = this.#unservedPorts
     this.#unservedPorts = new Set(this.modules.networks.unservedPorts())
     return [...this.#unservedPorts].filter((port) => before.has(port)).sort()
+  }
+
+  /** The interface that takes the containers' packets for the second round in a row. A route may just be restored. */
+  async #checkRoutes(): Promise<string> {
+    const before = this.#divertingInterface
+    this.#divertingInterface = await this.modules.networks.divertingInterface()
+    return before === this.#divertingInterface ? before : ''
   }
 
   #evaluate(probes: readonly PeerProbe[]): ProbeStatus {

@@ -288,6 +288,8 @@ export interface NetworkService {
    * neither send nor answer probes.
    */
   probePeers(): Promise<readonly PeerProbe[] | null>
+  /** The interface, such as a VPN's, to which the host wrongly routes packets for its own containers; "" if none. */
+  divertingInterface(): Promise<string>
   /** The ports of the routing mesh, such as "tcp/22", that something else on this host has bound. */
   unservedPorts(): readonly string[]
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { KeyedMutex } from '../common/index.js'
 import type { OverlayContext, OverlayModules } from './context.js'
 import type { EndpointRecord, NetworkRecord, NetworkService } from './contract.js'
+import { divertedRoutesProblem, findDivertingInterface } from './diverted-routes.js'
 import { Doctor } from './doctor/doctor.js'
 import { NetworkSetup } from './doctor/setup-failures.js'
 import { linkAlias } from './drivers/link-alias.js'
@@ -93,6 +94,14 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   let ownAddress = ''
 
   const networks = (): NetworkRecord[] => [...local.list(), ...cluster.list()]
+
+  /** Checks one container of each bridge network, and a task behind the routing mesh. */
+  function divertingInterface(): Promise<string> {
+    const bridges = local.list().filter((n) => n.driver === 'bridge')
+    const endpoints = bridges.flatMap((n) => sandboxes.endpoints(n.id).find((e) => e.gateway !== '') ?? [])
+    const bridged = endpoints.map((e) => ({ address: e.ipv4Address, source: e.gateway }))
+    return findDivertingInterface(native, [...mesh.taskRoutes, ...bridged])
+  }
 
   /** Removes what a crash has left in the kernel: links and namespaces that have our mark and belong to nobody. */
   async function sweep(): Promise<void> {
@@ -220,6 +229,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     },
     hostAddresses: () => native.netAddresses(null),
     probePeers: () => probes.probe(),
+    divertingInterface,
     unservedPorts: () => [...mesh.refused.keys()],
     subnetConflicts: () => routes.conflicts(cluster.list()),
     async requireDriver(driver) {
@@ -229,6 +239,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     async examine(ids, repair) {
       await routes.read()
       const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))
+      const diverting = await divertingInterface()
+      if (diverting) conflicts.push(divertedRoutesProblem(diverting))
       return [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
     },
   }

@@ -9,12 +9,14 @@ function start() {
   const agent = { connected: true }
   let silent: readonly string[] | null = []
   const unserved: string[] = []
+  const routes = { diverting: '' }
   const monitor = new DataPathMonitor({
     clock,
     logger: nullLogger,
     node: { agent, state: {} } as DataPathMonitorModules['node'],
     networks: {
       unservedPorts: () => unserved,
+      divertingInterface: async () => routes.diverting,
       probePeers: async () =>
         silent && ['a', 'b'].map((nodeId) => ({ nodeId, isTunnel: false, isReachable: !silent!.includes(nodeId) })),
     },
@@ -26,7 +28,7 @@ function start() {
     await clock.advance(count * PROBE_INTERVAL_MS)
     return monitor.status.unreachablePeers.map((peer) => peer.nodeId)
   }
-  return { monitor, agent, rounds, unserved }
+  return { monitor, agent, rounds, unserved, routes }
 }
 
 test('a peer is reported once, after three failures in a row, until it answers', async (t) => {
@@ -67,4 +69,15 @@ test('a published port is reported from its second round in use, until it is fre
   unserved.pop()
   await rounds(1, [])
   t.deepEqual(monitor.status.unservedPorts, [])
+})
+
+test('diverted routes are reported from their second round, until they are restored', async (t) => {
+  const { monitor, rounds, routes } = start()
+  const reported: string[] = []
+  for (const name of ['vpn0', '', 'vpn0', 'vpn0', '']) {
+    routes.diverting = name
+    await rounds(1, [])
+    reported.push(monitor.status.divertingInterface)
+  }
+  t.deepEqual(reported, ['', '', '', 'vpn0', ''])
 })

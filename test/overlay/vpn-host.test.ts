@@ -19,3 +19,25 @@ run('an overlay network with IPv6 is refused with the remedy if the MTU is too s
   })
   await t.notThrowsAsync(h.service.ensureSwarmNetwork(overlayNetwork({ id: INGRESS, subnet: '10.0.2.0/24', vni: 4099 })))
 })
+
+run("a policy rule that takes the containers' packets is found, and the remedy works", async (t) => {
+  const lab = await labFor(t, 1)
+  const h = lab.hosts[0]!
+  await joinAll([h])
+  const ingress = overlayNetwork({ id: INGRESS, name: 'ingress', subnet: '10.0.0.0/24', vni: 4096, ingress: true })
+  const endpoints = [endpoint('task', h, '10.0.0.12', { serviceId: 'web' })]
+  const services = [service('web', '10.0.0.100', { ports: [port(8080, 80)] })]
+  await h.service.applyNetworkUpdate(fullUpdate(ingress, 1, { endpoints, services }))
+  await lab.serve((await h.container('task', INGRESS, { address: '10.0.0.12' })).netns, 'task', 80)
+  sh(h, 'ip link add vpn0 type veth peer name vpn1; ip link set vpn1 up; ip link set vpn0 up')
+  sh(h, 'ip address add 100.64.0.1/32 dev vpn0; ip route add default dev vpn0 table 52')
+  t.is(await h.service.divertingInterface(), '')
+  sh(h, 'ip rule add priority 5270 lookup 52')
+  t.is(await h.service.divertingInterface(), 'vpn0')
+  sh(h, 'ip route add throw 247.0.0.0/8 table 52')
+  const [problem] = await h.service.examine([], false)
+  t.regex(problem!.cause, /containers to interface vpn0/, 'the bridge alone')
+  sh(h, /ip rule add .*/.exec(problem!.remedy)![0])
+  t.is(await h.service.divertingInterface(), '')
+  t.is((await lab.get(lab.outside, h.address, 8080)).error, null)
+})

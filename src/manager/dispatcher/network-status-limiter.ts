@@ -44,6 +44,7 @@ function truncate(status: NodeNetworkStatus): NodeNetworkStatus {
       .slice(0, 2 * PROBED_PEERS_MAX)
       .map(({ nodeId, isTunnel }) => ({ nodeId: text(nodeId), isTunnel })),
     unservedPorts: status.unservedPorts.slice(0, PORTS_MAX).filter((port) => PORT_PATTERN.test(port)),
+    divertingInterface: text(status.divertingInterface),
     missingAddress: missing && {
       use: missing.use,
       address: text(missing.address),

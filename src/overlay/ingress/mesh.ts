@@ -2,6 +2,7 @@ import type { ClusterMember } from '#proto'
 import type { Timer } from '../../common/index.js'
 import { ResetRules } from '../balancer/reset-rules.js'
 import type { OverlayContext } from '../context.js'
+import type { ContainerRoute } from '../diverted-routes.js'
 import { linkAlias } from '../drivers/link-alias.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import type { AllowedTraffic } from '../firewall/foreign/firewalld.js'
@@ -12,7 +13,7 @@ import { TableWriter } from '../firewall/table-writer.js'
 import { addressAt, parseCidr } from '../ipam/ip.js'
 import { MESH_LINK } from '../ipam/subnet-allocator.js'
 import type { OverlaySandbox } from '../swarm/overlay-sandbox.js'
-import { IngressRoutes } from './host-route.js'
+import { IngressRoutes, mappedAddress } from './host-route.js'
 import { MeshReservations } from './mesh-reservations.js'
 import {
   clusterTable,
@@ -91,6 +92,12 @@ export class IngressMesh {
   /** The ports ("protocol/port") that this node does not serve, with the reason. */
   get refused(): ReadonlyMap<string, string> {
     return this.#reserved.refused
+  }
+
+  /** The host's route to a task; none while no published port has one. */
+  get taskRoutes(): ContainerRoute[] {
+    const backend = this.#ports.find((p) => p.backends.length > 0)?.backends[0]
+    return backend ? [{ address: mappedAddress(backend), source: addressAt(parseCidr(MESH_LINK)!, 1) }] : []
   }
 
   /** Makes link, routes and tables of the sandbox. Idempotent. */

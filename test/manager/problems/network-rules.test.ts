@@ -15,7 +15,7 @@ import { FIRING_DELAY_MS, REMEDY_LENGTH_MAX } from '../../../src/manager/alerts/
 import { TransitionTracker } from '../../../src/manager/alerts/transition-tracker.js'
 import { NetworkStatusLimiter } from '../../../src/manager/dispatcher/network-status-limiter.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
-import { addressProblems, dataPathProblems, publishedPortProblems } from '../../../src/manager/problems/index.js'
+import { addressProblems, dataPathProblems, divertedRouteProblems, publishedPortProblems } from '../../../src/manager/problems/index.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 import { startCluster } from '../support/cluster.js'
 import { FakeRaft, startMonitor } from '../support/monitor.js'
@@ -172,4 +172,14 @@ test('the unserved ports that a node reports are bounded, and are only ports', (
   const unservedPorts = ['tcp/22\n', ...Array(5000).fill('tcp/22')]
   const { networkStatus } = new NetworkStatusLimiter().limit({}, node('a', [], { unservedPorts }).description!, 0)
   t.deepEqual(networkStatus?.unservedPorts, Array(31).fill('tcp/22'))
+})
+
+test("a ready node that routes its containers' packets to another interface is a problem", async (t) => {
+  const c = await startCluster(1)
+  const diverted = { networkStatus: NodeNetworkStatus.create({ divertingInterface: 'tailscale0' }) }
+  for (const name of ['w1', 'lost']) await c.addNode(name, diverted)
+  await c.lose('lost')
+  const found = divertedRouteProblems(c.store.view(), 0).map((p) => `${p.subject.name} ${p.cause}`)
+  t.regex(found.join('\n'), /^w1 routes packets for its containers to interface tailscale0, .*$/)
+  await c.stop()
 })
