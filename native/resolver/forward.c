@@ -126,7 +126,7 @@ static void request_done(struct upstream_request *i, uint8_t *m, size_t size) {
   struct pending_query *q = i->pending_query;
   if (m) server_note(&i->server, false);
   // The container's socket has no TCP. The next server may have the whole answer for a client that has.
-  bool is_partial = m && m[2] & 2 && i->server.home && q->client.connection;
+  bool is_partial = m && (m[2] & 2) && i->server.home && q->client.connection;
   if (m && !is_partial && answer_is_final(m)) return finish(q, m, size);
   if (m && !q->refusal) {
     q->refusal = check_alloc(malloc(size));

@@ -10,7 +10,14 @@ import type { Monitoring, NodeIdentity } from './contract.js'
 import { FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
-import { addressProblems, dataPathProblems, divertedRouteProblems, nodeName, publishedPortProblems, StatusMonitor } from './problems/index.js'
+import {
+  addressProblems,
+  dataPathProblems,
+  divertedRouteProblems,
+  nodeName,
+  publishedPortProblems,
+  StatusMonitor,
+} from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
 import type { Store } from './store/index.js'
 

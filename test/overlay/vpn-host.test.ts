@@ -17,7 +17,9 @@ run('an overlay network with IPv6 is refused with the remedy if the MTU is too s
   await t.throwsAsync(h.service.ensureSwarmNetwork(overlayNetwork({ subnet6: 'fd00:1::/64' })), {
     message: /ov1 .* MTU of 1230, and IPv6 needs 1280: create it without --ipv6, or with --opt \S+mtu=1330/,
   })
-  await t.notThrowsAsync(h.service.ensureSwarmNetwork(overlayNetwork({ id: INGRESS, subnet: '10.0.2.0/24', vni: 4099 })))
+  await t.notThrowsAsync(
+    h.service.ensureSwarmNetwork(overlayNetwork({ id: INGRESS, subnet: '10.0.2.0/24', vni: 4099 })),
+  )
 })
 
 run("a policy rule that takes the containers' packets is found, and the remedy works", async (t) => {

@@ -1,5 +1,14 @@
 import test from 'ava'
-import { Domain, DomainRoute, FailingRoute, GatewaySpec, GatewayState, GatewayStatus, RouteAccess, ServiceAction } from '#proto'
+import {
+  Domain,
+  DomainRoute,
+  FailingRoute,
+  GatewaySpec,
+  GatewayState,
+  GatewayStatus,
+  RouteAccess,
+  ServiceAction,
+} from '#proto'
 import { domainStatus } from '../../../src/common/domain-status.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
@@ -9,7 +18,9 @@ import { startCluster } from '../support/cluster.js'
 test('a domain that gateways report as failing is one problem, unless its service was stopped', async (t) => {
   const c = await startCluster(4)
   const serviceId = await c.createService('web')
-  const failingRoutes = ['shop.test', 'removed.test'].map((domain) => FailingRoute.create({ domain, hasConnectErrors: true }))
+  const failingRoutes = ['shop.test', 'removed.test'].map((domain) =>
+    FailingRoute.create({ domain, hasConnectErrors: true }),
+  )
   await c.store.update((tx) => {
     // A route with access rules has its service's id there.
     const access = RouteAccess.create({ serviceId, allow: ['192.0.2.0/24'] })

@@ -2,7 +2,8 @@
 import test from 'ava'
 import {
   DiskStatus,
-  FailingRoute, GatewayStatus,
+  FailingRoute,
+  GatewayStatus,
   NodeDescription,
   TaskStatus,
   TaskStatusUpdate,

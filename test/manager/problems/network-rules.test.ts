@@ -15,7 +15,12 @@ import { FIRING_DELAY_MS, REMEDY_LENGTH_MAX } from '../../../src/manager/alerts/
 import { TransitionTracker } from '../../../src/manager/alerts/transition-tracker.js'
 import { NetworkStatusLimiter } from '../../../src/manager/dispatcher/network-status-limiter.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
-import { addressProblems, dataPathProblems, divertedRouteProblems, publishedPortProblems } from '../../../src/manager/problems/index.js'
+import {
+  addressProblems,
+  dataPathProblems,
+  divertedRouteProblems,
+  publishedPortProblems,
+} from '../../../src/manager/problems/index.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 import { startCluster } from '../support/cluster.js'
 import { FakeRaft, startMonitor } from '../support/monitor.js'

@@ -19,7 +19,10 @@ class Route {
         const counters = { responses: { ...this.responses }, connectErrors, responseErrors, readyServers }
         return [{ domain: 'a.test', path: '', responseMs: 0, ...counters }]
       },
-      onChange: () => this.reports.push(monitor.routes.map((r) => (r.hasConnectErrors ? 'connect' : r.hasResponseErrors ? 'invalid' : '5xx')).join()),
+      onChange: () =>
+        this.reports.push(
+          monitor.routes.map((r) => (r.hasConnectErrors ? 'connect' : r.hasResponseErrors ? 'invalid' : '5xx')).join(),
+        ),
     })
     monitor.start()
   }

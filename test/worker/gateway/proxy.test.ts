@@ -14,12 +14,12 @@ import {
 } from '#proto'
 import { withDomains } from '../../../src/cli/service/domain-flags.js'
 import { nullLogger } from '../../../src/common/index.js'
-import { hasConnections } from '../../../src/worker/gateway/task-sockets.js'
 import { runtimeCommands } from '../../../src/worker/gateway/haproxy-commands.js'
 import { findProgram } from '../../../src/worker/gateway/haproxy-program.js'
 import { SPARE_BACKENDS } from '../../../src/worker/gateway/options.js'
 import { type DesiredState, initialState, nextState } from '../../../src/worker/gateway/proxy-state.js'
 import { GatewaySupervisor } from '../../../src/worker/gateway/supervisor.js'
+import { hasConnections } from '../../../src/worker/gateway/task-sockets.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 const network = Network.create({ id: 'net', spec: NetworkSpec.create({ gateway: true }) })

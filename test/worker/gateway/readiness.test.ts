@@ -7,7 +7,8 @@ import { FakeClock } from '../../manager/support/fake-clock.js'
 const HEADER = '  sl  local_address rem_address   st\n'
 const socket = (local: string, state = '0A'): string => `   0: ${local} 00000000:0000 ${state} 00000000:00000000\n`
 /** The embedded DNS server, a debugger on ::1, and a connection to a database. */
-const STARTING = HEADER + socket('0B00007F:9C75') + socket(`${'0'.repeat(24)}01000000:2409`) + socket('0A01010A:A000', '01')
+const STARTING =
+  HEADER + socket('0B00007F:9C75') + socket(`${'0'.repeat(24)}01000000:2409`) + socket('0A01010A:A000', '01')
 
 /** How long the wait takes if the task has these sockets from its second 4 on. */
 async function waitedMs(later: string, gateway = true): Promise<number> {
