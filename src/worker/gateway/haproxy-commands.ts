@@ -42,7 +42,8 @@ function serverCommands(from: ProxyState, to: ProxyState) {
     old.delete(backend.index)
     for (const [slot, { address, isReady, port = backend.port }] of backend.servers.entries()) {
       const [was, server] = [before[slot], path(backend, slot)]
-      const isMoved = was !== undefined && (was.address !== address || (was.port ?? backend.port) !== port)
+      const portOption = was !== undefined && (was.port ?? backend.port) !== port ? ` port ${port}` : ''
+      const isMoved = was !== undefined && (was.address !== address || portOption !== '')
       if (!was)
         added.push({
           line: `add server ${server} ${address}:${port} ${serverOptions(backend)}`,
@@ -50,7 +51,7 @@ function serverCommands(from: ProxyState, to: ProxyState) {
         })
       // Maintenance closes the idle connections to the old address.
       if (isMoved && was.isReady) added.push(silent(`set server ${server} state maint`))
-      if (isMoved) added.push({ line: `set server ${server} addr ${address} port ${port}`, success: /changed|^\s*$/ })
+      if (isMoved) added.push({ line: `set server ${server} addr ${address}${portOption}`, success: /changed|^\s*$/ })
       if (isReady && (isMoved || !was?.isReady)) added.push(silent(`set server ${server} state ready`))
       if (!isReady && was?.isReady) removed.push(silent(`set server ${server} state maint`))
     }
