@@ -239,9 +239,10 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     async examine(ids, repair) {
       await routes.read()
       const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))
-      const diverting = await divertingInterface()
-      if (diverting) conflicts.push(divertedRoutesProblem(diverting))
-      return [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
+      const found = [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
+      // Without one of its own routes, the host uses the default route too.
+      const diverting = found.some((f) => f.kind === 'device') ? '' : await divertingInterface()
+      return diverting ? [...found, divertedRoutesProblem(diverting)] : found
     },
   }
 }
