@@ -10,16 +10,15 @@ const run = reason ? test.serial.skip : test.serial
 
 const sh = (h: Host, script: string) => execFileSync('nsenter', [`--net=${h.netns}`, 'sh', '-ec', script])
 
-run('an overlay network with IPv6 is refused with the remedy if the MTU is too small for it', async (t) => {
+run('a container with IPv6 is refused with the remedy if the MTU is too small for it', async (t) => {
   const h = (await labFor(t, 1)).hosts[0]!
   sh(h, 'ip link set eth0 mtu 1280')
   await joinAll([h])
-  await t.throwsAsync(h.service.ensureSwarmNetwork(overlayNetwork({ subnet6: 'fd00:1::/64' })), {
-    message: /ov1 .* MTU of 1230, and IPv6 needs 1280: create it without --ipv6, or with --opt \S+mtu=1330/,
+  const { id } = await h.service.ensureSwarmNetwork(overlayNetwork({ subnet6: 'fd00:1::/64' }))
+  await t.throwsAsync(h.container('six', id, { address: '10.0.1.2', join: { ipv6Address: 'fd00:1::2' } }), {
+    message: /ov1 has an MTU of 1230 .* IPv6 needs 1280: create it without --ipv6, or with --opt \S+mtu=1330/,
   })
-  await t.notThrowsAsync(
-    h.service.ensureSwarmNetwork(overlayNetwork({ id: INGRESS, subnet: '10.0.2.0/24', vni: 4099 })),
-  )
+  await t.notThrowsAsync(h.container('four', id, { address: '10.0.1.3' }))
 })
 
 run("a policy rule that takes the containers' packets is found, and the remedy works", async (t) => {

@@ -12,6 +12,7 @@ import type { ExpectedNetwork, LocalContainer } from '../doctor/expected-state.j
 import { EGRESS_NETWORK, egressSpec } from '../drivers/bridge-options.js'
 import type { Attachment, NetworkDriver } from '../drivers/driver.js'
 import { removeAddresses } from '../drivers/interface-setup.js'
+import { TUNNEL_OVERHEAD } from '../encryption/wireguard-keys.js'
 import { Tunnels } from '../encryption/wireguard-tunnels.js'
 import type { IngressMesh } from '../ingress/mesh.js'
 import { ingressPlan, meshPorts } from '../ingress/mesh-rules.js'
@@ -23,6 +24,7 @@ import type { ClusterView } from '../probes/data-path-probes.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './forwarding-plan.js'
 import { addGatewayIsolation, removeGatewayIsolation } from './gateway-isolation.js'
 import { Membership, type Self } from './membership.js'
+import { checkIpv6Mtu } from './mtu.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './network-entry.js'
 import {
   addNames,
@@ -582,6 +584,8 @@ export class ClusterNetworks implements ClusterNetworkProvider {
             'ingressNotReady',
             `network ${n.name} is not usable yet: this node has not received its ingress index`,
           )
+        if (a.record.ipv6Address !== '')
+          checkIpv6Mtu(n.name, e.sandbox.layout.packetMtu, this.#membership.encrypts(e.state.network) ? TUNNEL_OVERHEAD : 0)
         if (n.isGateway) await addGatewayIsolation(this.ctx, a.record, segment.subnet, netns)
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)

@@ -30,12 +30,12 @@ export function overlayMtus(n: Pick<NetworkRecord, 'options'>, linkMtu: number, 
   return { devices: asked || containers, containers }
 }
 
-/** @throws invalid `mtuTooSmall` if the network has IPv6, and its containers' MTU is too small for that */
-export function checkIpv6Mtu(n: Pick<NetworkRecord, 'name' | 'ipam'>, containersMtu: number, tunnelOverhead = 0): void {
-  if (containersMtu >= IPV6_MTU_MIN || !n.ipam.pools.some((pool) => pool.subnet.includes(':'))) return
+/** @throws invalid `mtuTooSmall` if containers with this MTU cannot have IPv6 */
+export function checkIpv6Mtu(networkName: string, containersMtu: number, tunnelOverhead: number): void {
+  if (containersMtu >= IPV6_MTU_MIN) return
   const needed = IPV6_MTU_MIN + VXLAN_OVERHEAD + tunnelOverhead
   throw invalid(
     'mtuTooSmall',
-    `cannot set up overlay network ${n.name} on this node: its containers would have an MTU of ${containersMtu}, and IPv6 needs ${IPV6_MTU_MIN}: create it without --ipv6, or with --opt ${BRIDGE_OPTION.mtu}=${needed}, which fragments packets on a smaller path`,
+    `network ${networkName} has an MTU of ${containersMtu} on this node, and IPv6 needs ${IPV6_MTU_MIN}: create it without --ipv6, or with --opt ${BRIDGE_OPTION.mtu}=${needed}, which fragments packets on a smaller path`,
   )
 }

@@ -7,7 +7,6 @@ import { type EncryptedOverlays, gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } fro
 import { isV6 } from '../ipam/ip.js'
 import { PROBE_VNIS } from '../probes/probe-network.js'
 import type { Membership } from './membership.js'
-import { checkIpv6Mtu } from './mtu.js'
 import type { Entry } from './network-entry.js'
 import { isEncrypted, isNodeLocal } from './network-state.js'
 import { OverlaySandbox } from './overlay-sandbox.js'
@@ -54,7 +53,6 @@ export class SandboxProvisioner {
     if (usesTunnels) await this.syncEncryption()
     const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay, usesTunnels)
     const made = e.sandbox?.layout
-    if (!made) checkIpv6Mtu(e.record, packetMtu, usesTunnels ? TUNNEL_OVERHEAD : 0)
     if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac || this.isResized(e)) {
       const fresh = e.wire !== null && !sameVxlanConfig(e.wire, wire)
       const sandbox = new OverlaySandbox(this.ctx, this.path(id), name, {
