@@ -47,7 +47,8 @@ export function nextAttemptMs(domain: Domain, gateway: GatewayState): number | n
   const isUrgent = certificate?.source !== source || renewalRequested || order !== null
   const dueMs = isUrgent ? 0 : certificate.renewAtMs
   if (!failure || failure.settings !== settingsOf(domain, gateway)) return dueMs
-  return Math.max(dueMs, renewalRequested ? 0 : failure.retryAtMs, earliestRetryMs(domain))
+  // Also if the certificate is not due: a renewal on request is retried like any other.
+  return Math.max(renewalRequested ? 0 : failure.retryAtMs, earliestRetryMs(domain))
 }
 
 /** The time before which the CA's limits forbid another attempt, whatever the backoff. */

@@ -138,6 +138,18 @@ test('while the CA is down the old certificate stays, and its expiry becomes a p
   t.deepEqual(problemKinds(lab), [])
 })
 
+test('a renewal on request that fails is retried after the backoff', async (t) => {
+  const lab = await setUp(t)
+  const first = await certificate(lab)
+  lab.ca.intercept = (resource) => (resource === 'newOrder' ? problem(403, 'unauthorized') : null)
+  await lab.gateway.renew(NAME)
+  const { retryAtMs } = await failure(lab, 1)
+  lab.ca.intercept = () => null
+  await lab.advanceTo(retryAtMs)
+  await certificate(lab, first.serial)
+  t.deepEqual(problemKinds(lab), [])
+})
+
 test('a CA that has lost the account renews at the first attempt', async (t) => {
   const lab = await setUp(t)
   const first = await certificate(lab)
