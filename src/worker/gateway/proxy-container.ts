@@ -43,8 +43,10 @@ export class ProxyContainer {
     }
   }
 
+  /** A container that was disconnected from one of its networks does not count, so that it is replaced. */
   get isRunning(): boolean {
-    return ['running', 'paused'].includes(this.find()?.state.status ?? '')
+    const container = this.find()
+    return isUp(container) && isConnected(container)
   }
 
   /** Starts the container. A stopped one is reused if it fits, which keeps its log. */
@@ -53,7 +55,8 @@ export class ProxyContainer {
     await networks.ensureSwarmNetwork(spec.assignment.network!)
     const body = containerBody(spec, await this.#ensureBridge())
     const digest = createHash('sha256').update(JSON.stringify(body)).digest('hex').slice(0, 16)
-    if (this.find()?.config.Labels?.[GATEWAY_LABEL] !== digest) {
+    const old = this.find()
+    if (old?.config.Labels?.[GATEWAY_LABEL] !== digest || !isConnected(old)) {
       await this.#removeContainer()
       const labelled = { ...body, Labels: { [GATEWAY_LABEL]: digest } }
       await containers.create(labelled, { name: GATEWAY_NAME, onNothing: true, isReplaceable: true })
@@ -62,7 +65,7 @@ export class ProxyContainer {
   }
 
   async stop(): Promise<void> {
-    if (!this.isRunning) return
+    if (!isUp(this.find())) return
     await this.engine.containers.stop(GATEWAY_NAME).catch((caught: unknown) => {
       if (!isKind(caught, 'notModified')) throw caught
     })
@@ -123,6 +126,11 @@ export class ProxyContainer {
     )
   }
 }
+
+const isUp = (container: ContainerView | null): boolean => ['running', 'paused'].includes(container?.state.status ?? '')
+
+/** It needs its bridge and the gateway network. */
+const isConnected = (container: ContainerView | null): boolean => (container?.endpoints.size ?? 0) >= 2
 
 /** Whether the kernel has IPv6. */
 export const hasIpv6 = (): boolean => existsSync('/proc/sys/net/ipv6')
