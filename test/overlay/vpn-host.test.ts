@@ -15,10 +15,10 @@ run('a container with IPv6 is refused with the remedy if the MTU is too small fo
   sh(h, 'ip link set eth0 mtu 1280')
   await joinAll([h])
   const { id } = await h.service.ensureSwarmNetwork(overlayNetwork({ subnet6: 'fd00:1::/64' }))
+  await t.notThrowsAsync(h.container('four', id, { address: '10.0.1.3' }))
   await t.throwsAsync(h.container('six', id, { address: '10.0.1.2', join: { ipv6Address: 'fd00:1::2' } }), {
     message: /ov1 has an MTU of 1230 .* IPv6 needs 1280: create it without --ipv6, or with --opt \S+mtu=1330/,
   })
-  await t.notThrowsAsync(h.container('four', id, { address: '10.0.1.3' }))
 })
 
 run("a policy rule that takes the containers' packets is found, and the remedy works", async (t) => {

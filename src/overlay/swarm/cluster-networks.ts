@@ -585,7 +585,11 @@ export class ClusterNetworks implements ClusterNetworkProvider {
             `network ${n.name} is not usable yet: this node has not received its ingress index`,
           )
         if (a.record.ipv6Address !== '')
-          checkIpv6Mtu(n.name, e.sandbox.layout.packetMtu, this.#membership.encrypts(e.state.network) ? TUNNEL_OVERHEAD : 0)
+          checkIpv6Mtu(
+            n.name,
+            e.sandbox.layout.packetMtu,
+            this.#membership.encrypts(e.state.network) ? TUNNEL_OVERHEAD : 0,
+          )
         if (n.isGateway) await addGatewayIsolation(this.ctx, a.record, segment.subnet, netns)
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)
