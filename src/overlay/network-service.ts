@@ -6,7 +6,7 @@ import { KeyedMutex } from '../common/index.js'
 import type { OverlayContext, OverlayModules } from './context.js'
 import type { EndpointRecord, NetworkRecord, NetworkService } from './contract.js'
 import { divertedRoutesProblem, findDivertingInterface } from './diverted-routes.js'
-import { Doctor } from './doctor/doctor.js'
+import { Doctor, rootCauses } from './doctor/doctor.js'
 import { NetworkSetup } from './doctor/setup-failures.js'
 import { linkAlias } from './drivers/link-alias.js'
 import { findNetwork } from './find-network.js'
@@ -242,7 +242,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       const found = [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
       // Without one of its own routes, the host uses the default route too.
       const diverting = found.some((f) => f.kind === 'device') ? '' : await divertingInterface()
-      return diverting ? [...found, divertedRoutesProblem(diverting)] : found
+      return diverting ? rootCauses([...found, divertedRoutesProblem(diverting)]) : found
     },
   }
 }
