@@ -4,6 +4,7 @@ import type { ContainerRequest } from './container.js'
 import type { FileObject, Service } from './model.js'
 import type { Project } from './project.js'
 import type { FileReference, Mount } from './service-fields.js'
+import type { Container } from './steps.js'
 import { composeError } from './tree.js'
 
 /** The JSON body of a request to the Engine API. */
@@ -22,6 +23,9 @@ const target = (f: FileReference, directory: string): string => {
   const path = f.target || f.source!
   return posix.isAbsolute(path) ? path : `${directory}/${path}`
 }
+
+/** A path in a container as the engine reports it: absolute, and without a slash at its end. */
+const cleanPath = (path: string): string => posix.resolve('/', path)
 
 function* files(
   p: Project,
@@ -97,17 +101,40 @@ export function mounts(p: Project, service: Service, r: ContainerRequest): objec
 }
 
 /**
+ * Whether a container mounts the volumes, and the files of secrets and configs, that the project names now. The hash of
+ * its service has only their keys.
+ */
+export function hasCurrentMounts(p: Project, s: Service, c: Container): boolean {
+  const mountAt = (path: string) => c.Mounts?.find((m) => cleanPath(m.Destination) === cleanPath(path))
+  const volumes = s.volumes ?? []
+  for (const v of volumes) {
+    const name = v.type === 'volume' && v.source ? p.volumes[v.source]?.name : undefined
+    const actual = mountAt(v.target!)?.Name
+    if (name && actual && actual !== name) return false
+  }
+  const seen = new Set(volumes.map((v) => cleanPath(v.target!)))
+  for (const { file, path } of files(p, s)) {
+    if (!file.file || seen.has(cleanPath(path))) continue
+    seen.add(cleanPath(path))
+    const actual = mountAt(path)
+    if (actual?.Type === 'bind' && cleanPath(actual.Source) !== cleanPath(file.file)) return false
+  }
+  return true
+}
+
+/**
  * The volumes without a name of the container that is replaced, by their paths. The new one gets them, so that their
  * data is not lost.
  */
 function anonymousVolumes(s: Service, r: ContainerRequest): Map<string, object> {
   const unnamed = new Set([
-    ...r.image.volumes,
-    ...(s.volumes ?? []).filter((v) => v.type === 'volume' && !v.source).map((v) => v.target!),
+    ...r.image.volumes.map(cleanPath),
+    ...(s.volumes ?? []).filter((v) => v.type === 'volume' && !v.source).map((v) => cleanPath(v.target!)),
   ])
-  const named = new Set((s.volumes ?? []).filter((v) => v.source).map((v) => v.target!))
+  const named = new Set((s.volumes ?? []).filter((v) => v.source).map((v) => cleanPath(v.target!)))
   return new Map(
     (r.replaces?.Mounts ?? [])
+      .map((m) => ({ ...m, Destination: cleanPath(m.Destination) }))
       .filter((m) => m.Type === 'volume' && m.Name && unnamed.has(m.Destination) && !named.has(m.Destination))
       .map((m) => [m.Destination, { Type: 'volume', Source: m.Name, Target: m.Destination, ReadOnly: !m.RW }]),
   )

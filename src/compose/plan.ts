@@ -1,5 +1,5 @@
 import { compareVersions, configHash, HASH_VERSIONS } from './config-hash.js'
-import { injectedFilesHash } from './container-mounts.js'
+import { hasCurrentMounts, injectedFilesHash } from './container-mounts.js'
 import { imageMountsLabel } from './image-mounts.js'
 import { COMPOSE_VERSION, LABEL } from './labels.js'
 import type { Service } from './model.js'
@@ -68,7 +68,11 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
     })
     const isCurrent = (c: Container): boolean =>
       policy === 'never' ||
-      (policy === 'changed' && hasHash(c) && contents.every(([label, value]) => (c.Labels[label] ?? value) === value))
+      (policy === 'changed' &&
+        hasHash(c) &&
+        contents.every(([label, value]) => (c.Labels[label] ?? value) === value) &&
+        hasCurrentMounts(p, s, c) &&
+        hasCurrentNetworks(p, s, c))
     const present = own
       .filter((c) => c.Labels[LABEL.service] === name)
       // If there are too many, the last ones are removed: outdated containers, then those with the highest numbers.
@@ -137,6 +141,16 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
     }
   }
   return { steps, kept, warnings, version: hashVersion(own) }
+}
+
+/** Whether a container is attached to the networks that the project names now. The hash has only their keys. */
+function hasCurrentNetworks(p: Project, s: Service, c: Container): boolean {
+  const attached = c.NetworkSettings?.Networks
+  if (s.network_mode || !attached) return true
+  // An external network can be named by its ID.
+  const isAttached = (name: string): boolean =>
+    name in attached || Object.values(attached).some((e) => name.length >= 12 && e?.NetworkID?.startsWith(name))
+  return Object.keys(s.networks ?? {}).every((key) => isAttached(p.networks[key]!.name!))
 }
 
 /** The version of docker compose whose hashes new containers get: the newest of the installed one and the containers'. */

@@ -15,6 +15,9 @@ export interface Container {
     readonly Destination: string
     readonly RW: boolean
   }[]
+  readonly NetworkSettings?: {
+    readonly Networks?: Readonly<Record<string, { readonly NetworkID?: string } | null>> | null
+  }
 }
 
 /** What the engine already has of the project. */

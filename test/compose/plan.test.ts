@@ -259,3 +259,58 @@ test('a container is recreated when the content of a secret or config that was c
   t.true(isKept(project('one', {})), 'the variable is only needed to create a container')
   t.true(isKept(project('two', { WORD: 'two' }), {}), 'docker compose sets no such label')
 })
+
+test('a container is recreated when a volume, a network or the file of a secret has another name', (t) => {
+  const file = `services: {a: {image: a, volumes: ["data:/data/"], secrets: [token]}}
+volumes: {data: {name: data1}}
+networks: {default: {name: net1}}
+secrets: {token: {file: ./token1}}`
+  const made = container(projectOf(file), 'a', 1, {
+    Mounts: [
+      { Type: 'volume', Name: 'data1', Source: '/volumes/data1', Destination: '/data', RW: true },
+      { Type: 'bind', Source: '/p/token1', Destination: '/run/secrets/token', RW: false },
+    ],
+    NetworkSettings: { Networks: { net1: { NetworkID: '0123456789abcdef' }, connectedByHand: {} } },
+  })
+  const plan = (text: string): string[] => {
+    const p = projectOf(text)
+    return steps(planUp(p, existing(p, [made]), OPTIONS))
+  }
+  t.deepEqual(plan(file), [])
+  t.deepEqual(plan(file.replace('name: net1', 'external: true, name: 0123456789ab')), [])
+  for (const name of ['data', 'net', 'token'])
+    t.deepEqual(
+      plan(file.replace(`${name}1`, `${name}2`)),
+      ['Container p-a-1  Recreate', 'Container p-a-1  Start'],
+      name,
+    )
+})
+
+test('anonymous volumes are taken over however their paths are written', (t) => {
+  const p = projectOf(
+    'services: {a: {image: a, volumes: [{type: volume, target: /own/}, "named:/named"]}}\nvolumes: {named: {}}',
+  )
+  const Mounts = ['data', 'own', 'named'].map((n) => ({
+    Type: 'volume',
+    Name: `old-${n}`,
+    Source: '',
+    Destination: `/${n}`,
+    RW: true,
+  }))
+  const { HostConfig } = containerBody(p, {
+    service: 'a',
+    number: 1,
+    name: 'p-a-1',
+    image: { name: 'a', id: 'sha256:1', volumes: ['/data/', '/named/'] },
+    replaces: container(p, 'a', 1, { Mounts }),
+    containers: () => [],
+    oneOff: null,
+    version: '2.26.1',
+    envFiles: [],
+    readFile: () => '',
+  }) as { HostConfig: { Mounts: { Source: string; Target: string }[] } }
+  t.deepEqual(
+    HostConfig.Mounts.map((m) => `${m.Source}:${m.Target}`),
+    ['old-data:/data', 'old-own:/own', 'p_named:/named'],
+  )
+})
