@@ -25,7 +25,9 @@ const OVERRIDES = [
   'docker-compose.override.yml',
   'docker-compose.override.yaml',
 ]
-const isTrue = (v: string | undefined): boolean => /^(1|t|true|y|yes|on)$/i.test(v ?? '')
+
+/** Whether a variable has a value that means yes. */
+export const isTrue = (v: string | undefined): boolean => /^(1|t|true|y|yes|on)$/i.test(v ?? '')
 
 /**
  * Finds the files, directory and variables of a project. Flags take precedence over the environment, and the
@@ -52,7 +54,7 @@ export function findProject(
     for (const path of envFiles.length > 0 ? envFiles.map(here) : [posix.join(directory, '.env')]) {
       const bytes = disk.read(path)
       if (!bytes && envFiles.length > 0) throw composeError(`no such file: ${path} (--env-file)`)
-      if (bytes) for (const [k, v] of parseEnvFile(bytes, path, lookup)) own.set(k, v)
+      if (bytes) for (const [k, v] of parseEnvFile(bytes, path, lookup, warn)) own.set(k, v)
     }
   }
   let files = r.files.map(here)

@@ -21,11 +21,17 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 /**
  * Reads KEY=VALUE lines as docker does: with comments, `export`, quotes that may span lines, and variables except in
- * single quotes. A KEY without a value gets the one from `lookup`, or is left out.
+ * single quotes. A KEY without a value gets the one from `lookup`, or is left out. `warn` is called for values with
+ * a variable that is not set.
  *
  * @throws invalid `composeFile` with the line of the mistake
  */
-export function parseEnvFile(bytes: Uint8Array, file: string, lookup: Lookup): Map<string, string> {
+export function parseEnvFile(
+  bytes: Uint8Array,
+  file: string,
+  lookup: Lookup,
+  warn: (text: string) => void = () => {},
+): Map<string, string> {
   const out = new Map<string, string>()
   const find = limitExpansion()((name) => lookup(name) ?? out.get(name))
   const text = decode(bytes, file).replaceAll('\r\n', '\n')
@@ -33,9 +39,18 @@ export function parseEnvFile(bytes: Uint8Array, file: string, lookup: Lookup): M
   const fail = (why: string): never => {
     throw composeError(`${file}:${line}: ${why}`, { file, line, column: 1 })
   }
-  const fill = (value: string): string => {
+  const fill = (name: string, value: string): string => {
     try {
-      return substitute(value, find)
+      let hasUnset = false
+      const filled = substitute(value, find, () => {
+        hasUnset = true
+      })
+      // The variable's name is not shown, since it is often a part of a password.
+      if (hasUnset)
+        warn(
+          `${file}:${line}: a variable in the value of ${name} is not set, and defaults to a blank string: set it, or put the value in single quotes to keep a literal $`,
+        )
+      return filled
     } catch (e) {
       if (e instanceof TemplateError) return fail(e.message)
       throw e
@@ -66,7 +81,7 @@ export function parseEnvFile(bytes: Uint8Array, file: string, lookup: Lookup): M
     const value = text.slice(from, end).replace(new RegExp(`^${SPACE}+`), '')
     const quote = value[0]
     if (quote !== '"' && quote !== "'") {
-      out.set(name!, fill(value.split(' #')[0]!.trimEnd()))
+      out.set(name!, fill(name!, value.split(' #')[0]!.trimEnd()))
       at = end + 1
       line++
       continue
@@ -75,7 +90,7 @@ export function parseEnvFile(bytes: Uint8Array, file: string, lookup: Lookup): M
     const close = closingQuote(text, open)
     if (close < 0) fail(`the quote of ${name} is not closed`)
     const inner = text.slice(open + 1, close)
-    out.set(name!, quote === '"' ? fill(unescaped(inner)) : inner.replaceAll("\\'", "'"))
+    out.set(name!, quote === '"' ? fill(name!, unescaped(inner)) : inner.replaceAll("\\'", "'"))
     line += inner.split('\n').length - 1
     at = close + 1
   }

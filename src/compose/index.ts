@@ -1,7 +1,7 @@
 export { compareVersions, configHash, HASH_VERSIONS, hasVersionedHash } from './config-hash.js'
 export { type ContainerRequest, containerBody } from './container.js'
 export { type InjectedFile, injectedFiles } from './container-mounts.js'
-export { findProject, type ProjectRequest } from './discover.js'
+export { findProject, isTrue, type ProjectRequest } from './discover.js'
 export { readDocuments } from './document.js'
 export { mountedImages } from './image-mounts.js'
 export { substitute, variables } from './interpolation.js'

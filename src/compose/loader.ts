@@ -75,7 +75,8 @@ export class Loader {
     readonly options: LoadOptions,
   ) {}
 
-  #warn(text: string): void {
+  /** Reports each text once. */
+  warn = (text: string): void => {
     if (!this.#warned.has(text)) this.options.warn(text)
     this.#warned.add(text)
   }
@@ -86,7 +87,7 @@ export class Loader {
     if (known) return known
     const bytes = this.files.read(file)
     if (!bytes) throw noFile(`${file}: no such file`)
-    const read = readDocuments(bytes, file, (t) => this.#warn(t))
+    const read = readDocuments(bytes, file, this.warn)
     this.#documents.set(file, read)
     return read
   }
@@ -126,7 +127,7 @@ export class Loader {
       applyResets(model, forgotten)
       this.#include(value, file, scope)
       if ('version' in value) {
-        this.#warn(`${file}: the attribute \`version\` is obsolete: it is ignored and can be removed`)
+        this.warn(`${file}: the attribute \`version\` is obsolete: it is ignored and can be removed`)
         delete value.version
       }
       model = mergeFiles(model, value, DocumentPath.top)
@@ -145,7 +146,7 @@ export class Loader {
       if (!value.includes('$')) return value
       try {
         return substitute(value, this.#limited(lookup), (name) =>
-          this.#warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
+          this.warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
         )
       } catch (e) {
         if (e instanceof TemplateError) at.fail(e.message)
@@ -278,12 +279,13 @@ export class Loader {
   /** The variables for an included project. Those from here win over those of its own files. */
   #includedVariables(given: readonly string[], directory: string, outer: Lookup, at: DocumentPath): Lookup {
     const own = new Map<string, string>()
+    const lookup: Lookup = (name) => outer(name) ?? own.get(name)
     for (const path of given.length > 0 ? given : [posix.join(directory, '.env')]) {
       const bytes = this.files.read(path)
       if (!bytes && given.length > 0) at.fail(`no such file: ${path}`)
-      if (bytes) for (const [k, v] of parseEnvFile(bytes, path, (n) => outer(n) ?? own.get(n))) own.set(k, v)
+      if (bytes) for (const [k, v] of parseEnvFile(bytes, path, lookup, this.warn)) own.set(k, v)
     }
-    return (name) => outer(name) ?? own.get(name)
+    return lookup
   }
 }
 

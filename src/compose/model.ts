@@ -122,6 +122,8 @@ export const service = struct(SERVICE_FIELDS, { refused })
 export type Service = TypeOf<typeof service> & {
   /** The paths of `label_file`, once their content is in `labels`. Only the hash needs them. */
   readonly labelFiles?: readonly string[]
+  /** Only in stacks: the variables of `env_file` that `docker stack deploy` reads differently, with the values it reads. */
+  readonly literalEnvironment?: Readonly<Record<string, string>>
 }
 
 /** A network of the project. */

@@ -1,7 +1,6 @@
 import { checkProject, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
 import type { Lookup } from './interpolation.js'
-import type { ProjectSize } from './limits.js'
 import { type Files, Loader } from './loader.js'
 import { type FileObject, type Network, SECTIONS, type Service, type Volume } from './model.js'
 import { normalize } from './normalize.js'
@@ -79,14 +78,7 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const services = Object.entries(project.services).map(([n, s]): [string, Service] => {
     const at = DocumentPath.top.down(model, 'services').down(model.services as Mapping, n)
     const own = (model.services as Mapping)[n] as Mapping
-    return [
-      n,
-      withFiles(
-        s,
-        { files, lookup, size: loader.size },
-        { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') },
-      ),
-    ]
+    return [n, withFiles(s, { loader, lookup }, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })]
   })
   return { ...project, services: Object.fromEntries(services) }
 }
@@ -192,10 +184,11 @@ export function withoutUnused(p: Project): Project {
 /** Merges in env_file and label_file. The service's own values take precedence. */
 function withFiles(
   s: Service,
-  { files, lookup, size }: { readonly files: Files; readonly lookup: Lookup; readonly size: ProjectSize },
+  { loader, lookup }: { readonly loader: Loader; readonly lookup: Lookup },
   at: { readonly env: DocumentPath; readonly label: DocumentPath },
 ): Service {
   if (!s.env_file?.length && !s.label_file?.length) return s
+  const { files, size, warn } = loader
   const addAll = (to: Map<string, string | null>, from: ReadonlyMap<string, string>, where: DocumentPath): void => {
     for (const [key, value] of from) {
       size.add(1, key.length + value.length, where)
@@ -203,19 +196,30 @@ function withFiles(
     }
   }
   const environment = new Map<string, string | null>()
+  const literal = new Map<string, string>()
   for (const { path = '', required = true, format } of s.env_file ?? []) {
     const bytes = files.read(path)
     if (!bytes && required) at.env.fail(`no such file: ${path} (required: false makes it optional)`)
     const find: Lookup = (n) => environment.get(n) ?? lookup(n)
-    const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
-    if (bytes) addAll(environment, parse(bytes, path, find), at.env)
+    if (!bytes) continue
+    const raw = loader.options.isStack ? literalValues(bytes, path, find) : null
+    for (const [key, value] of raw ?? []) literal.set(key, value)
+    try {
+      const read = format === 'raw' ? parseRawEnvFile(bytes, path, find) : parseEnvFile(bytes, path, find, warn)
+      addAll(environment, read, at.env)
+    } catch (e) {
+      if (raw && e instanceof Error && e.message.startsWith(`${path}:`))
+        e.message += '; to read the file literally, as docker stack deploy does, give it "format: raw"'
+      throw e
+    }
   }
+  const different = [...literal].filter(([k, v]) => !(k in (s.environment ?? {})) && v !== environment.get(k))
   const labels = new Map<string, string>()
   for (const path of s.label_file ?? []) {
     const bytes = files.read(path) ?? at.label.fail(`no such file: ${path}`)
     addAll(
       labels,
-      parseEnvFile(bytes, path, (n) => labels.get(n)),
+      parseEnvFile(bytes, path, (n) => labels.get(n), warn),
       at.label,
     )
   }
@@ -229,5 +233,15 @@ function withFiles(
     environment: over(environment, s.environment),
     labels: over(labels, s.labels),
     ...(label_file && { labelFiles: label_file }),
+    ...(different.length > 0 && { literalEnvironment: Object.fromEntries(different) }),
+  }
+}
+
+/** An env file as `docker stack deploy` reads it; null if that refuses it. */
+function literalValues(bytes: Uint8Array, path: string, lookup: Lookup): Map<string, string> | null {
+  try {
+    return parseRawEnvFile(bytes, path, lookup)
+  } catch {
+    return null
   }
 }

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { parseEnvFile, parseRawEnvFile } from '../../src/compose/dotenv.js'
-import { projectOf } from './support.js'
+import { envFileConflicts, serviceSpec } from '../../src/compose/stack/index.js'
+import { projectOf, stackOf } from './support.js'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 
@@ -44,4 +45,38 @@ test('a raw file is taken as it is', (t) => {
   t.deepEqual(Object.fromEntries(read), { A: '"quotes stay" # and this', B: '$NOT' })
   const p = projectOf('services: {a: {image: a, env_file: [{path: /p/a.env, format: raw}]}}', { 'a.env': 'A="$B"\n' })
   t.deepEqual({ ...p.services.a!.environment }, { A: '"$B"' })
+})
+
+test('a $ that is taken for a variable which is not set causes a warning without the value', (t) => {
+  const warnings: string[] = []
+  const text = ['SET=1', 'HASH=$2y$10$hush', "QUOTED='$hush'", 'OTHERS=$SET $$hush', 'DOUBLE="$hush"'].join('\n')
+  projectOf(
+    'services: {a: {image: a, env_file: a.env}, b: {image: a, env_file: a.env}}',
+    { 'a.env': text },
+    { warnings },
+  )
+  t.deepEqual(
+    warnings.map((w) => w.split(' is not set')[0]),
+    ['/p/a.env:2: a variable in the value of HASH', '/p/a.env:5: a variable in the value of DOUBLE'],
+  )
+  t.notRegex(warnings.join(), /hush/)
+})
+
+test('a stack is refused if values that docker stack deploy has read literally would change', (t) => {
+  const text = 'PASSWORD=a$$b\nQUOTED="x"\nNOTE=one #two\nPLAIN=1\nOWN="x"\n'
+  const stack = (envFile: string, content = text) =>
+    stackOf(`services: {a: {image: a, env_file: [${envFile}], environment: {OWN: '"x"'}}}`, { '/p/a.env': content })
+  const deployed = (envFile: string) => [
+    { ID: 'a', Version: { Index: 1 }, Spec: serviceSpec(stack(envFile), 'a', () => ({ id: '', name: '' })) },
+  ]
+  const RAW = '{path: a.env, format: raw}'
+  t.regex(
+    envFileConflicts(stack('a.env'), deployed(RAW))[0]!,
+    /env_file: PASSWORD, QUOTED, NOTE would change.*format: raw/,
+  )
+  t.deepEqual(envFileConflicts(stack(RAW), deployed(RAW)), [])
+  t.deepEqual(envFileConflicts(stack('a.env', "PASSWORD='a$$b'\nQUOTED=x\n"), deployed(RAW)), [])
+  t.deepEqual(envFileConflicts(stack('a.env'), deployed('a.env')), [])
+  t.deepEqual(envFileConflicts(stack('a.env'), []), [])
+  t.throws(() => stack('a.env', 'LIST="a","b"\n'), { message: /^\/p\/a\.env:1: .*give it "format: raw"$/ })
 })

@@ -2,6 +2,7 @@
 import type { Project } from '../../compose/index.js'
 import {
   type Existing,
+  envFileConflicts,
   findConflicts,
   type NodeVolume,
   type Service,
@@ -12,7 +13,7 @@ import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { stackPath } from './history.js'
 
-/** @throws Exit if a network or volume exists with another definition than the file's */
+/** @throws Exit if a network or volume exists with another definition than the file's, or an env file was read differently */
 export async function checkDefinitions(
   api: Api,
   p: Project,
@@ -21,8 +22,9 @@ export async function checkDefinitions(
 ): Promise<void> {
   const hasVolumes = Object.values(p.volumes).some((v) => !v.external)
   const volumes = hasVolumes ? await stackVolumes(api, p.name, existing) : []
-  const { errors, warnings } = findConflicts(p, existing.networks, volumes)
-  for (const warning of warnings) warn(warning)
+  const conflicts = findConflicts(p, existing.networks, volumes)
+  for (const warning of conflicts.warnings) warn(warning)
+  const errors = [...conflicts.errors, ...envFileConflicts(p, existing.services)]
   if (errors.length > 0) throw new Exit(1, [...errors, 'Nothing was deployed.'].join('\n'))
 }
 

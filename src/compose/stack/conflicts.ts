@@ -57,6 +57,21 @@ export function findConflicts(p: Project, networks: Existing['networks'], volume
 }
 
 /**
+ * An error for each service whose variables would change although its env file has not: `docker stack deploy` has read
+ * the file literally, with quotes, `$` and ` #`. Values are not shown, since some are passwords.
+ */
+export function envFileConflicts(p: Project, deployed: readonly Service[]): string[] {
+  return Object.entries(p.services).flatMap(([name, s]) => {
+    const old = deployed.find((d) => d.Spec.Name === `${p.name}_${name}`)
+    const env = new Set((old?.Spec.TaskTemplate.ContainerSpec.Env ?? []) as readonly string[])
+    const keys = Object.entries(s.literalEnvironment ?? {}).flatMap(([k, v]) => (env.has(`${k}=${v}`) ? [k] : []))
+    if (keys.length === 0) return []
+    const text = `${keys.join(', ')} would change, because docker stack deploy reads an env file literally, and shoal interprets quotes, $ and comments. To keep the values, write "env_file: [{path: FILE, format: raw}]"; to change them, edit their lines`
+    return [p.withLocation(['services', name, 'env_file'], text)]
+  })
+}
+
+/**
  * Backup labels can change, since the managers read them from the services. So can `shoal.home`, but if the file lacks it,
  * the volume's own label still counts.
  */

@@ -1,4 +1,4 @@
-export { findConflicts, type NodeVolume, volumesOf } from './conflicts.js'
+export { envFileConflicts, findConflicts, type NodeVolume, volumesOf } from './conflicts.js'
 export { replacing } from './host-options.js'
 export { type Existing, planStack, type ServiceStep, type StackPlan, serviceText } from './plan.js'
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
