@@ -19,7 +19,8 @@ async function project(t: ExecutionContext, file: string, variables: Readonly<Re
   const env = { PATH: process.env.PATH, HOME: directory, DOCKER_HOST: `unix://${directory}/engine`, ...variables }
   const compose = (...args: string[]): Promise<Result> =>
     run(SHOAL, ['compose', '-p', 'p', ...args], { cwd: directory, env })
-  return { engine, compose }
+  const write = (name: string, text: string): void => writeFileSync(join(directory, name), text)
+  return { engine, compose, write }
 }
 
 const TWO = 'services:\n  a: {image: a, depends_on: [b]}\n  b: {image: b}\n'
@@ -61,6 +62,7 @@ test('flags that contradict each other are refused', async (t) => {
     ['-d --build --no-build', '--build and --no-build are incompatible'],
     ['-d --force-recreate --no-recreate', '--force-recreate and --no-recreate are incompatible'],
     ['-d --always-recreate-deps --no-recreate', '--always-recreate-deps and --no-recreate are incompatible'],
+    ['-d -V --no-recreate', '--renew-anon-volumes and --no-recreate are incompatible'],
     ['--attach a --attach-dependencies', '--attach and --attach-dependencies are incompatible'],
     ['--attach c', 'no such service: c'],
   ] as const) {
@@ -184,4 +186,52 @@ test("a mistake in the file ends the command with its place, and with docker com
   const { status, stderr } = await compose('config')
   t.is(status, 15)
   t.regex(stderr, /compose\.yaml:4:5: services\.a\.port: unknown key: did you mean ports\?\n$/)
+})
+
+test('down keeps the volumes and networks that have become external, and volumes that the file no longer has', async (t) => {
+  const service = 'services: {a: {image: a, volumes: ["kept:/k", "renamed:/r", "own:/o"]}}\n'
+  const { engine, compose, write } = await project(t, `${service}volumes: {kept: {}, renamed: {}, own: {}}`)
+  t.is((await compose('up', '-d')).status, 0)
+  write(
+    'compose.yaml',
+    `${service}volumes: {kept: {external: true, name: p_kept}, renamed: {name: other}, own: {}}
+networks: {default: {external: true, name: p_default}}`,
+  )
+  const { status, stderr } = await compose('down', '--volumes')
+  t.is(status, 0)
+  t.deepEqual([...engine.volumes.keys()].sort(), ['p_kept', 'p_renamed'])
+  t.deepEqual([...engine.networks.keys()], ['p_default'])
+  t.deepEqual(stderr.match(/the volume \S+ is kept/g), ['the volume p_renamed is kept'])
+})
+
+test('down --volumes of a service removes the volumes that only it mounts', async (t) => {
+  const { engine, compose } = await project(
+    t,
+    `services:
+  db: {image: a, volumes: ["data:/d", "shared:/s"]}
+  web: {image: a, volumes: ["uploads:/u", "shared:/s"], depends_on: [db]}
+volumes: {data: {}, shared: {}, uploads: {}}`,
+  )
+  t.is((await compose('up', '-d')).status, 0)
+  t.is((await compose('down', '--volumes', 'db')).status, 0)
+  t.deepEqual([...engine.volumes.keys()].sort(), ['p_shared', 'p_uploads'])
+})
+
+test('--renew-anon-volumes recreates the named services, also if they are unchanged', async (t) => {
+  const { compose } = await project(t, TWO)
+  t.is((await compose('up', '-d')).status, 0)
+  t.deepEqual((await compose('up', '--dry-run', '-V', 'a')).stdout.match(/\S+(?= {2}Recreate)/g), ['p-a-1'])
+})
+
+test('.env can say what happens to orphans', async (t) => {
+  const { engine, compose, write } = await project(t, TWO)
+  t.is((await compose('up', '-d')).status, 0)
+  write('compose.yaml', 'services: {b: {image: b}}')
+  t.regex((await compose('up', '-d')).stderr, /orphan/)
+  write('.env', 'COMPOSE_IGNORE_ORPHANS=1\n')
+  t.notRegex((await compose('up', '-d')).stderr, /orphan/)
+  write('.env', 'COMPOSE_REMOVE_ORPHANS=true\nHASH=$2y$10$abc\n')
+  const { stderr } = await compose('up', '-d')
+  t.is(engine.containers.size, 1)
+  t.is(stderr.match(/\.env:2: a variable in the value of HASH is not set/g)?.length, 1)
 })

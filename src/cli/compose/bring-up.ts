@@ -5,6 +5,7 @@ import type { Run } from '../../compose/executor/run-plan.js'
 import {
   containerName,
   hashVersion,
+  isTrue,
   type Plan,
   type PlanOptions,
   type Project,
@@ -18,7 +19,6 @@ import type { Context } from './context.js'
 import { dockerComposeVersion } from './docker-compose-version.js'
 import { ensureImages, type ImageFlags } from './images.js'
 import type { Progress } from './progress.js'
-import { isSet } from './terminal.js'
 
 /** The flags of the commands that create containers. */
 export interface CreateFlags extends ImageFlags {
@@ -71,8 +71,9 @@ function check(f: CreateFlags): void {
   const contradictions: readonly (readonly [boolean | undefined, string])[] = [
     [f.forceRecreate && !f.recreate, '--force-recreate and --no-recreate'],
     [f.alwaysRecreateDeps && !f.recreate, '--always-recreate-deps and --no-recreate'],
+    [f.renewAnonVolumes && !f.recreate, '--renew-anon-volumes and --no-recreate'],
     [f.build && f.noBuild, '--build and --no-build'],
-    [f.removeOrphans && isSet('COMPOSE_IGNORE_ORPHANS'), '--remove-orphans and COMPOSE_IGNORE_ORPHANS'],
+    [f.removeOrphans && isTrue(process.env.COMPOSE_IGNORE_ORPHANS), '--remove-orphans and COMPOSE_IGNORE_ORPHANS'],
   ]
   for (const [isGiven, what] of contradictions) if (isGiven) throw new Exit(1, `${what} are incompatible`)
 }
@@ -144,14 +145,14 @@ export async function bringUp(
   installed?.catch(() => {})
   const isDry = f.dryRun || context.flags().dryRun
   if (!isDry) await ensureImages(context, api, project, images, f, o.progress)
-  const recreate: Recreate = f.forceRecreate ? 'always' : f.recreate ? 'changed' : 'never'
+  const recreate: Recreate = f.forceRecreate || f.renewAnonVolumes ? 'always' : f.recreate ? 'changed' : 'never'
   const options: PlanOptions = {
     recreate,
     recreateDependencies: f.alwaysRecreateDeps ? 'always' : f.recreate ? 'changed' : 'never',
     named: services,
     starts: f.start,
-    removesOrphans: f.removeOrphans ?? isSet('COMPOSE_REMOVE_ORPHANS'),
-    ignoresOrphans: isSet('COMPOSE_IGNORE_ORPHANS'),
+    removesOrphans: f.removeOrphans ?? context.isSet('COMPOSE_REMOVE_ORPHANS'),
+    ignoresOrphans: context.isSet('COMPOSE_IGNORE_ORPHANS'),
     ...(o.untouched ? { untouched: o.untouched } : {}),
   }
   const plan = planUp(project, { ...existing, images: idsOf(images) }, options)

@@ -4,6 +4,7 @@ import {
   type Container,
   findProject,
   isOneOff,
+  isTrue,
   LABEL,
   loadProject,
   type Project,
@@ -64,7 +65,15 @@ export class Context {
     return this.cli.api()
   }
 
+  /** Whether a variable of the shell or of the project's .env has a value that means yes. */
+  isSet(name: string): boolean {
+    return isTrue(this.#discover().lookup(name))
+  }
+
+  #discovered: Omit<ProjectOptions, 'warn'> | null = null
+
   #discover(): Omit<ProjectOptions, 'warn'> {
+    if (this.#discovered) return this.#discovered
     const f = this.flags()
     const request = {
       files: f.file ?? [],
@@ -76,7 +85,8 @@ export class Context {
       workingDirectory: process.cwd(),
       environment: process.env,
     }
-    return reading(() => findProject(disk, request, this.warn))
+    this.#discovered = reading(() => findProject(disk, request, this.warn))
+    return this.#discovered
   }
 
   #fullProject: Project | null = null

@@ -15,7 +15,6 @@ import { type Command, Exit, whole } from '../command.js'
 import { style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
-import { isSet } from './terminal.js'
 
 interface DownFlags {
   readonly removeOrphans?: boolean
@@ -51,7 +50,7 @@ export function registerDown(parent: Command, context: Context): void {
 }
 
 export async function down(context: Context, services: readonly string[], flags: DownFlags): Promise<void> {
-  const f = { ...flags, removeOrphans: flags.removeOrphans ?? isSet('COMPOSE_REMOVE_ORPHANS') }
+  const f = { ...flags, removeOrphans: flags.removeOrphans ?? context.isSet('COMPOSE_REMOVE_ORPHANS') }
   if (f.rmi !== undefined && f.rmi !== 'local' && f.rmi !== 'all')
     throw new Exit(1, `invalid value for --rmi: ${JSON.stringify(f.rmi)}: use local or all`)
   const { name, project } = context.projectOrName()
@@ -59,19 +58,26 @@ export async function down(context: Context, services: readonly string[], flags:
     if (project && !(s in project.services) && !(s in project.disabled)) throw new Exit(1, `no such service: ${s}`)
   const api = await context.api()
   const label = { label: [`${LABEL.project}=${name}`] }
-  const [all, networks, volumes] = await Promise.all([
+  const [all, labelledNetworks, labelledVolumes] = await Promise.all([
     // Services that depend on a named one are removed too.
     context.containers(name, { services: withDependents(project, services), oneOff: f.removeOrphans }),
     services.length > 0 ? [] : api.get<Named[]>('/networks', { filters: label }),
-    services.length > 0 || !f.volumes
-      ? []
-      : api.get<{ Volumes: Named[] | null }>('/volumes', { filters: label }).then((v) => v.Volumes ?? []),
+    f.volumes ? api.get<{ Volumes: Named[] | null }>('/volumes', { filters: label }).then((v) => v.Volumes ?? []) : [],
   ])
   const isOrphan = (c: Container): boolean =>
     project !== null &&
     !(c.Labels[LABEL.service]! in project.services) &&
     !(c.Labels[LABEL.service]! in project.disabled)
   const containers = all.filter((c) => f.removeOrphans || !isOrphan(c))
+  const external = Object.values(project?.networks ?? {}).flatMap((n) => (n.external ? [n.name] : []))
+  const networks = labelledNetworks.filter((n) => !external.includes(n.Name))
+  const isRemoved = removedVolumes(project, services, containers)
+  const volumes = labelledVolumes.filter((v) => isRemoved(v.Name))
+  if (project && services.length === 0) {
+    const declared = Object.values(project.volumes).map((v) => v.name)
+    for (const { Name } of labelledVolumes.filter((v) => !declared.includes(v.Name)))
+      context.warn(`the volume ${Name} is kept, since the files do not declare it: "shoal volume rm" removes it`)
+  }
   if (f.dryRun || context.flags().dryRun) {
     const lines = [
       ...containers.map((c) => `Container ${containerName(c)}`),
@@ -118,6 +124,26 @@ export async function down(context: Context, services: readonly string[], flags:
     await Promise.all(networks.map((n) => removeResource(`Network ${n.Name}`, `/networks/${n.Id}`)))
   } finally {
     progress.close()
+  }
+}
+
+/**
+ * Which of the volumes with the project's label `--volumes` removes. The label does not decide, because a volume keeps it
+ * when the file renames it or marks it as external. Of named services, only volumes that no other service mounts count.
+ */
+function removedVolumes(
+  project: Project | null,
+  named: readonly string[],
+  containers: readonly Container[],
+): (volume: string) => boolean {
+  if (!project)
+    return (volume) => named.length === 0 || containers.some((c) => c.Mounts?.some((m) => m.Name === volume))
+  const services = Object.entries({ ...project.services, ...project.disabled })
+  return (volume) => {
+    const keys = Object.keys(project.volumes).filter((key) => project.volumes[key]!.name === volume)
+    if (keys.length === 0 || keys.some((key) => project.volumes[key]!.external)) return false
+    const users = services.filter(([, s]) => s.volumes?.some((m) => m.type === 'volume' && keys.includes(m.source!)))
+    return named.length === 0 || (users.length > 0 && users.every(([name]) => named.includes(name)))
   }
 }
 

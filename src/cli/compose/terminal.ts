@@ -13,6 +13,3 @@ export const terminalFlags = (c: Command): Command =>
   c
     .addOption(new Option('-t, --tty', 'allocate a pseudo-TTY').hideHelp())
     .addOption(new Option('--no-tty', 'disable pseudo-TTY allocation').hideHelp())
-
-/** Whether an environment variable has a value that means yes. */
-export const isSet = (name: string): boolean => /^(?:1|t|true|y|yes|on)$/i.test(process.env[name] ?? '')
