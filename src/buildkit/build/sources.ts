@@ -144,8 +144,9 @@ export class BuildSources implements FrontendSources {
     const named = withDefaultTag(parseReference(reference))
     const full = `${named.domain}/${named.path}${named.tag ? `:${named.tag}` : ''}${named.digest ? `@${named.digest}` : ''}`
     return this.o.steps.run(`[internal] load metadata for ${full}`, async () => {
-      const mode = this.o.attributes['image-resolve-mode']
-      const local = mode === 'pull' ? null : await this.#localImage(reference, platform)
+      // No registry knows an image by its ID.
+      const pulls = this.o.attributes['image-resolve-mode'] === 'pull' && !/^sha256:[0-9a-f]{64}$/.test(reference)
+      const local = pulls ? null : await this.#localImage(reference, platform)
       if (local) return local
       try {
         const auth = await this.o.client.credentials(named.domain)

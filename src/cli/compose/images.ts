@@ -147,16 +147,40 @@ const flags = (name: string, values: readonly string[] = []): string[] => values
 
 const SERVICE = 'service:'
 
-/** The source of a build context. "service:NAME" stands for the image of that service, which is built before. */
-const contextOf = (p: Project, value: string): string =>
-  value.startsWith(SERVICE) ? `docker-image://${imageOf(p, value.slice(SERVICE.length))}` : value
+/**
+ * The values of --build-context. "service:NAME" stands for the image of that service, which is built before. A build that
+ * pulls gets it by its ID, because it would look for the name in a registry.
+ */
+export function buildContexts(
+  api: Api,
+  p: Project,
+  contexts: Readonly<Record<string, string>>,
+  pulls: boolean,
+): Promise<string[]> {
+  return Promise.all(
+    Object.entries(contexts).map(async ([key, value]) => {
+      if (!value.startsWith(SERVICE)) return `${key}=${value}`
+      const service = value.slice(SERVICE.length)
+      const name = imageOf(p, service)
+      // An ID stands for one platform only.
+      const platforms = (p.services[service] ?? p.disabled[service])?.build?.platforms ?? []
+      const local = pulls && platforms.length <= 1 ? await findImage(api, name) : null
+      return `${key}=docker-image://${local?.Id ?? name}`
+    }),
+  )
+}
 
 function secretFlag(p: Project, use: FileReference): string {
   const { file, environment } = p.secrets[use.source!]!
   return `id=${use.target || use.source},${environment ? `env=${environment}` : `src=${file}`}`
 }
 
-/** Sorts services so that each comes after those whose images it builds on. @throws Exit on a cycle */
+/**
+ * Sorts services so that each comes after those that its build contexts name and, where that allows it, after those in
+ * its `depends_on`, whose images its Dockerfile may start from. Others keep the order of the file.
+ *
+ * @throws Exit on a cycle of build contexts
+ */
 export function inBuildOrder(p: Project, names: readonly string[]): string[] {
   const out: string[] = []
   const add = (name: string, chain: readonly string[]): void => {
@@ -165,7 +189,14 @@ export function inBuildOrder(p: Project, names: readonly string[]): string[] {
     for (const c of contexts) if (c.startsWith(SERVICE)) add(c.slice(SERVICE.length), [...chain, name])
     if (names.includes(name) && !out.includes(name)) out.push(name)
   }
-  for (const name of names) add(name, [])
+  const visited = new Set<string>()
+  const visit = (name: string): void => {
+    if (visited.has(name)) return
+    visited.add(name)
+    for (const dependency of Object.keys(p.services[name]?.depends_on ?? {})) visit(dependency)
+    if (names.includes(name)) add(name, [])
+  }
+  for (const name of names) visit(name)
   return out
 }
 
@@ -183,6 +214,8 @@ export async function buildService(
 ): Promise<void> {
   const s = p.services[name]!
   const b = s.build!
+  const pulls = Boolean(b.pull) || more.includes('--pull')
+  const contexts = await buildContexts(await cli.api(), p, b.additional_contexts ?? {}, pulls)
   const directory = b.dockerfile_inline ? mkdtempSync(join(tmpdir(), 'shoal-compose-')) : null
   let file = b.dockerfile ?? 'Dockerfile'
   if (directory) {
@@ -233,10 +266,7 @@ export async function buildService(
       '--secret',
       (b.secrets ?? []).map((f) => secretFlag(p, f)),
     ),
-    ...flags(
-      '--build-context',
-      Object.entries(b.additional_contexts ?? {}).map(([k, v]) => `${k}=${contextOf(p, v)}`),
-    ),
+    ...flags('--build-context', contexts),
     ...(b.no_cache ? ['--no-cache'] : []),
     ...flags('--no-cache-filter', b.no_cache_filter),
     ...(b.provenance ? ['--provenance', b.provenance] : []),

@@ -2,7 +2,7 @@ import { findImage } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
-import { buildService } from '../compose/images.js'
+import { buildService, inBuildOrder } from '../compose/images.js'
 import type { Progress } from '../compose/progress.js'
 import type { ImageResolver } from './images.js'
 
@@ -15,9 +15,10 @@ export async function buildMissingImages(
   f: { readonly build?: boolean; readonly dryRun?: boolean },
   progress: Progress,
 ): Promise<void> {
-  for (const [name, s] of Object.entries(p.services)) {
-    const image = s.image!
-    if (!s.build || (images.isKnown(image) && !f.build)) continue
+  const buildable = Object.keys(p.services).filter((name) => p.services[name]!.build)
+  for (const name of inBuildOrder(p, buildable)) {
+    const image = p.services[name]!.image!
+    if (images.isKnown(image) && !f.build) continue
     const localImage = await findImage(api, image)
     if (!f.dryRun && (f.build || !localImage)) {
       await buildService(context.cli, p, name, localImage, { progress })
