@@ -30,6 +30,7 @@ import { waitForRemovedTasks } from './removed-tasks.js'
 import { createService } from './retry.js'
 import { type Undo, undo } from './rollback.js'
 import { chooseFiles, createFile, type FileStep, finder } from './secrets-configs.js'
+import { updateService } from './update-service.js'
 import { StackWatcher, stackFilter, tasksOf } from './watch.js'
 
 /** The flags of `stack deploy`. */
@@ -290,13 +291,9 @@ async function perform(d: DeployContext, s: ServiceStep): Promise<void> {
   progress.report(resource, s.do === 'create' ? 'Creating' : s.do === 'update' ? 'Updating' : 'Replacing')
   try {
     if (s.do === 'update') {
-      const { Warnings } = await api.post<{ Warnings: string[] | null }>(`/services/${s.old!.ID}/update`, {
-        query: { version: s.old!.Version.Index, registryAuthFrom: 'spec' },
-        body: replacing(s.old!.Spec, s.spec),
-        headers,
-      })
+      const warnings = await updateService(api, { old: s.old!, spec: replacing(s.old!.Spec, s.spec), headers })
       undos.push({ what: resource, spec: replacing(s.spec, deployedSpec(s.old!)), id: s.old!.ID })
-      for (const w of Warnings ?? []) d.warn(`${s.spec.Name}: ${w}`)
+      for (const w of warnings) d.warn(`${s.spec.Name}: ${w}`)
       return
     }
     if (s.do === 'replace') await removeService(api, s.old!, progress, undos)

@@ -11,10 +11,11 @@ import {
   withoutClaims,
 } from './domain-claims.js'
 import type { Undo } from './rollback.js'
+import { updateService } from './update-service.js'
 import type { StackWatcher } from './watch.js'
 
 /** A published port in the Engine API. */
-interface Port {
+type Port = {
   readonly Protocol?: string
   readonly PublishedPort?: number
   readonly PublishMode?: string
@@ -124,7 +125,7 @@ export class Moves {
   }
 
   async #release(step: ServiceStep): Promise<Service> {
-    const { ID, Spec, Version } = step.old!
+    const { ID, Spec } = step.old!
     const lost = this.#lostPorts(step)
     const domains = this.#lostDomains(step)
     const { api, watch, progress, undos } = this.modules
@@ -133,10 +134,8 @@ export class Moves {
     const Ports = portsOf(Spec).filter((p) => !lost.includes(p))
     progress.report(what, `Releasing ${names}`)
     try {
-      await api.post(`/services/${ID}/update`, {
-        query: { version: Version.Index, registryAuthFrom: 'spec' },
-        body: { ...withoutClaims(Spec, domains), EndpointSpec: { ...(Spec.EndpointSpec as object), Ports } },
-      })
+      const spec = { ...withoutClaims(Spec, domains), EndpointSpec: { ...(Spec.EndpointSpec as object), Ports } }
+      await updateService(api, { old: step.old!, spec })
     } catch (e) {
       throw new Exit(1, `service ${Spec.Name}: failed to release ${names}: ${(e as Error).message}`)
     }
