@@ -110,3 +110,16 @@ test('a service that fails ends the deploy with its error, and takes the whole s
   t.false(log().includes('create service s_late'))
   t.is((await run(SHOAL, 'deploy', '-c', 'stack.yaml', 'a/b')).status, 1)
 })
+
+test('a secret whose file has become empty is refused before anything changes', async (t) => {
+  const { write, deploy, log } = await stack(t)
+  write('stack.yaml', THREE)
+  write('token', 'one')
+  t.is((await deploy()).status, 0)
+  log()
+  write('token', '')
+  const { status, stderr } = await deploy()
+  t.is(status, 1)
+  t.regex(stderr, /the secret token: the file \S+\/token is empty/)
+  t.deepEqual(log(), [])
+})

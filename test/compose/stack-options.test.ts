@@ -176,3 +176,29 @@ test("the gateway's labels follow a secret or config of the stack whose file has
     'shoal.domain.error-page': 'config:s_page.v2',
   })
 })
+
+test("an empty entrypoint clears the image's", (t) => {
+  for (const value of ['""', '[]']) t.deepEqual(specOf(`entrypoint: ${value}`).TaskTemplate.ContainerSpec.Command, [''])
+  t.is(specOf('entrypoint: null').TaskTemplate.ContainerSpec.Command, undefined)
+  t.like(createSpec('a', [], { mode: 'replicated', entrypoint: '' }), {
+    TaskTemplate: { ContainerSpec: { Command: [''] } },
+  })
+})
+
+test('an invalid image reference is refused when the file is read', (t) => {
+  for (const image of ['shop:', 'registry.example/:1', '/shop', 'Shop:1'])
+    t.throws(() => stackOf(`services: {a: {image: "${image}"}}`), {
+      message: new RegExp(`services\\.a\\.image: invalid reference format "${image}"`),
+    })
+})
+
+test('restart: "no" gets a warning, unless it has its effect', (t) => {
+  const warnings = (keys: string, others = ''): string[] => {
+    const all: string[] = []
+    stackOf(`services: {a: {image: a, restart: "no", ${keys}}, ${others}}`, {}, all)
+    return all
+  }
+  t.regex(warnings('').join(), /services\.a\.restart: "no" is ignored.*restart_policy\.condition/)
+  t.deepEqual(warnings('deploy: {restart_policy: {condition: none}}'), [])
+  t.deepEqual(warnings('', 'b: {image: b, depends_on: {a: {condition: service_completed_successfully}}}'), [])
+})

@@ -481,6 +481,8 @@ export function createSpec(image: string, args: readonly string[], f: Json): Jso
   put(spec, ['TaskTemplate', 'ContainerSpec', 'Init'], false)
   put(spec, ['TaskTemplate', 'Resources'], { Limits: {}, Reservations: {} })
   scalars(spec, f)
+  // An empty list would mean the image's entrypoint, which is what the same flag of `service update` returns to.
+  if (f.entrypoint === '') put(spec, ['TaskTemplate', 'ContainerSpec', 'Command'], [''])
   for (const l of LISTS) {
     const given = f[camel(l.flag)] as unknown[] | undefined
     if (given) put(spec, l.path, given.flat())

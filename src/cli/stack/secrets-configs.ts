@@ -81,6 +81,13 @@ async function choose(
   { stored, deployed }: { readonly stored: readonly Stored[]; readonly deployed: readonly Service[] },
 ): Promise<FileStep> {
   const Data = f.driver ? '' : contentOf(kind, key, f).toString('base64')
+  if (Data === '' && !f.driver) {
+    const source = f.file ? `the file ${f.file}` : f.environment ? `the variable ${f.environment}` : 'its content'
+    throw new Exit(
+      1,
+      `the ${kind} ${key}: ${source} is empty, and a ${kind} needs at least one byte. Nothing was deployed.`,
+    )
+  }
   const body = {
     Labels: { ...f.labels, [STACK.namespace]: p.name },
     Data,

@@ -30,7 +30,8 @@ export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSp
       ContainerSpec: {
         Image: image,
         Labels: labels,
-        Command: s.entrypoint,
+        // A service's empty list means the image's entrypoint. [""] clears it.
+        Command: s.entrypoint?.length === 0 ? [''] : s.entrypoint,
         Args: s.command,
         Hostname: s.hostname,
         Env: Object.entries(s.environment ?? {})

@@ -1,7 +1,9 @@
 import { isCdiName } from '../../common/cdi-name.js'
+import { isImageReference } from '../../common/image-reference.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import { composeError } from '../tree.js'
+import { isOneShot } from './spec.js'
 
 type Key = keyof Service
 
@@ -67,7 +69,16 @@ export function checkForSwarm(p: Project, warn: (text: string) => void): void {
     )
   for (const [name, s] of services) {
     if (!s.image && !s.build) throw composeError(`invalid image reference for service ${name}: no image specified`)
+    if (s.image && !isImageReference(s.image)) {
+      const why = `invalid reference format ${JSON.stringify(s.image)}: write [REGISTRY/]NAME[:TAG], with NAME in lower case`
+      throw composeError(p.withLocation(['services', name, 'image'], why))
+    }
     checkHostOptions(p, name, s)
+    // Services that were deployed with this key rely on being restarted after a crash.
+    if (s.restart === 'no' && !s.deploy?.restart_policy && !isOneShot(p, name)) {
+      const why = `"no" is ignored in a stack, and the task is restarted when it exits: set deploy.restart_policy.condition to none`
+      warn(p.withLocation(['services', name, 'restart'], why))
+    }
   }
   const ignored = used(IGNORED)
   if (ignored.length > 0) warn(`Ignoring unsupported options: ${ignored.join(', ')}`)

@@ -27,10 +27,12 @@ export interface FileMount {
 export function containerBody(task: Task, spec: ContainerSpec, files: readonly FileMount[]): CreateContainerBody {
   const hostPorts = (task.endpoint?.ports ?? []).filter((p) => p.publishMode === PublishMode.HOST)
   const health = spec.healthcheck
+  // With an empty list, the image's command runs if the service has none.
+  const clearsEntrypoint = spec.command.length === 1 && spec.command[0] === ''
   return {
     Image: spec.image,
     Labels: { ...spec.labels, ...systemLabels(task) },
-    ...(spec.command.length > 0 ? { Entrypoint: spec.command } : {}),
+    ...(spec.command.length > 0 ? { Entrypoint: clearsEntrypoint ? [] : spec.command } : {}),
     ...(spec.args.length > 0 ? { Cmd: spec.args } : {}),
     Hostname: spec.hostname,
     Env: [...spec.env, ...genericEnv(task)],

@@ -100,3 +100,8 @@ test('GPUs are resources by their devices, and a task gets those that were chose
     ['nvidia.com/gpu=1'],
   )
 })
+
+test('the command [""] clears the image\'s entrypoint and keeps its command', (t) => {
+  t.deepEqual(containerBody(task(), { ...container, command: [''] }, []).Entrypoint, [])
+  t.is(containerBody(task(), container, []).Entrypoint, undefined)
+})
