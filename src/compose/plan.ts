@@ -82,10 +82,8 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
       ...Object.keys(s.networks ?? {}).map((n) => `network ${n}`),
       ...(s.volumes ?? []).map((v) => `volume ${v.source}`),
     ]
-    const needs = [
-      ...uses.filter((g) => resourceSteps.has(g)),
-      ...referredServices(s).flatMap((r) => containers(r).map((c) => `create ${c.name}`)),
-    ]
+    const missing = uses.filter((g) => resourceSteps.has(g))
+    const needs = [...missing, ...referredServices(s).flatMap((r) => containers(r).map((c) => `create ${c.name}`))]
     const all: ContainerRef[] = []
     const starts: { name: string; container: Container | null; after: readonly string[] }[] = []
     for (const c of present.slice(wanted))
@@ -100,7 +98,7 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
         if (isHalfDone) steps.push({ id: `rename ${as}`, after: others, do: 'rename', name: as, container: c })
         const now = isHalfDone ? as : containerName(c)
         all.push({ id: c.Id, name: now })
-        starts.push({ name: now, container: c, after: isHalfDone ? [`rename ${as}`] : [] })
+        starts.push({ name: now, container: c, after: [...missing, ...(isHalfDone ? [`rename ${as}`] : [])] })
         continue
       }
       steps.push({

@@ -314,3 +314,9 @@ test('anonymous volumes are taken over however their paths are written', (t) => 
     ['old-data:/data', 'old-own:/own', 'p_named:/named'],
   )
 })
+
+test('a stopped container whose network was pruned starts once that is created again', (t) => {
+  const p = projectOf('services: {a: {image: a}}')
+  const plan = planUp(p, existing(p, [container(p, 'a', 1, { State: 'exited' })], { networks: [] }), OPTIONS)
+  t.deepEqual(plan.steps.find((s) => s.id === 'start p-a-1')!.after, ['network default'])
+})
