@@ -38,7 +38,7 @@ import {
   refused,
   requireManagers,
 } from '../objects/index.js'
-import { beginRun, isPaused, missingDependencies, newIteration } from '../orchestrator/index.js'
+import { beginRun, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
 import { withAuthor } from '../stacks/index.js'
@@ -46,6 +46,7 @@ import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
 import { checkManagerPorts } from './manager-ports.js'
 import { presentIngress } from './networks.js'
+import { rollbackTarget, statusAfterUpdate } from './overlapping-updates.js'
 import { applyServiceAction } from './service-actions.js'
 import { checkServiceLimits } from './service-limits.js'
 import { checkServiceSpec } from './validate-service.js'
@@ -179,16 +180,14 @@ export class ServiceControl {
   replaced(tx: Transaction, service: Service, spec: ServiceSpec): Service {
     // A repeated request must not end the monitoring of its update, nor make the new spec the target of a rollback.
     if (service.updateStatus?.state === UpdateState.UPDATE_UPDATING && equal(service.spec, spec)) return service
-    const keepsPrevious = retriesPausedUpdate(service, spec)
     return {
       ...service,
       spec,
       endpoint: withoutRemovedPorts(service.endpoint, spec),
-      previousSpec: keepsPrevious ? service.previousSpec : service.spec,
-      previousSpecVersion: keepsPrevious ? service.previousSpecVersion : service.specVersion,
+      ...rollbackTarget(service, spec),
       // This is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
-      updateStatus: retryStatus(service, spec, this.clock.now()),
+      updateStatus: statusAfterUpdate(service, spec, this.clock.now()),
       jobStatus: nextIteration(tx, service, spec, this.clock.now()),
     }
   }
@@ -227,28 +226,6 @@ class DryRun extends Error {
 function warningsOfDryRun(caught: unknown): readonly string[] {
   if (caught instanceof DryRun) return caught.warnings
   throw caught
-}
-
-/** Whether `spec` only tries a failed update again. A rollback must then still return to what ran before that. */
-function retriesPausedUpdate({ spec: failed, updateStatus }: Service, spec: ServiceSpec): boolean {
-  if (updateStatus?.state !== UpdateState.UPDATE_PAUSED || !failed?.task || !spec.task) return false
-  return equal(failed, { ...spec, task: { ...spec.task, forceUpdate: failed.task.forceUpdate } })
-}
-
-/**
- * The status after an update that resumes a paused one with the same tasks; otherwise null. Without it, the slots that
- * have failed would count as updated.
- */
-function retryStatus(service: Service, spec: ServiceSpec, nowMs: number): UpdateStatus | null {
-  const isUnfinished = isPaused(service) || service.updateStatus?.isRetry
-  if (!isUnfinished || service.halt?.all || !equal(withAuth(service.spec!, null).task, withAuth(spec, null).task))
-    return null
-  return UpdateStatus.create({
-    state: UpdateState.UPDATE_UPDATING,
-    startedAt: timestamp(Math.floor(nowMs)),
-    message: 'update in progress',
-    isRetry: true,
-  })
 }
 
 /** Warnings about parts of the spec that are overridden or deferred. */
