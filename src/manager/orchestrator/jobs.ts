@@ -18,6 +18,11 @@ function* planOldIterations(draft: ServiceDraft): Steps {
   }
 }
 
+/** Gives the slot a task. It waits for one that is still stopping, so that two never work on the same data. */
+function start(draft: ServiceDraft, key: string): void {
+  draft.create({ key, desiredState: draft.isStopping(key) ? TaskState.TASK_READY : TaskState.TASK_COMPLETE })
+}
+
 type Progress = 'open' | 'active' | 'complete' | 'exhausted'
 
 /** The outcome of a job, from the progress of its slots. A job without slots has failed, since nothing ran. */
@@ -72,7 +77,7 @@ export function* planReplicatedJob(draft: ServiceDraft): Steps<Outcome> {
     yield
   }
   const starting = open.slice(0, Math.min(NEW_SLOTS_PER_PLAN, Math.max(0, concurrent - active)))
-  yield* forEachInSteps(starting, (key) => draft.create({ key, desiredState: TaskState.TASK_COMPLETE }))
+  yield* forEachInSteps(starting, (key) => start(draft, key))
   return total === 0 ? 'complete' : outcomeOfAll(slots)
 }
 
@@ -94,11 +99,13 @@ export function* planGlobalJob(draft: ServiceDraft, nodes: readonly Node[]): Ste
   const slots: Progress[] = []
   for (const node of eligible.values()) {
     yield
-    if (node.spec?.availability !== NodeAvailability.ACTIVE || draft.isHalted(node.id)) continue
+    if (draft.isHalted(node.id)) continue
     if (chosenIds ? !chosenIds.has(node.id) : millis(node.meta?.createdAt ?? null) > begunMs) continue
     const progress = progressOf(draft, draft.slot(node.id), isUsedUp)
+    // A paused node gets no new task, but the result of one that it has counts.
+    if (progress === 'open' && node.spec?.availability !== NodeAvailability.ACTIVE) continue
     slots.push(progress)
-    if (progress === 'open') draft.create({ key: node.id, desiredState: TaskState.TASK_COMPLETE })
+    if (progress === 'open') start(draft, node.id)
   }
   return outcomeOfAll(slots)
 }

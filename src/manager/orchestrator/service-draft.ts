@@ -60,6 +60,8 @@ export class ServiceDraft {
   #hasWriterAtHome = false
   /** While an update is paused: a running task of the old version. */
   #oldTask: Task | undefined
+  /** Of a replicated job: a task of an earlier run that may still be running. */
+  #earlierRunTask: Task | undefined
   /** Whether a node takes new tasks and meets the service's constraints. Set when it is first needed. */
   #hasAvailableNode: boolean | undefined
   /** How many tasks the store has. */
@@ -86,6 +88,8 @@ export class ServiceDraft {
       this.#add(this.#keyOf(task), task)
       if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
       if (isPaused(service) && !this.#oldTask && isServing(task) && this.isDirty(task)) this.#oldTask = task
+      if (service.spec?.mode?.replicatedJob && this.#isOfEarlierRun(task) && this.#mayRun(task))
+        this.#earlierRunTask = task
       yield
     }
     for (const slot of this.#slots.values()) {
@@ -119,9 +123,21 @@ export class ServiceDraft {
     return isHalted(this.service, key)
   }
 
-  /** The tasks of the slot that are being shut down, and may still run on a node that is up. */
+  /**
+   * The tasks of the slot that are being shut down, and may still run. Each slot of a replicated job also waits for the
+   * whole earlier run, since its limit of concurrent tasks would not hold otherwise.
+   */
   stopping(key: string): readonly Task[] {
-    return this.slot(key).filter((t) => !isWanted(t) && holdsNode(t) && !isLostNode(this.node(t.nodeId)))
+    const own = this.slot(key).filter((t) => !isWanted(t) && this.#mayRun(t))
+    return this.#earlierRunTask ? [...own, this.#earlierRunTask] : own
+  }
+
+  #mayRun(task: Task): boolean {
+    return holdsNode(task) && !isLostNode(this.node(task.nodeId))
+  }
+
+  #isOfEarlierRun(task: Task): boolean {
+    return (task.jobIteration?.index ?? 0) !== (this.service.jobStatus?.jobIteration ?? 0)
   }
 
   isStopping(key: string): boolean {
