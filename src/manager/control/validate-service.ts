@@ -1,4 +1,5 @@
 import { isIP } from 'node:net'
+import { posix } from 'node:path'
 import {
   type ContainerSpec,
   EndpointMode,
@@ -6,6 +7,7 @@ import {
   type HealthConfig,
   type HostOptions,
   type Mount,
+  MountType,
   type PortConfig,
   PublishMode,
   type Resources,
@@ -24,6 +26,7 @@ import { checkName } from './validate-common.js'
 const MIN_NANO_CPUS = 1_000_000
 const MIN_MEMORY_BYTES = 4 * 1024 * 1024
 const MIN_HEALTH_NANOS = 1_000_000
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/
 
 /** A part of a specification that is validated on its own. */
 interface Part {
@@ -163,7 +166,25 @@ function checkMountTargets(targets: readonly string[]): void {
   }
 }
 
+/** Whether the path is relative, whatever its templates expand to. */
+const isRelative = (path: string): boolean => !path.startsWith('/') && !path.startsWith('{{')
+
+/** Refuses paths and names that every node would reject. */
+function checkMountPaths({ type, source, target }: Mount): void {
+  const bad = (why: string): Error => badSpec(`ContainerSpec: mount ${target}: ${why}`)
+  if (isRelative(target)) throw bad('mount path must be absolute: begin the target with /')
+  if (posix.normalize(target) === '/') throw bad("destination can't be '/': choose a directory below it")
+  if (type === MountType.BIND && isRelative(source))
+    throw bad(`the source "${source}" of a bind mount must be an absolute path on the nodes`)
+  if (type !== MountType.VOLUME || source === '' || source.includes('{{') || VOLUME_NAME.test(source)) return
+  const remedy = source.includes('/')
+    ? 'to mount a directory of the node, use type=bind'
+    : 'use at least two of [a-zA-Z0-9_.-], beginning with a letter or digit'
+  throw bad(`"${source}" is not a volume name: ${remedy}`)
+}
+
 function checkMount(m: Mount): void {
+  checkMountPaths(m)
   if (m.bindReadonlyForceRecursive && m.bindReadonlyNonRecursive)
     throw badSpec(
       `ContainerSpec: mount ${m.target}: ReadOnlyNonRecursive and ReadOnlyForceRecursive cannot both be set`,

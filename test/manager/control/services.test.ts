@@ -14,6 +14,7 @@ import {
   HealthConfig,
   HostOptions,
   Mount,
+  MountType,
   NetworkAttachmentConfig,
   NetworkSpec,
   NodeRole,
@@ -55,6 +56,8 @@ const ports = (...list: Partial<PortConfig>[]): EndpointSpec =>
 const limits = (r: Partial<Resources>): ServiceSpec =>
   task({ resources: ResourceRequirements.create({ limits: Resources.create(r) }) })
 const health = (h: Partial<HealthConfig>): ServiceSpec => spec({}, { healthcheck: HealthConfig.create(h) })
+const mount = (m: Partial<Mount>): ServiceSpec =>
+  spec({}, { mounts: [Mount.create({ type: MountType.VOLUME, source: 'data', target: '/a', ...m })] })
 const secretRef = (id: string, name: string, target = name): SecretReference =>
   SecretReference.create({ secretId: id, secretName: name, target: FileTarget.create({ name: target }) })
 
@@ -70,6 +73,15 @@ const REFUSED: readonly [string, ServiceSpec, string | RegExp][] = [
     'ContainerSpec: "UPPER case" is not a valid repository/tag',
   ],
   ['no mode', spec({ mode: null }), 'must specify service mode'],
+  ['a relative mount target', mount({ target: 'data' }), /mount data: mount path must be absolute/],
+  ['a mount on the root', mount({ target: '/a/..' }), /destination can't be '\/'/],
+  [
+    'a relative bind source',
+    mount({ type: MountType.BIND, source: './conf' }),
+    /"\.\/conf" .* must be an absolute path/,
+  ],
+  ['a volume name of one letter', mount({ source: 'x' }), /"x" is not a volume name: use at least two/],
+  ['a path as a volume name', mount({ source: '/srv/data' }), /use type=bind$/],
   [
     'a mount twice',
     spec({}, { mounts: [Mount.create({ target: '/a' }), Mount.create({ target: '/a' })] }),
