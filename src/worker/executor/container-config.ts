@@ -86,7 +86,7 @@ function hostConfig(
   files: readonly FileMount[],
 ): HostConfig {
   const limits = task.spec?.resources?.limits
-  const reserved = task.spec?.resources?.reservations
+  const softLimit = softMemoryLimit(task)
   const bindings: Record<string, PortBinding[]> = {}
   for (const p of hostPorts) {
     const key = portKey(p)
@@ -134,8 +134,18 @@ function hostConfig(
     ...(swappiness !== null ? { MemorySwappiness: swappiness } : {}),
     ...(limits?.nanoCpus ? { NanoCpus: limits.nanoCpus } : {}),
     ...(limits?.pids ? { PidsLimit: limits.pids } : {}),
-    ...(reserved?.memoryBytes ? { MemoryReservation: reserved.memoryBytes } : {}),
+    ...(softLimit ? { MemoryReservation: softLimit } : {}),
   }
+}
+
+/** The engine refuses a smaller soft limit. */
+const SOFT_LIMIT_MIN_BYTES = 6 * 1024 * 1024
+
+/** A reservation is meant for the scheduler, and may exceed the limit. The engine's soft limit may not. 0 means none. */
+function softMemoryLimit(task: Task): number {
+  const { limits, reservations } = task.spec?.resources ?? {}
+  const bytes = Math.min(reservations?.memoryBytes ?? 0, limits?.memoryBytes || Number.POSITIVE_INFINITY)
+  return bytes < SOFT_LIMIT_MIN_BYTES ? 0 : bytes
 }
 
 function hostOptions(host: ContainerSpec['host']): HostConfig {

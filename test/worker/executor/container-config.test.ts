@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { ContainerSpec, GenericResource, HostOptions, Task, TaskSpec } from '#proto'
+import { ContainerSpec, GenericResource, HostOptions, ResourceRequirements, Resources, Task, TaskSpec } from '#proto'
 import { containerBody } from '../../../src/worker/executor/container-config.js'
 import { gpusOf, withChosenDevices } from '../../../src/worker/executor/task-devices.js'
 
@@ -104,4 +104,20 @@ test('GPUs are resources by their devices, and a task gets those that were chose
 test('the command [""] clears the image\'s entrypoint and keeps its command', (t) => {
   t.deepEqual(containerBody(task(), { ...container, command: [''] }, []).Entrypoint, [])
   t.is(containerBody(task(), container, []).Entrypoint, undefined)
+})
+
+test('a memory reservation becomes a soft limit that the engine accepts', (t) => {
+  const MIB = 2 ** 20
+  const softLimit = (reserved: number, limit: number): number | undefined => {
+    const [reservations, limits] = [reserved, limit].map((mib) => Resources.create({ memoryBytes: mib * MIB }))
+    const spec = TaskSpec.create({
+      container,
+      resources: ResourceRequirements.create({ reservations: reservations!, limits: limits! }),
+    })
+    return containerBody(task({ spec }), container, []).HostConfig?.MemoryReservation
+  }
+  t.is(softLimit(64, 0), 64 * MIB)
+  t.is(softLimit(64, 128), 64 * MIB)
+  t.is(softLimit(256, 128), 128 * MIB)
+  t.is(softLimit(4, 0), undefined)
 })
