@@ -450,7 +450,7 @@ class SwarmManager implements Manager {
         tickMs: this.options.tickMs,
         heartbeatTick: settings.heartbeatTick,
         electionTick: settings.electionTick,
-        snapshotInterval: settings.snapshotInterval,
+        snapshotInterval: () => this.#settings.snapshotInterval || settings.snapshotInterval,
         entriesForSlowFollowers: settings.logEntriesForSlowFollowers,
       },
       {

@@ -10,10 +10,12 @@ const FILE = 'raft-settings.json'
 
 /**
  * Ticks and snapshot intervals as the operator set them in the cluster's specification. Raft needs them before it can
- * read that specification from its own log, so each manager keeps a copy beside the log. A change applies from the next
- * start, as in Swarm.
+ * read that specification from its own log, so each manager keeps a copy beside the log. The snapshot interval
+ * applies at once, and the others from the next start.
  */
 export class RaftSettings {
+  /** As the cluster's specification has it now; 0 until the store has caught up. */
+  snapshotInterval = 0
   #saved: string | null = null
   #saving: Promise<void> = Promise.resolve()
   #stop: () => void = () => {}
@@ -60,6 +62,7 @@ export class RaftSettings {
   follow(store: Store): void {
     const sync = (): void => {
       const raft = store.view().cluster()?.spec?.raft
+      this.snapshotInterval = raft?.snapshotInterval ?? 0
       const text = raft ? stringifyWithChecksum(raft) : null
       if (text === null || text === this.#saved) return
       this.#saved = text

@@ -150,7 +150,8 @@ export interface RaftNodeOptions {
   readonly tickMs: number
   readonly heartbeatTick: number
   readonly electionTick: number
-  readonly snapshotInterval: number
+  /** In entries. A function is called after each apply, so that the interval can change while the member runs. */
+  readonly snapshotInterval: number | (() => number)
   readonly entriesForSlowFollowers: number
 }
 

@@ -20,7 +20,7 @@ export interface SnapshotHooks {
   readonly stateMachine: StateMachine
   readonly logger: Logger
   readonly transport: () => RaftTransport
-  readonly interval: number
+  readonly interval: () => number
   /** A snapshot is made after this many bytes of log, unless the interval in entries is reached earlier. */
   readonly logBytes: () => number
   readonly keep: Parameters<DurableLog['saveSnapshot']>[3]
@@ -58,7 +58,7 @@ export class Snapshots {
   maybeTake(): void {
     const { log, interval, logBytes } = this.hooks
     const index = this.hooks.applied()
-    if (index - log.snapshotIndex >= interval || (index > log.snapshotIndex && log.bytesSinceSnapshot > logBytes()))
+    if (index - log.snapshotIndex >= interval() || (index > log.snapshotIndex && log.bytesSinceSnapshot > logBytes()))
       void this.#take()
   }
 

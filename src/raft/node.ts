@@ -233,13 +233,14 @@ export class Member implements RaftNode {
       roleState: () => this.#roleState(),
       transferRequested: () => this.#wake(),
     })
+    const { snapshotInterval } = options
     this.#snapshots = new Snapshots({
       log,
       members: this.#members,
       stateMachine,
       logger: this.#logger,
       transport: () => this.#transport,
-      interval: options.snapshotInterval,
+      interval: typeof snapshotInterval === 'number' ? () => snapshotInterval : snapshotInterval,
       logBytes: () => snapshotLogBytes(log.snapshotBytes),
       keep: {
         entries: options.entriesForSlowFollowers,

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises'
 import test from 'ava'
 import { type Clock, nullLogger, systemClock, systemRng } from '../../../src/common/index.js'
-import type { RaftTransport } from '../../../src/raft/index.js'
+import type { RaftNodeOptions, RaftTransport } from '../../../src/raft/index.js'
 import { type Disk, nodeDisk } from '../../../src/raft/log/index.js'
 import { Member } from '../../../src/raft/node.js'
 import { until } from '../../support/until.js'
@@ -18,7 +18,7 @@ const alone = (): RaftTransport => ({
 })
 
 interface Given {
-  readonly settings?: Partial<typeof QUICK>
+  readonly settings?: Partial<Pick<RaftNodeOptions, keyof typeof QUICK>>
   readonly clock?: Clock
   readonly machine?: Register
   readonly defer?: (fn: () => void) => void
@@ -150,6 +150,21 @@ test('the only voter leads at once after a restart, with and without a snapshot'
   await run(false, 4, 20)
   await run(false, 1002, 3)
   t.pass()
+  await rm(dir, { recursive: true })
+})
+
+test('a snapshot interval that changes applies without a restart', async (t) => {
+  const dir = await scratch()
+  let interval = 1000
+  const { member } = single(dir, nodeDisk(), true, { settings: { ...NO_ELECTIONS, snapshotInterval: () => interval } })
+  await member.start()
+  await until('it leads', () => member.status().leading)
+  for (let i = 0; i < 10; i++) await member.propose([put(`k${i}`)])
+  t.is(member.inspect()!.log.snapshotIndex, 0)
+  interval = 5
+  await member.propose([put('last')])
+  await until('a snapshot', () => member.inspect()!.log.snapshotIndex > 0)
+  await member.stop()
   await rm(dir, { recursive: true })
 })
 

@@ -29,7 +29,7 @@ test('two snapshots that arrive before a slow disk installs the first are instal
     transport: () => {
       throw new Error('nothing is sent here')
     },
-    interval: 1000,
+    interval: () => 1000,
     logBytes: () => 1_000_000,
     keep: { entries: 0, bytes: 0, bytesWhileSent: 0 },
     isNeeded: () => false,
