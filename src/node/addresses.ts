@@ -106,6 +106,10 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
   return { listenAddress, advertiseAddress, dataPathAddress }
 }
 
+/** The data path address if the operator has chosen another than the advertised one; otherwise "". */
+export const separateDataPathAddress = ({ advertiseAddress, dataPathAddress }: NodeAddresses): string =>
+  dataPathAddress === resolveDataPathAddress('', advertiseAddress) ? '' : dataPathAddress
+
 /**
  * The node's state after the address of its host or of its managers has changed. Addresses that were equal to the old
  * one follow it; addresses that the operator chose separately stay.

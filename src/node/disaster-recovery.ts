@@ -3,7 +3,7 @@ import { type Clock, type Rng, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import { withNewAddresses } from './addresses.js'
+import { separateDataPathAddress, withNewAddresses } from './addresses.js'
 import { checkHost, checkUnchanged } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { SwarmJoin } from './join.js'
@@ -98,11 +98,20 @@ export class DisasterRecovery {
       ...request,
       listenAddress: request.listenAddress || state.listenAddress,
       advertiseAddress: request.advertiseAddress || state.advertiseAddress,
+      dataPathAddress: request.dataPathAddress || separateDataPathAddress(state),
     })
     const unlockKeys = supervisor.manager?.unlockKeys() ?? []
     await runner.stop()
     await node.saveState({ ...state, ...addresses, remoteManagers: [] })
-    await supervisor.start({ kind: 'forceNewCluster' }, unlockKeys)
+    try {
+      await supervisor.start({ kind: 'forceNewCluster' }, unlockKeys)
+    } catch (e) {
+      // A mistyped address must not leave the last manager stopped, or keep it from starting with the daemon.
+      await this.#restartWith(state, unlockKeys).catch((again: unknown) => {
+        this.deps.logger.error('failed to restart the manager with its old addresses', { error: String(again) })
+      })
+      throw e
+    }
     await runner.startAgent()
     node.status = 'active'
     return identity.nodeId

@@ -23,6 +23,7 @@ export interface Parts {
   readonly events?: object
   readonly networks?: object
   readonly control?: object
+  readonly cluster?: object
   readonly state?: Partial<ClusterState>
   readonly facts?: object
   readonly logger?: Logger
@@ -58,6 +59,7 @@ export async function listen(
     state: () => ({ localNodeState: 'inactive', controlAvailable: false, ...parts.state }),
     attachments: () => null,
     nodeProxy: () => null,
+    ...parts.cluster,
     control() {
       if (!parts.control) throw unavailable('notManager', 'This node is not a swarm manager.')
       return parts.control

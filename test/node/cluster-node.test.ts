@@ -417,3 +417,32 @@ test('a node whose address changed goes on under the new one; where that does no
     dataPathAddress: '127.0.0.2',
   })
 })
+
+test('--force-new-cluster keeps a separate data path address, and a wrong address leaves the manager as it was', async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }))
+  const root = await createRoot(systemClock.now())
+  const place = { listenAddress: '0.0.0.0:2377', advertiseAddress: '127.0.0.1:2377', dataPathAddress: '127.0.0.5' }
+  const state = { ...place, remoteManagers: [], autolock: false }
+  await new NodeStateStore(dir).save(state, await issued(root, systemClock.now(), 'manager'))
+  const node = new ClusterNode({ dir, scratchDir: dir, defaultAdvertiseAddr: '', tickMs: 100 }, {
+    ...{ clock: systemClock, rng: seededRng(1), logger: nullLogger },
+    networks: { clusterJoined: async () => {}, hasWireGuard: async () => false },
+    createManager: ({ listenAddress }: ManagerOptions) => ({
+      ...{ onRemoved() {}, onFailed() {}, stop: async () => {}, status: () => ({ members: [] }), unlockKeys: () => [] },
+      isStarted: true,
+      start: async () => {
+        if (listenAddress.startsWith('127.0.0.9')) throw unavailable('noAddress', 'cannot listen there')
+      },
+    }),
+    createAgent: () => ({ connected: true, start: async () => {}, stop: async () => {} }),
+  } as unknown as ClusterNodeModules)
+  t.teardown(() => node.stop())
+  await node.start()
+  const force = (listenAddress: string) => node.init({ ...REQUEST, listenAddress, forceNewCluster: true })
+  await t.throwsAsync(force('127.0.0.9'), { message: 'cannot listen there' })
+  t.true(node.state().controlAvailable)
+  t.like((await new NodeStateStore(dir).load())!.state, place)
+  await force('')
+  t.like((await new NodeStateStore(dir).load())!.state, place)
+})

@@ -39,7 +39,7 @@ export const DEFAULTS = {
   nodeCertExpiryNs: 90 * 24 * 3600 * 1e9,
 } as const
 
-interface ClusterSpecJson {
+export interface ClusterSpecJson {
   Name?: string
   Labels?: Record<string, string> | null
   Orchestration?: { TaskHistoryRetentionLimit?: number | null } | null
@@ -150,7 +150,7 @@ const caJson = (c: CAConfig | null): object => ({
   ...(c?.forceRotate ? { ForceRotate: c.forceRotate } : {}),
 })
 
-function clusterSpecJson(s: ClusterSpec): object {
+export function clusterSpecJson(s: ClusterSpec): ClusterSpecJson {
   return {
     ...annotationsJson(s.annotations),
     Orchestration: { TaskHistoryRetentionLimit: s.taskHistoryRetentionLimit },

@@ -13,6 +13,7 @@ import { IN_SWARM } from '../in-swarm.js'
 import { bool, type Query, text } from '../query.js'
 import { bodyOf } from '../streams.js'
 import { warnInHeader, warnUnknownFields } from '../unknown-fields.js'
+import { applyAvailability, applySettings } from './force-new-cluster.js'
 
 const INIT: ShapeOf<InitBody> = {
   ListenAddr: 'string',
@@ -82,6 +83,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     const b = object<InitBody>(request.body, INIT, 'swarm init')
     warnUnknownFields(m, reply, b, INIT)
     const spec = clusterSpecFrom(b.Spec ?? {})
+    const availability = availabilities.from(b.Availability, NodeAvailability.ACTIVE)
     const id = await m.cluster.init({
       // A cluster that continues has an address already.
       listenAddress: b.ForceNewCluster ? (b.ListenAddr ?? '') : notEmpty('ListenAddr', b.ListenAddr),
@@ -92,13 +94,20 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       defaultAddressPool: b.DefaultAddrPool ?? [],
       subnetSize: b.SubnetSize || 24,
       forceNewCluster: b.ForceNewCluster ?? false,
-      availability: availabilities.from(b.Availability, NodeAvailability.ACTIVE),
+      availability,
       spec: {
         ...spec,
         volumeHomes: spec.volumeHomes ?? (m.volumeHomes?.isDefault || null),
         autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
       },
     })
+    if (spec.raft?.keepOldSnapshots) warnInHeader(reply, OLD_SNAPSHOTS_WARNING)
+    if (b.ForceNewCluster) {
+      const AutoLockManagers = spec.autoLockManagers || (b.AutoLockManagers ?? false)
+      await applySettings(control, cluster, { ...b.Spec, EncryptionConfig: { AutoLockManagers } })
+      if (availability !== NodeAvailability.ACTIVE) await applyAvailability(control(), id, availability)
+      if (b.DataPathPort || b.DefaultAddrPool?.length) warnInHeader(reply, FIXED_SETTINGS_WARNING)
+    }
     const { dataPathAddress = '' } = m.cluster.state()
     if (!b.DataPath && !b.ForceNewCluster && isPublicAddress(dataPathAddress)) {
       m.logger.warn('overlay traffic is not encrypted, and the data path address is public', { dataPathAddress })
@@ -169,8 +178,11 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     const q = request.query as Query
     const b = object<Parameters<typeof clusterSpecFrom>[0]>(request.body, CLUSTER_SPEC_BODY, 'swarm update')
     warnUnknownFields(m, reply, b, CLUSTER_SPEC_BODY)
+    const before = await cluster()
+    const oldSnapshots = b.Raft?.KeepOldSnapshots
+    if (oldSnapshots && oldSnapshots !== before.spec?.raft?.keepOldSnapshots) warnInHeader(reply, OLD_SNAPSHOTS_WARNING)
     await control().update(
-      update(ObjectKind.KIND_CLUSTER, (await cluster()).id, q, AnySpec.create({ cluster: clusterSpecFrom(b) }), {
+      update(ObjectKind.KIND_CLUSTER, before.id, q, AnySpec.create({ cluster: clusterSpecFrom(b) }), {
         rotateWorkerToken: bool(q, 'rotateWorkerToken'),
         rotateManagerToken: bool(q, 'rotateManagerToken'),
         rotateUnlockKey: bool(q, 'rotateManagerUnlockKey'),
@@ -187,6 +199,11 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     return reply.code(200).send()
   })
 }
+
+const OLD_SNAPSHOTS_WARNING =
+  '--max-snapshots has no effect: managers retain only the newest Raft snapshot. To keep earlier states, use `shoal swarm backup`'
+const FIXED_SETTINGS_WARNING =
+  'the swarm keeps its data path port and its default address pools: --force-new-cluster cannot change them'
 
 const clearTextWarning = (address: string): string =>
   `${address} is a public address, and traffic between containers on different nodes is not encrypted. To encrypt it, ` +

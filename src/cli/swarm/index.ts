@@ -38,7 +38,7 @@ function specFlags(c: Command): Command {
     .option('--cert-expiry <duration>', 'validity period for node certificates', duration)
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
-    .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', unsigned)
+    .option('--max-snapshots <n>', 'has no effect: only the newest Raft snapshot is retained', unsigned)
     .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', unsigned)
     .option('--task-history-limit <n>', 'task history retention limit per slot', unsigned)
@@ -222,7 +222,11 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     if (Object.values(f).every((v) => v === undefined)) return cli.out(helpText(update))
     const api = await cli.api()
     const s = await api.get<SwarmJson>('/swarm')
-    await api.post('/swarm/update', { query: { version: s.Version.Index }, body: mergeSpec(s.Spec, f) })
+    const warning = await api.postForWarning('/swarm/update', {
+      query: { version: s.Version.Index },
+      body: mergeSpec(s.Spec, f),
+    })
+    if (warning !== null) cli.err(`WARNING: ${warning}\n`)
     if (f.volumeHomes && !(await api.get<SwarmJson>('/swarm')).Spec.VolumeHomes)
       throw new Exit(1, `--volume-homes needs ${versionNeededFor('volume-homes')} on all managers: upgrade them`)
     if (f.autoRebalance && !(await api.get<SwarmJson>('/swarm')).Spec.AutoRebalance)
