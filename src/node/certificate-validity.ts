@@ -8,12 +8,17 @@ import { diagnoseCertificateTime, type ManagerTime, type NodeIdentity } from '..
 export const renewalTime = ({ validFromMs, expiresAtMs }: NodeIdentity, rng: Rng): number =>
   validFromMs + ((expiresAtMs - validFromMs) * intBetween(rng, 50, 80)) / 100
 
+const otherSwarmMessage = (address: string): string =>
+  `the manager at ${address} has another root CA than this node, so it belongs to another swarm, as after a new docker swarm init there. ` +
+  'If the old swarm is gone, run docker swarm leave --force, which stops its tasks on this node, and join again'
+
 /** Minimum interval between time queries to managers that reject this node. */
 const CLOCK_QUERY_INTERVAL_MS = 10_000
 
 /**
  * Checks the validity period of this node's certificate. When sessions fail, it queries a manager's clock: only that
- * distinguishes clock skew, on either side, from an expired certificate.
+ * distinguishes clock skew, on either side, from an expired certificate. The answer also shows whether that manager is
+ * still of this node's swarm.
  */
 export class CertificateValidity {
   #manager: (ManagerTime & { readonly askedAt: number }) | null = null
@@ -33,6 +38,9 @@ export class CertificateValidity {
   diagnose(certificate: NodeIdentity): string {
     const { clock } = this
     const m = this.#manager
+    const isOtherSwarm = m?.root !== undefined && !certificate.ca.includes(m.root.trim())
+    // A manager may have the last copy of the old swarm, so leaving is no remedy for it.
+    if (isOtherSwarm && certificate.role === 'worker') return otherSwarmMessage(m.address)
     // The manager's clock has gone on since then. It is measured by the monotonic clock, since ours may have been set
     // meanwhile.
     const manager = m && { address: m.address, nowMs: m.nowMs + clock.monotonic() - m.askedAt }

@@ -33,7 +33,7 @@ import { ManagerSupervisor } from './manager-supervisor.js'
 import { Membership } from './membership.js'
 import { RoleManager } from './role-manager.js'
 import { type HostModules, managerAddresses, managerCount, NodeRunner } from './runner.js'
-import { IS_WORKER, LOCKED, NOT_IN_SWARM } from './swarm-messages.js'
+import { IS_WORKER, LOCKED, NOT_IN_SWARM, WRONG_UNLOCK_KEY } from './swarm-messages.js'
 
 /** Where the node keeps its state, and how fast its Raft clock ticks. */
 export interface ClusterNodeOptions {
@@ -332,10 +332,7 @@ export class ClusterNode implements ClusterBackend {
       } catch (e) {
         if ((e as ShoalError).code !== 'wrongUnlockKey') throw e
         node.status = 'locked'
-        throw unauthorized(
-          'wrongUnlockKey',
-          'invalid key: it does not unlock this swarm; see `docker swarm unlock-key` on a manager that runs',
-        )
+        throw unauthorized('wrongUnlockKey', WRONG_UNLOCK_KEY)
       }
     })
   }

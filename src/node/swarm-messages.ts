@@ -10,7 +10,12 @@ export const NO_SWARM = 'This node is not part of a swarm'
 /** The error of a manager that needs its unlock key. */
 export const LOCKED =
   'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.'
-/** The error for `leave` on such a manager. */
+/** The error for another key than the one that encrypts this manager's disk. */
+export const WRONG_UNLOCK_KEY =
+  'invalid key: it does not unlock this manager; see `docker swarm unlock-key` on a manager that runs. If the key was rotated ' +
+  'or autolock turned off while this manager was down, it needs the earlier key. Without that key, and if the other managers ' +
+  'have a quorum: run `docker swarm leave --force` here, `shoal node rm --force` for this node on one of them, and join again'
+/** The error for `leave` on a locked manager. */
 export const LEAVE_LOCKED =
   'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.'
 /** The error for a `join` that no manager has completed in time. */

@@ -144,10 +144,8 @@ async function requestRoot(address: string, deadlineMs: number): Promise<RootRes
   const client = dialGrpc({ address, identity: null })
   try {
     const { cert, now } = await callUnary(client, CA.GetRootCertificate, Empty.create(), { deadlineMs })
-    return {
-      root: Buffer.from(cert).toString(),
-      manager: now && { address, nowMs: millisOf(now.seconds, now.nanos) },
-    }
+    const root = Buffer.from(cert).toString()
+    return { root, manager: now && { address, nowMs: millisOf(now.seconds, now.nanos), root } }
   } finally {
     client.close()
   }

@@ -8,6 +8,8 @@ export const CLOCK_TOLERANCE_MS = 3_600_000
 export interface ManagerTime {
   readonly address: string
   readonly nowMs: number
+  /** The root certificate that came with the time, as PEM. Neither is authenticated. */
+  readonly root?: string
 }
 
 /** Whether the clock skew exceeds the tolerance. */
