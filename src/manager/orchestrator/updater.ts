@@ -4,6 +4,7 @@ import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } fr
 import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
 import { mayBeDeadlocked } from './deadlock.js'
 import { isPaused, isServing } from './paused-update.js'
+import { runsOnce } from './runs-once.js'
 import type { ServiceDraft } from './service-draft.js'
 import type { UpdateRules } from './update-config.js'
 import {
@@ -34,6 +35,8 @@ export interface UpdateProgress {
    * not hold the update up.
    */
   readonly settled: Map<string, number>
+  /** Whether a new task that exits with 0 has succeeded: see `runsOnce`. */
+  runsOnce: boolean
   /** Until when removed terminal tasks stay listed, in ms of the wall clock; 0 if there are none. */
   lingerUntilMs: number
 }
@@ -54,6 +57,7 @@ export const newUpdateProgress = (): UpdateProgress => ({
   failed: new Map(),
   runningSince: new Map(),
   settled: new Map(),
+  runsOnce: false,
   lingerUntilMs: 0,
 })
 
@@ -237,6 +241,7 @@ function* syncProgress(
     memory.failed.clear()
     memory.runningSince.clear()
     memory.settled.clear()
+    memory.runsOnce = yield* runsOnce(draft)
     for (const { key } of slots) {
       yield
       const isNew = draft.slot(key).some((t) => createdMs(t) >= startedMs && !draft.isDirty(t))
@@ -261,6 +266,9 @@ function* syncProgress(
   }
 }
 
+const hasSucceeded = (task: Task, memory: UpdateProgress): boolean =>
+  memory.runsOnce && stateOf(task) === TaskState.TASK_COMPLETE
+
 const settle = (memory: UpdateProgress, key: string, task: Task): void => {
   if (!memory.settled.has(key)) memory.settled.set(key, statusMs(task))
 }
@@ -281,7 +289,7 @@ function* recordFailures(
       if (known !== undefined && createdMs(task) <= known.createdMs) continue
       const state = stateOf(task)
       if (state === TaskState.TASK_SHUTDOWN || state === TaskState.TASK_ORPHANED) continue
-      if (draft.isDirty(task)) continue
+      if (draft.isDirty(task) || hasSucceeded(task, memory)) continue
       const since = memory.runningSince.get(task.id)
       if (since !== undefined && statusMs(task) - since > rules.monitorMs) continue
       latest = { taskId: task.id, createdMs: createdMs(task), error: errorOf(task), isRepeated: known !== undefined }
@@ -381,7 +389,7 @@ function isBusy(
   moreToDo: boolean,
 ): boolean {
   if (!memory.updated.has(slot.key) || slot.clean.length === 0) return false
-  const running = slot.clean.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
+  const running = slot.clean.find((t) => isRunning(t) || hasSucceeded(t, memory))
   if (running === undefined) return true
   if (!moreToDo || rules.delayMs === 0) return false
   const freeMs = (memory.runningSince.get(running.id) ?? statusMs(running)) + rules.delayMs
