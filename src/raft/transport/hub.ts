@@ -35,7 +35,7 @@ import type { Logger } from '../../common/log.js'
 import type { IncomingSnapshot, RaftInbox, RaftNode, RaftTransport, RaftTransportFactory } from '../contract.js'
 import type { Message, RaftId } from '../core/index.js'
 import { JOIN_HEALTH_DEADLINE_MS, REMOVED_LINGER_MS, TRANSFER_STALL_MS } from '../options.js'
-import { Peer } from './peer.js'
+import { Peer, RAFT_ID_HEADER } from './peer.js'
 import { checkSequence, StallWatch, sendSnapshot } from './snapshot-transfer.js'
 import { fromWire, fromWireMeta } from './wire.js'
 
@@ -121,8 +121,10 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
     }
     const end = (): void => answer(unavailable('stopping', 'this raft member is shutting down'))
     to.closing.add(end)
-    // This tells the sender that a member runs here. A health check alone is answered without one too.
-    call.sendMetadata(new Metadata())
+    // This tells the sender which member runs here. A health check alone is answered without one too.
+    const headers = new Metadata()
+    headers.set(RAFT_ID_HEADER, String(to.raftId))
+    call.sendMetadata(headers)
     let sender: RaftMember | null = null
     call.on('data', (frame: RaftFrame) => {
       if (answered) return
@@ -309,6 +311,10 @@ class LiveTransport implements RaftTransport {
     private readonly inbox: RaftInbox,
     private readonly closed: () => void,
   ) {}
+
+  get raftId(): RaftId {
+    return this.self.raftId
+  }
 
   send(messages: readonly Message[]): void {
     const byPeer = new Map<RaftId, Message[]>()

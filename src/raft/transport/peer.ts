@@ -18,6 +18,9 @@ import {
 } from '../options.js'
 import { isUrgent, messageBytes, toWire } from './wire.js'
 
+/** The response header of a stream with the Raft ID of the member that has accepted it. Older versions send none. */
+export const RAFT_ID_HEADER = 'raft-id'
+
 /** What a connection to a member needs. */
 export interface PeerModules {
   readonly identity: () => TlsIdentity
@@ -61,6 +64,8 @@ export class Peer {
   #failed = false
   /** Whether a member runs at the other end of the present stream. */
   #accepted = false
+  /** Whether another member runs there, as on a host that has left the swarm and joined again. */
+  #isOtherMember = false
   #healthRunning = false
   readonly #watch: Timer
 
@@ -73,6 +78,10 @@ export class Peer {
   }
 
   send(messages: readonly Message[]): void {
+    if (this.#isOtherMember) {
+      this.modules.unreachable()
+      return
+    }
     for (const m of messages)
       if (m.type !== 'MsgApp') {
         // A member that waits for a read needs the commit index that the answer refers to.
@@ -160,9 +169,11 @@ export class Peer {
     this.#writing = false
     // The callback above gets errors as well. Without a listener they would end the process.
     stream.on('error', () => {})
-    stream.on('metadata', () => {
+    stream.on('metadata', (headers: grpc.Metadata) => {
       if (this.#stream !== stream) return
-      this.#accepted = true
+      const [raftId] = headers.get(RAFT_ID_HEADER)
+      this.#isOtherMember = raftId !== undefined && Number(raftId) !== this.member.raftId
+      this.#accepted = !this.#isOtherMember
       this.markActive()
     })
     stream.on('drain', () => this.#flush())
@@ -233,6 +244,7 @@ export class Peer {
     const stream = this.#stream
     this.#stream = null
     this.#accepted = false
+    this.#isOtherMember = false
     stream?.cancel()
     this.#client?.close()
     this.#client = null

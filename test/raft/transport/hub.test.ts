@@ -386,6 +386,19 @@ test.serial('a node that answers but runs no member is not reachable, nor is a r
   }),
 )
 
+test.serial('a member is not reachable because its successor answers at the same address', (t) =>
+  withPair(t, async (a, b) => {
+    const predecessor = { raftId: 33, nodeId: 'node-old', address: b.member.address }
+    a.transport.setMembers([a.member, b.member, predecessor], [])
+    await until('the stream is answered by another member', () => {
+      a.transport.send([app(11, 33, 1)])
+      return a.unreachable.includes(33)
+    })
+    t.false(a.transport.reachable(33))
+    await until('the successor is reachable', () => a.transport.reachable(22))
+  }),
+)
+
 test.serial('a member that announces another address is answered there, until the log has one', (t) =>
   withPair(t, async (a, b, ca) => {
     const moved = await new End(11, 'node-a', await ca.issue('node-a')).open()
