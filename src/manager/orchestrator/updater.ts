@@ -109,9 +109,12 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
 
   // Failed slots do not count as busy. When their tasks are retried, they must not all stop their old tasks at once.
   let down = (yield* filterInSteps(slots, (slot) => isSwitching(draft, slot))).length
+  // A slot without a node may never get one. The others go on, as far as their old tasks stay until new ones fit.
+  const unplaced = (yield* filterInSteps(slots, (s) => isUnplaced(s, memory))).length
+  const mayStop = (isPrepared: boolean): boolean => (isPrepared || unplaced === 0) && down++ < rules.parallelism
   const overlapping = yield* filterInSteps(mixed, (slot) =>
     rules.order === UpdateOrder.STOP_FIRST
-      ? !finishStopFirst(draft, slot, () => down++ < rules.parallelism)
+      ? !finishStopFirst(draft, slot, mayStop)
       : !finishStartFirst(draft, slot, memory, rules),
   )
   // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
@@ -127,7 +130,8 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
     )
       busy++
   }
-  const batch = todo.slice(0, Math.max(0, rules.parallelism - busy))
+  const candidates = unplaced === 0 ? todo : yield* filterInSteps(todo, (s) => s.stale.every(isSafeToReplace))
+  const batch = candidates.slice(0, Math.max(0, rules.parallelism - busy + unplaced))
   for (const slot of batch) {
     memory.updated.add(slot.key)
     replace(draft, slot, rules)
@@ -145,6 +149,17 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   }
   if (dirty.length + mixed.length + busy === 0) yield* complete(draft, slots, memory, rules, isRollback)
 }
+
+/** Whether an updated slot had no running task, and its new one has found no node or address. */
+const isUnplaced = ({ key, clean, stale }: SlotView, memory: UpdateProgress): boolean =>
+  memory.updated.has(key) &&
+  !memory.failed.has(key) &&
+  stale.length === 0 &&
+  clean.length > 0 &&
+  clean.every((t) => t.predecessorId === '' && stateOf(t) < TaskState.TASK_ASSIGNED && t.status?.err)
+
+/** A task that is still starting would be stopped at once, for a replacement that may fit nowhere. */
+const isSafeToReplace = (task: Task): boolean => isServing(task) || !holdsNode(task)
 
 /** A running task is not stopped for a replacement that its node would refuse. The other slots are updated meanwhile. */
 function blockingNode(draft: ServiceDraft, slot: SlotView): Node | null {
@@ -341,12 +356,12 @@ const isSwitching = (draft: ServiceDraft, slot: SlotView): boolean =>
  * Stops the old task of a slot when the new one is prepared: it has a node, its image and its container. `mayStop` is
  * asked then. Returns false if the old task stays for now.
  */
-function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: () => boolean): boolean {
+function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: (isPrepared: boolean) => boolean): boolean {
   const successor = slot.clean.find((t) => draft.predecessorOf(t))
   if (successor !== undefined) {
     // `planPromotions` sets the timer for a restart delay.
     const isPrepared = stateOf(successor) === TaskState.TASK_READY && millis(successor.startAfter) <= draft.nowMs
-    if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop()) return false
+    if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop(isPrepared)) return false
   } else if (!slot.clean.some(holdsNode)) {
     // The order was changed while a successor waited for room. It would start beside the old task.
     for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
