@@ -206,6 +206,6 @@ void format_message(struct forward *f, int severity, const char *text, size_t n,
     case TO_SYSLOG: return syslog_message(f, severity, text, n);
     case TO_JOURNAL: return journal_message(f, severity, text, n, partial);
     case TO_GELF: return gelf_message(f, severity, text, n);
-    case TO_FLUENTD: return fluentd_message(f, severity, text, n, partial && n == LOG_LINE);
+    case TO_FLUENTD: return fluentd_message(f, severity, text, n, partial && n > LOG_LINE - UTF8_MAX);
   }
 }

@@ -213,6 +213,17 @@ static bool flush(struct logger *l) {
   return ok;
 }
 
+// How many bytes at the end are the beginning of a UTF-8 character.
+static size_t incomplete_character(const char *text, size_t n) {
+  for (size_t have = 1; have < UTF8_MAX && have <= n; have++) {
+    unsigned char c = (unsigned char)text[n - have];
+    if ((c & 0xc0) == 0x80) continue;
+    size_t length = c >= 0xf0 ? 4 : c >= 0xe0 ? 3 : c >= 0xc0 ? 2 : 1;
+    return have < length ? have : 0;
+  }
+  return 0;
+}
+
 bool log_write(struct logger *l, int stream, const char *data, size_t n) {
   if (l->fd < 0 && !l->forward.on) return true;
   struct buf *part = &l->partial[stream];
@@ -221,13 +232,16 @@ bool log_write(struct logger *l, int stream, const char *data, size_t n) {
     size_t room = LOG_LINE - part->len, take = n < room ? n : room;
     const char *nl = memchr(data, '\n', take);
     if (nl) take = (size_t)(nl - data) + 1;
-    if (part->len == 0 && (nl || take == LOG_LINE)) {
+    if (part->len == 0 && nl) {
       ok &= emit(l, stream, data, take);
     } else {
       buf_add(part, data, take);
       if (nl || part->len == LOG_LINE) {
-        ok &= emit(l, stream, part->p, part->len);
-        part->len = 0;
+        // JSON cannot hold a part of a character, so that goes into the next piece.
+        size_t rest = incomplete_character(part->p, part->len);
+        ok &= emit(l, stream, part->p, part->len - rest);
+        memmove(part->p, part->p + part->len - rest, rest);
+        part->len = rest;
       }
     }
     data += take;

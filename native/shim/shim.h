@@ -12,6 +12,7 @@ enum {
   CLIENT_STALL_TIMEOUT_MS = 3000,  // how long a stalled client may block the container's init, and with it the log
   CLIENT_QUEUE = 1 << 20,   // bytes kept for a client; what a process leaves in its pipes at its end fits above CLIENT_HOLD
   LOG_LINE = 16384,         // bytes of one log line
+  UTF8_MAX = 4,             // bytes of one character
   LOG_BATCH = 1 << 16,      // formatted lines are written when they are this many bytes, or when there is nothing more to read
   SECOND_TEXT = 19,         // 2006-01-02T15:04:05
   DRAIN_MS = 2000,          // how long a stray process may hold the output pipes

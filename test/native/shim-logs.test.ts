@@ -36,6 +36,24 @@ run('long lines are cut at 16 KiB, the log rotates, and extra attributes stand i
   t.is(lines.at(-2)?.['log'], 'line 300\n')
 })
 
+run('a long line is not cut within a character', async (t) => {
+  const path = join(base, 'utf8.log')
+  const script = 'for c in é € 😀; do printf a; yes $c | head -n 20000 | tr -d "\\n"; echo; done'
+  const log = {
+    driver: 'json-file',
+    path,
+    maxSizeBytes: 0,
+    maxFiles: 1,
+    mode: 'blocking',
+    bufferBytes: 1024,
+    extra: null,
+  }
+  await container(sh(script), { log }).run()
+  const pieces = readFileSync(path, 'utf8').trim().split('\n')
+  const text = pieces.map((piece) => (JSON.parse(piece) as Json)['log']).join('')
+  t.true(text === ['é', '€', '😀'].map((c) => `a${c.repeat(20000)}\n`).join(''))
+})
+
 run('a log of one file is replaced, not cut short: who reads the old one reads it out', async (t) => {
   const path = join(base, 'one.log')
   const c = container(sh('echo first; read x; for i in $(seq 300); do echo line $i; done'), {
