@@ -4,7 +4,9 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #define FLUSHED_TOGETHER 256
@@ -52,38 +54,75 @@ int command_flush(char **paths, int count)
 	return 0;
 }
 
+/* Clears what `chattr +i` and `chattr +a` have set. Returns whether there was such a flag. */
+static bool make_mutable(int dir, const char *name)
+{
+	struct stat st;
+	if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !(S_ISREG(st.st_mode) || S_ISDIR(st.st_mode)))
+		return false;
+	int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC), flags = 0;
+	if (fd < 0)
+		return false;
+	bool has_flag = ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && (flags & (FS_IMMUTABLE_FL | FS_APPEND_FL));
+	flags &= ~(FS_IMMUTABLE_FL | FS_APPEND_FL);
+	bool is_cleared = has_flag && ioctl(fd, FS_IOC_SETFLAGS, &flags) == 0;
+	close(fd);
+	return is_cleared;
+}
+
+/* Removes a file or an empty directory. Returns 0, or the error. */
+static int remove_entry(int dir, const char *name)
+{
+	int error = unlinkat(dir, name, 0) == 0 ? 0 : errno;
+	if (error == EPERM && (make_mutable(dir, name) || make_mutable(dir, ".")))
+		return remove_entry(dir, name);
+	if (error == EISDIR)
+		error = unlinkat(dir, name, AT_REMOVEDIR) == 0 ? 0 : errno;
+	return error == ENOENT ? 0 : error == EEXIST ? ENOTEMPTY : error;
+}
+
+/* Removes what is in a subdirectory of `top`, or moves it up. Returns whether it has changed anything. */
+static bool flatten(int top, const char *directory)
+{
+	static unsigned long moved;
+	int fd = openat(top, directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	DIR *d = fd < 0 ? NULL : fdopendir(fd);
+	if (!d)
+		report_fail(errno, directory, "cannot read a directory");
+	bool has_changed = false;
+	for (struct dirent *e; (e = next_entry(d)) != NULL;) {
+		int error = remove_entry(fd, e->d_name);
+		if (error != 0 && error != ENOTEMPTY)
+			report_fail(error, e->d_name, "cannot remove a file");
+		while (error == ENOTEMPTY || error == EEXIST) {
+			char name[48];
+			snprintf(name, sizeof name, ".shoal-removing-%lu", moved++);
+			error = renameat2(fd, e->d_name, top, name, RENAME_NOREPLACE) == 0 ? 0 : errno;
+		}
+		/* On a full disk a rename can fail until other files are gone. */
+		has_changed |= error == 0;
+	}
+	closedir(d);
+	return has_changed;
+}
+
 /* Flattens while it goes: a container can make trees deeper than any path or stack is long. */
 static void empty_directory(const char *root, int top)
 {
-	static unsigned long moved;
-	for (bool again = true; again;) {
-		again = false;
+	for (bool has_changed = true; has_changed;) {
+		has_changed = false;
 		DIR *d = fdopendir(openat(top, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 		if (!d)
 			report_fail(errno, root, "cannot read a directory");
 		for (struct dirent *e; (e = next_entry(d)) != NULL;) {
-			again = true;
-			if (unlinkat(top, e->d_name, 0) == 0 || errno == ENOENT)
-				continue;
-			if (errno != EISDIR)
-				report_fail(errno, e->d_name, "cannot remove a file");
-			if (unlinkat(top, e->d_name, AT_REMOVEDIR) == 0)
-				continue;
-			int fd = openat(top, e->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-			DIR *sub = fd < 0 ? NULL : fdopendir(fd);
-			if (!sub)
-				report_fail(errno, e->d_name, "cannot read a directory");
-			for (struct dirent *c; (c = next_entry(sub)) != NULL;) {
-				if (unlinkat(fd, c->d_name, 0) == 0 || unlinkat(fd, c->d_name, AT_REMOVEDIR) == 0)
-					continue;
-				char name[48];
-				do
-					snprintf(name, sizeof name, ".shoal-removing-%lu", moved++);
-				while (renameat2(fd, c->d_name, top, name, RENAME_NOREPLACE) != 0 && errno == EEXIST);
+			int error = remove_entry(top, e->d_name);
+			if (error == ENOTEMPTY) {
+				has_changed |= flatten(top, e->d_name);
+				error = remove_entry(top, e->d_name);
 			}
-			closedir(sub);
-			if (unlinkat(top, e->d_name, AT_REMOVEDIR) != 0 && errno != ENOTEMPTY)
-				report_fail(errno, e->d_name, "cannot remove a directory");
+			if (error != 0 && error != ENOTEMPTY)
+				report_fail(error, e->d_name, "cannot remove a file");
+			has_changed |= error == 0;
 		}
 		closedir(d);
 	}

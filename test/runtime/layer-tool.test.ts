@@ -18,6 +18,7 @@ import { gzipSync } from 'node:zlib'
 import test, { type ExecutionContext } from 'ava'
 import { ShoalError } from '../../src/common/index.js'
 import { type ApplyOptions, LayerTool } from '../../src/runtime/index.js'
+import { missingKernelFeature, requireProgram } from '../support/skip.js'
 import { LAYER_TOOL, noise, streamOf, type TarEntry, tarOf, temporaryDirectory, tool, xattrsOf } from './image-kit.js'
 
 const sha = (b: Buffer): string => `sha256:${createHash('sha256').update(b).digest('hex')}`
@@ -395,6 +396,16 @@ test('a deep tree is made and removed', async (t) => {
   const name = `${'d/'.repeat(1500)}leaf`
   const { root } = await apply(t, tarOf([{ name, data: 'x' }]))
   await tool.run('remove', ['--root', root])
+  t.false(existsSync(root))
+})
+
+test('immutable and append-only files and directories are removed', async (t) => {
+  const names = ['top', 'd/file', 'd/e/file', 'log/file']
+  const { root } = await apply(t, tarOf(names.map((name) => ({ name, data: 'x' }))))
+  const chattr = (...args: string[]): boolean => spawnSync(requireProgram('chattr'), args, { cwd: root }).status === 0
+  if (!chattr('+i', 'top', 'd/file', 'd/e', '.')) return missingKernelFeature(t, 'immutable files')
+  t.true(chattr('+a', 'log', 'log/file'))
+  await tool.run('remove', ['--root', root]).finally(() => chattr('-R', '-ia', '.'))
   t.false(existsSync(root))
 })
 

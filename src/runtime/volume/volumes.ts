@@ -112,7 +112,10 @@ class Volumes implements VolumeService {
   async start(): Promise<void> {
     await mkdir(this.#root, { recursive: true, mode: 0o701 })
     for (const entry of await readdir(this.#root)) {
-      if (entry.startsWith('.tmp-')) await this.#discard(join(this.#root, entry))
+      if (entry.startsWith('.tmp-'))
+        await this.#discard(join(this.#root, entry)).catch((e: unknown) =>
+          this.modules.logger.error('failed to delete the files of a removed volume', { entry, error: String(e) }),
+        )
       else if (!isCopyDirectory(entry)) await this.#read(entry)
     }
     await this.copies.start()
