@@ -25,6 +25,7 @@ import type {
   WaitCondition,
 } from './contract.js'
 import { checkRunning, Execs } from './exec/exec.js'
+import { killProcessTree } from './exec/kill-process-tree.js'
 import { changesOf, exportTree, getArchive, putArchive, sizeOf, statPath } from './files/archive.js'
 import { commitContainer } from './files/commit.js'
 import { updateDockerFiles } from './files/dockerd-layout.js'
@@ -328,6 +329,11 @@ export class Containers implements ContainerService {
 
   execCheckStart(execId: string): void {
     this.#execs.checkStart(this.#execs.find(execId))
+  }
+
+  async execKill(execId: string): Promise<void> {
+    const { isRunning, handle } = this.#execs.find(execId)
+    if (isRunning && handle) await killProcessTree(handle, this.ctx.clock)
   }
 
   execInspect(execId: string): ExecView {

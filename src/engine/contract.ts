@@ -294,6 +294,8 @@ export interface ContainerService {
   execCheckStart(execId: string): void
   execResize(execId: string, width: number, height: number): Promise<void>
   execInspect(execId: string): ExecView
+  /** Kills the exec's process and its descendants, if it still runs. @throws notFound `noSuchExec` */
+  execKill(execId: string): Promise<void>
 
   connect(reference: string, networkId: string, settings: EndpointSettings | null): Promise<void>
   disconnect(reference: string, networkId: string, force: boolean): Promise<void>

@@ -14,6 +14,7 @@ import {
   nextProbeMs,
   type ProbeResult,
 } from './health-state.js'
+import { killProcessTree } from './kill-process-tree.js'
 
 /** How much of a check's output is kept, in bytes. */
 const MAX_OUTPUT_BYTES = 4096
@@ -120,7 +121,7 @@ export class HealthMonitor {
     let timedOut = false
     const timer = ctx.clock.after(plan.timeoutMs, () => {
       timedOut = true
-      handle.signal(9).catch(() => {}) // it may have just ended
+      void killProcessTree(handle, ctx.clock)
     })
     const exitCode = await handle.exited
     timer.cancel()

@@ -18,7 +18,7 @@ const SIGPIPE_HINT = '; a program in a pipeline stopped reading: if that is inte
 
 /**
  * Runs a command in a task, as the task's user, and passes its standard output to `consume`. If that fails or the signal
- * aborts, the command is killed.
+ * aborts, the command is killed with its child processes.
  *
  * @throws conflict `noRunningTask`; unavailable `commandFailed` unless it ends with status 0
  */
@@ -68,21 +68,13 @@ export async function runInTask<T>(
     checkStatus()
     return result
   } finally {
+    // The container may be gone.
+    await containers.execKill(execId).catch(() => {})
     attachment.close()
-    kill(containers, execId)
   }
 }
 
 /** For a command whose output is not needed. */
 export async function discardOutput(stdout: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _ of stdout);
-}
-
-function kill(containers: ContainerService, execId: string): void {
-  try {
-    const { running, pid } = containers.execInspect(execId)
-    if (running && pid > 0) process.kill(pid, 'SIGKILL')
-  } catch {
-    // The process has ended, or its container is gone.
-  }
 }

@@ -19,6 +19,7 @@ function image(has: { pipefailInSh: boolean; bash: boolean }): ContainerService 
     },
     execStart: async () => ({ output: [], close: () => {} }),
     execInspect: () => ({ exitCode, running: false }),
+    execKill: async () => {},
   } as unknown as ContainerService
 }
 
