@@ -10,7 +10,13 @@ import { unmountAll } from '../mounts/volumes.js'
 import { disconnectNetworks } from '../network/endpoints.js'
 import { connectPending, launch } from './launch.js'
 import { autoRemove } from './removal.js'
-import { decideRestart, policyOf, RESTART_DELAY_MIN_MS, WAIT_DELAY_MAX_MS } from './restart-policy.js'
+import {
+  decideRestart,
+  policyOf,
+  RESTART_DELAY_MIN_MS,
+  type RestartDecision,
+  WAIT_DELAY_MAX_MS,
+} from './restart-policy.js'
 import { EXIT_START_FAILED, startError } from './start-error.js'
 import { cancelRestart, notModified, stopContainer } from './stop.js'
 
@@ -212,10 +218,13 @@ export async function startWithDaemon(ctx: EngineContext, container: Container, 
 /** Errors of a start that disappear once another container runs, or the host has an address from DHCP or a VPN. */
 const DEPENDENCY_ERRORS: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning', 'noSuchHostAddress'])
 
+/** Not retried: the container would take the port or address while its present owner is being restarted. */
+const FINAL_ERRORS: ReadonlySet<string> = new Set(['portInUse', 'addressInUse'])
+
 /**
  * Starts a container by its restart policy. It retries while a dependency is unavailable: a swarm network until a
- * manager responds, a container whose namespace it joins, or the address of a published port. Any other error is final,
- * as in dockerd.
+ * manager responds, a container whose namespace it joins, or the address of a published port. Other errors count like an
+ * exit, since a file server or a log server may come up later than this host.
  */
 async function startByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
@@ -223,14 +232,26 @@ async function startByPolicy(ctx: EngineContext, container: Container): Promise<
   try {
     await run(ctx, container)
   } catch (caught) {
-    const isWaiting = isKind(caught, 'unavailable') || DEPENDENCY_ERRORS.has(ShoalError.from(caught).code)
-    if (!isWaiting || ctx.isStopping()) throw caught
-    ctx.logger.info('container is waiting for a dependency', { containerId: container.id, error: record.error })
+    const { kind, code } = ShoalError.from(caught)
+    if (ctx.isStopping() || container.isRunning || FINAL_ERRORS.has(code)) throw caught
+    const waits = kind === 'unavailable' || DEPENDENCY_ERRORS.has(code)
+    const decision: RestartDecision = waits
+      ? { restart: true, delayMs: Math.min(Math.max(lastMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS) }
+      : decideRestart({
+          policy: policyOf(record),
+          exitCode: record.exitCode,
+          restartCount: record.restartCount,
+          isStopRequested: false,
+          ranMs: 0,
+          lastDelayMs: lastMs,
+        })
+    if (!decision.restart) throw caught
+    const fields = { containerId: container.id, error: record.error }
+    if (waits) ctx.logger.info('container is waiting for a dependency', fields)
+    else ctx.logger.warn('failed to start container, retrying', fields)
     record.status = 'restarting'
     await ctx.store.putState(record)
-    scheduleRestart(ctx, container, Math.min(Math.max(lastMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS), {
-      waits: true,
-    })
+    scheduleRestart(ctx, container, decision.delayMs, { waits })
   }
 }
 

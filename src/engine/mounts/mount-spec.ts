@@ -224,6 +224,12 @@ export const recursiveReadOnlyOf = (spec: MountSpec | undefined): RecursiveReadO
       ? 'disabled'
       : 'ifPossible'
 
+/** Whether the bind mount at this destination comes from `--mount`, whose source must exist at every start. */
+export const requiresSource = (host: HostConfig, destination: string): boolean =>
+  (host.Mounts ?? []).some(
+    ({ Target = '', BindOptions }) => posix.resolve('/', Target) === destination && !BindOptions?.CreateMountpoint,
+  )
+
 /** The mount as clients before API 1.44 mean it. */
 export const withWritableSubmounts = (mount: RequestedMount): RequestedMount =>
   mount.recursiveReadOnly === 'ifPossible' ? { ...mount, recursiveReadOnly: 'disabled' } : mount

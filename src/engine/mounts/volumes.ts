@@ -9,7 +9,7 @@ import { resolveInRoot } from '../files/resolve-in-root.js'
 import type { UndoList } from '../lifecycle/rollback.js'
 import type { SpecMount } from '../spec/mounts.js'
 import { mountImage, resolveImageMount } from './image-mounts.js'
-import type { RequestedMount } from './mount-spec.js'
+import { type RequestedMount, requiresSource } from './mount-spec.js'
 import { bindPropagation, usablePropagation } from './propagation.js'
 import { isRecursivelyReadOnly } from './recursive-read-only.js'
 import { pinSubpath } from './volume-subpath.js'
@@ -40,7 +40,8 @@ export async function resolveMounts(
       const image = await resolveImageMount(ctx, containerId, want.source, undo)
       mounts.push({ ...base, type: 'image', name: want.source, source: image.id, driver: '', image })
     } else if (want.type === 'bind') {
-      await checkBindSource(want)
+      // Otherwise it is made at the start, as by dockerd.
+      if (!want.createSource) await checkBindSource(want)
       const propagation = bindPropagation(ctx.options.dataRoot, want)
       mounts.push({ ...base, propagation, type: 'bind', name: '', source: want.source, driver: '' })
     } else {
@@ -59,8 +60,7 @@ export async function resolveMounts(
   return { mounts, toPopulate }
 }
 
-async function checkBindSource(want: RequestedMount): Promise<void> {
-  if (want.createSource) return // made at the start, as by dockerd
+async function checkBindSource(want: { readonly source: string }): Promise<void> {
   try {
     await stat(want.source)
   } catch (cause) {
@@ -160,7 +160,7 @@ export async function mountAll(
           throw cause.code === 'ENOENT' ? noSubpath(mount, cause) : cause
         })
     } else if (mount.type === 'bind') {
-      await createBindSource(mount)
+      await (requiresSource(record.hostConfig, mount.destination) ? checkBindSource(mount) : createBindSource(mount))
       await relabel(ctx, container, mount, mount.source)
       specs.push({ ...mount, propagation: await usablePropagation(ctx.options.dataRoot, mount) })
       continue

@@ -1,4 +1,6 @@
 // How containers start, stop, restart, and go.
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { until } from '../../support/until.js'
 import { lab, nothingIsLeft, rm, run, runToEnd, sh, started, trapping } from '../support/containers.js'
 
@@ -92,6 +94,31 @@ run('a restart policy starts again until its count is used up', async (t) => {
   await lab.call('waited', w)
 })
 
+run('a restart policy repeats a start that fails, until the mount is there or the count is used up', async (t) => {
+  const source = join(lab.root, 'file-server')
+  mkdirSync(source)
+  const start = (RestartPolicy: object) =>
+    started(
+      sh('until [ -e /d/exit ]; do sleep 0.05; done; exit 1', {
+        HostConfig: { RestartPolicy, Mounts: [{ Type: 'bind', Source: source, Target: '/d' }] },
+      }),
+    )
+  const always = await start({ Name: 'always' })
+  const twice = await start({ Name: 'on-failure', MaximumRetryCount: 2 })
+  renameSync(source, `${source}.away`)
+  writeFileSync(`${source}.away/exit`, '')
+  const hasFailed = async (id: string, status: string): Promise<boolean> => {
+    const { state, restartCount } = await lab.call('get', id)
+    return state.status === status && state.error.includes(source) && restartCount >= 2
+  }
+  await until('one is given up', () => hasFailed(twice, 'exited'))
+  await until('the other is retried', () => hasFailed(always, 'restarting'))
+  mkdirSync(source)
+  await until('it runs', async () => (await lab.call('get', always)).state.status === 'running')
+  t.like(await lab.call('get', twice), { restartCount: 2, state: { status: 'exited' } })
+  await Promise.all([rm(always), rm(twice)])
+})
+
 run('an exit is reported though the policy starts it again, and a kill in between is the last', async (t) => {
   const { id } = await lab.call('create', sh('exit 3', { HostConfig: { RestartPolicy: { Name: 'always' } } }), {
     name: '',
@@ -172,6 +199,17 @@ run('health checks decide the status and are events', async (t) => {
     .filter((e: { actorId: string }) => e.actorId === id)
     .map((e: { action: string }) => e.action)
   t.true(actions.includes('health_status: unhealthy') && actions.includes('health_status: healthy'))
+  await rm(id)
+})
+
+run('a health check that times out leaves neither processes nor zombies', async (t) => {
+  const check = 'test -e /tmp/hung && exit 0; touch /tmp/hung; (sleep 600 | cat; exit 1) | grep ok || exit 1'
+  const id = await started(
+    sh('exec sleep 60', { Healthcheck: { Test: ['CMD-SHELL', check], Interval: 50e6, Timeout: 1e9 } }),
+  )
+  await until('a later check has passed', async () => (await lab.call('get', id)).state.health.status === 'healthy')
+  const { pid } = (await lab.call('get', id)).state
+  t.is(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), '')
   await rm(id)
 })
 
