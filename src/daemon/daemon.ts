@@ -33,6 +33,7 @@ import {
   removeEmptyCgroup,
 } from '../runtime/index.js'
 import {
+  ContainerMonitor,
   createAgent,
   createExecutor,
   createGateway,
@@ -49,6 +50,7 @@ import {
   removeVolumeHome,
   type VolumeAgent,
   withDiskStatus,
+  withFailingContainers,
   withMaintenance,
   withVolumes,
 } from '../worker/index.js'
@@ -256,6 +258,11 @@ export class Daemon {
       threshold: () => diskOptions.warningThreshold,
     })
     await disk.start()
+    const containerMonitor = new ContainerMonitor({
+      clock,
+      containers: engine.containers,
+      isPausedForBackup: (id) => backups.suspensions.isPaused(id),
+    })
     const maintenance = createMaintenanceAgent(
       { top, version: facts.version, dataRoot: o.dataRoot, execRoot: o.execRoot, stateDir: execRoot },
       { ...modules('maintenance'), gateway, cluster: () => cluster },
@@ -276,22 +283,25 @@ export class Daemon {
           Promise.all([gateway.leave(), maintenance.leave()]).then(() => disconnectFromSwarm(engine, logger)),
         executor: withVolumes(
           withMaintenance(
-            withDiskStatus(
-              createExecutor(executorOptions, {
-                engine,
-                gateway,
-                mounts: native(),
-                clock,
-                logger: logger.child({ component: 'executor' }),
-                cleanUp: (wanted) => systemPrune(api, wanted),
-                cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
-                images: nodeImages,
-                fetchSecret: managerSecretFetcher(() => cluster.place()),
-                stoppedForBackup: backups.suspensions,
-                membership: () => cluster.membership(),
-                networkStatus: () => cluster.networkStatus(),
-              }),
-              disk,
+            withFailingContainers(
+              withDiskStatus(
+                createExecutor(executorOptions, {
+                  engine,
+                  gateway,
+                  mounts: native(),
+                  clock,
+                  logger: logger.child({ component: 'executor' }),
+                  cleanUp: (wanted) => systemPrune(api, wanted),
+                  cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
+                  images: nodeImages,
+                  fetchSecret: managerSecretFetcher(() => cluster.place()),
+                  stoppedForBackup: backups.suspensions,
+                  membership: () => cluster.membership(),
+                  networkStatus: () => cluster.networkStatus(),
+                }),
+                disk,
+              ),
+              containerMonitor,
             ),
             maintenance,
           ),

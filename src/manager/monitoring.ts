@@ -12,6 +12,7 @@ import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
 import {
   addressProblems,
+  containerProblems,
   dataPathProblems,
   divertedRouteProblems,
   nodeName,
@@ -69,6 +70,7 @@ export class MonitoringComponents implements Monitoring {
       addressProblems,
       dataPathProblems,
       publishedPortProblems,
+      containerProblems,
       divertedRouteProblems,
       ...FEATURES.flatMap(([, feature]) => feature.problems ?? []),
       networkProblems,

@@ -1,4 +1,5 @@
 export { addressProblems, missingAddressProblem } from './address-rules.js'
+export { containerProblems } from './container-rules.js'
 export type * from './contract.js'
 export { dataPathProblems } from './data-path-rules.js'
 export { diskProblems } from './disk-rules.js'

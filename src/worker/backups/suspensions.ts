@@ -38,6 +38,7 @@ class Latch {
  */
 export class Suspensions implements StoppedContainers {
   readonly #stopped = new Map<string, { readonly released: Latch; readonly restarted: Latch }>()
+  readonly #paused = new Set<string>()
 
   constructor(
     private readonly dir: string,
@@ -57,6 +58,7 @@ export class Suspensions implements StoppedContainers {
 
   /** Call `unpause` afterwards, also if this fails. */
   async pause(id: string): Promise<void> {
+    this.#paused.add(id)
     await this.#record(`${id}.paused`)
     await this.modules.containers.pause(id)
   }
@@ -64,6 +66,7 @@ export class Suspensions implements StoppedContainers {
   /** Never throws. */
   async unpause(id: string): Promise<void> {
     const { containers, logger } = this.modules
+    this.#paused.delete(id)
     try {
       if (containers.list().some((c) => c.id === id && c.state.status === 'paused')) await containers.unpause(id)
       await rm(join(this.dir, `${id}.paused`), { force: true })
@@ -83,6 +86,10 @@ export class Suspensions implements StoppedContainers {
       if (isKind(e, 'notModified') || isKind(e, 'notFound')) await this.forget(id)
       else throw e
     }
+  }
+
+  isPaused(id: string): boolean {
+    return this.#paused.has(id)
   }
 
   isStopped(id: string): boolean {

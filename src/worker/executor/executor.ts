@@ -102,6 +102,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumes: [],
       volumeTransfers: [],
       disk: null,
+      failingContainers: [],
       networkStatus: m.networkStatus?.() ?? null,
     }
   }
