@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import { printable } from '../../common/printable.js'
-import { isJob } from '../objects/index.js'
+import { desiredReplicas, isJob } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { listOf } from '../volumes/homes.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
@@ -33,4 +33,13 @@ export function commandWarnings(view: ReadView, service: Service): string[] {
     const ambiguity = COMMAND_LABEL in labels ? commandAmbiguity(index, name, COMMAND_LABEL) : null
     return ambiguity === null ? [] : [`volume ${printable(name)}: ${ambiguity}`]
   })
+}
+
+/** Why the service has no task that a command could run in, with the remedy; null unless an operator has stopped it. */
+export function stoppedText(service: Service): string | null {
+  const name = printable(service.spec?.annotations?.name ?? service.id)
+  if (service.halt?.all) return `it is stopped: run "shoal service start ${name}"`
+  return desiredReplicas(service) === 0 && service.spec?.mode?.replicated
+    ? `it has 0 replicas: run "shoal service scale ${name}=1"`
+    : null
 }

@@ -21,11 +21,11 @@ import { conflict, newObjectId, ShoalError, unavailable } from '../../common/ind
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
-import { desiredReplicas, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { findVolume, switchToStagedCopy } from '../volumes/homes.js'
 import { copyIdFor } from '../volumes/volume-index.js'
-import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
+import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
 import {
   activeRun,
   chooseSnapshot,
@@ -317,8 +317,7 @@ export class RunExecutor {
     const [use] = catalog.index.services(name)
     if (!use) throw conflict('noRunningTask', 'the service was removed before the restore command could run')
     const { service } = use
-    const cause =
-      desiredReplicas(service) === 0 ? 'it has 0 replicas' : startError(view.tasksOfService(service.id), name, id)
+    const cause = stoppedText(service) ?? startError(view.tasksOfService(service.id), name, id)
     this.#step(`Waiting for a task of ${service.spec?.annotations?.name} to start${cause && `: ${cause}`}`)
     return null
   }

@@ -2,11 +2,12 @@ import { type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
-import { HOME_LABEL } from './contract.js'
+import { backupLabels, HOME_LABEL } from './contract.js'
 import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { rejoinedHome } from './reported-copies.js'
+import { sampleTask, volumeUses } from './uses.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
@@ -73,7 +74,7 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   let home = index.view.get('node', volume.home)
   // A host that joins again has another node id, but the same copy.
   if (volume.home !== '' && isLostNode(home) && volume.move === null) home = rejoinedHome(index, volume) ?? home
-  const labels = mountLabels(index, name) ?? volume.spec?.annotations?.labels ?? {}
+  const labels = mountLabels(index, name) ?? remainingLabels(index, volume)
   const next: Volume = {
     ...volume,
     spec: volume.spec && { ...volume.spec, annotations: { name, labels } },
@@ -81,6 +82,18 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
     state: home && hasCurrentCopy(home, volume) ? VolumeState.VOLUME_CREATED : volume.state,
   }
   return equal(next, volume) ? volume : next
+}
+
+/** For a volume that no mount has labels for. It keeps its own, except backup labels that an update has just removed. */
+function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<string, string>> {
+  const name = volumeName(volume)
+  const labels = volume.spec?.annotations?.labels ?? {}
+  if (Object.keys(backupLabels(labels)).length === 0) return labels
+  const previousUses = index
+    .services(name)
+    .flatMap(({ service, task }) => volumeUses(sampleTask({ id: service.id, spec: service.previousSpec }, task.slot)))
+  const removed = previousUses.flatMap((use) => (use.name === name ? Object.keys(backupLabels(use.labels)) : []))
+  return Object.fromEntries(Object.entries(labels).filter(([key]) => !removed.includes(key)))
 }
 
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */

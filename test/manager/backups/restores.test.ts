@@ -2,9 +2,11 @@
 import test, { type ExecutionContext } from 'ava'
 import {
   CopyState,
+  Halt,
   JobResult,
   type Mount,
   Service,
+  ServiceMode,
   TaskState,
   TaskStatus,
   TaskVolume,
@@ -166,6 +168,32 @@ test('a restore command says that it waits for a task, and fails when the node g
   t.is(await stepOf(c), 'Waiting for a task of db to start')
   await c.setDown('w1')
   t.regex(c.runs()[0]!.error, /^the node went down/)
+})
+
+test('a restore command that waits for a stopped service says how to start it', async (t) => {
+  const c = await setUp(t, DUMPED)
+  await c.restore()
+  await stageAndSwitch(c)
+  const update = (change: Partial<Service>) =>
+    c.store.update((tx) => tx.update('service', { ...tx.get('service', 's')!, ...change }))
+  await update({ halt: Halt.create({ all: true }) })
+  t.is(await stepOf(c), 'Waiting for a task of db to start: it is stopped: run "shoal service start db"')
+  const spec = c.store.view().get('service', 's')!.spec!
+  await update({ halt: null, spec: { ...spec, mode: ServiceMode.create({ replicated: { replicas: 0 } }) } })
+  t.regex((await stepOf(c))!, /it has 0 replicas: run "shoal service scale db=1"$/)
+})
+
+test('a schedule ends when the service is updated to a mount without labels, but not for another such service', async (t) => {
+  const c = await setUp(t, HOURLY)
+  const labelled = c.store.view().get('service', 's')!.spec
+  const isScheduled = async (): Promise<boolean> => {
+    await reconcileVolumes(c)
+    return Boolean(c.store.view().get('backupJob', 'volume/db')?.next)
+  }
+  await c.deploy({})
+  t.true(await isScheduled(), 'this service has never had the labels')
+  await c.store.update((tx) => tx.update('service', { ...tx.get('service', 's')!, previousSpec: labelled }))
+  t.false(await isScheduled())
 })
 
 test("a command's output that cannot be read leaves the volume as it was", async (t) => {
