@@ -1,4 +1,4 @@
-import { stat } from 'node:fs/promises'
+import { lstat, realpath, stat } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import type { BackupResult, BackupSnapshot, BackupVolumeOperation } from '#proto'
 import {
@@ -8,7 +8,7 @@ import {
   invalid,
   isKind,
   notFound,
-  type ShoalError,
+  ShoalError,
   type Timer,
   unavailable,
   unlessAborted,
@@ -19,6 +19,7 @@ import { commitBackup, retentionOf } from './commit-backup.js'
 import { hiddenPaths, hiddenPathText } from './hidden-paths.js'
 import { checkLinksToSave } from './link-targets.js'
 import { MappedFiles } from './mapped-files.js'
+import { STALL_TIMEOUT_MS } from './options.js'
 import { withPipefail } from './pipefail.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import type { Suspensions } from './suspensions.js'
@@ -36,6 +37,8 @@ export interface OperationContext {
 
 /** The name of a command's output in a snapshot. */
 export const DUMP_FILE = 'dump'
+/** The name of a volume's directory in its snapshots. */
+export const DATA_DIR = '_data'
 
 interface Saved {
   readonly snapshot: SavedSnapshot
@@ -57,9 +60,11 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
     firstPass,
     suspendedMs = 0,
     warnings = [],
-  } = operation.mode === 'command'
-    ? await saveOutput(ctx, operation)
-    : await new FileBackup(ctx, operation, dir).save(latest?.mode === 'command' ? null : latest)
+  } = await save(ctx, operation, dir, latest).catch(async (e: unknown) => {
+    // What was written so far would leave no space for any other backup.
+    if (ShoalError.from(e).code === 'targetFull') await repository.removeUnusedData()
+    throw e
+  })
   const result = await commitBackup(ctx, { saved: snapshot, mode: operation.mode, retention: retentionOf(operation) })
   return {
     ...result,
@@ -67,6 +72,27 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
     suspendedMs: Math.round(suspendedMs),
     dataWarnings: warnings,
   }
+}
+
+async function save(
+  ctx: OperationContext,
+  operation: BackupVolumeOperation,
+  dir: string,
+  latest: BackupSnapshot | null,
+): Promise<Saved> {
+  if (operation.mode === 'command') return saveOutput(ctx, operation)
+  return new FileBackup(ctx, operation, await followLink(dir)).save(latest?.mode === 'command' ? null : latest)
+}
+
+/** Of a symbolic link restic would save only the link. It saves a directory under the name that this has. */
+async function followLink(dir: string): Promise<string> {
+  if (!(await lstat(dir)).isSymbolicLink()) return dir
+  const target = await realpath(dir)
+  if (basename(target) === DATA_DIR) return target
+  throw invalid(
+    'dataIsLink',
+    `${dir} is a symbolic link to ${target}: move the files to a directory named ${DATA_DIR}, and link to that`,
+  )
 }
 
 async function dataDirectory({ engine }: OperationContext, name: string): Promise<string> {
@@ -79,12 +105,26 @@ async function dataDirectory({ engine }: OperationContext, name: string): Promis
 }
 
 async function saveOutput(ctx: OperationContext, { taskIds, command }: BackupVolumeOperation): Promise<Saved> {
-  const save = (content: AsyncIterable<Uint8Array>): Promise<SavedSnapshot> =>
-    ctx.repository.save({ name: DUMP_FILE, content }, (done) => ctx.onProgress('Saving the output', done))
+  let isWaitingForCommand = false
+  async function* watched(output: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    isWaitingForCommand = true
+    for await (const data of output) {
+      isWaitingForCommand = false
+      yield data
+      isWaitingForCommand = true
+    }
+    isWaitingForCommand = false
+  }
+  const consume = (output: AsyncIterable<Uint8Array>): Promise<SavedSnapshot> =>
+    ctx.repository
+      .save({ name: DUMP_FILE, content: watched(output) }, (done) => ctx.onProgress('Saving the output', done))
+      .catch((e: unknown) => {
+        throw isWaitingForCommand && ShoalError.from(e).fields.isTimeout ? commandStalled() : e
+      })
   const { containers } = ctx.engine
   const { command: checked, warnings } = await withPipefail(containers, { taskIds, command }, ctx.signal)
   ctx.onProgress('Waiting for the output of the command')
-  return { snapshot: await runInTask(containers, { taskIds, command: checked }, save, ctx.signal), warnings }
+  return { snapshot: await runInTask(containers, { taskIds, command: checked }, consume, ctx.signal), warnings }
 }
 
 /** One backup of a volume's files. */
@@ -213,6 +253,12 @@ class FileBackup {
     for (const c of this.#users()) if (c.state.pid > 0) await this.#mapped.add(c.state.pid, this.#writableMounts(c))
   }
 }
+
+const commandStalled = (): ShoalError =>
+  unavailable(
+    'commandStalled',
+    `the command wrote nothing for ${STALL_TIMEOUT_MS / 60_000} minutes, and was killed: check whether it waits for a lock or a password`,
+  )
 
 const tooSlow = (limitMs: number): ShoalError =>
   unavailable(

@@ -200,6 +200,16 @@ export class Repository {
     if ((await this.#snapshots())?.some((s) => ids.has(s.id))) throw notRemoved(this.location.url)
   }
 
+  /** Removes what failed backups have written. It repacks nothing, which would need space. Never rejects. */
+  async removeUnusedData(): Promise<void> {
+    try {
+      await this.prepare()
+      await this.#runLocked({ args: ['prune', '--max-repack-size', '0'] })
+    } catch {
+      // The backup's own error is reported, and the next failure tries again.
+    }
+  }
+
   async #forget(ids: readonly string[], flagsOfLastCall: readonly string[] = []): Promise<void> {
     for (let at = 0; at < ids.length; at += FORGET_BATCH) {
       const flags = at + FORGET_BATCH >= ids.length ? flagsOfLastCall : []

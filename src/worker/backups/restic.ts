@@ -71,7 +71,7 @@ export async function runRestic(host: ResticHost, repository: BackupRepository, 
     const message = `no answer from ${repository.url} within ${call.timeoutMs / 1000} s: check the target and the network`
     // If restic has reported failed requests, they are the better explanation.
     timeout = clock.after(call.timeoutMs, () =>
-      interrupt(isRetry(stderr) ? undefined : unavailable('targetUnreachable', message)),
+      interrupt(isRetry(stderr) ? undefined : unavailable('targetUnreachable', message, { isTimeout: true })),
     )
   }
   onProgress()

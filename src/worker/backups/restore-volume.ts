@@ -1,4 +1,4 @@
-import { mkdir, rename, rm, statfs } from 'node:fs/promises'
+import { lstat, mkdir, rename, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -6,14 +6,11 @@ import { BackupResult, type BackupSnapshot, type LoadDumpOperation, type StageVo
 import { conflict, humanSize, isOutOfSpace, unavailable } from '../../common/index.js'
 import { TASK_LABEL } from '../executor/container-config.js'
 import type { NodeVolumes } from '../volumes/index.js'
-import { DUMP_FILE, type OperationContext } from './backup-volume.js'
+import { DATA_DIR, DUMP_FILE, type OperationContext } from './backup-volume.js'
 import { checkRestoredLinks } from './link-targets.js'
 import { withPipefail } from './pipefail.js'
 import { readAll } from './read-all.js'
 import { discardOutput, runInTask } from './task-command.js'
-
-/** The name of a volume's directory in its snapshots. */
-export const DATA_DIR = '_data'
 
 /** Restores a snapshot into a staged copy. The volume itself does not change, and a failure leaves nothing. */
 export async function stageVolume(
@@ -68,8 +65,18 @@ async function fill(ctx: OperationContext, path: string, snapshot: BackupSnapsho
   const parent = `${path}.restore`
   await mkdir(parent, { mode: 0o700 })
   await ctx.repository.restore(snapshot.id, parent)
-  await rename(join(parent, DATA_DIR), path)
+  await rename(await restoredData(parent), path)
   await rm(parent, { recursive: true })
+}
+
+/** The volume's directory in a snapshot that was restored to `parent`. */
+export async function restoredData(parent: string): Promise<string> {
+  const path = join(parent, DATA_DIR)
+  if ((await lstat(path)).isDirectory()) return path
+  throw conflict(
+    'backupIsLink',
+    `the backup has no files, because the volume's directory ${DATA_DIR} was a symbolic link: use an earlier backup, or make a new one`,
+  )
 }
 
 /** Passes a command's saved output to the restore command. That gets the end of its input only if restic succeeded. */

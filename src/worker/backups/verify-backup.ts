@@ -7,7 +7,7 @@ import { IMAGE_FILE } from './backup-images.js'
 import { checkRestoredLinks } from './link-targets.js'
 import { readAll } from './read-all.js'
 import type { Repository } from './repository.js'
-import { DATA_DIR } from './restore-volume.js'
+import { restoredData } from './restore-volume.js'
 import type { ScratchSpace } from './scratch-space.js'
 import { runVerifyCommand, type VerifyCommandContext } from './verify-command.js'
 
@@ -35,7 +35,7 @@ export function verifyVolume(
     await chmod(restored, 0o755)
     ctx.onProgress('Restoring to scratch space')
     await ctx.open(location, join(dir, 'cache')).restore(snapshot.id, restored)
-    const path = snapshot.mode === 'command' ? restored : join(restored, DATA_DIR)
+    const path = snapshot.mode === 'command' ? restored : await restoredData(restored)
     const dataWarnings = await checkRestoredLinks(path, ctx.signal)
     if (operation.command.length > 0) {
       ctx.onProgress('Running the verify command')

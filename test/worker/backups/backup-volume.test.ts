@@ -2,6 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import test, { type ExecutionContext } from 'ava'
 import { BackupSnapshot, BackupVolumeOperation } from '#proto'
 import { nullLogger, unavailable } from '../../../src/common/index.js'
@@ -30,6 +31,9 @@ function setUp(t: ExecutionContext) {
   }
   const containers = {
     list: () => all,
+    execCreate: async () => 'exec',
+    execStart: async () => ({ output: new PassThrough({ objectMode: true }), close: () => {} }),
+    execKill: async () => void calls.push('kill'),
     pause: (id: string) => set(id, 'paused'),
     unpause: (id: string) => set(id, 'running'),
     stop: async (id: string) => {
@@ -44,10 +48,14 @@ function setUp(t: ExecutionContext) {
   const calls: string[] = []
   const repository = {
     prepare: async () => null,
-    save: () => new Promise((resolve, reject) => passes.push({ resolve, reject })),
+    save: ({ content }: { content?: AsyncIterable<Uint8Array> }) => {
+      void content?.[Symbol.asyncIterator]().next()
+      return new Promise((resolve, reject) => passes.push({ resolve, reject }))
+    },
     commit: async ({ id }: SavedSnapshot) => BackupSnapshot.create({ id: `${calls.push(`commit ${id}`)}` }),
     ownBackups: () => [],
     hasVersion: async () => true,
+    removeUnusedData: async () => {},
     forget: async () => void calls.push('forget'),
   }
   const volumes = { get: async () => ({ driver: 'local', mountpoint: dir }) }
@@ -150,4 +158,12 @@ test("a backup warns if the image's VOLUME keeps a directory out of the volume, 
     (await done).dataWarnings.map((warning) => warning.split(':')[0]),
     ['/d/data is not in volume db'],
   )
+})
+
+test('a command that stalls is killed, and the error names it and not the target', async (t) => {
+  const { begin, pass, calls } = setUp(t)
+  const done = begin('command')
+  ;(await pass(1)).reject(unavailable('targetUnreachable', 'no answer', { isTimeout: true }))
+  await t.throwsAsync(done, { message: /^the command wrote nothing for 10 minutes/ })
+  t.deepEqual(calls, ['kill'])
 })

@@ -1,8 +1,8 @@
 // Backups in a real repository, with the restic on the PATH. A script before it plays the failures of other versions.
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { BackupRepository, BackupRetention, BackupVolumeOperation } from '#proto'
 import { systemClock } from '../../../src/common/index.js'
@@ -10,6 +10,7 @@ import { backUpVolume, type OperationContext } from '../../../src/worker/backups
 import { applyRetention } from '../../../src/worker/backups/commit-backup.js'
 import { checkRestoredLinks } from '../../../src/worker/backups/link-targets.js'
 import { Repository } from '../../../src/worker/backups/repository.js'
+import { restoredData } from '../../../src/worker/backups/restore-volume.js'
 import { requireProgram } from '../../support/skip.js'
 
 let restic: string
@@ -102,4 +103,27 @@ test("a swarm's state names the cluster that saved it", async (t) => {
   await repository.init()
   const saved = await repository.save({ name: 'swarm.backup', content: [Buffer.from('state')] }, () => {})
   t.like(await repository.commit(saved, { mode: 'swarm' }), { clusterId: 'shoal' })
+})
+
+test('of a volume whose directory is a symbolic link, the files are saved, or the backup is refused', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  const linkTo = (target: string): void => {
+    mkdirSync(target, { recursive: true })
+    rmSync(data, { recursive: true })
+    symlinkSync(target, data)
+  }
+  linkTo(`${data}.disk/db`)
+  await t.throwsAsync(backUp(5), { code: 'dataIsLink' })
+  await t.throwsAsync(restoredData(dirname(data)), { code: 'backupIsLink' })
+  linkTo(`${data}.disk/_data`)
+  const { snapshots } = await backUp(5)
+  t.is((await repository.dump(snapshots[0]!.id, '_data/rows')).toString(), 'xxxxx')
+})
+
+test('what a backup has written to a target that ran full is removed', async (t) => {
+  const { data, intercept, backUp } = setUp(t)
+  intercept(`backup) ${restic} "$@" >/dev/null; echo 'write: no space left on device' >&2; exit 1;;`)
+  await t.throwsAsync(backUp(1000), { code: 'targetFull' })
+  const entries = readdirSync(join(dirname(data), 'repository/data'), { recursive: true, withFileTypes: true })
+  t.is(entries.filter((entry) => entry.isFile()).length, 0)
 })
