@@ -94,8 +94,13 @@ export class Api implements EngineClient {
   }
 
   /** Returns the answer's body as a stream. */
-  stream(method: 'GET' | 'POST' | 'HEAD', path: string, options: CallOptions = {}): Promise<Readable> {
-    return this.#send(method, path, options)
+  async stream(method: 'GET' | 'POST' | 'HEAD', path: string, options: CallOptions = {}): Promise<Readable> {
+    const response = await this.#send(method, path, options)
+    // Node's message is only "aborted". The stream's readers get this same object.
+    return response.once('error', (e: NodeJS.ErrnoException) => {
+      if (e.code === 'ECONNRESET')
+        e.message = `lost the connection to the daemon at ${this.host}: check whether it has stopped or restarted`
+    })
   }
 
   /** Takes over the connection. After the answer, both directions carry raw bytes. */

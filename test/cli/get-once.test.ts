@@ -51,6 +51,11 @@ test('refusals have their status and words, with filters as the engine reads the
   })
 })
 
+test('a stream that breaks off says that the connection was lost', async (t) => {
+  const stream = await api().stream('GET', '/cut')
+  await t.throwsAsync(stream.toArray(), { message: /^lost the connection to the daemon at unix:/ })
+})
+
 test('an answer that was cut short, or a path that would be another request, is no answer', async (t) => {
   await t.throwsAsync(() => api().get('/cut'), { message: /^error during connect: GET \/cut .*(cut short|ECONNRESET)/ })
   await t.throwsAsync(() => api().get('/a b\r\nX: y'), { message: /unescaped characters/ })
