@@ -2,7 +2,7 @@ import { type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
-import { backupLabels, HOME_LABEL } from './contract.js'
+import { BACKUP_LABEL, backupLabels, HOME_LABEL } from './contract.js'
 import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
@@ -93,7 +93,9 @@ function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<st
     .services(name)
     .flatMap(({ service, task }) => volumeUses(sampleTask({ id: service.id, spec: service.previousSpec }, task.slot)))
   const removed = previousUses.flatMap((use) => (use.name === name ? Object.keys(backupLabels(use.labels)) : []))
-  return Object.fromEntries(Object.entries(labels).filter(([key]) => !removed.includes(key)))
+  const remaining = Object.fromEntries(Object.entries(labels).filter(([key]) => !removed.includes(key)))
+  // The node's copy still has the schedule. The empty label overrides it, or it would count as unconfirmed.
+  return removed.includes(BACKUP_LABEL) ? { ...remaining, [BACKUP_LABEL]: '' } : remaining
 }
 
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */

@@ -17,6 +17,7 @@ import {
 import { newObjectId } from '../../../src/common/index.js'
 import { UNHEALTHY_ERROR } from '../../../src/common/unhealthy.js'
 import { commandWarnings } from '../../../src/manager/backups/command-service.js'
+import { unconfirmedBackupProblems } from '../../../src/manager/backups/confirmation.js'
 import { backupProblems } from '../../../src/manager/backups/problems.js'
 import { adoptVolume } from '../../../src/manager/volumes/commands.js'
 import { ensureHome, findVolume } from '../../../src/manager/volumes/homes.js'
@@ -193,7 +194,9 @@ test('a schedule ends when the service is updated to a mount without labels, but
   await c.deploy({})
   t.true(await isScheduled(), 'this service has never had the labels')
   await c.store.update((tx) => tx.update('service', { ...tx.get('service', 's')!, previousSpec: labelled }))
+  await c.report('w1', [{ name: 'db', id: volumeOf(c)!.copyId, labels: HOURLY }])
   t.false(await isScheduled())
+  t.deepEqual([...c.problems(), ...unconfirmedBackupProblems(c.store.view(), c.clock.now())], [])
 })
 
 test("a command's output that cannot be read leaves the volume as it was", async (t) => {
