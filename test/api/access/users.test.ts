@@ -1,6 +1,6 @@
 // The life of a user's credential, on a cluster of three managers.
 import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { createConnection, createServer } from 'node:net'
 import { connect } from 'node:tls'
 import test from 'ava'
 import { Cluster, User } from '#proto'
@@ -54,8 +54,22 @@ test.serial('a manager reports a port that is in use, and listens when it is fre
   t.deepEqual(Managers.map((m: { Error: string }) => m.Error).filter(Boolean), [`port ${port} is in use`])
   t.regex((await leader.root.call('GET', '/shoal/status')).text, /access_listener_failed/)
   other.close()
-  await until('it listens', async () => !(await leader.root.call('GET', '/shoal/access')).text.includes('failed'))
+  // These managers send no heartbeats, so in a slow run their state is "down" whether they listen or not.
+  await until('it listens', acceptsConnections)
+  await until('it says so', async () => !(await leader.root.call('GET', '/shoal/access')).text.includes('failed'))
 })
+
+async function acceptsConnections(): Promise<boolean> {
+  const socket = createConnection(port, '127.0.0.1')
+  try {
+    await once(socket, 'connect')
+    return true
+  } catch {
+    return false
+  } finally {
+    socket.destroy()
+  }
+}
 
 /** Reports for a manager that has no listener in this test, once the settings have a port. */
 async function reportListener({ manager }: LabManager): Promise<void> {

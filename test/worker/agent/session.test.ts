@@ -190,10 +190,11 @@ test('the agents of a large cluster wait longer for an overloaded manager, but n
       Object.assign(streams[attempt]!, { isConnecting: () => attempt === 2 })
       const startedMs = clock.monotonic()
       while (!streams[attempt]!.isClosed) await clock.advance(100)
-      waits[nodes].push(clock.monotonic() - startedMs)
+      // Rounded, since the attempt began at some time within the last step.
+      waits[nodes].push(Math.floor((clock.monotonic() - startedMs) / 500) * 500)
     }
   }
-  t.deepEqual(waits, { 5: [2500, 2500, 2500], 1000: [10_300, 2500, 10_300] })
+  t.deepEqual(waits, { 5: [2500, 2500, 2500], 1000: [10_000, 2500, 10_000] })
 })
 
 test('an agent that has restarted waits longer too, by the size that the cluster had before', async (t) => {
