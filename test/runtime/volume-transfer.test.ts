@@ -18,7 +18,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { Transform } from 'node:stream'
+import { Transform, Writable } from 'node:stream'
 import test, { type ExecutionContext } from 'ava'
 import { seededRng } from '../../src/common/index.js'
 import { LayerTool } from '../../src/runtime/index.js'
@@ -156,6 +156,17 @@ test('a transfer that broke in the middle of a file resumes there', async (t) =>
   await resumed.sendInventory()
   t.is(await resumed.finish(), missing + 2 * 65536)
   t.is(sh(to, LISTING), sh(from, LISTING))
+})
+
+test('a sender can be killed while its destination takes no more data', async (t) => {
+  const root = temporaryDirectory(t)
+  writeFileSync(join(root, 'large'), randomBytes(4 << 20))
+  const sender = new LayerTool(LAYER_TOOL).start('send', ['--root', root])
+  sender.stdout.pipe(new Writable({ write: () => {} }))
+  sender.stdin.write('p')
+  await until('the output is blocked', () => sender.stdout.isPaused() && sender.stdout.readableLength > 0)
+  await sender.kill()
+  await t.throwsAsync(sender.done)
 })
 
 test('random changes between passes and between attempts end in an equal tree', async (t) => {

@@ -215,7 +215,8 @@ export class LayerProcess {
   /** Kills the process, and resolves when it is gone. */
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL')
-    this.#child.stdout.resume()
+    // A destination that takes no more would pause the output again, and its end would never be read.
+    this.#child.stdout.unpipe().resume()
     await this.#done.catch(() => {})
   }
 }
