@@ -39,11 +39,14 @@ export async function startContainer(ctx: EngineContext, container: Container): 
   })
 }
 
-/** Starts the process. The caller holds the lock, and has checked the state. */
-const run = (ctx: EngineContext, container: Container): Promise<void> =>
-  container.rootfsLock.run(() => runLocked(ctx, container))
+/** Called when a start has failed, before that is recorded. Returns whether it has scheduled another attempt. */
+type Retry = (error: ShoalError) => boolean
 
-async function runLocked(ctx: EngineContext, container: Container): Promise<void> {
+/** Starts the process. The caller holds the lock, and has checked the state. */
+const run = (ctx: EngineContext, container: Container, retry?: Retry): Promise<void> =>
+  container.rootfsLock.run(() => runLocked(ctx, container, retry))
+
+async function runLocked(ctx: EngineContext, container: Container, retry?: Retry): Promise<void> {
   const { record } = container
   container.isStopRequested = false
   record.isStartAsked = false
@@ -60,11 +63,14 @@ async function runLocked(ctx: EngineContext, container: Container): Promise<void
       record.finishedAtMs = ctx.clock.now()
     }
     record.pid = 0
+    const isRetried = retry?.(error) ?? false
+    if (isRetried) record.status = 'restarting'
     await ctx.store.putState(record)
     for (const pending of container.pendingAttachments) pending.cancel()
     container.pendingAttachments.clear()
     // The caller gets the error. Waiters would only repeat it.
     container.ended.emit({ exitCode: record.exitCode, error: '' })
+    if (isRetried) return
     if (record.hostConfig.AutoRemove && !container.isHeld) void autoRemove(ctx, container)
     throw error
   }
@@ -229,11 +235,8 @@ const FINAL_ERRORS: ReadonlySet<string> = new Set(['portInUse', 'addressInUse'])
 async function startByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
   const lastMs = container.restartDelayMs
-  try {
-    await run(ctx, container)
-  } catch (caught) {
-    const { kind, code } = ShoalError.from(caught)
-    if (ctx.isStopping() || container.isRunning || FINAL_ERRORS.has(code)) throw caught
+  await run(ctx, container, ({ kind, code }) => {
+    if (ctx.isStopping() || FINAL_ERRORS.has(code)) return false
     const waits = kind === 'unavailable' || DEPENDENCY_ERRORS.has(code)
     const decision: RestartDecision = waits
       ? { restart: true, delayMs: Math.min(Math.max(lastMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS) }
@@ -245,14 +248,13 @@ async function startByPolicy(ctx: EngineContext, container: Container): Promise<
           ranMs: 0,
           lastDelayMs: lastMs,
         })
-    if (!decision.restart) throw caught
+    if (!decision.restart) return false
     const fields = { containerId: container.id, error: record.error }
     if (waits) ctx.logger.info('container is waiting for a dependency', fields)
     else ctx.logger.warn('failed to start container, retrying', fields)
-    record.status = 'restarting'
-    await ctx.store.putState(record)
     scheduleRestart(ctx, container, decision.delayMs, { waits })
-  }
+    return true
+  })
 }
 
 /** Stops the container if it runs, and starts it. If the daemon dies in between, the next one starts it. */
