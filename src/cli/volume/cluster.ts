@@ -17,7 +17,11 @@ export interface ClusterVolumeJson {
   readonly Generation: number
   readonly Services: readonly string[]
   readonly LastBackup: string | null
-  readonly Copies: readonly (NodeName & { readonly State: 'active' | 'staged' | 'retired'; readonly Size: number })[]
+  readonly Copies: readonly (NodeName & {
+    readonly State: 'active' | 'staged' | 'retired'
+    readonly Generation: number
+    readonly Size: number
+  })[]
   readonly Move: {
     readonly ID: string
     readonly Phase: 'copying' | 'switching'

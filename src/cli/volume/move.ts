@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
@@ -10,6 +9,8 @@ import { type ClusterVolumeJson, type NodeName, sizeOf, volumePath } from './clu
 const POLL_MS = 200
 /** The least time between two lines of progress, in ms. */
 const PROGRESS_MS = 1_000
+/** How long the new home may take to make its verified copy the volume, in ms. */
+const ACTIVATION_TIMEOUT_MS = 60_000
 
 export interface MoveFlags {
   readonly cancel?: boolean
@@ -19,7 +20,7 @@ export interface MoveFlags {
   readonly quiet?: boolean
 }
 
-interface MoveJson {
+export interface MoveJson {
   readonly ID: string
   readonly Volumes: readonly string[]
   readonly Source: NodeName
@@ -46,7 +47,7 @@ export async function moveVolume(
   if (flags.dryRun) return showDryRun(api, cli, move)
   const print = (line: string): void => (flags.quiet ? undefined : cli.out(`${printable(line)}\n`))
   print(`moving ${describe(move)}`)
-  if (!flags.detach) await follow(pollerFor(api, cli), move, print)
+  if (!flags.detach) await waitForMove(pollerFor(api, cli), move, print)
 }
 
 /** Moves the volumes whose home is the node, one move at a time, to nodes that the managers choose. */
@@ -57,7 +58,7 @@ export async function moveVolumesOff(api: Api, cli: Cli, nodeId: string): Promis
     const move = await api.post<MoveJson>(`${volumePath(volume.Name)}/move`)
     const print = (line: string): void => cli.out(`${printable(line)}\n`)
     print(`moving ${describe(move)}`)
-    await follow(pollerFor(api, cli), move, print)
+    await waitForMove(pollerFor(api, cli), move, print)
   }
 }
 
@@ -87,25 +88,39 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   if (bytes > free) throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
 }
 
-/** Prints the move's progress until it has ended. The move does not depend on this command. */
-async function follow(poller: Poller, move: MoveJson, print: (line: string) => void): Promise<void> {
+const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson): boolean =>
+  Copies.some((c) => c.NodeID === Home?.NodeID && c.State === 'active' && c.Generation === Generation)
+
+/** Prints the move's progress until the target has the volumes. The move does not depend on this command. */
+export async function waitForMove(poller: Poller, move: MoveJson, print: (line: string) => void): Promise<void> {
   const [name] = move.Volumes as [string]
   let shown = { line: '', step: '', atMs: 0 }
-  for (; ; await sleep(POLL_MS)) {
+  let switchedMs: number | undefined
+  for (; ; await poller.clock.sleep(POLL_MS)) {
     const volumes = await Promise.all(move.Volumes.map((n) => poller.get<ClusterVolumeJson>(volumePath(n)))).catch(
       (caught: Error) => {
         throw new Exit(1, `${caught.message}\nthe move may go on: see \`shoal volume ls --cluster\``)
       },
     )
-    const answeredMs = performance.now()
+    const answeredMs = poller.clock.monotonic()
     const { Move, LastMove } = volumes[0]!
     if (Move?.ID !== move.ID) {
       if (LastMove?.ID !== move.ID)
         throw new Exit(1, `another move of ${name} has followed this one: see \`shoal volume ls --cluster\``)
       if (LastMove.Error !== '')
         throw new Exit(1, printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${move.Source.Hostname}`))
-      return print(
-        `moved and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+      const inactive = volumes.find((v) => !isActiveAtHome(v))
+      if (inactive === undefined)
+        return print(
+          `moved and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+        )
+      switchedMs ??= answeredMs
+      if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) continue
+      throw new Exit(
+        1,
+        printable(
+          `${inactive.Name} was copied to ${move.Target.Hostname}, its new home, but that node has not put it to use: see \`shoal volume ls --cluster\` and the node's log`,
+        ),
       )
     }
     const sum = (key: 'ReceivedBytes' | 'TotalBytes'): number =>
