@@ -180,7 +180,7 @@ try {
   const added = OWN_DIRS.reduce((sum, own) => sum + bytesIn(join(lib, own)), 0)
   print('added to the package', `${(added / 1e6).toFixed(2)} MB, not compressed (target: at most 1.5 MB)`)
   measureStart(lib, join(dir, 'without'))
-  const bundled = await bundleCli()
+  const bundled = await bundleCli(join(dir, 'cli'))
   const kilobytes = (files) => (files.reduce((sum, file) => sum + statSync(file).size, 0) / 1e3).toFixed(0)
   const sources = bundled.filter((file) => existsSync(file))
   const own = sources.filter((file) => file.includes('/dashboard/'))

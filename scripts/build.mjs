@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bundleCli } from './bundle.mjs'
+import { bundleCli, keepCliCode } from './bundle.mjs'
 import { bundleDashboard } from './bundle-dashboard.mjs'
 import { buildVersion } from './version.mjs'
 
@@ -32,7 +32,8 @@ try {
   if (only === 'cli') await run(process.execPath, ['node_modules/typescript/bin/tsc', '-b', 'src/cli'])
   if (!only || only === 'ts' || only === 'cli') {
     writeFileSync('build/src/version.json', JSON.stringify(buildVersion()))
-    await bundleCli()
+    await bundleCli('.')
+    await keepCliCode([process.execPath], '.')
   }
   writeFileSync('build/.built', new Date().toISOString())
 } catch (e) {

@@ -1,12 +1,10 @@
 // Bundles the shoal command into one file and writes its V8 code cache (build/cli).
 import { spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { mockEngine } from './mock-engine.mjs'
-
-const BUNDLE = 'build/cli/shoal.cjs'
 
 /** Node modules that take milliseconds to load, and are therefore loaded lazily. */
 const LATE = /^(?:node:)?(child_process|crypto|dgram|fs\/promises|http|net|os|readline|tls|zlib)$/
@@ -33,17 +31,17 @@ const lean = {
   },
 }
 
-/** Returns the files that it is made of. */
-export async function bundleCli() {
+/** Writes the bundle below `tree`, without a code cache. Returns the files that it is made of. */
+export async function bundleCli(tree) {
+  const bundle = `${tree}/build/cli/shoal.cjs`
   const entry = 'build/src/cli/main.js'
-  if (!existsSync(entry)) return []
   const esbuild = await import('esbuild')
   // Remove the old code cache first: it must never be used with a different bundle.
-  rmSync('build/cli', { recursive: true, force: true })
+  rmSync(`${tree}/build/cli`, { recursive: true, force: true })
   const { metafile } = await esbuild.build({
     entryPoints: [entry],
     metafile: true,
-    outfile: BUNDLE,
+    outfile: bundle,
     bundle: true,
     format: 'cjs',
     platform: 'node',
@@ -61,8 +59,7 @@ export async function bundleCli() {
   })
   // One non-ASCII character would double the source's size in memory, and its load time.
   const escaped = (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`
-  writeFileSync(BUNDLE, readFileSync(BUNDLE, 'utf8').replaceAll(/[^\0-\x7f]/g, escaped))
-  await keepCliCode([process.execPath], '.')
+  writeFileSync(bundle, readFileSync(bundle, 'utf8').replaceAll(/[^\0-\x7f]/g, escaped))
   return Object.keys(metafile.inputs)
 }
 

@@ -90,8 +90,7 @@ export async function stageProgram({ arch, lib, node }) {
   // The default settings of a lab's hosts.
   copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
   copy('packaging/upgrade.sh', join(lib, 'packaging/upgrade.sh'))
-  const files = await bundleCli()
-  copy('build/cli/shoal.cjs', join(lib, 'build/cli/shoal.cjs'))
+  const files = await bundleCli(lib)
   for (const module of ['daemon/start.js', 'lab/index.js', 'dashboard/server/index.js', 'simulator/main.js'])
     files.push(...(await bundle(`build/src/${module}`, lib)))
   files.push(...(await bundleDashboard()))
