@@ -62,6 +62,9 @@ export async function loseHost(l: Lab, folder: ComposeFolder, image: string, vic
     (await nodes(host)).some((n) => n.Description.Hostname === victim.name && n.Status.State === 'ready')
   await until(`${victim.name} is back`, 90, isBack)
   await folder.shoal('stack', 'rm', 'shop')
-  const left = await ok(host, 'ps', '-aq', '--filter', 'label=com.docker.stack.namespace=shop')
-  if (left !== '') throw new Error(`containers are left: ${left}`)
+  const list = (flags: string): Promise<string> =>
+    ok(host, 'ps', flags, '--filter', 'label=com.docker.stack.namespace=shop')
+  const left = await list('-q')
+  if (left !== '') throw new Error(`containers still run: ${left}`)
+  await until('its containers are removed', 60, async () => (await list('-aq')) === '')
 }

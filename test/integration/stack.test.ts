@@ -83,7 +83,8 @@ test.serial(
       write('ordered.yaml', ordered(image, 'exit 0'))
       await shoal('stack', 'deploy', '-c', 'ordered.yaml', 'o')
       await shoal('stack', 'rm', 's', 'o')
-      t.is(await ok(m1, 'ps', '-aq'), '')
+      t.is(await ok(m1, 'ps', '-q'), '')
+      await until('their containers are removed', 60, async () => (await ok(m1, 'ps', '-aq')) === '')
       t.is(await ok(m1, 'secret', 'ls', '-q'), '')
 
       await loseHost(l, folder, image, w1)
