@@ -100,14 +100,15 @@ test.serial(
 )
 
 test.serial('a container that was to be restarted when the daemon was killed is started by the next one', async (t) => {
-  const script = 'trap "echo ending; sleep 1; exit 0" TERM; while :; do sleep 0.1; done'
+  const script = 'trap "echo ending; until [ -e /go ]; do sleep 0.1; done; exit 0" TERM; while :; do sleep 0.1; done'
   await ok(h, 'run', '-d', '--rm', '--name', 'again', image, 'sh', '-c', script)
   const before = await ok(h, 'inspect', '-f', '{{.State.Pid}}', 'again')
   await handlesSignal(h, 'again', 'SIGTERM')
-  const restarting = docker(h, ['restart', 'again'])
+  const restarting = docker(h, ['restart', '-t', '120', 'again'])
   await until('it receives its stop signal', 60, async () => (await ok(h, 'logs', 'again')) === 'ending')
   await l.killDaemon(h)
   t.not((await restarting).status, 0)
+  writeFileSync(`/proc/${before}/root/go`, '')
   await until('it has ended', 60, async () => !existsSync(`/proc/${before}`))
   await l.startDaemon(h)
   await until('it runs again', 60, async () => (await stateOf('again')).startsWith('running'))
