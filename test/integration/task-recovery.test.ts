@@ -25,7 +25,7 @@ const create = (name: string, ...args: string[]): Promise<string> =>
 
 test.serial('a prune keeps the container of a waiting task, and one that is removed is created again', async (t) => {
   t.timeout(200_000)
-  await create('nightly', '--restart-delay', '8s', '--mount', 'dst=/scratch', image, 'true')
+  await create('nightly', '--restart-delay', '25s', '--mount', 'dst=/scratch', image, 'true')
   const waiting = (): Promise<string> => ok(w1, 'ps', '-aq', '--no-trunc', '--filter', 'status=created')
   const task = await until('a task waits for its start', 60, async () =>
     (await tasks(m1, 'nightly')).find((x) => x.DesiredState === 'ready' && x.Status.State === 'ready'),
@@ -45,10 +45,10 @@ test.serial('a volume keeps its home through a repair, and its data through a le
   const mount = 'src=data,dst=/data,volume-label=shoal.home=one'
   await create('db', '--stop-signal', 'KILL', '--mount', mount, image, 'sh', '-c', 'echo ran >>/data/log; sleep 999')
   const dir = join(w1.dataRoot, 'volumes/data')
-  const logs = (text: string): Promise<boolean> =>
-    until('the task has written', 60, async () => readFileSync(join(dir, '_data/log'), 'utf8') === text)
+  const logs = (expected: RegExp): Promise<boolean> =>
+    until('the task has written', 60, async () => expected.test(readFileSync(join(dir, '_data/log'), 'utf8')))
   await running(m1, 'db', 1, 60)
-  await logs('ran\n')
+  await logs(/^ran\n$/)
 
   process.kill(l.daemonPid(w1), 'SIGTERM')
   await until('the daemon exits', 60, async () => !l.isUp(w1))
@@ -59,7 +59,8 @@ test.serial('a volume keeps its home through a repair, and its data through a le
   t.is(repaired.status, 0, repaired.stdout + repaired.stderr)
   await l.startDaemon(w1)
   await ok(m1, 'service', 'update', '-d', '--force', 'db')
-  await logs('ran\nran\n')
+  // The restart policy may have started a task before the update did.
+  await logs(/^(ran\n){2,3}$/)
   t.is(await ok(w1, 'volume', 'inspect', '-f', '{{index .Labels "shoal.home"}}', 'data'), 'one')
 
   const left = await shoal(w1, 'swarm', 'leave')
