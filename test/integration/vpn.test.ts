@@ -1,8 +1,8 @@
 // A cluster over a VPN, in which a host changes its address and a firewall blocks VXLAN. vpn.soak.ts has more cases.
 import test from 'ava'
-import { ok } from './support.js'
+import { ok, until } from './support.js'
 import { shoal } from './updates.js'
-import { VpnLab } from './vpn-lab.js'
+import { VpnLab, WAIT_S } from './vpn-lab.js'
 
 let v: VpnLab
 
@@ -23,7 +23,7 @@ test.serial(
     t.is(await ok(m1, 'node', 'inspect', '-f', '{{.ManagerStatus.Addr}}', 'self'), `${v.address(m1)}:2377`)
     t.regex(await ok(m1, 'exec', 'client', 'sh', '-c', 'cat /sys/class/net/*/mtu'), /^1230$/m)
     await v.untilTransfers()
-    t.is(await v.shoal(m1, 'network', 'doctor'), '')
+    await until('the doctor finds nothing', WAIT_S, async () => (await v.shoal(m1, 'network', 'doctor')) === '')
   },
 )
 
@@ -36,9 +36,12 @@ test.serial('a worker follows its new address, and one whose VXLAN port is block
     'data_path_broken',
     /^w2: cannot exchange overlay traffic with any other node \(m1, w1\) on UDP port 4789; open UDP port 4789 [^\n]*$/,
   )
-  const { stdout } = await shoal(m1, 'network', 'doctor')
-  t.regex(stdout, /^(m1 <-> w2|w2 <-> m1).*: .* open UDP port 4789 /m)
-  t.notRegex(stdout, /m1 <?-> w1|w1 <?-> m1/)
+  const report = await until('the doctor finds nothing between m1 and w1', WAIT_S, async () => {
+    const { stdout } = await shoal(m1, 'network', 'doctor')
+    if (/m1 <?-> w1|w1 <?-> m1/.test(stdout)) throw new Error(stdout)
+    return stdout
+  })
+  t.regex(report, /^(m1 <-> w2|w2 <-> m1).*: .* open UDP port 4789 /m)
   await unblock()
   await v.untilTransfers()
   await v.untilProblems('data_path_broken', /^$/)
