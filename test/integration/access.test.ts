@@ -72,6 +72,7 @@ test.serial('each client imports the context file, and deploys, reads and enters
     const ci = (...args: string[]): Promise<string> => output(program, '--context', `ci${i}`, ...args)
     await ci('stack', 'deploy', '-c', 'stack.yaml', 'shop')
     await running(m1, 'shop_web', 1, 60)
+    await until('the task has logged', 60, async () => /started/.test(await ok(m1, 'service', 'logs', 'shop_web')))
     const [services, tasks, logs, exec, other] = await Promise.all([
       ci('service', 'ls', '--format', '{{.Name}}'),
       ci('stack', 'ps', 'shop'),

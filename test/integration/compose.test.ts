@@ -89,6 +89,7 @@ test.serial(
         must('exec', '-T', service, 'wget', '-q', '-O', '-', url)
 
       await must('up', '-d')
+      await until('the job has ended', 60, async () => !(await inspect('job')).State.Running)
       t.deepEqual((await must('ps', '--services', '--filter', 'status=running')).trim().split('\n').sort(), [
         'api',
         'cache',
@@ -101,7 +102,7 @@ test.serial(
       t.is(cache.Config.Labels.role, 'it\'s "quoted" = odd')
       const aliases = cache.NetworkSettings.Networks.shop_back!.Aliases ?? []
       for (const name of ['cache', 'store', 'memory']) t.true(aliases.includes(name), `${name} in ${aliases}`)
-      t.is((await fetchFrom('web', 'http://api:8000/')).trim(), 'first')
+      t.is((await until('api answers', 60, () => fetchFrom('web', 'http://api:8000/'))).trim(), 'first')
       t.regex((await compose('exec', '-T', 'api', 'ping', '-c', '1', '-W', '3', 'store')).stdout, /1 packets received/)
       // A name of another network is asked of name servers that a lab has not: what is known answers at once.
       t.not((await compose('exec', '-T', 'web', 'timeout', '1', 'wget', '-q', '-O', '-', 'http://db:5432/')).status, 0)

@@ -112,7 +112,7 @@ test.serial(
     const [shop] = await running(m1, 'shop', 2, WAIT_S)
     const addresses = await ok(m1, 'inspect', '-f', '{{range .NetworksAttachments}}{{.Addresses}}{{end}}', shop!.ID)
     const address = /([\d.]+)\/19/.exec(addresses)![1]!
-    t.is((await docker(m1, ['exec', apiId, 'ping', '-c1', '-W30', address])).status, 0)
+    await until('the other task answers a ping', WAIT_S, () => ok(m1, 'exec', apiId, 'ping', '-c1', '-W5', address))
     t.not((await docker(m1, ['exec', apiId, 'nc', '-w1', address, '3000', '-e', 'true'])).status, 0)
     t.regex(await ok(m1, 'exec', shop!.Status.ContainerStatus!.ContainerID, 'ip', 'route'), /^default /m)
     t.regex(
