@@ -40,16 +40,24 @@ export async function load(l: Lab, m1: LabHost, image: string): Promise<() => Pr
   }[]
   const front = await ok(m1, 'network', 'inspect', '-f', '{{.Id}}', 'front')
   const vip = vips.find((v) => v.NetworkID === front)!.Addr.split('/')[0]!
-  const inside = ok(
-    ...([m1, 'run', '--rm', '--network', 'front', '-v', '/:/host:ro', image] as const),
+  const client = [
+    'run',
+    '--rm',
+    '--network',
+    'front',
+    '-v',
+    '/:/host:ro',
+    image,
     ...program('ask', `http://${vip}/`, over),
-  )
+  ]
+  const inside = docker(m1, client, { timeoutMs: 400_000 })
   const outside = l.inNetns(m1.netns, [process.execPath, PROGRAM, 'ask', `http://${m1.address}:8080/`, over])
   for (const run of [inside, outside]) run.catch(() => {}) // told at the end
   return async () => {
     writeFileSync(over, '')
     const [a, b] = await Promise.all([inside, outside])
-    return { 'virtual address': JSON.parse(a) as LoadResult, mesh: JSON.parse(b) as LoadResult }
+    if (a.status !== 0) throw new Error(`the client container: ${a.status}: ${a.stderr}`)
+    return { 'virtual address': JSON.parse(a.stdout) as LoadResult, mesh: JSON.parse(b) as LoadResult }
   }
 }
 
