@@ -7,6 +7,8 @@ import { SIGKILL } from '../lifecycle/signals.js'
 const ROUNDS_MAX = 10
 /** How long parents get to reap their children, in ms. */
 const REAP_DELAY_MS = 20
+/** How many further rounds may only wait for that. Under load it takes seconds, and some parents never do it. */
+const WAITS_MAX = 250
 
 /**
  * Kills an exec with the processes that it has started. Children go first, so that their parents reap them. Orphans would
@@ -15,10 +17,14 @@ const REAP_DELAY_MS = 20
 export async function killProcessTree(exec: Pick<ExecHandle, 'pid' | 'signal'>, clock: Clock): Promise<void> {
   const { pid } = exec
   if (pid > 1) {
-    for (let round = 0; round < ROUNDS_MAX; round++) {
+    let killed: readonly number[] = []
+    for (let rounds = 0, waits = 0; rounds < ROUNDS_MAX && waits < WAITS_MAX; ) {
       const leaves = (await leavesOf(pid)).filter((leaf) => leaf !== pid)
       if (leaves.length === 0) break
+      if (leaves.every((leaf) => killed.includes(leaf))) waits++
+      else rounds++
       for (const leaf of leaves) kill(leaf)
+      killed = leaves
       await clock.sleep(REAP_DELAY_MS)
     }
     // An exec is the leader of its own process group.
