@@ -112,6 +112,7 @@ run('a restart policy repeats a start that fails, until the mount is there or th
     return state.status === status && state.error.includes(source) && restartCount >= 2
   }
   await until('one is given up', () => hasFailed(twice, 'exited'))
+  await until('the other is retried', () => hasFailed(always, 'restarting'))
   // It is never shown as exited, not even while a failed attempt is written to disk.
   const shown = new Set<string>()
   for (const { restartCount } = await lab.call('get', always); ; ) {

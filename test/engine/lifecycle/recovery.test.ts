@@ -141,6 +141,8 @@ run('a container with a restart policy waits for the address of its published po
   address('del')
   await lab.stopDaemon()
   await lab.startDaemon()
+  // The daemon waits only some seconds for its containers' first attempts.
+  await until('the first attempt has ended', async () => (await lab.call('get', id)).state.status !== 'exited')
   t.like((await lab.call('get', id)).state, { status: 'restarting' })
   address('add')
   await until('it runs', async () => (await lab.call('get', id)).state.status === 'running')
