@@ -148,7 +148,8 @@ test('a transfer that broke in the middle of a file resumes there', async (t) =>
   broken.pass().catch(() => {})
   await until('a part has arrived', () => (lstatSync(join(to, 'd/b'), { throwIfNoEntry: false })?.size ?? 0) >= 1 << 20)
   await broken.kill()
-  const missing = (8 << 20) - lstatSync(join(to, 'd/b')).size
+  // SIGKILL can end a write in the middle of a block, which is then sent again as a whole.
+  const missing = (8 << 20) - Math.floor(lstatSync(join(to, 'd/b')).size / 65536) * 65536
   // What a power failure on the target may do, and a write on the source.
   overwrite(join(to, 'a'), 0, Buffer.alloc(100))
   overwrite(join(from, 'a'), 1 << 20, Buffer.from('changed'))
