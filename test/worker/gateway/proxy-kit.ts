@@ -144,6 +144,8 @@ export class ProxyKit {
 
   /** Starts a task's server, and returns its port. */
   async listen(server: Server): Promise<number> {
+    // After a stall of this process, the idle timeout would close a connection before its next request is read.
+    if (server instanceof http.Server) server.keepAliveTimeout = 0
     const sockets: Socket[] = []
     server.on('connection', (socket) => sockets.push(socket))
     await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -224,6 +226,7 @@ export class ProxyKit {
     this.#child = null
     if (child?.exitCode !== null) return
     process.kill(-child.pid!, 'SIGKILL')
-    await once(child, 'exit')
+    // The workers share the master's output. Until they have exited, their ports still take connections.
+    await once(child, 'close')
   }
 }

@@ -351,7 +351,9 @@ proxyTest('without a task that answers, the status is 503 with Retry-After and a
   t.like(plain, { status: 503, headers })
   t.regex(plain.body, /<h1>Service Unavailable<\/h1>/)
   for (const name of ['own.test', 'refused.test']) t.like(await kit.get(name), { status: 503, headers, body: text })
-  t.is((await kit.proxy.stats()).find((s) => s.domain === 'own.test')?.responses['5xx'], 1)
+  // HAProxy counts a response after it has sent it.
+  const counted = async () => (await kit.proxy.stats()).find((s) => s.domain === 'own.test')?.responses['5xx']
+  t.is(await until('the response is counted', counted), 1)
   await apply('second', largest)
   t.true((await kit.getH2('own.test')).body === largest)
   await apply('removed', '')
