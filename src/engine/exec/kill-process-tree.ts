@@ -7,8 +7,8 @@ import { SIGKILL } from '../lifecycle/signals.js'
 const ROUNDS_MAX = 10
 /** How long parents get to reap their children, in ms. */
 const REAP_DELAY_MS = 20
-/** How many further rounds may only wait for that. Under load it takes seconds, and some parents never do it. */
-const WAITS_MAX = 250
+/** How many further rounds may only wait for that. Under load it takes longer, and some parents never do it. */
+const WAITS_MAX = 50
 
 /**
  * Kills an exec with the processes that it has started. Children go first, so that their parents reap them. Orphans would
