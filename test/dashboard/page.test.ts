@@ -19,7 +19,7 @@ const VIEWS = {
   'tasks/task-shop_mailer.1': '.line',
   'tasks/task-shop_web.1/terminal': '.xterm-rows :text("#")',
   nodes: 'table[aria-label="Nodes"]',
-  'nodes/w1': '.plot canvas',
+  'nodes/w1': 'main:has(h1 :text-is("w1")) .plot canvas',
   domains: '[aria-label="Domains"]',
   volumes: '[aria-label="Volumes"]',
   backups: '[aria-label="Stored backups"]',

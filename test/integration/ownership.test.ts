@@ -96,6 +96,7 @@ test.serial(
     await ok(h, 'network', 'create', 'mine')
     await ok(h, 'run', '-d', '--name', 'web', '-p', '8081:80', '--network', 'mine', '--ipc', 'shareable', image)
     await ok(h, 'run', '-d', '--name', 'plain', '-p', '8082:80', image)
+    for (const port of [8081, 8082]) await firstPage(port)
     const pids = await Promise.all(['web', 'plain'].map((n) => pidOf(h, n)))
     await l.killDaemon(h)
 
