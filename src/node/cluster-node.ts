@@ -33,6 +33,7 @@ import { ManagerSupervisor } from './manager-supervisor.js'
 import { Membership } from './membership.js'
 import { RoleManager } from './role-manager.js'
 import { type HostModules, managerAddresses, managerCount, NodeRunner } from './runner.js'
+import { StateCleanup } from './state-cleanup.js'
 import { IS_WORKER, LOCKED, NOT_IN_SWARM, WRONG_UNLOCK_KEY } from './swarm-messages.js'
 
 /** Where the node keeps its state, and how fast its Raft clock ticks. */
@@ -63,8 +64,8 @@ export interface ClusterNodeModules extends HostModules {
  *                                  │ restart, key missing: locked ──unlock──> active
  *
  * `node/join.ts` has `init`, `join` and `leave`, `node/role-manager.ts` promotion and demotion, `node/certificate-renewer.ts` renewals,
- * `node/runner.ts` starts and stops agent and manager, `node/disaster-recovery.ts` restores a swarm, and `node/address/`
- * follows a change of the host's address.
+ * `node/runner.ts` starts and stops agent and manager, `node/state-cleanup.ts` removes a previous swarm's state,
+ * `node/disaster-recovery.ts` restores a swarm, and `node/address/` follows a change of the host's address.
  *
  * The table shows what each step leaves on the disk (<data-root>/swarm), and what the next start does if the daemon died
  * then. `node.json` says that the node is in a swarm, and the certificate says in which role:
@@ -93,6 +94,7 @@ export class ClusterNode implements ClusterBackend {
   readonly #node: Membership
   readonly #supervisor: ManagerSupervisor
   readonly #certificate: CertificateRenewer
+  readonly #cleanup: StateCleanup
   readonly #runner: NodeRunner
   readonly #swarmJoin: SwarmJoin
   readonly #recovery: DisasterRecovery
@@ -116,7 +118,8 @@ export class ClusterNode implements ClusterBackend {
         onWithoutLog: () => role.rejoinRaft(),
       },
     )
-    const shared = { ...deps, node, supervisor }
+    this.#cleanup = new StateCleanup({ ...deps, node })
+    const shared = { ...deps, node, supervisor, cleanup: this.#cleanup }
     const certificate = new CertificateRenewer({
       ...shared,
       onRenewed: (identity, before) => role.onRenewed(identity, before),
@@ -157,7 +160,7 @@ export class ClusterNode implements ClusterBackend {
       this.deps.logger.warn(
         'swarm init, join or leave was interrupted: removing leftover state; this node is not part of a swarm',
       )
-      await this.#runner.removeState()
+      await this.#node.exclusive(() => this.#cleanup.run()).catch(() => {}) // logged and retried
     }
     this.#addresses.start()
     this.#dataPath.start()
@@ -167,6 +170,7 @@ export class ClusterNode implements ClusterBackend {
     this.#node.isStopping = true
     this.#addresses.stop()
     this.#dataPath.stop()
+    this.#cleanup.stop()
     this.#supervisor.abortStart()
     await this.#node
       .exclusive(() => this.#runner.stop())

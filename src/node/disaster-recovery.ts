@@ -11,6 +11,7 @@ import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
 import { type NodeState, NodeStateStore } from './node-state-store.js'
 import { managerCount, type NodeRunner } from './runner.js'
+import type { StateCleanup } from './state-cleanup.js'
 import { LOCKED, NO_SWARM, NOT_IN_SWARM } from './swarm-messages.js'
 
 /** What these operations need of the node. */
@@ -22,6 +23,7 @@ export interface DisasterRecoveryModules {
   readonly node: Membership
   readonly supervisor: ManagerSupervisor
   readonly runner: NodeRunner
+  readonly cleanup: StateCleanup
   readonly swarmJoin: SwarmJoin
 }
 
@@ -56,6 +58,7 @@ export class DisasterRecovery {
     return node.exclusive(async () => {
       this.#checkCanRestore(request.force)
       const addresses = swarmJoin.addresses(request)
+      await this.deps.cleanup.finish()
       await requireLogSpace(this.dir)
       const staged = this.#staged
       await staged.wipe()

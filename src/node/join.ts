@@ -11,6 +11,7 @@ import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
 import type { NodeState } from './node-state-store.js'
 import { joinTimeout, type NodeRunner } from './runner.js'
+import type { StateCleanup } from './state-cleanup.js'
 import { IN_SWARM, LEAVE_LOCKED, leaveWarning, NO_SWARM } from './swarm-messages.js'
 
 /** Where the node keeps its state. */
@@ -30,6 +31,7 @@ export interface SwarmJoinModules {
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
   readonly runner: NodeRunner
+  readonly cleanup: StateCleanup
 }
 
 /** Implements swarm init, join and leave. Callers hold the membership mutex. */
@@ -42,6 +44,7 @@ export class SwarmJoin {
   async init(request: SwarmInitRequest): Promise<string> {
     const { node, ca } = this.deps
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
+    await this.deps.cleanup.finish()
     const addresses = this.addresses(request)
     if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
       throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
@@ -75,6 +78,7 @@ export class SwarmJoin {
     const { node, certificate } = this.deps
     if (node.status !== 'inactive' && certificate.isOutsideValidity) return this.#rejoin(request)
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
+    await this.deps.cleanup.finish()
     const addresses = this.addresses(request)
     const key = await this.deps.node.store.joiningKey()
     const { identity, remote } = await this.#requestCertificate(request, { key })

@@ -16,6 +16,7 @@ import type { CertificateRenewer } from './certificate-renewer.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
 import type { RoleManager } from './role-manager.js'
+import type { StateCleanup } from './state-cleanup.js'
 import { JOIN_TIMEOUT } from './swarm-messages.js'
 
 const JOIN_TIMEOUT_MS = 20_000
@@ -50,6 +51,7 @@ export interface NodeRunnerModules extends HostModules {
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
   readonly role: RoleManager
+  readonly cleanup: StateCleanup
 }
 
 /** Starts and stops the agent and, if the certificate has that role, the manager. Callers hold the membership mutex. */
@@ -168,15 +170,18 @@ export class NodeRunner {
 
   /** Leaves the swarm, even after a partial join. `graceful`: the node's tasks are stopped first. */
   async leave(graceful: boolean): Promise<void> {
-    const { node, supervisor, role } = this.deps
-    await this.#stopAgent((agent) => (graceful ? agent.leave() : agent.stop()))
+    const { node, supervisor, role, cleanup, logger } = this.deps
+    await this.#stopAgent((agent) => (graceful ? agent.leave() : agent.stop())).catch((caught: unknown) =>
+      logger.warn('failed to stop the agent before leaving the swarm', { error: String(caught) }),
+    )
     await supervisor.stop()
-    await this.removeState()
+    await node.store.leave()
     node.state = null
     node.identity = null
     node.status = 'inactive'
     node.error = ''
     role.reset()
+    await cleanup.run()
   }
 
   async #stopAgent(end: (agent: Agent) => Promise<void>): Promise<void> {
@@ -185,15 +190,6 @@ export class NodeRunner {
     const { agent } = node
     node.agent = null
     if (agent) await end(agent)
-  }
-
-  /** Removes the node's state, including what an interrupted operation has left. */
-  async removeState(): Promise<void> {
-    const { node, disconnect, networks } = this.deps
-    await node.store.leave()
-    await disconnect()
-    await networks.clusterLeft()
-    await node.store.wipe()
   }
 }
 

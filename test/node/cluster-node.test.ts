@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
@@ -11,6 +11,7 @@ import type { Manager, ManagerOptions, NodeIdentity } from '../../src/manager/in
 import { ClusterNode, type ClusterNodeModules } from '../../src/node/cluster-node.js'
 import { NodeStateStore } from '../../src/node/node-state-store.js'
 import type { AgentModules } from '../../src/worker/index.js'
+import { FakeClock } from '../manager/support/fake-clock.js'
 import { until } from '../support/until.js'
 
 const REQUEST: SwarmInitRequest = {
@@ -107,6 +108,57 @@ test('a daemon that stops does not wait for a manager that waits for others', as
   await node.stop()
   t.is(manager.stops, 1)
   await t.throwsAsync(init, { message: 'this manager stops' })
+})
+
+/** A node whose first `init` has failed on a full disk, on which leaving the swarm's networks fails too. */
+async function fullNode(t: ExecutionContext) {
+  const top = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
+  t.teardown(() => rmSync(top, { recursive: true, force: true }))
+  const dir = join(top, 'swarm')
+  const disk = { isFull: true }
+  const write = async (): Promise<void> => {
+    if (disk.isFull) throw new Error('ENOSPC: no space left on device, write')
+  }
+  const clock = new FakeClock()
+  const identity = { ...(await issued(await createRoot(clock.now()), clock.now())), role: 'manager' }
+  const start = async (): Promise<void> => {
+    mkdirSync(join(dir, 'raft'), { recursive: true })
+    await write()
+    throw new Error('the manager has started')
+  }
+  const create = (): ClusterNode =>
+    new ClusterNode({ dir, scratchDir: top, defaultAdvertiseAddr: '', tickMs: 100 }, {
+      clock,
+      rng: seededRng(1),
+      logger: nullLogger,
+      ca: { createRoot: async () => ({}), issueFirst: async () => identity },
+      disconnect: async () => {},
+      networks: { hostRoutes: async () => [], clusterLeft: write },
+      createManager: () => ({ onRemoved() {}, onFailed() {}, start, stop: async () => {} }),
+    } as unknown as ClusterNodeModules)
+  const node = create()
+  await t.throwsAsync(node.init(REQUEST), { message: /^ENOSPC/ })
+  t.like(node.state(), { localNodeState: 'inactive', nodeId: '' })
+  return { node, create, dir, disk, clock }
+}
+
+test('a node that could not remove the state of a failed init is in no swarm, and removes it before the next', async (t) => {
+  const { node, disk } = await fullNode(t)
+  await t.throwsAsync(node.init(REQUEST), { message: /state of its previous one is not removed yet.*ENOSPC/ })
+  disk.isFull = false
+  await t.throwsAsync(node.init(REQUEST), { message: 'the manager has started' })
+})
+
+test('a daemon starts although it cannot remove leftover state, and removes it once there is space', async (t) => {
+  const { node, create, dir, disk, clock } = await fullNode(t)
+  await node.stop()
+  const next = create()
+  await next.start()
+  t.true(existsSync(dir))
+  disk.isFull = false
+  await clock.advance(10_000)
+  await until('the state is removed', () => !existsSync(dir))
+  await next.stop()
 })
 
 test('a swarm is made when the cluster has its first node as ready, not when that is connected', async (t) => {
