@@ -5,6 +5,7 @@ import { humanSize } from '../format/units.js'
 import { getNode } from '../node/reference.js'
 import { type Poller, pollerFor } from '../polling.js'
 import { type ClusterVolumeJson, type NodeName, sizeOf, volumePath } from './cluster.js'
+import { runningReplicas, waitForReplicas } from './moved-tasks.js'
 
 const POLL_MS = 200
 /** The least time between two lines of progress, in ms. */
@@ -43,11 +44,16 @@ export async function moveVolume(
   }
   if (reference === undefined) throw new Exit(1, `name the node to move the volume to: shoal volume move ${name} NODE`)
   const query = { node: (await getNode(api, reference)).ID, force: flags.force, dryRun: flags.dryRun }
+  const poller = pollerFor(api, cli)
+  // With --force, the user accepts that a service cannot run on the target.
+  const replicas = flags.detach || flags.dryRun || flags.force ? [] : await runningReplicas(poller, name)
   const move = await api.post<MoveJson>(`${volumePath(name)}/move`, { query })
   if (flags.dryRun) return showDryRun(api, cli, move)
   const print = (line: string): void => (flags.quiet ? undefined : cli.out(`${printable(line)}\n`))
   print(`moving ${describe(move)}`)
-  if (!flags.detach) await waitForMove(pollerFor(api, cli), move, print)
+  if (flags.detach) return
+  await waitForMove(poller, move, print)
+  await waitForReplicas(poller, replicas, move, print)
 }
 
 /** Moves the volumes whose home is the node, one move at a time, to nodes that the managers choose. */
@@ -55,10 +61,13 @@ export async function moveVolumesOff(api: Api, cli: Cli, nodeId: string): Promis
   for (;;) {
     const [volume] = await volumesAt(api, nodeId)
     if (volume === undefined) return
+    const poller = pollerFor(api, cli)
+    const replicas = await runningReplicas(poller, volume.Name)
     const move = await api.post<MoveJson>(`${volumePath(volume.Name)}/move`)
     const print = (line: string): void => cli.out(`${printable(line)}\n`)
     print(`moving ${describe(move)}`)
-    await waitForMove(pollerFor(api, cli), move, print)
+    await waitForMove(poller, move, print)
+    await waitForReplicas(poller, replicas, move, print)
   }
 }
 

@@ -1,0 +1,71 @@
+import test from 'ava'
+import { ApiError } from '../../src/cli/api.js'
+import { Poller } from '../../src/cli/polling.js'
+import { runningReplicas, waitForReplicas } from '../../src/cli/volume/moved-tasks.js'
+import type { Task } from '../../src/compose/stack/index.js'
+import { FakeClock } from '../manager/support/fake-clock.js'
+
+const nodes = { Source: { NodeID: 'n1', Hostname: 'w1' }, Target: { NodeID: 'n2', Hostname: 'w2' } }
+
+/** The task that was created in second `n`. */
+const task = (n: number, NodeID: string, State: string, Err?: string): Task => ({
+  ID: `t${n}`,
+  ServiceID: 's',
+  Slot: 1,
+  NodeID,
+  CreatedAt: new Date(n * 1000).toISOString(),
+  DesiredState: ['shutdown', 'rejected', 'failed'].includes(State) ? 'shutdown' : 'running',
+  Status: Err === undefined ? { State } : { State, Err },
+})
+const running = task(1, 'n1', 'running')
+
+/** The outcome, if the service has the first list of tasks before the move, then the others, and keeps the last. */
+async function outcomeOf(lists: (Task[] | ApiError)[], targetState = 'ready'): Promise<string> {
+  const clock = new FakeClock()
+  const get = async <T>(path: string): Promise<T> => {
+    if (path === '/nodes') return [{ ID: 'n2', Status: { State: targetState } }] as T
+    if (path !== '/tasks') return { Services: ['db'] } as T
+    const list = lists.length > 1 ? lists.shift() : lists[0]
+    if (list instanceof ApiError) throw list
+    return list as T
+  }
+  const poller = new Poller({ get }, () => {}, clock)
+  let outcome = 'waiting'
+  void waitForReplicas(poller, await runningReplicas(poller, 'data'), nodes, () => {})
+    .then(
+      () => 'done',
+      (e: Error) => e.message,
+    )
+    .then((result) => {
+      outcome = result
+    })
+  await clock.advance(70_000)
+  return outcome
+}
+
+test('a move waits until the task runs on the target', async (t) => {
+  const starting = [task(2, 'n2', 'starting')]
+  t.is(await outcomeOf([[running], starting]), 'waiting')
+  t.is(await outcomeOf([[running], [task(2, '', 'pending')], starting, [task(2, 'n2', 'running')]]), 'done')
+  t.is(await outcomeOf([[running], [task(2, 'n2', 'failed', 'exit')], [task(3, 'n2', 'running')]]), 'done')
+})
+
+test('a move fails if the task cannot start on the target', async (t) => {
+  const rejected = (n: number): Task => task(n, 'n2', 'rejected', 'no bind source')
+  const error = /^the data is on w2, but service db does not run there: no bind source; .* back to w1$/
+  t.regex(await outcomeOf([[running], [rejected(2), rejected(3), rejected(4), task(5, 'n2', 'preparing')]]), error)
+  t.regex(await outcomeOf([[running], [rejected(2)]]), error)
+  const withoutHistory = [2, 3, 4, 5].map((n) => [task(n, 'n2', 'preparing')])
+  t.regex(await outcomeOf([[running], ...withoutHistory]), /3 tasks have ended/)
+  t.regex(await outcomeOf([[running], [task(2, '', 'pending', 'no suitable node')]]), /no suitable node/)
+  t.regex(await outcomeOf([[running], [task(2, 'n2', 'assigned')]], 'down'), /the node is down/)
+})
+
+test('a move does not wait for replicas that it has not stopped, or that are not wanted any more', async (t) => {
+  const pending = task(2, '', 'pending')
+  t.is(await outcomeOf([[pending]]), 'done')
+  t.is(await outcomeOf([[task(1, 'n3', 'running')], [pending]]), 'done')
+  t.is(await outcomeOf([[running], [{ ...pending, Slot: 2 }, task(3, 'n2', 'running')]]), 'done')
+  t.is(await outcomeOf([[running], [task(0, 'n2', 'failed', 'long ago'), task(1, 'n1', 'shutdown')]]), 'done')
+  t.is(await outcomeOf([[running], new ApiError('service db not found', 404)]), 'done')
+})
