@@ -1,6 +1,10 @@
+import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { rfc3339 } from '../format/units.js'
+import { pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
+import { type ClusterVolumeJson, volumePath } from '../volume/cluster.js'
+import { runningReplicas, waitForReplicas } from '../volume/stopped-tasks.js'
 import { AT_HELP, parseAt } from './input.js'
 import { waitForTarget } from './waiting.js'
 
@@ -52,7 +56,14 @@ export function registerRestore(parent: Command, cli: Cli): void {
           force: plan.DownNode !== '',
         }
       }
+      const poller = pollerFor(api, cli)
+      const replicas = f.detach || f.as ? [] : await runningReplicas(poller, volume)
       await showProgress(cli, await waitForTarget(cli, api.stream('POST', PATH, { query })), { quiet: false })
+      if (replicas.length === 0) return
+      const { Home } = await poller.get<ClusterVolumeJson>(volumePath(volume))
+      if (Home === null) return
+      const undo = `go back to the former data with \`shoal volume adopt --retired ${volume} NODE\``
+      await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
     })
 }
 

@@ -5,7 +5,7 @@ import { humanSize } from '../format/units.js'
 import { getNode } from '../node/reference.js'
 import { type Poller, pollerFor } from '../polling.js'
 import { type ClusterVolumeJson, type NodeName, sizeOf, volumePath } from './cluster.js'
-import { runningReplicas, waitForReplicas } from './moved-tasks.js'
+import { type Replica, runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 const POLL_MS = 200
 /** The least time between two lines of progress, in ms. */
@@ -53,7 +53,7 @@ export async function moveVolume(
   print(`moving ${describe(move)}`)
   if (flags.detach) return
   await waitForMove(poller, move, print)
-  await waitForReplicas(poller, replicas, move, print)
+  await waitForMovedReplicas(poller, replicas, move, print)
 }
 
 /** Moves the volumes whose home is the node, one move at a time, to nodes that the managers choose. */
@@ -67,7 +67,7 @@ export async function moveVolumesOff(api: Api, cli: Cli, nodeId: string): Promis
     const print = (line: string): void => cli.out(`${printable(line)}\n`)
     print(`moving ${describe(move)}`)
     await waitForMove(poller, move, print)
-    await waitForReplicas(poller, replicas, move, print)
+    await waitForMovedReplicas(poller, replicas, move, print)
   }
 }
 
@@ -95,6 +95,17 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   cli.out(`${printable(`would move ${describe(move)}`)}: ${humanSize(bytes)}, with ${humanSize(free)} free there\n`)
   if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)
   if (bytes > free) throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
+}
+
+/** Waits for those of the replicas that ran on the move's source. */
+export function waitForMovedReplicas(
+  poller: Poller,
+  replicas: readonly Replica[],
+  { Source, Target }: Pick<MoveJson, 'Source' | 'Target'>,
+  print: (line: string) => void,
+): Promise<void> {
+  const moved = replicas.filter(({ task }) => task.NodeID === Source.NodeID)
+  return waitForReplicas(poller, moved, { node: Target, undo: `move the volume back to ${Source.Hostname}` }, print)
 }
 
 const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson): boolean =>

@@ -29,7 +29,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
         kind: 'container_restarting',
         subject,
         cause: error ? `cannot start on ${host}: ${error}` : `keeps restarting on ${host}`,
-        remedy: `on ${host}, see shoal logs ${name}; to end the restarts: shoal stop ${name}`,
+        remedy: `on ${host}, ${error ? 'correct that cause' : `see shoal logs ${name}`}; to end the restarts: shoal stop ${name}`,
       }
     }
     case ContainerCondition.CONTAINER_UNHEALTHY:

@@ -1,7 +1,8 @@
 import test from 'ava'
 import { ApiError } from '../../src/cli/api.js'
 import { Poller } from '../../src/cli/polling.js'
-import { runningReplicas, waitForReplicas } from '../../src/cli/volume/moved-tasks.js'
+import { waitForMovedReplicas } from '../../src/cli/volume/move.js'
+import { runningReplicas } from '../../src/cli/volume/stopped-tasks.js'
 import type { Task } from '../../src/compose/stack/index.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
@@ -31,7 +32,7 @@ async function outcomeOf(lists: (Task[] | ApiError)[], targetState = 'ready'): P
   }
   const poller = new Poller({ get }, () => {}, clock)
   let outcome = 'waiting'
-  void waitForReplicas(poller, await runningReplicas(poller, 'data'), nodes, () => {})
+  void waitForMovedReplicas(poller, await runningReplicas(poller, 'data'), nodes, () => {})
     .then(
       () => 'done',
       (e: Error) => e.message,

@@ -1,4 +1,4 @@
-// Waits for the tasks that a volume move has stopped to run again.
+// Waits for the tasks that a move or a restore of their volume has stopped to run again.
 import { printable } from '../../common/printable.js'
 import { hasEnded, type Task } from '../../compose/stack/index.js'
 import { ApiError } from '../api.js'
@@ -18,7 +18,11 @@ export interface Replica {
   readonly task: Task
 }
 
-type Nodes = { readonly Source: NodeName; readonly Target: NodeName }
+/** Where the data is now, and the words for how to go back to the former. */
+export interface Destination {
+  readonly node: NodeName
+  readonly undo: string
+}
 
 const isWanted = (task: Task): boolean => task.DesiredState === 'running' || task.DesiredState === 'ready'
 const isRunning = (task: Task): boolean => isWanted(task) && task.Status.State === 'running'
@@ -31,7 +35,7 @@ function nullIfNotFound(caught: unknown): null {
 const tasksOf = async (poller: Poller, service: string): Promise<Task[]> =>
   (await poller.get<Task[]>('/tasks', { filters: { service: [service] } }).catch(nullIfNotFound)) ?? []
 
-/** The running tasks of the services that use the volume. To be read before the move begins. */
+/** The running tasks of the services that use the volume. To be read before they are stopped. */
 export async function runningReplicas(poller: Poller, name: string): Promise<Replica[]> {
   const volume = await poller.get<ClusterVolumeJson>(volumePath(name)).catch(nullIfNotFound)
   const replicas: Replica[] = []
@@ -41,24 +45,24 @@ export async function runningReplicas(poller: Poller, name: string): Promise<Rep
 }
 
 /**
- * Waits until each replica that ran on the source has a running task again.
+ * Waits until each replica has a running task again.
  *
- * @throws Exit if its tasks fail, or none reaches the target
+ * @throws Exit if its tasks fail, or none reaches the node
  */
 export async function waitForReplicas(
   poller: Poller,
   replicas: readonly Replica[],
-  nodes: Nodes,
+  { node, undo }: Destination,
   print: (line: string) => void,
 ): Promise<void> {
-  for (const replica of replicas.filter(({ task }) => task.NodeID === nodes.Source.NodeID)) {
-    const error = await waitForReplica(poller, replica, nodes, print)
+  for (const replica of replicas) {
+    const error = await waitForReplica(poller, replica, node, print)
     if (error === null) continue
     const { service } = replica
     throw new Exit(
       1,
       printable(
-        `the data is on ${nodes.Target.Hostname}, but service ${service} does not run there: ${error}; see \`shoal service explain ${service}\`, or move the volume back to ${nodes.Source.Hostname}`,
+        `the data is on ${node.Hostname}, but service ${service} does not run there: ${error}; see \`shoal service explain ${service}\`, or ${undo}`,
       ),
     )
   }
@@ -68,7 +72,7 @@ export async function waitForReplicas(
 async function waitForReplica(
   poller: Poller,
   { service, task: former }: Replica,
-  { Target }: Nodes,
+  target: NodeName,
   print: (line: string) => void,
 ): Promise<string | null> {
   const { clock } = poller
@@ -83,21 +87,21 @@ async function waitForReplica(
     if (tasks.some(isRunning)) return null
     const current = tasks.find((task) => isWanted(task) && !hasEnded(task))
     for (const { ID, NodeID, CreatedAt, Status } of tasks) {
-      if (NodeID !== Target.NodeID || Date.parse(CreatedAt) <= Date.parse(former.CreatedAt)) continue
+      if (NodeID !== target.NodeID || Date.parse(CreatedAt) <= Date.parse(former.CreatedAt)) continue
       attempts.add(ID)
       if (Status.State === 'failed' || Status.State === 'rejected') failure = Status.Err || 'its task has failed'
     }
     const ended = [...attempts].filter((id) => id !== current?.ID).length
     if (ended >= ATTEMPTS_MAX) return failure ?? `${ended} tasks have ended`
 
-    const isTargetDown = (await poller.downNodes()).some((node) => node.ID === Target.NodeID)
+    const isTargetDown = (await poller.downNodes()).some((node) => node.ID === target.NodeID)
     const isBlocked = isTargetDown || (current !== undefined && !current.NodeID)
     const nowMs = clock.monotonic()
     if (absent.elapsedMs(current || isTargetDown ? '' : 'absent', nowMs) >= NO_TASK_MS) return failure
     if (blocked.elapsedMs(isBlocked ? 'blocked' : '', nowMs) >= DOWN_NODE_TIMEOUT_MS)
       return isTargetDown ? 'the node is down' : current?.Status.Err || 'its task is not scheduled'
     if (isAnnounced || nowMs - startMs < NOTICE_DELAY_MS) continue
-    print(`waiting for service ${service} to start on ${Target.Hostname}`)
+    print(`waiting for service ${service} to start on ${target.Hostname}`)
     isAnnounced = true
   }
 }
