@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { type BackupSnapshot, BackupTarget, StartRestoreRequest } from '#proto'
-import { invalid, isFarInFuture, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
+import { conflict, invalid, isFarInFuture, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import {
   type BackupApi,
   checkHasCredentials,
@@ -183,6 +183,11 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     })
     const { runs, downHostname, warnings } = await backups.startRestore(wanted)
     if (wanted.dryRun) return { ...runJson(runs[0]!.run!), DownNode: downHostname, Warnings: warnings }
+    // Reading the target takes time, in which `backup cancel` finds nothing. Data is not replaced for a client that gave up then.
+    if (request.raw.socket.destroyed) {
+      await backups.cancelRun({ name: wanted.newName || wanted.volume })
+      throw conflict('cancelled', 'the restore was cancelled, since its client had disconnected before it began')
+    }
     if (bool(q, 'detach')) return reply.code(202).send()
     return progress(request, reply, (onProgress, signal) => {
       for (const warning of warnings) onProgress({ status: `WARNING: ${warning}` })

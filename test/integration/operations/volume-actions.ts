@@ -6,6 +6,9 @@ import { type Restore, timeOfDay, VOLUMES, type Volume } from './observations.js
 import { inStack } from './stack.js'
 import { expectEffect, type StepContext, tasksPath, withLocks } from './step-context.js'
 
+/** The leader reads the target before it records a restore, so one can begin this long after its command has failed, in ms. */
+const LATE_START_MS = 15_000
+
 export const move = (ctx: StepContext): Promise<void> =>
   onVolume(ctx, async (volume) => {
     const target = await otherHost(ctx, volume)
@@ -107,7 +110,10 @@ async function whileRestoring(
   const record: Restore = { volume, ids, beganMs: Date.now(), endedMs: Infinity, hasSucceeded: false }
   observations.restores.push(record)
   record.hasSucceeded = await run(['volume', 'restore', '--snapshot', id.slice(0, 8), inStack(volume)])
-  if (!record.hasSucceeded) await operator.until(() => isRestoreOver(ctx, volume))
+  if (!record.hasSucceeded) {
+    await clock.sleep(LATE_START_MS, ctx.signal)
+    await operator.until(() => isRestoreOver(ctx, volume))
+  }
   record.endedMs = Date.now()
 }
 
