@@ -42,7 +42,13 @@ export const daemonLogs = (l: Lab): string =>
   l.plan.hosts.map((h) => `== ${h.name}\n${readFileSync(h.log, 'utf8')}`).join('')
 
 /** Runs restic on a repository of a directory target, with the password as the manual derives it. */
-export const resticAlone = (target: string, key: string, repository: string, args: string): Promise<Result> =>
+export const resticAlone = (
+  target: string,
+  key: string,
+  repository: string,
+  args: string,
+  timeoutMs?: number,
+): Promise<Result> =>
   run(
     'sh',
     [
@@ -51,5 +57,6 @@ export const resticAlone = (target: string, key: string, repository: string, arg
     ],
     {
       input: `${key}\n`,
+      timeout: timeoutMs,
     },
   )

@@ -14,6 +14,8 @@ import { inStack } from './stack.js'
 
 /** A restore takes no lock, so it fails if the retention removes or repacks data meanwhile. */
 const RESTORE_ATTEMPTS = 3
+/** restic then retries each read of a removed file, for many minutes in all. */
+const RESTORE_TIMEOUT_MS = 45_000
 const LIST_TIMEOUT_MS = 60_000
 
 interface BackupsJson {
@@ -71,8 +73,14 @@ export class BackupAuditor {
     try {
       chmodSync(dir, 0o755)
       const args = `restore --no-lock --target ${dir} ${id}`
-      const { status, stderr } = await resticAlone(targetDir, key, `volumes/${inStack(volume)}`, args)
-      if (status !== 0) throw new Error(stderr.trim())
+      const { status, stderr } = await resticAlone(
+        targetDir,
+        key,
+        `volumes/${inStack(volume)}`,
+        args,
+        RESTORE_TIMEOUT_MS,
+      )
+      if (status !== 0) throw new Error(`restic exited with ${status}: ${stderr.trim()}`)
       return parseContents(volume === 'db' ? await rowsIn(join(dir, '_data/pg')) : filesIn(join(dir, '_data/uploads')))
     } finally {
       await rm(dir, { recursive: true, force: true })
