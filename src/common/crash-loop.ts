@@ -9,6 +9,8 @@ export interface Attempt {
   readonly stateMs: number
   /** Equal for tasks that were created from the same specification. */
   readonly spec: string
+  /** It exited because its host or daemon went down. */
+  readonly isInterrupted?: boolean
 }
 
 /** How many tasks of a slot have to exit in a row. The default task history keeps four beside the current one. */
@@ -39,7 +41,7 @@ export function exitsInRow<A extends Attempt>(slot: readonly A[]): A[] {
 export function crashLoop<A extends Attempt>(slot: readonly A[], nowMs: number): A[] {
   const all = exitsInRow(slot)
   const longLived = all.findIndex((a) => lifetimeMs(a) > LIFETIME_MAX_MS)
-  const exits = longLived < 0 ? all : all.slice(0, longLived)
+  const exits = (longLived < 0 ? all : all.slice(0, longLived)).filter((a) => !a.isInterrupted)
   const newest = slot.at(-1)
   if (!newest || newest.state === 'stopped' || exits.length < EXITS_MIN) return []
   const recoveryMs = Math.max(RECOVERY_MIN_MS, ...exits.map((a) => 2 * lifetimeMs(a)))

@@ -32,7 +32,14 @@ export function earlierExits(slot: readonly Task[], isJob: boolean, nowMs: numbe
 /** The task, reduced to what shows a crash loop. */
 export function attemptOf(task: Task, isJob: boolean): Attempt & { readonly task: Task } {
   const spec = String(task.specVersion?.index)
-  return { task, spec, state: attemptState(stateOf(task), isJob), createdMs: createdMs(task), stateMs: statusMs(task) }
+  return {
+    task,
+    spec,
+    state: attemptState(stateOf(task), isJob),
+    createdMs: createdMs(task),
+    stateMs: statusMs(task),
+    isInterrupted: task.status?.isInterrupted ?? false,
+  }
 }
 
 function attemptState(state: TaskState, isJob: boolean): Attempt['state'] {
