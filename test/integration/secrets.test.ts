@@ -1,7 +1,19 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { docker, type LabHost, lab, nodes, ok, running, swarm, tasks, until, webImage } from './support.js'
+import {
+  docker,
+  type LabHost,
+  lab,
+  nodes,
+  ok,
+  raiseHeartbeatTimeout,
+  running,
+  swarm,
+  tasks,
+  until,
+  webImage,
+} from './support.js'
 
 const SECRET = 'hunter2-is-on-no-disk'
 
@@ -67,8 +79,8 @@ test.serial('secrets and configs reach their tasks in memory only, and go with t
     t.not((await docker(w1, ['exec', id, 'sh', '-c', 'echo x > /run/secrets/password'])).status, 0)
     for (const h of l.plan.hosts) t.deepEqual(filesWith(h.dataRoot, SECRET), [], `on ${h.name}'s disk`)
 
-    // A killed daemon leaves the files as they are, and the next one does not take them away. (Its task may be replaced
-    // meanwhile, on a machine that takes longer to start a daemon than the managers wait.)
+    // A killed daemon leaves the files as they are, and the next one does not take them away.
+    await raiseHeartbeatTimeout(m1)
     await l.killDaemon(w1)
     await l.startDaemon(w1)
     t.is(await inside('cat', '/run/secrets/password'), SECRET)

@@ -120,6 +120,11 @@ export async function swarm(l: { readonly plan: { readonly hosts: readonly LabHo
   )
 }
 
+/** For a test whose tasks must outlast a daemon's restart: on a busy machine that can take longer than the default 10 s. */
+export async function raiseHeartbeatTimeout(manager: LabHost): Promise<void> {
+  await ok(manager, 'swarm', 'update', '--dispatcher-heartbeat', '1m')
+}
+
 export interface NodeJson {
   ID: string
   Description: { Hostname: string }
