@@ -1,9 +1,22 @@
-// Tasks and their volumes survive what an operator does on their host: a prune, `rm`, `shoald --repair`, `swarm leave`.
+// Tasks and their volumes survive what an operator does on their host: a prune, `rm`, a reboot, `shoald --repair`, `swarm leave`.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
 import { run } from '../support/run.js'
-import { type Lab, type LabHost, lab, ok, running, SHOALD, swarm, tasks, until, webImage } from './support.js'
+import {
+  docker,
+  type Lab,
+  type LabHost,
+  lab,
+  ok,
+  raiseHeartbeatTimeout,
+  running,
+  SHOALD,
+  swarm,
+  tasks,
+  until,
+  webImage,
+} from './support.js'
 import { shoal } from './updates.js'
 
 let l: Lab
@@ -16,6 +29,7 @@ test.before(async (t) => {
   l = await lab('itrec', '10.93.94', 1, 1)
   ;[m1, w1] = l.plan.hosts as [LabHost, LabHost]
   await swarm(l)
+  await raiseHeartbeatTimeout(m1)
   image = await webImage(l, m1)
 })
 test.after.always(() => l?.down())
@@ -38,6 +52,24 @@ test.serial('a prune keeps the container of a waiting task, and one that is remo
   )
   t.is(ended.Status.State, 'complete', ended.Status.Err)
   await ok(m1, 'service', 'rm', 'nightly')
+})
+
+test.serial('a task that was starting when its host rebooted has its secrets and networks', async (t) => {
+  t.timeout(200_000)
+  await docker(m1, ['secret', 'create', 'token', '-'], { input: 'hunter2' })
+  await ok(m1, 'network', 'create', '-d', 'overlay', 'back')
+  const health = ['--health-cmd', 'test -e /go', '--health-interval', '1s', '--health-start-period', '10m']
+  await create('slow', '--secret', 'token', '--network', 'back', '--stop-signal', 'KILL', ...health, image)
+  const task = await until('the task waits for its health check', 60, async () =>
+    (await tasks(m1, 'slow')).find((x) => x.Status.State === 'starting' && x.Status.ContainerStatus?.ContainerID),
+  )
+  const container = task.Status.ContainerStatus!.ContainerID
+  await l.kill(w1)
+  await l.start(w1)
+  await until('its container runs again', 60, () => ok(w1, 'exec', container, 'sh', '-c', 'touch /go; echo done'))
+  t.is(await ok(w1, 'exec', container, 'cat', '/run/secrets/token'), 'hunter2')
+  t.is((await running(m1, 'slow', 1, 60))[0]!.ID, task.ID)
+  await ok(m1, 'service', 'rm', 'slow')
 })
 
 test.serial('a volume keeps its home through a repair, and its data through a leave and a prune', async (t) => {

@@ -38,6 +38,8 @@ const rejected = (e: unknown): ShoalError => {
 const unhealthy = ({ state }: ContainerView): ShoalError =>
   new ShoalError('unavailable', 'unhealthy', unhealthyMessage(state.health))
 
+const isUp = ({ state }: ContainerView): boolean => state.status === 'running' || state.status === 'paused'
+
 /** What a controller needs from the node. */
 export interface ControllerModules {
   readonly clock: Clock
@@ -63,6 +65,8 @@ export class ContainerController implements TaskController {
   #task: Task
   /** The id of the task's container; "" if it was not created or not looked up yet. */
   #containerId = ''
+  /** False for a container that an earlier daemon has created. */
+  #hasCreated = false
   private readonly engine: Engine
   private readonly logger: Logger
 
@@ -133,25 +137,31 @@ export class ContainerController implements TaskController {
     for (const a of this.#task.networks) if (a.network) await this.engine.networks.ensureSwarmNetwork(a.network)
   }
 
-  async #create(): Promise<void> {
-    const { files, fetchSecret } = this.modules
+  /** Writes the task's secrets and configs. Returns their bind mounts, which are the same each time. */
+  async #writeFiles(): Promise<{ source: string; target: string }[]> {
+    const { files, fetchSecret, dependencies: given } = this.modules
     const node = await this.modules.node()
-    const given = this.modules.dependencies
     const dependencies = fetchSecret ? await withDriverSecrets(this.#task, given, fetchSecret) : given
+    const wanted = filesOf(this.#task, expandContainerSpec(this.#task, node), node, dependencies)
+    const paths = await files.write(this.#task.id, wanted)
+    return wanted.map((f, i) => ({ source: paths[i]!, target: f.target }))
+  }
+
+  async #create(): Promise<void> {
+    const node = await this.modules.node()
     const cdi = this.#task.assignedGenericResources.length > 0 ? await this.engine.devices() : undefined
     const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node), '/dev', cdi)
-    const wanted = filesOf(this.#task, spec, node, dependencies)
-    const paths = await files.write(this.#task.id, wanted)
-    const mounts = wanted.map((f, i) => ({ source: paths[i]!, target: f.target }))
+    const mounts = await this.#writeFiles()
     try {
       await this.engine.containers.create(containerBody(this.#task, spec, mounts), {
         name: taskName(this.#task),
         isReplaceable: true,
       })
     } catch (e) {
-      await files.remove(this.#task.id)
+      await this.modules.files.remove(this.#task.id)
       throw e
     }
+    this.#hasCreated = true
   }
 
   /**
@@ -194,6 +204,11 @@ export class ContainerController implements TaskController {
   async start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean> {
     if (!this.#container()) await this.#createAgain(signal)
     const c = this.#requireContainer()
+    if (!this.#hasCreated && !isUp(c)) {
+      // The host may have rebooted since, and files and networks are only in memory.
+      await this.#ensureNetworks()
+      await this.#writeFiles()
+    }
     const events = new AbortController()
     const stop = (): void => events.abort()
     signal.addEventListener('abort', stop, { once: true })
@@ -206,7 +221,7 @@ export class ContainerController implements TaskController {
       await this.engine.containers.start(c.id).catch((e: unknown) => {
         if (!isKind(e, 'notModified')) throw e
       })
-      const isRunning = (): boolean => ['running', 'paused'].includes(this.#requireContainer().state.status)
+      const isRunning = (): boolean => isUp(this.#requireContainer())
       const settled = (): boolean => {
         if (!isRunning()) return true
         const health = this.#requireContainer().state.health?.status ?? 'none'
