@@ -27,9 +27,10 @@ export async function bundleDashboard() {
   })
   // Files are replaced one by one, since a running server may be reading them.
   mkdirSync(OUTPUT, { recursive: true })
+  const temporary = `${OUTPUT}.${process.pid}.tmp`
   for (const { path, contents } of outputFiles) {
-    writeFileSync(`${OUTPUT}.tmp`, contents)
-    renameSync(`${OUTPUT}.tmp`, path)
+    writeFileSync(temporary, contents)
+    renameSync(temporary, path)
   }
   const names = new Set(outputFiles.map(({ path }) => basename(path)))
   for (const name of readdirSync(OUTPUT)) if (!names.has(name)) rmSync(join(OUTPUT, name), { recursive: true })
