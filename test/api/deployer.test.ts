@@ -189,6 +189,9 @@ test.serial('a config gets no new value while a service with forbidden settings 
   t.regex(message(await update()), /service shop_runner, as it runs now: .*Mounts\[0\].Source/)
   await team.update('admin', serviceBody('shop_runner', { container: { Configs } }))
   t.is((await update()).status, 200)
+  // An update also reaches a service that has an earlier version.
+  await team.update('admin', serviceBody('shop_runner', { container: { Configs, ...SOCKET } }))
+  t.regex(message(await update()), /service shop_runner, as it runs now: .*Mounts\[0\].Source/)
 })
 
 test.serial("a deployer's update does not send stored registry credentials to another registry", async (t) => {

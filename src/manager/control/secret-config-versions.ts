@@ -43,8 +43,10 @@ export function updateValue(
       `${kind} ${present.spec?.annotations?.name} is an earlier version of ${name}: update ${name}`,
     )
   const versions = versionsOf(tx, kind, name)
-  if ('data' in next && Buffer.from(next.data).equals(present.spec!.data))
-    return { id, warnings: [`${kind} ${name} already has this value: nothing changed`] }
+  if ('data' in next && Buffer.from(next.data).equals(present.spec!.data)) {
+    const { count, warnings } = updateUsers(tx, kind, present, replaced, author)
+    return { id, warnings: count > 0 ? warnings : [`${kind} ${name} already has this value: nothing changed`] }
+  }
   const target = 'data' in next ? null : findVersion(kind, name, present, versions, next.toNumber)
   put(tx, kind, renamed(present, `${name}@${numberOf(present)}`, name))
   const number = Math.max(...versions.map(numberOf)) + 1
@@ -55,22 +57,42 @@ export function updateValue(
     if (kind === 'secret') tx.create('secret', Secret.create({ id: newId, number, spec: spec as SecretSpec }))
     else tx.create('config', Config.create({ id: newId, number, spec: spec as ConfigSpec }))
   }
-  const warnings = usersOf(tx, kind, id).flatMap((service) => {
-    const spec = withReference(service.spec!, kind, id, newId)
+  const { warnings } = updateUsers(tx, kind, tx.get(kind, newId)!, replaced, author)
+  prune(tx, kind, name)
+  return { id: newId, warnings }
+}
+
+/** Updates the services that have another version of the name. That includes those whose last update was rolled back. */
+function updateUsers(
+  tx: Transaction,
+  kind: PayloadKind,
+  current: Payload,
+  replaced: ServiceUpdater,
+  author: string,
+): { readonly count: number; readonly warnings: string[] } {
+  const name = nameOf(current)
+  const others = versionsOf(tx, kind, name).filter((v) => v.id !== current.id)
+  const otherIds = new Set(others.map((v) => v.id))
+  // A reference to NAME@N asks for that version.
+  const isOutdated = (id: string, given: string): boolean => otherIds.has(id) && !given.includes('@')
+  const warnings: string[] = []
+  let count = 0
+  for (const service of usersOfAny(tx, kind, others)) {
+    const spec = withReference(service.spec!, kind, isOutdated, current.id)
+    if (spec === null) continue
     const state = service.updateStatus?.state
     const isPaused = state === UpdateState.UPDATE_PAUSED || state === UpdateState.ROLLBACK_PAUSED
     const isJob = spec.mode?.replicatedJob != null || spec.mode?.globalJob != null
     const updated = isPaused || isJob ? { ...service, spec } : replaced(tx, service, spec)
     tx.update('service', { ...updated, author })
+    count++
     const serviceName = spec.annotations?.name ?? service.id
-    return isPaused
-      ? [
-          `service ${serviceName}: its update is paused, so its tasks get the new value when it resumes: shoal service update --force ${serviceName}`,
-        ]
-      : []
-  })
-  prune(tx, kind, name)
-  return { id: newId, warnings }
+    if (isPaused)
+      warnings.push(
+        `service ${serviceName}: its update is paused, so its tasks get the new value when it resumes: shoal service update --force ${serviceName}`,
+      )
+  }
+  return { count, warnings }
 }
 
 function findVersion(
@@ -111,13 +133,26 @@ export const usersOf = (
 ): Service[] =>
   (kind === 'secret' ? tx.servicesUsingSecret(id) : tx.servicesUsingConfig(id)).filter((s) => !s.pendingDelete)
 
-function withReference(spec: ServiceSpec, kind: PayloadKind, from: string, to: string): ServiceSpec {
+const usersOfAny = (tx: Transaction, kind: PayloadKind, versions: readonly Payload[]): Service[] => [
+  ...new Map(versions.flatMap((v) => usersOf(tx, kind, v.id)).map((s) => [s.id, s])).values(),
+]
+
+/** Null if no reference is outdated. */
+function withReference(
+  spec: ServiceSpec,
+  kind: PayloadKind,
+  isOutdated: (id: string, name: string) => boolean,
+  to: string,
+): ServiceSpec | null {
   const container = spec.task!.container!
+  const { secrets, configs } = container
   const changed =
     kind === 'secret'
-      ? { secrets: container.secrets.map((s) => (s.secretId === from ? { ...s, secretId: to } : s)) }
-      : { configs: container.configs.map((c) => (c.configId === from ? { ...c, configId: to } : c)) }
-  return { ...spec, task: { ...spec.task!, container: { ...container, ...changed } } }
+      ? { secrets: secrets.map((s) => (isOutdated(s.secretId, s.secretName) ? { ...s, secretId: to } : s)) }
+      : { configs: configs.map((c) => (isOutdated(c.configId, c.configName) ? { ...c, configId: to } : c)) }
+  const next = { ...container, ...changed }
+  if (next.secrets.every((s, i) => s === secrets[i]) && next.configs.every((c, i) => c === configs[i])) return null
+  return { ...spec, task: { ...spec.task!, container: next } }
 }
 
 /** Removes versions that no specification refers to any more, except for the last few. */
@@ -142,7 +177,7 @@ export function checkUnused(tx: Transaction, kind: PayloadKind, versions: readon
   const target = tx.list('backupTarget').find((t) => t.credentialsSecret.toLowerCase() === name.toLowerCase())
   if (kind === 'secret' && target && versions.some((v) => v.replaced === ''))
     throw refused('secretInUse', `secret '${name}' is in use by the backup target ${target.id}`)
-  const users = [...new Map(versions.flatMap((v) => usersOf(tx, kind, v.id)).map((s) => [s.id, s])).values()]
+  const users = usersOfAny(tx, kind, versions)
   if (users.length === 0) {
     const paused = findPausedUser(tx, (spec) => versions.some((v) => refersTo(spec, kind, v.id)))
     if (!paused) return

@@ -62,9 +62,13 @@ export function payloadUserViolations(
   kind: 'secret' | 'config',
   id: string,
 ): ObjectViolation[] {
-  const object = objectText(kind, view.get(kind, id)?.spec?.annotations)
-  const users = kind === 'secret' ? view.servicesUsingSecret(id) : view.servicesUsingConfig(id)
-  return users.flatMap(({ spec, pendingDelete }) => {
+  const annotations = view.get(kind, id)?.spec?.annotations
+  const object = objectText(kind, annotations)
+  const earlier = view.list(kind).filter(({ replaced }) => replaced !== '' && replaced === annotations?.name)
+  const users = [id, ...earlier.map((version) => version.id)].flatMap((version) =>
+    kind === 'secret' ? view.servicesUsingSecret(version) : view.servicesUsingConfig(version),
+  )
+  return [...new Set(users)].flatMap(({ spec, pendingDelete }) => {
     if (!spec || pendingDelete) return []
     const stack = stackOf(spec)
     if (!mayDeploy(caller, stack)) return { object, field: 'Data', reason: 'a service of another stack uses it' }

@@ -61,8 +61,9 @@ test('other data under one name reach the services that use it, by their updates
   t.is(dataOf('web'), '1')
 
   await change('3')
-  t.is(dataOf('web'), '1', 'who was rolled back stays until it is updated')
+  t.is(dataOf('web'), '3', 'a service that was rolled back gets the next value')
   await back()
+  t.is(dataOf('web'), '2')
   t.is(Buffer.from(lab.store.view().get('secret', await current())!.spec!.data).toString(), '2')
   await back(3)
   t.is(Buffer.from(lab.store.view().get('secret', await current())!.spec!.data).toString(), '3')
@@ -79,6 +80,17 @@ test('the same data again change nothing; too much, none, and what is not curren
   await change('2')
   const old = lab.update(KIND_SECRET, first, { secret: SecretSpec.create({ data: bytes('3') }) }, { newData: true })
   await t.throwsAsync(old, { message: 'secret key@1 is an earlier version of key: update key' })
+})
+
+test('the same data again reach a service whose update was rolled back', async (t) => {
+  const { lab, first, change, dataOf } = await world()
+  const web = await lab.service(spec({}, { secrets: [reference(first)] }))
+  await change('2')
+  await lab.update(KIND_SERVICE, web.id, { service: spec() }, { rollback: true })
+  t.is(dataOf('web'), '1')
+  const again = await change('2')
+  t.deepEqual([dataOf('web'), again.object!.secret!.number, again.warnings], ['2', 2, []])
+  t.deepEqual((await change('2')).warnings, ['secret key already has this value: nothing changed'])
 })
 
 test('a service whose update is paused keeps its pause; a job is not run again for it', async (t) => {
@@ -101,14 +113,13 @@ test('a service whose update is paused keeps its pause; a job is not run again f
 
 test('five earlier versions are kept, and what services refer to; the name takes all with it', async (t) => {
   const { lab, first, change, current } = await world()
-  const pinned = await lab.service(spec({}, { secrets: [reference(first)] }))
   await change('2')
-  await lab.update(KIND_SERVICE, pinned.id, { service: spec() }, { rollback: true })
+  const pinned = await lab.service(spec({}, { secrets: [{ ...reference(first), secretName: 'key@1' }] }))
   for (let i = 3; i < 12; i++) await change(String(i))
   const numbers = (await lab.list(KIND_SECRET, { replaced: ['key'] })).map((o) => o.secret!.number)
   t.deepEqual(
     numbers.sort((a, b) => a - b),
-    [1, 2, 6, 7, 8, 9, 10, 11],
+    [1, 6, 7, 8, 9, 10, 11],
   )
   await t.throwsAsync(lab.remove(KIND_SECRET, await current()), {
     message: "secret 'key' is in use by the following service: web",
