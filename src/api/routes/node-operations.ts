@@ -54,7 +54,8 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
     const q = { version: String(node.meta?.version?.index ?? 0) }
     await control.update(update(ObjectKind.KIND_NODE, node.id, q, null, { cleanUp }))
     const gone = clientGone(request)
-    while (m.clock.now() < untilMs) {
+    const deadlineMs = m.clock.monotonic() + PRUNE_TIMEOUT_MS
+    while (m.clock.monotonic() < deadlineMs) {
       const done = (await get()).description?.cleaned
       if (done?.id === cleanUp.id) {
         if (done.error !== '') throw new ShoalError('internal', 'cleanUpFailed', `node ${name}: ${done.error}`)

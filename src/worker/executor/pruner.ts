@@ -3,6 +3,9 @@ import { CleanedUp, type CleanUp, type Node } from '#proto'
 import { type Clock, millisOf, replaceFile, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 
+const EXPIRED =
+  "nothing was removed, since its clock is far ahead of this manager's: synchronize the clocks, then run it again"
+
 /** What the clean-up needs from the daemon. */
 export interface PrunerModules {
   readonly clock: Clock
@@ -24,7 +27,6 @@ export class Pruner {
   handleNodeUpdate({ cleanUp }: Node, done: () => void): void {
     if (!cleanUp || cleanUp.id === this.#id) return
     this.#id = cleanUp.id
-    if (this.deps.clock.now() > millisOf(cleanUp.until?.seconds ?? 0, cleanUp.until?.nanos ?? 0)) return
     void this.#prune(cleanUp).then((cleaned) => {
       this.cleaned = cleaned
       done()
@@ -32,10 +34,13 @@ export class Pruner {
   }
 
   async #prune(wanted: CleanUp): Promise<CleanedUp> {
-    const { id } = wanted
+    const { id, until } = wanted
     try {
       const earlier = await this.#readResult()
       if (earlier?.id === id) return earlier
+      // If the command still waits, the clocks differ.
+      if (this.deps.clock.now() > millisOf(until?.seconds ?? 0, until?.nanos ?? 0))
+        return CleanedUp.create({ id, error: EXPIRED })
       await this.#writeResult(CleanedUp.create({ id, error: 'the daemon restarted during the prune: run it again' }))
       const reclaimedBytes = await this.deps.cleanUp(wanted)
       this.deps.logger.info('cluster prune finished', { reclaimedBytes })
