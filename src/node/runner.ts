@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { type SessionInfo, NodeState as WrittenState } from '#proto'
-import { type Clock, type Rng, type ShoalError, unavailable } from '../common/index.js'
+import { type Clock, isOutOfSpace, type Rng, type ShoalError, type Timer, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { openNodeKey } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
@@ -20,6 +20,7 @@ import type { StateCleanup } from './state-cleanup.js'
 import { JOIN_TIMEOUT } from './swarm-messages.js'
 
 const JOIN_TIMEOUT_MS = 20_000
+const RESUME_RETRY_MS = 10_000
 
 /** The error when no manager has answered in time. The join goes on in the background. */
 export const joinTimeout = (): ShoalError => unavailable('joinTimeout', JOIN_TIMEOUT)
@@ -56,12 +57,14 @@ export interface NodeRunnerModules extends HostModules {
 
 /** Starts and stops the agent and, if the certificate has that role, the manager. Callers hold the membership mutex. */
 export class NodeRunner {
+  #retry: Timer | null = null
+
   constructor(
     private readonly options: NodeRunnerOptions,
     private readonly deps: NodeRunnerModules,
   ) {}
 
-  /** Resumes the membership on disk. Never throws: an error is shown in `docker info`. */
+  /** Resumes the membership on disk. Never throws: an error is shown in `docker info`. A full disk is retried. */
   async tryResume(): Promise<void> {
     const { node, logger, certificate } = this.deps
     certificate.logValidityError()
@@ -72,10 +75,24 @@ export class NodeRunner {
         node.status = 'locked'
         return
       }
+      const { message, stack } = e as Error
+      if (node.status !== 'error' || node.error !== message)
+        logger.error('failed to resume swarm membership from disk', { error: stack ?? String(e) })
       node.status = 'error'
-      node.error = (e as Error).message
-      logger.error('failed to resume swarm membership from disk', { error: (e as Error).stack ?? String(e) })
+      node.error = message
+      if (isOutOfSpace(e)) this.#resumeLater()
     }
+  }
+
+  #resumeLater(): void {
+    const { node, clock } = this.deps
+    this.#retry?.cancel()
+    if (node.isStopping) return
+    this.#retry = clock.after(RESUME_RETRY_MS, () => {
+      void node.exclusive(async () => {
+        if (node.status === 'error' && !node.isStopping) await this.tryResume()
+      })
+    })
   }
 
   /**
@@ -161,6 +178,7 @@ export class NodeRunner {
 
   /** Stops agent and manager. Tasks keep running. */
   async stop(): Promise<void> {
+    if (this.deps.node.isStopping) this.#retry?.cancel()
     try {
       await this.#stopAgent((agent) => agent.stop())
     } finally {

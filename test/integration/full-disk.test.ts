@@ -79,6 +79,18 @@ test.serial('swarm init on a disk with too little space is refused at once, with
   await ok(m2, 'swarm', 'leave', '--force')
 })
 
+test.serial('a host that boots with a full disk is in its swarm, and manages it once there is space', async (t) => {
+  t.timeout(240_000)
+  await ok(m2, 'swarm', 'init', '--advertise-addr', m2.address)
+  await l.kill(m2)
+  fill(m2, 0)
+  await l.start(m2)
+  t.is(await ok(m2, 'info', '--format', '{{.Swarm.LocalNodeState}}'), 'active')
+  free(m2)
+  await until('the node is ready', 60, async () => (await ok(m2, 'node', 'ls', '--format', '{{.Status}}')) === 'Ready')
+  await ok(m2, 'swarm', 'leave', '--force')
+})
+
 test.serial(
   'a manager whose log meets a full disk starts again by itself once there is space; containers and acknowledged writes stay',
   async (t) => {

@@ -161,6 +161,33 @@ test('a daemon starts although it cannot remove leftover state, and removes it o
   await next.stop()
 })
 
+test('a node that cannot resume its membership on a full disk does so once there is space', async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }))
+  const clock = new FakeClock()
+  const place = { listenAddress: '0.0.0.0:2377', advertiseAddress: '127.0.0.1:2377', dataPathAddress: '127.0.0.1' }
+  const identity = await issued(await createRoot(clock.now()), clock.now(), 'worker')
+  await new NodeStateStore(dir).save({ ...place, remoteManagers: [], autolock: false }, identity)
+  let isFull = true
+  const clusterJoined = async (): Promise<void> => {
+    if (isFull) throw new Error('ENOSPC: no space left on device, write')
+  }
+  const node = new ClusterNode({ dir, scratchDir: dir, defaultAdvertiseAddr: '', tickMs: 100 }, {
+    clock,
+    rng: seededRng(1),
+    logger: nullLogger,
+    networks: { clusterJoined, hasWireGuard: async () => false },
+    createAgent: () => ({ start: async () => {}, stop: async () => {}, updateDescription() {} }),
+  } as unknown as ClusterNodeModules)
+  t.teardown(() => node.stop())
+  await node.start()
+  t.like(node.state(), { localNodeState: 'error', error: 'ENOSPC: no space left on device, write' })
+  isFull = false
+  await clock.advance(10_000)
+  await until('the node is active', () => node.state().localNodeState === 'active')
+  t.is(node.state().error, '')
+})
+
 test('a swarm is made when the cluster has its first node as ready, not when that is connected', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))

@@ -60,9 +60,11 @@ export class Membership {
     const linkMtu = (await native.netLinks(null)).find((l) => l.name === dev)?.mtu ?? this.#self?.linkMtu
     // An address that was on an interface before is not mapped, but lost.
     const wasLocal = this.#self?.dataPathAddress === dataPathAddress && !this.#self.isAddressMapped
-    this.#self =
+    const self =
       dev || wasLocal ? { nodeId, dataPathAddress, linkMtu } : { nodeId, dataPathAddress, isAddressMapped: true }
-    await this.#store.put('self', this.#self)
+    // A restart must need no write, since the disk may be full.
+    if (JSON.stringify(self) !== JSON.stringify(this.#self)) await this.#store.put('self', self)
+    this.#self = self
   }
 
   async setMembers(members: ClusterMembers): Promise<void> {
