@@ -3,6 +3,7 @@ import { NodeAvailability, TaskState as State, UpdateOrder, UpdateStatus } from 
 import type { Steps } from '../../common/index.js'
 import {
   byCreation,
+  createdMs,
   hasFullDisk,
   holdsNode,
   isDrained,
@@ -13,6 +14,7 @@ import {
   isTerminal,
   isWanted,
   stateOf,
+  statusMs,
   timestamp,
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
@@ -55,6 +57,7 @@ export class ServiceDraft {
   readonly #handingOver = new Set<string>()
   readonly #created = new Set<string>()
   readonly #removed = new Set<string>()
+  readonly #otherUnits: Unit[] = []
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
   #hasWriterAtHome = false
@@ -66,6 +69,8 @@ export class ServiceDraft {
   #hasAvailableNode: boolean | undefined
   /** How many tasks the store has. */
   storedCount = 0
+  /** The latest creation or status of a stored task, in ms of the wall clock. */
+  latestTaskEventMs = 0
   /** The earliest wall-clock time (ms) at which the plan could change; Infinity if never. */
   wakeAtMs = Number.POSITIVE_INFINITY
 
@@ -85,6 +90,7 @@ export class ServiceDraft {
     )
     for (const task of this.view.iterateTasksOfService(service.id)) {
       this.storedCount++
+      this.latestTaskEventMs = Math.max(this.latestTaskEventMs, createdMs(task), statusMs(task))
       this.#add(this.#keyOf(task), task)
       if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
       if (isPaused(service) && !this.#oldTask && isServing(task) && this.isDirty(task)) this.#oldTask = task
@@ -299,6 +305,11 @@ export class ServiceDraft {
     this.#serviceChange = change
   }
 
+  /** Adds a write that no other step of this plan depends on. */
+  addUnit(unit: Unit): void {
+    this.#otherUnits.push(unit)
+  }
+
   get serviceChanged(): boolean {
     return this.#serviceChange !== null
   }
@@ -316,7 +327,7 @@ export class ServiceDraft {
    * service's own.
    */
   *units(): Steps<Unit[]> {
-    const units: Unit[] = []
+    const units: Unit[] = [...this.#otherUnits]
     const { service } = this
     const planned = service.specVersion?.index
     const now = timestamp(this.nowMs)

@@ -1,5 +1,5 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
-import { holdsNode, isInvalidNode, isTerminal, isWanted, statusMs } from '../objects/index.js'
+import { holdsNode, isInFuture, isInvalidNode, isTerminal, isWanted, statusMs } from '../objects/index.js'
 import { isDirty, newTask } from '../orchestrator/new-task.js'
 import { restartHistory } from '../orchestrator/restart-history.js'
 import { updateRules } from '../orchestrator/update-config.js'
@@ -47,7 +47,7 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
   const busySlots = new Set<number>()
   const queued: Task[] = []
   for (const task of rules.delayMs > 0 ? view.iterateTasksOfService(service.id) : []) {
-    const delayEndMs = task.createdByMove !== null && isRunning(task) ? statusMs(task) + rules.delayMs : 0
+    const delayEndMs = task.createdByMove !== null && isRunning(task) ? endOf(statusMs(task), rules.delayMs, nowMs) : 0
     if (delayEndMs <= nowMs) continue
     busySlots.add(task.slot)
     wakeAtMs = Math.min(wakeAtMs, delayEndMs)
@@ -77,6 +77,10 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
   for (const { task, ending } of endings) writes.push(endMove(task.id, ending, nowMs))
   return { writes, failures, wakeAtMs }
 }
+
+/** When a period ends. If the clock was set back since its start, it is over. */
+const endOf = (sinceMs: number, durationMs: number, nowMs: number): number =>
+  isInFuture(sinceMs, nowMs) ? nowMs : sinceMs + durationMs
 
 export const cancelled = (error: string, stop: Ending['stop']): Ending => ({
   state: TaskMoveState.TASK_MOVE_CANCELLED,
@@ -120,11 +124,11 @@ function checkStarted(input: MoveStepInput, task: Task, monitorMs: number): Endi
   if (isTerminal(successor) || !isWanted(successor)) return failed(successor.status?.err || 'the new task ended')
   if (!isResponsive(view, toNodeId)) return Number.POSITIVE_INFINITY
   if (isRunning(successor)) {
-    const monitoredMs = statusMs(successor) + monitorMs
+    const monitoredMs = endOf(statusMs(successor), monitorMs, nowMs)
     return monitoredMs > nowMs ? monitoredMs : COMPLETED
   }
   if (holdsNode(successor) || !successor.status?.err) return Number.POSITIVE_INFINITY
-  const timeoutMs = Math.max(statusMs(successor), input.nodeChangedMs(toNodeId)) + PENDING_TIMEOUT_MS
+  const timeoutMs = endOf(Math.max(statusMs(successor), input.nodeChangedMs(toNodeId)), PENDING_TIMEOUT_MS, nowMs)
   return timeoutMs > nowMs ? timeoutMs : failed(successor.status.err)
 }
 

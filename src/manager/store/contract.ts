@@ -15,6 +15,7 @@ import type {
   StackRevision,
   StoreAction,
   Task,
+  Timestamp,
   Version,
   Volume,
 } from '#proto'
@@ -83,8 +84,9 @@ export interface Transaction extends ReadView {
   /**
    * @throws conflict `outOfSequence` ("update out of sequence") unless meta.version is the stored one; notFound if the
    * object is gone
+   * @param createdAt corrects the creation time, which otherwise stays as it is stored
    */
-  update<K extends Kind>(kind: K, object: Tables[K]): void
+  update<K extends Kind>(kind: K, object: Tables[K], createdAt?: Timestamp): void
   /**
    * The same for a client, by the version that it has read. What only managers have written since does not matter, but
    * another specification does.
