@@ -338,6 +338,8 @@ export class ClusterNode implements ClusterBackend {
         node.status = 'locked'
         throw unauthorized('wrongUnlockKey', WRONG_UNLOCK_KEY)
       }
+      const { failure } = this.#supervisor
+      if (failure) throw unavailable('managerDown', `the swarm is unlocked, but its manager does not run: ${failure}`)
     })
   }
 }

@@ -152,15 +152,13 @@ test.serial(
     await ok(m1, 'service', 'scale', '-d', 'web=2')
     await running(m1, 'web', 2, 60)
 
-    // A locked manager on a full disk stays locked, and says why.
+    // A locked manager on a full disk says why it does not run, and needs no second unlock.
     await l.killDaemon(m1)
     await l.startDaemon(m1)
     fill(m1, 0)
     const unlock = (): Promise<Result> => docker(m1, ['swarm', 'unlock'], { input: `${key}\n` })
-    t.regex((await unlock()).stderr, /no space left on device/)
-    t.is(await ok(m1, 'info', '--format', '{{.Swarm.LocalNodeState}}'), 'locked')
+    t.regex((await unlock()).stderr, /is unlocked, but its manager does not run: no space left on device/)
     free(m1)
-    t.is((await unlock()).status, 0)
     await until('the manager answers again', 60, () => ok(m1, 'service', 'inspect', 'after'))
   },
 )
