@@ -14,6 +14,7 @@ import {
   until,
   webImage,
 } from './support.js'
+import { SHOAL } from './updates.js'
 
 const SECRET = 'hunter2-is-on-no-disk'
 
@@ -113,6 +114,14 @@ test.serial('secrets and configs reach their tasks in memory only, and go with t
       async () => readdirSync(join(w1.execRoot, 'tasks')).join() === fresh.ID,
     )
     t.regex((await docker(m1, ['secret', 'rm', 'password2'])).stderr, /in use by the following service: vault/)
+
+    // A new value that cannot reach a service is no success.
+    await ok(m1, 'service', 'update', '-d', '--no-resolve-image', '--image', `${l.plan.registry}/missing:1`, 'vault')
+    const updateState = (): Promise<string> => ok(m1, 'service', 'inspect', '-f', '{{.UpdateStatus.State}}', 'vault')
+    await until('the update is paused', 60, async () => (await updateState()) === 'paused')
+    const updated = await docker(m1, ['secret', 'update', 'password2', '-'], { docker: SHOAL, input: 'again' })
+    t.regex(updated.stderr, /^service vault: its update is paused/)
+    t.is(updated.status, 1)
 
     await ok(m1, 'service', 'rm', 'vault')
     await until('no files are left', 60, async () => readdirSync(join(w1.execRoot, 'tasks')).length === 0)

@@ -29,7 +29,9 @@ const COLUMNS = { Version: 'VERSION', Current: 'CURRENT', ID: 'ID', CreatedAt: '
 export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'config'): void {
   const path = (name: string, what: string): string => `/shoal/${kind}s/${encodeURIComponent(name)}/${what}`
   const follow = async (name: string, done: UpdateResult, f: Flags): Promise<void> => {
-    for (const w of done.Warnings) cli.err(`${w}\n`)
+    // These name a service that does not get the value.
+    const failures = f.detach ? [] : done.Warnings.filter((w) => w.startsWith('service '))
+    for (const w of done.Warnings) if (!failures.includes(w)) cli.err(`${w}\n`)
     cli.out(
       `${kind} ${name} has version ${done.Version}${done.Services.length > 0 ? `; services that use it: ${done.Services.join(', ')}` : ''}\n`,
     )
@@ -41,7 +43,10 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
       const { Spec } = await poller.get<Service>(`/services/${encodeURIComponent(service)}`)
       if (!isJob(Spec.Mode)) await waitForConvergence(poller, cli, service)
     }
-    await waitForAll(waiting.map((service) => () => wait(service)))
+    await waitForAll(
+      waiting.map((service) => () => wait(service)),
+      failures,
+    )
   }
 
   parent

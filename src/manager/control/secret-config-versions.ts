@@ -1,6 +1,6 @@
 import { Config, type ConfigSpec, Secret, type SecretSpec, type Service, type ServiceSpec, UpdateState } from '#proto'
 import { newObjectId } from '../../common/index.js'
-import { refused } from '../objects/index.js'
+import { equal, refused, stackOf } from '../objects/index.js'
 import { findPausedUser } from '../orchestrator/index.js'
 import type { Transaction } from '../store/index.js'
 
@@ -45,7 +45,8 @@ export function updateValue(
   const versions = versionsOf(tx, kind, name)
   if ('data' in next && Buffer.from(next.data).equals(present.spec!.data)) {
     const { count, warnings } = updateUsers(tx, kind, present, replaced, author)
-    return { id, warnings: count > 0 ? warnings : [`${kind} ${name} already has this value: nothing changed`] }
+    if (count > 0) return { id, warnings }
+    return { id, warnings: [`${kind} ${name} already has this value: nothing changed`, ...warnings] }
   }
   const target = 'data' in next ? null : findVersion(kind, name, present, versions, next.toNumber)
   put(tx, kind, renamed(present, `${name}@${numberOf(present)}`, name))
@@ -81,7 +82,13 @@ function updateUsers(
     const spec = withReference(service.spec!, kind, isOutdated, current.id)
     if (spec === null) continue
     const state = service.updateStatus?.state
-    const isPaused = state === UpdateState.UPDATE_PAUSED || state === UpdateState.ROLLBACK_PAUSED
+    // If the paused update has changed nothing but this value, the next value takes its place.
+    const { previousSpec } = service
+    const isCorrection =
+      state === UpdateState.UPDATE_PAUSED &&
+      previousSpec?.task?.container != null &&
+      equal(withReference(previousSpec, kind, isOutdated, current.id) ?? previousSpec, spec)
+    const isPaused = (state === UpdateState.UPDATE_PAUSED && !isCorrection) || state === UpdateState.ROLLBACK_PAUSED
     const isJob = spec.mode?.replicatedJob != null || spec.mode?.globalJob != null
     const updated = isPaused || isJob ? { ...service, spec } : replaced(tx, service, spec)
     tx.update('service', { ...updated, author })
@@ -92,7 +99,25 @@ function updateUsers(
         `service ${serviceName}: its update is paused, so its tasks get the new value when it resumes: shoal service update --force ${serviceName}`,
       )
   }
+  if (usersOfAny(tx, kind, [current, ...others]).length === 0) warnings.push(...supersededWarnings(tx, kind, current))
   return { count, warnings }
+}
+
+/** A deploy gives changed content a new object, NAME.vN. An update of the stack's former object reaches no service. */
+function supersededWarnings(tx: Transaction, kind: PayloadKind, payload: Payload): string[] {
+  const stack = stackOf(payload.spec)
+  if (stack === '') return []
+  const baseName = (p: Payload): string => nameOf(p).replace(/\.v\d+$/, '')
+  return (tx.list(kind) as readonly Payload[])
+    .filter((other) => stackOf(other.spec) === stack && baseName(other) === baseName(payload))
+    .flatMap((other) =>
+      usersOf(tx, kind, other.id)
+        .filter((service) => stackOf(service.spec) === stack)
+        .map(
+          ({ spec }) =>
+            `service ${spec?.annotations?.name}: it does not get the value, since a deploy has given it the ${kind} ${nameOf(other)}: change the ${kind}'s file and deploy the stack ${stack}`,
+        ),
+    )
 }
 
 function findVersion(

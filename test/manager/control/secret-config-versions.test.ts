@@ -111,6 +111,40 @@ test('a service whose update is paused keeps its pause; a job is not run again f
   t.is(stored(job).jobStatus?.jobIteration, 0)
 })
 
+test('a corrected value resumes an update that the last value has paused, but not one with other changes', async (t) => {
+  const { lab, first, change } = await world()
+  const web = await lab.service(spec({}, { secrets: [reference(first)] }))
+  const stored = (): Service => lab.store.view().get('service', web.id)!
+  const updateStatus = UpdateStatus.create({ state: UpdateState.UPDATE_PAUSED, message: 'paused' })
+  const pause = () => lab.store.update((tx) => tx.update('service', { ...stored(), updateStatus }))
+  await change('bad')
+  for (const value of ['still bad', 'good']) {
+    await pause()
+    t.deepEqual((await change(value)).warnings, [])
+    t.not(stored().updateStatus?.state, UpdateState.UPDATE_PAUSED)
+  }
+  const { secrets } = stored().spec!.task!.container!
+  await lab.update(KIND_SERVICE, web.id, { service: spec({}, { secrets, env: ['BAD=1'] }) })
+  await pause()
+  t.regex((await change('other')).warnings.join(), /^service web: its update is paused/)
+  t.is(stored().updateStatus?.state, UpdateState.UPDATE_PAUSED)
+})
+
+test("an update of a stack's secret that a deploy has replaced names the services that do not get it", async (t) => {
+  const lab = await ControlLab.create()
+  const inStack = (name: string) => named(name, { 'com.docker.stack.namespace': 'shop' })
+  const create = async (name: string): Promise<string> =>
+    (await lab.create({ secret: SecretSpec.create({ annotations: inStack(name), data: bytes('1') }) })).object!.secret!
+      .id
+  const [former, present] = [await create('shop_key'), await create('shop_key.v2')]
+  const secrets = [{ ...reference(present), secretName: 'shop_key.v2' }]
+  await lab.service(spec({ annotations: inStack('shop_web') }, { secrets }))
+  const update = (id: string) =>
+    lab.update(KIND_SECRET, id, { secret: SecretSpec.create({ data: bytes('2') }) }, { newData: true })
+  t.regex((await update(former)).warnings.join(), /^service shop_web: it does not get the value, .* shop_key\.v2: /)
+  t.deepEqual((await update(present)).warnings, [])
+})
+
 test('five earlier versions are kept, and what services refer to; the name takes all with it', async (t) => {
   const { lab, first, change, current } = await world()
   await change('2')
