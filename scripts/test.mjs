@@ -33,8 +33,8 @@ const LOG = 'build/test.log'
 /** Written by test-time.mjs, a line for each file. */
 const TIMES = 'build/test-times'
 const CORES = Math.min(availableParallelism(), 4)
-/** System tests wait most of the time. Unit tests, which mostly compute, run beside them. */
-const SYSTEM_CONCURRENCY = 3 * CORES
+/** System tests wait much of the time, but more of them starve their daemons. Unit tests run beside them. */
+const SYSTEM_CONCURRENCY = 2 * CORES
 /** Checks that a cluster recovers without side effects, which needs daemons that are not starved of CPU. */
 const EXCLUSIVE = /integration\/cluster\.test/
 /** The native tests that run the shim or the runtime. */
