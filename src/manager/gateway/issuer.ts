@@ -3,12 +3,13 @@ import type { Dispatcher } from 'undici'
 import type { Domain, DomainCertificate, GatewayState } from '#proto'
 import { type Clock, isKind, type Rng, ShoalError, type Timer, timeText } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { WorkLoop } from '../objects/index.js'
+import { isInFuture, WorkLoop } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { AcmeClient } from './acme-client.js'
 import { AcmeError } from './acme-error.js'
 import { completeOrder, createOrder, fetchRenewalWindow } from './acme-order.js'
 import { newKey, parseKeyPair, toDomainCertificate } from './certificate.js'
+import { needsClockCorrection, withCorrectedTimes } from './clock-correction.js'
 import { isServing } from './gateway-nodes.js'
 import {
   ARI_INTERVAL,
@@ -48,7 +49,10 @@ export interface IssuerModules {
   readonly isConnected: (nodeId: string) => boolean
 }
 
-/** What only this leader knows about a domain. A new leader starts without it. Times are in ms since 1970. */
+/**
+ * What only this leader knows about a domain. A new leader starts without it, and so does one whose clock was set back.
+ * Times are in ms since 1970.
+ */
 interface Progress {
   /** Nothing is done for the domain before this. */
   pausedUntilMs: number
@@ -63,17 +67,19 @@ interface Job {
   readonly atMs: number
   /** Whether it talks to the CA or the network, so that it may take long. */
   readonly isRemote: boolean
-  readonly run: () => Promise<void>
+  readonly run: () => Promise<unknown>
 }
 
 /** Obtains and renews the certificates of all domains. It runs on the leader only, so each is ordered once. */
 export class CertificateIssuer {
   readonly #loop: WorkLoop
   readonly #stop = new AbortController()
-  readonly #running = new Map<string, { readonly isRemote: boolean; readonly done: Promise<void> }>()
+  readonly #running = new Map<string, { readonly isRemote: boolean; readonly done: Promise<unknown> }>()
   readonly #progress = new Map<string, Progress>()
   #acme: { readonly key: string; readonly client: AcmeClient; readonly agent: Dispatcher } | null = null
   #timer: Timer | null = null
+  /** The wall clock minus the monotonic one at the last pass, in ms. */
+  #clockOffsetMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly modules: IssuerModules) {
     setMaxListeners(0, this.#stop.signal)
@@ -101,6 +107,9 @@ export class CertificateIssuer {
     const gateway = view.cluster()?.gateway
     this.#timer?.cancel()
     if (!gateway?.enabled) return
+    const clockOffsetMs = clock.now() - clock.monotonic()
+    if (isInFuture(this.#clockOffsetMs, clockOffsetMs)) this.#progress.clear()
+    this.#clockOffsetMs = clockOffsetMs
     for (const name of this.#progress.keys()) if (!view.get('domain', name)) this.#progress.delete(name)
     // A validation that no gateway answers would only use up the CA's limit.
     const canValidate = view.list('node').some((node) => isServing(view, node))
@@ -122,13 +131,19 @@ export class CertificateIssuer {
   #nextJob(domain: Domain, gateway: GatewayState): Job | null {
     const atMs = nextAttemptMs(domain, gateway)
     if (atMs === null) return null
-    if (domain.tls === 'internal') return { atMs, isRemote: false, run: () => this.#issueInternal(domain, gateway) }
     const { certificate, failure } = domain
+    const nowMs = Math.floor(this.modules.clock.now())
+    if (needsClockCorrection(domain, nowMs))
+      return { atMs: 0, isRemote: false, run: () => this.#update(domain.id, (d) => withCorrectedTimes(d, nowMs)) }
+    if (domain.tls === 'internal') {
+      const isNotYetValid = certificate !== null && isInFuture(certificate.notBeforeMs, nowMs)
+      return { atMs: isNotYetValid ? 0 : atMs, isRemote: false, run: () => this.#issueInternal(domain, gateway) }
+    }
     const { ari, recheckAtMs } = this.#progressOf(domain.id)
     let job = { atMs, run: () => this.#order(domain, gateway) }
     // An order that is due comes first.
     const consider = (other: typeof job): void => {
-      if (job.atMs > Math.max(other.atMs, this.modules.clock.now())) job = other
+      if (job.atMs > Math.max(other.atMs, nowMs)) job = other
     }
     if (failure?.checkError)
       consider({ atMs: Math.max(recheckAtMs, earliestRetryMs(domain)), run: () => this.#recheck(domain, gateway) })

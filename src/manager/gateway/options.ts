@@ -60,6 +60,8 @@ export const RECHECK_MS = MINUTE_MS
 export const REFUSED_BACKOFF = { minMs: 5 * MINUTE_MS, maxMs: 12 * HOUR_MS } as const
 /** The backoff while the CA is unavailable, in ms. */
 export const UNAVAILABLE_BACKOFF = { minMs: 10_000, maxMs: HOUR_MS } as const
+/** By what fraction a backoff is extended at random, at most. */
+export const BACKOFF_JITTER = 0.1
 /** The longest Retry-After that is obeyed, in ms. Let's Encrypt's longest limits last a week. */
 export const RETRY_AFTER_MAX_MS = 8 * DAY_MS
 /** Let's Encrypt allows five failed validations an hour for a name. One is left for the operator's other tools. */

@@ -6,6 +6,7 @@ import type { AcmeError } from './acme-error.js'
 import type { RenewalWindow } from './acme-order.js'
 import { hasSuffix, internalSuffixes } from './labels.js'
 import {
+  BACKOFF_JITTER,
   CERTIFICATES_PER_WEEK,
   DAY_MS,
   FAILED_VALIDATIONS_PER_HOUR,
@@ -106,7 +107,7 @@ export function withFailure(
   const count = isRepeated ? domain.failure!.count + 1 : 1
   const isTransient = error.kind === 'unavailable' || error.kind === 'unreadable'
   const { minMs, maxMs } = isTransient && error.fields.type !== 'rateLimited' ? UNAVAILABLE_BACKOFF : REFUSED_BACKOFF
-  const backoffMs = Math.min(maxMs, minMs * 2 ** (count - 1)) * (1 + attempt.random / 10)
+  const backoffMs = Math.min(maxMs, minMs * 2 ** (count - 1)) * (1 + attempt.random * BACKOFF_JITTER)
   const blockedUntilMs = error.fields.retryAtMs ?? 0
   const validations = isRepeated || !domain.failure ? domain.failedValidationsMs : []
   return {

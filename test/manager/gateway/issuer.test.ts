@@ -245,3 +245,51 @@ test('without an ACME directory nothing is ordered, and reserved names get inter
   t.regex((await lab.gateway.domains())[0]!.error, /no ACME account: shoal gateway enable --email/)
   t.deepEqual(lab.ca.requests, [])
 })
+
+for (const count of [1, 2])
+  test(`an order is retried soon if attempt ${count} failed while the clock was a month ahead`, async (t) => {
+    const lab = await setUp(t, (l) => {
+      l.ca.unreachableNames.add(NAME)
+      l.clock.offsetMs = count === 1 ? 30 * DAY_MS : 0
+    })
+    await failure(lab, 1)
+    lab.clock.offsetMs = 30 * DAY_MS
+    lab.ca.intercept = (resource) => (resource === 'newOrder' ? problem(403, 'unauthorized') : null)
+    if (count === 2) await lab.gateway.renew(NAME)
+    await failure(lab, count)
+    lab.clock.offsetMs = 0
+    lab.ca.unreachableNames.clear()
+    lab.ca.intercept = () => null
+    await lab.store.update((tx) => tx.update('node', tx.get('node', NODE_ID)!))
+    const { retryAtMs } = await lab.until(NAME, (d) =>
+      d.failure!.retryAtMs < lab.clock.now() + HOUR_MS ? d.failure : null,
+    )
+    t.is(retryAtMs, lab.clock.now() + 5 * MINUTE_MS)
+    t.is(lab.domain(NAME)!.failedValidationsMs.length, 1)
+    await lab.advanceTo(retryAtMs)
+    await certificate(lab)
+  })
+
+test('a failed check does not delay an order for as long as the clock was ahead', async (t) => {
+  const lab = await setUp(t, (l) => {
+    l.reachability = { dnsError: 'no such name', addresses: [] }
+    l.clock.offsetMs = DAY_MS
+  })
+  await until('the name is checked', () => lab.probes > 0)
+  lab.clock.offsetMs = 0
+  await lab.clock.advance(MINUTE_MS)
+  t.true((await certificate(lab)).obtainedMs <= lab.clock.now())
+})
+
+test('an internal certificate from a clock that was ahead is replaced by one that is valid', async (t) => {
+  const lab = await DomainLab.create(t)
+  await lab.enable()
+  await lab.service('shop', { 'shoal.domain': 'shop.test' })
+  lab.clock.offsetMs = DAY_MS
+  lab.startIssuer()
+  const { serial } = await lab.until('shop.test', (d) => d.certificate)
+  lab.clock.offsetMs = 0
+  await lab.clock.advance(HOUR_MS)
+  const { notBeforeMs } = await lab.until('shop.test', (d) => (d.certificate!.serial === serial ? null : d.certificate))
+  t.true(notBeforeMs <= lab.clock.now())
+})
