@@ -10,6 +10,7 @@ import {
 } from '#proto'
 import { isServing } from '../gateway/gateway-nodes.js'
 import { CLOCK_CORRECTION_MS, correctedDue, nextDue, parseScheduleText } from '../objects/index.js'
+import { correctTimes } from './clock-correction.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
@@ -36,6 +37,7 @@ const ACTIVE_PHASES: Readonly<Partial<Record<StepPhase, Advance>>> = {
 }
 
 export function advance(draft: MaintenanceDraft, newId: () => string): void {
+  correctTimes(draft)
   const { operation, unfinalized } = draft.state
   const isRollbackPaused =
     operation?.kind === MaintenanceKind.KIND_ROLLBACK && operation.state === OperationState.OPERATION_PAUSED

@@ -59,6 +59,15 @@ export class MaintenanceDraft {
     this.updateOperation({ changedMs: this.nowMs, message: '' })
   }
 
+  /** Gives the step's phase, and the request to its node, a new deadline. */
+  restartTimeout(step: MaintenanceStep): void {
+    const deadlineMs = this.nowMs + PHASE_TIMEOUT_MS
+    this.updateStep(step, { deadlineMs })
+    const node = this.node(step.nodeId)
+    if (node?.maintenanceRequest)
+      this.#nodes.set(node.id, { ...node, maintenanceRequest: { ...node.maintenanceRequest, deadlineMs } })
+  }
+
   /** Ends the step, and undoes what it has changed on its node. */
   endStep(step: MaintenanceStep, phase: StepPhase, note = step.note): void {
     this.restoreAvailability(step)
