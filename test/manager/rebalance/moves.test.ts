@@ -89,6 +89,20 @@ test('moves are start-first, keep to parallelism, monitor and delay, and leave t
   await c.stop()
 })
 
+test('moves complete, whenever the clock is set back during them', async (t) => {
+  for (let afterMs = 0; afterMs < 12_000; afterMs += 2_000) {
+    const { c, web } = await unbalanced({ replicas: 4, ...updates({ monitor: 3_000 * MS, delay: 5_000 * MS }) })
+    c.clock.offsetMs = 3_600_000
+    const { id } = await rebalance(c)
+    await c.clock.advance(afterMs)
+    c.clock.offsetMs = 0
+    await c.clock.advance(60_000)
+    t.deepEqual(await states(c, id), ['completed', 'completed'], `after ${afterMs} ms`)
+    t.deepEqual(c.spread(web), { n1: 2, n2: 2 })
+    await c.stop()
+  }
+})
+
 test('moves survive leader changes and writes with an unknown outcome, also without task history', async (t) => {
   const { c, web } = await unbalanced({ replicas: 6 }, 0)
   const seen = watchRunning(c, web)
