@@ -78,7 +78,8 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   t.regex(await succeeds('volume', 'move', '--dry-run', 'data', 'w2'), /^would move data from w1 to w2: 3\.\d+MB/)
 
   // The target's daemon dies in the middle of the file. The next attempt continues in the same one.
-  const slow = { id: 1, from: ['w1'], to: ['w2'], oneWay: true, impairment: { bitsPerSecond: 1e6 } }
+  // If the direct connection takes too long to open, the data comes through the manager.
+  const slow = { id: 1, from: ['w1', 'm1'], to: ['w2'], oneWay: true, impairment: { bitsPerSecond: 1e6 } }
   await l.changeFaults(() => [slow])
   const moving = succeeds('volume', 'move', 'data', 'w2')
   const staged = join(w2.dataRoot, 'volumes/.staged')
