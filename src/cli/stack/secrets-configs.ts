@@ -29,7 +29,9 @@ export interface FileStep {
   readonly key: string
   readonly name: string
   id: string | null
-  readonly body: object
+  readonly body: { readonly Name?: string; readonly Labels?: Labels; readonly Data?: string }
+  /** The objects that have other contents of the same file. */
+  readonly others?: readonly Stored[]
   /** The object exists with other content, and gets a new version. */
   readonly isUpdate?: boolean
   /** It is external, a service uses it, and it was not found. Its id is empty. */
@@ -98,19 +100,20 @@ async function choose(
     .map((s) => ({ s, version: versionOf(s.Spec.Name, f.name) }))
     .filter(({ version }) => version > 0)
     .sort((a, b) => b.version - a.version)
-  for (const { s } of versions) {
+  const all = versions.map(({ s }) => s)
+  for (const s of all) {
     const isAlike = (s.Spec.Templating?.Name ?? '') === (f.template_driver ?? '')
     const name = s.Spec.Name
     if (isAlike && (await hasContent(api, kind, s, Data)))
-      return { kind, key, name, id: s.ID, body: { Name: name, ...body } }
+      return { kind, key, name, id: s.ID, body: { Name: name, ...body }, others: all.filter((other) => other !== s) }
   }
   if (kind === 'secret' && isUpdatedInPlace(p, key, deployed)) {
     const isUpdate = stored.some((s) => s.Spec.Name === f.name)
-    return { kind, key, name: f.name, id: null, body: { Name: f.name, ...body }, isUpdate }
+    return { kind, key, name: f.name, id: null, body: { Name: f.name, ...body }, others: all, isUpdate }
   }
   const next = (versions[0]?.version ?? 0) + 1
   const name = next === 1 ? f.name : `${f.name}.v${next}`
-  return { kind, key, name, id: null, body: { Name: name, ...body } }
+  return { kind, key, name, id: null, body: { Name: name, ...body }, others: all }
 }
 
 /**
@@ -145,7 +148,7 @@ function contentOf(kind: Kind, key: string, f: Project['secrets'][string]): Buff
  * Whether an object has this content. Secrets cannot be read, but managers compare the content in an update before they
  * check its version. An update with version 0, which no object has, shows the difference without changing anything.
  */
-async function hasContent(api: Api, kind: Kind, s: Stored, data: string): Promise<boolean> {
+export async function hasContent(api: Api, kind: Kind, s: Omit<Stored, 'Version'>, data: string): Promise<boolean> {
   if (kind === 'config') return (s.Spec.Data ?? '') === data
   if (data === '') return true
   try {
