@@ -57,3 +57,16 @@ test.serial('a deploy warns if it brings back an earlier certificate, and not if
   await shoal(['secret', 'update', '-d', 'shop_tls', '-'], certificate())
   t.regex((await deploy(last)).join(), /secret shop_tls: .* replaces version 4, which is newer/)
 })
+
+test.serial('a deploy warns if it undoes a rollback to the first version, and not if it has a new value', async (t) => {
+  const { shoal, deploy } = await setUp(
+    t,
+    'services: {a: {image: registry.invalid/a:1, secrets: [key]}}\nsecrets: {key: {file: value}}',
+  )
+  t.deepEqual(await deploy('one'), [])
+  await shoal(['secret', 'update', '-d', 'shop_key', '-'], 'two')
+  t.deepEqual(await deploy('two'), [])
+  await shoal(['secret', 'rollback', '-d', 'shop_key'])
+  t.deepEqual(await deploy('three', '--dry-run'), [])
+  t.regex((await deploy('two')).join(), /secret shop_key: .* replaces version 1, which "secret rollback" has set/)
+})

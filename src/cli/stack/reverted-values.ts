@@ -1,4 +1,4 @@
-// Finds the values of `secret update` and `config update` that a deploy replaces with the content of the stack's files.
+// Finds the updates and rollbacks of secrets and configs that a deploy undoes with the content of the stack's files.
 import type { Service } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { usedNames } from './references.js'
@@ -28,10 +28,10 @@ async function warningAbout(api: Api, file: FileStep, replaced: Stored): Promise
   const { kind, key } = file
   const versions = await versionsOf(api, kind, replaced.ID)
   const number = versions.find((v) => v.Current)?.Version ?? 1
-  if (number === 1) return []
-  // Deploys update a certificate in place, so a later version need not come from the command.
-  if (file.isUpdate && !(await isEarlierVersion(api, file, versions))) return []
-  const origin = file.isUpdate ? 'which is newer' : `which "${kind} update" has set`
+  // A deploy has set the first version, and deploys update a certificate in place. New content for those undoes nothing.
+  if ((number === 1 || file.isUpdate) && !(await isOtherVersion(api, file, versions))) return []
+  const command = versions.some((v) => v.Version > number) ? 'rollback' : 'update'
+  const origin = file.isUpdate && command === 'update' ? 'which is newer' : `which "${kind} ${command}" has set`
   return [
     `${kind} ${replaced.Spec.Name}: the stack's ${kind} ${key} replaces version ${number}, ${origin}. To keep that value, put it into the stack's files and deploy again`,
   ]
@@ -47,7 +47,7 @@ async function versionsOf(api: Api, kind: FileStep['kind'], id: string): Promise
   }
 }
 
-async function isEarlierVersion(api: Api, { kind, body }: FileStep, versions: readonly Version[]): Promise<boolean> {
+async function isOtherVersion(api: Api, { kind, body }: FileStep, versions: readonly Version[]): Promise<boolean> {
   const matches = versions
     .filter((v) => !v.Current)
     .map(({ ID, Name }) => hasContent(api, kind, { ID, Spec: { Name, Labels: body.Labels ?? null } }, body.Data ?? ''))
