@@ -123,7 +123,21 @@ test.serial('secrets and configs reach their tasks in memory only, and go with t
     t.regex(updated.stderr, /^service vault: its update is paused/)
     t.is(updated.status, 1)
 
-    await ok(m1, 'service', 'rm', 'vault')
+    // A service rolls back from a bad value. The command that then reverts the secret has nothing to change, and succeeds.
+    await create('secret', 'token', 'good')
+    await ok(
+      m1,
+      ...['service', 'create', '-d', '--name', 'strict', '--secret', 'token', '--update-failure-action', 'rollback'],
+      ...['--stop-grace-period', '1s', image, 'sh', '-c', 'grep good /run/secrets/token && sleep 12347'],
+    )
+    await running(m1, 'strict', 1, 60)
+    const bad = await docker(m1, ['secret', 'update', 'token', '-'], { docker: SHOAL, input: 'bad' })
+    t.regex(bad.stderr, /service rolled back/)
+    t.is(bad.status, 1)
+    const reverted = await docker(m1, ['secret', 'rollback', 'token'], { docker: SHOAL })
+    t.is(reverted.status, 0, reverted.stderr)
+
+    await ok(m1, 'service', 'rm', 'vault', 'strict')
     await until('no files are left', 60, async () => readdirSync(join(w1.execRoot, 'tasks')).length === 0)
     t.false(readFileSync('/proc/self/mounts', 'utf8').includes(join(w1.execRoot, 'tasks')))
     await ok(m1, 'secret', 'rm', 'password', 'password2')

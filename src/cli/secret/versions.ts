@@ -3,6 +3,7 @@ import { type Cli, type Command, type ListFlags, listFlags, printList, unsigned 
 import { ago } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { waitForAll, waitForConvergence } from '../service/converge.js'
+import { usedIds } from '../stack/references.js'
 import { content } from './content.js'
 
 interface UpdateResult {
@@ -40,8 +41,10 @@ export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'co
     const waiting = done.Services.filter((s) => !done.Warnings.some((w) => w.startsWith(`service ${s}:`)))
     const wait = async (service: string): Promise<void> => {
       // A job gets the new value with its next run.
-      const { Spec } = await poller.get<Service>(`/services/${encodeURIComponent(service)}`)
-      if (!isJob(Spec.Mode)) await waitForConvergence(poller, cli, service)
+      const { Spec, UpdateStatus } = await poller.get<Service>(`/services/${encodeURIComponent(service)}`)
+      // A rollback of this command's update would have restored another version, so this is an earlier rollback.
+      const acceptsRollback = UpdateStatus?.State?.startsWith('rollback') === true && usedIds(Spec).includes(done.ID)
+      if (!isJob(Spec.Mode)) await waitForConvergence(poller, cli, service, { acceptsRollback })
     }
     await waitForAll(
       waiting.map((service) => () => wait(service)),
