@@ -5,6 +5,10 @@ import type { ExecutionContext } from 'ava'
 import { until } from '../support/until.js'
 import type { Client, Turns } from './shared-host.js'
 
+/** `docker compose watch` copies files only after 500 ms without a change. The interval doubles with each save. */
+const FIRST_SAVE_INTERVAL_MS = 1000
+const LAST_SAVE_INTERVAL_MS = 8000
+
 export async function waitingVerbs(t: ExecutionContext, h: Turns): Promise<void> {
   const seen = new Map<Client, unknown>()
   await h.does(t, 'shoal', 'up -d db cache api web')
@@ -49,9 +53,13 @@ export async function waitingVerbs(t: ExecutionContext, h: Turns): Promise<void>
         const { out } = await h.run(other, ['exec', '-T', 'web', 'sh', '-c', 'cat /synced/file; ls /synced'])
         return text.test(out)
       }
-      let saved = 0
+      let saves = 0
+      let nextSave = 0
       await until(`${client} compose ${verb} copies files`, () => {
-        for (const name of ['file', 'gone']) h.write(`synced/${name}`, `${client} ${i} ${++saved}\n`)
+        if (performance.now() >= nextSave) {
+          for (const name of ['file', 'gone']) h.write(`synced/${name}`, `${client} ${i} ${saves}\n`)
+          nextSave = performance.now() + Math.min(FIRST_SAVE_INTERVAL_MS * 2 ** saves++, LAST_SAVE_INTERVAL_MS)
+        }
         return isThere(new RegExp(`^${client} ${i} \\d+\nfile\ngone\n$`))
       })
       // What is deleted takes no other change of the same moment with it.

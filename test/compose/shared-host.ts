@@ -29,6 +29,9 @@ export class Turns {
   readonly directory = mkdtempSync(join(tmpdir(), 'shoal-compose-'))
   /** Those that are installed. */
   readonly clients: readonly Client[]
+  /** `docker compose watch` leaves a PID file here, and refuses to start while any process has that PID. */
+  readonly #runtimeDirectory = mkdtempSync(join(tmpdir(), 'shoal-compose-run-'))
+  readonly #started: Running[] = []
 
   private constructor(readonly lab: Lab) {
     this.clients = STOCK ? ['docker', 'shoal'] : ['shoal']
@@ -43,8 +46,11 @@ export class Turns {
   }
 
   async close(): Promise<void> {
+    // A failed test can leave a command running, which would keep the test process from exiting.
+    for (const { running } of this.#started) running.kill('SIGINT')
     await this.lab.down()
-    rmSync(this.directory, { recursive: true, force: true })
+    for (const directory of [this.directory, this.#runtimeDirectory])
+      rmSync(directory, { recursive: true, force: true })
   }
 
   get socket(): string {
@@ -60,7 +66,12 @@ export class Turns {
   }
 
   #options(more: Variables = {}): { cwd: string; env: NodeJS.ProcessEnv } {
-    const own = { SHOAL_HOST: '', DOCKER_HOST: `unix://${this.socket}`, TOKEN: 'hush' }
+    const own = {
+      SHOAL_HOST: '',
+      DOCKER_HOST: `unix://${this.socket}`,
+      TOKEN: 'hush',
+      XDG_RUNTIME_DIR: this.#runtimeDirectory,
+    }
     return { cwd: this.directory, env: { ...process.env, DOCKER_CONFIG: PLUGIN_CONFIG, ...own, ...more } }
   }
 
@@ -79,7 +90,9 @@ export class Turns {
   /** One that goes on until somebody does something. */
   start(client: Client, args: string): Running {
     const words = ['compose', '-p', 'turns', ...args.split(' ')]
-    return start(client === 'shoal' ? SHOAL : STOCK, words, this.#options())
+    const started = start(client === 'shoal' ? SHOAL : STOCK, words, this.#options())
+    this.#started.push(started)
+    return started
   }
 
   /** `shoal compose` at a terminal. */
