@@ -14,6 +14,7 @@ import { until } from '../../support/until.js'
 import { Client, closed, ManagerApi } from './kit.js'
 
 const DAY_MS = 86_400_000
+const HOUR_NANOS = 3600e9
 let lab: ManagerLab
 let leader: ManagerApi
 let follower: ManagerApi
@@ -21,7 +22,8 @@ let followerManager: LabManager
 let port: number
 
 test.before(async () => {
-  lab = await ManagerLab.create(3)
+  // These managers send no heartbeats, and `access enable` does not wait for a manager that is down.
+  lab = await ManagerLab.create(3, { dispatcherHeartbeatPeriod: HOUR_NANOS })
   leader = await ManagerApi.start(lab.leader()!)
   followerManager = lab.followers()[0]!
   follower = await ManagerApi.start(followerManager)
@@ -54,7 +56,6 @@ test.serial('a manager reports a port that is in use, and listens when it is fre
   t.deepEqual(Managers.map((m: { Error: string }) => m.Error).filter(Boolean), [`port ${port} is in use`])
   t.regex((await leader.root.call('GET', '/shoal/status')).text, /access_listener_failed/)
   other.close()
-  // These managers send no heartbeats, so in a slow run their state is "down" whether they listen or not.
   await until('it listens', acceptsConnections)
   await until('it says so', async () => !(await leader.root.call('GET', '/shoal/access')).text.includes('failed'))
 })
