@@ -9,6 +9,7 @@ import { addressQuery } from '../../support/mock-dns.js'
 import { mutate } from '../../support/mutate.js'
 import { isRoot } from '../../support/root.js'
 import { commitSeed } from '../../support/seed.js'
+import { until } from '../../support/until.js'
 import { running } from '../support/resolver.js'
 
 const seed = Number(process.env.DNS_RANDOM_SEED ?? commitSeed())
@@ -57,11 +58,12 @@ root('questions and answers of any kind neither end nor stop it', async (t) => {
       const query = isOutside ? addressQuery(`outside${i}.example`, sent + i) : mutate(rng, QUERIES).subarray(0, 60_000)
       client.send(query, r.port, '127.0.0.1')
     }
-    // A name outside is answered when those before it have been, or were given up.
+    // The resolver has read the earlier queries when it answers this one.
     await r.ask(addressQuery('last.example'))
     t.is((await r.ask(addressQuery('web')))[3]! & 15, 0)
   }
-  t.true(answered >= count / 2, `${answered} answers`)
+  // A query with an invalid upstream response is answered only after its timeout.
+  await until(`at least ${count / 2} queries are answered`, () => answered >= count / 2)
   const grown = memoryOf(r.pid) - before
   t.true(grown < 4096, `${grown} KiB more after ${count} messages`)
 })
