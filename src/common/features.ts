@@ -25,8 +25,13 @@ const SINCE_0_2_0: readonly string[] = [
   'backup-retention',
 ]
 
+const SINCE_0_3_0: readonly string[] = ['task-health', 'stable-releases', 'deployments', 'cluster-time']
+
 /** The features by the release that added them, the oldest first. */
-const RELEASES: readonly (readonly [string, readonly string[]])[] = [['0.2.0', SINCE_0_2_0]]
+const RELEASES: readonly (readonly [string, readonly string[]])[] = [
+  ['0.2.0', SINCE_0_2_0],
+  ['0.3.0', SINCE_0_3_0],
+]
 
 /**
  * What this version supports and older ones do not. Each node reports the list in its description, so that the leader

@@ -44,6 +44,8 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         previousSpec: null,
         specVersion: Version.create(),
         previousSpecVersion: null,
+        stableSpec: null,
+        stableSpecVersion: null,
         endpoint: null,
         updateStatus: null,
         jobStatus: null,
