@@ -90,6 +90,8 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   cluster: annotated as Record<string, Test<Tables['cluster']>>,
   alertState: {},
   stackRevision: {},
+  deployment: {},
+  deploymentStep: {},
   stackAllowlist: {},
   auditEvent: {},
   node: {

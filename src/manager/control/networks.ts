@@ -21,7 +21,7 @@ import { SubnetPool } from '../ipam/subnet-pool.js'
 import { badSpec, networksOf, objectNotFound, refused, usesGateway } from '../objects/index.js'
 import { findPausedUser } from '../orchestrator/index.js'
 import { authorizeObject, authorizeSpec } from '../stack-policy/index.js'
-import type { ReadView, Store } from '../store/index.js'
+import type { ReadView, Store, Transaction } from '../store/index.js'
 import { checkName } from './validate-common.js'
 
 const PREDEFINED_LABEL = 'com.docker.swarm.predefined'
@@ -59,23 +59,24 @@ export const presentIngress = (view: ReadView): Network | undefined =>
 export class NetworkControl {
   constructor(private readonly store: Store) {}
 
-  async create(spec: NetworkSpec, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
+  create(spec: NetworkSpec, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
+    return this.store.update((tx) => this.createIn(tx, spec, caller))
+  }
+
+  createIn(tx: Transaction, spec: NetworkSpec, caller: Caller | null): { id: string; warnings: string[] } {
     checkNetworkSpec(spec)
     const id = newObjectId()
-    await this.store.update((tx) => {
-      authorizeSpec(tx, caller, { kind: 'network', spec })
-      const name = spec.annotations?.name ?? ''
-      if (tx.byName('network', name)) throw conflict('nameInUse', `network with name ${name} already exists`, { name })
-      const ingress = spec.ingress ? presentIngress(tx) : undefined
-      if (ingress)
-        throw conflict('ingressExists', `ingress network (${ingress.id}) is already present`, { id: ingress.id })
-      checkOverlap(tx, spec)
-      if (spec.ingress) checkNodeAddresses(tx, spec.ipam?.configs ?? [], ': choose another, or leave out --subnet')
-      tx.create('network', Network.create({ id, spec }))
-    })
-    const view = this.store.view()
-    const encryption = spec.driverConfig?.options.encrypted === undefined ? [] : unableToEncrypt(view)
-    return { id, warnings: [...routeWarnings(view, spec), ...encryption] }
+    authorizeSpec(tx, caller, { kind: 'network', spec })
+    const name = spec.annotations?.name ?? ''
+    if (tx.byName('network', name)) throw conflict('nameInUse', `network with name ${name} already exists`, { name })
+    const ingress = spec.ingress ? presentIngress(tx) : undefined
+    if (ingress)
+      throw conflict('ingressExists', `ingress network (${ingress.id}) is already present`, { id: ingress.id })
+    checkOverlap(tx, spec)
+    if (spec.ingress) checkNodeAddresses(tx, spec.ipam?.configs ?? [], ': choose another, or leave out --subnet')
+    tx.create('network', Network.create({ id, spec }))
+    const encryption = spec.driverConfig?.options.encrypted === undefined ? [] : unableToEncrypt(tx)
+    return { id, warnings: [...routeWarnings(tx, spec), ...encryption] }
   }
 
   /** Only labels can change, and subnets can grow. The rest is immutable, since tasks are attached. */

@@ -51,6 +51,8 @@ import { applyServiceAction } from './service-actions.js'
 import { checkServiceLimits } from './service-limits.js'
 import { checkServiceSpec } from './validate-service.js'
 
+type CreateOptions = Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'completed' | 'replaces'>>
+
 /**
  * Creates, changes and removes services. It decides what an update means for the specification that is kept for a
  * rollback.
@@ -65,77 +67,84 @@ export class ServiceControl {
   async create(
     given: ServiceSpec,
     caller: Caller | null = null,
-    options: Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'completed' | 'replaces'>> = {},
+    options: CreateOptions = {},
   ): Promise<{ id: string; warnings: CreateResponse['warnings'] }> {
-    checkServiceSpec(given, null, this.clock.now())
-    if (options.completed && !isJob(given.mode)) throw badSpec('only a job can be created as completed')
     const id = newObjectId()
-    const admissionWarnings = await this.store
+    const warnings = await this.store
       .update((tx) => {
-        if (options.dryRun) for (const other of options.replaces ?? []) markRemoved(tx, other, caller)
-        const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
-        authorizeSpec(tx, caller, { kind: 'service', spec })
-        checkServiceLimits(tx, spec, null)
-        checkAgainstCluster(tx, spec, id)
-        const next = Service.create({
-          id,
-          spec,
-          author: caller?.user ?? '',
-          specVersion: Version.create(),
-          jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now(), options.completed === true) : null,
-          halt: options.stopped ? Halt.create({ all: true }) : null,
-        })
-        const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
-        if (options.dryRun) throw new DryRun(admitted.warnings)
-        tx.create('service', admitted.service)
-        return admitted.warnings
+        if (options.dryRun) for (const other of options.replaces ?? []) this.removeIn(tx, other, caller)
+        const warnings = this.createIn(tx, { ...options, id, given }, caller)
+        if (options.dryRun) throw new DryRun(warnings)
+        return warnings
       })
       .catch(warningsOfDryRun)
-    return { id, warnings: [...warningsFor(given, null), ...admissionWarnings, ...this.#featureWarnings(id)] }
+    return { id, warnings: [...warnings, ...this.featureWarnings(this.store.view(), id)] }
+  }
+
+  /** Returns the warnings about the specification. */
+  createIn(
+    tx: Transaction,
+    { id, given, ...options }: CreateOptions & { readonly id: string; readonly given: ServiceSpec },
+    caller: Caller | null,
+  ): string[] {
+    checkServiceSpec(given, null, this.clock.now())
+    if (options.completed && !isJob(given.mode)) throw badSpec('only a job can be created as completed')
+    const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
+    authorizeSpec(tx, caller, { kind: 'service', spec })
+    checkServiceLimits(tx, spec, null)
+    checkAgainstCluster(tx, spec, id)
+    const next = Service.create({
+      id,
+      spec,
+      author: caller?.user ?? '',
+      specVersion: Version.create(),
+      jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now(), options.completed === true) : null,
+      halt: options.stopped ? Halt.create({ all: true }) : null,
+    })
+    const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
+    if (!options.dryRun) tx.create('service', admitted.service)
+    return [...warningsFor(given, null), ...admitted.warnings]
   }
 
   async update(request: UpdateRequest, caller: Caller | null = null): Promise<{ warnings: string[] }> {
-    if (request.onlyRegistryAuth) return this.#storeRegistryAuth(request, caller)
-    const given = request.spec?.service ?? null
-    // If the stored spec changes before the transaction, the version in the request no longer matches.
-    const before = this.store.view().get('service', request.id)?.spec ?? null
-    const specWarnings = !request.rollback && given ? checkServiceSpec(given, before, this.clock.now()) : []
-    const admissionWarnings = await this.store.update((tx) => {
-      const service = tx.get('service', request.id)
-      if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
-      authorizeService(tx, caller, service.spec!, request.rollback ? 'roll back' : 'update')
-      const next = request.rollback
-        ? rolledBack(tx, service, this.clock.now(), caller)
-        : this.#updated(tx, service, request, caller)
-      checkServiceLimits(tx, next.spec!, service.spec)
-      const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
-      tx.updateAsRead('service', withAuthor(admitted.service, service, caller), request.version)
-      return admitted.warnings
-    })
-    const stored = this.store.view().get('service', request.id)
-    const warnings = warningsFor(request.rollback ? null : given, stored)
-    return { warnings: [...warnings, ...specWarnings, ...admissionWarnings, ...this.#featureWarnings(request.id)] }
+    const warnings = await this.store.update((tx) => this.updateIn(tx, request, caller))
+    if (!request.onlyRegistryAuth) warnings.push(...this.featureWarnings(this.store.view(), request.id))
+    return { warnings }
+  }
+
+  /** Returns the warnings about the specification. */
+  updateIn(tx: Transaction, request: UpdateRequest, caller: Caller | null): string[] {
+    const service = tx.get('service', request.id)
+    if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
+    authorizeService(tx, caller, service.spec!, request.rollback ? 'roll back' : 'update')
+    if (request.onlyRegistryAuth) {
+      this.#storeRegistryAuth(tx, service, request)
+      return []
+    }
+    const given = request.rollback ? null : (request.spec?.service ?? null)
+    const specWarnings = given ? checkServiceSpec(given, service.spec, this.clock.now()) : []
+    const next = request.rollback
+      ? rolledBack(tx, service, this.clock.now(), caller)
+      : this.#updated(tx, service, request, caller)
+    checkServiceLimits(tx, next.spec!, service.spec)
+    const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
+    tx.updateAsRead('service', withAuthor(admitted.service, service, caller), request.version)
+    return [...warningsFor(given, admitted.service), ...specWarnings, ...admitted.warnings]
   }
 
   /** Tasks that are created from now on get the credentials, also after a rollback to an image of the same registry. */
-  async #storeRegistryAuth(request: UpdateRequest, caller: Caller | null): Promise<{ warnings: string[] }> {
+  #storeRegistryAuth(tx: Transaction, service: Service, request: UpdateRequest): void {
     const pullOptions = request.spec?.service?.task?.container?.pullOptions
     if (!pullOptions?.registryAuth || request.rollback)
       throw badSpec('onlyRegistryAuth needs the header X-Registry-Auth, and cannot be combined with a rollback')
-    await this.store.update((tx) => {
-      const service = tx.get('service', request.id)
-      if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
-      authorizeService(tx, caller, service.spec!, 'update')
-      const { spec, previousSpec } = service
-      const isSameRegistry = previousSpec !== null && imageRegistry(previousSpec) === imageRegistry(spec)
-      const next = {
-        ...service,
-        spec: withAuth(spec!, pullOptions),
-        previousSpec: isSameRegistry ? withAuth(previousSpec, pullOptions) : previousSpec,
-      }
-      tx.updateAsRead('service', next, request.version)
-    })
-    return { warnings: [] }
+    const { spec, previousSpec } = service
+    const isSameRegistry = previousSpec !== null && imageRegistry(previousSpec) === imageRegistry(spec)
+    const next = {
+      ...service,
+      spec: withAuth(spec!, pullOptions),
+      previousSpec: isSameRegistry ? withAuth(previousSpec, pullOptions) : previousSpec,
+    }
+    tx.updateAsRead('service', next, request.version)
   }
 
   #admit(tx: Transaction, change: ServiceChange): AdmittedService {
@@ -153,8 +162,8 @@ export class ServiceControl {
     return { service, warnings }
   }
 
-  #featureWarnings(id: string): string[] {
-    const view = this.store.view()
+  /** The features' warnings about a stored service. */
+  featureWarnings(view: ReadView, id: string): string[] {
     const service = view.get('service', id)
     return service ? this.admissions.flatMap((admission) => admission.serviceWarnings?.(view, service) ?? []) : []
   }
@@ -205,15 +214,15 @@ export class ServiceControl {
    * not reallocated too early.
    */
   async remove(id: string, caller: Caller | null = null): Promise<void> {
-    await this.store.update((tx) => markRemoved(tx, id, caller))
+    await this.store.update((tx) => this.removeIn(tx, id, caller))
   }
-}
 
-function markRemoved(tx: Transaction, id: string, caller: Caller | null): void {
-  const service = tx.get('service', id)
-  if (!service || service.pendingDelete) throw objectNotFound('service', id)
-  authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
-  tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
+  removeIn(tx: Transaction, id: string, caller: Caller | null): void {
+    const service = tx.get('service', id)
+    if (!service || service.pendingDelete) throw objectNotFound('service', id)
+    authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
+    tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
+  }
 }
 
 /** Aborts the transaction of a dry run, since admissions may have written to it. */

@@ -1,5 +1,13 @@
-import type { Annotations } from '#proto'
+import {
+  type Annotations,
+  type Deployment,
+  DeploymentState,
+  RevisionOutcome,
+  type ServiceSpec,
+  type StackRevision,
+} from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
+import type { ReadView } from '../store/index.js'
 
 /** The specification of a service, network, secret or config. */
 interface LabelledSpec {
@@ -8,3 +16,37 @@ interface LabelledSpec {
 
 /** "" for an object outside all stacks. */
 export const stackOf = (spec: LabelledSpec | null | undefined): string => spec?.annotations?.labels[STACK_LABEL] ?? ''
+
+export const isDeploying = ({ state }: Deployment): boolean =>
+  state === DeploymentState.DEPLOYMENT_RUNNING || state === DeploymentState.DEPLOYMENT_ROLLING_BACK
+
+/** Older commands and managers have only the description to say that a deploy has not succeeded. */
+export const describesFailure = (description: string): boolean => /\((failed|unfinished)\)$/.test(description)
+
+/** Whether the revision has worked. */
+export const hasSucceeded = ({ outcome, description }: StackRevision): boolean =>
+  outcome === RevisionOutcome.OUTCOME_UNKNOWN
+    ? !describesFailure(description)
+    : outcome === RevisionOutcome.OUTCOME_SUCCEEDED
+
+/**
+ * What `stack rollback` returns to: the last revision before the present one that has worked, or else the previous one.
+ * A second rollback undoes the first, unless that has replaced a revision that failed.
+ */
+export function rollbackRevision(revisions: readonly StackRevision[]): StackRevision | undefined {
+  const previous = revisions.at(-2)
+  const isUndecided = previous?.outcome === RevisionOutcome.OUTCOME_PENDING && !previous.isPartial
+  if (revisions.at(-1)?.isRollback && isUndecided) return previous
+  return revisions.slice(0, -1).findLast(hasSucceeded) ?? previous
+}
+
+/** The specifications that deployments in progress, or a rollback of a stack without a revision number, may write. */
+export function stackRollbackSpecs(view: Pick<ReadView, 'list'>): ServiceSpec[] {
+  const byStack = new Map<string, StackRevision[]>()
+  for (const r of view.list('stackRevision')) byStack.set(r.stack, [...(byStack.get(r.stack) ?? []), r])
+  const targets = [...byStack.values()].flatMap((all) => [all.findLast(hasSucceeded), rollbackRevision(all)])
+  return [
+    ...targets.flatMap((revision) => revision?.services ?? []),
+    ...view.list('deploymentStep').flatMap((step) => [step.spec ?? [], step.previousSpec ?? []].flat()),
+  ]
+}

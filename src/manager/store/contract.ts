@@ -5,6 +5,8 @@ import type {
   BackupTarget,
   Cluster,
   Config,
+  Deployment,
+  DeploymentStep,
   Domain,
   Network,
   Node,
@@ -26,6 +28,8 @@ export interface Tables {
   readonly cluster: Cluster
   readonly alertState: AlertState
   readonly stackRevision: StackRevision
+  readonly deployment: Deployment
+  readonly deploymentStep: DeploymentStep
   readonly stackAllowlist: StackAllowlist
   readonly auditEvent: AuditEvent
   readonly node: Node
@@ -131,6 +135,8 @@ export interface Store {
    * Other writes may come between those of a long batch.
    */
   batch(fns: readonly ((tx: Transaction) => void)[]): Promise<readonly (Error | null)[]>
+  /** A transaction on the applied state that is never proposed. It stays usable while later commits come. */
+  dryRun(): Transaction
   /** The listener is called within apply, when the commit is visible in view(). */
   onCommit(listener: (commit: Commit) => void): () => void
   /** A snapshot of now and every commit after it, with nothing lost in between. */

@@ -106,6 +106,10 @@ class RaftStore implements ReplicatedStore {
     return value
   }
 
+  dryRun(): Transaction {
+    return this.#begin(this.#applied)
+  }
+
   async batch(fns: readonly ((tx: Transaction) => void)[]): Promise<readonly (Error | null)[]> {
     const results: (Error | null)[] = fns.map(() => null)
     const packs: Promise<void>[] = []
