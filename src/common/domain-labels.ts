@@ -31,5 +31,8 @@ export function labelReference(key: string, value: string): { kind: 'secret' | '
   return kind && name && prefix === kind ? { kind, name } : null
 }
 
+/** The service label with the id of the version that its password file or error page has. Without it, the current one. */
+export const versionLabel = (kind: 'secret' | 'config', name: string): string => `com.docker.stack.${kind}.${name}`
+
 /** The entries of a list. Commas or white space separate them, so that YAML's block scalars work too. */
 export const labelEntries = (value: string): string[] => value.split(/[\s,]+/).filter(Boolean)

@@ -24,12 +24,14 @@ test('clean-up keeps the images of current and previous specifications; without 
     Service.create({ spec: spec('other'), pendingDelete: true }),
   ]
   const images = (revisions: StackRevision[]) => async () =>
-    imagesOfServices({ list: (kind: string) => (kind === 'service' ? services : revisions) } as never)
+    imagesOfServices({
+      list: (kind: string) => (kind === 'service' ? services : kind === 'stackRevision' ? revisions : []),
+    } as never)
   t.deepEqual(await kept(images([])), ['new', 'old'])
   const revisions = ['pulled', 'other', 'new'].map((image, i) =>
     StackRevision.create({ stack: 's', number: i + 1, services: [spec(image)] }),
   )
-  t.deepEqual(await kept(images(revisions)), ['new', 'old', 'other'], "also those of a stack's previous revision")
+  t.deepEqual(await kept(images(revisions)), ['new', 'old', 'pulled', 'other'], "also those of a stack's revisions")
   const noManager = () => Promise.reject(new Error('no manager'))
   t.deepEqual(await kept(noManager), ['new', 'old', 'other'])
   t.deepEqual(await kept(noManager, false), [])

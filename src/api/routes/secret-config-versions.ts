@@ -1,5 +1,15 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { type AnyObject, AnySpec, type Config, ConfigSpec, ObjectKind, type Secret, SecretSpec } from '#proto'
+import {
+  type AnyObject,
+  AnySpec,
+  type Config,
+  ConfigSpec,
+  ObjectKind,
+  type Secret,
+  SecretSpec,
+  type Service,
+  UpdateState,
+} from '#proto'
 import { object } from '../body.js'
 import { idOf, update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -27,10 +37,12 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
         .control()
         .update(update(wire, p.id, q, spec, { newData: true, rollback, toNumber }), request.caller)
       const now = payloadOf(kind, done.object)
+      const services = await users(m, kind, now.id)
       return {
         ID: idOf(done.object),
         Version: now.number || 1,
-        Services: await users(m, kind, now.id),
+        Services: services.map(nameOf),
+        PausedServices: services.filter(isPaused).map(nameOf),
         Warnings: done.warnings,
       }
     }
@@ -48,7 +60,8 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
           Name: v.spec?.annotations?.name ?? '',
           CreatedAt: timeJson(v.meta?.createdAt ?? null),
           Current: v.replaced === '',
-          Services: await users(m, kind, v.id),
+          Deployed: v.isDeployed,
+          Services: (await users(m, kind, v.id)).map(nameOf),
         })),
       )
     })
@@ -65,12 +78,16 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
 
 const payloadOf = (kind: 'secret' | 'config', o: AnyObject | null): Secret | Config => o![kind]!
 
-async function users(m: ApiModules, kind: 'secret' | 'config', id: string): Promise<string[]> {
+const nameOf = (service: Service): string => service.spec?.annotations?.name ?? service.id
+const isPaused = ({ updateStatus }: Service): boolean =>
+  updateStatus?.state === UpdateState.UPDATE_PAUSED || updateStatus?.state === UpdateState.ROLLBACK_PAUSED
+
+async function users(m: ApiModules, kind: 'secret' | 'config', id: string): Promise<Service[]> {
   const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters: [] })
   return objects.flatMap(({ service }) => {
     const container = service?.spec?.task?.container
     const ids =
       kind === 'secret' ? container?.secrets.map((s) => s.secretId) : container?.configs.map((c) => c.configId)
-    return ids?.includes(id) ? [service!.spec!.annotations?.name ?? service!.id] : []
+    return ids?.includes(id) ? [service!] : []
   })
 }

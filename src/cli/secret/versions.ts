@@ -10,6 +10,8 @@ interface UpdateResult {
   ID: string
   Version: number
   Services: string[]
+  /** Those whose tasks do not get the value yet. Older daemons name them only in the warnings. */
+  PausedServices?: string[]
   Warnings: string[]
 }
 interface Version {
@@ -30,15 +32,15 @@ const COLUMNS = { Version: 'VERSION', Current: 'CURRENT', ID: 'ID', CreatedAt: '
 export function registerVersions(parent: Command, cli: Cli, kind: 'secret' | 'config'): void {
   const path = (name: string, what: string): string => `/shoal/${kind}s/${encodeURIComponent(name)}/${what}`
   const follow = async (name: string, done: UpdateResult, f: Flags): Promise<void> => {
-    // These name a service that does not get the value.
-    const failures = f.detach ? [] : done.Warnings.filter((w) => w.startsWith('service '))
-    for (const w of done.Warnings) if (!failures.includes(w)) cli.err(`${w}\n`)
+    const paused = done.PausedServices ?? done.Warnings.flatMap((w) => /^service (\S+):/.exec(w)?.[1] ?? [])
+    const failures = paused.map((service) => `the tasks of service ${service} do not have the new value`)
+    for (const w of done.Warnings) cli.err(`${w}\n`)
     cli.out(
       `${kind} ${name} has version ${done.Version}${done.Services.length > 0 ? `; services that use it: ${done.Services.join(', ')}` : ''}\n`,
     )
     if (f.detach) return
     const poller = pollerFor(await cli.api(), cli)
-    const waiting = done.Services.filter((s) => !done.Warnings.some((w) => w.startsWith(`service ${s}:`)))
+    const waiting = done.Services.filter((s) => !paused.includes(s))
     const wait = async (service: string): Promise<void> => {
       // A job gets the new value with its next run.
       const { Spec, UpdateStatus } = await poller.get<Service>(`/services/${encodeURIComponent(service)}`)

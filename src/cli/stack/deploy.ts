@@ -28,7 +28,6 @@ import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js
 import { checkDefinitions, checkReplacements } from './preflight.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
 import { createService } from './retry.js'
-import { revertedValueWarnings } from './reverted-values.js'
 import { type Undo, undo } from './rollback.js'
 import { chooseFiles, createFile, type FileStep, finder } from './secrets-configs.js'
 import { updateService } from './update-service.js'
@@ -79,7 +78,7 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
     plan.services.map((s) => s.spec),
   ))
     warn(warning)
-  for (const warning of await revertedValueWarnings(api, files, existing.services)) warn(warning)
+  for (const { warning } of files) if (warning) warn(warning)
   if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
 
   const poller = new Poller(api, (line) => progress.warn(line))

@@ -1,17 +1,21 @@
 import type { Project } from '../../compose/index.js'
 import type { Service } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
+import { fetchRevisions } from './history.js'
 import { usedByLabels, usedIds } from './references.js'
 import type { FileStep, Stored } from './secrets-configs.js'
 import { stackFilter } from './watch.js'
 
-/** Removes earlier versions of secrets and configs that no service uses, or would use after a rollback. */
+/** For daemons without deployments: removes the objects NAME.vN that no service uses, or would use after a rollback. */
 export async function removeOutdated(api: Api, p: Project, files: readonly FileStep[]): Promise<void> {
   const own = files.filter(({ kind, key }) => !p[`${kind}s`][key]?.external)
   if (own.length === 0) return
   const services = await api.get<Service[]>('/services')
-  const needed = new Set(services.flatMap((s) => [...usedIds(s.Spec), ...usedIds(s.PreviousSpec)]))
-  const named = new Set(services.flatMap((s) => [...usedByLabels(s.Spec), ...usedByLabels(s.PreviousSpec)]))
+  // dockerd has no revisions.
+  const revisions = await fetchRevisions(api, p.name).catch(() => [])
+  const specs = [...services.flatMap((s) => [s.Spec, s.PreviousSpec]), ...revisions.flatMap((r) => r.Services)]
+  const needed = new Set(specs.flatMap(usedIds))
+  const named = new Set(specs.flatMap(usedByLabels))
   for (const kind of ['secret', 'config'] as const) {
     const kept = own.filter((f) => f.kind === kind)
     if (kept.length === 0) continue

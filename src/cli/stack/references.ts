@@ -26,13 +26,3 @@ export function usedByLabels(spec: ServiceSpec | undefined): string[] {
     return [`${kind} ${name}`, `${kind} ${spec?.Labels?.[STACK_LABEL]}_${name}`]
   })
 }
-
-/** The names of those that it mounts or that its labels may refer to, as "KIND NAME". */
-export function usedNames(spec: ServiceSpec): string[] {
-  const { Secrets, Configs } = mountedBy(spec)
-  return [
-    ...(Secrets ?? []).map((r) => `secret ${r.SecretName}`),
-    ...(Configs ?? []).map((r) => `config ${r.ConfigName}`),
-    ...usedByLabels(spec),
-  ]
-}

@@ -6,6 +6,7 @@ import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { payloadBytesMax } from '../secret/content.js'
 import { allLabels, labelClaims } from './domain-claims.js'
+import { usedIds } from './references.js'
 
 type Kind = 'secret' | 'config'
 type Labels = Readonly<Record<string, string>>
@@ -30,8 +31,9 @@ export interface FileStep {
   readonly name: string
   id: string | null
   readonly body: { readonly Name?: string; readonly Labels?: Labels; readonly Data?: string }
-  /** The objects that have other contents of the same file. */
-  readonly others?: readonly Stored[]
+  /** The managers keep its contents as versions of one name. */
+  readonly hasVersions?: boolean
+  readonly warning?: string
   /** The object exists with other content, and gets a new version. */
   readonly isUpdate?: boolean
   /** It is external, a service uses it, and it was not found. Its id is empty. */
@@ -39,9 +41,8 @@ export interface FileStep {
 }
 
 /**
- * Finds the objects of the swarm that have the files' content. Content cannot be changed, so new content needs a new
- * object: s_token, s_token.v2 and so on. Services switch to the new one, and a rollback still finds the old one.
- * A domain's certificate keeps its name, since labels refer to it, and is updated as by `secret update`.
+ * Finds the objects of the swarm that have the files' content. With `writesVersions`, changed content becomes a new
+ * version. For daemons without deployments it needs a new name, except for a certificate: s_token.v2 and so on.
  * `deployed`: the stack's services before the deploy.
  */
 export async function chooseFiles(
@@ -49,6 +50,7 @@ export async function chooseFiles(
   p: Project,
   used: ReadonlySet<string>,
   deployed: readonly Service[],
+  writesVersions = false,
 ): Promise<FileStep[]> {
   const kinds = [
     ['secret', p.secrets],
@@ -57,16 +59,17 @@ export async function chooseFiles(
   const steps = kinds.map(async ([kind, all]): Promise<FileStep[]> => {
     if (Object.keys(all).length === 0) return []
     const stored = await api.get<Stored[]>(`/${kind}s`)
-    return Promise.all(
-      Object.entries(all).flatMap(([key, f]): Promise<FileStep>[] => {
-        const name = f.name!
-        if (!f.external) return [choose(api, kind, key, { ...f, name }, p, { stored, deployed })]
-        const found = stored.find((s) => s.Spec.Name === name)
-        if (!found && used.has(`${kind} ${key}`))
-          return [Promise.resolve({ kind, key, name, id: '', body: {}, isMissing: true })]
-        return found ? [Promise.resolve({ kind, key, name, id: found.ID, body: {} })] : []
-      }),
-    )
+    const chosen = Object.entries(all).map(async ([key, f]): Promise<FileStep[]> => {
+      const name = f.name!
+      if (!f.external) return [await choose(api, kind, key, { ...f, name }, p, { stored, deployed, writesVersions })]
+      const hasName = (s: Stored): boolean => s.Spec.Name === name
+      // A version is listed only if its name is asked for.
+      const filters = JSON.stringify({ name: { [name]: true } })
+      const found = stored.find(hasName) ?? (await api.get<Stored[]>(`/${kind}s`, { filters })).find(hasName)
+      if (found) return [{ kind, key, name, id: found.ID, body: {} }]
+      return used.has(`${kind} ${key}`) ? [{ kind, key, name, id: '', body: {}, isMissing: true }] : []
+    })
+    return (await Promise.all(chosen)).flat()
   })
   return (await Promise.all(steps)).flat()
 }
@@ -80,7 +83,11 @@ async function choose(
   key: string,
   f: Project['secrets'][string] & { readonly name: string },
   p: Project,
-  { stored, deployed }: { readonly stored: readonly Stored[]; readonly deployed: readonly Service[] },
+  {
+    stored,
+    deployed,
+    writesVersions,
+  }: { readonly stored: readonly Stored[]; readonly deployed: readonly Service[]; readonly writesVersions: boolean },
 ): Promise<FileStep> {
   const Data = f.driver ? '' : contentOf(kind, key, f).toString('base64')
   if (Data === '' && !f.driver) {
@@ -100,27 +107,51 @@ async function choose(
     .map((s) => ({ s, version: versionOf(s.Spec.Name, f.name) }))
     .filter(({ version }) => version > 0)
     .sort((a, b) => b.version - a.version)
+  const step = (name: string, id: string | null = null): FileStep => ({
+    kind,
+    key,
+    name,
+    id,
+    body: { Name: name, ...body },
+    hasVersions: writesVersions,
+  })
   const all = versions.map(({ s }) => s)
-  for (const s of all) {
+  // Of two objects with the content, the one that is mounted restarts no task.
+  const mounted = new Set(all.length > 1 ? deployed.flatMap((s) => usedIds(s.Spec)) : [])
+  for (const s of all.toSorted((a, b) => Number(mounted.has(b.ID)) - Number(mounted.has(a.ID)))) {
     const isAlike = (s.Spec.Templating?.Name ?? '') === (f.template_driver ?? '')
-    const name = s.Spec.Name
-    if (isAlike && (await hasContent(api, kind, s, Data)))
-      return { kind, key, name, id: s.ID, body: { Name: name, ...body }, others: all.filter((other) => other !== s) }
+    if (isAlike && (await hasContent(api, kind, s, Data))) return step(s.Spec.Name, s.ID)
   }
-  if (kind === 'secret' && isUpdatedInPlace(p, key, deployed)) {
-    const isUpdate = stored.some((s) => s.Spec.Name === f.name)
-    return { kind, key, name: f.name, id: null, body: { Name: f.name, ...body }, others: all, isUpdate }
+  const present = all.find((s) => s.Spec.Name === f.name)
+  const certificate = kind === 'secret' ? certificateChange(p, key, deployed) : null
+  if (certificate === 'renewed' || (writesVersions && certificate === null)) {
+    if (!present) return step(f.name)
+    // The name may belong to another stack or to none, and then keeps its value.
+    const own = certificate ? present : all.findLast((s) => s.Spec.Labels?.[STACK.namespace] === p.name)
+    if (own)
+      return {
+        ...step(own.Spec.Name),
+        isUpdate: true,
+        warning: writesVersions ? await overwriteWarning(api, kind, key, own) : '',
+      }
   }
-  const next = (versions[0]?.version ?? 0) + 1
-  const name = next === 1 ? f.name : `${f.name}.v${next}`
-  return { kind, key, name, id: null, body: { Name: name, ...body }, others: all }
+  return step(versions[0] ? `${f.name}.v${versions[0].version + 1}` : f.name)
+}
+
+/** Warns if the file replaces a value that no deploy has set. */
+async function overwriteWarning(api: Api, kind: Kind, key: string, { ID, Spec }: Stored): Promise<string> {
+  const versions = await api.get<{ ID: string; Version: number; Deployed: boolean }[]>(`/shoal/${kind}s/${ID}/versions`)
+  const current = versions.find((v) => v.ID === ID)
+  if (!current || current.Deployed || versions.length === 1) return ''
+  const command = current === versions.at(-1) ? 'update' : 'rollback'
+  return `${kind} ${Spec.Name}: the stack's ${kind} ${key} replaces version ${current.Version}, which "${kind} ${command}" has set. To keep that value, put it into the stack's files and deploy again`
 }
 
 /**
- * Whether the secret is a certificate that keeps all its domains. Managers refuse an update that does not cover the
- * present ones, so a deploy that renames or removes a domain needs a new object.
+ * Null unless the secret is a domain's certificate. Managers refuse a version that does not cover the present domains,
+ * so a deploy that renames or removes one has `replaced` the certificate, and needs a new name.
  */
-function isUpdatedInPlace(p: Project, key: string, deployed: readonly Service[]): boolean {
+function certificateChange(p: Project, key: string, deployed: readonly Service[]): 'renewed' | 'replaced' | null {
   const namesSecret = (labels: Labels): boolean => {
     const name = labelReference(TLS_LABEL, labels[TLS_LABEL] ?? '')?.name
     return name !== undefined && (name === key || [name, `${p.name}_${name}`].includes(p.secrets[key]!.name!))
@@ -130,7 +161,8 @@ function isUpdatedInPlace(p: Project, key: string, deployed: readonly Service[])
     .map((s): Labels => ({ ...s.labels, ...s.deploy?.labels }))
     .filter(namesSecret)
   const kept = new Set(after.flatMap(labelClaims).map((claim) => claim.name))
-  return after.length > 0 && before.flatMap(labelClaims).every((claim) => kept.has(claim.name))
+  if (before.flatMap(labelClaims).some((claim) => !kept.has(claim.name))) return 'replaced'
+  return after.length > 0 ? 'renewed' : null
 }
 
 function contentOf(kind: Kind, key: string, f: Project['secrets'][string]): Buffer {
@@ -175,5 +207,5 @@ export const finder =
   (kind, key) => {
     const step = steps.find((s) => s.kind === kind && s.key === key)
     if (!step) throw new Exit(1, `undefined ${kind} ${JSON.stringify(key)}`)
-    return { id: step.id ?? '', name: step.name }
+    return { id: step.id ?? '', name: step.name, hasVersions: step.hasVersions ?? false }
   }

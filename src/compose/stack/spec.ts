@@ -1,4 +1,4 @@
-import { labelReference } from '../../common/domain-labels.js'
+import { labelReference, TLS_LABEL, versionLabel } from '../../common/domain-labels.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { FileReference, Port } from '../service-fields.js'
@@ -25,7 +25,12 @@ export function serviceSpec(p: Project, name: string, find: FindFile): ServiceSp
   const labels = { ...withStoredNames(p, s.labels, find), [STACK.namespace]: p.name }
   return {
     Name: `${p.name}_${name}`,
-    Labels: { ...withStoredNames(p, s.deploy?.labels, find), [STACK.namespace]: p.name, [STACK.image]: image },
+    Labels: {
+      ...withStoredNames(p, s.deploy?.labels, find),
+      ...versionLabels(p, { ...s.labels, ...s.deploy?.labels }, find),
+      [STACK.namespace]: p.name,
+      [STACK.image]: image,
+    },
     TaskTemplate: {
       ContainerSpec: {
         Image: image,
@@ -115,18 +120,32 @@ function modeOf(p: Project, name: string): ServiceMode {
 const idAndName = (kind: 'secret' | 'config', { id, name }: StoredFile): Json =>
   kind === 'secret' ? { SecretID: id, SecretName: name } : { ConfigID: id, ConfigName: name }
 
-/** Points the gateway's labels at the objects that have the files' content now, such as s_users.v2 after a change. */
+/** Points the gateway's labels at the objects that have the files' content now, which may have a name such as s_users.v2. */
 function withStoredNames(p: Project, labels: Labels | undefined, find: FindFile): Labels {
   const entries = Object.entries(labels ?? {}).map(([label, value]) => {
     const reference = labelReference(label, value)
     if (!reference) return [label, value]
     const { kind, name } = reference
-    const own = Object.entries(p[`${kind}s`]).find(([key, f]) => !f.external && (key === name || f.name === name))
-    const stored = own ? find(kind, own[0]).name : name
+    const stored = ownFile(p, kind, name, find)?.name ?? name
     // Managers add the stack's prefix themselves.
     return [label, stored === name || stored === `${p.name}_${name}` ? value : `${kind}:${stored}`]
   })
   return Object.fromEntries(entries)
+}
+
+/** Pins the versions of a password file and an error page, so that a rollback restores them as it does mounted files. */
+function versionLabels(p: Project, labels: Labels, find: FindFile): Labels {
+  const entries = Object.entries(labels).flatMap(([label, value]) => {
+    const reference = label === TLS_LABEL ? null : labelReference(label, value)
+    const file = reference && ownFile(p, reference.kind, reference.name, find)
+    return file?.hasVersions ? [[versionLabel(reference!.kind, file.name), file.id]] : []
+  })
+  return Object.fromEntries(entries)
+}
+
+function ownFile(p: Project, kind: 'secret' | 'config', name: string, find: FindFile): StoredFile | null {
+  const own = Object.entries(p[`${kind}s`]).find(([key, f]) => !f.external && (key === name || f.name === name))
+  return own ? find(kind, own[0]) : null
 }
 
 function references(uses: readonly FileReference[] = [], kind: 'secret' | 'config', find: FindFile): Json[] {

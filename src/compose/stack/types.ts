@@ -62,6 +62,8 @@ export interface Task {
 
 /** The id and name of a secret or config in the swarm. */
 export interface StoredFile {
+  /** Its name stays when its content changes. */
+  readonly hasVersions?: boolean
   readonly id: string
   readonly name: string
 }

@@ -61,7 +61,7 @@ export async function prepareRebuild(
   return {
     ...plan,
     hasServices: state.services.length > 0,
-    images: savedImages(state.services, options.imageKeys ?? [], state.tasks),
+    images: savedImages(state.services, options.imageKeys ?? [], state.tasks, state.stackRevisions),
     file: asStream(writeBackup({ ...backup, unlockKey: null }, backup.manifest, pieces(StoreSnapshot.encode(state)))),
   }
 }

@@ -1,7 +1,7 @@
-import { BackupImage, NodeState, type Service, type Task } from '#proto'
+import { BackupImage, NodeState, type Service, type ServiceSpec, type StackRevision, type Task } from '#proto'
 import { digestIn, parseImageKey } from '../../common/backup-images.js'
 import { Limiter } from '../../common/index.js'
-import { hostnameOf, isTerminal, isWanted } from '../objects/index.js'
+import { hostnameOf, isTerminal, isWanted, retainedSpecs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { IMAGE_LOOKUPS_MAX } from './options.js'
 
@@ -12,23 +12,26 @@ export const BACKUP_IMAGES = 'backup-images'
 export type ImageLookup = (reference: string) => Promise<{ readonly digest: string; readonly isPublished: boolean }>
 
 /**
- * The images of services' specifications and tasks, each once. Those that no current specification has come first.
+ * The images of services, their tasks and the `retained` specifications, each once. Those that no current specification has come first.
  * After two failed updates, only the tasks name the version that works, and they restart with it. Pure.
  */
-export function serviceImages(services: readonly Service[], tasks: readonly Task[]): BackupImage[] {
+export function serviceImages(
+  services: readonly Service[],
+  tasks: readonly Task[],
+  retained: readonly ServiceSpec[] = [],
+): BackupImage[] {
   const images = new Map<string, BackupImage>()
-  for (const { spec, previousSpec, pendingDelete } of services) {
-    for (const own of pendingDelete ? [] : [spec, previousSpec]) {
-      const { image: reference = '', pullOptions } = own?.task?.container ?? {}
-      if (reference === '') continue
-      const image = images.get(reference) ?? BackupImage.create({ reference, digest: digestIn(reference) })
-      images.set(reference, {
-        ...image,
-        services: own === spec ? [...image.services, spec?.annotations?.name ?? ''] : image.services,
-        registryAuth:
-          (own === spec && pullOptions?.registryAuth) || image.registryAuth || (pullOptions?.registryAuth ?? ''),
-      })
-    }
+  const current = new Set(services.flatMap((s) => (s.pendingDelete ? [] : s.spec!)))
+  for (const spec of new Set([...current, ...retained])) {
+    const { image: reference = '', pullOptions } = spec.task?.container ?? {}
+    if (reference === '') continue
+    const image = images.get(reference) ?? BackupImage.create({ reference, digest: digestIn(reference) })
+    images.set(reference, {
+      ...image,
+      services: current.has(spec) ? [...image.services, spec.annotations?.name ?? ''] : image.services,
+      registryAuth:
+        (current.has(spec) && pullOptions?.registryAuth) || image.registryAuth || (pullOptions?.registryAuth ?? ''),
+    })
   }
   const serviceIds = new Set(services.flatMap(({ id, pendingDelete }) => (pendingDelete ? [] : id)))
   for (const task of tasks) {
@@ -57,7 +60,7 @@ export function locateImages(view: ReadView, lookUp: ImageLookup): Promise<Backu
   // After a failed lookup, the node that saves the image looks for it again, and reports the error.
   const locateOrRetry = (image: BackupImage): Promise<BackupImage> =>
     lookups.run(() => locate(image)).catch(() => ({ ...image, isOnNode: true }))
-  return Promise.all(serviceImages(view.list('service'), view.list('task')).map(locateOrRetry))
+  return Promise.all(serviceImages(view.list('service'), view.list('task'), retainedSpecs(view)).map(locateOrRetry))
 }
 
 /** The images for a rebuild. `keys`: those in the state's snapshot, which say what tags stood for at that time. */
@@ -65,8 +68,11 @@ export function savedImages(
   services: readonly Service[],
   keys: readonly string[],
   tasks: readonly Task[] = [],
+  revisions: readonly StackRevision[] = [],
 ): BackupImage[] {
-  return serviceImages(services, tasks).map((image) => {
+  const tables: Readonly<Record<string, unknown>> = { service: services, stackRevision: revisions }
+  const retained = retainedSpecs({ list: ((kind: string) => tables[kind] ?? []) as ReadView['list'] })
+  return serviceImages(services, tasks, retained).map((image) => {
     const key = keys.find((k) => k.startsWith(`${image.reference}#`))
     return key ? { ...image, digest: parseImageKey(key).digest } : image
   })

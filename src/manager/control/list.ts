@@ -1,8 +1,9 @@
 import { type ListFilter, NodeAvailability, NodeRole, NodeState, type Task, TaskState } from '#proto'
 import { filterInSteps, invalid, type Steps } from '../../common/index.js'
-import { isHidden, lookUp, taskName } from '../objects/index.js'
+import { findVersion, isHidden, lookUp, type Payload, type PayloadKind, taskName } from '../objects/index.js'
 import { isDirty } from '../orchestrator/index.js'
 import type { Kind, ReadView, Tables } from '../store/index.js'
+import { renamedPayload } from './secret-config-versions.js'
 import { modeName } from './services.js'
 
 type Test<T> = (object: T, values: readonly string[], view: ReadView) => boolean
@@ -162,6 +163,15 @@ export function listObjects<K extends Kind>(
   return filterInSteps(candidates(view, kind, filters), (o) => isShown(o) && tests.every((t) => t(o)))
 }
 
+/** Clients find a secret's id by a list with its name as filter. So NAME@N and NAME.vN are listed under that name. */
+function namedVersions(view: ReadView, kind: PayloadKind, filters: readonly ListFilter[]): Payload[] {
+  const names = new Set(filters.flatMap((f) => (f.key === 'name' || f.key === 'names' ? f.values : [])))
+  return [...names].flatMap((name) => {
+    const found = view.byName(kind, name)?.replaced === '' ? null : findVersion(view, kind, name)
+    return found ? renamedPayload(found, name, '') : []
+  })
+}
+
 /** Tasks of one service or node are found without walking through all tasks. */
 function candidates<K extends Kind>(view: ReadView, kind: K, filters: readonly ListFilter[]): Iterable<Tables[K]> {
   if (kind === 'task') {
@@ -173,5 +183,7 @@ function candidates<K extends Kind>(view: ReadView, kind: K, filters: readonly L
     const node = filters.find((f) => f.key === 'node' && f.values.length === 1)?.values[0]
     if (node !== undefined && view.get('node', node)) return view.tasksOfNode(node) as readonly Tables[K][]
   }
+  if (kind === 'secret' || kind === 'config')
+    return [...view.list(kind), ...(namedVersions(view, kind, filters) as Tables[K][])]
   return view.iterate(kind)
 }

@@ -1,24 +1,28 @@
 import { Config, type ConfigSpec, Secret, type SecretSpec, type Service, type ServiceSpec, UpdateState } from '#proto'
+import { labelReference, TLS_LABEL } from '../../common/domain-labels.js'
 import { newObjectId } from '../../common/index.js'
-import { equal, refused, stackOf } from '../objects/index.js'
+import {
+  equal,
+  mapReferences,
+  type Payload,
+  type PayloadKind,
+  type PayloadReference,
+  payloadName,
+  payloadReferences,
+  refused,
+  retainedSpecs,
+  siblingsOf,
+  splitVersion,
+  stackOf,
+  supersededBy,
+  versionNumber,
+  versionsOf,
+} from '../objects/index.js'
 import { findPausedUser } from '../orchestrator/index.js'
 import type { Transaction } from '../store/index.js'
 
-/** Kinds that have versions. */
-export type PayloadKind = 'secret' | 'config'
-type Payload = Secret | Config
-
-/** How many earlier versions are kept for each name. Those that services refer to are kept as well. */
+/** How many earlier versions are kept for each name. Those that services or their rollbacks need are kept as well. */
 const VERSIONS_RETAINED = 5
-
-/** The version's number. Objects from before there were versions have none, and are the first. */
-export const numberOf = (payload: Payload): number => payload.number || 1
-/** The name by which users know it. Several objects may have had that name. */
-export const nameOf = (payload: Payload): string => payload.replaced || payload.spec?.annotations?.name || ''
-
-/** All versions of a name that still exist, the oldest first. */
-export const versionsOf = (tx: Pick<Transaction, 'list'>, kind: PayloadKind, name: string): Payload[] =>
-  (tx.list(kind) as readonly Payload[]).filter((p) => nameOf(p) === name).sort((a, b) => numberOf(a) - numberOf(b))
 
 /** Continues a service with another specification: by an update, or unchanged until its next one. */
 export type ServiceUpdater = (tx: Transaction, service: Service, spec: ServiceSpec) => Service
@@ -36,7 +40,7 @@ export function updateValue(
   author = '',
 ): { readonly id: string; readonly warnings: string[] } {
   const present = tx.get(kind, id)! as Payload
-  const name = nameOf(present)
+  const name = payloadName(present)
   if (present.replaced !== '')
     throw refused(
       `${kind}Replaced`,
@@ -48,49 +52,86 @@ export function updateValue(
     if (count > 0) return { id, warnings }
     return { id, warnings: [`${kind} ${name} already has this value: nothing changed`, ...warnings] }
   }
-  const target = 'data' in next ? null : findVersion(kind, name, present, versions, next.toNumber)
-  put(tx, kind, renamed(present, `${name}@${numberOf(present)}`, name))
-  const number = Math.max(...versions.map(numberOf)) + 1
-  const newId = target?.id ?? newObjectId()
-  if (target) put(tx, kind, renamed(target, name, ''))
-  else {
-    const spec = { ...present.spec!, data: (next as { data: Uint8Array }).data }
-    if (kind === 'secret') tx.create('secret', Secret.create({ id: newId, number, spec: spec as SecretSpec }))
-    else tx.create('config', Config.create({ id: newId, number, spec: spec as ConfigSpec }))
-  }
-  const { warnings } = updateUsers(tx, kind, tx.get(kind, newId)!, replaced, author)
-  prune(tx, kind, name)
-  return { id: newId, warnings }
+  const version =
+    'data' in next
+      ? newVersion(tx, kind, present, { ...present.spec!, data: next.data })
+      : rollbackTarget(kind, name, present, versions, next.toNumber)
+  makeCurrent(tx, kind, present, { ...version, isDeployed: false })
+  const { warnings } = updateUsers(tx, kind, tx.get(kind, version.id)!, replaced, author)
+  removeUnneeded(tx, kind, expiredVersions(tx, kind, name))
+  return { id: version.id, warnings }
+}
+
+/**
+ * Makes the content of a stack's file the current version of its name, and returns the id. A version that has this
+ * content is used again, so that the tasks that still have it stay. No service changes.
+ */
+export function deployValue(tx: Transaction, kind: PayloadKind, spec: SecretSpec | ConfigSpec): string {
+  const present = tx.byName(kind, spec.annotations!.name)
+  const content = (s: typeof spec): unknown[] => [s.templating?.name, 'driver' in s ? s.driver : null]
+  const same = (present ? [...versionsOf(tx, kind, payloadName(present)), present] : []).findLast(
+    (v) => Buffer.from(spec.data).equals(v.spec!.data) && equal(content(v.spec!), content(spec)),
+  )
+  const version = same ?? newVersion(tx, kind, present, spec)
+  if (version !== present) makeCurrent(tx, kind, present, { ...version, isDeployed: true })
+  return version.id
+}
+
+/** Its number is also above those of its siblings, so that NAME.vN has one meaning. */
+function newVersion(
+  tx: Transaction,
+  kind: PayloadKind,
+  present: Payload | null,
+  spec: SecretSpec | ConfigSpec,
+): Payload {
+  const id = newObjectId()
+  const version = kind === 'secret' ? Secret.create({ id, spec: spec as SecretSpec }) : Config.create({ id, spec })
+  const name = payloadName(present ?? version)
+  const siblings = splitVersion(name).number === 0 ? siblingsOf(tx, kind, version) : []
+  const numbers = [
+    ...versionsOf(tx, kind, name).map(versionNumber),
+    ...siblings.map((p) => splitVersion(payloadName(p)).number),
+  ]
+  return { ...version, number: Math.max(0, ...numbers) + 1 }
+}
+
+function makeCurrent(tx: Transaction, kind: PayloadKind, present: Payload | null, next: Payload): void {
+  const name = payloadName(present ?? next)
+  if (present) tx.update(kind, renamedPayload(present, `${name}@${versionNumber(present)}`, name))
+  if (tx.get(kind, next.id)) tx.update(kind, renamedPayload(next, name, ''))
+  else tx.create(kind, renamedPayload(next, name, ''))
 }
 
 /** Updates the services that have another version of the name. That includes those whose last update was rolled back. */
-function updateUsers(
+export function updateUsers(
   tx: Transaction,
   kind: PayloadKind,
   current: Payload,
   replaced: ServiceUpdater,
   author: string,
+  exceptStack?: string,
 ): { readonly count: number; readonly warnings: string[] } {
-  const name = nameOf(current)
-  const others = versionsOf(tx, kind, name).filter((v) => v.id !== current.id)
+  const name = payloadName(current)
+  const others = supersededBy(tx, kind, current).filter((v) => v.id !== current.id)
   const otherIds = new Set(others.map((v) => v.id))
   // A reference to NAME@N asks for that version.
-  const isOutdated = (id: string, given: string): boolean => otherIds.has(id) && !given.includes('@')
+  const toCurrent = (r: PayloadReference): PayloadReference =>
+    otherIds.has(r.id) && !r.name.includes('@') ? { id: current.id, name } : r
   const warnings: string[] = []
   let count = 0
-  for (const service of usersOfAny(tx, kind, others)) {
-    const spec = withReference(service.spec!, kind, isOutdated, current.id)
-    if (spec === null) continue
+  for (const service of tx.list('service')) {
+    if (service.pendingDelete || stackOf(service.spec) === exceptStack) continue
+    const spec = mapReferences(service.spec!, kind, toCurrent)
+    if (spec === service.spec) continue
     const state = service.updateStatus?.state
     // If the paused update has changed nothing but this value, the next value takes its place.
     const { previousSpec } = service
     const isCorrection =
       state === UpdateState.UPDATE_PAUSED &&
       previousSpec?.task?.container != null &&
-      equal(withReference(previousSpec, kind, isOutdated, current.id) ?? previousSpec, spec)
+      equal(mapReferences(previousSpec, kind, toCurrent), spec)
     const isPaused = (state === UpdateState.UPDATE_PAUSED && !isCorrection) || state === UpdateState.ROLLBACK_PAUSED
-    const isJob = spec.mode?.replicatedJob != null || spec.mode?.globalJob != null
-    const updated = isPaused || isJob ? { ...service, spec } : replaced(tx, service, spec)
+    const updated = isPaused || isJob(spec) ? { ...service, spec } : replaced(tx, service, spec)
     tx.update('service', { ...updated, author })
     count++
     const serviceName = spec.annotations?.name ?? service.id
@@ -99,28 +140,12 @@ function updateUsers(
         `service ${serviceName}: its update is paused, so its tasks get the new value when it resumes: shoal service update --force ${serviceName}`,
       )
   }
-  if (usersOfAny(tx, kind, [current, ...others]).length === 0) warnings.push(...supersededWarnings(tx, kind, current))
   return { count, warnings }
 }
 
-/** A deploy gives changed content a new object, NAME.vN. An update of the stack's former object reaches no service. */
-function supersededWarnings(tx: Transaction, kind: PayloadKind, payload: Payload): string[] {
-  const stack = stackOf(payload.spec)
-  if (stack === '') return []
-  const baseName = (p: Payload): string => nameOf(p).replace(/\.v\d+$/, '')
-  return (tx.list(kind) as readonly Payload[])
-    .filter((other) => stackOf(other.spec) === stack && baseName(other) === baseName(payload))
-    .flatMap((other) =>
-      usersOf(tx, kind, other.id)
-        .filter((service) => stackOf(service.spec) === stack)
-        .map(
-          ({ spec }) =>
-            `service ${spec?.annotations?.name}: it does not get the value, since a deploy has given it the ${kind} ${nameOf(other)}: change the ${kind}'s file and deploy the stack ${stack}`,
-        ),
-    )
-}
+const isJob = ({ mode }: ServiceSpec): boolean => mode?.replicatedJob != null || mode?.globalJob != null
 
-function findVersion(
+function rollbackTarget(
   kind: PayloadKind,
   name: string,
   present: Payload,
@@ -130,25 +155,20 @@ function findVersion(
   const others = versions.filter((v) => v.id !== present.id)
   const found =
     toNumber === 0
-      ? others.findLast((v) => numberOf(v) < numberOf(present))
-      : others.find((v) => numberOf(v) === toNumber)
+      ? others.findLast((v) => versionNumber(v) < versionNumber(present))
+      : others.find((v) => versionNumber(v) === toNumber)
   if (found) return found
-  const known = others.map(numberOf).join(', ')
+  const known = others.map(versionNumber).join(', ')
   const wanted = toNumber === 0 ? 'no earlier version' : `no other version ${toNumber}`
   throw refused('noSuchVersion', `${kind} ${name} has ${wanted}${known ? `; there are ${known}` : ''}`)
 }
 
-const renamed = (payload: Payload, name: string, replaced: string): Payload => ({
+export const renamedPayload = (payload: Payload, name: string, replaced: string): Payload => ({
   ...payload,
-  number: numberOf(payload),
+  number: versionNumber(payload),
   replaced,
   spec: { ...payload.spec!, annotations: { labels: payload.spec?.annotations?.labels ?? {}, name } } as never,
 })
-
-function put(tx: Transaction, kind: PayloadKind, payload: Payload): void {
-  if (kind === 'secret') tx.update('secret', payload as Secret)
-  else tx.update('config', payload as Config)
-}
 
 /** The services that refer to one of these versions. */
 export const usersOf = (
@@ -162,43 +182,68 @@ const usersOfAny = (tx: Transaction, kind: PayloadKind, versions: readonly Paylo
   ...new Map(versions.flatMap((v) => usersOf(tx, kind, v.id)).map((s) => [s.id, s])).values(),
 ]
 
-/** Null if no reference is outdated. */
-function withReference(
-  spec: ServiceSpec,
-  kind: PayloadKind,
-  isOutdated: (id: string, name: string) => boolean,
-  to: string,
-): ServiceSpec | null {
-  const container = spec.task!.container!
-  const { secrets, configs } = container
-  const changed =
-    kind === 'secret'
-      ? { secrets: secrets.map((s) => (isOutdated(s.secretId, s.secretName) ? { ...s, secretId: to } : s)) }
-      : { configs: configs.map((c) => (isOutdated(c.configId, c.configName) ? { ...c, configId: to } : c)) }
-  const next = { ...container, ...changed }
-  if (next.secrets.every((s, i) => s === secrets[i]) && next.configs.every((c, i) => c === configs[i])) return null
-  return { ...spec, task: { ...spec.task!, container: next } }
+/**
+ * Runs after a deployment or its rollback. The version that the stack's services have becomes the current one, and
+ * outdated versions that no rollback needs are removed.
+ */
+export function removeOutdatedPayloads(tx: Transaction, stack: string): void {
+  // A rollback leaves jobs as they are.
+  const specs = tx
+    .list('service')
+    .flatMap(({ spec, pendingDelete }) => (stackOf(spec) === stack && !pendingDelete && !isJob(spec!) ? spec! : []))
+  for (const kind of ['secret', 'config'] as const) {
+    const used = new Set(
+      specs.flatMap((s) => payloadReferences(s, kind)).map((r) => (r.name.includes('@') ? '' : r.id)),
+    )
+    const own = (tx.list(kind) as readonly Payload[]).filter((p) => stackOf(p.spec) === stack && p.replaced === '')
+    const outdated = own.flatMap((present) => {
+      const name = payloadName(present)
+      const inUse = versionsOf(tx, kind, name).findLast((v) => used.has(v.id))
+      if (inUse && !used.has(present.id) && !isCertificate(tx, kind, name)) makeCurrent(tx, kind, present, inUse)
+      const base = splitVersion(name)
+      const successor = base.number > 0 && !present.isDeployed ? tx.byName(kind, base.name) : null
+      const isSuperseded = successor && stackOf(successor.spec) === stack && versionNumber(successor) > base.number
+      return isSuperseded ? [versionsOf(tx, kind, name)] : expiredVersions(tx, kind, name)
+    })
+    removeUnneeded(tx, kind, outdated)
+  }
 }
 
-/** Removes versions that no specification refers to any more, except for the last few. */
-function prune(tx: Transaction, kind: PayloadKind, name: string): void {
-  const old = versionsOf(tx, kind, name).filter((v) => v.replaced !== '')
-  for (const v of old.slice(0, -VERSIONS_RETAINED)) if (!isNeeded(tx, kind, v.id)) tx.remove(kind, v.id)
+/** Whether it is a domain's certificate. A rollback keeps its current version, since an earlier one may have expired. */
+export const isCertificate = (tx: Transaction, kind: PayloadKind, name: string): boolean =>
+  tx.list('service').some(({ spec }) => namesInLabels(spec!, kind, TLS_LABEL).includes(name))
+
+/** The names that the gateway's labels, or only that one, may refer to. */
+const namesInLabels = (spec: ServiceSpec, kind: PayloadKind, only?: string): string[] =>
+  Object.entries({ ...spec.task?.container?.labels, ...spec.annotations?.labels }).flatMap(([key, value]) => {
+    const reference = key === (only ?? key) ? labelReference(key, value) : null
+    return reference?.kind === kind ? [reference.name, `${stackOf(spec)}_${reference.name}`] : []
+  })
+
+const expiredVersions = (tx: Transaction, kind: PayloadKind, name: string): Payload[][] =>
+  versionsOf(tx, kind, name)
+    .filter((v) => v.replaced !== '')
+    .slice(0, -VERSIONS_RETAINED)
+    .map((v) => [v])
+
+/** Removes each group of versions of which none is needed. */
+function removeUnneeded(tx: Transaction, kind: PayloadKind, groups: readonly (readonly Payload[])[]): void {
+  if (groups.length === 0) return
+  const specs = retainedSpecs(tx)
+  const ids = new Set(specs.flatMap((spec) => payloadReferences(spec, kind).map((r) => r.id)))
+  const names = new Set(specs.flatMap((spec) => namesInLabels(spec, kind)))
+  for (const target of tx.list('backupTarget')) names.add(target.credentialsSecret)
+  const isNeeded = ({ id, spec }: Payload): boolean =>
+    ids.has(id) || names.has(spec!.annotations!.name) || findPausedUser(tx, (s) => refersTo(s, kind, id)) !== null
+  for (const { id } of groups.filter((group) => !group.some(isNeeded)).flat()) tx.remove(kind, id)
 }
 
-const isNeeded = (tx: Transaction, kind: PayloadKind, id: string): boolean =>
-  usersOf(tx, kind, id).length > 0 ||
-  tx.list('service').some((s) => refersTo(s.previousSpec, kind, id)) ||
-  findPausedUser(tx, (spec) => refersTo(spec, kind, id)) !== null
-
-function refersTo(spec: ServiceSpec | null, kind: PayloadKind, id: string): boolean {
-  const { secrets = [], configs = [] } = spec?.task?.container ?? {}
-  return kind === 'secret' ? secrets.some((r) => r.secretId === id) : configs.some((r) => r.configId === id)
-}
+const refersTo = (spec: ServiceSpec, kind: PayloadKind, id: string): boolean =>
+  payloadReferences(spec, kind).some((r) => r.id === id)
 
 /** Refuses to remove a secret or config that services use, since that would remove all its versions. @throws invalid */
 export function checkUnused(tx: Transaction, kind: PayloadKind, versions: readonly Payload[]): void {
-  const name = nameOf(versions[0]!)
+  const name = payloadName(versions[0]!)
   const target = tx.list('backupTarget').find((t) => t.credentialsSecret.toLowerCase() === name.toLowerCase())
   if (kind === 'secret' && target && versions.some((v) => v.replaced === ''))
     throw refused('secretInUse', `secret '${name}' is in use by the backup target ${target.id}`)
@@ -215,7 +260,7 @@ export function checkUnused(tx: Transaction, kind: PayloadKind, versions: readon
   const names = users.map((s) => s.spec?.annotations?.name ?? s.id).join(', ')
   throw refused(
     `${kind}InUse`,
-    `${kind} '${nameOf(versions[0]!)}' is in use by the following service${users.length > 1 ? 's' : ''}: ${names}`,
+    `${kind} '${payloadName(versions[0]!)}' is in use by the following service${users.length > 1 ? 's' : ''}: ${names}`,
     { id: versions[0]!.id, services: users.map((s) => s.id) },
   )
 }

@@ -2,10 +2,17 @@ import { type Caller, Config, type ConfigSpec, Secret, type SecretSpec, type Upd
 import { type Clock, conflict, newObjectId } from '../../common/index.js'
 import { checkPayloadSyntax } from '../../common/swarm-template.js'
 import type { Admission } from '../feature/index.js'
-import { badSpec, checkSize, objectNotFound } from '../objects/index.js'
+import { badSpec, checkSize, objectNotFound, payloadName, stackOf, versionsOf } from '../objects/index.js'
 import { authorizeObject, authorizePayloadUpdate, authorizeSpec } from '../stack-policy/index.js'
-import type { ReadView, Store } from '../store/index.js'
-import { checkUnused, nameOf, type ServiceUpdater, updateValue, versionsOf } from './secret-config-versions.js'
+import type { ReadView, Store, Transaction } from '../store/index.js'
+import {
+  checkUnused,
+  deployValue,
+  isCertificate,
+  type ServiceUpdater,
+  updateUsers,
+  updateValue,
+} from './secret-config-versions.js'
 import { checkSecretName } from './validate-common.js'
 
 type PayloadSpec = SecretSpec | ConfigSpec
@@ -23,7 +30,8 @@ export class PayloadControl {
     private readonly admissions: readonly Admission[],
   ) {}
 
-  async create(spec: PayloadSpec, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
+  /** Returns its name. */
+  #validate(spec: PayloadSpec): string {
     const { kind } = this
     const name = checkSecretName(spec.annotations)
     const driver = driverOf(kind, spec)
@@ -34,6 +42,12 @@ export class PayloadControl {
     if (spec.templating && spec.templating.name !== 'golang')
       throw badSpec(`template driver ${spec.templating.name} is not known: use golang`)
     if (spec.templating) checkPayloadSyntax(`${kind} ${name}`, spec.data)
+    return name
+  }
+
+  async create(spec: PayloadSpec, caller: Caller | null = null): Promise<{ id: string; warnings: string[] }> {
+    const { kind } = this
+    const name = this.#validate(spec)
     const id = newObjectId()
     await this.store.update((tx) => {
       authorizeSpec(tx, caller, kind === 'secret' ? { kind, spec: spec as SecretSpec } : { kind, spec })
@@ -44,6 +58,22 @@ export class PayloadControl {
       this.#admit(tx, id)
     })
     return { id, warnings: [] }
+  }
+
+  /** Stores a file of a deployment as the current version of its name. The deployment updates the stack's services. */
+  putIn(tx: Transaction, spec: PayloadSpec, caller: Caller | null): string {
+    const { kind } = this
+    const name = this.#validate(spec)
+    const present = tx.byName(kind, name)
+    if (present) authorizeObject(tx, caller, { kind, spec: present.spec })
+    authorizeSpec(tx, caller, kind === 'secret' ? { kind, spec: spec as SecretSpec } : { kind, spec }, present?.spec)
+    const isRenewal = present !== null && isCertificate(tx, kind, name)
+    if (isRenewal) authorizePayloadUpdate(tx, caller, kind, present.id)
+    const id = deployValue(tx, kind, spec)
+    if (id === present?.id) return id
+    if (isRenewal) updateUsers(tx, kind, tx.get(kind, id)!, this.replaced, caller?.user ?? '', stackOf(spec))
+    this.#admit(tx, id)
+    return id
   }
 
   /** Changes labels or data. With other data, the name belongs to another object afterwards, whose id is returned. */
@@ -112,10 +142,10 @@ export class PayloadControl {
       const stored = tx.get(kind, id)
       if (!stored) throw objectNotFound(kind, id)
       authorizeObject(tx, caller, { kind, spec: stored.spec })
-      const versions = stored.replaced === '' ? versionsOf(tx, kind, nameOf(stored)) : [stored]
+      const versions = stored.replaced === '' ? versionsOf(tx, kind, payloadName(stored)) : [stored]
       checkUnused(tx, kind, versions)
       if (stored.replaced === '')
-        for (const admission of this.admissions) admission.validatePayloadRemoval?.(tx, kind, nameOf(stored))
+        for (const admission of this.admissions) admission.validatePayloadRemoval?.(tx, kind, payloadName(stored))
       for (const v of versions) tx.remove(kind, v.id)
     })
   }

@@ -35,8 +35,10 @@ import {
   lookUp,
   nextDue,
   objectNotFound,
+  payloadName,
   refused,
   requireManagers,
+  splitVersion,
 } from '../objects/index.js'
 import { beginRun, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { registryOf } from '../registries/index.js'
@@ -345,7 +347,7 @@ function checkAgainstCluster(view: ReadView, spec: ServiceSpec, ownId: string): 
   const missing = (kind: 'secret' | 'config', references: readonly { id: string; name: string }[]): void => {
     const gone = references.filter(({ id, name }) => {
       const stored = view.get(kind, id)
-      return stored?.spec?.annotations?.name !== name && stored?.replaced !== name
+      return !stored || ![name, splitVersion(name).name].includes(payloadName(stored))
     })
     if (gone.length > 0)
       throw badSpec(`${kind}${gone.length > 1 ? 's' : ''} not found: ${gone.map((g) => g.name).join(', ')}`)

@@ -1,6 +1,6 @@
 // The secrets and configs that routes refer to: password files and error pages.
 import { type Config, type DomainRoute, GatewayFile, type Secret, type ServiceSpec } from '#proto'
-import { AUTH_LABEL, ERROR_PAGE_LABEL } from '../../common/domain-labels.js'
+import { AUTH_LABEL, ERROR_PAGE_LABEL, versionLabel } from '../../common/domain-labels.js'
 import { invalid, ShoalError, STACK_LABEL, strictFileText } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 import { parseHtpasswd } from './htpasswd.js'
@@ -25,7 +25,8 @@ export function findFile(
   given: string,
 ): GatewayFile | ShoalError {
   const name = scopedName(view, spec, kind, given)
-  const object = view.byName(kind, name)
+  const pinned = view.get(kind, spec?.annotations?.labels[versionLabel(kind, name)] ?? '')
+  const object = pinned?.replaced === name ? pinned : view.byName(kind, name)
   const file = object && parsed(kind, object)
   if (file && !(file instanceof ShoalError)) return file
   const why = file ? `cannot be used: ${file.message}` : `not found: create it with: shoal ${kind} create ${name} FILE`

@@ -110,7 +110,7 @@ export class RoutingTable {
   }
 }
 
-/** `stack deploy` stores a changed file as NAME.v2, and updates the services that share it one after another. */
+/** `stack deploy` stores a certificate for other domains as NAME.v2, and updates its services one after another. */
 const withoutVersion = (tls: string): string => tls.replace(/\.v\d+$/, '')
 
 function wildcardError(name: string, tls: string): string | null {

@@ -3,7 +3,16 @@ import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, 
 import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
 import { versionNeededFor } from '../../common/features.js'
 import { invalid, ShoalError } from '../../common/index.js'
-import { badSpec, equal, hasFeature, networksOf, refused, requireManagers, usesGateway } from '../objects/index.js'
+import {
+  badSpec,
+  equal,
+  hasFeature,
+  networksOf,
+  payloadReferences,
+  refused,
+  requireManagers,
+  usesGateway,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
 import { GATEWAY_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
@@ -46,7 +55,8 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
     throw badSpec(`label ${DOMAIN_LABEL}: the gateway cannot reach tasks on network ${mode}: use another network`)
   ensureGatewayNetwork(tx)
   const stored = tx.get('service', id)?.spec
-  if (stored && equal(storedDomainLabels(stored), labels)) return
+  const files = (own: ServiceSpec): unknown[] => [payloadReferences(own, 'secret'), payloadReferences(own, 'config')]
+  if (stored && equal(storedDomainLabels(stored), labels) && equal(files(stored), files(spec))) return
   if (hasRouteOptions(labels))
     requireManagers(tx, ROUTE_OPTIONS_FEATURE, 'a domain with a wildcard, h2c, access rules or an error page')
   for (const kind of ['secret', 'config'] as const) checkFile(tx, spec, labels, kind)

@@ -2,7 +2,7 @@
 import type { Annotations, Caller, ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '#proto'
 import { forbidden } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { stackOf } from '../objects/index.js'
+import { stackOf, supersededBy } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { mayDeploy } from './caller.js'
 import { allowCommand } from './grants.js'
@@ -62,10 +62,9 @@ export function payloadUserViolations(
   kind: 'secret' | 'config',
   id: string,
 ): ObjectViolation[] {
-  const annotations = view.get(kind, id)?.spec?.annotations
-  const object = objectText(kind, annotations)
-  const earlier = view.list(kind).filter(({ replaced }) => replaced !== '' && replaced === annotations?.name)
-  const users = [id, ...earlier.map((version) => version.id)].flatMap((version) =>
+  const payload = view.get(kind, id)
+  const object = objectText(kind, payload?.spec?.annotations)
+  const users = (payload ? supersededBy(view, kind, payload) : []).flatMap(({ id: version }) =>
     kind === 'secret' ? view.servicesUsingSecret(version) : view.servicesUsingConfig(version),
   )
   return [...new Set(users)].flatMap(({ spec, pendingDelete }) => {

@@ -130,7 +130,7 @@ test('a corrected value resumes an update that the last value has paused, but no
   t.is(stored().updateStatus?.state, UpdateState.UPDATE_PAUSED)
 })
 
-test("an update of a stack's secret that a deploy has replaced names the services that do not get it", async (t) => {
+test("an update of a stack's secret reaches the services that an older deploy has given NAME.v2", async (t) => {
   const lab = await ControlLab.create()
   const inStack = (name: string) => named(name, { 'com.docker.stack.namespace': 'shop' })
   const create = async (name: string): Promise<string> =>
@@ -141,8 +141,12 @@ test("an update of a stack's secret that a deploy has replaced names the service
   await lab.service(spec({ annotations: inStack('shop_web') }, { secrets }))
   const update = (id: string) =>
     lab.update(KIND_SECRET, id, { secret: SecretSpec.create({ data: bytes('2') }) }, { newData: true })
-  t.regex((await update(former)).warnings.join(), /^service shop_web: it does not get the value, .* shop_key\.v2: /)
-  t.deepEqual((await update(present)).warnings, [])
+  const done = await update(former)
+  t.like(done, { warnings: [], object: { secret: { number: 3 } } })
+  t.like(lab.store.view().byName('service', 'shop_web')!.spec!.task!.container!.secrets, [
+    { secretId: done.object!.secret!.id, secretName: 'shop_key' },
+  ])
+  t.is((await lab.get(KIND_SECRET, 'shop_key.v2')).secret!.id, present)
 })
 
 test('five earlier versions are kept, and what services refer to; the name takes all with it', async (t) => {
