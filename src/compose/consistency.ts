@@ -38,6 +38,20 @@ export function checkProject(project: Project, model: Mapping, hasContainerNames
   }
 }
 
+/** `docker stack deploy` ignores `depends_on` and `links`, so stack files in use name services that they do not have. */
+export function dropUnknownDependencies(model: Mapping, warn: (text: string) => void): void {
+  const { services } = model
+  if (!isMapping(services)) return
+  for (const [name, s] of Object.entries(services)) {
+    if (!isMapping(s) || !isMapping(s.depends_on)) continue
+    for (const unknown of Object.keys(s.depends_on).filter((d) => !Object.hasOwn(services, d))) {
+      const at = locate(model, ['services', name, 'depends_on', unknown])
+      warn(at.withLocation(`ignoring the dependency on the undefined service ${JSON.stringify(unknown)}`))
+      delete s.depends_on[unknown]
+    }
+  }
+}
+
 type Fail = (path: readonly Key[], why: string) => never
 
 function checkReferences(project: Project, s: Service, fail: Fail): void {

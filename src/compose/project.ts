@@ -1,4 +1,4 @@
-import { checkProject, locate } from './consistency.js'
+import { checkProject, dropUnknownDependencies, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
 import type { Lookup } from './interpolation.js'
 import { type Files, Loader } from './loader.js'
@@ -73,6 +73,7 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const model = loader.model(o.files, { directory: o.directory, lookup, chain: [] })
   if (Object.keys(model).length === 0) throw composeError(`${o.files[0]}: the file is empty`)
   if (normalizes) normalize(model, name, lookup)
+  if (o.isStack) dropUnknownDependencies(model, o.warn)
   const project = assemble(model, name, o)
   if (o.isChecked ?? true) checkProject(project, model, !o.isStack)
   const services = Object.entries(project.services).map(([n, s]): [string, Service] => {

@@ -79,7 +79,7 @@ test('an option that the file no longer has is a change, and is sent as an empty
   const old = specOf('shm_size: 1g, ports: ["127.0.0.1:80:80"]')
   const existing = { services: [{ ID: 'a', Version: { Index: 1 }, Spec: old }], networks: [], tasks: [] }
   const [step] = planStack(project('ports: [{target: 80, published: 80, mode: host}]'), existing, find).services
-  t.deepEqual(step!.changes, ['EndpointSpec.Ports', 'HostConfig'])
+  t.deepEqual(step!.changes, ['EndpointSpec.Ports', 'HostConfig.ShmSize 1073741824 -> none'])
   const body = replacing(old, step!.spec)
   t.deepEqual(body.TaskTemplate.ContainerSpec.HostConfig, {})
   t.is(body.EndpointSpec?.Ports?.[0]?.HostIP, '')

@@ -5,6 +5,7 @@ import { serviceSpecFrom } from '../../src/api/convert/service.js'
 import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
 import {
   type Existing,
+  inactiveProfileWarnings,
   planStack,
   type Service,
   serviceSpec,
@@ -162,4 +163,17 @@ test('a service of a profile that is not active is no orphan', (t) => {
     orphans.map((s) => s.Spec.Name),
     ['s_old'],
   )
+})
+
+test('--prune names the deployed services of inactive profiles', (t) => {
+  const deployed = service(serviceSpec(stackOf('services: {admin: {image: a}}'), 'admin', find))
+  const p = stackOf('services: {admin: {image: a, profiles: [x]}, unused: {image: a, profiles: [x]}}')
+  t.regex(inactiveProfileWarnings(p, { ...none, services: [deployed] }).join('\n'), /^--prune keeps s_admin,.*$/)
+})
+
+test('a dependency on an undefined service is ignored with a warning', (t) => {
+  const warnings: string[] = []
+  const p = stackOf('services: {a: {image: a, depends_on: [b, renamed]}, b: {image: a}}', {}, warnings)
+  t.deepEqual(Object.keys(p.services.a!.depends_on!), ['b'])
+  t.regex(warnings.join(), /services\.a\.depends_on.*undefined service "renamed"/)
 })

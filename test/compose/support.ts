@@ -63,7 +63,7 @@ export function stackOf(text: string, others: Readonly<Record<string, string>> =
     lookup: () => undefined,
     profiles: [],
     isStack: true,
-    warn: () => {},
+    warn: (w) => warnings.push(w),
   })
   checkForSwarm(p, (w) => warnings.push(w))
   return p

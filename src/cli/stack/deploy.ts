@@ -3,6 +3,7 @@ import type { Project } from '../../compose/index.js'
 import {
   deployedSpec,
   type Existing,
+  inactiveProfileWarnings,
   networkName,
   planStack,
   replacing,
@@ -79,6 +80,7 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   ))
     warn(warning)
   for (const { warning } of files) if (warning) warn(warning)
+  if (f.prune) for (const warning of inactiveProfileWarnings(p, existing)) warn(warning)
   if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
 
   const poller = new Poller(api, (line) => progress.warn(line))

@@ -1,4 +1,5 @@
 import { type ImageDigest, imageDigest } from '../../common/service-updates.js'
+import { serviceImageName as plain } from '../../common/spec-normal-form.js'
 import { LABEL, type Project } from '../../compose/index.js'
 import { isJob, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
@@ -6,13 +7,6 @@ import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js
 
 /** Whether the images of services are resolved to digests: always, only if the name has changed, or never. */
 export type Resolve = 'always' | 'changed' | 'never'
-
-const hasTag = (image: string): boolean => image.includes('@') || image.lastIndexOf(':') > image.lastIndexOf('/')
-/** An image's name as docker writes it into a service: without docker.io and library, and with a tag. */
-const plain = (image: string): string => {
-  const short = image.replace(/^(?:index\.)?docker\.io\/(?:library\/)?/, '')
-  return hasTag(short) ? short : `${short}:latest`
-}
 
 /** What is known about the images of the services. */
 export class ImageResolver {

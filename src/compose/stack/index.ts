@@ -1,6 +1,13 @@
 export { envFileConflicts, findConflicts, type NodeVolume, volumesOf } from './conflicts.js'
 export { replacing } from './host-options.js'
-export { type Existing, planStack, type ServiceStep, type StackPlan, serviceText } from './plan.js'
+export {
+  type Existing,
+  inactiveProfileWarnings,
+  planStack,
+  type ServiceStep,
+  type StackPlan,
+  serviceText,
+} from './plan.js'
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
 export { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'

@@ -1,6 +1,6 @@
+import { isEquivalent } from '../../common/spec-normal-form.js'
 import type { ExistingNetwork } from '../drift.js'
 import type { Project } from '../project.js'
-import { byText } from '../schema.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 import { differences } from './spec-diff.js'
 import { stateOf } from './state.js'
@@ -42,7 +42,7 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
   const services = Object.keys(p.services).map((service): ServiceStep => {
     const wanted = serviceSpec(p, service, find)
     const old = existing.services.find((s) => s.Spec.Name === wanted.Name) ?? null
-    const spec = pin(withStoredHostOrder(wanted, old), old, service)
+    const spec = withStoredNotation(pin(wanted, old, service), old)
     if (!old) return { service, do: 'create', spec, old, changes: [] }
     const modes = [modeName(old.Spec.Mode), modeName(spec.Mode)]
     // The mode of a service cannot be changed, so the service is replaced.
@@ -77,20 +77,20 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
   }
 }
 
+/** A warning for each service that `--prune` keeps although its profile is not active. */
+export const inactiveProfileWarnings = (p: Project, existing: Existing): string[] =>
+  Object.keys(p.disabled)
+    .map((name) => `${p.name}_${name}`)
+    .filter((name) => existing.services.some((s) => s.Spec.Name === name))
+    .map((name) => `--prune keeps ${name}, which is in an inactive profile: remove it with "shoal service rm ${name}"`)
+
 /** Puts the digest of an image into the specification of a service. `old` is the present service, if there is one. */
 export type Pin = (spec: ServiceSpec, old: Service | null, service: string) => ServiceSpec
 
-/**
- * Keeps the stored order of `extra_hosts` if each name has the same addresses in the same order, because another order
- * would replace the tasks. Earlier versions sorted the list.
- */
-function withStoredHostOrder(spec: ServiceSpec, old: Service | null): ServiceSpec {
-  const hostsOf = (s: ServiceSpec): string[] => (s.TaskTemplate.ContainerSpec?.Hosts ?? []) as string[]
-  const nameOf = (line: string): string => line.slice(line.indexOf(' ') + 1)
-  const byName = (lines: string[]): string => [...lines].sort((a, b) => byText(nameOf(a), nameOf(b))).join('\n')
-  const Hosts = old ? hostsOf(old.Spec) : []
-  if (Hosts.length === 0 || byName(Hosts) !== byName(hostsOf(spec))) return spec
-  const ContainerSpec = { ...spec.TaskTemplate.ContainerSpec, Hosts }
+/** Keeps an unchanged container as it is stored: dockerd and earlier versions replace tasks for another notation. */
+function withStoredNotation(spec: ServiceSpec, old: Service | null): ServiceSpec {
+  const ContainerSpec = old?.Spec.TaskTemplate.ContainerSpec
+  if (!ContainerSpec || !isEquivalent(ContainerSpec, spec.TaskTemplate.ContainerSpec)) return spec
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }
 }
 

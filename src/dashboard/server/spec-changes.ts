@@ -1,7 +1,9 @@
 // The differences between two specifications of a service, as the page may see them.
+
 import { isDeepStrictEqual } from 'node:util'
 import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
 import { redactSecrets } from '../../common/redact.js'
+import { isEquivalent } from '../../common/spec-normal-form.js'
 import type { SpecChange } from '../protocol.js'
 import type { MountJson, PortJson, ServiceSpecJson } from './engine-json.js'
 
@@ -44,7 +46,7 @@ export function specChanges(before: ServiceSpecJson, after: ServiceSpecJson): Sp
 
 /** Whether tasks have to be replaced to get from one specification to the other. */
 export const replacesTasks = (a: ServiceSpecJson, b: ServiceSpecJson): boolean =>
-  !isDeepStrictEqual([a.TaskTemplate, a.EndpointSpec?.Ports ?? []], [b.TaskTemplate, b.EndpointSpec?.Ports ?? []])
+  !isEquivalent([a.TaskTemplate, a.EndpointSpec], [b.TaskTemplate, b.EndpointSpec])
 
 /** "8080:80/tcp". */
 export const portText = (p: PortJson): string =>

@@ -1,6 +1,7 @@
 import type { Cluster, Node, Service, Task, TaskSpec } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
+import { isEquivalent } from '../../common/spec-normal-form.js'
 import {
   equal,
   isJob,
@@ -11,8 +12,7 @@ import {
   timestamp,
   usesGateway,
 } from '../objects/index.js'
-import { matchesConstraints } from '../placement/index.js'
-import { endpointWithDefaults, withDefaults } from './spec-defaults.js'
+import { matchesConstraints, matchesPlatforms } from '../placement/index.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
 
@@ -82,41 +82,42 @@ export function asOfTask(service: Service, task: Task): Service {
 const compared = new WeakMap<TaskSpec, { readonly to: TaskSpec; readonly isSame: boolean }>()
 
 /**
- * Compares two specifications. Objects of the store never change, and a service's tasks are compared with one
- * specification again and again, so results are remembered.
+ * Compares two specifications, apart from the registry's credentials and the choice of nodes. Objects of the store never
+ * change, and a service's tasks are compared with one specification again and again, so results are remembered.
  */
 function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   const known = compared.get(have)
   if (known?.to === want) return known.isSame
-  const isSame = equal(withDefaults(want), withDefaults(have))
+  const comparedPart = ({ container, placement, ...rest }: TaskSpec): object => ({
+    ...rest,
+    container: { ...container, pullOptions: null },
+    placement: { ...placement, constraints: [], platforms: [] },
+  })
+  const isSame = isSamePart(comparedPart(want), comparedPart(have))
   compared.set(have, { to: want, isSame })
   return isSame
 }
 
+const isSamePart = (a: object | null = null, b: object | null = null): boolean => equal(a, b) || isEquivalent(a, b)
+
 /**
  * Whether the task is not what the service's specification asks for now, so that it has to be replaced. It need not be
- * if its node already meets the changed constraints, or if it has its image and only the registry's credentials have
- * changed.
+ * if its node already meets the changed constraints and platforms, or if it has its image and only the registry's
+ * credentials have changed.
  */
 export function isDirty(task: Task, service: Service, node: Node | null): boolean {
   if (task.specVersion && service.specVersion && task.specVersion.index === service.specVersion.index) return false
   const want = service.spec?.task ?? null
   const have = task.spec
   if (want === null || have === null) return want !== have
-  const endpointWant = endpointWithDefaults(service.spec?.endpoint ?? null)
-  if (task.endpoint !== null && !equal(endpointWithDefaults(task.endpoint.spec), endpointWant)) return true
+  if (task.endpoint !== null && !isSamePart(task.endpoint.spec, service.spec?.endpoint)) return true
   // The first domain adds a network.
   if (usesGateway(service) && !joinsGateway(task)) return true
-  if (isSameSpec(want, have)) return false
+  if (!isSameSpec(want, have)) return true
   const state = stateOf(task)
   const hasImage = state >= TaskState.TASK_READY && state <= TaskState.TASK_RUNNING
-  const withoutAuth = (spec: typeof want) =>
-    hasImage && spec.container ? { ...spec, container: { ...spec.container, pullOptions: null } } : spec
-  const left = withoutAuth(withDefaults(want))
-  const right = withoutAuth(withDefaults(have))
-  if (equal(left, right)) return false
-  const onlyConstraints =
-    equal({ ...left, placement: null }, { ...right, placement: null }) &&
-    equal({ ...left.placement, constraints: [] }, { ...(have.placement ?? left.placement), constraints: [] })
-  return !(onlyConstraints && node !== null && matchesConstraints(left.placement?.constraints ?? [], node))
+  if (!hasImage && !isSamePart(want.container?.pullOptions, have.container?.pullOptions)) return true
+  if (isSamePart(want.placement, have.placement)) return false
+  const { constraints = [], platforms = [] } = want.placement ?? {}
+  return !(node !== null && matchesConstraints(constraints, node) && matchesPlatforms(platforms, node))
 }

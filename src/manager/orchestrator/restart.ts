@@ -1,6 +1,7 @@
 import type { Task, TaskSpec } from '#proto'
 import { RestartCondition, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
+import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/spec-normal-form.js'
 import {
   createdMs,
   isInvalidNode,
@@ -16,7 +17,6 @@ import {
 import { isPaused } from './paused-update.js'
 import { attemptsBefore, endedByItself, usesAttempt } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
-import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from './spec-defaults.js'
 import { rulesFor } from './update-config.js'
 
 /**

@@ -1,4 +1,4 @@
-import type { Task } from '#proto'
+import type { Node, Platform, Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
 import { hasFullDisk, NODE_TASKS_MAX } from '../objects/index.js'
 import { constraintValue, matchesConstraints, normalArch, parseConstraint } from './constraints.js'
@@ -179,19 +179,21 @@ const constraints: Filter = {
 const formatPlatform = (p: { readonly os: string; readonly architecture: string }): string =>
   [p.os, normalArch(p.architecture)].filter(Boolean).join('/') || 'any'
 
+/** Whether the node has one of the platforms. An empty list allows all. */
+export function matchesPlatforms(wanted: readonly Platform[], node: Node): boolean {
+  if (wanted.length === 0) return true
+  const have = node.description?.platform
+  if (!have) return false
+  return wanted.some(
+    (p) =>
+      (p.os === '' || p.os.toLowerCase() === have.os.toLowerCase()) &&
+      (p.architecture === '' || normalArch(p.architecture) === normalArch(have.architecture)),
+  )
+}
+
 const platform: Filter = {
   name: 'platform',
-  fits: (task, { node }) => {
-    const wanted = task.spec?.placement?.platforms
-    if (!wanted?.length) return true
-    const have = node.description?.platform
-    if (!have) return false
-    return wanted.some(
-      (p) =>
-        (p.os === '' || p.os.toLowerCase() === have.os.toLowerCase()) &&
-        (p.architecture === '' || normalArch(p.architecture) === normalArch(have.architecture)),
-    )
-  },
+  fits: (task, { node }) => matchesPlatforms(task.spec?.placement?.platforms ?? [], node),
   explain: on('unsupported platform'),
   requested: (task) => (task.spec?.placement?.platforms ?? []).map(formatPlatform).join(' or '),
   compare: (task, { node }) => {
